@@ -178,6 +178,32 @@ mod tests {
         assert_eq!(wanting(&links, "b"), [LinkId(3)]);
     }
 
+    /// That they are is asserted where they are given.
+    #[test]
+    fn deadlines_are_those_of_the_links_whoever_changed_them() {
+        let mut seed = 1_u64;
+        let mut up_to = |bound: u64| {
+            seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            (seed >> 33) % bound
+        };
+        let mut links = Links::default();
+        for _ in 0..5_000 {
+            let (id, at) = (LinkId(up_to(8)), Some(up_to(200)).filter(|at| *at < 100));
+            match up_to(8) {
+                0 => links.insert(id),
+                1 => drop(links.remove(&id)),
+                2 => drop(links.settle()),
+                3 => links.values_mut().for_each(|link| link.digest_at = at),
+                _ => links.get_mut(&id).into_iter().for_each(|link| link.have_at = at),
+            }
+            let (first, now) = (links.next_deadline(), up_to(100));
+            let due = links.due(now);
+            assert!(first.is_none_or(|first| first > now || !due.is_empty()));
+            let late = |link: &Link| link.deadline().is_some_and(|at| at <= now);
+            assert!(links.iter().all(|(id, link)| due.contains(&id) || !late(link)));
+        }
+    }
+
     #[test]
     fn deadlines_are_those_of_now_though_links_were_not_settled() {
         let mut links = Links::default();
