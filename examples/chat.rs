@@ -126,8 +126,11 @@ async fn tell_when_seen(peer: Peer, room: DocId, version: VersionVector, id: Rep
 
 async fn connection_state(peer: &Peer) -> Result<String, PeerError> {
     let progress = peer.progress().await?;
-    // `unsynced` counts events, and a message is several, so the number would mean nothing to users.
-    let waiting = if progress.unsynced == 0 { "" } else { ", changes wait" };
+    let waiting = match progress.unsynced {
+        0 => String::new(),
+        1 => ", 1 message waits".to_owned(),
+        messages => format!(", {messages} messages wait"),
+    };
     Ok(match progress.phase {
         Phase::Offline => format!("offline{waiting}"),
         Phase::Connecting => format!("connecting{waiting}"),

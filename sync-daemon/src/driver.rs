@@ -21,16 +21,16 @@ use crate::machine;
 use crate::store::{Read, Record, Store};
 
 mod beside;
+mod outbox;
 mod standing;
 
 use beside::Worked;
+pub(crate) use outbox::Outbox;
 
 /// How many inputs may wait for the driver before senders have to wait.
 pub(crate) const INPUTS: usize = 1024;
 /// How many events a slow listener may fall behind before it misses some.
 pub(crate) const EVENTS: usize = 4096;
-/// How soon after it is learned the store records what others have, in one write for all documents.
-const NOTE_WITHIN: Millis = 1_000;
 /// After this many inputs in a row, or this much time, outputs are carried out and other lanes get their turn.
 const BURST: usize = 64;
 const BURST_TIME: Duration = Duration::from_millis(5);
@@ -208,12 +208,7 @@ pub(crate) struct Driver {
     parked_work: BTreeMap<DocId, Vec<Work>>,
     /// How many peers this one is configured to stay connected to.
     targets: usize,
-    /// For a client: events that came from others, or that a daemon has ever confirmed to be on its disk, even if it is not
-    /// linked now or the client has restarted since.
-    elsewhere: BTreeMap<DocId, VersionVector>,
-    /// The part of `elsewhere` that the store has not recorded yet, and when to record it.
-    unnoted: BTreeMap<DocId, VersionVector>,
-    note_at: Option<Millis>,
+    outbox: Outbox,
     connections: BTreeMap<LinkId, Connection>,
     /// Connections on which this lane has not said anything yet.
     silent: BTreeSet<LinkId>,
@@ -245,7 +240,7 @@ impl Driver {
         targets: usize,
         commands: mpsc::WeakSender<Command>,
         events: broadcast::Sender<Event>,
-        elsewhere: BTreeMap<DocId, VersionVector>,
+        outbox: Outbox,
     ) -> Self {
         Driver {
             lane,
@@ -253,9 +248,7 @@ impl Driver {
             store,
             parked_work: BTreeMap::new(),
             targets,
-            elsewhere,
-            unnoted: BTreeMap::new(),
-            note_at: None,
+            outbox,
             connections: BTreeMap::new(),
             silent: BTreeSet::new(),
             ready: BTreeSet::new(),
@@ -281,7 +274,7 @@ impl Driver {
     pub(crate) async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
         let (lane, store) = (self.lane, self.store.as_ref().map(|store| Arc::clone(&store.shared)));
         loop {
-            let deadline = self.node.next_deadline().into_iter().chain(self.note_at).min();
+            let deadline = self.node.next_deadline().into_iter().chain(self.outbox.record_at).min();
             let sleep = deadline.map(|at| at.saturating_sub(self.now()).min(3_600_000));
             let committed = async {
                 match &store {
@@ -452,38 +445,10 @@ impl Driver {
             }
         }
         self.in_hand = None;
-        if self.note_at.is_some_and(|at| at <= self.now()) {
-            self.note_elsewhere().await;
+        if self.outbox.record_at.is_some_and(|at| at <= self.now()) {
+            self.record_notes().await;
         }
         self.answer();
-    }
-
-    /// For a client: records that others have these events of a document.
-    fn learn_elsewhere(&mut self, doc: &DocId, theirs: &VersionVector) {
-        // Events that are not here need no record, and a peer may invent them.
-        let Some(here) = self.node.version(doc).filter(|_| self.node.config().role == Role::Client) else {
-            return;
-        };
-        let ours = |span: &Span| here.get(span.replica) > 0;
-        let known = self.elsewhere.entry(doc.clone()).or_default();
-        let news: VersionVector =
-            theirs.since(known).filter(ours).map(|span| (span.replica, span.to)).collect();
-        known.merge(&news);
-        if !news.is_empty() && self.store.is_some() {
-            self.unnoted.entry(doc.clone()).or_default().merge(&news);
-            self.note_at = self.note_at.or(Some(self.now() + NOTE_WITHIN));
-        }
-    }
-
-    /// Records in the store what others have.
-    async fn note_elsewhere(&mut self) {
-        self.note_at = None;
-        let unnoted = std::mem::take(&mut self.unnoted);
-        if let Some(store) = &self.store {
-            for (doc, version) in unnoted {
-                store.keep_elsewhere(doc, &version).await;
-            }
-        }
     }
 
     /// Sends a message on each link that is owed one and whose socket has room.
@@ -599,7 +564,9 @@ impl Driver {
             Output::Changed { doc, novel, from } => {
                 if from.is_some() {
                     // The sender has everything that these authors wrote before.
-                    self.learn_elsewhere(&doc, &novel.iter().map(|span| (span.replica, span.to)).collect());
+                    self.note_elsewhere(&doc, novel.iter().map(|span| (span.replica, span.to)));
+                } else {
+                    self.note_edit(&doc, &novel);
                 }
                 Event::Changed { doc, novel, from }
             }
@@ -613,7 +580,7 @@ impl Driver {
             }
             Output::Synced { link, doc } => Event::Synced { link, doc },
             Output::Acked { link, doc, version } => {
-                self.learn_elsewhere(&doc, &version);
+                self.note_elsewhere(&doc, version.iter());
                 Event::Acked { link, doc, version }
             }
             Output::Presence { doc, from, value } => Event::Presence { doc, from, value },
@@ -660,7 +627,7 @@ impl Driver {
 
     async fn stop(mut self) {
         self.carry_out().await;
-        self.note_elsewhere().await;
+        self.record_notes().await;
         let links: Vec<LinkId> = self.connections.keys().copied().collect();
         links
             .into_iter()

@@ -1,6 +1,5 @@
 //! [`Peer`]: the handle that apps use.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -17,54 +16,14 @@ use crate::config::PeerConfig;
 use crate::dial::{self, Dialer, Target};
 use crate::driver::{Command, Driver, EVENTS, Event, INPUTS, Work};
 use crate::error::{PeerError, StartError};
-use crate::lanes::{self, LANES, Lanes, lane};
+use crate::lanes::{self, LANES, Lanes};
 use crate::listen::{self, Gate};
 use crate::machine::{self, TcpListener};
 use crate::status::{self, Progress, Status};
-use crate::store::{Listed, Opened, Shared, Store};
+use crate::store::{Opened, Shared, Store};
 
+mod park;
 mod wait;
-
-/// What others have of documents, by lane.
-type Elsewhere = [BTreeMap<DocId, VersionVector>; LANES];
-
-/// Tells the node of each lane which documents the store has. Returns what others have of them, as far as that was recorded.
-fn park(store: &Store, config: &Config, nodes: &mut [Node<AnyDoc>]) -> Result<Elsewhere, StartError> {
-    // An app goes through all its documents whenever it reports its progress, so their names stay in memory.
-    if config.role == Role::Daemon {
-        for (number, node) in nodes.iter_mut().enumerate() {
-            node.set_catalogue(store.catalogue(number, config));
-        }
-        let totals = store.totals()?;
-        let count: usize = totals.values().map(|total| total.count).sum();
-        // If the names fit in memory, load them now: going through the documents then takes a fraction of a second.
-        let have_room = nodes.iter().all(|node| node.has_room_for(count / LANES));
-        if !have_room && config.fleet.is_none() && config.interest == Interest::everything() {
-            for ((lane, part), total) in totals {
-                nodes.get_mut(usize::from(lane)).into_iter().for_each(|node| node.park_all([(part, total)]));
-            }
-            return Ok(Elsewhere::default());
-        }
-    }
-    let (mut elsewhere, mut left_out) = (Elsewhere::default(), 0);
-    store.list(&mut |Listed { doc, kind, version, elsewhere: others }| {
-        let lane = usize::from(lane(&doc));
-        let (Some(node), Some(elsewhere)) = (nodes.get_mut(lane), elsewhere.get_mut(lane)) else { return };
-        if !config.carries(&doc) {
-            left_out += 1;
-            return;
-        }
-        if !others.is_empty() {
-            elsewhere.insert(doc.clone(), others);
-        }
-        node.park(doc, kind, version);
-    })?;
-    if left_out > 0 {
-        let carried = status::in_words(&config.interest);
-        tracing::warn!(left_out, %carried, "some stored documents are not among those carried: they stay in the store and are not served");
-    }
-    Ok(elsewhere)
-}
 
 /// A running peer: documents, a store, and links to other peers. Clones are cheap handles to the same peer, which stops when the
 /// last one is dropped.
@@ -162,20 +121,20 @@ impl Peer {
                 Node::new(Config { interest, lane, ..common.clone() }, fastrand::u64(..))
             })
             .collect();
-        let (store, threads, elsewhere) = match opened {
+        let (store, threads, outboxes) = match opened {
             Some(Opened { store, threads, .. }) => {
-                let elsewhere = park(&store, &common, &mut nodes)?;
-                (Some(store), Some(threads), elsewhere)
+                let outboxes = park::park(&store, &common, &mut nodes)?;
+                (Some(store), Some(threads), outboxes)
             }
             None => Default::default(),
         };
         let events = broadcast::channel(EVENTS).0;
         let mut drivers = JoinSet::new();
-        let lanes = nodes.into_iter().zip(inputs).zip(&senders).zip(elsewhere).enumerate();
-        for (number, (((node, inputs), commands), elsewhere)) in lanes {
+        let lanes = nodes.into_iter().zip(inputs).zip(&senders).zip(outboxes).enumerate();
+        for (number, (((node, inputs), commands), outbox)) in lanes {
             let (store, events) = (store.clone(), events.clone());
             let commands = commands.downgrade();
-            let driver = Driver::new(number, node, store, targets.len(), commands, events, elsewhere);
+            let driver = Driver::new(number, node, store, targets.len(), commands, events, outbox);
             drivers.spawn(driver.run(inputs));
         }
         let store = store.map(|store| store.shared);

@@ -97,31 +97,38 @@ pub enum Phase {
 
 /// The sync state of a peer, for an app to show to its user.
 ///
-/// The numbers count events, not what users call changes: a value is one event, and so is each typed character. They tell whether
-/// something is waiting and whether it is getting less. A document does not record which events belong to one edit, so show
-/// "changes are waiting" and not how many.
+/// The numbers count edits: one for each call of [`Peer::transact`](crate::Peer::transact) or [`Peer::edit`](crate::Peer::edit),
+/// however much it wrote. An app with a store counts the same after a restart; if it was killed, its edits of a document during the
+/// last second count as one. A daemon does not know where edits end: it counts one for each document and author.
 ///
 /// ```
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// doc.transact(0, |tx| tx.put("title", "Shopping"));
-/// assert_eq!(doc.version().total(), 1);
-/// doc.transact(0, |tx| tx.text("body").insert(0, "milk"));
-/// assert_eq!(doc.version().total(), 1 + 4);
+/// use crdt::sync::Interest;
+/// use sync_daemon::{Peer, PeerConfig, Phase};
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let note: crdt::sync::DocId = "notes/a".parse()?;
+/// let app = Peer::start(PeerConfig::app("ada", "ws://127.0.0.1:1", Interest::one(note.clone()))).await?;
+/// app.transact(&note, |tx| tx.put("title", "Shopping")).await?;
+/// app.transact(&note, |tx| tx.text("body").insert(0, "milk")).await?;
+/// let progress = app.progress().await?;
+/// assert_eq!((progress.phase, progress.unsynced), (Phase::Offline, 2));
+/// # Ok(())
+/// # }
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Progress {
     /// Whether the peer is in sync.
     pub phase: Phase,
-    /// Events here that no linked peer is known to have. A daemon does not count events that it has sent. A client does not count
-    /// events that came from others or that a daemon has ever confirmed to be on its disk; it remembers these in its store, so
+    /// Edits here that no linked peer is known to have. A daemon does not count edits that it has sent. A client does not count
+    /// edits that came from others or that a daemon has ever confirmed to be on its disk; it remembers these in its store, so
     /// the number is also right after a restart offline.
     pub unsynced: u64,
     /// How many of these wait in vain, as no linked daemon carries their documents. They stay here until one does;
     /// [`Peer::wait_synced`](crate::Peer::wait_synced) tells what is carried instead.
     pub stranded: u64,
-    /// Events here that are not known to be on any disk, neither this peer's own nor that of a linked peer. A client does not
-    /// count events that came from others.
+    /// Edits here that are not known to be on any disk, neither this peer's own nor that of a linked peer. A client does not
+    /// count edits that came from others.
     pub undurable: u64,
 }
 

@@ -16,7 +16,8 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use crdt::doc::AnyDoc;
-use crdt::sync::{Catalogue, Config, DocId, Document, Kind};
+use crdt::sync::sketch::Sketch;
+use crdt::sync::{Catalogue, Config, DocId, Document, Fleet, Kind};
 use crdt::{Delta, Replicated, VersionVector};
 #[cfg(test)]
 use redb::StorageBackend;
@@ -29,7 +30,7 @@ use backend::reading;
 use files::Directory;
 use log::{Halves, LOG_BYTES};
 use mover::Job;
-use table::{Row, Totals};
+use table::Row;
 use writer::Writer;
 
 mod backend;
@@ -38,11 +39,14 @@ mod files;
 mod log;
 mod lookup;
 mod mover;
+mod notes;
 mod replace;
 mod shared;
+mod sums;
 mod table;
 mod writer;
 
+pub(crate) use notes::Notes;
 pub use shared::Compaction;
 pub(crate) use shared::Shared;
 
@@ -69,13 +73,13 @@ pub(crate) struct Record {
     pub(crate) delta: Arc<Delta>,
 }
 
-/// The kind of records that say what others have of a document: their delta has spans but no content.
-const ELSEWHERE: Kind = Kind(u8::MAX);
+/// The kind of records that are [`Notes`] about a document.
+const NOTES: Kind = Kind(u8::MAX);
 
 impl Record {
     /// Whether it is part of the document.
     fn is_content(&self) -> bool {
-        self.kind != ELSEWHERE
+        self.kind != NOTES
     }
 
     fn version(&self) -> VersionVector {
@@ -107,8 +111,8 @@ pub(crate) struct Listed {
     pub(crate) doc: DocId,
     pub(crate) kind: Kind,
     pub(crate) version: VersionVector,
-    /// What others had of it when the store was closed, as far as that was [noted](Store::keep_elsewhere).
-    pub(crate) elsewhere: VersionVector,
+    /// What an app has [noted](Store::keep_notes) about it.
+    pub(crate) notes: Notes,
 }
 
 /// A document and the size of its deltas, in bytes; `None` if it is unreadable.
@@ -244,28 +248,36 @@ impl Store {
         let _ = self.tasks.send(Task::Keep(record, room)).await;
     }
 
-    /// Notes what others have of a document. This reaches the disk a little later, without an fsync of its own.
-    pub(crate) async fn keep_elsewhere(&self, doc: DocId, version: &VersionVector) {
-        let delta = Arc::new(table::without_content(version));
-        self.keep(Record { doc, kind: ELSEWHERE, delta }).await;
+    /// Adds to the notes about a document. They reach the disk a little later, without an fsync of their own.
+    pub(crate) async fn keep_notes(&self, doc: DocId, notes: &Notes) {
+        self.keep(Record { doc, kind: NOTES, delta: Arc::new(notes.to_delta()) }).await;
     }
 
     /// Lists all documents that the store had when it was opened.
     pub(crate) fn list(&self, each: &mut dyn FnMut(Listed)) -> Result<(), StartError> {
         let but = self.shared.quarantined_names();
-        let mut tell = |found, elsewhere| {
+        let mut tell = |found, notes| {
             let found =
                 self.shared.readable(found).filter(|(doc, _)| !but.iter().any(|name| name == doc.as_str()));
             if let Some((doc, row)) = found {
-                each(Listed { doc, kind: row.kind, version: row.version, elsewhere });
+                each(Listed { doc, kind: row.kind, version: row.version, notes });
             }
         };
         reading(|| table::list(&self.db, &mut tell)).map_err(at_start)
     }
 
-    /// The totals of the documents, by lane and part. Reading them takes the same time for any number of documents.
-    pub(crate) fn totals(&self) -> Result<Totals, StartError> {
-        reading(|| table::totals(&self.db, &self.shared.quarantined_names())).map_err(at_start)
+    /// The sketch of each lane, if this peer belongs to a fleet. To be called at each start, before anything is stored.
+    pub(crate) fn sketches(&self, fleet: Option<Fleet>) -> Result<Vec<Sketch>, StartError> {
+        let read = || {
+            let mut sketches = sums::sketches(&self.db, fleet)?;
+            for name in self.shared.quarantined_names() {
+                let Some(Ok((doc, row))) = table::find(&self.db, &name)? else { continue };
+                let sketch = sketches.get_mut(usize::from(lane(&doc))).zip(row.item(&doc));
+                sketch.into_iter().for_each(|(sketch, item)| sketch.remove(item));
+            }
+            Ok(sketches)
+        };
+        guarded(read).map_err(at_start)
     }
 
     /// The store's documents of a lane, for the lane's node.
@@ -314,7 +326,7 @@ impl Threads {
     }
 }
 
-fn at_start(error: Error) -> StartError {
+pub(crate) fn at_start(error: impl ToString) -> StartError {
     StartError::Store { path: files::TABLES.into(), reason: error.to_string() }
 }
 

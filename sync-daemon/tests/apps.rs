@@ -88,7 +88,7 @@ fn a_chat_survives_airplane_mode_and_tells_who_has_what() {
     ada.reads("offline");
     ada.types("is anybody there?");
     ada.reads("ada: is anybody there?");
-    ada.reads("changes wait");
+    ada.reads("1 message waits");
     let twice = Command::new(example("chat")).arg("ada").current_dir(dir.path()).output().unwrap();
     let said = String::from_utf8_lossy(&twice.stderr).into_owned();
     assert!(
@@ -118,8 +118,8 @@ fn a_chat_survives_airplane_mode_and_tells_who_has_what() {
     ada.types("written without");
     bob.types("me too");
     // If the daemon ended before it confirmed everything, this was already reported.
-    if !offline.contains("changes wait") {
-        ada.reads("changes wait");
+    if !offline.contains(" wait") {
+        ada.reads(" wait");
     }
     let _daemon = Process::start(&data, address);
     ada.reads("bob: me too");
@@ -149,7 +149,12 @@ async fn a_chat_that_starts_offline_knows_what_was_sent() {
     let mut ada = App::start("chat", "ada", dir.path(), address);
     assert_eq!(ada.reads("offline").trim(), "· offline");
     ada.types("and now?");
-    assert_eq!(ada.reads("offline").trim(), "· offline, changes wait");
+    assert_eq!(ada.reads("offline").trim(), "· offline, 1 message waits");
+    ada.types("anybody?");
+    assert_eq!(ada.reads("offline").trim(), "· offline, 2 messages wait");
+    ada.ends();
+    let ada = App::start("chat", "ada", dir.path(), address);
+    assert_eq!(ada.reads("offline").trim(), "· offline, 2 messages wait");
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::io;
 use std::ops::RangeInclusive;
 
-use crate::sync::reconcile::{Item, VersionHash};
+use crate::sync::reconcile::{Item, Total, VersionHash};
 use crate::sync::{DocId, Kind};
 use crate::version::VersionVector;
 
@@ -61,8 +61,8 @@ pub type Page = (Vec<Entry>, Option<String>);
 ///     fn find(&self, doc: &DocId) -> io::Result<Option<Entry>> {
 ///         Ok(self.all(|other| other == doc)?.pop())
 ///     }
-///     fn between(&self, places: RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
-///         self.all(|doc| places.contains(&doc.place()))
+///     fn between(&self, prefix: &str, places: RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
+///         self.all(|doc| doc.as_str().starts_with(prefix) && places.contains(&doc.place()))
 ///     }
 ///     fn beginning(&self, prefix: &str, after: &str) -> io::Result<Page> {
 ///         Ok((self.all(|doc| doc.as_str().starts_with(prefix) && doc.as_str() > after)?, None))
@@ -88,12 +88,12 @@ pub trait Catalogue: std::fmt::Debug + Send + Sync {
     /// If it cannot be read.
     fn find(&self, doc: &DocId) -> io::Result<Option<Entry>>;
 
-    /// All documents whose [place](DocId::place) is in this range: a few dozen, because places are evenly
-    /// distributed.
+    /// All documents whose names start with `prefix` and whose [place](DocId::place) is in this range: a few dozen,
+    /// because places are evenly distributed.
     ///
     /// # Errors
     /// If they cannot be read.
-    fn between(&self, places: RangeInclusive<u64>) -> io::Result<Vec<Entry>>;
+    fn between(&self, prefix: &str, places: RangeInclusive<u64>) -> io::Result<Vec<Entry>>;
 
     /// The documents whose names start with `prefix` and come after `after`, which is empty at first: all of them, or
     /// as many as can be looked up in a millisecond or two, because others have to wait.
@@ -101,6 +101,17 @@ pub trait Catalogue: std::fmt::Debug + Send + Sync {
     /// # Errors
     /// If they cannot be read.
     fn beginning(&self, prefix: &str, after: &str) -> io::Result<Page>;
+
+    /// The total of each [part](DocId::part) of the documents whose names start with `prefix`, without those in `but`,
+    /// which are being written. With them, a link that shares only these documents comes up without a look at each.
+    /// `None`, the default, if no totals are kept for this prefix: the node then [lists](Self::beginning) them.
+    ///
+    /// # Errors
+    /// If they cannot be read.
+    fn totals(&self, prefix: &str, but: &[&DocId]) -> io::Result<Option<Vec<(u64, Total)>>> {
+        let _ = (prefix, but);
+        Ok(None)
+    }
 }
 
 /// The index item of an entry, if the document has any content.

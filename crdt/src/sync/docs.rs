@@ -48,7 +48,7 @@ impl<D> Default for Docs<D> {
 impl<D: Document> Docs<D> {
     /// From now on, documents on disk are looked up there.
     pub(crate) fn set_catalogue(&mut self, disk: Arc<dyn Catalogue>, cache_bytes: usize) {
-        self.index.set_catalogue(disk.clone());
+        self.index.let_rest("", &disk);
         self.disk = Some(disk);
         self.most_names = (cache_bytes / MEMORY_FOR_NAME).max(FEW_NAMES.min(cache_bytes / MEMORY_FOR_FEW));
     }
@@ -135,8 +135,8 @@ impl<D: Document> Docs<D> {
     }
 
     /// After each input: keeps the names that were looked up, if there is room, and leaves the rest to the disk.
-    /// `live` documents are in memory.
-    pub(crate) fn settle(&mut self, live: usize) {
+    /// `live` documents are in memory; `rests` is told of those that are left to the disk.
+    pub(crate) fn settle(&mut self, live: usize, mut rests: impl FnMut(&DocId, Item)) {
         match self.seen.len() {
             0 => {}
             seen if seen > self.most_names => self.seen = Seen::default(),
@@ -152,27 +152,27 @@ impl<D: Document> Docs<D> {
             let after = (Bound::Excluded(&self.hand), Bound::Unbounded);
             let next = self.here.range(after).next().or(self.here.first_key_value());
             let Some(id) = next.map(|(id, _)| id.clone()) else { return };
-            self.rest(&id);
+            self.rest(&id).into_iter().for_each(|item| rests(&id, item));
             self.hand = id;
         }
     }
 
-    /// Leaves a document to the disk, if only its name is kept: the disk gives the same information.
-    fn rest(&mut self, id: &DocId) {
-        let Some(held) = self.here.get(id).filter(|held| held.is_parked()) else { return };
+    /// Leaves a document to the disk, if only its name is kept: the disk gives the same information. Returns its item
+    /// then.
+    fn rest(&mut self, id: &DocId) -> Option<Item> {
+        let held = self.here.get(id).filter(|held| held.is_parked())?;
         debug_assert!(
             held.version().is_empty()
                 || self.look_up(id).is_some_and(|on_disk| on_disk.item(id) == held.item(id)),
             "{id} differs from its state on disk"
         );
-        held.item(id).into_iter().for_each(|item| self.index.rest(item));
-        self.remove(id);
+        self.remove(id)?.item(id).inspect(|item| self.index.rest(*item))
     }
 
     /// All documents: first those kept here, ordered by [`DocId`], then the others, in parts.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&DocId, &Held<D>)> {
         let rows = self.disk.iter().flat_map(|disk| {
-            self.index.resting_parts().flat_map(|part| disk.between(part.places()).unwrap_or_default())
+            self.index.resting_parts().flat_map(|part| disk.between("", part.places()).unwrap_or_default())
         });
         self.here.iter().chain(rows.filter_map(|row| self.other(row)))
     }
@@ -205,7 +205,7 @@ impl<D: Document> Docs<D> {
         let here = there.find(|(id, held)| held.item(id).as_ref() == Some(item)).map(|(id, _)| id.clone());
         here.or_else(|| {
             let disk = self.disk.as_ref().filter(|_| self.index.rests_near(place))?;
-            let mut rows = disk.between(place..=place).unwrap_or_default().into_iter();
+            let mut rows = disk.between("", place..=place).unwrap_or_default().into_iter();
             let row = rows.find(|row| catalogue::item(row).as_ref() == Some(item))?;
             self.other(row).map(|(id, _)| id.clone())
         })
@@ -239,17 +239,31 @@ impl<D: Document> Docs<D> {
         part.index
     }
 
-    /// Starts an index of the documents within an interest, with everything kept here, and as much of the disk as can
-    /// be looked up at once.
+    /// Starts an index of the documents within an interest: with the totals that the disk keeps for its prefixes; for
+    /// the other ones with everything kept here, and as much of the disk as can be looked up at once.
     pub(crate) fn begin_part(&self, interest: &Interest) -> Part {
         let mut part = Part { index: Index::default(), rest: vec![], after: String::new() };
-        let named = interest.names.iter().filter_map(|doc| self.find(doc));
-        let items = named.chain(self.here_within(interest)).filter_map(|(doc, held)| held.item(doc));
-        items.for_each(|item| part.index.set(item));
-        if self.index.resting() > 0 {
-            part.rest.clone_from(&interest.prefixes);
-            self.look_further(&mut part);
+        let disk = self.disk.as_ref().filter(|_| self.index.resting() > 0);
+        for prefix in interest.outermost() {
+            let mut listed = self.here_beginning(prefix);
+            if let Some(disk) = disk {
+                let unsettled = listed.iter().filter(|(_, held)| !held.is_settled());
+                let unsettled: Vec<&DocId> = unsettled.map(|(doc, _)| *doc).collect();
+                if let Ok(Some(totals)) = disk.totals(prefix, &unsettled) {
+                    part.index.let_rest(prefix, disk);
+                    part.index.rest_parts(totals);
+                    listed.retain(|(_, held)| !held.is_settled());
+                } else {
+                    part.rest.push(prefix.to_owned());
+                }
+            }
+            listed.into_iter().filter_map(|(doc, held)| held.item(doc)).for_each(|item| part.index.set(item));
         }
+        for doc in &interest.names {
+            let item = self.get(doc).and_then(|held| held.item(doc)).filter(|_| !part.index.may_rest(doc));
+            item.into_iter().for_each(|item| part.index.set(item));
+        }
+        self.look_further(&mut part);
         part
     }
 
@@ -312,6 +326,30 @@ impl Part {
     /// Whether nothing is left to be looked up.
     pub(crate) fn is_whole(&self) -> bool {
         self.rest.is_empty()
+    }
+
+    /// How many documents take memory in it.
+    pub(crate) fn listed(&self) -> usize {
+        self.index.len() - self.index.resting()
+    }
+
+    /// One of its documents has changed; `None` if it was or is without content.
+    pub(crate) fn change(&mut self, doc: &DocId, old: Option<Item>, new: Option<Item>) {
+        if let Some(old) = old.filter(|old| self.index.may_rest(doc) && !self.index.lists(old)) {
+            self.index.wake(old);
+        }
+        match (old, new) {
+            (_, Some(new)) => self.index.set(new),
+            (Some(old), None) => self.index.remove(old),
+            (None, None) => {}
+        }
+    }
+
+    /// One of its documents is only on disk from now on.
+    pub(crate) fn rest(&mut self, doc: &DocId, item: Item) {
+        if self.index.may_rest(doc) && self.index.lists(&item) {
+            self.index.rest(item);
+        }
     }
 }
 

@@ -237,6 +237,16 @@ impl<D: Document> Held<D> {
         matches!(self.body, Body::Parked(_))
     }
 
+    /// Whether the disk certainly has it just as it is here.
+    pub(crate) fn is_settled(&self) -> bool {
+        match &self.body {
+            // What was durable of a deleted document may have been of the one that it replaced.
+            Body::Live(live) => self.kind != Kind::DELETED && live.durable.covers(live.doc.version()),
+            Body::Parked(_) => true,
+            Body::Coming(_) => false,
+        }
+    }
+
     /// Whether it is not here now but will arrive.
     pub(crate) fn is_coming(&self) -> bool {
         matches!(self.body, Body::Coming(_))

@@ -88,6 +88,20 @@ impl Interest {
         Interest { prefixes: prefixes.cloned().collect(), names: names.cloned().collect() }.sorted()
     }
 
+    /// Its prefixes without those that start with another one, in order: no document has two of these.
+    ///
+    /// ```
+    /// use crdt::sync::Interest;
+    /// let prefixes = ["notes/ada/", "todo/", "notes/"].map(String::from).to_vec();
+    /// assert_eq!(Interest { prefixes, names: vec![] }.outermost(), ["notes/", "todo/"]);
+    /// ```
+    pub fn outermost(&self) -> Vec<&str> {
+        let mut prefixes: Vec<&str> = self.prefixes.iter().map(String::as_str).collect();
+        prefixes.sort_unstable();
+        prefixes.dedup_by(|later, outer| later.starts_with(*outer));
+        prefixes
+    }
+
     /// The part of it that another interest does not include.
     pub(crate) fn beyond(&self, other: &Interest) -> Interest {
         let begins = |prefix: &&String| !other.prefixes.iter().any(|own| prefix.starts_with(own.as_str()));

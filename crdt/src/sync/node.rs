@@ -214,7 +214,7 @@ impl<D: Document> Node<D> {
     pub(crate) fn unlist(&mut self, id: &DocId) {
         self.docs.take_in(id);
         let Some(item) = self.item(id).filter(|item| self.docs.index.take(*item)) else { return };
-        self.share(id, |index| index.remove(item));
+        self.share(id, Some(item), None);
         if let Some(sketch) = &mut self.sketch {
             sketch.remove(item);
         }
@@ -224,7 +224,7 @@ impl<D: Document> Node<D> {
     fn list(&mut self, id: &DocId) {
         let Some(item) = self.item(id) else { return };
         let old = self.docs.index.replace(item);
-        self.share(id, |index| index.set(item));
+        self.share(id, old, Some(item));
         if let Some(sketch) = &mut self.sketch {
             old.into_iter().for_each(|old| sketch.remove(old));
             sketch.add(item);

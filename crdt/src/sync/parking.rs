@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::sync::held::Held;
 use crate::sync::node::Node;
 use crate::sync::reconcile::Total;
+use crate::sync::sketch::Sketch;
 use crate::sync::{Catalogue, DocId, Document, Kind, LinkId, MAX_LOOKS, Millis, Output};
 use crate::version::VersionVector;
 
@@ -26,7 +27,7 @@ impl<D: Document> Node<D> {
     /// Parks the least recently used documents while those in memory take too much. A document that was used since
     /// the last check is skipped once.
     pub(crate) fn park_idle(&mut self, now: Millis) {
-        self.docs.settle(self.ring.len());
+        self.docs.settle(self.ring.len(), |doc, item| self.shared.rest(doc, item));
         self.spared.take_if(|spared| spared.until <= now);
         for _ in 0..MAX_LOOKS.min(self.ring.len()) {
             let spared = self.spared.as_ref().map_or(0, |spared| spared.memory);
@@ -89,7 +90,7 @@ impl<D: Document> Node<D> {
     /// #     fn find(&self, _: &DocId) -> std::io::Result<Option<Entry>> {
     /// #         Ok(None)
     /// #     }
-    /// #     fn between(&self, _: std::ops::RangeInclusive<u64>) -> std::io::Result<Vec<Entry>> {
+    /// #     fn between(&self, _: &str, _: std::ops::RangeInclusive<u64>) -> std::io::Result<Vec<Entry>> {
     /// #         Ok(vec![])
     /// #     }
     /// #     fn beginning(&self, _: &str, _: &str) -> std::io::Result<Page> {
@@ -139,8 +140,9 @@ impl<D: Document> Node<D> {
     }
 
     /// Does the same as [`park`](Self::park) for all documents of the [`Catalogue`] at once, from the total of each
-    /// [part](DocId::part), so that starting costs the same however many there are. Not for a node that carries only
-    /// some of them, nor for a member of a [fleet](crate::sync::Config::fleet): its sketches need each document.
+    /// [part](DocId::part), so that starting costs the same however many there are. The totals must be of the
+    /// documents that the node carries. A member of a [fleet](crate::sync::Config::fleet) also needs the `sketch` of these
+    /// documents; without one of its fleet, it compares by ranges, as other nodes do.
     ///
     /// ```
     /// # use std::io;
@@ -154,7 +156,7 @@ impl<D: Document> Node<D> {
     /// #     fn find(&self, doc: &DocId) -> io::Result<Option<Entry>> {
     /// #         Ok(Some(self.0.clone()).filter(|row| row.0 == *doc))
     /// #     }
-    /// #     fn between(&self, places: std::ops::RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
+    /// #     fn between(&self, _: &str, places: std::ops::RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
     /// #         Ok(Some(self.0.clone()).into_iter().filter(|row| places.contains(&row.0.place())).collect())
     /// #     }
     /// #     fn beginning(&self, _: &str, _: &str) -> io::Result<Page> {
@@ -168,12 +170,13 @@ impl<D: Document> Node<D> {
     ///
     /// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
     /// node.set_catalogue(std::sync::Arc::new(Disk((note.clone(), Kind::DOC, version.clone()))));
-    /// node.park_all([(note.part(), total)]);
+    /// node.park_all([(note.part(), total)], None);
     /// assert_eq!((node.written(), node.version(&note)), (1, Some(&version)));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
-    pub fn park_all(&mut self, totals: impl IntoIterator<Item = (u64, Total)>) {
-        totals.into_iter().for_each(|(part, total)| self.docs.index.rest_part(part, total));
+    pub fn park_all(&mut self, totals: impl IntoIterator<Item = (u64, Total)>, sketch: Option<Sketch>) {
+        self.docs.index.rest_parts(totals);
+        self.sketch = sketch.filter(|sketch| Some(sketch.fleet()) == self.config.fleet);
     }
 
     /// Whether the names of this many more documents can be kept in memory; others are looked up in the

@@ -16,7 +16,6 @@
 mod rehearse;
 mod trie;
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -310,9 +309,18 @@ impl Index {
         self.root.remove(&item, 0)
     }
 
-    /// From now on, documents can [rest](Self::rest) on this disk.
-    pub(crate) fn set_catalogue(&mut self, disk: Arc<dyn Catalogue>) {
-        self.resting = Some(Resting { disk, parts: BTreeMap::new(), all: Total::default() });
+    /// From now on, documents whose names start with `prefix` can [rest](Self::rest) on this disk. No prefix may
+    /// start with another one.
+    pub(crate) fn let_rest(&mut self, prefix: &str, disk: &Arc<dyn Catalogue>) {
+        let (prefixes, parts, all) = Default::default();
+        let resting = self.resting.get_or_insert(Resting { disk: disk.clone(), prefixes, parts, all });
+        resting.prefixes.push(prefix.to_owned());
+    }
+
+    /// Whether a document can rest.
+    pub(crate) fn may_rest(&self, doc: &DocId) -> bool {
+        let mut prefixes = self.resting.iter().flat_map(|resting| &resting.prefixes);
+        prefixes.any(|prefix| doc.as_str().starts_with(prefix.as_str()))
     }
 
     /// The parts that contain resting documents.
@@ -342,9 +350,16 @@ impl Index {
         self.resting.iter_mut().for_each(|resting| resting.add(&item));
     }
 
-    /// All documents of a part are only on disk.
-    pub(crate) fn rest_part(&mut self, part: u64, total: Total) {
-        self.resting.iter_mut().for_each(|resting| resting.add_part(part, total));
+    /// Adds documents that are only on disk, by the totals of their parts.
+    pub(crate) fn rest_parts(&mut self, totals: impl IntoIterator<Item = (u64, Total)>) {
+        if let Some(resting) = &mut self.resting {
+            totals.into_iter().for_each(|(part, total)| resting.add_part(part, total));
+        }
+    }
+
+    /// Whether a document is listed by itself, and does not rest.
+    pub(crate) fn lists(&self, item: &Item) -> bool {
+        self.root.has(item.key)
     }
 
     /// A document is no longer only on disk.
@@ -663,7 +678,7 @@ mod tests {
         fn find(&self, doc: &DocId) -> std::io::Result<Option<catalogue::Entry>> {
             Ok(self.0.iter().find(|row| row.0 == *doc).cloned())
         }
-        fn between(&self, places: RangeInclusive<u64>) -> std::io::Result<Vec<catalogue::Entry>> {
+        fn between(&self, _: &str, places: RangeInclusive<u64>) -> std::io::Result<Vec<catalogue::Entry>> {
             Ok(self.0.iter().filter(|row| places.contains(&row.0.place())).cloned().collect())
         }
         fn beginning(&self, prefix: &str, _: &str) -> std::io::Result<catalogue::Page> {
@@ -727,7 +742,7 @@ mod tests {
             let items: Vec<Item> = disk.0.iter().filter_map(catalogue::item).collect();
             let (mut here, mut there) = (Index::default(), Index::default());
             items.iter().for_each(|item| here.set(*item));
-            there.set_catalogue(Arc::new(disk));
+            there.let_rest("", &(Arc::new(disk) as Arc<dyn Catalogue>));
             items.iter().for_each(|item| there.rest(*item));
             items.iter().take(woken).for_each(|item| there.wake(*item));
             prop_assert_eq!((here.len(), here.fingerprint()), (there.len(), there.fingerprint()));

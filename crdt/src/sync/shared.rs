@@ -5,8 +5,9 @@
 //! mentions documents that the other does not want. Many clients want the same, so an index belongs to an interest,
 //! not to a link, and is updated with each edit.
 //!
-//! For a million documents on disk, an index is built in steps, with each [`Input::Wake`](super::Input::Wake), so
-//! that others can continue in between. Until it is complete, it is not used, and what the peer reports waits.
+//! Of documents on disk an index has only the [totals](super::Catalogue::totals). For a prefix without totals they
+//! are listed in steps, with each [`Input::Wake`](super::Input::Wake), so that others can continue in between. Until
+//! such an index is complete, it is not used, and what the peer reports waits.
 
 use std::collections::VecDeque;
 
@@ -14,7 +15,7 @@ use crate::sync::docs::Part;
 use crate::sync::frame::Frame;
 use crate::sync::link::Link;
 use crate::sync::node::Node;
-use crate::sync::reconcile::Index;
+use crate::sync::reconcile::{Index, Item};
 use crate::sync::{DocId, Document, Interest, LinkId, Millis, Role};
 
 /// The maximum number of interests with an index, because each edit checks all of them,
@@ -39,7 +40,7 @@ impl Shared {
         let entry = at.and_then(|at| self.0.remove(at));
         self.0.push_back(entry.unwrap_or_else(|| (interest.clone(), make())));
         let listed =
-            |all: &VecDeque<(Interest, Part)>| all.iter().map(|(_, part)| part.index.len()).sum::<usize>();
+            |all: &VecDeque<(Interest, Part)>| all.iter().map(|(_, part)| part.listed()).sum::<usize>();
         while self.0.len() > MOST || self.0.len() > 1 && listed(&self.0) > TIMES * docs {
             // Somebody is waiting for an incomplete one, and would not ask again soon.
             let before = self.0.len() - 1;
@@ -53,6 +54,16 @@ impl Shared {
     /// This node wants something else now.
     pub(crate) fn clear(&mut self) {
         self.0.clear();
+    }
+
+    /// The indexes that contain a document.
+    fn around(&mut self, doc: &DocId) -> impl Iterator<Item = &mut Part> {
+        self.0.iter_mut().filter(|(interest, _)| interest.includes(doc)).map(|(_, part)| part)
+    }
+
+    /// A document is only on disk from now on.
+    pub(crate) fn rest(&mut self, doc: &DocId, item: Item) {
+        self.around(doc).for_each(|part| part.rest(doc, item));
     }
 
     /// Whether something is still to be looked up.
@@ -153,10 +164,9 @@ impl<D: Document> Node<D> {
     }
 
     /// Updates the indexes that contain a document after it changed.
-    pub(crate) fn share(&mut self, doc: &DocId, change: impl Fn(&mut Index)) {
+    pub(crate) fn share(&mut self, doc: &DocId, old: Option<Item>, new: Option<Item>) {
         if !self.shared.0.is_empty() && self.config.interest.includes(doc) {
-            let within = self.shared.0.iter_mut().filter(|(interest, _)| interest.includes(doc));
-            within.for_each(|(_, part)| change(&mut part.index));
+            self.shared.around(doc).for_each(|part| part.change(doc, old, new));
         }
     }
 }
@@ -171,7 +181,7 @@ mod tests {
     use crate::doc::AnyDoc;
     use crate::sync::frame::Digest;
     use crate::sync::hostile::met;
-    use crate::sync::reconcile::{Item, Total, VersionHash};
+    use crate::sync::reconcile::{Total, VersionHash};
     use crate::sync::{Catalogue, Entry, Input, Kind, Page};
 
     /// A disk with many documents that returns one at a time.
@@ -182,7 +192,7 @@ mod tests {
         fn find(&self, _: &DocId) -> io::Result<Option<Entry>> {
             Ok(None)
         }
-        fn between(&self, _: std::ops::RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
+        fn between(&self, _: &str, _: std::ops::RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
             Ok(vec![])
         }
         fn beginning(&self, prefix: &str, after: &str) -> io::Result<Page> {
@@ -200,7 +210,7 @@ mod tests {
         node.set_catalogue(Arc::new(Slow));
         let (name, mut total): (DocId, _) = ("n".parse().unwrap(), Total::default());
         (0..100_000).for_each(|_| total.add(&Item::new(&name, Kind::DOC, VersionHash::default())));
-        node.park_all([(name.part(), total)]);
+        node.park_all([(name.part(), total)], None);
         let mut say = |frame: Frame| {
             node.handle(0, Input::Frame { link: LinkId(1), bytes: frame.to_bytes() });
             node.shared.0.len()

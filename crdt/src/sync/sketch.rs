@@ -25,7 +25,7 @@
 //! the mean square of the differences between two sides is the number of documents that differ (after Alon, Matias and
 //! Szegedy 1996). The last eight bits of the sums are enough. An [`Estimate`] is sent with the fingerprint.
 //!
-//! Both are updated with each change of a document; nothing is scanned when a link comes up. The hashes are keyed
+//! Both are updated with each change of a document, and can be stored; nothing is scanned. The hashes are keyed
 //! (SipHash-2-4) with the secret of the [`Fleet`], so that nobody who writes documents can choose names that spoil
 //! the cells.
 
@@ -263,7 +263,7 @@ impl Estimate {
 /// assert!(differ > 0.5 && differ < 2.0);
 /// assert_eq!(decode(Fleet::of("x"), &a.cells()[..16], &b.cells()[..16]).unwrap().len(), 1);
 /// ```
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Sketch {
     fleet: Fleet,
     cells: Vec<Cell>,
@@ -348,6 +348,37 @@ impl Sketch {
     /// Tells the other side how many items differ.
     pub fn estimate(&self) -> Estimate {
         Estimate(self.sums)
+    }
+
+    /// Its 96 KiB for a store: the key of the fleet, the estimate and the cells, all big-endian. Not for peers.
+    ///
+    /// ```
+    /// # use crdt::sync::Fleet;
+    /// # use crdt::sync::sketch::Sketch;
+    /// let sketch = Sketch::new(Fleet::of("secret"));
+    /// assert_eq!(Sketch::from_bytes(&sketch.to_bytes())?, sketch);
+    /// assert!(Sketch::from_bytes(&sketch.to_bytes()[1..]).is_err());
+    /// # Ok::<(), crdt::codec::DecodeError>(())
+    /// ```
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mut w = Writer::with_capacity(size_of::<Fleet>() + SUMS + CELLS * size_of::<Cell>());
+        w.raw(self.fleet.0.map(u64::to_be_bytes).as_flattened());
+        self.estimate().write(&mut w);
+        self.cells.iter().for_each(|cell| cell.write(&mut w));
+        w.into_body()
+    }
+
+    /// Reads what [`to_bytes`](Self::to_bytes) wrote.
+    ///
+    /// # Errors
+    /// For all other bytes.
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let (mut r, mut key) = (Reader::new(bytes, &[]), [[0; 8]; 2]);
+        key.as_flattened_mut().copy_from_slice(r.raw(size_of::<Fleet>())?);
+        let Estimate(sums) = Estimate::read(&mut r)?;
+        let cells = (0..CELLS).map(|_| Cell::read(&mut r)).collect::<Result<_, _>>()?;
+        r.end()?;
+        Ok(Sketch { fleet: Fleet(key.map(u64::from_be_bytes)), cells, sums })
     }
 }
 

@@ -1,6 +1,7 @@
 //! What two pay that meet, or meet again: for what differs, found by a cursor, in cells, or by ranges.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
 use crdt::doc::AnyDoc;
 use crdt::sync::{
@@ -259,14 +260,15 @@ fn of_an_app_that_has_all_nothing_is_known_of_each_document() {
 /// A daemon that has few names in memory looks up what an app wants in steps, and what the app says meanwhile is not lost.
 #[test]
 fn what_an_app_wants_is_looked_up_in_steps() {
-    for parked in [false, true] {
+    // The disk has totals for a folder, and none for the other prefix.
+    for (parked, prefix) in [(false, "app/"), (true, "app/"), (true, "app")] {
         let mut net = Net::new();
         net.cache = if parked { 1 } else { usize::MAX };
         net.add(Role::Daemon, Interest::everything());
         (0..200).for_each(|doc| net.edit(0, &format!("app/{doc}"), b"x"));
         (0..200).for_each(|doc| net.edit(0, &format!("other/{doc}"), b"x"));
         net.crash(0, 0);
-        let part = Interest { prefixes: vec!["app/".into()], names: vec![] };
+        let part = Interest { prefixes: vec![prefix.into()], names: vec![] };
         let app = net.add(Role::Client, part.clone());
         // So many that it waits for the daemon to begin.
         (0..40).for_each(|doc| net.edit(app, &format!("app/new/{doc}"), b"x"));
@@ -287,6 +289,38 @@ fn what_an_app_wants_is_looked_up_in_steps() {
         net.drain(app);
         net.run(5_000);
         assert_eq!(net.peers[app].node.fingerprint(), net.peers[0].node.fingerprint());
+    }
+}
+
+/// A daemon went through all names of a namespace when a link that shares only this came up.
+#[test]
+fn a_link_that_shares_a_namespace_comes_up_without_a_look_at_each_document() {
+    let names = |prefixes: &[&str]| prefixes.iter().map(|prefix| prefix.to_string()).collect();
+    let parts = [
+        Interest { prefixes: names(&["app/"]), names: vec![] },
+        Interest { prefixes: names(&["app/1", "app/", "some/"]), names: vec!["app/7".parse().unwrap()] },
+    ];
+    for (role, part) in [Role::Daemon, Role::Client].into_iter().zip(parts) {
+        let mut net = Net::parking_daemons(1, &[]);
+        for (folder, docs) in [("app", 1_000), ("some", 50), ("other", 200)] {
+            (0..docs).for_each(|doc| net.edit(0, &format!("{folder}/{doc}"), b"x"));
+        }
+        let peer = net.add(role, part.clone());
+        let wire = net.connect(peer, 0, 5);
+        net.run(5_000);
+        for changed in [0, 2] {
+            net.cut(wire);
+            net.crash(0, 0);
+            (0..changed).for_each(|side| net.edit(side, &format!("app/{side}"), b"y"));
+            net.peers[0].disk.given.store(0, Ordering::Relaxed);
+            net.heal(wire);
+            net.run(60_000);
+            let given = net.peers[0].disk.given.load(Ordering::Relaxed);
+            assert!(given < 5 + 25 * changed, "{role:?}: {given} looked up for {changed} that differ");
+            let here = net.peers[0].node.index_of(&part);
+            assert_eq!(here.fingerprint(), net.peers[peer].node.fingerprint());
+            assert!(here.len() >= 1_000);
+        }
     }
 }
 
@@ -350,7 +384,7 @@ fn many_apps_that_come_at_once_all_get_what_they_want() {
     net.crash(0, 0);
     let apps: Vec<usize> = (0..60)
         .map(|app| {
-            let prefixes = vec!["all/".into(), format!("{app}/")];
+            let prefixes = vec!["all".into(), format!("{app}/")];
             net.add(Role::Client, Interest { prefixes, names: vec![] })
         })
         .collect();

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::ops::RangeInclusive;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use crdt::sync::reconcile::{Item, Total, VersionHash};
+use crdt::sync::sketch::Sketch;
 use crdt::sync::{
     Access, Catalogue, Config, DocId, Document, Entry, Fleet, Input, Interest, Kind, LinkId, Millis, Node,
     OpenError, Output, Page, Role,
@@ -16,7 +18,7 @@ use super::toy::Toy;
 
 pub(crate) struct Peer {
     pub(crate) node: Node<Toy>,
-    disk: Disk,
+    pub(crate) disk: Disk,
     pub(crate) outputs: Vec<Output>,
     incarnation: u128,
     role: Role,
@@ -27,43 +29,71 @@ pub(crate) struct Peer {
 
 /// What a node has stored of each document.
 #[derive(Clone, Debug, Default)]
-struct Disk(Arc<Mutex<BTreeMap<DocId, Vec<Delta>>>>);
+pub(crate) struct Disk {
+    rows: Arc<Mutex<BTreeMap<DocId, Vec<Delta>>>>,
+    /// How many entries it has given to its node.
+    pub(crate) given: Arc<AtomicUsize>,
+}
 
 impl Disk {
     fn rows(&self) -> MutexGuard<'_, BTreeMap<DocId, Vec<Delta>>> {
-        self.0.lock().unwrap()
+        self.rows.lock().unwrap()
     }
 
     fn read(&self, doc: &DocId, author: ReplicaId) -> Toy {
         Toy::load(author, self.rows().get(doc).map(Vec::as_slice).unwrap_or_default())
     }
 
-    fn entries(&self, which: impl Fn(&DocId) -> bool) -> io::Result<Vec<Entry>> {
+    fn entries(&self, which: impl Fn(&DocId) -> bool) -> Vec<Entry> {
         let docs: Vec<DocId> = self.rows().keys().filter(|doc| which(doc)).cloned().collect();
         let entry = |doc: DocId| {
             let toy = self.read(&doc, ReplicaId::MIN);
             (doc, toy.kind(), toy.version().clone())
         };
-        Ok(docs.into_iter().map(entry).filter(|(_, _, version)| !version.is_empty()).collect())
+        docs.into_iter().map(entry).filter(|(_, _, version)| !version.is_empty()).collect()
+    }
+
+    fn give(&self, entries: Vec<Entry>) -> Vec<Entry> {
+        self.given.fetch_add(entries.len(), Ordering::Relaxed);
+        entries
+    }
+
+    /// The items of documents, each with its part.
+    fn items(&self, which: impl Fn(&DocId) -> bool) -> Vec<(u64, Item)> {
+        let item =
+            |(doc, kind, version): Entry| (doc.part(), Item::new(&doc, kind, VersionHash::of(&version)));
+        self.entries(which).into_iter().map(item).collect()
+    }
+
+    fn sum(&self, which: impl Fn(&DocId) -> bool) -> Vec<(u64, Total)> {
+        let mut totals: BTreeMap<u64, Total> = BTreeMap::new();
+        self.items(which).iter().for_each(|(part, item)| totals.entry(*part).or_default().add(item));
+        totals.into_iter().collect()
     }
 }
 
 impl Catalogue for Disk {
     fn find(&self, doc: &DocId) -> io::Result<Option<Entry>> {
-        Ok(self.entries(|other| other == doc)?.pop())
+        Ok(self.give(self.entries(|other| other == doc)).pop())
     }
 
-    fn between(&self, places: RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
-        self.entries(|doc| places.contains(&doc.place()))
+    fn between(&self, prefix: &str, places: RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
+        Ok(self.give(self.entries(|doc| doc.as_str().starts_with(prefix) && places.contains(&doc.place()))))
     }
 
     fn beginning(&self, prefix: &str, after: &str) -> io::Result<Page> {
-        let mut docs = self.entries(|doc| doc.as_str().starts_with(prefix) && doc.as_str() > after)?;
+        let mut docs = self.entries(|doc| doc.as_str().starts_with(prefix) && doc.as_str() > after);
         docs.sort_by(|(a, ..), (b, ..)| a.as_str().cmp(b.as_str()));
         let more = docs.len() > PAGE;
         docs.truncate(PAGE);
         let last = docs.last().filter(|_| more).map(|(doc, ..)| doc.to_string());
-        Ok((docs, last))
+        Ok((self.give(docs), last))
+    }
+
+    /// Only of folders and one other prefix: interests have both kinds of prefixes.
+    fn totals(&self, prefix: &str, but: &[&DocId]) -> io::Result<Option<Vec<(u64, Total)>>> {
+        let is_kept = prefix.ends_with('/') || prefix == "a";
+        Ok(is_kept.then(|| self.sum(|doc| doc.as_str().starts_with(prefix) && !but.contains(&doc))))
     }
 }
 
@@ -275,22 +305,23 @@ impl Net {
         if parks && peer.role == Role::Daemon {
             peer.node.set_catalogue(Arc::new(peer.disk.clone()));
         }
-        // Every other time from what a store may have kept of them, where a sketch need not see each.
-        let by_totals =
-            parks && peer.role == Role::Daemon && self.fleet.is_none() && peer.incarnation % 2 == 1;
-        let mut totals: BTreeMap<u64, Total> = BTreeMap::new();
-        for doc in docs {
-            let toy = peer.disk.read(&doc, me);
-            if by_totals && !toy.version().is_empty() {
-                let item = Item::new(&doc, toy.kind(), VersionHash::of(toy.version()));
-                totals.entry(doc.part()).or_default().add(&item);
-            } else if parks {
-                peer.node.park(doc, toy.kind(), toy.version().clone());
-            } else {
-                peer.node.load(doc, toy);
+        // Every other time from the sums that a store keeps.
+        if parks && peer.role == Role::Daemon && peer.incarnation % 2 == 1 {
+            let mut sketch = self.fleet.map(Sketch::new);
+            for (_, item) in peer.disk.items(|_| true) {
+                sketch.iter_mut().for_each(|sketch| sketch.add(item));
+            }
+            peer.node.park_all(peer.disk.sum(|_| true), sketch);
+        } else {
+            for doc in docs {
+                let toy = peer.disk.read(&doc, me);
+                if parks {
+                    peer.node.park(doc, toy.kind(), toy.version().clone());
+                } else {
+                    peer.node.load(doc, toy);
+                }
             }
         }
-        peer.node.park_all(totals);
         wires.into_iter().for_each(|w| self.heal(w));
     }
 

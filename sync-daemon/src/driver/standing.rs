@@ -67,7 +67,7 @@ impl Driver {
     /// For a client: whether these events are on the disk of a daemon. One that has confirmed its own edits may be gone since.
     pub(crate) fn is_confirmed(&self, doc: &DocId, version: &VersionVector) -> bool {
         let own = self.node.config().id;
-        let confirmed = self.elsewhere.get(doc).map_or(0, |version| version.get(own));
+        let confirmed = self.outbox.elsewhere(doc).map_or(0, |version| version.get(own));
         let left = version.iter().filter(|(author, seq)| *author != own || *seq > confirmed);
         let left: VersionVector = left.collect();
         let covers = |safe: &VersionVector| safe.covers(&left);
@@ -117,10 +117,10 @@ impl Driver {
         all &= !links.iter().any(|link| self.node.lacks(*link));
         let (mut unsynced, mut stranded, mut undurable) = (0, 0, 0);
         for (name, _, version) in self.node.versions() {
-            let lacking = |have: &VersionVector| version.since(have).map(|span| span.len()).sum::<u64>();
+            let lacking = |have: &VersionVector| self.outbox.edits(name, version, have);
             let known = links.iter().filter_map(|link| self.node.peer_version(*link, name));
             let theirs = links.iter().filter_map(|link| self.node.peer_durable(*link, name));
-            let theirs = joined(theirs.chain(self.elsewhere.get(name)));
+            let theirs = joined(theirs.chain(self.outbox.elsewhere(name)));
             let waits = lacking(&joined(known.chain([&theirs])));
             unsynced += waits;
             stranded += if waits > 0 && self.is_stranded(name, true) { waits } else { 0 };

@@ -15,7 +15,7 @@ use super::mover::Job;
 use super::*;
 
 fn named(n: usize) -> DocId {
-    ["a", "b", "c"][n].parse().unwrap()
+    ["a", "in/b", "in/c"][n].parse().unwrap()
 }
 
 /// For each document, what was reported durable, and everything ever written.
@@ -80,8 +80,10 @@ impl Live {
         self.ledger.written.entry(id.clone()).or_default().merge(doc.version());
         let delta = Arc::new(doc.delta_since(&before));
         if self.rng.u8(0..8) == 0 {
-            let delta = Arc::new(table::without_content(&before));
-            self.held.push(Record { doc: id.clone(), kind: ELSEWHERE, delta });
+            let mut notes = Notes::default();
+            notes.is_elsewhere(&before);
+            notes.edited(Dot::new(author, doc.version().get(author)));
+            self.held.push(Record { doc: id.clone(), kind: NOTES, delta: Arc::new(notes.to_delta()) });
         }
         self.held.push(Record { doc: id, kind: Kind::DOC, delta });
     }
@@ -146,12 +148,16 @@ fn live(disk: &Disk, ledger: &mut Ledger, round: u64, rng: &mut fastrand::Rng, s
     // One or a few commits fill half of the log.
     let log_bytes = rng.u64(200..4_000);
     let Ok((writer, mut mover)) = Writer::open(db, halves, log_bytes, shared) else { return false };
-    let mut check = |found: table::Found, elsewhere: VersionVector| {
+    let mut check = |found: table::Found, notes: Notes| {
         let (doc, _) = found.unwrap();
         let written = ledger.written.get(&doc).cloned().unwrap_or_default();
-        assert!(written.covers(&elsewhere), "{story}: others have edits of {doc} that nobody made");
+        assert!(written.covers(notes.elsewhere()), "{story}: others have edits of {doc} that nobody made");
     };
     if table::list(&mover.db, &mut check).is_err() {
+        return false;
+    }
+    // Now and then in a fleet: its sketches are larger than all else here.
+    if sums::sketches(&mover.db, (rng.u8(0..32) == 0).then(|| Fleet::of("fleet"))).is_err() {
         return false;
     }
     mover.step_bytes = rng.usize(300..10_000);

@@ -1,16 +1,17 @@
 //! Answers a lane's questions about documents that are not in memory: their versions, from the tables and the log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use crdt::VersionVector;
+use crdt::sync::reconcile::{Item, Total, VersionHash};
 use crdt::sync::{Catalogue, Config, DocId, Entry, Kind, Page};
-use redb::Database;
+use redb::{Database, ReadableDatabase};
 
-use super::table::{self, Found};
-use super::{Error, Shared, reading};
+use super::table::{self, Found, INDEX};
+use super::{Error, Shared, reading, sums};
 use crate::lanes::lane;
 
 /// The documents in the store that a lane serves.
@@ -72,9 +73,10 @@ impl Catalogue for Lookup {
         self.read(|| Ok(self.join(logged.into_iter().collect(), row)?.pop()))
     }
 
-    fn between(&self, places: RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
-        let logged = self.shared.logged_versions(self.lane, |doc| places.contains(&doc.place()));
-        self.read(|| self.join(logged, || table::between(&self.db, self.lane, places)))
+    fn between(&self, prefix: &str, places: RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
+        let there = |doc: &DocId| places.contains(&doc.place()) && doc.as_str().starts_with(prefix);
+        let logged = self.shared.logged_versions(self.lane, there);
+        self.read(|| self.join(logged, || table::between(&self.db, self.lane, prefix, places)))
     }
 
     fn beginning(&self, prefix: &str, after: &str) -> io::Result<Page> {
@@ -88,6 +90,35 @@ impl Catalogue for Lookup {
             Ok((self.join(logged, || Ok(rows))?, next))
         })
     }
+
+    fn totals(&self, prefix: &str, but: &[&DocId]) -> io::Result<Option<Vec<(u64, Total)>>> {
+        let inside = |doc: &DocId| lane(doc) == self.lane && doc.as_str().starts_with(prefix);
+        let (logged, but) =
+            (self.shared.logged_versions(self.lane, inside), BTreeSet::from_iter(but.iter().copied()));
+        // These do not count as they are in the tables.
+        let ill = self.shared.quarantined_names().into_iter().filter_map(|name| name.parse().ok());
+        let changed: BTreeSet<DocId> =
+            logged.keys().chain(but.iter().copied()).cloned().chain(ill.filter(inside)).collect();
+        let mut totals = None;
+        let take_out = || {
+            let (tx, mut rows) = (self.db.begin_read()?, Vec::new());
+            totals = sums::totals(&tx, prefix, self.lane)?;
+            let (Some(totals), index) = (&mut totals, tx.open_table(INDEX)?) else { return Ok(rows) };
+            for doc in &changed {
+                rows.extend(table::find_in(&index, doc.as_str())?);
+            }
+            for (doc, row) in rows.iter().flatten() {
+                row.item(doc).iter().for_each(|item| totals.entry(doc.part()).or_default().take(item));
+            }
+            Ok(rows)
+        };
+        let now = self.read(|| self.join(logged, take_out))?;
+        let Some(mut totals) = totals else { return Ok(None) };
+        for (doc, kind, version) in now.iter().filter(|(doc, ..)| !but.contains(doc)) {
+            totals.entry(doc.part()).or_default().add(&Item::new(doc, *kind, VersionHash::of(version)));
+        }
+        Ok(Some(totals.into_iter().filter(|(_, total)| total.count > 0).collect()))
+    }
 }
 
 #[cfg(test)]
@@ -95,7 +126,8 @@ mod tests {
     use std::time::Duration;
 
     use crdt::Replicated;
-    use crdt::sync::{Interest, Role};
+    use crdt::sync::sketch::Sketch;
+    use crdt::sync::{Fleet, Interest, Role};
 
     use super::super::tests::{committed, id, read, record};
     use super::super::{Listed, Record, Store};
@@ -112,10 +144,25 @@ mod tests {
         all
     }
 
+    /// The totals of a folder must be those of its documents, also without some of them. Returns whether there are any.
+    fn has_totals(store: &Store, config: &Config, folder: &str) -> bool {
+        (0..LANES).map(|lane| store.catalogue(lane, config)).all(|lane| {
+            let docs = lane.between(folder, 0..=u64::MAX).unwrap();
+            let (but, rest) = docs.split_at(docs.len() / 3);
+            let mut right = sums::Totals::new();
+            for (doc, kind, version) in rest {
+                right.entry(doc.part()).or_default().add(&Item::new(doc, *kind, VersionHash::of(version)));
+            }
+            let totals = lane.totals(folder, &but.iter().map(|entry| &entry.0).collect::<Vec<_>>()).unwrap();
+            totals.inspect(|totals| assert_eq!(*totals, Vec::from_iter(right), "{folder}")).is_some()
+        })
+    }
+
     /// What all lanes report together, asked in each way; it must equal the list at the next start.
     fn all(store: &Store, config: &Config) -> Vec<Entry> {
         let lanes: Vec<_> = (0..LANES).map(|lane| store.catalogue(lane, config)).collect();
-        let mut all: Vec<Entry> = lanes.iter().flat_map(|lane| lane.between(0..=u64::MAX).unwrap()).collect();
+        let mut all: Vec<Entry> =
+            lanes.iter().flat_map(|lane| lane.between("", 0..=u64::MAX).unwrap()).collect();
         let mut named: Vec<Entry> = lanes.iter().flat_map(beginning).collect();
         all.sort_by(|a, b| a.0.cmp(&b.0));
         named.sort_by(|a, b| a.0.cmp(&b.0));
@@ -124,7 +171,7 @@ mod tests {
             let found: Vec<Entry> = lanes.iter().filter_map(|lane| lane.find(&entry.0).unwrap()).collect();
             assert_eq!(found, std::slice::from_ref(entry));
             let place = entry.0.place();
-            let there = lanes.iter().flat_map(|lane| lane.between(place..=place).unwrap());
+            let there = lanes.iter().flat_map(|lane| lane.between(entry.0.as_str(), place..=place).unwrap());
             assert_eq!(there.collect::<Vec<_>>(), std::slice::from_ref(entry));
         }
         all
@@ -159,6 +206,8 @@ mod tests {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
             let found = all(&opened.store, &config);
+            assert!(has_totals(&opened.store, &config, "") && !has_totals(&opened.store, &config, "note"));
+            assert!(has_totals(&opened.store, &config, "notes/") || round == 0);
             assert!(
                 found.iter().map(|entry| &entry.2).eq(found
                     .iter()
@@ -185,10 +234,33 @@ mod tests {
         }
         let version: VersionVector = [(id(2), 1)].into_iter().collect();
         assert_eq!(all(&opened.store, &config)[0].2, version);
-        assert!(read(&opened.store, "d").await.is_some());
+        assert!(read(&opened.store, "d").await.is_some() && has_totals(&opened.store, &config, ""));
         let notes = Interest { prefixes: vec!["notes/".into()], names: vec![] };
         assert_eq!(all(&opened.store, &Config { interest: notes, ..config.clone() }), []);
         opened.store.shared.quarantine("d".into(), "as a test".into(), false);
         assert_eq!(all(&opened.store, &config), []);
+        assert!(has_totals(&opened.store, &config, ""));
+    }
+
+    /// A start in a fleet went through all documents to make its sketches.
+    #[tokio::test]
+    async fn sketches_are_kept_for_the_fleet_of_the_last_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let [ours, other] = ["ours", "other"].map(|secret| Some(Fleet::of(secret)));
+        let mut doc = crdt::Doc::new(id(1));
+        for (n, fleet) in (0..).zip([None, ours, ours, other, None, other, other]) {
+            let opened = Store::open(dir.path()).unwrap();
+            let mut right: Vec<Sketch> =
+                fleet.iter().flat_map(|fleet| vec![Sketch::new(*fleet); LANES]).collect();
+            for Listed { doc, kind, version, .. } in opened.docs() {
+                let item = Item::new(&doc, kind, VersionHash::of(&version));
+                right.get_mut(usize::from(lane(&doc))).into_iter().for_each(|sketch| sketch.add(item));
+            }
+            assert!(opened.store.sketches(fleet).unwrap() == right, "start {n}");
+            opened.store.keep(record(&mut doc, n)).await;
+            let name = format!("new/{n}").parse().unwrap();
+            opened.store.keep(Record { doc: name, ..record(&mut crdt::Doc::new(id(2)), n) }).await;
+            opened.close().await;
+        }
     }
 }

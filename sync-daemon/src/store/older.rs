@@ -54,14 +54,22 @@ fn in_format(dir: &Path, format: u64, rows: &[&str], halves: &[&str]) {
     if format < 5 {
         tx.delete_table(table::PIECES).unwrap();
         tx.delete_table(table::WHOLE).unwrap();
-        tx.delete_table(table::ELSEWHERE).unwrap();
+        tx.delete_table(notes::ELSEWHERE).unwrap();
     }
     if format < 6 {
         tx.delete_table(table::PLACES).unwrap();
     }
-    tx.delete_table(table::TOTALS).unwrap();
+    if format == 7 {
+        tx.open_table(table::TOTALS_7).unwrap().insert((0, 0), (1, 1)).unwrap();
+    } else {
+        tx.open_table(table::META).unwrap().remove(table::NUMBER).unwrap();
+    }
+    tx.delete_table(notes::EDITS).unwrap();
+    tx.delete_table(sums::FOLDERS).unwrap();
+    tx.delete_table(sums::SUMS).unwrap();
+    tx.delete_table(sums::SKETCHES).unwrap();
     tx.open_table(table::META).unwrap().insert("format", format).unwrap();
-    for row in rows.iter().chain(&[table::NUMBER]) {
+    for row in rows {
         tx.open_table(table::META).unwrap().remove(row).unwrap();
     }
     tx.commit().unwrap();
@@ -87,7 +95,7 @@ async fn a_store_of_the_second_format_opens() {
         opened.close().await;
     }
     let db = Database::open(dir.path().join("store.redb")).unwrap();
-    assert_eq!(format(&db), 7);
+    assert_eq!(format(&db), table::FORMAT);
     assert_eq!(table::row(&db, "d").unwrap().unwrap().deltas, 3);
 }
 
@@ -116,7 +124,7 @@ async fn a_store_of_the_third_format_opens() {
         opened.close().await;
     }
     let db = Database::open(copy.path().join("store.redb")).unwrap();
-    assert_eq!((format(&db), table::row(&db, "d").unwrap().unwrap().deltas), (7, 3));
+    assert_eq!((format(&db), table::row(&db, "d").unwrap().unwrap().deltas), (table::FORMAT, 3));
 }
 
 /// Earlier versions stored joined deltas among the others, and did not record what others have.
@@ -146,34 +154,43 @@ async fn a_store_of_the_fourth_format_opens() {
         let opened = Store::open(dir.path()).unwrap();
         assert_eq!(read(&opened.store, "d").await.unwrap().0.version(), doc.version());
         opened.store.keep(record(&mut doc, n)).await;
-        opened.store.keep_elsewhere("d".parse().unwrap(), doc.version()).await;
+        let mut notes = Notes::default();
+        notes.is_elsewhere(doc.version());
+        opened.store.keep_notes("d".parse().unwrap(), &notes).await;
         opened.close().await;
     }
     let again = Store::open(dir.path()).unwrap();
-    assert_eq!((&again.docs()[0].version, &again.docs()[0].elsewhere), (doc.version(), doc.version()));
+    assert_eq!((&again.docs()[0].version, again.docs()[0].notes.elsewhere()), (doc.version(), doc.version()));
     again.close().await;
-    assert_eq!(format(&Database::open(dir.path().join("store.redb")).unwrap()), 7);
+    assert_eq!(format(&Database::open(dir.path().join("store.redb")).unwrap()), table::FORMAT);
 }
 
-/// There were no totals: each start looked at all documents.
+/// There were no totals, and then only those of all documents together.
 #[tokio::test]
-async fn a_store_of_the_sixth_format_opens() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut docs: Vec<crdt::Doc> = (1..9).map(|n| crdt::Doc::new(id(n))).collect();
-    let mut write = async |n| {
-        let opened = Store::open(dir.path()).unwrap();
-        for doc in &mut docs {
-            let name = format!("notes/{n}/{}", doc.author()).parse().unwrap();
-            opened.store.keep(Record { doc: name, ..record(doc, n) }).await;
-        }
-        opened.close().await;
-    };
-    write(1).await;
-    in_format(dir.path(), 6, &[], &[]);
-    write(2).await;
-    let db = Database::open(dir.path().join("store.redb")).unwrap();
-    assert_eq!((format(&db), table::strays(&db).unwrap()), (7, 0));
-    assert_eq!(table::totals(&db, &[]).unwrap().values().map(|total| total.count).sum::<usize>(), 16);
+async fn stores_of_the_sixth_and_seventh_format_open() {
+    for older in [6, 7] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut docs: Vec<crdt::Doc> = (1..9).map(|n| crdt::Doc::new(id(n))).collect();
+        let mut write = async |n| {
+            let opened = Store::open(dir.path()).unwrap();
+            for doc in &mut docs {
+                let name = format!("notes/{n}/{}", doc.author()).parse().unwrap();
+                opened.store.keep(Record { doc: name, ..record(doc, n) }).await;
+            }
+            opened.close().await;
+        };
+        write(1).await;
+        in_format(dir.path(), older, &[], &[]);
+        write(2).await;
+        let db = Database::open(dir.path().join("store.redb")).unwrap();
+        assert_eq!((format(&db), table::strays(&db).unwrap()), (table::FORMAT, 0));
+        assert!(!table::names(&db).contains(&"totals".to_owned()));
+        let count = |folder| -> usize {
+            let totals = |lane| sums::totals(&db.begin_read().unwrap(), folder, lane).unwrap().unwrap();
+            (0..LANES as u8).flat_map(totals).map(|(_, total)| total.count).sum()
+        };
+        assert_eq!(["", "notes/", "notes/1/", "notes/2/"].map(count), [16, 16, 8, 8]);
+    }
 }
 
 /// What earlier versions took from others and stored is judged by the rules of their time: a document that is refused would begin anew.

@@ -5,11 +5,13 @@ use std::collections::btree_map::Entry;
 use std::ops::{Bound, RangeInclusive};
 
 use crdt::doc::AnyDoc;
-use crdt::sync::reconcile::{Item, Total, VersionHash};
+use crdt::sync::reconcile::{Item, VersionHash};
 use crdt::sync::{DocId, Document, Kind};
 use crdt::{Delta, ReplicaId, Replicated, Span, VersionVector};
 use redb::{Database, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 
+use super::notes::{self, Notes};
+use super::sums::{self, Sums};
 use super::{Error, Record, reading};
 use crate::lanes::lane;
 
@@ -21,15 +23,13 @@ const QUARANTINE: TableDefinition<'_, &str, &str> = TableDefinition::new("quaran
 pub(super) const PIECES: TableDefinition<'_, (u64, u64, u64), &[u8]> = TableDefinition::new("pieces");
 /// By document number: the valid turn of pieces, their number, and the last delta that they replace.
 pub(super) const WHOLE: TableDefinition<'_, u64, (u64, u64, u64)> = TableDefinition::new("whole");
-/// For a client, what others have of a document.
-pub(super) const ELSEWHERE: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("elsewhere");
 /// Format 1 had this instead of an index.
 pub(super) const DOCS_1: TableDefinition<'_, &str, (u64, u8)> = TableDefinition::new("docs");
 /// The names of all documents in the order in which peers compare them: by lane, and by [place](DocId::place).
 pub(super) const PLACES: TableDefinition<'_, (u8, u64, &str), ()> = TableDefinition::new("places");
-/// The total of the documents in each lane and [part](DocId::part), for comparing them with those of peers.
-pub(super) const TOTALS: TableDefinition<'_, (u8, u64), (u64, u128)> = TableDefinition::new("totals");
-const FORMAT: u64 = 7;
+/// Format 7 had this, the totals of all documents, instead of those of folders.
+pub(super) const TOTALS_7: TableDefinition<'_, (u8, u64), (u64, u128)> = TableDefinition::new("totals");
+pub(super) const FORMAT: u64 = 8;
 /// This format had an index, but no log yet.
 const WITHOUT_LOG: u64 = 2;
 /// This format had a log with one half.
@@ -62,7 +62,12 @@ const COMPACT_AFTER: u64 = 512;
 const UNKNOWN_KIND: &str = "unknown kind of document";
 
 /// An index row as stored: number, kind, next, deltas, first and tail bytes, version.
-type Value<'a> = (u64, u8, u64, u64, u64, u64, &'a [u8]);
+pub(super) type Value<'a> = (u64, u8, u64, u64, u64, u64, &'a [u8]);
+
+/// The index, in a transaction of either kind.
+pub(super) trait Index: ReadableTable<&'static str, Value<'static>> {}
+
+impl<T: ReadableTable<&'static str, Value<'static>>> Index for T {}
 
 /// A document's row in the index.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -94,7 +99,7 @@ impl Row {
     }
 
     /// The document's item in comparisons with peers, unless it has no events.
-    fn item(&self, doc: &DocId) -> Option<Item> {
+    pub(super) fn item(&self, doc: &DocId) -> Option<Item> {
         (!self.version.is_empty()).then(|| Item::new(doc, self.kind, VersionHash::of(&self.version)))
     }
 
@@ -138,7 +143,7 @@ pub(super) fn without_content(version: &VersionVector) -> Delta {
     Delta { spans: version.since(&VersionVector::new()).collect(), ..Delta::default() }
 }
 
-fn version_of(bytes: &[u8]) -> Result<VersionVector, Error> {
+pub(super) fn version_of(bytes: &[u8]) -> Result<VersionVector, Error> {
     let delta = Delta::from_bytes(bytes)?;
     Ok(delta.spans.iter().map(|span| (span.replica, span.to)).collect())
 }
@@ -155,9 +160,6 @@ pub(super) struct Parts {
     /// The number of the last one.
     pub(super) last: u64,
 }
-
-/// By lane and part.
-pub(super) type Totals = BTreeMap<(u8, u64), Total>;
 
 /// The content of an index row, or the name and the reason if it is unreadable.
 pub(super) type Found = Result<(DocId, Row), (String, String)>;
@@ -184,9 +186,12 @@ pub(super) fn begin(db: &Database) -> Result<WriteTransaction, Error> {
     tx.open_table(QUARANTINE)?;
     tx.open_table(PIECES)?;
     tx.open_table(WHOLE)?;
-    tx.open_table(ELSEWHERE)?;
     tx.open_table(PLACES)?;
-    tx.open_table(TOTALS)?;
+    tx.open_table(notes::ELSEWHERE)?;
+    tx.open_table(notes::EDITS)?;
+    tx.open_table(sums::FOLDERS)?;
+    tx.open_table(sums::SUMS)?;
+    tx.open_table(sums::SKETCHES)?;
     Ok(tx)
 }
 
@@ -205,7 +210,7 @@ pub(super) fn prepare(db: &Database) -> Result<(), Error> {
     }
     if found.is_none() {
         name_format(&tx, None, FORMAT)?;
-        tx.open_table(META)?.insert(NUMBER, 0)?;
+        sum_up(&tx)?;
     }
     tx.commit()?;
     let Some(mut format) = found else { return Ok(()) };
@@ -216,7 +221,11 @@ pub(super) fn prepare(db: &Database) -> Result<(), Error> {
     if format <= WITHOUT_PLACES {
         list_places(db, format)?;
     }
-    sum_up(db)
+    let tx = begin(db)?;
+    tx.delete_table(TOTALS_7)?;
+    sum_up(&tx)?;
+    name_format(&tx, Some(WITHOUT_TOTALS), FORMAT)?;
+    Ok(tx.commit()?)
 }
 
 /// Records the store's new format, and the missing generations of the halves of the log.
@@ -255,41 +264,44 @@ fn list_places(db: &Database, format: u64) -> Result<(), Error> {
     }
 }
 
-/// Writes the totals of a store that had none, and the number for its next document, which each start used to search for.
-fn sum_up(db: &Database) -> Result<(), Error> {
-    let (totals, number) = count_up(&db.begin_read()?.open_table(INDEX)?)?;
-    let tx = begin(db)?;
-    for (part, total) in totals {
-        tx.open_table(TOTALS)?.insert(part, (total.count as u64, total.sum))?;
+/// Writes the sums of a store that has none, and the number for its next document.
+fn sum_up(tx: &WriteTransaction) -> Result<(), Error> {
+    let (index, mut meta, sums) = (tx.open_table(INDEX)?, tx.open_table(META)?, Sums::open(tx)?);
+    let mut number = meta.get(NUMBER)?.map_or(0, |number| number.value());
+    for entry in index.iter()? {
+        number = number.max(entry?.1.value().0 + 1);
     }
-    tx.open_table(META)?.insert(NUMBER, number)?;
-    name_format(&tx, Some(WITHOUT_TOTALS), FORMAT)?;
-    Ok(tx.commit()?)
+    meta.insert(NUMBER, number)?;
+    sums.recount(&index)
 }
 
-/// What [`TOTALS`] and [`NUMBER`] must be, computed from the documents.
-fn count_up(index: &impl ReadableTable<&'static str, Value<'static>>) -> Result<(Totals, u64), Error> {
-    let (mut totals, mut number) = (Totals::new(), 0);
-    for entry in index.iter()? {
+/// Visits the documents whose names begin with `prefix`. Those without events and unreadable ones have no item.
+pub(super) fn each_item(
+    index: &impl Index,
+    prefix: &str,
+    mut visit: impl FnMut(&DocId, Item) -> Result<(), Error>,
+) -> Result<(), Error> {
+    for entry in index.range(prefix..)? {
         let (name, row) = entry?;
-        number = number.max(row.value().0 + 1);
-        // Unreadable documents do not count.
+        if !name.value().starts_with(prefix) {
+            break;
+        }
         if let Ok((doc, row)) = found(name.value(), row.value()) {
-            let total = totals.entry(part_of(&doc)).or_default();
-            row.item(&doc).iter().for_each(|item| total.add(item));
+            row.item(&doc).map_or(Ok(()), |item| visit(&doc, item))?;
         }
     }
-    Ok((totals, number))
+    Ok(())
+}
+
+/// Whether so many names begin with `prefix`.
+pub(super) fn has_at_least(index: &impl Index, prefix: &str, names: usize) -> Result<bool, Error> {
+    let last = index.range(prefix..)?.nth(names - 1).transpose()?;
+    Ok(last.is_some_and(|(name, _)| name.value().starts_with(prefix)))
 }
 
 /// The document's key in [`PLACES`].
 fn place_of(doc: &DocId) -> (u8, u64, &str) {
     (lane(doc), doc.place(), doc.as_str())
-}
-
-/// The document's key in [`TOTALS`].
-fn part_of(doc: &DocId) -> (u8, u64) {
-    (lane(doc), doc.part())
 }
 
 /// Builds the index of a store in format 1, some documents in each transaction. Its format only changes with the last one.
@@ -353,40 +365,16 @@ pub(super) fn quarantined(db: &Database) -> Result<Vec<(String, String)>, Error>
     Ok(quarantined)
 }
 
-/// Lists all documents in a store, from the index alone, with what others have of them.
-pub(super) fn list(db: &Database, each: &mut dyn FnMut(Found, VersionVector)) -> Result<(), Error> {
+/// Lists all documents in a store, from the index alone, with the notes about them.
+pub(super) fn list(db: &Database, each: &mut dyn FnMut(Found, Notes)) -> Result<(), Error> {
     let tx = db.begin_read()?;
-    let mut elsewhere = BTreeMap::new();
-    for entry in tx.open_table(ELSEWHERE)?.iter()? {
-        let (name, version) = entry?;
-        elsewhere.insert(name.value().to_owned(), version_of(version.value()).unwrap_or_default());
-    }
+    let mut notes = notes::all(&tx)?;
     for entry in tx.open_table(INDEX)?.iter()? {
         let (name, value) = entry?;
         let name = name.value();
-        each(found(name, value.value()), elsewhere.remove(name).unwrap_or_default());
+        each(found(name, value.value()), notes.remove(name).unwrap_or_default());
     }
     Ok(())
-}
-
-/// The total of each lane and part, without some documents.
-pub(super) fn totals(db: &Database, but: &[String]) -> Result<Totals, Error> {
-    let mut totals = Totals::new();
-    for entry in db.begin_read()?.open_table(TOTALS)?.iter()? {
-        let (part, total) = entry?;
-        totals.insert(part.value(), read_total(total.value()));
-    }
-    for name in but {
-        if let Some(Ok((doc, row))) = find(db, name)? {
-            let total = totals.entry(part_of(&doc)).or_default();
-            row.item(&doc).iter().for_each(|item| total.take(item));
-        }
-    }
-    Ok(totals)
-}
-
-fn read_total((count, sum): (u64, u128)) -> Total {
-    Total { count: count as usize, sum }
 }
 
 /// The generations of the halves of the log.
@@ -443,17 +431,18 @@ pub(super) fn put<'a>(
     mut begins_anew: impl FnMut(&Record) -> bool,
 ) -> Result<Moved, Error> {
     let Moved { mut rows, mut unreadable, mut deleted } = Moved::default();
-    let mut elsewhere: BTreeMap<&DocId, VersionVector> = BTreeMap::new();
+    let mut notes: BTreeMap<&DocId, Notes> = BTreeMap::new();
+    let mut before: BTreeMap<&DocId, Item> = BTreeMap::new();
     let tx = begin(db)?;
     {
         let (mut index, mut deltas) = (tx.open_table(INDEX)?, tx.open_table(DELTAS)?);
         let (mut whole, mut places) = (tx.open_table(WHOLE)?, tx.open_table(PLACES)?);
-        let (mut parts, mut totals) = (tx.open_table(TOTALS)?, Totals::new());
-        let (mut known, mut quarantine) = (tx.open_table(ELSEWHERE)?, tx.open_table(QUARANTINE)?);
+        let (mut sums, mut noted) = (Sums::open(&tx)?, notes::Tables::open(&tx)?);
+        let mut quarantine = tx.open_table(QUARANTINE)?;
         let (mut meta, mut is_miscounted) = (tx.open_table(META)?, false);
         for record in records {
             if !record.is_content() {
-                elsewhere.entry(&record.doc).or_default().merge(&record.version());
+                notes.entry(&record.doc).or_default().add(&record.delta);
                 continue;
             }
             let row = match rows.entry(record.doc.clone()) {
@@ -474,15 +463,8 @@ pub(super) fn put<'a>(
                         }
                         found => found.and_then(Result::ok),
                     };
-                    let total = match totals.entry(part_of(&record.doc)) {
-                        Entry::Occupied(known) => known.into_mut(),
-                        Entry::Vacant(new) => {
-                            let known = parts.get(new.key())?.map(|total| read_total(total.value()));
-                            new.insert(known.unwrap_or_default())
-                        }
-                    };
-                    let before = found.as_ref().and_then(|row| row.item(&record.doc));
-                    before.iter().for_each(|item| total.take(item));
+                    let item = found.as_ref().and_then(|row| row.item(&record.doc));
+                    before.extend(item.map(|item| (&record.doc, item)));
                     if begins {
                         quarantine.remove(record.doc.as_str())?;
                     }
@@ -504,21 +486,11 @@ pub(super) fn put<'a>(
         }
         for (doc, row) in &rows {
             index.insert(doc.as_str(), row.value(&row.version_bytes()))?;
-            let total = totals.entry(part_of(doc)).or_default();
-            row.item(doc).iter().for_each(|item| total.add(item));
+            sums.change(doc, before.remove(doc), row.item(doc))?;
         }
-        if is_miscounted {
-            parts.retain(|_, _| false)?;
-            (totals, _) = count_up(&index)?;
-        }
-        for (part, total) in totals {
-            parts.insert(part, (total.count as u64, total.sum))?;
-        }
-        for (doc, mut version) in elsewhere {
-            if let Some(before) = known.get(doc.as_str())? {
-                version.merge(&version_of(before.value()).unwrap_or_default());
-            }
-            known.insert(doc.as_str(), &without_content(&version).to_bytes()[..])?;
+        if is_miscounted { sums.recount(&index) } else { sums.finish(&index) }?;
+        for (doc, notes) in notes {
+            noted.add(doc.as_str(), notes)?;
         }
         meta.insert(LOG, older)?;
         meta.insert(NEXT, next)?;
@@ -536,7 +508,11 @@ pub(super) fn conclude(db: &Database) -> Result<(), Error> {
 
 /// The index row of a document, if there is one.
 pub(super) fn find(db: &Database, name: &str) -> Result<Option<Found>, Error> {
-    Ok(db.begin_read()?.open_table(INDEX)?.get(name)?.map(|value| found(name, value.value())))
+    find_in(&db.begin_read()?.open_table(INDEX)?, name)
+}
+
+pub(super) fn find_in(index: &impl Index, name: &str) -> Result<Option<Found>, Error> {
+    Ok(index.get(name)?.map(|value| found(name, value.value())))
 }
 
 /// The same for a readable row: for tests.
@@ -550,8 +526,13 @@ pub(super) fn row_in(tx: &ReadTransaction, name: &str) -> Result<Option<Row>, Er
     tx.open_table(INDEX)?.get(name)?.map(|value| Row::read(value.value())).transpose()
 }
 
-/// The documents of a lane in this range of places.
-pub(super) fn between(db: &Database, lane: u8, places: RangeInclusive<u64>) -> Result<Vec<Found>, Error> {
+/// The documents of a lane whose names begin with `prefix`, in this range of places.
+pub(super) fn between(
+    db: &Database,
+    lane: u8,
+    prefix: &str,
+    places: RangeInclusive<u64>,
+) -> Result<Vec<Found>, Error> {
     let tx = db.begin_read()?;
     let index = tx.open_table(INDEX)?;
     let mut docs = Vec::new();
@@ -561,8 +542,8 @@ pub(super) fn between(db: &Database, lane: u8, places: RangeInclusive<u64>) -> R
         if (of, place) > (lane, *places.end()) {
             break;
         }
-        if let Some(row) = index.get(name)? {
-            docs.push(found(name, row.value()));
+        if name.starts_with(prefix) {
+            docs.extend(find_in(&index, name)?);
         }
     }
     Ok(docs)
@@ -727,11 +708,9 @@ pub(super) fn strays(db: &Database) -> Result<usize, Error> {
     for entry in places.iter()? {
         strays += usize::from(index.get(entry?.0.value().2)?.is_none());
     }
-    // The totals and the next number match the documents.
-    let (totals, number) = count_up(&index)?;
-    strays += usize::from(totals != self::totals(db, &[])?);
-    strays += usize::from(next_number(db)? < number);
-    Ok(strays)
+    // The sums and the next number match the documents.
+    strays += usize::from(documents.last() >= Some(&next_number(db)?));
+    Ok(strays + sums::wrong(&tx)?)
 }
 
 /// The names of the existing tables: for tests.

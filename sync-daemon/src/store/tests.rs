@@ -450,7 +450,7 @@ async fn a_damaged_row_quarantines_its_document_alone() {
     let db = open_tables();
     let tx = db.begin_write().unwrap();
     tx.open_table(table::INDEX).unwrap().insert("d", (0, 0, 1, 1, 1, 0, &b"rubbish"[..])).unwrap();
-    tx.open_table(table::ELSEWHERE).unwrap().insert("other", &b"rubbish"[..]).unwrap();
+    tx.open_table(notes::ELSEWHERE).unwrap().insert("other", &b"rubbish"[..]).unwrap();
     tx.commit().unwrap();
     drop(db);
     let again = Store::open(dir.path()).unwrap();

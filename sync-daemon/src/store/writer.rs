@@ -119,7 +119,7 @@ impl Writer {
             self.switch()?;
             self.half.stage(batch.iter());
         }
-        // Records of what others have need no sync of their own: the next one makes them safe, and they survive if only the
+        // Notes need no sync of their own: the next one makes them safe, and they survive if only the
         // program is killed.
         self.half.write()?;
         if !durable.is_empty() {

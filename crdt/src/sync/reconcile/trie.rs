@@ -12,15 +12,19 @@ use crate::sync::catalogue::{self, Catalogue};
 #[derive(Clone, Debug)]
 pub(super) struct Resting {
     pub(super) disk: Arc<dyn Catalogue>,
+    /// Their names start with one of these, and with no other of them.
+    pub(super) prefixes: Vec<String>,
     pub(super) parts: BTreeMap<u64, Total>,
     pub(super) all: Total,
 }
 
 impl Resting {
-    /// Adds a whole part, which was empty before.
+    /// Adds documents of one part at once.
     pub(super) fn add_part(&mut self, part: u64, total: Total) {
-        self.parts.insert(part, total);
-        self.all = self.all.with(total);
+        if total.count > 0 {
+            let known = self.parts.entry(part).or_default();
+            (*known, self.all) = (known.with(total), self.all.with(total));
+        }
     }
 
     pub(super) fn add(&mut self, item: &Item) {
@@ -45,8 +49,25 @@ impl Resting {
 
     /// Those in a range, without the given ones, which are here too.
     pub(super) fn items(&self, places: RangeInclusive<u64>, but: impl Fn(&Item) -> bool) -> Vec<Item> {
-        let found = self.disk.between(places).unwrap_or_default();
-        found.iter().filter_map(catalogue::item).filter(|item| !but(item)).collect()
+        let mut items = Vec::new();
+        for places in self.occupied(&places) {
+            for prefix in &self.prefixes {
+                let found = self.disk.between(prefix, places.clone()).unwrap_or_default();
+                items.extend(found.iter().filter_map(catalogue::item).filter(|item| !but(item)));
+            }
+        }
+        items
+    }
+
+    /// The stretches of a range in which there are any. Between them the disk may have very many other documents.
+    fn occupied(&self, places: &RangeInclusive<u64>) -> Vec<RangeInclusive<u64>> {
+        let mut stretches: Vec<RangeInclusive<u64>> = Vec::new();
+        for (first, _) in self.parts.range(part(*places.start())..=*places.end()) {
+            let (start, end) = (*first.max(places.start()), (first | !part(u64::MAX)).min(*places.end()));
+            let before = stretches.pop_if(|last| *last.end() + 1 == start);
+            stretches.push(before.map_or(start, |before| *before.start())..=end);
+        }
+        stretches
     }
 }
 
