@@ -42,7 +42,7 @@ impl<D: Document> Node<D> {
             live.made = Made::default();
             live.retime(earlier);
         }
-        self.parents.values_mut().for_each(|parent| earlier(&mut parent.at));
+        self.parents.retime(earlier);
         let ranks = self.links.values().flat_map(|link| link.pruned_by_us.values().map(|spare| spare.rank));
         let ranks: std::collections::BTreeSet<u64> = ranks.filter(|rank| *rank < LAST_RESORT).collect();
         for spare in self.links.values_mut().flat_map(|link| link.pruned_by_us.values_mut()) {

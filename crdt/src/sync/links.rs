@@ -1,13 +1,14 @@
 //! [`Links`]: the links of a node, possibly thousands, organized so that events cost only the links they concern.
 //!
 //! Borrowing a link mutably marks it as touched. Only touched links are checked for work and deadlines, once for
-//! everything that happened. Links that want a document are found by its name.
+//! everything that happened. Links that want a document are found by its name, and those to a peer by its id.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::id::ReplicaId;
 use crate::sync::awaited::Awaited;
 use crate::sync::link::Link;
-use crate::sync::{DocId, Interest, LinkId, Millis};
+use crate::sync::{DocId, Interest, LinkId, Millis, PeerInfo, Role};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Links {
@@ -20,6 +21,10 @@ pub(crate) struct Links {
     by_name: Awaited,
     /// and those whose peers want prefixes.
     by_prefix: BTreeSet<LinkId>,
+    /// Links whose peers have introduced themselves,
+    by_peer: BTreeSet<(ReplicaId, LinkId)>,
+    /// and those of them that lead to daemons: a few among thousands.
+    daemons: BTreeSet<LinkId>,
 }
 
 impl Links {
@@ -72,7 +77,30 @@ impl Links {
         let link = self.all.remove(id)?;
         self.due.remove(&(link.due.unwrap_or_default(), *id));
         self.touched.retain(|touched| touched != id);
+        self.daemons.remove(id);
+        if let Some(peer) = &link.peer {
+            self.by_peer.remove(&(peer.id, *id));
+        }
         Some(link)
+    }
+
+    /// Records who the peer is, once.
+    pub(crate) fn set_peer(&mut self, id: LinkId, peer: PeerInfo) {
+        let (who, role) = (peer.id, peer.role);
+        let Some(link) = self.get_mut(&id) else { return };
+        link.peer = Some(peer);
+        self.by_peer.insert((who, id));
+        self.daemons.extend((role == Role::Daemon).then_some(id));
+    }
+
+    /// The links to a peer: it may have connected again before an old one is known to be broken.
+    pub(crate) fn to(&self, peer: ReplicaId) -> impl Iterator<Item = &Link> {
+        self.by_peer.range((peer, LinkId(0))..=(peer, LinkId(u64::MAX))).filter_map(|(_, id)| self.get(id))
+    }
+
+    /// The links to daemons.
+    pub(crate) fn daemons(&self) -> impl Iterator<Item = (LinkId, &Link)> {
+        self.daemons.iter().filter_map(|id| Some((*id, self.get(id)?)))
     }
 
     /// Records what the peer wants; returns what it wanted before.
@@ -178,7 +206,23 @@ mod tests {
         assert_eq!(wanting(&links, "b"), [LinkId(3)]);
     }
 
-    /// That they are is asserted where they are given.
+    #[test]
+    fn links_are_found_by_their_peers_until_they_are_gone() {
+        let mut links = Links::default();
+        let [app, daemon] = [1, 2].map(ReplicaId::from_u128);
+        for (link, id, role) in [(1, app, Role::Client), (2, daemon, Role::Daemon), (3, app, Role::Client)] {
+            links.insert(LinkId(link));
+            links.set_peer(LinkId(link), PeerInfo { id, name: String::new(), address: String::new(), role });
+        }
+        let found =
+            |links: &Links| (links.to(app).count(), links.to(daemon).count(), links.daemons().count());
+        assert_eq!(found(&links), (2, 1, 1));
+        links.remove(&LinkId(1));
+        links.insert(LinkId(2)); // another connection under the same number
+        assert_eq!(found(&links), (1, 0, 0));
+    }
+
+    /// In debug builds, `next_deadline` itself compares its answer with the deadlines of all links.
     #[test]
     fn deadlines_are_those_of_the_links_whoever_changed_them() {
         let mut seed = 1_u64;

@@ -13,7 +13,6 @@ use crate::sync::early::Early;
 use crate::sync::feed::Feed;
 use crate::sync::held::Held;
 use crate::sync::lending::Lent;
-use crate::sync::link::Link;
 use crate::sync::links::Links;
 use crate::sync::parking::Spared;
 use crate::sync::presence::Presences;
@@ -22,7 +21,7 @@ use crate::sync::reconcile::Item;
 use crate::sync::resume::Unfinished;
 use crate::sync::shared::Shared;
 use crate::sync::sketch::Sketch;
-use crate::sync::trees::Parent;
+use crate::sync::trees::Parents;
 use crate::sync::wants::Want;
 use crate::sync::{
     Config, DOC_DEFS, DocId, Document, Input, Interest, Kind, LinkId, MAX_DOCS, MAX_INTERESTS, MAX_PATIENCE,
@@ -82,7 +81,7 @@ pub struct Node<D> {
     /// Whether there may be ready links that were not reported yet.
     pub(crate) stirred: bool,
     /// For each author, the link that brings its events first.
-    pub(crate) parents: BTreeMap<ReplicaId, Parent>,
+    pub(crate) parents: Parents,
     /// Authors whose events were late, and the links that were asked for them.
     pub(crate) asked: BTreeMap<ReplicaId, LinkId>,
     /// The current wait for announced content before it is requested.
@@ -147,7 +146,7 @@ impl<D: Document> Node<D> {
             outputs: VecDeque::new(),
             acked: BTreeSet::new(),
             stirred: false,
-            parents: BTreeMap::new(),
+            parents: Parents::default(),
             asked: BTreeMap::new(),
             prunes: 0,
             presences: Presences::default(),
@@ -612,15 +611,12 @@ impl<D: Document> Node<D> {
         let Some(peer) = link.peer else { return };
         self.unfinished.broke(now, peer.id, link.bulk, link.reassembly);
         self.past[slot(peer.role)] += link.traffic;
-        let orphans: Vec<ReplicaId> =
-            self.parents.iter().filter(|(_, parent)| parent.link == Some(id)).map(|(r, _)| *r).collect();
-        for replica in orphans {
+        for replica in self.parents.over(id) {
             self.parents.remove(&replica);
             self.graft_next(now, replica);
         }
         // It may have connected again already.
-        let here = |link: &Link| link.peer.as_ref().is_some_and(|other| other.id == peer.id);
-        if peer.role == Role::Client && !self.links.values().any(here) {
+        if peer.role == Role::Client && self.links.to(peer.id).next().is_none() {
             self.end_presence_of(now, peer.id);
         }
     }

@@ -256,8 +256,8 @@ impl<D: Document> Node<D> {
             self.renew_presence(now, &doc);
         }
         self.links.set_interest(id, theirs.clone());
+        self.links.set_peer(id, peer.clone());
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        link.peer = Some(peer.clone());
         link.meeting.sketches = hello.optional & SKETCHES != 0;
         link.renames = hello.optional & RENAMES != 0;
         link.ages = hello.optional & AGES != 0;

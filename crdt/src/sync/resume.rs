@@ -226,9 +226,8 @@ impl<D: Document> Node<D> {
     /// its last link broke; a link that the other side dialed is a separate one.
     pub(crate) fn resume_with(&mut self, now: Millis, id: LinkId, peer: ReplicaId) {
         let dialed = self.links.get(&id).is_some_and(|link| link.dialed);
-        let last =
-            |link: &&Link| link.dialed == dialed && link.peer.as_ref().is_some_and(|other| other.id == peer);
-        let half_open = || self.links.values().filter(last).find_map(|link| link.reassembly.clone());
+        let last = |link: &&Link| link.dialed == dialed;
+        let half_open = || self.links.to(peer).filter(last).find_map(|link| link.reassembly.clone());
         let Some(part) = self.unfinished.take(peer).or_else(half_open) else { return };
         let known = self.docs.get(&part.doc).is_some_and(|held| part.is_known_to(held.version()));
         if let Some(link) = self.links.get_mut(&id).filter(|link| !known && link.may_read(&part.doc)) {

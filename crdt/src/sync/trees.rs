@@ -1,6 +1,6 @@
 //! The trees along which each author's events spread: which link brings them here first, and which others should not.
 
-use std::collections::{BTreeSet, btree_map};
+use std::collections::{BTreeMap, BTreeSet, btree_map};
 
 use crate::delta::Applied;
 use crate::id::{ReplicaId, Span};
@@ -19,6 +19,55 @@ pub(crate) struct Parent {
     pub(crate) link: Option<LinkId>,
     /// When the last of them arrived.
     pub(crate) at: Millis,
+}
+
+/// The parent of each author.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Parents {
+    of: BTreeMap<ReplicaId, Parent>,
+    /// The same by link, so that one that breaks costs only its own authors.
+    by_link: BTreeSet<(LinkId, ReplicaId)>,
+}
+
+impl Parents {
+    pub(crate) fn get(&self, author: &ReplicaId) -> Option<&Parent> {
+        self.of.get(author)
+    }
+
+    fn set(&mut self, author: ReplicaId, parent: Parent) {
+        let before = self.of.insert(author, parent).and_then(|before| before.link);
+        if before != parent.link {
+            if let Some(link) = before {
+                self.by_link.remove(&(link, author));
+            }
+            self.by_link.extend(parent.link.map(|link| (link, author)));
+        }
+    }
+
+    /// Another link brings the events of a known author from now on.
+    fn relink(&mut self, author: ReplicaId, link: LinkId) {
+        if let Some(parent) = self.get(&author) {
+            self.set(author, Parent { link: Some(link), ..*parent });
+        }
+    }
+
+    pub(crate) fn remove(&mut self, author: &ReplicaId) {
+        if let Some(Parent { link: Some(link), .. }) = self.of.remove(author) {
+            self.by_link.remove(&(link, *author));
+        }
+    }
+
+    /// The authors whose events a link brings.
+    pub(crate) fn over(&self, link: LinkId) -> Vec<ReplicaId> {
+        let from_there = self.by_link.range((link, ReplicaId::MIN)..);
+        from_there.take_while(|(of, _)| *of == link).map(|(_, author)| *author).collect()
+    }
+
+    /// Changes all times.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn retime(&mut self, change: impl Fn(&mut Millis)) {
+        self.of.values_mut().for_each(|parent| change(&mut parent.at));
+    }
 }
 
 impl<D: Document> Node<D> {
@@ -50,7 +99,7 @@ impl<D: Document> Node<D> {
         }
         if !pruned {
             self.comes_from(now, replica, Some(id));
-        } else if let Some(parent) = self.parents.get_mut(&replica) {
+        } else if let Some(parent) = self.parents.of.get_mut(&replica) {
             parent.at = now;
         }
     }
@@ -65,17 +114,17 @@ impl<D: Document> Node<D> {
 
     /// Records the source of an author's events.
     pub(crate) fn comes_from(&mut self, now: Millis, replica: ReplicaId, link: Option<LinkId>) {
-        if self.parents.len() >= MAX_TREES && !self.parents.contains_key(&replica) {
+        if self.parents.of.len() >= MAX_TREES && self.parents.get(&replica).is_none() {
             self.forget_silent();
         }
-        self.parents.insert(replica, Parent { link, at: now });
+        self.parents.set(replica, Parent { link, at: now });
     }
 
     /// Forgets half of the authors, those that have been silent longest: if there are events again, any link may
     /// bring them, and they form a new tree. Costs all authors on all links, but only once for many new ones.
     fn forget_silent(&mut self) {
         let mut by_time: Vec<(Millis, ReplicaId)> =
-            self.parents.iter().map(|(r, parent)| (parent.at, *r)).collect();
+            self.parents.of.iter().map(|(r, parent)| (parent.at, *r)).collect();
         by_time.sort_unstable();
         by_time.truncate(by_time.len().div_ceil(2));
         for (_, replica) in &by_time {
@@ -84,7 +133,7 @@ impl<D: Document> Node<D> {
         for link in self.links.values_mut() {
             let spares = link.pruned_by_us.keys().copied();
             let known =
-                |replica: &ReplicaId| *replica == self.config.id || self.parents.contains_key(replica);
+                |replica: &ReplicaId| *replica == self.config.id || self.parents.get(replica).is_some();
             let forgotten: Vec<ReplicaId> = spares.filter(|replica| !known(replica)).collect();
             forgotten.into_iter().for_each(|replica| link.graft(replica));
         }
@@ -125,7 +174,7 @@ impl<D: Document> Node<D> {
                 spare = Some(id);
             } else if self.can_replace(replica, id, parent) {
                 spare = Some(parent);
-                self.parents.entry(replica).and_modify(|parent| parent.link = Some(id));
+                self.parents.relink(replica, id);
             }
         }
         spare.into_iter().for_each(|spare| self.prune(spare, replica));
@@ -173,7 +222,7 @@ impl<D: Document> Node<D> {
         spare.sooner = if sooner { SURELY_SOONER.min(spare.sooner + 1) } else { 0 };
         if spare.sooner == SURELY_SOONER && self.can_replace(replica, id, parent) {
             self.links.get_mut(&id).into_iter().for_each(|link| link.graft(replica));
-            self.parents.entry(replica).and_modify(|parent| parent.link = Some(id));
+            self.parents.relink(replica, id);
             self.prune(parent, replica);
         }
     }
@@ -203,7 +252,7 @@ impl<D: Document> Node<D> {
     /// if there are no others.
     pub(crate) fn graft_next(&mut self, now: Millis, replica: ReplicaId) {
         let ranked =
-            self.links.iter().filter_map(|(id, link)| Some((link.pruned_by_us.get(&replica)?.rank, id)));
+            self.links.daemons().filter_map(|(id, link)| Some((link.pruned_by_us.get(&replica)?.rank, id)));
         let mut next: Vec<(u64, LinkId)> = ranked.collect();
         next.sort_unstable();
         if next.first().is_some_and(|(rank, _)| *rank < LAST_RESORT) {
@@ -265,10 +314,11 @@ mod tests {
             let now = n as Millis;
             node.note_first(now, LinkId(1), author(n));
             node.note_duplicate(LinkId(2), author(n));
-            assert_eq!(node.parents[&author(n)].link, Some(LinkId(1)));
+            assert_eq!(node.parents.of[&author(n)].link, Some(LinkId(1)));
             assert!(node.links.get(&LinkId(2)).unwrap().pruned_by_us.contains_key(&author(n)));
         }
-        assert!(node.parents.len() <= MAX_TREES);
+        assert!(node.parents.of.len() <= MAX_TREES);
+        assert!(node.parents.over(LinkId(1)).iter().eq(node.parents.of.keys()));
         assert!(node.links.get(&LinkId(2)).unwrap().pruned_by_us.len() <= MAX_TREES);
     }
 }
