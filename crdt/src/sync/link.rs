@@ -9,7 +9,7 @@ use crate::sync::frame::{Entry, Frame};
 use crate::sync::meet::Meeting;
 use crate::sync::presence::Key;
 use crate::sync::question::Name;
-use crate::sync::reconcile::Prefix;
+use crate::sync::reconcile::{Item, Prefix};
 use crate::sync::resume::{Reassembly, Transfer};
 use crate::sync::turns::Turns;
 use crate::sync::wants::Wants;
@@ -22,7 +22,7 @@ use crate::version::VersionVector;
 
 /// With more names of documents than this, they are forgotten once both sides have the same.
 const MANY_NAMES: usize = 256;
-/// After being told of this many documents without answering, a peer is told of no more.
+/// While a peer has not answered about this many documents, or not sent what it announced of them, it is told of no more.
 const MAX_UNANSWERED: usize = 512;
 
 /// Why a link must be closed.
@@ -205,10 +205,14 @@ pub(crate) struct Link {
     pub(crate) lacks: BTreeMap<Prefix, Vec<u64>>,
     /// Ranges in which the peer has no documents: it must be told of all there are.
     pub(crate) bare: BTreeSet<Prefix>,
+    /// Other documents that differ at the peer, and wait to be named to it.
+    pub(crate) unnamed: BTreeSet<Item>,
     /// How many documents it was told of without answering, and until when that delays others: it may not support
     /// some of them.
     pub(crate) unanswered: usize,
     pub(crate) name_at: Option<Millis>,
+    /// How many documents were awaited from it when that time was set.
+    awaited: usize,
     /// Questions to pass on.
     pub(crate) questions: BTreeSet<Name>,
     /// Answers to questions that came over this link.
@@ -456,11 +460,35 @@ impl Link {
         !self.cold.is_empty() && self.warming.len() < MAX_WARMING
     }
 
-    /// Whether the peer can be told of more documents that it lacks: only after it has received most of those that it
-    /// was told of, so that the rest stay where they are. It requests what it was told of and does not receive, again
-    /// and again.
+    /// Whether documents that are known to differ wait to be named. Comparing again would only find these again.
+    pub(crate) fn is_naming(&self) -> bool {
+        !self.bare.is_empty() || !self.unnamed.is_empty()
+    }
+
+    /// Whether the peer can be told of more documents that differ: only after most of those that it was told of have
+    /// arrived on either side, so that the rest stay where they are. Each side requests what it was told of and does
+    /// not receive, again and again.
+    pub(crate) fn is_ready_for_names(&self) -> bool {
+        self.cold.is_empty()
+            && (self.unanswered + self.wants.len() < MAX_UNANSWERED || self.name_at.is_none())
+    }
+
+    /// Documents were named, of which it must answer about this many. More wait for that until `at`.
+    pub(crate) fn named(&mut self, unanswered: usize, at: Millis) {
+        self.unanswered += unanswered;
+        (self.name_at, self.awaited) = (Some(at), usize::MAX);
+    }
+
+    /// That time has come. Others wait until `again` only if the awaited documents are getting fewer: some may never
+    /// come.
+    pub(crate) fn waited_for_names(&mut self, again: Millis) {
+        let fewer = (1..self.awaited).contains(&self.wants.len());
+        (self.name_at, self.awaited, self.unanswered) = (fewer.then_some(again), self.wants.len(), 0);
+    }
+
+    /// Whether there are documents to name, and their turn has come.
     pub(crate) fn can_name(&self) -> bool {
-        !self.bare.is_empty() && self.cold.is_empty() && self.unanswered < MAX_UNANSWERED
+        self.is_naming() && self.is_ready_for_names()
     }
 
     /// Encodes a frame to be sent next.

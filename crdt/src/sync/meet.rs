@@ -4,19 +4,24 @@
 //! has all changes of the other, so that only later changes are named; estimates on both sides, which daemons of one
 //! fleet send, and a sketch with as many cells as the difference needs; otherwise, and for what a sketch could not
 //! resolve, ranges.
+//!
+//! Very many may differ. They are named a few hundred at a time, as fast as they arrive, and the two do not compare
+//! again before all are named: naming goes before content, and would leave no time for it.
 
 use std::collections::BTreeSet;
 
 use crate::sync::frame::{Digest, Frame};
 use crate::sync::link::Fault;
 use crate::sync::node::Node;
-use crate::sync::reconcile::{Index, Item, LISTED, Message, Prefix};
+use crate::sync::reconcile::{Index, Item, LISTED, Message, NAMED_AT_ONCE, Prefix};
 use crate::sync::sketch::{CELLS, Cell, Estimate, FEWEST, Sketch, cells_for, decode, more_cells};
 use crate::sync::{DocId, Document, LinkId, MAX_CURSORS, MAX_RANGES, Millis, Output, Role};
 
 /// The maximum number of documents that an app names at each digest to hear whether its edits are safe: without a disk,
 /// a daemon never says so, and an app may have edited very many.
 const MAX_UNCONFIRMED: usize = 128;
+/// The maximum number of documents that wait to be named on a link. The next comparison finds the others.
+const MAX_UNNAMED: usize = 65_536;
 
 /// What is known about a link's peer while the two meet.
 #[derive(Clone, Debug, Default)]
@@ -77,6 +82,9 @@ impl<D: Document> Node<D> {
         let client = link.peer.as_ref().is_some_and(|peer| peer.role == Role::Client);
         let daemons = self.config.role == Role::Daemon && !client;
         link.meeting.digests += 1;
+        if !equal && link.is_naming() {
+            return self.compare_soon(now, id);
+        }
         if equal {
             link.meeting.unequal = 0;
             if link.is_equal() {
@@ -292,7 +300,7 @@ impl<D: Document> Node<D> {
     }
 
     /// Answers what the peer reports about a range in which the two differ.
-    pub(crate) fn take_reconcile(&mut self, id: LinkId, message: &Message) {
+    pub(crate) fn take_reconcile(&mut self, now: Millis, id: LinkId, message: &Message) {
         if self.links.get(&id).is_none_or(|link| link.describe.len() >= MAX_RANGES) {
             return;
         }
@@ -323,27 +331,33 @@ impl<D: Document> Node<D> {
         if link.bare.len() < MAX_RANGES {
             link.bare.extend(bare);
         }
-        self.name_all(id, &named);
+        if link.is_ready_for_names() {
+            self.name_all(now, id, &named);
+        } else if link.unnamed.len() < MAX_UNNAMED {
+            link.unnamed.extend(named);
+        }
     }
 
-    /// Names the documents of a range in which the peer has none, or only its last part if there are many.
-    pub(crate) fn name_in_bare(&mut self, now: Millis, id: LinkId) {
-        let Some(range) = self.links.get_mut(&id).and_then(|link| link.bare.pop_last()) else { return };
+    /// Names some of the documents that wait for that: single ones, or else those of a range in which the peer has
+    /// none, or only its last part if there are many.
+    pub(crate) fn name_next(&mut self, now: Millis, id: LinkId) {
+        let Some(link) = self.links.get_mut(&id) else { return };
+        let items: Vec<Item> = std::iter::from_fn(|| link.unnamed.pop_first()).take(NAMED_AT_ONCE).collect();
+        let Some(range) = items.is_empty().then(|| link.bare.pop_last()).flatten() else {
+            return self.name_all(now, id, &items);
+        };
         let Some(index) = self.compared_on(id) else { return };
         if !index.is_large(range) {
             let items = index.items(range);
-            let named = self.name_all(id, &items);
-            let Some(link) = self.links.get_mut(&id) else { return };
-            link.unanswered += named;
-            link.name_at = Some(now.saturating_add(self.config.have_interval.saturating_mul(4)));
+            self.name_all(now, id, &items);
         } else if let Some(link) = self.links.get_mut(&id) {
             link.bare.extend(range.parts());
         }
     }
 
-    /// Names documents to the peer by their items. Returns how many of them it must answer for the first time.
-    fn name_all(&mut self, id: LinkId, items: &[Item]) -> usize {
-        let Some(link) = self.links.get(&id) else { return 0 };
+    /// Names documents to the peer by their items, and counts those that it must answer for the first time.
+    fn name_all(&mut self, now: Millis, id: LinkId, items: &[Item]) {
+        let Some(link) = self.links.get(&id).filter(|_| !items.is_empty()) else { return };
         // Both may have begun, and the side with few documents has named them.
         let first = link.meeting.unequal == 1;
         let told = |doc: &DocId| {
@@ -352,7 +366,9 @@ impl<D: Document> Node<D> {
         };
         let named = items.iter().filter_map(|item| self.docs.named(item)).filter(|doc| !told(doc));
         let named: Vec<DocId> = named.collect();
-        named.iter().filter(|doc| self.name(id, doc)).count()
+        let unanswered = named.iter().filter(|doc| self.name(id, doc)).count();
+        let Some(link) = self.links.get_mut(&id) else { return };
+        link.named(unanswered, now.saturating_add(self.config.have_interval.saturating_mul(4)));
     }
 
     /// Determines from the peer's cells which documents differ, or requests more cells.

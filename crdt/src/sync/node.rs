@@ -634,12 +634,14 @@ impl<D: Document> Node<D> {
                 link.have.extend(lazy);
             }
             if link.name_at.is_some_and(|at| at <= now) {
-                (link.name_at, link.unanswered) = (None, 0);
+                link.waited_for_names(now.saturating_add(self.config.have_interval.saturating_mul(4)));
             }
             if link.presence_at <= now {
                 link.presence.append(&mut link.presence_later);
             }
-            if link.digest_at.is_some_and(|at| at <= now) {
+            if link.digest_at.is_some_and(|at| at <= now) && link.is_naming() {
+                link.digest_at = Some(now.saturating_add(self.config.have_interval.max(1)));
+            } else if link.digest_at.is_some_and(|at| at <= now) {
                 link.digest_at = Some(next_digest);
                 link.tell_digest = true;
                 self.look_for_safe(now, id);

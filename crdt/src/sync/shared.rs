@@ -157,7 +157,7 @@ impl<D: Document> Node<D> {
                 self.take_digest(now, id, &digest);
                 self.name_unconfirmed(id);
             }
-            Frame::Reconcile(message) => self.take_reconcile(id, &message),
+            Frame::Reconcile(message) => self.take_reconcile(now, id, &message),
             Frame::Safe(digest) => self.take_safe(now, id, digest),
             _ => {}
         }

@@ -207,7 +207,7 @@ impl<D: Document> Node<D> {
         } else if link.can_warm() {
             self.warm(id);
         } else if link.can_name() {
-            self.name_in_bare(now, id);
+            self.name_next(now, id);
         } else if link.bulk.is_some() {
             self.stage_fragment(id)?;
         } else if let Some(doc) = link.large.pop_first() {

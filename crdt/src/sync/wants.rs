@@ -33,6 +33,10 @@ impl Wants {
         self.docs.is_empty()
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.docs.len()
+    }
+
     pub(crate) fn contains(&self, doc: &DocId) -> bool {
         self.docs.contains_key(doc)
     }

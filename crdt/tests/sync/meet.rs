@@ -324,6 +324,35 @@ fn a_link_that_shares_a_namespace_comes_up_without_a_look_at_each_document() {
     }
 }
 
+/// Where documents differed all over, they were named at once, requested again and again while they waited for the disk, and named
+/// again at each comparison. With a million, that left hardly any time for sending them.
+#[test]
+fn very_many_that_differ_are_named_once_and_as_fast_as_they_arrive() {
+    const DOCS: u64 = 8_000;
+    for (writer, role) in [(1, Role::Daemon), (0, Role::Client)] {
+        let mut net = Net { cache: 1 << 30, ..Net::new() }.with_daemons(1, &[]);
+        net.add(role, Interest::everything());
+        let wire = net.connect(1, 0, 5);
+        (0..DOCS).for_each(|doc| net.edit(0, &format!("doc-{doc}"), b"x"));
+        net.run(60_000);
+        net.cut(wire);
+        (0..DOCS).step_by(2).for_each(|doc| net.edit(writer, &format!("doc-{doc}"), b"y"));
+        (0..2).for_each(|_| net.crash(writer, 0)); // at the second start it lists its documents
+        net.loads_in = 1_000;
+        let sent = |net: &Net| [net.peers[0].node.traffic(role), net.peers[1].node.traffic(Role::Daemon)];
+        let before = sent(&net);
+        net.heal(wire);
+        net.run(45_000); // 16 documents in each second, and time to compare again
+        let after = sent(&net);
+        let controls: u64 =
+            after.iter().zip(before).map(|(after, before)| after.control_out - before.control_out).sum();
+        assert!(controls < 5 * DOCS, "{role:?}: {controls} frames"); // it was 13 and 21 times
+        net.loads_in = 3;
+        net.run(5_000);
+        assert_eq!(net.peers[0].node.fingerprint(), net.peers[1].node.fingerprint());
+    }
+}
+
 /// Whoever has few documents tells of them at once, so that an app that begins need not wait.
 #[test]
 fn a_client_that_begins_waits_no_longer() {

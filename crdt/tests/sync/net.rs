@@ -78,7 +78,7 @@ impl Catalogue for Disk {
     }
 
     fn between(&self, prefix: &str, places: RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
-        Ok(self.give(self.entries(|doc| doc.as_str().starts_with(prefix) && places.contains(&doc.place()))))
+        Ok(self.give(self.entries(|doc| places.contains(&doc.place()) && doc.as_str().starts_with(prefix))))
     }
 
     fn beginning(&self, prefix: &str, after: &str) -> io::Result<Page> {
@@ -130,6 +130,8 @@ pub(crate) struct Net {
     pub(crate) cache: usize,
     /// How many documents have names on a link at once, of nodes that are added or come back from now on.
     pub(crate) names_at_once: usize,
+    /// How long a disk takes to give a document.
+    pub(crate) loads_in: Millis,
     /// Documents on their way from disks: when they come, to whom.
     pub(crate) loading: VecDeque<(Millis, usize, DocId)>,
     /// Of which fleet nodes are that are added or come back from now on.
@@ -140,9 +142,7 @@ pub(crate) struct Net {
     pub(crate) lost_on: Option<usize>,
 }
 
-/// How long a disk takes to give a document, in milliseconds.
-const LOADS_IN: Millis = 3;
-/// How many names it looks up at once.
+/// How many names a disk looks up at once.
 const PAGE: usize = 7;
 
 pub(crate) fn id(peer: usize, incarnation: u128) -> ReplicaId {
@@ -165,6 +165,7 @@ impl Net {
             one_message_at_once: false,
             cache: usize::MAX,
             names_at_once: usize::MAX,
+            loads_in: 3,
             loading,
             fleet: None,
             lose_after: None,
@@ -385,7 +386,7 @@ impl Net {
                     deltas.push((**delta).clone());
                     safe.push(doc.clone());
                 }
-                Output::Load { doc } => self.loading.push_back((self.now + LOADS_IN, p, doc.clone())),
+                Output::Load { doc } => self.loading.push_back((self.now + self.loads_in, p, doc.clone())),
                 Output::Close { reason, .. } => panic!("peer {p} closes: {reason}"),
                 _ => {}
             }
