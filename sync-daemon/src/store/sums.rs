@@ -119,17 +119,17 @@ impl<'tx> Sums<'tx> {
         self.sums.retain(|_, _| false)?;
         self.folders.retain(|_, _| false)?;
         self.folders.insert("", 0)?;
-        table::each_item(index, "", |doc, item| self.change(doc, None, Some(item)))?;
+        each_item(index, "", |doc, item| self.change(doc, None, Some(item)))?;
         self.finish(index)
     }
 
     /// Writes what has changed, and the totals of folders that have become large. `index` must have all changes.
     pub(super) fn finish(mut self, index: &impl Index) -> Result<(), Error> {
         for folder in std::mem::take(&mut self.grown) {
-            if table::has_at_least(index, &folder, LARGE)? {
+            if table::rows(index, &folder)?.take(LARGE).try_fold(0, |n, row| row.map(|_| n + 1))? == LARGE {
                 let number = self.folders.len()?;
                 self.folders.insert(folder.as_str(), number)?;
-                table::each_item(index, &folder, |doc, item| Ok(self.total(number, doc)?.add(&item)))?;
+                each_item(index, &folder, |doc, item| Ok(self.total(number, doc)?.add(&item)))?;
             }
         }
         for (key, total) in self.totals {
@@ -147,6 +147,20 @@ fn is_counted(doc: &DocId) -> bool {
     (doc.place() >> 16).is_multiple_of(COUNT_EVERY)
 }
 
+/// Visits the documents of a folder, except those without events and unreadable ones.
+fn each_item(
+    index: &impl Index,
+    folder: &str,
+    mut visit: impl FnMut(&DocId, Item) -> Result<(), Error>,
+) -> Result<(), Error> {
+    for found in table::rows(index, folder)? {
+        if let Ok((doc, row)) = found? {
+            row.item(&doc).map_or(Ok(()), |item| visit(&doc, item))?;
+        }
+    }
+    Ok(())
+}
+
 fn read_total((count, sum): (u64, u128)) -> Total {
     Total { count: count as usize, sum }
 }
@@ -154,6 +168,11 @@ fn read_total((count, sum): (u64, u128)) -> Total {
 /// A damaged sketch counts as none, and the next start makes it anew.
 fn read_sketch(sketches: &impl ReadableTable<u8, &'static [u8]>, lane: u8) -> Result<Option<Sketch>, Error> {
     Ok(sketches.get(lane)?.and_then(|bytes| Sketch::from_bytes(bytes.value()).ok()))
+}
+
+fn read_sketches(tx: &ReadTransaction) -> Result<Vec<Sketch>, Error> {
+    let kept = tx.open_table(SKETCHES)?;
+    (0..LANES as u8).filter_map(|lane| read_sketch(&kept, lane).transpose()).collect()
 }
 
 /// The totals of a folder in a lane; `None` if it is not a large folder.
@@ -172,9 +191,7 @@ pub(super) fn totals(tx: &ReadTransaction, folder: &str, lane: u8) -> Result<Opt
 /// The sketch of each lane for this fleet, or none. They are kept up to date from now on. Looks at each document only if the
 /// last start was not in the same fleet.
 pub(super) fn sketches(db: &Database, fleet: Option<Fleet>) -> Result<Vec<Sketch>, Error> {
-    let kept = db.begin_read()?.open_table(SKETCHES)?;
-    let read = (0..LANES as u8).filter_map(|lane| read_sketch(&kept, lane).transpose());
-    let read = read.collect::<Result<Vec<_>, _>>()?;
+    let read = read_sketches(&db.begin_read()?)?;
     let mut made: Vec<Sketch> = fleet.into_iter().flat_map(|fleet| vec![Sketch::new(fleet); LANES]).collect();
     if read.iter().map(Sketch::fleet).eq(made.iter().map(Sketch::fleet)) {
         return Ok(read);
@@ -196,7 +213,7 @@ pub(super) fn sketches(db: &Database, fleet: Option<Fleet>) -> Result<Vec<Sketch
 }
 
 fn sketch_all(index: &impl Index, sketches: &mut [Sketch]) -> Result<(), Error> {
-    table::each_item(index, "", |doc, item| {
+    each_item(index, "", |doc, item| {
         sketches.get_mut(usize::from(lane(doc))).into_iter().for_each(|sketch| sketch.add(item));
         Ok(())
     })
@@ -208,7 +225,7 @@ pub(super) fn wrong(tx: &ReadTransaction) -> Result<usize, Error> {
     let (index, mut wrong) = (tx.open_table(INDEX)?, 0);
     for entry in tx.open_table(FOLDERS)?.iter()? {
         let (folder, mut right) = (entry?.0.value().to_owned(), [const { Totals::new() }; LANES]);
-        table::each_item(&index, &folder, |doc, item| {
+        each_item(&index, &folder, |doc, item| {
             right[usize::from(lane(doc))].entry(doc.part()).or_default().add(&item);
             Ok(())
         })?;
@@ -216,9 +233,7 @@ pub(super) fn wrong(tx: &ReadTransaction) -> Result<usize, Error> {
             wrong += usize::from(totals(tx, &folder, lane)? != Some(right));
         }
     }
-    let kept = tx.open_table(SKETCHES)?;
-    let read = (0..LANES as u8).filter_map(|lane| read_sketch(&kept, lane).transpose());
-    let read = read.collect::<Result<Vec<_>, _>>()?;
+    let read = read_sketches(tx)?;
     let mut right: Vec<Sketch> = read.iter().map(|sketch| Sketch::new(sketch.fleet())).collect();
     sketch_all(&index, &mut right)?;
     Ok(wrong + usize::from(read != right))

@@ -275,28 +275,15 @@ fn sum_up(tx: &WriteTransaction) -> Result<(), Error> {
     sums.recount(&index)
 }
 
-/// Visits the documents whose names begin with `prefix`. Those without events and unreadable ones have no item.
-pub(super) fn each_item(
-    index: &impl Index,
-    prefix: &str,
-    mut visit: impl FnMut(&DocId, Item) -> Result<(), Error>,
-) -> Result<(), Error> {
-    for entry in index.range(prefix..)? {
-        let (name, row) = entry?;
-        if !name.value().starts_with(prefix) {
-            break;
-        }
-        if let Ok((doc, row)) = found(name.value(), row.value()) {
-            row.item(&doc).map_or(Ok(()), |item| visit(&doc, item))?;
-        }
-    }
-    Ok(())
-}
-
-/// Whether so many names begin with `prefix`.
-pub(super) fn has_at_least(index: &impl Index, prefix: &str, names: usize) -> Result<bool, Error> {
-    let last = index.range(prefix..)?.nth(names - 1).transpose()?;
-    Ok(last.is_some_and(|(name, _)| name.value().starts_with(prefix)))
+/// The index rows whose names begin with `prefix`.
+pub(super) fn rows<'a>(
+    index: &'a impl Index,
+    prefix: &'a str,
+) -> Result<impl Iterator<Item = Result<Found, Error>> + 'a, Error> {
+    Ok(index.range(prefix..)?.map_while(move |entry| match entry {
+        Ok((name, row)) => name.value().starts_with(prefix).then(|| Ok(found(name.value(), row.value()))),
+        Err(error) => Some(Err(error.into())),
+    }))
 }
 
 /// The document's key in [`PLACES`].
