@@ -129,7 +129,7 @@ impl<'tx> Sums<'tx> {
             if table::rows(index, &folder)?.take(LARGE).try_fold(0, |n, row| row.map(|_| n + 1))? == LARGE {
                 let number = self.folders.len()?;
                 self.folders.insert(folder.as_str(), number)?;
-                each_item(index, &folder, |doc, item| Ok(self.total(number, doc)?.add(&item)))?;
+                each_item(index, &folder, |doc, item| self.total(number, doc).map(|total| total.add(&item)))?;
             }
         }
         for (key, total) in self.totals {
