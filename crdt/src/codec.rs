@@ -464,7 +464,7 @@ pub(crate) fn read_body<T>(
 /// let (format, content) = (file[4], &file[5..file.len() - 4]);
 /// assert_eq!(crdt::codec::seal(b"CRDT", format, content), file);
 /// ```
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 pub fn seal(magic: &[u8; 4], format: u8, payload: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(payload.len() + 9);
     bytes.extend(magic);

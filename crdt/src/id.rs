@@ -265,13 +265,13 @@ impl Span {
     }
 
     /// Whether all events of another span are in this one.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn includes(&self, other: &Span) -> bool {
         self.replica == other.replica && self.after <= other.after && other.to <= self.to
     }
 
     /// The events that it holds.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn dots(self) -> impl Iterator<Item = Dot> {
         (self.after + 1..=self.to).map(move |seq| Dot::new(self.replica, seq))
     }

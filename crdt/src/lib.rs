@@ -1,6 +1,6 @@
 //! Data that several replicas can change concurrently and that converges on all of them: counters, registers, sets,
 //! maps, flags and text that merge without conflicts, documents made of them, and the protocol that exchanges their
-//! differences.
+//! differences. With the feature `doc`:
 //!
 //! ```
 //! use crdt::{Doc, ReplicaId, Replicated};
@@ -100,9 +100,12 @@
 //!
 //! # Features
 //!
+//! None is on by default. The types, [`Replica`](replica::Replica), clocks and the codec are always there, and need only
+//! `alloc`.
+//!
 //! | feature | provides |
 //! |---|---|
-//! | `std` (default) | documents; without it, the types and clocks need only `alloc` |
+//! | `doc` | [`Doc`]: documents with text, lists, undo, history and files. All features below but `derive` include it |
 //! | `sync` | module `sync`: the protocol, for connections of your own; `sync-daemon` provides some |
 //! | `automerge` | `AutomergeDoc` |
 //! | `yjs` | `YjsDoc` |
@@ -114,7 +117,7 @@
 //!
 //! All encodings are described in `docs/format.md`, beside this crate's `Cargo.toml`.
 
-#![cfg_attr(not(feature = "std"), no_std)]
+#![cfg_attr(not(feature = "doc"), no_std)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 extern crate alloc;
@@ -131,12 +134,12 @@ pub mod codec;
 pub mod context;
 pub mod counter;
 mod delta;
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 pub mod doc;
 pub mod dots;
 pub mod dvv;
 pub mod flag;
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 pub mod graph;
 mod hlc;
 mod id;
@@ -146,7 +149,7 @@ pub mod map;
 pub mod matrix;
 pub mod one_of;
 pub mod oplog;
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 mod pack;
 #[cfg(feature = "serde")]
 pub mod plain;
@@ -161,7 +164,7 @@ pub mod strategy;
 pub mod sync;
 #[cfg(feature = "testkit")]
 pub mod testkit;
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 pub mod text;
 pub mod traits;
 pub mod tree;
@@ -175,7 +178,7 @@ pub use crdt_derive::Crdt;
 #[cfg(feature = "derive")]
 pub use crdt_derive::{Decode, Encode};
 pub use delta::{Applied, ApplyError, Delta, Replicated};
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 pub use doc::Doc;
 pub use hlc::Hlc;
 pub use id::{BadReplicaId, Dot, ReplicaId, Span};

@@ -67,25 +67,25 @@ impl<T> Log<T> {
     }
 
     /// Appends an entry where its stamp says: one that was here before, or elsewhere.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn append_at(&mut self, stamp: Hlc, entry: T, cx: &mut Cx) {
         self.put(cx.add(), stamp, entry);
     }
 
     /// The entry that an event wrote.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn get(&self, dot: Dot) -> Option<&T> {
         self.entries.get(&dot).map(|(_, entry)| entry)
     }
 
     /// The stamp of the entry that an event wrote.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn stamp(&self, dot: Dot) -> Option<Hlc> {
         self.entries.get(&dot).map(|(stamp, _)| *stamp)
     }
 
     /// Which of these events wrote entries. Costs their runs, and what it finds.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn written_by(&self, events: &DotRanges) -> impl Iterator<Item = Dot> {
         within(&self.entries, events.iter_ranges()).map(|(dot, _)| *dot)
     }

@@ -101,7 +101,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         }
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// What stands at a place.
     pub(crate) fn entry_at(&self, (list, at): (usize, usize)) -> Option<(&K, &V)> {
         match self {
@@ -110,7 +110,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         }
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// What stands at a place where something does.
     #[inline]
     pub(crate) fn entry_at_mut(&mut self, (list, at): (usize, usize)) -> (&K, &mut V) {
@@ -123,7 +123,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         }
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// The place of a key, with an empty value if there was none.
     pub(crate) fn place_or_default(&mut self, key: &K) -> (usize, usize)
     where
@@ -185,7 +185,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         }
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// Puts in entries that are sorted by key, none twice, none of them here.
     pub(crate) fn extend_sorted(
         &mut self,
@@ -202,7 +202,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         *self = Self::from_sorted(all);
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     fn into_entries(self) -> Vec<(K, V)> {
         match self {
             SortedMap::Few(list) => list,
@@ -297,7 +297,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         }
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// How many entries stand before each of these keys, which are sorted. One pass over the lists, and `O(log n)` each.
     pub(crate) fn ranks<'a>(&'a self, keys: impl Iterator<Item = &'a K>) -> impl Iterator<Item = usize> {
         let (mut passed, mut before) = (0, 0);

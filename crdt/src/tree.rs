@@ -4,7 +4,7 @@ mod order;
 mod shape;
 
 use alloc::boxed::Box;
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
@@ -15,13 +15,13 @@ use smallvec::SmallVec;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Twice, Writer};
 use crate::context::{CausalContext, DotRanges};
 use crate::dots::{Changes, Cx, DotStore};
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 use crate::hlc::Hlc;
 use crate::id::Dot;
 use crate::version::VersionVector;
 
 pub(crate) use order::OrderKey;
-#[cfg(all(test, feature = "std"))]
+#[cfg(all(test, feature = "doc"))]
 pub(crate) use shape::PASSED;
 use shape::{HOME, Node, Nodes, Shape};
 
@@ -379,7 +379,7 @@ impl<V: DotStore> Tree<V> {
         self.below(Parent::Trash)
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// Whether a node was put below another or at the root, which need not be shown itself.
     pub(crate) fn stands(&self, node: NodeId) -> bool {
         self.stands_below(node).is_some_and(|parent| parent != Parent::Trash)
@@ -396,52 +396,52 @@ impl<V: DotStore> Tree<V> {
         gone
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// The concurrent moves of a node, by which events and when, the one that counts first.
     pub(crate) fn moves(&self, node: NodeId) -> Option<impl Iterator<Item = (Dot, Hlc, Parent)>> {
         let moves = self.nodes.get(&node)?.place.candidates();
         Some(moves.map(|(dot, stamp, place)| (dot, stamp, place.parent)))
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// Calls `f` with the event and the stamp of each move.
     pub(crate) fn each_stamp(&self, f: &mut dyn FnMut(Dot, Hlc)) {
         self.nodes.iter().for_each(|(_, at)| at.place.each_stamp(f));
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// The nodes of which the last move does not count, since it would close a cycle.
     pub(crate) fn gave_way(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.shape.gave_way()
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// Where a node stands, in the trash too; `None` when there is no such node.
     pub(crate) fn standing(&self, node: NodeId) -> Option<(Parent, OrderKey)> {
         self.shape.standing(&self.nodes, node)
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// Where a node was put last: there it stands, unless it gave way.
     pub(crate) fn put_last(&self, node: NodeId) -> Option<(Parent, OrderKey)> {
         let (_, _, place) = self.nodes.get(&node)?.place.latest()?;
         Some((place.parent, place.order.clone()))
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// What stands right below a place, in order, with its keys.
     pub(crate) fn siblings(&self, parent: Parent) -> impl Iterator<Item = Sibling> {
         self.shape.children(&self.nodes, parent).map(|(key, node)| (key.clone(), node))
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// The siblings before a node, the nearest first.
     pub(crate) fn before(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         let standing = self.standing(node).into_iter();
         standing.flat_map(move |(parent, key)| self.shape.back(&self.nodes, parent, (key, node)))
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// How many nodes right below a place stand before each of these, which are sorted and need not be there.
     pub(crate) fn ranks<'a>(
         &'a self,
@@ -451,7 +451,7 @@ impl<V: DotStore> Tree<V> {
         self.shape.ranks(&self.nodes, parent, siblings)
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// The nodes that may stand elsewhere after a join with another tree that has seen that these events ended, besides
     /// those that give way or no longer do.
     pub(crate) fn put_by(&self, other: &Self, ended: &DotRanges) -> BTreeSet<NodeId> {
@@ -460,14 +460,14 @@ impl<V: DotStore> Tree<V> {
         put
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// The nodes that this part puts somewhere.
     pub(crate) fn placed(&self) -> impl Iterator<Item = NodeId> + '_ {
         let placed = self.nodes.iter().filter(|(_, at)| !at.place.is_bottom());
         placed.map(|(node, _)| *node)
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// Every node that must be there for this part to make sense: those it puts somewhere. Below what, is the writer's to say: it may be
     /// a node that never was.
     pub(crate) fn named(&self) -> impl Iterator<Item = NodeId> + '_ {
@@ -527,7 +527,7 @@ impl<V: DotStore> Tree<V> {
         equal.filter(|node| Some(*node) != moving).collect()
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// The siblings that are put behind a node when that is put somewhere, since there is no room before them.
     pub(crate) fn crowd_at(
         &self,

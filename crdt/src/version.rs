@@ -155,7 +155,7 @@ impl VersionVector {
     }
 
     /// Adds the next `n` events of a replica; `n` must not be 0. Returns the number of the event before them.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     #[inline]
     pub(crate) fn take(&mut self, replica: ReplicaId, n: u64) -> u64 {
         match self.entries.binary_search_by_key(&replica, |e| e.0) {
@@ -386,7 +386,7 @@ mod tests {
         assert_eq!(v.get(A), 5);
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     #[test]
     fn an_entry_can_be_lowered() {
         let mut v: VersionVector = [(A, 5), (B, 2)].into_iter().collect();

@@ -16,7 +16,7 @@ pub(super) struct Last {
     /// For each replica of the table the number of its event that was named last; at first 1.
     seqs: Vec<u64>,
     stamp: u64,
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     key: Vec<u8>,
     /// Whether what is written or read now is a key.
     in_key: bool,
@@ -25,7 +25,7 @@ pub(super) struct Last {
 }
 
 /// The most that a key may have in common with the one before it, so that few bytes do not become many.
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 const MAX_SHARED: usize = 255;
 /// What the head of an only value has room for.
 const MAX_STEP: u64 = 1 << 62;
@@ -89,7 +89,7 @@ macro_rules! forms {
         }
 
         /// The rest is in the form of the beginning again.
-        #[cfg(feature = "std")]
+        #[cfg(feature = "doc")]
         pub(crate) fn in_plain(mut self) -> Self {
             self.brief = None;
             self
@@ -169,7 +169,7 @@ impl Writer {
 
     /// A string; within a key only what it does not share with the last. What is written so must be read by
     /// [`Reader::string`]: for the keys of documents, whose two ends are here.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn string(&mut self, s: &str) {
         let Some(last) = self.brief.as_mut().filter(|last| last.in_key) else { return self.str(s) };
         let both = last.key.iter().zip(s.as_bytes()).take(MAX_SHARED);
@@ -272,7 +272,7 @@ impl Reader<'_> {
     }
 
     /// What [`Writer::string`] wrote.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn string<T>(&mut self, make: impl FnOnce(&str) -> T) -> Result<T, DecodeError> {
         if !self.brief.as_ref().is_some_and(|last| last.in_key) {
             return self.str().map(make);

@@ -170,7 +170,7 @@ impl DotRanges {
     }
 
     /// The union; the content of `more` is not copied.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn united(self, mut more: DotRanges) -> DotRanges {
         more.extend(&self);
         more
@@ -184,7 +184,7 @@ impl DotRanges {
     }
 
     /// Adds those dots of another set that are in `span`.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn extend_within(&mut self, other: &DotRanges, span: Span) {
         self.extend(&other.parts(span).collect());
     }

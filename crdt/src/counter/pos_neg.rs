@@ -49,7 +49,7 @@ impl PnCounter {
     }
 
     /// By how much the replicas in this part of a counter moved it beyond what another counts of them.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn more_than(&self, other: &PnCounter) -> i64 {
         let more = self.0.lasts().map(|(dot, total)| {
             let before = other.0.last(dot.replica);

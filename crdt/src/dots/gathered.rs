@@ -2,9 +2,9 @@
 
 use alloc::vec::Vec;
 
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 use crate::context::DotRanges;
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 use crate::id::Span;
 use crate::id::{Dot, ReplicaId};
 
@@ -91,7 +91,7 @@ fn by_number<T: Copy>(mut dots: Vec<(Dot, T)>, sorted: &mut Vec<(Dot, T)>) -> Op
     Some(())
 }
 
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 impl Gathered<()> {
     /// The set of them; `None` when one dot was gathered twice.
     pub(crate) fn into_ranges(self) -> Option<DotRanges> {
@@ -139,7 +139,7 @@ mod tests {
         );
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     #[test]
     fn runs_of_dots_are_one_range_each() {
         let mut gathered = Gathered::new();

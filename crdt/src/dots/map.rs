@@ -98,7 +98,7 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
     }
 
     /// The last visible key up to this one.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn last_up_to(&self, key: &K) -> Option<&K> {
         self.entries.onward(key).next().map(|(last, _)| last).filter(|last| *last <= key)
     }

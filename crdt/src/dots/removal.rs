@@ -169,7 +169,7 @@ impl RemovalLog {
 
     /// Notes that a new event `by` ended dots that showed nothing. It ends itself besides, which says that it is no removal that
     /// an edit can meet: somebody else may write over such a dot at the same time, and neither loses anything.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn record_expired(&mut self, by: Dot, mut expired: DotRanges) {
         expired.insert(by);
         self.insert(by, Removal::new(expired, DotRanges::new()));
@@ -177,7 +177,7 @@ impl RemovalLog {
 
     /// Those among the dots that another log says were ended which something else ended too, here or there; `known` are such
     /// dots here. Costs what the other log has.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn ended_twice(&self, known: &DotRanges, other: &RemovalLog) -> DotRanges {
         let (mut twice, mut before) = (DotRanges::new(), DotRanges::new());
         for (_, removal) in other.entries.iter().filter(|(by, _)| self.entries.get(*by).is_none()) {
@@ -273,7 +273,7 @@ impl RemovalLog {
 
     /// Drops the entries of these events, whatever those ended: for documents, where an event comes after what it ended, and a
     /// file has no entry of a forgotten one. Whether there were any.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn forget_events(&mut self, forgotten: &VersionVector) -> bool {
         self.drop_if(|by, _| forgotten.contains(by))
     }
@@ -289,7 +289,7 @@ impl RemovalLog {
     }
 
     /// [Merges](Self::merge) what another log holds, but for the entries of forgotten events.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn merge_after(&mut self, other: &RemovalLog, forgotten: &VersionVector) {
         if forgotten.is_empty() {
             return self.merge(other);
@@ -331,7 +331,7 @@ impl RemovalLog {
     }
 
     /// What an event ended.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn of(&self, event: Dot) -> Option<&DotRanges> {
         self.entries.get(&event).map(|removal| &removal.removed)
     }
@@ -467,7 +467,7 @@ fn decode_removal(r: &mut Reader<'_>) -> Result<Removal, DecodeError> {
 }
 
 #[cfg(test)]
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 mod tests {
     use super::*;
     use crate::id::ReplicaId;

@@ -6,7 +6,7 @@ use core::fmt::Debug;
 
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::context::{CausalContext, DotRanges};
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 use crate::dots::Home;
 use crate::dots::{Changes, Cx, DotMap, DotStore, wraps_store};
 use crate::id::Dot;
@@ -104,7 +104,7 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
     }
 
     /// The value under a key, to change what is none of its dots.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
         self.0.get_mut(key)
     }
@@ -139,19 +139,19 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
     }
 
     /// The last key up to this one.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn last_up_to(&self, key: &K) -> Option<&K> {
         self.0.last_up_to(key)
     }
 
     /// The keys under which something written by one of these events is visible.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn keys_within(&self, events: &DotRanges) -> alloc::collections::BTreeSet<K> {
         self.0.keys_within(events.iter_ranges())
     }
 }
 
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 impl<K: Ord + Clone + Debug + Decode, V: DotStore> OrMap<K, V> {
     /// An empty map in which these dots are at home: its keys say which events wrote them first.
     pub(crate) fn at_home(home: Home<K>) -> Self {

@@ -124,7 +124,7 @@ impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
     }
 
     /// Calls `f` with the event and the stamp of each value.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn each_stamp(&self, f: &mut dyn FnMut(Dot, Hlc)) {
         self.0.iter().for_each(|(dot, (stamp, _))| f(dot, *stamp));
     }

@@ -95,7 +95,7 @@ impl<E: Ord + Clone + Debug> AwSet<E> {
     }
 
     /// The member that an event added.
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(crate) fn member_of(&self, event: Dot) -> Option<&E> {
         let found = self.0.find(core::iter::once(event.into()), |dot| dot == event);
         found.into_iter().next()

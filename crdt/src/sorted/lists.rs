@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 use core::borrow::Borrow;
-#[cfg(feature = "std")]
+#[cfg(feature = "doc")]
 use core::ops::Range;
 
 /// Many entries in the order of their keys: a list of lists, none of them empty.
@@ -60,7 +60,7 @@ impl<K: Ord + Clone, V> Lists<K, V> {
         Lists { bounds: bounds(&lists), lists, len }
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(super) fn into_entries(self) -> Vec<(K, V)> {
         self.lists.into_iter().flat_map(|list| list.keys.into_iter().zip(list.values)).collect()
     }
@@ -73,19 +73,19 @@ impl<K: Ord + Clone, V> Lists<K, V> {
         &mut self.lists[list].values[at]
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// How many entries there are in some of the lists.
     pub(super) fn len_of(&self, lists: Range<usize>) -> usize {
         self.lists.get(lists).unwrap_or_default().iter().map(List::len).sum()
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(super) fn entry(&self, list: usize, at: usize) -> Option<(&K, &V)> {
         let list = self.lists.get(list)?;
         list.keys.get(at).zip(list.values.get(at))
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     pub(super) fn entry_mut(&mut self, list: usize, at: usize) -> (&K, &mut V) {
         let list = &mut self.lists[list];
         (&list.keys[at], &mut list.values[at])

@@ -329,7 +329,7 @@ impl Shape {
         siblings.into_iter().flatten().inspect(|_| count_passed()).map(|((order, node), ())| (order, *node))
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// Those before one of the children of a place, the nearest first. `O(log n)`, and what is asked for.
     pub(super) fn back<'a, V: DotStore>(
         &'a self,
@@ -343,7 +343,7 @@ impl Shape {
         up_to.into_iter().flatten().skip(1).inspect(|_| count_passed()).map(|((_, node), ())| *node)
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// How many children of a place stand before each of these, which are sorted.
     pub(super) fn ranks<'a, V: DotStore>(
         &'a self,
@@ -382,7 +382,7 @@ impl Shape {
         })
     }
 
-    #[cfg(feature = "std")]
+    #[cfg(feature = "doc")]
     /// The nodes that a cycle made give way.
     pub(super) fn gave_way(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.yielded.keys().copied()
@@ -450,11 +450,11 @@ impl Shape {
 
 /// Counts a node that was passed among its siblings, for tests of how many that are.
 fn count_passed() {
-    #[cfg(all(test, feature = "std"))]
+    #[cfg(all(test, feature = "doc"))]
     PASSED.set(PASSED.get() + 1);
 }
 
-#[cfg(all(test, feature = "std"))]
+#[cfg(all(test, feature = "doc"))]
 std::thread_local! {
     pub(crate) static PASSED: core::cell::Cell<u64> = const { core::cell::Cell::new(0) };
 }
