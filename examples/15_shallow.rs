@@ -31,6 +31,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     ada.apply(&bob.delta_since(ada.version()))?;
     assert_eq!(ada.value(), bob.value());
 
+    // The places of deleted characters go in a second round, once everybody knows that they have expired.
+    ada.expire();
+    bob.apply(&ada.delta_since(bob.version()))?;
+    seen.saw(ids[0], ada.version());
+    seen.saw(ids[1], bob.version());
+    ada.forget(&seen.stable(ada.version()));
+    println!("without deleted characters {} bytes", ada.save().len());
+
     // The replica that was away is too old to merge, and gets an error. Its edits can be reviewed and made again.
     let theirs = ada.delta_since(away.version());
     assert_eq!(away.apply(&theirs), Err(ApplyError::Behind));

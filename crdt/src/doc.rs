@@ -29,6 +29,7 @@
 //!
 //! Places have names; [`schema`] declares them as a struct, checked by the compiler.
 
+mod admit;
 #[cfg(feature = "sync")]
 mod any;
 mod change;
@@ -64,7 +65,7 @@ mod whole;
 mod wire;
 
 use std::borrow::Cow;
-use std::cell::{Cell, OnceCell};
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
@@ -77,7 +78,7 @@ use crate::dots::{Changes, DotStore, RemovalLog};
 use crate::graph::{EventGraph, GraphError};
 use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId, Span};
-use crate::text::{Op, Ops, Text};
+use crate::text::{Ops, Text};
 use crate::version::VersionVector;
 
 #[cfg(feature = "sync")]
@@ -97,6 +98,7 @@ pub use tree::{TreeMut, TreePatch, TreeView};
 pub use undo::{UndoManager, UndoOptions};
 pub use value::{Scalar, Value};
 
+use admit::NEVER_WAS;
 use change::Subscribers;
 use history::History;
 use list::List;
@@ -107,9 +109,7 @@ use record::Record;
 use texts::Texts;
 use tree::Outline;
 use undo::{Inverses, UndoLog};
-use wire::{Body, Tree, deletes, in_order};
-
-const NEVER_WAS: ApplyError = ApplyError::Refused("an edit next to a character that never existed");
+use wire::{Tree, deletes, in_order};
 
 /// A document.
 ///
@@ -284,15 +284,20 @@ impl Doc {
         let result =
             if followed { catch_unwind(AssertUnwindSafe(|| edit(&mut tx))) } else { Ok(edit(&mut tx)) };
         if last.is_some_and(|last| last != self.next_event(0)) {
-            self.expire();
+            self.end_leftovers();
         }
-        if let Some(before) = before.filter(|before| before != self.version()) {
-            let delta = self.delta_since(&before);
+        self.add_to_history(before);
+        result
+    }
+
+    /// Adds the events since a version to the history, if that is kept.
+    fn add_to_history(&mut self, since: Option<VersionVector>) {
+        if let Some(since) = since.filter(|since| since != self.version()) {
+            let delta = self.delta_since(&since);
             if let Some(history) = &mut self.history {
                 history.add(&delta);
             }
         }
-        result
     }
 
     /// Calls `listener` after every transaction and every merge that changed something visible, as long as the
@@ -336,7 +341,7 @@ impl Doc {
         authors.dedup();
         let change = Change { origin, authors, patches, conflicts };
         if let Some(met) = self.met.as_mut().filter(|_| !twice.is_empty()) {
-            *met = conflicts::without(met, &twice).united(unsettled);
+            *met = met.without(&twice).united(unsettled);
         }
         if !change.patches.is_empty() || !change.conflicts.is_empty() {
             self.subscribers.notify(&change);
@@ -408,20 +413,6 @@ impl Doc {
     /// How deeply places may nest.
     pub const MAX_DEPTH: usize = Reader::MAX_DEPTH;
 
-    /// Checks that these events can come from other replicas: new events of this one cannot.
-    fn admit_spans(&self, spans: &[Span]) -> Result<(), ApplyError> {
-        if spans.iter().any(|span| span.after >= span.to || span.to > Dot::MAX_SEQ) {
-            return Err(ApplyError::Refused("an empty range of events, or one beyond the last number"));
-        }
-        if spans.iter().any(|span| span.replica == ReplicaId::MIN) {
-            return Err(ApplyError::Refused("events of the nil id, which never writes"));
-        }
-        if spans.iter().any(|span| span.replica == self.author && span.to > self.version().get(self.author)) {
-            return Err(ApplyError::Refused("events of this replica that it never wrote"));
-        }
-        Ok(())
-    }
-
     /// The events between two versions and what they did. `until` must not go beyond what is here.
     fn plain_delta(&self, since: &VersionVector, until: &VersionVector) -> Delta {
         let spans: Vec<Span> = until.since(since).collect();
@@ -429,83 +420,6 @@ impl Doc {
         let texts: Vec<_> = self.texts.iter().filter(|(_, text)| text.touches(&spans)).collect();
         let parents = self.graph.parents_in(&spans);
         wire::encode(spans, &parents, &tree, &texts)
-    }
-
-    /// Checks that a decoded delta fits this document, so that applying it cannot fail.
-    fn admit(
-        &self,
-        delta: &Delta,
-        ordered: &[Span],
-        body: &Body<'_>,
-        marks: &[(Path, &Marks)],
-    ) -> Result<(), ApplyError> {
-        if !body.is_text_only() {
-            self.admit_tree(delta, ordered, body, marks)?;
-        }
-        // For events that are here already, an operation no longer says what it was, so its new part is checked on
-        // its own.
-        let is_new = |span: &Span| self.version().get(span.replica) <= span.after;
-        for (path, ops) in &body.texts {
-            // A single operation in one piece, such as a keystroke, is checked when it is applied.
-            if body.is_one_op() && ordered.len() == 1 && self.texts.contains(path) {
-                break;
-            }
-            let text = self.texts.get(path);
-            // Many may have deleted the same characters, which are looked up once.
-            let gone = deletes(ops, self.version());
-            if !gone.iter_ranges().all(|span| Text::here_or_coming(text, span, &DotRanges::new())) {
-                return Err(NEVER_WAS);
-            }
-            if delta.spans.iter().all(is_new) && names_what_is_known(ops, text, &gone) {
-                continue;
-            }
-            let mut come = gone;
-            in_order(ordered, ops).try_for_each(|(at, op)| {
-                let is_known = op.names(|span| Text::here_or_coming(text, span, &come));
-                if let Some(span) = op.inserted(at) {
-                    come.insert_span(span);
-                }
-                is_known.then_some(()).ok_or(NEVER_WAS)
-            })?;
-        }
-        Ok(())
-    }
-
-    fn admit_tree(
-        &self,
-        delta: &Delta,
-        ordered: &[Span],
-        body: &Body<'_>,
-        marks: &[(Path, &Marks)],
-    ) -> Result<(), ApplyError> {
-        let coming = |dot: &Dot| delta.spans.iter().any(|s| s.replica == dot.replica && dot.seq <= s.to);
-        let here = |dot: &Dot| self.version().contains(*dot) || coming(dot);
-        // What an element holds is written just before the element is placed; the two are applied together.
-        let anchors = || marks.iter().flat_map(|(path, marks)| marks.anchors().map(move |dot| (path, dot)));
-        if !body.tree.needed.iter().all(here)
-            || !body.tree.placeholders().iter().all(here)
-            || !anchors().all(|(_, dot)| here(&dot))
-        {
-            return Err(ApplyError::Missing);
-        }
-        let coming = body.inserted();
-        let come =
-            |path: &Path| coming.binary_search_by(|(at, _)| (*at).cmp(path)).ok().map(|i| &coming[i].1);
-        if !anchors().all(|(path, dot)| Text::has(self.texts.get(path), dot, come(path))) {
-            return Err(ApplyError::Refused("a mark beside a character that never existed"));
-        }
-        let known = delta.spans.iter().fold(self.version().clone(), |mut version, span| {
-            version.advance(span.replica, span.to);
-            version
-        });
-        if !body.tree.removals.removed().within(&known) {
-            return Err(ApplyError::Refused("removal of what was never written"));
-        }
-        // For events that are here already, it may be forgotten that they were ended.
-        if !body.accounts_for(ordered, self.removals.removed()) {
-            return Err(ApplyError::Refused("events without any effect"));
-        }
-        Ok(())
     }
 
     /// Notes what is in lists before a delta changes their order.
@@ -540,7 +454,14 @@ impl Doc {
             return Vec::new(); // as for nearly every difference
         }
         let later: DotRanges = self.version().since(&until.clone().merged(since)).collect();
-        let ends_wanted = |(by, ended): (Dot, &DotRanges)| ended.intersects(wanted).then_some(by);
+        // Characters that have expired are sent all the same.
+        let typed = OnceCell::new();
+        let is_typed = |ended: &DotRanges| {
+            ended.meet(wanted).without(typed.get_or_init(|| self.texts.inserted_by(wanted))).is_empty()
+        };
+        let ends_wanted = |(by, ended): (Dot, &DotRanges)| {
+            (ended.intersects(wanted) && !(ended.contains(by) && is_typed(ended))).then_some(by)
+        };
         self.removals.part(&later).iter().filter_map(ends_wanted).collect()
     }
 
@@ -680,30 +601,6 @@ impl Doc {
         }
         Ok(())
     }
-}
-
-/// Whether each operation names only what is here or what its author wrote before it. That is the usual case, and
-/// then the order of the operations does not matter. The characters in `gone` are here.
-fn names_what_is_known(ops: &[(Dot, Op<'_>)], text: Option<&Text>, gone: &DotRanges) -> bool {
-    let (own, named_last) = (OnceCell::new(), Cell::new(None));
-    (0..).zip(ops).all(|(i, (at, op)): (usize, _)| {
-        let before = i.checked_sub(1).and_then(|before| ops.get(before));
-        let just_written = before.filter(|(before, _)| before.replica == at.replica);
-        let just_written = just_written.and_then(|(at, op)| op.inserted(*at));
-        op.names(|span| {
-            // Typing backwards names the same neighbours, and the characters typed last, again and again.
-            if just_written.is_some_and(|written| written.includes(&span)) || named_last.get() == Some(span) {
-                return true;
-            }
-            if span.replica == at.replica {
-                let own = own.get_or_init(|| Body::characters(ops).united(gone.clone()));
-                return span.to < at.seq && Text::here_or_coming(text, span, own);
-            }
-            let is_here = Text::here_or_coming(text, span, gone);
-            named_last.set(is_here.then_some(span));
-            is_here
-        })
-    })
 }
 
 impl Replicated for Doc {

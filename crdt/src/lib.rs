@@ -64,7 +64,7 @@
 //! | choose a type | [`counter`], [`register`], [`set`], [`flag`], [`map`], [`tree`], [`log`] |
 //! | never go below zero, even offline | [`BoundedCounter`](counter::BoundedCounter) |
 //! | move folders without creating cycles | [`Tree`](tree::Tree) |
-//! | drop history that everybody has seen | [`Leases`](lease::Leases), [`Doc::forget`], [`Replica::forget`](replica::Replica::forget) |
+//! | drop history and deleted text that everybody has seen | [`Leases`](lease::Leases), [`Doc::forget`], [`Doc::expire`], [`Replica::forget`](replica::Replica::forget) |
 //! | recover the edits of a replica that was away when the others forgot | [`Doc::rescue`] |
 //! | save a document without its history | [`Doc::save_shallow`] |
 //! | send operations instead of states | [`oplog`], [`causal`] |

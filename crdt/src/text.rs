@@ -15,7 +15,7 @@
 //! | `view` | reading text in pieces, including an edit that is not merged into them yet |
 //! | `extent`, `patch` | the length of text, in every unit; what changed, in those units |
 //! | `history`, `stored` | the log in a file, and a text that has not decoded its history yet; `blocks`: places in that; `replay`: where everything was at any time |
-//! | `forgotten` | what is kept of characters whose insertion everybody has seen |
+//! | `forgotten` | what is kept of characters whose insertion everybody has seen; `runs`: their places in a file; `expired`: how deleted ones are dropped |
 //! | `gone` | characters that were deleted more than once, so that one more deletion passes them at once |
 
 mod ancestors;
@@ -26,6 +26,7 @@ mod core;
 mod crowds;
 mod cursor;
 mod draft;
+mod expired;
 mod extent;
 mod forgotten;
 mod gone;
@@ -588,17 +589,19 @@ impl Text {
         [Packed::numbers(ops), Packed::new(deleted.into_bytes())]
     }
 
-    /// Forgets the operations of these events, which include everything forgotten before.
-    pub(crate) fn forget(&mut self, cut: &VersionVector) {
+    /// Forgets the operations of these events, which include everything forgotten before, and drops the characters
+    /// that they have `ended`, except for the `anchors` of marks.
+    pub(crate) fn forget(&mut self, cut: &VersionVector, ended: &DotRanges, anchors: &DotRanges) {
         let (core, open) = self.edit();
         open.settle(core);
         core.forget(cut);
+        core.expire(ended, anchors);
     }
 
-    /// The places of all characters and the operations of `spans`, for a file; all other operations must be
+    /// The places of the characters and the operations of `spans`, for a file; all other operations must be
     /// forgotten.
-    pub(crate) fn shallow(&self, spans: &[Span], replicas: &[ReplicaId]) -> [Packed; 2] {
-        let [places, ops] = forgotten::encode(&self.settled(), spans, replicas);
+    pub(crate) fn shallow(&self, spans: &[Span], replicas: &[ReplicaId], anchors: &DotRanges) -> [Packed; 2] {
+        let [places, ops] = forgotten::encode(&self.settled(), spans, replicas, anchors);
         [Packed::numbers(places), Packed::new(ops)]
     }
 

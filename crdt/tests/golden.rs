@@ -379,6 +379,26 @@ fn documents_that_have_forgotten() {
     }
 }
 
+/// Deleted characters of which most are dropped, one is kept for a mark, and some have not expired yet.
+#[test]
+fn documents_in_which_characters_have_expired() {
+    let mut doc = Doc::new(id(1));
+    doc.transact(1_000, |tx| {
+        let mut note = tx.text("note");
+        note.insert(0, "grüße from the whole wide world");
+        note.mark(0..10, "link", "x", Expand::None);
+        note.delete(6..26);
+    });
+    doc.forget(&doc.version().clone());
+    doc.transact(2_000, |tx| tx.text("note").delete(0..2));
+    doc.forget(&doc.version().clone());
+    let copy = Doc::load(&frozen("doc-8.bin", &doc.save()), id(9)).unwrap();
+    assert_eq!(copy.text("note").unwrap().to_string(), "üße world");
+    assert_eq!((copy.to_delta("note"), copy.save()), (doc.to_delta("note"), doc.save()));
+    let delta = frozen("delta-whole-expired.bin", &doc.delta_since(&VersionVector::new()).to_bytes());
+    assert_eq!(taken_in(&delta).save(), doc.save());
+}
+
 #[test]
 fn files_of_pieces() {
     let mut doc = doc();

@@ -77,7 +77,12 @@ impl TextPeer for Ours {
         match format {
             "delta" => self.doc.delta_since(&VersionVector::new()).to_bytes(),
             "save" => self.doc.save(),
-            _ => self.doc.save_shallow(),
+            _ => {
+                let mut copy = self.doc.fork(self.doc.author());
+                copy.forget(self.doc.version());
+                copy.expire();
+                copy.save_shallow()
+            }
         }
     }
 

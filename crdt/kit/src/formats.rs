@@ -33,6 +33,8 @@ pub fn files(bytes: &[u8]) {
     can_be_written(&doc);
     doc.forget(&before);
     can_be_written(&doc);
+    doc.expire();
+    can_be_written(&doc);
 }
 
 /// Every form of a file can be made and read, whatever the document: what is forged in its history is left out or refused

@@ -210,6 +210,21 @@ impl DotRanges {
         self.iter_ranges().flat_map(|span| other.parts(span)).collect()
     }
 
+    /// The dots that are not in another set.
+    #[cfg(feature = "doc")]
+    pub(crate) fn without(&self, other: &DotRanges) -> DotRanges {
+        let mut left = DotRanges::new();
+        for span in self.iter_ranges() {
+            let mut after = span.after;
+            for part in other.parts(span) {
+                left.insert_span(Span { after, to: part.after, ..span });
+                after = part.to;
+            }
+            left.insert_span(Span { after, ..span });
+        }
+        left
+    }
+
     /// The runs of dots, sorted by replica and number.
     pub fn iter_ranges(&self) -> impl Iterator<Item = Span> + '_ {
         self.ranges.iter().flat_map(|(replica, ranges)| {

@@ -309,17 +309,3 @@ fn moved(dot: Dot, stamp: Hlc, parent: Parent) -> Candidate {
 pub(super) fn by_path(conflicts: &mut [Conflict]) {
     conflicts.sort_by(|a, b| a.path.cmp(&b.path));
 }
-
-/// The dots of one set that are not in another.
-pub(super) fn without(all: &DotRanges, gone: &DotRanges) -> DotRanges {
-    let mut left = DotRanges::new();
-    for span in all.iter_ranges() {
-        let (run, mut after): (DotRanges, _) = (core::iter::once(span).collect(), span.after);
-        for part in run.meet(gone).iter_ranges() {
-            left.insert_span(Span { after, to: part.after, ..span });
-            after = part.to;
-        }
-        left.insert_span(Span { after, ..span });
-    }
-    left
-}

@@ -89,8 +89,9 @@ impl Doc {
         (index <= len).then_some(Cursor { path, at: text::Cursor::new(anchor, side) })
     }
 
-    /// Where a cursor is now: the JSON pointer of its text or list, and the index. `None` if that is not here, or if
-    /// the cursor comes from a replica that has seen more. `O(log n)`.
+    /// Where a cursor is now: the JSON pointer of its text or list, and the index. `None` if that is not here, if the
+    /// cursor comes from a replica that has seen more, or if its deleted neighbour has been [dropped](Self::expire).
+    /// `O(log n)`.
     pub fn position(&self, cursor: &Cursor) -> Option<(String, usize)> {
         let order = self.texts.get(&cursor.path)?;
         let pointer = self.pointer(&cursor.path)?;

@@ -25,6 +25,7 @@ use crate::text::Text;
 use crate::version::VersionVector;
 
 use super::Doc;
+use super::forget::anchors;
 use super::path::Path;
 use super::wire::{Tree, decode_dots, decode_tree, encode_dots, encode_tree};
 
@@ -39,6 +40,8 @@ const PIECES: u8 = 5;
 const FORMAT: u8 = 6;
 /// Of a document that has forgotten.
 const SHALLOW: u8 = 7;
+/// Of such a document in which characters have expired.
+const EXPIRED: u8 = 8;
 /// So much, without its history, is better read at once than small, unless packing halves it.
 const LONG: usize = 32 * 1024;
 
@@ -81,13 +84,18 @@ impl Doc {
             if shallow && state.len() >= LONG { Packed::quick(state) } else { Packed::new(state) }
         };
         self.parts(&events, pack).iter().for_each(|part| part.encode(&mut w));
-        seal(MAGIC, if shallow { SHALLOW } else { FORMAT }, &w.into_body())
+        let format = match (shallow, self.has_expired()) {
+            (false, _) => FORMAT,
+            (true, false) => SHALLOW,
+            (true, true) => EXPIRED,
+        };
+        seal(MAGIC, format, &w.into_body())
     }
 
-    /// What the document shows, without its history, as bytes: that, compressed, and where each character of its texts stands,
-    /// deleted ones too, beside which others may still write: all together twice to three times the compressed text. What
-    /// [loads](Self::load) from them has [forgotten](Self::forget) all up to this version: it goes on with
-    /// those who have seen all that, and no others.
+    /// The document without its history, as bytes: what it shows, compressed, and the names of its characters. What
+    /// [loads](Self::load) from them has [forgotten](Self::forget) everything up to this version: it merges with
+    /// replicas that have seen all that, and no others. Deleted characters keep their places in it unless they have
+    /// [expired](Self::expire).
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -119,9 +127,9 @@ impl Doc {
         parents.encode(events, &mut graph);
         parts.push(Packed::numbers(graph.into_body()));
         let turns = if shallow { Turns::default() } else { Order::of(events, &parents) };
-        for (_, text) in self.written_texts() {
+        for (path, text) in self.written_texts() {
             parts.extend(match shallow {
-                true => text.shallow(events, &replicas),
+                true => text.shallow(events, &replicas, &anchors(&self.tree, path)),
                 false => text.history(&turns, &replicas),
             });
         }
@@ -160,9 +168,9 @@ impl Doc {
     /// [`ApplyError::Invalid`] for bytes that are damaged, of something else, or of a newer format.
     pub fn load(bytes: &[u8], author: ReplicaId) -> Result<Doc, ApplyError> {
         let mut doc = Doc::new(author);
-        let (format, content) = unseal(MAGIC, PLAIN..=SHALLOW, bytes)?;
+        let (format, content) = unseal(MAGIC, PLAIN..=EXPIRED, bytes)?;
         let form = Form {
-            shallow: matches!(format, PLAIN_SHALLOW | PIECES | SHALLOW),
+            shallow: matches!(format, PLAIN_SHALLOW | PIECES | SHALLOW | EXPIRED),
             brief: format >= PLAIN_NAMES,
             short: format >= FORMAT,
         };
@@ -313,7 +321,7 @@ mod tests {
     #[test]
     fn a_newer_format_is_named() {
         let error = Doc::load(&with_checksum(b"CRDT\x09what comes".to_vec()), id(3)).unwrap_err();
-        assert_eq!(error, ApplyError::Invalid(DecodeError::Version { found: 9, known: 7 }));
+        assert_eq!(error, ApplyError::Invalid(DecodeError::Version { found: 9, known: 8 }));
     }
 
     #[test]
@@ -340,9 +348,11 @@ mod tests {
         Ok(())
     }
 
-    /// A document that has forgotten some, and goes on.
+    /// A document that has forgotten some events, dropped characters, and goes on.
     fn shallow() -> Doc {
         let mut doc = doc();
+        doc.forget(&doc.version().clone());
+        doc.expire();
         doc.forget(&doc.version().clone());
         doc.transact(7, |tx| tx.text("note").replace(1..3, "and on"));
         doc

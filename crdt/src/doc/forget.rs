@@ -1,18 +1,22 @@
 //! Forgetting: dropping what only replicas behind a version would need, once everybody has that version.
 
+use crate::context::DotRanges;
 use crate::delta::Replicated;
-use crate::dots::{Cx, DotStore};
+use crate::dots::{Cx, DotStore, RemovalLog};
 use crate::hlc::Hlc;
+use crate::id::Dot;
+use crate::text::Text;
 use crate::version::VersionVector;
 
-use super::Doc;
+use super::node::Places;
+use super::path::Path;
+use super::{Doc, view};
 
 impl Doc {
     /// Drops what only a replica behind `stable` would still need: which event ended what, the operations of texts
-    /// and lists, deleted characters, and what events build on. The document shows the same as before, and merges the
-    /// same with every replica that has seen what is [forgotten](Self::forgotten), whether or not that replica has
-    /// forgotten it too. Deleted characters keep their places (a few bytes for each run), so cursors and undo still
-    /// find them.
+    /// and lists, deleted text, and what events build on. The document shows the same as before, and merges the same
+    /// with every replica that has seen what is [forgotten](Self::forgotten), whether or not that replica has
+    /// forgotten it too.
     ///
     /// `stable` must be **causally stable**: every replica that may still write has seen it, and everything that they
     /// wrote before seeing it is here. [`Leases::stable`](crate::lease::Leases::stable) computes it from what
@@ -25,11 +29,10 @@ impl Doc {
     /// has edits that nobody has seen, [`rescue`](Self::rescue) makes them again. The history that
     /// [`keep_history`](Self::keep_history) keeps is not forgotten.
     ///
-    /// Where removing wins, in a [`dw_flag`](super::MapMut::dw_flag) and an [`rw_set`](super::MapMut::rw_set), a
-    /// removal leaves a record that all replicas have. The next transaction here ends it, because the others must
-    /// learn of that.
+    /// The places of deleted characters and elements take a second round, and so do the records of removals that win:
+    /// the next transaction here lets them [expire](Self::expire).
     ///
-    /// Costs once what is dropped.
+    /// Costs what is dropped, and the runs of all texts.
     ///
     /// ```
     /// # use crdt::matrix::MatrixClock;
@@ -59,19 +62,58 @@ impl Doc {
         if cut.is_empty() {
             return;
         }
-        if self.removals.forget_events(&cut) {
+        let events: DotRanges = cut.since(&VersionVector::new()).collect();
+        let forgotten = self.removals.part(&events);
+        self.texts.each(|path, text| text.forget(&cut, forgotten.removed(), &anchors(&self.tree, path)));
+        if self.removals.forget_events(&cut) || !self.texts.is_empty() {
             self.expiring.merge(&stable.meet(self.version()));
         }
-        self.texts.each(|text| text.forget(&cut));
     }
 
-    /// Ends the records that forgotten removals left, with an event of its own. It changes nothing that is shown,
-    /// reported or undone.
-    pub(super) fn expire(&mut self) {
+    /// Ends what [forgotten](Self::forget) removals have left, with one event, if there is anything. The first
+    /// transaction after forgetting does this by itself; a replica that only reads, or is about to save, can call it.
+    /// Nothing that is shown or reported changes.
+    ///
+    /// - **Deleted characters and elements** keep their places at first, since their deletion may still be undone
+    ///   there. Replicas that have seen this event no longer insert among them, and every replica that forgets it
+    ///   drops them. Of adjoining ones the first stays, and so do those at which a mark starts or ends. So a text or
+    ///   list takes space for what it shows, however much was deleted.
+    /// - **Removals that win**, in a [`dw_flag`](super::MapMut::dw_flag) or an [`rw_set`](super::MapMut::rw_set), leave
+    ///   a record, which is dropped at once.
+    ///
+    /// A [cursor](Self::cursor) beside a dropped character has no position. Undo puts expired text back behind its
+    /// former left neighbour; if that is dropped too, behind what its author had typed before. To keep both exact for
+    /// longer, forget an older version.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1)); // the only replica, so everything is stable
+    /// for job in 0..500 {
+    ///     doc.transact(job, |tx| tx.list("queue").push(job as i64));
+    ///     doc.transact(job, |tx| tx.list("queue").remove(0));
+    /// }
+    /// doc.forget(&doc.version().clone());
+    /// let with_places = doc.save().len();
+    /// doc.expire();
+    /// doc.forget(&doc.version().clone());
+    /// assert!(doc.save().len() < with_places);
+    /// ```
+    pub fn expire(&mut self) {
+        let before = self.history.is_some().then(|| self.version().clone());
+        self.end_leftovers();
+        self.add_to_history(before);
+    }
+
+    /// Writes the event of [`expire`](Self::expire).
+    pub(super) fn end_leftovers(&mut self) {
         let stable = std::mem::take(&mut self.expiring);
         let mut cx = Cx::new(self.author, self.version().get(self.author), Hlc::ZERO);
         self.tree.expire(&VersionVector::new(), &stable, &mut cx);
-        let expired = cx.removed();
+        let mut expired = cx.removed();
+        let deleted =
+            self.texts.iter().map(|(path, text)| text.expirable().without(&anchors(&self.tree, path)));
+        let deleted: DotRanges = deleted.flat_map(|dots| dots.iter_ranges().collect::<Vec<_>>()).collect();
+        expired.extend(&deleted.without(self.removals.removed()));
         if !expired.is_empty() {
             self.graph.append(self.author, 1);
             self.removals.record_expired(cx.event(), expired);
@@ -82,6 +124,26 @@ impl Doc {
     pub fn forgotten(&self) -> &VersionVector {
         self.graph.forgotten()
     }
+
+    /// Whether a text still has characters that a forgotten event has ended.
+    pub(super) fn has_expired(&self) -> bool {
+        !self.forgotten().is_empty() && self.texts.iter().any(|(_, text)| text.has_expired())
+    }
+}
+
+/// The characters at which the marks of a text start and end.
+pub(super) fn anchors(tree: &Places, text: &Path) -> DotRanges {
+    view::marks_at(tree, text).into_iter().flat_map(|marks| marks.anchors()).collect()
+}
+
+/// Whether a character has expired, as far as a replica knows. Then it must not be named in an edit.
+pub(super) fn is_expired(removals: &RemovalLog, text: &Text, dot: Dot) -> bool {
+    removals.removed().contains(dot) || text.is_expired(dot)
+}
+
+/// Whether an edit may name a character: it is here, and has not expired.
+pub(super) fn can_name(removals: &RemovalLog, text: &Text, dot: Dot) -> bool {
+    text.place_of(dot).is_some() && !is_expired(removals, text, dot)
 }
 
 #[cfg(test)]

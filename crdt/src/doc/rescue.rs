@@ -8,9 +8,10 @@ use crate::context::DotRanges;
 use crate::delta::Replicated;
 use crate::dots::DotStore;
 use crate::id::{Dot, Span};
-use crate::text::{Cursor, Text};
+use crate::text::{Cursor, Side, Text};
 use crate::version::VersionVector;
 
+use super::forget::can_name;
 use super::marks::{Index, Made, Mark, Placed};
 use super::node::{Node, Places};
 use super::path::{Key, Path, Shape};
@@ -388,9 +389,16 @@ impl Finder<'_> {
     /// The marks that were made, in order of priority.
     fn marks(&mut self, path: &Path, text: &Text, unsent: &DotRanges) {
         let onto = self.onto;
-        // Text that was typed and deleted again no longer exists.
-        let beside = |end: Cursor| match end.anchor() {
-            Some(dot) if !onto.version().contains(dot) => text.beside_shown(end),
+        // Text that was typed and deleted again no longer exists; nor may that which others deleted.
+        let will_exist = |dot: &Dot| has_place(onto, path, *dot) || !onto.version().contains(*dot);
+        let beside = |end: Cursor| match (end.anchor(), text.position(&end)) {
+            (Some(dot), Some(pos)) if !has_place(onto, path, dot) => {
+                let nearest = match end.side() {
+                    Side::Before => (pos..).map_while(|pos| text.dot_at(pos)).find(will_exist),
+                    Side::After => (0..pos).rev().filter_map(|pos| text.dot_at(pos)).find(will_exist),
+                };
+                Cursor::new(nearest, end.side())
+            }
             _ => end,
         };
         let all = self.late.marks_of(path).into_iter().flat_map(Index::iter);
@@ -592,16 +600,24 @@ impl Finder<'_> {
 
     /// Typed text, the last first: all of it at one place is inserted behind the same character.
     fn insertions(&mut self, path: &Path, text: &Text) {
-        let mut typed: Vec<Range<usize>> = Vec::new();
+        let mut typed: Vec<(Range<usize>, Option<Dot>)> = Vec::new();
         for (pos, _) in text.dots().enumerate().filter(|(_, dot)| !self.knows().contains(*dot)) {
-            match typed.last_mut().filter(|run| run.end == pos) {
-                Some(run) => run.end += 1,
-                None => typed.push(pos..pos + 1),
+            match typed.last_mut() {
+                Some((run, _)) if run.end == pos => run.end += 1,
+                last => {
+                    let (from, earlier) = last.map_or((0, None), |(run, left)| (run.end, *left));
+                    let mut before = (from..pos).rev().filter_map(|pos| text.dot_at(pos));
+                    typed.push((
+                        pos..pos + 1,
+                        before.find(|dot| has_place(self.onto, path, *dot)).or(earlier),
+                    ));
+                }
             }
         }
-        for run in typed.into_iter().rev() {
-            let redo = Inverse::reinsert(text, None, path, run.clone()).collect();
-            self.note(path, Rescued::Inserted(text.slice(run)), Inverse::All(redo));
+        for (run, left) in typed.into_iter().rev() {
+            let mut redo = Inverse::All(Inverse::reinsert(text, None, path, run.clone()).collect());
+            redo.stand_after(left);
+            self.note(path, Rescued::Inserted(text.slice(run)), redo);
         }
     }
 
@@ -615,7 +631,7 @@ impl Finder<'_> {
             .iter()
             .map(|element| {
                 let before = left;
-                left = Some(slot(late, *element)).filter(|slot| onto.version().contains(*slot)).or(left);
+                left = Some(slot(late, *element)).filter(|slot| has_place(onto, path, *slot)).or(left);
                 before
             })
             .collect();
@@ -680,6 +696,11 @@ impl Finder<'_> {
             self.note(path, Rescued::Dropped(value(onto, node)), redo);
         }
     }
+}
+
+/// Whether an edit of a text or list in a document may name a character or placeholder.
+fn has_place(doc: &Doc, path: &Path, dot: Dot) -> bool {
+    doc.texts.get(path).is_some_and(|text| can_name(&doc.removals, text, dot))
 }
 
 /// Creates a node with everything it holds, and what was created below it.

@@ -1,5 +1,6 @@
 //! The texts of a document, and the orders of its lists, by path.
 
+use crate::context::DotRanges;
 use crate::sorted::SortedMap;
 use crate::text::Text;
 
@@ -56,10 +57,16 @@ impl Texts {
         self.all.keys().next_back()
     }
 
+    /// The characters that these events inserted.
+    pub(super) fn inserted_by(&self, events: &DotRanges) -> DotRanges {
+        let ops = self.iter().flat_map(|(_, text)| events.iter_ranges().flat_map(|span| text.ops(span)));
+        ops.filter_map(|(at, op)| op.inserted(at)).collect()
+    }
+
     /// Changes each text.
-    pub(super) fn each(&mut self, mut change: impl FnMut(&mut Text)) {
-        self.all.retain(|_, text| {
-            change(text);
+    pub(super) fn each(&mut self, mut change: impl FnMut(&Path, &mut Text)) {
+        self.all.retain(|path, text| {
+            change(path, text);
             true
         });
     }

@@ -17,7 +17,7 @@ use crate::version::VersionVector;
 use super::file::{Form, check_forgotten, read_forgotten};
 use super::path::Path;
 use super::record::Record;
-use super::wire::{BRIEF, SHALLOW, SHORT, WHOLE};
+use super::wire::{BRIEF, EXPIRED, SHALLOW, SHORT, WHOLE};
 use super::{Doc, Origin};
 
 /// A document with fewer events is sent as operations: they are as short, and cheaper.
@@ -29,7 +29,7 @@ const FEW_OPERATIONS: usize = 16;
 
 /// Whether a delta is a whole document.
 pub(super) fn is_whole(delta: &Delta) -> bool {
-    delta.body.first().is_some_and(|flags| flags & !(SHALLOW | BRIEF | SHORT) == WHOLE)
+    delta.body.first().is_some_and(|flags| flags & !(SHALLOW | BRIEF | SHORT | EXPIRED) == WHOLE)
 }
 
 /// How long the parts of a whole document are together, unpacked; 0 for any other delta. Only lengths are read.
@@ -70,7 +70,8 @@ impl Doc {
         let all: Vec<Span> = events.iter().map(|span| Span { after: 0, ..*span }).collect();
         let shallow = !self.forgotten().is_empty();
         let mut w = Delta::writer(&all);
-        w.u8(WHOLE | BRIEF | SHORT | if shallow { SHALLOW } else { 0 });
+        let expired = if self.has_expired() { EXPIRED } else { 0 };
+        w.u8(WHOLE | BRIEF | SHORT | expired | if shallow { SHALLOW } else { 0 });
         if shallow {
             events.iter().for_each(|span| w.u64(span.after));
         }

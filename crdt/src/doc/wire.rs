@@ -34,6 +34,8 @@ pub(super) const SHALLOW: u8 = 8;
 pub(super) const BRIEF: u8 = 16;
 /// The names in the histories of its texts are, and places of characters are those of runs.
 pub(super) const SHORT: u8 = 32;
+/// Characters of its texts have expired.
+pub(super) const EXPIRED: u8 = 64;
 /// In which form the removals of such a tree are.
 const ENTRIES: u8 = 32 | 64;
 /// Events are needed for such a tree.
@@ -323,10 +325,15 @@ fn inserts(ops: &[(Dot, Op<'_>)]) -> DotRanges {
     ops.iter().filter_map(|(at, op)| op.inserted(*at)).collect()
 }
 
-/// The characters at `version` that operations delete. Many may delete the same ones.
+/// The characters at `version` that operations beyond it delete. Many may delete the same ones.
 pub(super) fn deletes(ops: &[(Dot, Op<'_>)], version: &VersionVector) -> DotRanges {
     let there = |span: Span| Span { to: span.to.min(version.get(span.replica)), ..span };
-    ops.iter().filter_map(|(_, op)| op.targets()).map(there).collect()
+    let new_targets = |(at, op): &(Dot, Op<'_>)| {
+        op.targets()?;
+        let known = version.get(at.replica).saturating_sub(at.seq - 1);
+        (known < op.len()).then(|| op.part(*at, known, u64::MAX).targets())?
+    };
+    ops.iter().filter_map(new_targets).map(there).collect()
 }
 
 /// The operations of a text in the order in which they are done. Only what is in each span: an operation joined to one

@@ -27,7 +27,7 @@ pub enum Side {
 }
 
 /// A place between characters that survives local and remote edits: it names the character beside it, or the place of
-/// that character once it is deleted.
+/// that character once it is deleted, until that is [dropped](crate::Doc::expire).
 ///
 /// ```
 /// use crdt::text::Side;
@@ -101,7 +101,7 @@ impl Text {
     }
 
     /// The current position of a cursor: the number of characters before it. `None` if its character has not arrived
-    /// at this replica, or belongs to another text. `O(log n)`.
+    /// at this replica, has been [dropped](crate::Doc::expire), or belongs to another text. `O(log n)`.
     pub fn position(&self, cursor: &Cursor) -> Option<usize> {
         match (cursor.anchor, cursor.side) {
             (None, Side::Before) => Some(self.len()),

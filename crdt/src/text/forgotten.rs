@@ -1,9 +1,9 @@
 //! What a text keeps of characters whose insertion it has forgotten: their places.
 //!
 //! Operations up to a version that everybody has are forgotten: who typed what between which neighbours, what deleted
-//! it, and the text of deleted characters. All characters keep their places, even deleted ones: a replica that has
-//! not forgotten may still insert next to any of them (by typing beside what was just deleted, or undoing part of a
-//! deletion), and two that do so concurrently must get the same order everywhere.
+//! it, and the text of deleted characters. These keep their places until they have [expired](super::expired): a replica
+//! that has not forgotten may still insert next to any of them (by typing beside what was just deleted, or undoing part
+//! of a deletion), and two that do so concurrently must get the same order everywhere.
 //!
 //! One fact about the neighbours of a character is still needed: whether it was inserted right after what now
 //! precedes it. Only its predecessor among the forgotten characters matters: whoever writes from now on has seen all
@@ -18,15 +18,19 @@ use super::ancestors::Ancestors;
 use super::chunk::Id;
 use super::core::Core;
 use super::extent::{Extent, byte_of_char};
+use super::gone::Gone;
 use super::log::What;
 use super::op::{self, Op};
-use super::runs;
+use super::sequence::Sequence;
+use super::{expired, runs};
 
 /// Which events are forgotten, and what is kept of their characters.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Forgotten {
     /// By replica.
     lanes: Vec<Lane>,
+    /// The characters that forgotten events have ended, and that are still here.
+    pub(super) expired: DotRanges,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -125,8 +129,34 @@ impl Core {
         for (replica, id) in self.roster.iter() {
             self.log.forget(replica, cut.get(id));
         }
-        self.forgotten = forgotten;
+        self.forgotten = Forgotten { expired: before.expired, ..forgotten };
         self.ancestors = Ancestors::default();
+    }
+
+    /// Replaces all characters by these pieces; `visible` is the text of those that are not deleted.
+    pub(super) fn rebuild(&mut self, pieces: &[Piece], visible: &str) {
+        (self.sequence, self.gone) = (Sequence::default(), Gone::default());
+        self.forgotten.lanes.iter_mut().for_each(|lane| lane.apart = Vec::new());
+        let (mut rest, mut last) = (visible, None);
+        for piece in pieces {
+            let chained = match self.forgotten.has(piece.first) {
+                false => self.log.origins(piece.first).0 == Some(piece.first.before()),
+                true => piece.follows && last == Some(piece.first.before()),
+            };
+            if self.forgotten.has(piece.first) && !piece.follows {
+                self.forgotten.set_apart(piece.first);
+            }
+            let place = self.sequence.behind(last);
+            if piece.deleted {
+                self.sequence.insert_deleted(place, piece.first, chained, piece.len as usize);
+            } else {
+                let (text, after) = rest.split_at(byte_of_char(rest, piece.len as usize));
+                self.sequence.insert(place, piece.first, chained, text);
+                rest = after;
+            }
+            last = Some(piece.first.plus(piece.len - 1));
+        }
+        self.forgotten.sort();
     }
 }
 
@@ -185,11 +215,20 @@ impl Ends {
     }
 }
 
-/// The places of all characters, and the operations of `spans`, the events that are not forgotten.
-pub(super) fn encode(core: &Core, spans: &[Span], replicas: &[ReplicaId]) -> [Vec<u8>; 2] {
+/// The places of the characters, and the operations of `spans`, the events that are not forgotten. `anchors` are the
+/// characters that marks name.
+pub(super) fn encode(
+    core: &Core,
+    spans: &[Span],
+    replicas: &[ReplicaId],
+    anchors: &DotRanges,
+) -> [Vec<u8>; 2] {
+    let (pieces, mut places) = (core.needed(anchors), Writer::new());
+    runs::encode(core, &pieces, replicas, &mut places);
+    expired::encode(core, &pieces, &mut places);
     let mut ops = Writer::with_table(replicas.iter().copied());
     core.encode(&remembered(spans), &mut ops);
-    [runs::encode(core, &pieces(core), replicas), ops.into_body()]
+    [places.into_body(), ops.into_body()]
 }
 
 /// The spans that contain any event.
@@ -218,7 +257,9 @@ pub(super) fn decode(
     let inserted = take_ops(&mut core, &ops);
     let mut r = Reader::new(places, &[]);
     let pieces = if in_runs { runs::decode(spans, &mut r)? } else { decode_pieces(spans, &mut r)? };
-    place(&mut core, &pieces, visible, inserted).map_err(|what| r.invalid(what))?;
+    check(&core, &pieces, visible, inserted).map_err(|what| r.invalid(what))?;
+    core.forgotten.expired = expired::decode(&core, &pieces, &mut r)?;
+    core.rebuild(&pieces, visible);
     // Many may have deleted the same characters, which are looked up once.
     let gone: DotRanges = ops.iter().filter_map(|(_, op)| op.targets()).collect();
     let is_here = |span| core.here_or_coming(span, &DotRanges::new());
@@ -275,8 +316,8 @@ fn decode_pieces(spans: &[Span], r: &mut Reader<'_>) -> Result<Vec<Piece>, Decod
     Ok(pieces)
 }
 
-/// Puts all characters in their places. Those of the log are `inserted`, and must all be there.
-fn place(core: &mut Core, pieces: &[Piece], visible: &str, inserted: u64) -> Result<(), &'static str> {
+/// Checks that the pieces fit the text and the log, which has `inserted` characters: all of those must be there.
+fn check(core: &Core, pieces: &[Piece], visible: &str, inserted: u64) -> Result<(), &'static str> {
     let mut by_name: Vec<&Piece> = pieces.iter().collect();
     by_name.sort_unstable_by_key(|piece| (piece.first.replica, piece.first.seq));
     let overlap =
@@ -288,31 +329,14 @@ fn place(core: &mut Core, pieces: &[Piece], visible: &str, inserted: u64) -> Res
     if shown != Extent::of(visible).chars() as u64 {
         return Err("a text that does not match its characters");
     }
-    let (mut rest, mut remembered, mut last) = (visible, 0, None);
+    let mut remembered = 0;
     for piece in pieces {
         let known = core.forgotten.to(piece.first.replica).saturating_sub(piece.first.seq - 1).min(piece.len);
         if !core.inserts(piece.first.plus(known), piece.len - known) {
             return Err("a character without an insertion");
         }
         remembered += piece.len - known;
-        let chained = match known {
-            0 => core.log.origins(piece.first).0 == Some(piece.first.before()),
-            _ => piece.follows && last == Some(piece.first.before()),
-        };
-        if known > 0 && !piece.follows {
-            core.forgotten.set_apart(piece.first);
-        }
-        let place = core.sequence.behind(last);
-        if piece.deleted {
-            core.sequence.insert_deleted(place, piece.first, chained, piece.len as usize);
-        } else {
-            let (text, after) = rest.split_at(byte_of_char(rest, piece.len as usize));
-            core.sequence.insert(place, piece.first, chained, text);
-            rest = after;
-        }
-        last = Some(piece.first.plus(piece.len - 1));
     }
-    core.forgotten.sort();
     if remembered == inserted { Ok(()) } else { Err("characters without a place") }
 }
 

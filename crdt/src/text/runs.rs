@@ -87,7 +87,7 @@ fn rest_follows(first: Id, is_forgotten: bool, last: Option<Id>) -> bool {
 }
 
 /// Writes pieces, which are in the order of the text. `O(n log n)` for `n` pieces.
-pub(super) fn encode(core: &Core, pieces: &[Piece], replicas: &[ReplicaId]) -> Vec<u8> {
+pub(super) fn encode(core: &Core, pieces: &[Piece], replicas: &[ReplicaId], w: &mut Writer) {
     let number = |piece: &Piece| replicas.binary_search(&core.dot(piece.first).replica).unwrap_or_default();
     // For each piece, whether it could be the rest of a run that ends before it.
     let (mut last, mut last_forgotten): (Option<Id>, Option<Id>) = (None, None);
@@ -95,6 +95,7 @@ pub(super) fn encode(core: &Core, pieces: &[Piece], replicas: &[ReplicaId]) -> V
     for piece in pieces {
         let (first, before) = (piece.first, Some(piece.first.before()));
         can_be_rest.push(match last == before {
+            true if core.forgotten.has(first) => piece.follows,
             true => core.is_right_of(first, before),
             false => piece.follows == rest_follows(first, core.forgotten.has(first), last_forgotten),
         });
@@ -137,29 +138,17 @@ pub(super) fn encode(core: &Core, pieces: &[Piece], replicas: &[ReplicaId]) -> V
         }
         counts.u64(count);
     }
-    let mut shown = Writer::new();
-    // Alternately visible and deleted characters, starting with visible ones.
-    let mut turns: Vec<u64> = Vec::new();
-    for piece in pieces {
-        let deleted = turns.len().is_multiple_of(2);
-        match turns.last_mut() {
-            Some(len) if deleted == piece.deleted => *len += piece.len,
-            None if piece.deleted => turns.extend([0, piece.len]),
-            _ => turns.push(piece.len),
-        }
-    }
-    turns.iter().for_each(|len| shown.u64(*len));
-    let mut places = Writer::new();
-    [counts, heads, lens, ways, shown].into_iter().for_each(|column| places.bytes(&column.into_body()));
-    places.into_body()
+    [counts, heads, lens, ways].into_iter().for_each(|column| w.bytes(&column.into_body()));
+    let mut shown = Turns::default();
+    pieces.iter().for_each(|piece| shown.add(piece.deleted, piece.len));
+    w.bytes(&shown.into_bytes());
 }
 
 /// Reads what [`encode`] wrote: the pieces in the order of the text. `spans` are the events that are not forgotten.
 pub(super) fn decode(spans: &[Span], r: &mut Reader<'_>) -> Result<Vec<Piece>, DecodeError> {
-    let columns = [r.bytes()?, r.bytes()?, r.bytes()?, r.bytes()?, r.bytes()?];
-    r.end()?;
-    let [mut counts, mut heads, mut lens, mut ways, mut shown] =
-        columns.map(|column| Reader::new(column, &[]));
+    let columns = [r.bytes()?, r.bytes()?, r.bytes()?, r.bytes()?];
+    let [mut counts, mut heads, mut lens, mut ways] = columns.map(|column| Reader::new(column, &[]));
+    let mut shown = TurnReader::new(r.bytes()?);
     let mut placed = Placed::new();
     let mut here = 0_usize;
     for (replica, span) in (0..).zip(spans) {
@@ -187,15 +176,12 @@ pub(super) fn decode(spans: &[Span], r: &mut Reader<'_>) -> Result<Vec<Piece>, D
         }
     }
     let mut pieces = Vec::new();
-    let (mut deleted, mut left, mut last_forgotten) = (true, 0, None);
+    let mut last_forgotten = None;
     for part in placed.parts() {
         let forgotten = spans.get(part.run.first.replica as usize).map_or(0, |span| span.after);
         let (mut first, end) = (part.run.first, part.run.first.seq + part.run.len);
         while first.seq < end {
-            while left == 0 {
-                (deleted, left) = (!deleted, shown.u64()?);
-            }
-            let len = left.min(end - first.seq);
+            let (deleted, len) = shown.take(end - first.seq)?;
             let is_rest = part.is_rest || first != part.run.first;
             let follows = match is_rest {
                 true => rest_follows(first, first.seq <= forgotten, last_forgotten),
@@ -205,14 +191,60 @@ pub(super) fn decode(spans: &[Span], r: &mut Reader<'_>) -> Result<Vec<Piece>, D
             if first.seq <= forgotten {
                 last_forgotten = Some(Id::new(first.replica, (first.seq + len - 1).min(forgotten)));
             }
-            (first, left) = (first.plus(len), left - len);
+            first = first.plus(len);
         }
     }
-    if left > 0 {
-        return Err(shown.invalid("more characters shown than there are"));
+    [counts, heads, lens, ways].iter().try_for_each(Reader::end)?;
+    shown.end().map(|()| pieces)
+}
+
+/// A bit for each character, as the lengths of stretches in which it is off and on, in turn.
+#[derive(Debug, Default)]
+pub(super) struct Turns(Vec<u64>);
+
+impl Turns {
+    pub(super) fn add(&mut self, bit: bool, len: u64) {
+        let last_bit = self.0.len().is_multiple_of(2);
+        match self.0.last_mut() {
+            _ if len == 0 => {}
+            Some(last) if last_bit == bit => *last += len,
+            None if bit => self.0.extend([0, len]),
+            _ => self.0.push(len),
+        }
     }
-    [counts, heads, lens, ways, shown].iter().try_for_each(Reader::end)?;
-    Ok(pieces)
+
+    pub(super) fn into_bytes(self) -> Vec<u8> {
+        let mut w = Writer::new();
+        self.0.into_iter().for_each(|len| w.u64(len));
+        w.into_body()
+    }
+}
+
+/// Reads [`Turns`].
+pub(super) struct TurnReader<'a> {
+    r: Reader<'a>,
+    bit: bool,
+    left: u64,
+}
+
+impl<'a> TurnReader<'a> {
+    pub(super) fn new(bytes: &'a [u8]) -> Self {
+        TurnReader { r: Reader::new(bytes, &[]), bit: true, left: 0 }
+    }
+
+    /// The next bit, and for how many characters it holds, up to `most`.
+    pub(super) fn take(&mut self, most: u64) -> Result<(bool, u64), DecodeError> {
+        while self.left == 0 {
+            (self.bit, self.left) = (!self.bit, self.r.u64()?);
+        }
+        let len = self.left.min(most);
+        self.left -= len;
+        Ok((self.bit, len))
+    }
+
+    pub(super) fn end(self) -> Result<(), DecodeError> {
+        if self.left > 0 { Err(self.r.invalid("more characters than there are")) } else { self.r.end() }
+    }
 }
 
 /// Prefix sums that can be updated. Source: P. Fenwick, "A new data structure for cumulative frequency tables", 1994.
@@ -297,7 +329,9 @@ mod tests {
                     .map(|(replica, to)| Span { replica, after: cut.get(replica), to })
                     .collect();
                 let replicas: Vec<ReplicaId> = spans.iter().map(|span| span.replica).collect();
-                let read = decode(&spans, &mut Reader::new(&encode(&core, &pieces, &replicas), &[])).unwrap();
+                let mut w = Writer::new();
+                encode(&core, &pieces, &replicas, &mut w);
+                let read = decode(&spans, &mut Reader::new(&w.into_body(), &[])).unwrap();
                 let names = |pieces: &[Piece], dot: &dyn Fn(Id) -> crate::Dot| -> Vec<_> {
                     pieces.iter().map(|piece| (dot(piece.first), piece.len, piece.deleted, piece.follows)).collect()
                 };

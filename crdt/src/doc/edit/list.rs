@@ -51,6 +51,7 @@ pub(in crate::doc) enum Spot {
 /// # Ok::<(), crdt::ApplyError>(())
 /// ```
 #[derive(Debug)]
+#[doc(alias = "List", alias = "MovableList")]
 pub struct ListMut<'a>(pub(in crate::doc) Place<'a>);
 
 impl ListMut<'_> {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use smol_str::SmolStr;
 
+use crate::doc::forget::is_expired;
 use crate::doc::marks::{Expand, Index, Made, Mark, Marks, News, Placed, Rank};
 use crate::doc::node::Node;
 use crate::doc::path::Shape;
@@ -165,6 +166,10 @@ impl TextMut<'_> {
     /// Writes a mark between two anchors, and ends those of its key that lie within it. Removing an attribute that no
     /// character between them has takes no event.
     pub(in crate::doc) fn put_mark(&mut self, key: SmolStr, value: Scalar, start: Cursor, end: Cursor) {
+        let [start, end] = [start, end].map(|end| match end.anchor() {
+            Some(dot) if is_expired(self.edit.removals, self.text, dot) => self.text.beside_shown(end),
+            _ => end,
+        });
         let (Some(from), Some(to)) = (Rank::of(&start, self.text), Rank::of(&end, self.text)) else { return };
         let index = self.marks.entry(self.path.clone()).or_default();
         index.get_or_init(|| self.edit.index(self.path, self.text));

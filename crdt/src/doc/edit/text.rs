@@ -3,6 +3,7 @@
 use std::ops::{Deref, Range};
 
 use crate::doc::Doc;
+use crate::doc::forget::{can_name, is_expired};
 use crate::doc::list::PLACEHOLDER;
 use crate::doc::marks::Indexes;
 use crate::doc::path::Path;
@@ -118,7 +119,8 @@ impl<'a> TextMut<'a> {
     /// The deleted character behind which an insertion at `pos` goes, if marks require that.
     #[inline]
     fn insertion(&self, pos: usize) -> Option<Dot> {
-        self.marks()?.insertion(pos, self.text)
+        let deleted = self.marks()?.insertion(pos, self.text)?;
+        (!is_expired(self.edit.removals, self.text, deleted)).then_some(deleted)
     }
 
     /// Inserts right behind a character, deleted or not; returns the position.
@@ -131,22 +133,32 @@ impl<'a> TextMut<'a> {
         pos
     }
 
-    /// Inserts where a deleted character was; in a text that was created again, after its former left neighbour.
+    /// Inserts where a deleted character was, with the attributes that it had.
     pub(in crate::doc) fn insert_again(&mut self, deleted: Dot, left: Option<Dot>, s: &str) {
-        let Some(anchor) = self.anchor(deleted, left) else {
-            return self.insert(0, s);
-        };
         let had = self.attributes_of(deleted, s.chars().count());
-        let pos = self.insert_behind(anchor, s);
+        let pos = match self.anchor(deleted, left) {
+            Some(anchor) => self.insert_behind(anchor, s),
+            None => {
+                self.insert(0, s);
+                0
+            }
+        };
         for (range, attributes) in had {
             self.set_attributes(pos + range.start..pos + range.end, attributes, tight);
         }
     }
 
-    /// The character behind which something goes back: the deleted one itself, or else its former left neighbour;
-    /// `None` for the start.
+    /// The character behind which something goes back; `None` for the start. It is the deleted one itself. If that has
+    /// expired, or the text was created again, it is its former left neighbour, or else the nearest visible one.
     fn anchor(&self, deleted: Dot, left: Option<Dot>) -> Option<Dot> {
-        [Some(deleted), left].into_iter().flatten().find(|dot| self.text.place_of(*dot).is_some())
+        let can_name = |dot: &Dot| can_name(self.edit.removals, self.text, *dot);
+        [Some(deleted), left].into_iter().flatten().find(can_name).or_else(|| {
+            let place_of = |dot| self.text.place_of(dot);
+            let left = left?;
+            let near = place_of(deleted).or_else(|| place_of(left));
+            let (pos, is_visible) = near.or_else(|| place_of(self.text.typed_before(left)?))?;
+            self.text.dot_at((pos + usize::from(is_visible)).checked_sub(1)?)
+        })
     }
 
     #[inline]

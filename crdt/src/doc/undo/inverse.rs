@@ -125,11 +125,11 @@ impl Inverse {
         (!all.is_empty()).then_some(Inverse::All(all))
     }
 
-    /// Sets the placeholder behind which the first restored element goes.
+    /// Sets the placeholder or character behind which the first restored element or text goes.
     pub(in crate::doc) fn stand_after(&mut self, placeholder: Option<Dot>) {
         match self {
             Inverse::All(all) => all.iter_mut().take(1).for_each(|first| first.stand_after(placeholder)),
-            Inverse::RestoreElement { left, .. } => *left = placeholder,
+            Inverse::RestoreElement { left, .. } | Inverse::Insert { left, .. } => *left = placeholder,
             _ => {}
         }
     }
