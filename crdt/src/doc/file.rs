@@ -95,7 +95,7 @@ impl Doc {
     /// The document without its history, as bytes: what it shows, compressed, and the names of its characters. What
     /// [loads](Self::load) from them has [forgotten](Self::forget) everything up to this version: it merges with
     /// replicas that have seen all that, and no others. Deleted characters keep their places in it unless they have
-    /// [expired](Self::expire).
+    /// [expired](Self::expire); then a text that people typed takes 1.2 to 1.9 times as much as the text alone, compressed.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
