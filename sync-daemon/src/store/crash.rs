@@ -107,8 +107,9 @@ impl Live {
             let any = named(self.rng.usize(0..3));
             self.delete(any);
         }
-        // Rarely so many that the document is compacted because of them.
-        let records = if self.rng.u8(0..96) == 0 { 600 } else { self.rng.usize(1..6) };
+        // Rarely so many that the document is compacted because of them; on every tenth disk, as they are slow to read again.
+        let records =
+            if self.round % 100 < 10 && self.rng.u8(0..96) == 0 { 600 } else { self.rng.usize(1..6) };
         let only = self.rng.usize(0..3);
         for n in 0..records {
             let id = named(if records > 100 { only } else { self.rng.usize(0..3) });

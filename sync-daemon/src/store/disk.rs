@@ -1,6 +1,8 @@
 //! A simulated disk that can lose power at any operation. Unsynced writes are then lost, partly kept, or torn between sectors; so
 //! are changes of file names.
 
+mod bytes;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use redb::StorageBackend;
 
 use super::files::{Directory, TABLES};
+use bytes::Bytes;
 
 /// The unit of an atomic write.
 const SECTOR: usize = 512;
@@ -22,9 +25,9 @@ enum Pending {
 #[derive(Clone, Debug, Default)]
 struct File {
     /// What the program reads.
-    now: Vec<u8>,
+    now: Bytes,
     /// The content at the last sync.
-    synced: Vec<u8>,
+    synced: Bytes,
     pending: Vec<Pending>,
 }
 
@@ -94,7 +97,7 @@ impl Image {
     }
 
     /// A disk with these names and no pending changes; files without a name are gone.
-    fn anew(&self, names: Names, mut bytes: impl FnMut(&File) -> Vec<u8>) -> Image {
+    fn anew(&self, names: Names, mut bytes: impl FnMut(&File) -> Bytes) -> Image {
         let named = |n| names.values().any(|file| *file == n);
         let files = self.files.iter().enumerate();
         let files =
@@ -111,17 +114,17 @@ impl Image {
 }
 
 impl File {
-    fn holding(bytes: Vec<u8>) -> File {
+    fn holding(bytes: Bytes) -> File {
         File { now: bytes.clone(), synced: bytes, pending: Vec::new() }
     }
 
-    fn after_power_cut(&self, rng: &mut fastrand::Rng) -> Vec<u8> {
+    fn after_power_cut(&self, rng: &mut fastrand::Rng) -> Bytes {
         let mut disk = self.synced.clone();
         for pending in &self.pending {
             match pending {
                 Pending::Len(len) => {
                     if rng.bool() {
-                        disk.resize(*len, 0);
+                        disk.resize(*len);
                     }
                 }
                 Pending::Write(at, bytes) => write_some(&mut disk, *at, bytes, rng),
@@ -132,14 +135,13 @@ impl File {
 }
 
 /// Keeps all of a write, nothing, or any of its sectors.
-fn write_some(disk: &mut Vec<u8>, at: usize, bytes: &[u8], rng: &mut fastrand::Rng) {
+fn write_some(disk: &mut Bytes, at: usize, bytes: &[u8], rng: &mut fastrand::Rng) {
     let torn = rng.u8(0..3);
     let mut start = 0;
     while start < bytes.len() {
         let end = ((at + start) / SECTOR * SECTOR + SECTOR - at).min(bytes.len());
         if torn == 0 || torn == 1 && rng.bool() {
-            disk.resize(disk.len().max(at + end), 0);
-            disk[at + start..at + end].copy_from_slice(&bytes[start..end]);
+            disk.write(at + start, &bytes[start..end]);
         }
         start = end;
     }
@@ -272,9 +274,11 @@ impl StorageBackend for Opened {
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let image = self.disk.image();
-        let from = offset as usize;
-        let bytes = image.files[self.file].now.get(from..from + out.len());
-        out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
+        let bytes = &image.files[self.file].now;
+        if bytes.len() < offset as usize + out.len() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        bytes.read(offset as usize, out);
         Ok(())
     }
 
@@ -283,7 +287,7 @@ impl StorageBackend for Opened {
         let mut image = self.disk.image();
         image.burn()?;
         let file = &mut image.files[self.file];
-        file.now.resize(len as usize, 0);
+        file.now.resize(len as usize);
         file.pending.push(Pending::Len(len as usize));
         Ok(())
     }
@@ -301,12 +305,7 @@ impl StorageBackend for Opened {
                 image.largest_sync = image.largest_sync.max(size);
             }
             let file = &mut image.files[self.file];
-            for pending in std::mem::take(&mut file.pending) {
-                match pending {
-                    Pending::Len(len) => file.synced.resize(len, 0),
-                    Pending::Write(at, bytes) => file.synced[at..at + bytes.len()].copy_from_slice(&bytes),
-                }
-            }
+            (file.synced, file.pending) = (file.now.clone(), Vec::new());
         }
         Ok(())
     }
@@ -321,7 +320,7 @@ impl StorageBackend for Opened {
         // The power may be cut in the middle, so a part may still be written.
         image.files[self.file].pending.push(Pending::Write(at, data.to_vec()));
         image.burn()?;
-        image.files[self.file].now[at..end].copy_from_slice(data);
+        image.files[self.file].now.write(at, data);
         Ok(())
     }
 }
