@@ -19,6 +19,10 @@ use given::given;
 use scenario::Outcome;
 use serde_json::{Value, json};
 
+/// As in the daemon itself; the system's allocator takes a third of a run.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const HELP: &str = "\
 Runs clusters of real daemons in simulated time, under faults, and looks whether anything acknowledged was lost.
 

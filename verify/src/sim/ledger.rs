@@ -4,15 +4,18 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use crdt::VersionVector;
+
 /// The documents that are written to.
 pub(crate) const DOCS: [&str; 3] = ["a", "b", "c"];
 
 /// An edit: which document, and its number, which is the key that it puts there.
 pub(crate) type Edit = (usize, u64);
 
-/// What one daemon shows: for each document its version, its keys, and all of it as text.
+/// What one daemon shows: for each document its version, its keys, and all of it as bytes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Shown {
+    pub(crate) versions: Vec<VersionVector>,
     pub(crate) keys: Vec<BTreeSet<u64>>,
     pub(crate) bytes: Vec<Vec<u8>>,
 }

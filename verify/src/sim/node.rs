@@ -53,8 +53,12 @@ pub(crate) async fn life(i: usize, peers: Vec<usize>, ledger: Shared) -> turmoil
         tokio::time::sleep(Duration::from_millis(fastrand::u64(20..400))).await;
     }
     loop {
-        let shown = show(&peer).await?;
-        ledger.borrow_mut().shown.insert(i, shown);
+        // Encoding all documents each time would take most of the run.
+        let versions = versions(&peer).await?;
+        if ledger.borrow().shown.get(&i).is_none_or(|shown| shown.versions != versions) {
+            let shown = show(&peer).await?;
+            ledger.borrow_mut().shown.insert(i, shown);
+        }
         tokio::time::sleep(SHOW_EVERY).await;
     }
 }
@@ -91,6 +95,14 @@ async fn write(i: usize, peer: &Peer, ledger: &Shared) -> turmoil::Result {
     Ok(())
 }
 
+async fn versions(peer: &Peer) -> Result<Vec<VersionVector>, Box<dyn std::error::Error>> {
+    let mut versions = Vec::new();
+    for doc in DOCS {
+        versions.push(peer.read(&doc.parse()?, |doc| doc.version().clone()).await?.unwrap_or_default());
+    }
+    Ok(versions)
+}
+
 async fn show(peer: &Peer) -> Result<Shown, Box<dyn std::error::Error>> {
     let mut shown = Shown::default();
     for doc in DOCS {
@@ -100,9 +112,10 @@ async fn show(peer: &Peer) -> Result<Shown, Box<dyn std::error::Error>> {
                 Some(Value::Map(edits)) => edits.keys().filter_map(|key| key.parse().ok()).collect(),
                 _ => BTreeSet::new(),
             };
-            (keys, doc.delta_since(&VersionVector::new()).to_bytes())
+            (doc.version().clone(), keys, doc.delta_since(&VersionVector::new()).to_bytes())
         });
-        let (keys, bytes) = read.await?.unwrap_or_default();
+        let (version, keys, bytes) = read.await?.unwrap_or_default();
+        shown.versions.push(version);
         shown.keys.push(keys);
         shown.bytes.push(bytes);
     }
