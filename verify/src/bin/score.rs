@@ -2,17 +2,20 @@
 
 #[path = "../given.rs"]
 mod given;
+#[path = "../record.rs"]
+mod record;
 
-use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use crdt::testkit::Subject;
 use crdt::testkit::sim::{self, Plan, Topology};
 use crdt_kit::subjects;
 use given::given;
+use record::{Record, Row, bar};
 use serde_json::Value;
 
 /// Most of what is played is small states that are made, compared and dropped.
@@ -21,15 +24,17 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const HELP: &str = "\
 Plays everything that can be played by chance or exhaustively, each for a while, and says what came of it.
+A run adds to the record in its folder and goes on with seeds that the record has not seen, so the bars can be reached in
+several runs: 10,000,000 histories of each type, as many networks, 5,000,000 power cuts, 100,000 clusters.
 
 Usage: score [OPTIONS] [ROW...]
 
   ROW             histories, exhaustive, networks, power-cuts, model, clusters   [all]
   --each TIME     seconds for each row, and for each type in the first two       [10]
-  --most N        no more than so many of each                                   [10000000]
+  --most N        until the record has so many of each                           [its bar]
   --type NAME     of the first two rows these types only, as `crdt-fuzz list` names them; again for more   [all]
   --seed S        where to begin                                                 [1]
-  --out DIR       score.md and score.json go here                                [.]
+  --out DIR       the folder of the record: score.md and score.json              [.]
   --help          this
 
 histories    schedules of edits, exchanges and faults on each type of the library, against every law of the kit
@@ -47,20 +52,44 @@ Exit code: 0 nothing failed, 1 something did, 2 wrong usage.
 struct Options {
     rows: Vec<String>,
     each: Duration,
-    most: u64,
+    most: Option<u64>,
     seed: u64,
     types: Vec<String>,
     out: PathBuf,
+    record: Mutex<Record>,
+}
+
+impl Options {
+    /// How many cases of a row the record has, and how many more are wanted.
+    fn share(&self, what: &str, of: &str) -> (u64, u64) {
+        let passed = self.record.lock().unwrap().passed(what, of);
+        (passed, self.most.or(bar(what)).unwrap_or(u64::MAX).saturating_sub(passed))
+    }
+
+    /// Shows what a run came to, and adds it to the record at once.
+    fn note(&self, row: Row) {
+        if row.count == 0 && row.failures.is_empty() {
+            return;
+        }
+        eprint!("{}", row.line());
+        let mut record = self.record.lock().unwrap();
+        record.add(row);
+        if let Err(error) = record.write(&self.out) {
+            eprintln!("error: {error}");
+            std::process::exit(2);
+        }
+    }
 }
 
 fn options() -> Result<Option<Options>, String> {
     let mut options = Options {
         rows: Vec::new(),
         each: Duration::from_secs(10),
-        most: 10_000_000,
+        most: None,
         seed: 1,
         types: Vec::new(),
         out: PathBuf::from("."),
+        record: Mutex::default(),
     };
     let mut args = std::env::args().skip(1);
     while let Some(arg) = args.next() {
@@ -69,7 +98,7 @@ fn options() -> Result<Option<Options>, String> {
         match arg.as_str() {
             "--help" | "-h" => return Ok(None),
             "--each" => options.each = Duration::from_secs(number(value()?)?),
-            "--most" => options.most = number(value()?)?,
+            "--most" => options.most = Some(number(value()?)?),
             "--seed" => options.seed = number(value()?)?,
             "--type" => {
                 let name = value()?;
@@ -83,10 +112,11 @@ fn options() -> Result<Option<Options>, String> {
             _ => return Err(format!("{arg} is unknown; see --help")),
         }
     }
+    options.record = Mutex::new(Record::read(&options.out)?);
     Ok(Some(options))
 }
 
-type Run = fn(&Options) -> Vec<Row>;
+type Run = fn(&Options);
 
 const ROWS: [(&str, Run); 6] = [
     ("histories", histories),
@@ -97,78 +127,24 @@ const ROWS: [(&str, Run); 6] = [
     ("clusters", clusters),
 ];
 
-/// A line of the table.
-struct Row {
-    what: String,
-    of: String,
-    count: u64,
-    took: Duration,
-    failures: Vec<String>,
-}
-
 fn main() -> ExitCode {
     let options = match given(options(), HELP) {
         Ok(options) => options,
         Err(end) => return end,
     };
-    let mut rows: Vec<Row> = Vec::new();
     for (name, run) in ROWS {
         if options.rows.is_empty() || options.rows.iter().any(|row| row == name) {
             eprintln!("{name} …");
-            let new = run(&options);
-            // Types have said so themselves, each when it was done.
-            if new.len() == 1 {
-                eprint!("{}", line(&new[0]));
-            }
-            rows.extend(new);
+            run(&options);
         }
     }
-    let (table, json) = (table(&rows), json(&rows));
-    print!("{table}");
-    let written = std::fs::create_dir_all(&options.out)
-        .and_then(|()| std::fs::write(options.out.join("score.md"), table))
-        .and_then(|()| std::fs::write(options.out.join("score.json"), json));
-    if let Err(error) = written {
-        eprintln!("error: cannot write to {}: {error}", options.out.display());
-        return ExitCode::from(2);
-    }
-    ExitCode::from(u8::from(rows.iter().any(|row| !row.failures.is_empty())))
+    let record = options.record.into_inner().unwrap();
+    print!("{}", record.table());
+    ExitCode::from(u8::from(record.has_failed()))
 }
 
-fn line(row: &Row) -> String {
-    let seconds = row.took.as_secs_f64();
-    let rate = row.count as f64 / seconds.max(1e-9);
-    format!(
-        "| {} | {} | {} | {seconds:.1} | {rate:.0} | {} |\n",
-        row.what,
-        row.of,
-        row.count,
-        row.failures.len()
-    )
-}
-
-fn table(rows: &[Row]) -> String {
-    let mut out =
-        String::from("| what | of | tried | seconds | each second | failed |\n|---|---|---|---|---|---|\n");
-    out.extend(rows.iter().map(line));
-    for failure in rows.iter().flat_map(|row| &row.failures) {
-        let _ = writeln!(out, "\n```text\n{failure}\n```");
-    }
-    out
-}
-
-fn json(rows: &[Row]) -> String {
-    let row = |row: &Row| {
-        format!(
-            "  {{\"what\":\"{}\",\"of\":\"{}\",\"tried\":{},\"seconds\":{:.1},\"failed\":{}}}",
-            row.what,
-            row.of,
-            row.count,
-            row.took.as_secs_f64(),
-            row.failures.len()
-        )
-    };
-    format!("[\n{}\n]\n", rows.iter().map(row).collect::<Vec<_>>().join(",\n"))
+fn row(what: &str, of: &str, count: u64, took: Duration, failures: Vec<String>) -> Row {
+    Row { what: what.to_owned(), of: of.to_owned(), whole: String::new(), count, took, failures }
 }
 
 /// Does numbered work on all processors until the time or the numbers are over; the failures, in order of number.
@@ -205,50 +181,36 @@ fn spread(
 }
 
 /// For each of our own types, or those that are asked for, a row; the types are spread over the processors.
-fn by_type(options: &Options, work: impl Fn(usize) -> Row + Sync) -> Vec<Row> {
-    let (next, rows) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
-    let count = subjects().len();
-    let one = || loop {
-        let n = next.fetch_add(1, Ordering::Relaxed);
-        if n >= count {
-            return;
-        }
-        let subject = &subjects()[n];
-        let asked = options.types.is_empty() || options.types.iter().any(|name| name == subject.name());
-        if asked && !subject.is_wrong() {
-            let row = work(n);
-            eprint!("{}", line(&row));
-            rows.lock().unwrap().push((n, row));
+fn by_type(options: &Options, work: impl Fn(&Subject) -> Row + Sync) {
+    let next = AtomicUsize::new(0);
+    let one = || {
+        let subjects = subjects();
+        while let Some(subject) = subjects.get(next.fetch_add(1, Ordering::Relaxed)) {
+            let asked = options.types.is_empty() || options.types.iter().any(|name| name == subject.name());
+            if asked && !subject.is_wrong() {
+                options.note(work(subject));
+            }
         }
     };
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(one))));
-    let mut rows = rows.into_inner().unwrap();
-    rows.sort_by_key(|(n, _)| *n);
-    rows.into_iter().map(|(_, row)| row).collect()
 }
 
-fn histories(options: &Options) -> Vec<Row> {
-    by_type(options, |n| {
-        let subject = &subjects()[n];
+fn histories(options: &Options) {
+    by_type(options, |subject| {
+        let (passed, wanted) = options.share("histories", subject.name());
         let started = Instant::now();
-        let report = subject.run_while(options.seed, &mut |report| {
-            report.schedules < options.most
-                && (report.schedules % 64 != 0 || started.elapsed() < options.each)
+        let report = subject.run_while(options.seed.wrapping_add(passed), &mut |report| {
+            report.schedules < wanted && (report.schedules % 64 != 0 || started.elapsed() < options.each)
         });
-        Row {
-            what: "histories".to_owned(),
-            of: subject.name().to_owned(),
-            count: report.schedules,
-            took: started.elapsed(),
-            failures: report.failure.iter().map(|story| format!("{}: {story}", subject.name())).collect(),
-        }
-    })
+        let failures = report.failure.iter().map(|story| format!("{}: {story}", subject.name())).collect();
+        row("histories", subject.name(), report.schedules, started.elapsed(), failures)
+    });
 }
 
-fn exhaustive(options: &Options) -> Vec<Row> {
-    by_type(options, |n| {
-        let subject = &subjects()[n];
+fn exhaustive(options: &Options) {
+    let most = options.most.unwrap_or(u64::MAX);
+    by_type(options, |subject| {
         let started = Instant::now();
         let (mut count, mut edits, mut failures, mut whole) = (0, 0, Vec::new(), Vec::new());
         // One scope after the other, each larger.
@@ -263,12 +225,12 @@ fn exhaustive(options: &Options) -> Vec<Row> {
             [2, 4, 2],
             [3, 3, 2],
         ] {
-            let more = &mut |states: u64| started.elapsed() < options.each && count + states < options.most;
+            let more = &mut |states: u64| started.elapsed() < options.each && count + states < most;
             let done = subject.exhaustive_while(scope, more);
             count += done.states;
             edits += done.edits;
             failures.extend(done.failure.iter().map(|story| format!("{}: {story}", subject.name())));
-            if !failures.is_empty() || started.elapsed() >= options.each || count >= options.most {
+            if !failures.is_empty() || started.elapsed() >= options.each || count >= most {
                 break;
             }
             whole.push(format!("{}×{} of {}", scope[0], scope[1], scope[2]));
@@ -277,43 +239,48 @@ fn exhaustive(options: &Options) -> Vec<Row> {
             failures.push(format!("{}: no edit changed anything", subject.name()));
         }
         Row {
-            what: format!("exhaustive: {}", whole.join(", ")),
-            of: subject.name().to_owned(),
-            count,
-            took: started.elapsed(),
-            failures,
+            whole: whole.join(", "),
+            ..row("exhaustive", subject.name(), count, started.elapsed(), failures)
         }
-    })
+    });
 }
 
-fn networks(options: &Options) -> Vec<Row> {
-    let (count, took, failures) = spread(options.most, options.each, |n| {
-        let seed = options.seed.wrapping_add(n);
-        let plan = Plan {
-            nodes: 2 + (seed % 9) as usize,
-            topology: Topology::ALL[(seed / 9) as usize % Topology::ALL.len()],
-            writers: 3,
-            // Most meet only faults, which is where things go wrong; the others have quiet stages before.
-            edits: if seed.is_multiple_of(16) { 2 } else { 0 },
-            docs: 1 + (seed % 2) as usize,
-            narrow_percent: if seed % 4 == 3 { 50 } else { 0 },
-            faults: 8,
-            seed,
-            ..Plan::default()
-        };
+/// Most networks are small and meet only faults, which is where things go wrong. Some are larger, and a few have quiet
+/// stages before.
+fn plan(seed: u64) -> Plan {
+    let mut rng = fastrand::Rng::with_seed(seed);
+    Plan {
+        nodes: if rng.u8(..16) == 0 { rng.usize(5..=10) } else { rng.usize(2..=4) },
+        topology: Topology::ALL[rng.usize(..Topology::ALL.len())],
+        writers: 3,
+        edits: if rng.u8(..) == 0 { 2 } else { 0 },
+        docs: rng.usize(1..=2),
+        narrow_percent: if rng.u8(..4) == 0 { 50 } else { 0 },
+        faults: 8,
+        seed,
+        ..Plan::default()
+    }
+}
+
+fn networks(options: &Options) {
+    let (what, of) = ("networks", "sync nodes, sans I/O");
+    let (passed, wanted) = options.share(what, of);
+    let (count, took, failures) = spread(wanted, options.each, |n| {
+        let plan = plan(options.seed.wrapping_add(passed + n));
         sim::run(&plan, |_| ()).map(|_| ()).map_err(|broken| format!("{plan:?}: {broken}"))
     });
-    vec![Row { what: "networks".to_owned(), of: "sync nodes, sans I/O".to_owned(), count, took, failures }]
+    options.note(row(what, of, count, took, failures));
 }
 
-fn power_cuts(options: &Options) -> Vec<Row> {
+fn power_cuts(options: &Options) {
     const AT_ONCE: u64 = 100;
-    let (count, took, failures) = spread(options.most / AT_ONCE, options.each, |n| {
-        sync_daemon::simulation::power_cuts(options.seed.wrapping_add(n), AT_ONCE);
+    let (what, of) = ("power-cuts", "the store, opened again after each");
+    let (passed, wanted) = options.share(what, of);
+    let (count, took, failures) = spread(wanted.div_ceil(AT_ONCE), options.each, |n| {
+        sync_daemon::simulation::power_cuts(options.seed.wrapping_add(passed / AT_ONCE + n), AT_ONCE);
         Ok(())
     });
-    let of = "the store, opened again after each".to_owned();
-    vec![Row { what: "power-cuts".to_owned(), of, count: count * AT_ONCE, took, failures }]
+    options.note(row(what, of, count * AT_ONCE, took, failures));
 }
 
 /// Another program of this package.
@@ -337,25 +304,26 @@ fn child(what: &str, of: &str, program: &str, args: &[&str], key: &str) -> (Row,
     };
     let lines: Vec<Value> = said.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
     let count = lines.iter().filter_map(|line| line[key].as_u64()).sum();
-    let (what, of) = (what.to_owned(), of.to_owned());
-    (Row { what, of, count, took: started.elapsed(), failures }, lines)
+    (row(what, of, count, started.elapsed(), failures), lines)
 }
 
-fn model(options: &Options) -> Vec<Row> {
+fn model(options: &Options) {
     // It gives each of its 19 networks the same time.
     let time = (options.each.as_secs_f64() / 19.0).to_string();
     let of = "states of sync nodes on all connected graphs of up to 4";
     let (row, networks) = child("model", of, "gossip-model", &["--json", "--for", &time], "states");
     let whole = networks.iter().filter(|network| network["outcome"] == "holds").count();
-    let of = format!("{of}; {whole} of {} networks to the end", networks.len());
+    let whole = format!("{whole} of {} networks", networks.len());
     // Without the planted mistakes, whose states are not counted.
     let seconds = networks.iter().filter_map(|network| network["seconds"].as_f64()).sum();
-    vec![Row { of, took: Duration::from_secs_f64(seconds), ..row }]
+    options.note(Row { whole, took: Duration::from_secs_f64(seconds), ..row });
 }
 
-fn clusters(options: &Options) -> Vec<Row> {
-    let (time, seed, most) =
-        (options.each.as_secs().to_string(), options.seed.to_string(), options.most.to_string());
+fn clusters(options: &Options) {
+    let (what, of) = ("clusters", "daemons in simulated time");
+    let (passed, wanted) = options.share(what, of);
+    let [time, seed, most] =
+        [options.each.as_secs(), options.seed.wrapping_add(passed), wanted].map(|n| n.to_string());
     let args = ["--json", "--for", &time, "--seed", &seed, "--seeds", &most];
-    vec![child("clusters", "daemons in simulated time", "daemon-sim", &args, "clusters").0]
+    options.note(child(what, of, "daemon-sim", &args, "clusters").0);
 }
