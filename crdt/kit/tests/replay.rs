@@ -142,8 +142,12 @@ fn every_frozen_document_is_a_seed() {
         formats.insert(content.0[0]);
     }
     let mut doc = Doc::new(ReplicaId::MIN);
-    doc.transact(0, |tx| tx.put("x", 1));
-    for saved in [doc.save(), doc.save_shallow()] {
+    doc.transact(0, |tx| tx.text("t").insert(0, "gone"));
+    doc.transact(0, |tx| tx.text("t").clear());
+    let whole = doc.save();
+    doc.forget(&crdt::Replicated::version(&doc).clone());
+    doc.expire();
+    for saved in [whole, doc.save_shallow()] {
         newest = newest.max(saved[4]);
     }
     assert_eq!(formats, (2..=newest).collect());
