@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Each line that you type is a message. Without the daemon, messages wait in `./ada`, even across a restart, and are sent when the
-//! daemon is back. The chat tells you who has received them.
+//! daemon is back. The chat tells you who has received them. `SYNC_TO` names a daemon other than `ws://127.0.0.1:7420`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Type `name=Ada`, `undo`, `redo`, `show`, `conflicts` or `quit`. Without the daemon, edits are saved in the given directory and
-//! sent later.
+//! sent later. `SYNC_TO` names a daemon other than `ws://127.0.0.1:7420`.
 
 use std::time::Duration;
 
@@ -86,7 +86,7 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
                     }
                 );
             }
-            Some(line) => match line.split_once('=') {
+            Some(line) => match line.split_once('=').filter(|(name, _)| !name.is_empty()) {
                 Some((name, value)) => {
                     let (name, value) = (name.trim().to_owned(), Scalar::from(value.trim()));
                     peer.transact(&form, move |tx| tx.put(&name, value)).await?;

@@ -7,6 +7,8 @@
 //! cargo run -p sync-daemon --example todo -- yours done 1             # another device
 //! cargo run -p sync-daemon --example todo -- yours move 1 3
 //! ```
+//!
+//! `SYNC_TO` names a daemon other than `ws://127.0.0.1:7420`.
 
 use std::time::Duration;
 
@@ -56,11 +58,10 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
     peer.open(&list, Kind::DOC).await?;
     let synced = tokio::time::timeout(PATIENCE, peer.wait_synced(&list)).await;
 
-    if let Some(edit) = edit
-        && !peer.edit(&list, edit).await?.value
-    {
-        println!("there is no such item:");
-    }
+    let exists = match edit {
+        Some(edit) => peer.edit(&list, edit).await?.value,
+        None => true,
+    };
     let all = peer.version(&list).await?;
     let saved = match synced {
         Ok(Ok(())) => tokio::time::timeout(PATIENCE, peer.wait_durable(&list, &all)).await,
@@ -74,7 +75,7 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
         Err(_) => println!("offline: kept here, sent next time"),
     }
     peer.shutdown().await;
-    Ok(())
+    if exists { Ok(()) } else { Err("there is no such item".into()) }
 }
 
 /// Returns whether the item exists.

@@ -160,18 +160,22 @@ async fn a_chat_that_starts_offline_knows_what_was_sent() {
 #[tokio::test]
 async fn a_board_is_edited_offline_on_two_devices_and_meets() {
     let (dir, address) = (tempfile::tempdir().unwrap(), free_address());
-    let todo = |args: &[&str]| {
-        let output = Command::new(example("todo"))
+    let run = |args: &[&str]| {
+        Command::new(example("todo"))
             .args(args)
             .current_dir(dir.path())
             .env("SYNC_TO", format!("ws://{address}"))
             .output()
-            .unwrap();
+            .unwrap()
+    };
+    let todo = |args: &[&str]| {
+        let output = run(args);
         assert!(output.status.success(), "{args:?}");
         String::from_utf8(output.stdout).unwrap()
     };
     assert!(todo(&["mine", "add", "milk"]).contains("offline"));
     assert!(todo(&["yours", "add", "bread"]).contains("offline"));
+    assert_eq!(run(&["mine", "done", "2"]).status.code(), Some(1), "there is no such item");
     // The app claimed that a daemon had saved the edit, although it does not carry the document.
     let mut other = Process::start_with(&dir.path().join("other"), address, &["--only", "notes/"]);
     other.ready().await;
@@ -193,6 +197,8 @@ fn a_form_is_undone_and_tells_of_conflicts() {
     ada.reads("offline");
     bob.reads("offline");
     bob.reads("the form is empty");
+    bob.types("=nameless");
+    bob.reads("NAME=VALUE");
     bob.types("age=36");
     bob.types("show");
     bob.reads("36");
