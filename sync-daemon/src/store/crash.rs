@@ -14,6 +14,9 @@ use super::disk::Disk;
 use super::mover::Job;
 use super::*;
 
+/// Documents grow, so a disk is replaced by an empty one after so many power cuts.
+const CUTS_OF_A_DISK: u64 = 10;
+
 fn named(n: usize) -> DocId {
     ["a", "in/b", "in/c"][n].parse().unwrap()
 }
@@ -228,6 +231,13 @@ fn read_again(disk: &Disk, story: &str) -> Result<(Vec<(DocId, AnyDoc)>, Vec<(St
     table::read_all(&mover.db)
 }
 
+/// With the power on, a store opens, whatever happened before.
+fn recovers(disk: &Disk, ledger: &Ledger, story: &str) {
+    let read = read_again(disk, story);
+    let (docs, quarantined) = read.unwrap_or_else(|error| panic!("{story}: cannot be opened: {error}"));
+    ledger.check(&docs, &quarantined, story);
+}
+
 /// Like [`play`], without the number of commits.
 #[cfg(feature = "simulation")]
 pub(crate) fn power_cuts(seed: u64, crashes: u64) -> (u64, u64) {
@@ -242,21 +252,25 @@ fn play(seed: u64, crashes: u64) -> [u64; 3] {
     let (mut disk, mut ledger) = (Disk::default(), Ledger::default());
     let [mut opened, mut durable, mut meanwhile] = [0; 3];
     for round in 0..crashes {
-        // Documents grow, so start again with an empty disk now and then.
-        if round % 10 == 0 {
+        if round % CUTS_OF_A_DISK == 0 {
             durable += ledger.durable.values().map(VersionVector::total).sum::<u64>();
             meanwhile += ledger.meanwhile;
             (disk, ledger) = (Disk::default(), Ledger::default());
         }
         let story = format!("SEED={seed}, crash {round}");
         let fuse = (rng.u8(0..8) != 0).then(|| rng.u64(0..120));
+        let before = disk.copy();
         disk = disk.fuse(fuse);
-        opened += u64::from(live(&disk, &mut ledger, round, &mut rng, &story));
+        // Each cut is followed by a whole recovery: the next start, or one of its own if that is cut short or never comes.
+        if live(&disk, &mut ledger, round, &mut rng, &story) {
+            opened += 1;
+        } else {
+            recovers(&before, &ledger, &story);
+        }
         disk = disk.cut_power(&mut rng);
-        // With the power on, it opens, whatever happened before.
-        let read = read_again(&disk.copy(), &story);
-        let (docs, quarantined) = read.unwrap_or_else(|error| panic!("{story}: cannot be opened: {error}"));
-        ledger.check(&docs, &quarantined, &story);
+        if (round + 1) % CUTS_OF_A_DISK == 0 || round + 1 == crashes {
+            recovers(&disk.copy(), &ledger, &story);
+        }
     }
     [opened, durable, meanwhile]
 }
