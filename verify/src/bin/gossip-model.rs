@@ -9,12 +9,13 @@ mod given;
 mod graphs;
 #[path = "../model/network.rs"]
 mod network;
+#[path = "../model/peers.rs"]
+mod peers;
 #[path = "../../../crdt/tests/sync/toy.rs"]
 #[allow(dead_code)] // The tests of the crate use more of it.
 mod toy;
 
 use std::process::ExitCode;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -24,21 +25,26 @@ use graphs::{Graph, graphs};
 use network::{AGREE, Network, RECOVER, SAFE, Scope};
 use stateright::{Checker, HasDiscoveries, Model};
 
+/// States are small, and most are dropped at once.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const HELP: &str = "\
-Explores every state of small networks of sync nodes, on all connected graphs.
+Explores the states of small networks of sync nodes, on all connected graphs, and says for each whether it got to the end.
 
 Usage: gossip-model [OPTIONS]
 
   --nodes N       graphs of up to so many nodes, 2 to 4           [4]
-  --for TIME      stop exploring a network after so many seconds  [600]
+  --for TIME      stop exploring a network after so many seconds  [60]
   --brief         less of everything: for every change
   --planted       only check the checker
-  --json          one line of JSON for each graph
+  --json          one line of JSON for each network
   --help          this
 
 What may happen, in any order and at any moment: edits at any node, messages that arrive late, timers, links that break
 with what is in flight and come back, programs that are killed and lose what their disk had not synced. What was lost is
 sent again, and edits come by several ways: `again` counts how often something arrived that was there already.
+A network is `warm` if all nodes have met and written before, and `hasty` if timers also run out while messages are on their way.
 What must hold: no node has an event without those before it, or one that nobody wrote; what a peer was told is safe is
 on that disk; when nothing moves any more, all that are connected agree; and from every state (every eighth is tried) a fair schedule leads there
 in a bounded number of steps. Repair by comparing everything now and then is switched off, so that nothing hides behind it.
@@ -57,7 +63,7 @@ struct Options {
 
 fn options() -> Result<Option<Options>, String> {
     let mut options =
-        Options { nodes: 4, time: Duration::from_secs(600), brief: false, planted: false, json: false };
+        Options { nodes: 4, time: Duration::from_secs(60), brief: false, planted: false, json: false };
     let mut args = std::env::args().skip(1);
     while let Some(arg) = args.next() {
         let mut number = || {
@@ -92,7 +98,6 @@ struct Explored {
 }
 
 fn explore(network: Network, most: Duration) -> Explored {
-    let again = Arc::clone(&network.again);
     let started = Instant::now();
     // At least two: a single one never looks at the time.
     let threads = std::thread::available_parallelism().map_or(1, usize::from).max(2);
@@ -105,12 +110,13 @@ fn explore(network: Network, most: Duration) -> Explored {
         .join();
     let broken = [SAFE, AGREE, RECOVER].into_iter().find_map(|name| {
         let path = checker.discovery(name)?;
-        Some((name, path.into_actions().iter().map(|action| format!("{action:?}")).collect()))
+        let how = checker.model().unsafe_node(path.last_state()).map(|(i, how)| format!("node {i}: {how}"));
+        Some((name, path.into_actions().iter().map(|action| format!("{action:?}")).chain(how).collect()))
     });
     let took = started.elapsed();
     Explored {
         states: checker.unique_state_count(),
-        again: again.load(Ordering::Relaxed),
+        again: checker.model().again.load(Ordering::Relaxed),
         depth: checker.max_depth(),
         took,
         whole: broken.is_none() && took < most,
@@ -161,7 +167,7 @@ fn main() -> ExitCode {
         }
     }
     if !options.json && !options.planted {
-        println!("{states} states in all{}", if whole { "" } else { ", some graphs not to the end" });
+        println!("{states} states in all{}", if whole { "" } else { ", some networks not to the end" });
     }
     let planted: &[Planted] =
         if options.brief { &[Planted::ClosedWant] } else { &[Planted::ClosedWant, Planted::PrunedSource] };
@@ -175,27 +181,25 @@ fn main() -> ExitCode {
     ExitCode::from(u8::from(!good))
 }
 
-/// What may happen on a graph of so many nodes.
+/// What may happen on a graph of so many nodes; what has fewer states comes first.
 fn scopes(nodes: usize, brief: bool) -> Vec<Scope> {
-    let quiet = Scope { edits: 2, ..Scope::default() };
-    match (nodes, brief) {
-        (2, _) => vec![
-            Scope { cuts: 2, ..quiet },
-            Scope { cuts: 1, crashes: 1, ..quiet },
-            Scope { cold: true, cuts: 1, ..quiet },
-        ],
-        (3, false) => vec![Scope { cuts: 1, ..quiet }, Scope { edits: 1, crashes: 1, ..quiet }],
-        (3, true) => vec![quiet, Scope { edits: 1, cuts: 1, ..quiet }],
-        (_, false) => vec![quiet, Scope { cuts: 1, ..quiet }],
-        (_, true) => vec![Scope { edits: 1, ..quiet }],
+    let scope = |edits, cuts, crashes| Scope { edits, cuts, crashes, ..Scope::default() };
+    let hasty = |scope| Scope { hasty: true, ..scope };
+    let mut scopes = vec![scope(1, 0, 0), scope(2, 0, 0), scope(1, 1, 0), scope(1, 0, 1)];
+    if !brief {
+        scopes.extend([scope(2, 1, 0), hasty(scope(2, 1, 0))]);
     }
+    if nodes == 2 {
+        scopes.extend([Scope { cold: true, ..scope(2, 1, 0) }, scope(2, 2, 0), hasty(scope(2, 1, 1))]);
+    }
+    scopes
 }
 
 /// Looks for a planted mistake on small graphs; what finds it.
 fn plant(mistake: Planted, options: &Options) -> Option<()> {
     for graph in graphs(3) {
         // Cold: a start where all is known would have met the mistake already.
-        let scope = Scope { cold: true, edits: 2, cuts: 1, ..Scope::default() };
+        let scope = Scope { cold: true, hasty: true, edits: 2, cuts: 1, ..Scope::default() };
         // Ends when it is found, whatever time the others are given.
         let network = Network::new(graph.clone(), scope, Some(mistake));
         let explored = explore(network, options.time.max(Duration::from_secs(600)));
@@ -212,4 +216,13 @@ fn plant(mistake: Planted, options: &Options) -> Option<()> {
         return Some(());
     }
     None
+}
+
+#[test]
+fn a_pair_is_explored_to_the_end() {
+    let scope = Scope { edits: 2, hasty: true, ..Scope::default() };
+    let pair = graphs(2).next().unwrap();
+    let explored = explore(Network::new(pair, scope, None), Duration::from_secs(600));
+    assert_eq!(explored.broken, None);
+    assert!(explored.whole && explored.states > 100, "{} states", explored.states);
 }

@@ -30,7 +30,7 @@ several runs: 10,000,000 histories of each type, as many networks, 5,000,000 pow
 Usage: score [OPTIONS] [ROW...]
 
   ROW             histories, exhaustive, networks, power-cuts, model, clusters   [all]
-  --each TIME     seconds for each row, and for each type in the first two       [10]
+  --each TIME     seconds for each row, type, and network of the model           [10]
   --most N        until the record has so many of each                           [its bar]
   --type NAME     of the first two rows these types only, as `crdt-fuzz list` names them; again for more   [all]
   --seed S        where to begin                                                 [1]
@@ -308,8 +308,7 @@ fn child(what: &str, of: &str, program: &str, args: &[&str], key: &str) -> (Row,
 }
 
 fn model(options: &Options) {
-    // It gives each of its 19 networks the same time.
-    let time = (options.each.as_secs_f64() / 19.0).to_string();
+    let time = options.each.as_secs().to_string();
     let of = "states of sync nodes on all connected graphs of up to 4";
     let (row, networks) = child("model", of, "gossip-model", &["--json", "--for", &time], "states");
     let whole = networks.iter().filter(|network| network["outcome"] == "holds").count();
