@@ -272,12 +272,16 @@ impl Schedule {
 
     /// A schedule from a generator's numbers. Of the kinds that `kinds` lists each schedule leaves some out:
     /// what many kinds at once hide, few show (Groce and others, "Swarm testing", 2012).
+    ///
+    /// A message only overtakes another if several are on their way, which chance seldom brings about. So in one
+    /// schedule of four nobody exchanges at once: each sends, mostly operations, and then any message arrives.
     pub(super) fn random(rng: &mut Rng, replicas: (u8, u8), max_steps: usize, kinds: &[Kind]) -> Self {
         let swarm = rng.next() | rng.next();
         let kept = |kind: Kind| kind <= Kind::Sync || swarm >> (kind as u32) & 1 == 1;
         let kinds: Vec<Kind> = kinds.iter().copied().filter(|kind| kept(*kind)).collect();
         let most = 2 + rng.below(max_steps.clamp(3, Self::MAX_STEPS) - 2);
-        let steps = 2 + rng.below(most - 1);
+        let (by_mail, steps) = (swarm >> 32 & 1 == 0, 2 + rng.below(most - 1));
+        let steps = if by_mail { most } else { steps };
         let mut bytes = Vec::with_capacity(8 * (steps + 1));
         let (low, high) = replicas;
         let [_, topology, graph_seed, late, form, ..] = rng.next().to_le_bytes();
@@ -286,11 +290,16 @@ impl Schedule {
         bytes.extend([replicas - 2, topology, graph_seed, late, form, 0, 0, 0]);
         while bytes.len() < 8 * (steps + 1) {
             let step = rng.next().to_le_bytes();
-            let [what, ..] = step;
-            if kinds.contains(&Kind::of(what)) {
+            let [what, link, way, form, pick, ..] = step;
+            if by_mail && Kind::of(what) == Kind::Sync {
+                let form = if form < 128 { Form::Op as u8 } else { form };
+                bytes.extend([Kind::Send.byte(), link, way, form, 0, 0, 0, 0]);
+                bytes.extend([Kind::Deliver.byte(), pick, 0, 0, 0, 0, 0, 0]);
+            } else if kinds.contains(&Kind::of(what)) {
                 bytes.extend(step);
             }
         }
+        bytes.truncate(8 * (steps + 1));
         Self::from_bytes(&bytes)
     }
 }

@@ -311,22 +311,23 @@ impl<'a, T: Model + 'static> World<'a, T> {
     /// What one becomes that takes what it lacks as a delta or as operations: what the whole state makes of it.
     fn take_parts(&mut self, from: u8, to: u8, form: Form) -> Checked<Whole<T>> {
         let [source, target] = [from, to].map(|at| &self.nodes[usize::from(at)]);
-        let mut by_parts = T::clone(&target.state);
-        let (law, label) = match (form, self.faces.delta) {
-            (Form::Delta, Some(delta)) => {
-                delta(&source.state, &target.state)(&mut by_parts);
-                (Law::DeltaIsState, "by the delta")
-            }
-            _ => {
-                let lacks = source.known.iter().filter(|id| !target.known.contains(*id));
-                lacks.filter_map(|id| self.ops.get(id)?.as_ref()).for_each(|op| op(&mut by_parts));
-                (Law::OpIsState, "by operations")
-            }
-        };
-        let by_state = self.whole(with(&*target.state, &source.state.sender()));
-        let by_parts = self.whole(by_parts);
-        self.equal(law, &[from, to], ("by the whole state", &by_state), (label, &by_parts))?;
-        Ok(by_parts)
+        let (state, by_state) = (Rc::clone(&target.state), with(&*target.state, &source.state.sender()));
+        let (by_state, at) = (("by the whole state", &self.whole(by_state)), [from, to]);
+        if let (Form::Delta, Some(delta)) = (form, self.faces.delta) {
+            let by_delta = self.whole(with(&*state, &&*delta(&source.state, &state)));
+            return self
+                .equal(Law::DeltaIsState, &at, by_state, ("by the delta", &by_delta))
+                .map(|()| by_delta);
+        }
+        let lacks = source.known.iter().filter(|id| !target.known.contains(*id));
+        let ops: Vec<Packet<T>> = lacks.filter_map(|id| self.ops.get(id)?.clone()).collect();
+        let by_ops = self.whole(with(&*state, &|to| ops.iter().for_each(|op| op(to))));
+        self.equal(Law::OpIsState, &at, by_state, ("by operations", &by_ops))?;
+        if ops.len() > 1 && self.faces.op.as_ref().is_some_and(|op| !op.causal) {
+            let backwards = self.whole(with(&*state, &|to| ops.iter().rev().for_each(|op| op(to))));
+            self.equal(Law::OpIsState, &at, by_state, ("by operations, the last first", &backwards))?;
+        }
+        Ok(by_ops)
     }
 
     /// The form a message really takes.
