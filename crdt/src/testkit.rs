@@ -78,7 +78,7 @@ mod world;
 
 pub use by_ops::{ByOps, OnItsWay, OpModel};
 pub use cli::cli;
-pub use exhaustive::Exhausted;
+pub use exhaustive::{Exhausted, Scope};
 pub use frames::frames;
 pub use fugue::{FugueMax, FugueOp, FugueSide};
 pub use kit::{Kit, ReplayError, Report};

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use super::exhaustive::Scope;
 use super::kit::{ReplayError, Report};
 use super::story::Story;
 use super::subject::Subject;
@@ -32,6 +33,7 @@ Usage: crdt-fuzz list                        the types it knows
   --seed N        decides the schedules; the same seed, the same    [1]
   --replicas N    exhaust: so many replicas                         [2]
   --edits N       exhaust: so many edits of each                    [3]
+  --total N       exhaust: so many edits together, shared out in every way
   --commands N    exhaust: so many different commands               [2]
   --out DIR       picture, page, replay and test of a failure       [target/crdt-fuzz]
   --json          one line of JSON for each type on standard output
@@ -50,7 +52,7 @@ struct Options {
     time: Option<Duration>,
     seed: u64,
     threads: usize,
-    scope: [u8; 3],
+    scope: Scope,
     out: PathBuf,
     json: bool,
     quiet: bool,
@@ -101,7 +103,7 @@ fn options(args: &[String]) -> Result<Options, String> {
         time: None,
         seed: 1,
         threads: std::thread::available_parallelism().map_or(1, usize::from),
-        scope: [2, 3, 2],
+        scope: Scope::new(2, 3, 2),
         out: PathBuf::from("target/crdt-fuzz"),
         json: false,
         quiet: false,
@@ -126,9 +128,10 @@ fn options(args: &[String]) -> Result<Options, String> {
                     "--seed" => options.seed = number()?,
                     "--threads" => options.threads = small(255)?.into(),
                     "--for" => options.time = Some(duration(value)?),
-                    "--replicas" => options.scope[0] = small(8)?.max(2),
-                    "--edits" => options.scope[1] = small(8)?,
-                    "--commands" => options.scope[2] = small(255)?,
+                    "--replicas" => options.scope.replicas = small(8)?.max(2),
+                    "--edits" => options.scope.edits = small(8)?,
+                    "--total" => options.scope.total = small(64)?,
+                    "--commands" => options.scope.commands = small(255)?,
                     "--out" => options.out = value.into(),
                     _ => return Err(format!("{name} is unknown")),
                 }
@@ -313,7 +316,8 @@ fn written(subject: &Subject, story: &Story, options: &Options) -> String {
 
 fn exhaust(subjects: &[Subject], options: &Options) -> Result<bool, String> {
     let mut good = true;
-    let [replicas, edits, commands] = options.scope;
+    let Scope { replicas, edits, total, commands } = options.scope;
+    let total = total.min(replicas * edits);
     for subject in chosen(subjects, &options.names)? {
         let (start, mut said) = (now(), 0);
         let done = subject.exhaustive_while(options.scope, &mut |states| {
@@ -332,19 +336,16 @@ fn exhaust(subjects: &[Subject], options: &Options) -> Result<bool, String> {
         if options.json {
             say!(
                 "{{\"name\":\"{name}\",\"outcome\":\"{outcome}\",\"schedules\":{n},\"states\":{states},\
-                 \"seconds\":{seconds:.3},\"replicas\":{replicas},\"edits\":{edits},\"commands\":{commands},\
-                 \"whole\":{}{}}}",
+                 \"seconds\":{seconds:.3},\"replicas\":{replicas},\"edits\":{edits},\"total\":{total},\
+                 \"commands\":{commands},\"whole\":{}{}}}",
                 !cut && done.failure.is_none(),
                 found(done.failure.as_deref())
             );
         } else {
-            let scope = if cut {
-                "(time is over)".into()
-            } else {
-                format!("all of {replicas} replicas × {edits} edits")
-            };
+            let how_much = if cut { "(time is over) of" } else { "all of" };
             say!(
-                "{name:24} {outcome:14} {n:>9} schedules {states:>10} states {seconds:>8.2} s, {scope}, {commands} commands"
+                "{name:24} {outcome:14} {n:>9} schedules {states:>10} states {seconds:>8.2} s, {how_much} {}",
+                options.scope
             );
         }
         good &= outcome != "no-edits" && done.failure.is_some() == subject.is_wrong();

@@ -3,12 +3,63 @@
 //! Most mistakes show with three replicas and a few edits; there, counting is better than chance. Schedules that begin
 //! alike are played as one: the search goes on from a world, and back to it.
 
+use std::fmt;
+
 use super::kit::{Kit, caught};
 use super::model::Model;
 use super::schedule::{Form, Schedule, Step};
 use super::sim::Topology;
 use super::story::Story;
 use super::world::{Checked, OPS_AT_ONCE};
+
+/// Which schedules are all: those of so many replicas, edits and commands.
+///
+/// ```
+/// use crdt::testkit::Scope;
+/// assert_eq!(Scope::new(2, 3, 4).to_string(), "2 replicas × 3 edits, 4 commands");
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Scope {
+    /// From 2 to 8.
+    pub replicas: u8,
+    /// How many edits one replica makes at most.
+    pub edits: u8,
+    /// How many edits all make together, at most. If that is fewer than each could make, they are shared out in every way.
+    pub total: u8,
+    /// How many commands there are: those of [`Model::command`] with the first byte 0, 1, 2 …
+    pub commands: u8,
+}
+
+impl Scope {
+    /// Each replica makes all of its edits.
+    pub const fn new(replicas: u8, edits: u8, commands: u8) -> Self {
+        Scope { replicas, edits, total: u8::MAX, commands }
+    }
+
+    /// So many edits together, by any of the replicas.
+    ///
+    /// ```
+    /// use crdt::testkit::Scope;
+    /// assert_eq!(Scope::shared(3, 4, 2).to_string(), "3 replicas with 4 edits among them, 2 commands");
+    /// ```
+    pub const fn shared(replicas: u8, total: u8, commands: u8) -> Self {
+        Scope { replicas, edits: total, total, commands }
+    }
+}
+
+impl fmt::Display for Scope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Scope { replicas, edits, total, commands } = *self;
+        if total >= replicas.saturating_mul(edits) {
+            write!(f, "{replicas} replicas × {edits} edits")?;
+        } else if total <= edits {
+            write!(f, "{replicas} replicas with {total} edits among them")?;
+        } else {
+            write!(f, "{replicas} replicas with {total} edits among them, at most {edits} each")?;
+        }
+        write!(f, ", {commands} command{}", if commands == 1 { "" } else { "s" })
+    }
+}
 
 /// What was counted.
 #[derive(Clone, Default, Debug)]
@@ -35,17 +86,12 @@ impl<T: Model + 'static> Kit<T> {
     /// The count grows fast: of states alone, with 2 commands, 2 replicas and 3 edits are tens of thousands, 3 and 2
     /// some millions; with deltas and operations, many times as many.
     pub fn exhaustive(&self, replicas: u8, edits: u8, commands: u8) -> Exhausted {
-        self.exhaustive_while(replicas, edits, commands, |_| true)
+        self.exhaustive_while(Scope::new(replicas, edits, commands), |_| true)
     }
 
-    /// Like [`exhaustive`](Self::exhaustive), for as long as the caller says, who is given the number of states.
-    pub fn exhaustive_while(
-        &self,
-        replicas: u8,
-        edits: u8,
-        commands: u8,
-        mut more: impl FnMut(u64) -> bool,
-    ) -> Exhausted {
+    /// Like [`exhaustive`](Self::exhaustive), for any scope and for as long as the caller says, who is given the number of states.
+    pub fn exhaustive_while(&self, scope: Scope, mut more: impl FnMut(u64) -> bool) -> Exhausted {
+        let Scope { replicas, edits, total, commands } = scope;
         let replicas = replicas.clamp(2, Schedule::MAX_REPLICAS);
         let schedule = Schedule {
             replicas,
@@ -68,6 +114,7 @@ impl<T: Model + 'static> Kit<T> {
             world: &mut world,
             schedule,
             left: vec![edits; usize::from(replicas)],
+            total,
             commands: commands.max(1),
             forms: self.forms(),
             schedules: 0,
@@ -103,8 +150,9 @@ struct Search<'a> {
     world: &'a mut dyn Explored,
     /// The way to where the search is.
     schedule: Schedule,
-    /// How many edits each has still to make.
+    /// How many edits each may still make, and all together.
     left: Vec<u8>,
+    total: u8,
     commands: u8,
     forms: Vec<Form>,
     schedules: u64,
@@ -117,8 +165,8 @@ impl Search<'_> {
         if !(self.more)(self.world.states()) {
             return Ok(false);
         }
-        if self.left.iter().all(|n| *n == 0) {
-            self.end()?;
+        if self.total == 0 || self.left.iter().all(|n| *n == 0) {
+            return self.end().map(|()| true);
         }
         // Who edits first matters: replicas that are alike still have numbers, which decide ties.
         for at in 0..self.left.len() {
@@ -176,6 +224,7 @@ impl Search<'_> {
             can = can && self.step(*step)?;
         }
         self.left[at] -= 1;
+        self.total -= 1;
         for command in (0..self.commands).filter(|_| can) {
             self.world.keep();
             self.step(Step::Edit { at: at as u8, bytes: [command, 0, 0, 0, 0] })?;
@@ -186,6 +235,7 @@ impl Search<'_> {
             self.world.back();
         }
         self.left[at] += 1;
+        self.total += 1;
         self.schedule.steps.truncate(depth);
         self.world.back();
         Ok(true)

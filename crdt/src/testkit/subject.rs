@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::exhaustive::Exhausted;
+use super::exhaustive::{Exhausted, Scope};
 use super::kit::{Kit, ReplayError, Report};
 use super::model::Model;
 use super::schedule::Schedule;
@@ -37,7 +37,7 @@ trait Play: Sync {
     fn check(&self, schedule: Schedule) -> Result<(), Box<Story>>;
     fn replay(&self, text: &str) -> Result<(), ReplayError>;
     fn draw(&self, schedule: Schedule) -> Story;
-    fn exhaustive(&self, scope: [u8; 3], more: &mut dyn FnMut(u64) -> bool) -> Exhausted;
+    fn exhaustive(&self, scope: Scope, more: &mut dyn FnMut(u64) -> bool) -> Exhausted;
     fn example(&self, seed: u64) -> Schedule;
     fn source(&self) -> String;
 }
@@ -59,12 +59,8 @@ impl<T: Model + 'static> Play for Kit<T> {
         Kit::draw(self, schedule)
     }
 
-    fn exhaustive(
-        &self,
-        [replicas, edits, commands]: [u8; 3],
-        more: &mut dyn FnMut(u64) -> bool,
-    ) -> Exhausted {
-        self.exhaustive_while(replicas, edits, commands, more)
+    fn exhaustive(&self, scope: Scope, more: &mut dyn FnMut(u64) -> bool) -> Exhausted {
+        self.exhaustive_while(scope, more)
     }
 
     fn example(&self, seed: u64) -> Schedule {
@@ -151,8 +147,8 @@ impl Subject {
         self.kit.draw(schedule)
     }
 
-    /// [`Kit::exhaustive_while`]: replicas, edits of each, commands; and the number of states.
-    pub fn exhaustive_while(&self, scope: [u8; 3], more: &mut dyn FnMut(u64) -> bool) -> Exhausted {
+    /// [`Kit::exhaustive_while`]
+    pub fn exhaustive_while(&self, scope: Scope, more: &mut dyn FnMut(u64) -> bool) -> Exhausted {
         self.kit.exhaustive(scope, more)
     }
 }

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use super::exhaustive::Scope;
 use super::kit::{Kit, ReplayError};
 use super::model::Model;
 use super::story::Story;
@@ -66,7 +67,7 @@ pub fn test<T: Model + 'static>(kit: &Kit<T>, name: &str, dir: &str) {
     } else {
         let mut changes = 0;
         let small = (1..=2).find_map(|edits| {
-            let done = kit.exhaustive_while(2, edits, 2, |states| states < STATES);
+            let done = kit.exhaustive_while(Scope::new(2, edits, 2), |states| states < STATES);
             changes += done.edits;
             done.failure
         });
