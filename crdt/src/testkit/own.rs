@@ -39,11 +39,16 @@ pub trait Edited: DotStore + Encode + Decode + 'static {
 
     /// Makes the edit that these choices mean; no more than five bytes of them, or what comes after is all zeros.
     fn edit(&mut self, pick: &mut Pick<'_>, cx: &mut Cx);
+
+    /// Whether all else that can be asked of it agrees with what it [shows](Self::shown): its length, its members, its parts.
+    fn is_consistent(&self) -> bool {
+        true
+    }
 }
 
-/// One line for each type: which byte makes which edit.
+/// For each type: what it shows, which byte makes which edit, and the function of [`answers`] that asks the rest.
 macro_rules! edited {
-    ($($type:ty $(=> $shown:ty { |$s:ident| $show:expr })?: |$value:ident, $n:ident, $cx:ident| $edit:expr);* $(;)?) => {
+    ($($type:ty $(=> $shown:ty { |$s:ident| $show:expr })?: |$value:ident, $n:ident, $cx:ident| $edit:expr $(, $answers:expr)?);* $(;)?) => {
         $(impl Edited for $type {
             edited!(@shown $($shown, $s, $show)?);
 
@@ -51,6 +56,10 @@ macro_rules! edited {
                 let ($value, $n) = (self, pick.byte());
                 if is_clear($n) { $value.clear($cx) } else { $edit }
             }
+
+            $(fn is_consistent(&self) -> bool {
+                $answers(self)
+            })?
         })*
     };
     (@shown) => {
@@ -108,6 +117,7 @@ macro_rules! by_deltas {
     };
 }
 
+mod answers;
 #[cfg(feature = "automerge")]
 mod automerge;
 mod doc;
@@ -140,28 +150,38 @@ fn amount(n: u8) -> u64 {
     u64::from(4 - n / 3 % 5)
 }
 
+/// Counts so many, which is no event if they are none.
+fn counted(n: u64, cx: &mut Cx, count: impl FnOnce(u64, &mut Cx)) {
+    let before = cx.used();
+    count(n, cx);
+    assert!(n > 0 || cx.used() == before, "to count nothing took an event");
+}
+
 edited! {
-    GCounter => u64 { |count| count.get() }: |count, n, cx| count.add(u64::from(3 - n % 4), cx);
-    PnCounter => i64 { |count| count.get() }: |count, n, cx| count.add(i64::from(n % 4) - 2, cx);
+    GCounter => u64 { |count| count.get() }: |count, n, cx| counted(u64::from(3 - n % 4), cx, |n, cx| count.add(n, cx)), answers::g_counter;
+    PnCounter => i64 { |count| count.get() }: |count, n, cx| count.add(i64::from(n % 4) - 2, cx), answers::pn_counter;
     BoundedCounter<-3> => (i64, [u64; 4]) { |stock| (stock.get(), [0, 1, 2, 3].map(|me| stock.rights(id(me)))) }: |stock, n, cx| match n % 3 {
-        0 => stock.add(amount(n), cx),
-        1 => drop(stock.take(amount(n), cx)),
+        0 => counted(amount(n), cx, |n, cx| stock.add(n, cx)),
+        1 => counted(amount(n), cx, |n, cx| _ = stock.take(n, cx)),
         _ => drop(stock.transfer(amount(n), id(n % 4), cx)),
-    };
+    }, answers::bounded_counter;
     EwFlag => bool { |flag| flag.is_enabled() }: |flag, n, cx| if n.is_multiple_of(2) { flag.enable(cx) } else { flag.disable(cx) };
     DwFlag => bool { |flag| flag.is_enabled() }: |flag, n, cx| if n.is_multiple_of(2) { flag.enable(cx) } else { flag.disable(cx) };
     MaxRegister<u8> => Option<u8> { |best| best.get().copied() }: |best, n, cx| best.set(n, cx);
     MinRegister<u8> => Option<u8> { |best| best.get().copied() }: |best, n, cx| best.set(n, cx);
-    LwwRegister<u8> => Option<u8> { |register| register.get().copied() }: |register, n, cx| register.set(n, cx);
-    MvRegister<u8> => Vec<u8> { |register| sorted(register.iter()) }: |register, n, cx| register.set(n, cx);
-    GSet<u8> => Vec<u8> { |set| set.iter().copied().collect() }: |set, n, cx| { set.insert(n % 4, cx); };
-    AwSet<u8> => Vec<u8> { |set| set.iter().copied().collect() }: |set, n, cx| if takes(n) { set.remove(&member(n), cx); } else { set.insert(member(n), cx) };
-    RwSet<u8> => Vec<u8> { |set| set.iter().copied().collect() }: |set, n, cx| if takes(n) { set.remove(&member(n), cx); } else { set.insert(member(n), cx) };
-    LwwSet<u8> => Vec<u8> { |set| set.iter().copied().collect() }: |set, n, cx| if takes(n) { set.remove(&member(n), cx); } else { set.insert(member(n), cx) };
-    TwoPhaseSet<u8> => Vec<u8> { |set| set.iter().copied().collect() }: |set, n, cx| { if takes(n) { set.remove(&member(n), cx) } else { set.insert(member(n), cx) }; };
-    Log<u8> => Vec<u8> { |log| sorted(log.iter()) }: |log, n, cx| log.append(n, cx);
-    LwwMap<u8, u8> => Vec<(u8, u8)> { |map| map.iter().map(|(key, value)| (*key, *value)).collect() }: |map, n, cx| if takes(n) { map.remove(&member(n), cx); } else { map.put(member(n), n, cx) };
-    GMap<u8, PnCounter> => Vec<(u8, i64)> { |map| entries(map.iter()) }: |map, n, cx| map.update(n % 3, cx, |value, cx| value.add(i64::from(n / 3 % 5) - 2, cx));
+    LwwRegister<u8> => Option<u8> { |register| register.get().copied() }: |register, n, cx| register.set(n, cx), answers::lww_register;
+    MvRegister<u8> => Vec<u8> { |register| sorted(register.iter()) }: |register, n, cx| register.set(n, cx), answers::mv_register;
+    GSet<u8> => Vec<u8> { |set| set.iter().copied().collect() }: |set, n, cx| assert_ne!(set.contains(&(n % 4)), set.insert(n % 4, cx)), answers::g_set;
+    AwSet<u8> => Vec<u8> { |set| set.iter().copied().collect() }: |set, n, cx| if takes(n) { assert_eq!(set.contains(&member(n)), set.remove(&member(n), cx)) } else { set.insert(member(n), cx) }, answers::aw_set;
+    RwSet<u8> => Vec<u8> { |set| set.iter().copied().collect() }: |set, n, cx| if takes(n) { assert_eq!(set.contains(&member(n)), set.remove(&member(n), cx)) } else { set.insert(member(n), cx) }, answers::rw_set;
+    LwwSet<u8> => Vec<u8> { |set| set.iter().copied().collect() }: |set, n, cx| if takes(n) { assert_eq!(set.contains(&member(n)), set.remove(&member(n), cx)) } else { set.insert(member(n), cx) }, answers::lww_set;
+    TwoPhaseSet<u8> => Vec<u8> { |set| set.iter().copied().collect() }: |set, n, cx| {
+        let (is_in, was_in) = (set.contains(&member(n)), set.was_removed(&member(n)));
+        if takes(n) { assert_eq!(set.remove(&member(n), cx), is_in) } else { assert_eq!(set.insert(member(n), cx), !is_in && !was_in) }
+    }, answers::two_phase_set;
+    Log<u8> => Vec<u8> { |log| sorted(log.iter()) }: |log, n, cx| log.append(n, cx), answers::log;
+    LwwMap<u8, u8> => Vec<(u8, u8)> { |map| map.iter().map(|(key, value)| (*key, *value)).collect() }: |map, n, cx| if takes(n) { assert_eq!(map.get(&member(n)).is_some(), map.remove(&member(n), cx)) } else { map.put(member(n), n, cx) }, answers::lww_map;
+    GMap<u8, PnCounter> => Vec<(u8, i64)> { |map| entries(map.iter()) }: |map, n, cx| map.update(n % 3, cx, |value, cx| value.add(i64::from(n / 3 % 5) - 2, cx)), answers::g_map;
     Tree<LwwRegister<u8>>: |tree, n, cx| {
         let nodes: Vec<_> = tree.walk().map(|(_, node)| node).collect();
         let pick = |n: u8| nodes.get(usize::from(n) % (nodes.len() + 1)).copied();
@@ -192,6 +212,10 @@ impl<A: Edited, B: Edited> Edited for (A, B) {
     fn edit(&mut self, pick: &mut Pick<'_>, cx: &mut Cx) {
         if pick.flip() { self.0.edit(pick, cx) } else { self.1.edit(pick, cx) }
     }
+
+    fn is_consistent(&self) -> bool {
+        self.0.is_consistent() && self.1.is_consistent()
+    }
 }
 
 impl<V: Edited> Edited for OrMap<u8, V> {
@@ -203,9 +227,16 @@ impl<V: Edited> Edited for OrMap<u8, V> {
 
     fn edit(&mut self, pick: &mut Pick<'_>, cx: &mut Cx) {
         match key(pick.byte()) {
-            (key, true) => drop(self.remove(&key, cx)),
+            (key, true) => {
+                let (was_in, is_gone) = (self.get(&key).is_some(), self.remove(&key, cx));
+                assert_eq!(is_gone, was_in && self.get(&key).is_none());
+            }
             (key, false) => self.update(key, cx, |value, cx| value.edit(pick, cx)),
         }
+    }
+
+    fn is_consistent(&self) -> bool {
+        answers::or_map(self)
     }
 }
 
@@ -241,6 +272,10 @@ impl<T: Edited> Model for Replica<T> {
 
     fn view(&self) -> T::Shown {
         self.value().shown()
+    }
+
+    fn invariant(&self) -> Result<(), String> {
+        answers::replica(self).map_err(str::to_owned)
     }
 
     /// As a program does: every start writes as a new replica.

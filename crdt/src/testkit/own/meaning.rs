@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Edited, amount, is_clear, key, member, takes};
-use crate::Hlc;
 use crate::counter::{BoundedCounter, GCounter, PnCounter};
 use crate::flag::{DwFlag, EwFlag};
 use crate::log::Log;
@@ -206,17 +205,18 @@ impl Specified for MinRegister<u8> {
     }
 }
 
-/// When each edit was made, by clocks that never show less than what they have seen.
-struct Stamps(BTreeMap<usize, Hlc>);
+/// When each edit was made, by clocks that never show less than what they have seen: a time, and how many edits came
+/// before at that time.
+struct Stamps(BTreeMap<usize, (u64, u64)>);
 
 impl Stamps {
     /// Clocks tick for edits elsewhere in the value, too.
     fn of(history: &Edits<'_>) -> Self {
-        let mut stamps: Vec<(&Edit, Hlc)> = Vec::new();
+        let mut stamps: Vec<(&Edit, (u64, u64))> = Vec::new();
         for event in history.all {
             let seen = stamps.iter().filter(|(other, _)| event.saw(other)).map(|(_, stamp)| *stamp);
-            let mut clock = seen.max().unwrap_or(Hlc::ZERO);
-            stamps.push((event, clock.tick(event.now)));
+            let (time, before) = seen.max().unwrap_or_default();
+            stamps.push((event, (time, before + 1).max((event.now, 0))));
         }
         Stamps(stamps.into_iter().map(|(event, stamp)| (event.id, stamp)).collect())
     }

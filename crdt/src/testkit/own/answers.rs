@@ -1,0 +1,121 @@
+//! All that can be asked of this crate's types besides what they show, and whether the answers agree with that.
+
+use super::Edited;
+use crate::context::DotRanges;
+use crate::counter::{BoundedCounter, GCounter, PnCounter};
+use crate::dots::{DotMap, DotSet, DotStore, RemovalLog};
+use crate::log::Log;
+use crate::map::{GMap, LwwMap, OrMap};
+use crate::register::{LwwRegister, MvRegister};
+use crate::replica::Replica;
+use crate::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
+use crate::{Dot, ReplicaId, Span};
+
+/// What holds of every dot store, beside what its replica has seen and what was ended.
+pub(super) fn replica<T: Edited>(replica: &Replica<T>) -> Result<(), &'static str> {
+    let (value, removals) = (replica.value(), replica.removals());
+    let (mut is_bottom, mut are_live) = (true, true);
+    value.for_each_dot(&mut |dot| {
+        is_bottom = false;
+        are_live &= replica.seen().contains(dot) && !removals.removed().contains(dot);
+    });
+    let entries = removals.iter().count();
+    let ended: DotRanges = removals.iter().flat_map(|(_, ended)| ended.iter_ranges()).collect();
+    let laws = [
+        (are_live, "it holds an event that was not seen, or was ended"),
+        (value.is_bottom() == is_bottom, "it is wrong about whether it holds any event"),
+        ((*value == T::default()) == is_bottom, "it is wrong about whether it equals an empty one"),
+        (is_count(entries, removals.len(), removals.is_empty()), "its removals are miscounted"),
+        ((*removals == RemovalLog::default()) == (entries == 0), "its removals are compared wrongly"),
+        (ended == *removals.removed(), "what was ended is not what its removals say"),
+        (value.is_consistent(), "what it answers does not agree with what it shows"),
+    ];
+    laws.into_iter().try_for_each(|(holds, broken)| holds.then_some(()).ok_or(broken))
+}
+
+fn dots(store: &impl DotStore) -> Vec<Dot> {
+    let mut dots = Vec::new();
+    store.for_each_dot(&mut |dot| dots.push(dot));
+    dots
+}
+
+fn is_count(count: usize, len: usize, is_empty: bool) -> bool {
+    len == count && is_empty == (count == 0)
+}
+
+/// Whether there is a share for each author of a counter, and these add up to its sum.
+fn add_up(counter: &impl DotStore, shares: impl Iterator<Item = (ReplicaId, i64)>, sum: i64) -> bool {
+    let mut authors: Vec<ReplicaId> = dots(counter).iter().map(|dot| dot.replica).collect();
+    authors.dedup();
+    let mut rest = sum;
+    shares.inspect(|(_, share)| rest -= share).map(|(author, _)| author).eq(authors) && rest == 0
+}
+
+pub(super) fn g_counter(count: &GCounter) -> bool {
+    add_up(count, count.by_replica().map(|(author, n)| (author, n as i64)), count.get() as i64)
+}
+
+pub(super) fn pn_counter(count: &PnCounter) -> bool {
+    add_up(count, count.by_replica(), count.get())
+}
+
+pub(super) fn bounded_counter<const MIN: i64>(stock: &BoundedCounter<MIN>) -> bool {
+    add_up(stock, stock.by_replica(), stock.get() - MIN)
+}
+
+pub(super) fn lww_register(register: &LwwRegister<u8>) -> bool {
+    let mut all = register.candidates();
+    let winner = all.next().map(|(_, stamp, value)| (stamp, value));
+    let mut losers: Vec<(Dot, &u8)> = all.map(|(dot, _, value)| (dot, value)).collect();
+    losers.sort_unstable();
+    winner.unzip() == (register.stamp(), register.get()) && register.losers().eq(losers)
+}
+
+pub(super) fn mv_register(register: &MvRegister<u8>) -> bool {
+    register.candidates().eq(dots(register).into_iter().zip(register.iter()))
+}
+
+pub(super) fn log(log: &Log<u8>) -> bool {
+    is_count(log.iter().count(), log.len(), log.is_empty())
+        && log.stamped().is_sorted_by(|a, b| (a.0, a.1) < (b.0, b.1))
+        && log.stamped().map(|(.., entry)| entry).eq(log.iter())
+}
+
+/// The members and keys that edits choose from.
+const KEYS: std::ops::Range<u8> = 0..4;
+
+macro_rules! sets {
+    ($($name:ident: $set:ident),*) => {
+        $(pub(super) fn $name(set: &$set<u8>) -> bool {
+            is_count(set.iter().count(), set.len(), set.is_empty())
+                && KEYS.filter(|member| set.contains(member)).eq(set.iter().copied())
+        })*
+    };
+}
+
+sets!(g_set: GSet, members: AwSet, rw_set: RwSet, lww_set: LwwSet, two_phase_set: TwoPhaseSet);
+
+pub(super) fn aw_set(set: &AwSet<u8>) -> bool {
+    let written = |member| set.0.keys_within(set.writers(member).map(Span::from));
+    let collected: DotMap<u8, DotSet> = set.0.iter().map(|(member, dots)| (*member, dots.clone())).collect();
+    members(set)
+        && set.iter().flat_map(|member| set.writers(member)).eq(dots(set))
+        && set.iter().all(|member| written(member).iter().eq([member]))
+        && collected == set.0
+}
+
+macro_rules! maps {
+    ($($name:ident $(<$generic:ident>)?: $map:ty, $is_consistent:expr);*) => {
+        $(pub(super) fn $name $(<$generic: Edited>)? (map: &$map) -> bool {
+            is_count(map.iter().count(), map.len(), map.is_empty())
+                && map.iter().all(|(key, value)| map.get(key) == Some(value) && $is_consistent(value))
+                && KEYS.into_iter().all(|key| map.get(&key).is_some() == map.iter().any(|(here, _)| *here == key))
+        })*
+    };
+}
+
+maps! {
+    lww_map: LwwMap<u8, u8>, |_| true;
+    g_map<V>: GMap<u8, V>, V::is_consistent;
+    or_map<V>: OrMap<u8, V>, V::is_consistent
+}
