@@ -15,7 +15,7 @@ use std::process::{Command, ExitCode};
 
 use given::given;
 use switches::Mutant;
-use trial::{Caught, Tests};
+use trial::Judge;
 
 const HELP: &str = "\
 Puts mutations into the code for merging and causality, one at a time, and shows which ones the kit and the tests detect.
@@ -23,6 +23,7 @@ Puts mutations into the code for merging and causality, one at a time, and shows
 Usage: mutants [OPTIONS]
 
   --schedules N   schedules that the kit runs on each type; 0: none  [3000]
+  --no-tests      the kit alone
   --only TEXT     only mutations whose name contains this
   --again FILE    only mutations listed in an earlier table, even if their lines have moved
   --scratch DIR   where to build the changed copy                    [a new directory, removed at the end]
@@ -38,6 +39,7 @@ Exit code: 0 done, 1 the library fails without a mutation, 2 wrong usage.
 
 struct Options {
     schedules: u64,
+    tests: bool,
     only: String,
     again: Option<PathBuf>,
     scratch: Option<PathBuf>,
@@ -45,7 +47,8 @@ struct Options {
 }
 
 fn options() -> Result<Option<Options>, String> {
-    let mut options = Options { schedules: 3000, only: String::new(), again: None, scratch: None, out: None };
+    let mut options =
+        Options { schedules: 3000, tests: true, only: String::new(), again: None, scratch: None, out: None };
     let mut args = std::env::args().skip(1);
     while let Some(arg) = args.next() {
         let mut value = || args.next().ok_or_else(|| format!("{arg} wants a value"));
@@ -54,6 +57,7 @@ fn options() -> Result<Option<Options>, String> {
             "--schedules" => {
                 options.schedules = value()?.parse().map_err(|_| "--schedules wants a number".to_owned())?;
             }
+            "--no-tests" => options.tests = false,
             "--only" => options.only = value()?,
             "--again" => options.again = Some(value()?.into()),
             "--scratch" => options.scratch = Some(value()?.into()),
@@ -133,11 +137,16 @@ fn run(options: &Options, scratch: &Path) -> Result<String, String> {
         eprintln!("{} cannot be behind a switch …", refused.len());
         alone.extend(refused);
     }
-    let tests = Tests::build(scratch, options.schedules)?;
-    let tried: Vec<usize> = (0..mutants.len()).filter(|n| !alone.contains(n)).collect();
-    let outcomes = tests.try_all(&tried)?;
-    let outcomes: Vec<(usize, Caught)> = tried.into_iter().zip(outcomes).collect();
-    Ok(table(&mutants, &outcomes, &alone))
+    let tried: BTreeSet<usize> = (0..mutants.len()).filter(|n| !alone.contains(n)).collect();
+    let mut by_kit = tried.clone();
+    if options.schedules > 0 {
+        by_kit = Judge::kit(scratch, options.schedules)?.survivors(&by_kit);
+    }
+    let mut by_all = by_kit.clone();
+    if options.tests {
+        by_all = Judge::tests(scratch)?.survivors(&by_all);
+    }
+    Ok(table(&mutants, [&tried, &by_kit, &by_all], &alone))
 }
 
 /// The name of a mutation without its line, which may have moved.
@@ -147,34 +156,31 @@ fn without_line(name: &str) -> String {
     format!("{file}: {what}")
 }
 
-fn table(mutants: &[Mutant], outcomes: &[(usize, Caught)], alone: &BTreeSet<usize>) -> String {
+/// The table, of the mutations that were tried, those that the kit missed, and those that the tests missed too.
+fn table(mutants: &[Mutant], left: [&BTreeSet<usize>; 3], alone: &BTreeSet<usize>) -> String {
     let mut out = String::from(
         "| file | mutations | detected by the kit | by the kit or a test |\n|---|---|---|---|\n",
     );
     let files: BTreeSet<&str> = mutants.iter().map(|mutant| mutant.file.as_str()).collect();
     let mut row = |name: &str, of: &dyn Fn(&Mutant) -> bool| {
-        let of: Vec<Caught> = outcomes.iter().filter(|(n, _)| of(&mutants[*n])).map(|(_, c)| *c).collect();
-        let share =
-            |count: usize| format!("{count} ({:.1} %)", 100.0 * count as f64 / of.len().max(1) as f64);
-        let kit = of.iter().filter(|caught| **caught == Caught::Kit).count();
-        let any = of.iter().filter(|caught| **caught != Caught::Not).count();
-        let _ = writeln!(out, "| {name} | {} | {} | {} |", of.len(), share(kit), share(any));
+        let [tried, by_kit, by_all] = left.map(|left| left.iter().filter(|n| of(&mutants[**n])).count());
+        let share = |missed: usize| {
+            format!("{} ({:.1} %)", tried - missed, 100.0 * (tried - missed) as f64 / tried.max(1) as f64)
+        };
+        let _ = writeln!(out, "| {name} | {tried} | {} | {} |", share(by_kit), share(by_all));
     };
     for file in files {
         row(file, &|mutant| mutant.file == file);
     }
     row("**all**", &|_| true);
-    for (title, which) in
-        [("Detected by tests, not by the kit", Caught::Tests), ("Not detected", Caught::Not)]
-    {
+    let [_, by_kit, by_all] = left;
+    for (title, which) in [
+        ("Detected by tests, not by the kit", &(by_kit - by_all)),
+        ("Not detected", by_all),
+        ("Not behind a switch", alone),
+    ] {
         let _ = writeln!(out, "\n{title}:\n");
-        for (n, _) in outcomes.iter().filter(|(_, caught)| *caught == which) {
-            let _ = writeln!(out, "- {}", mutants[*n].name);
-        }
-    }
-    let _ = writeln!(out, "\nNot behind a switch:\n");
-    for n in alone {
-        let _ = writeln!(out, "- {}", mutants[*n].name);
+        which.iter().for_each(|n| _ = writeln!(out, "- {}", mutants[*n].name));
     }
     out
 }

@@ -1,20 +1,12 @@
 //! One mistake switched on: who notices.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use serde_json::Value;
-
-/// Who notices a mistake.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Caught {
-    Kit,
-    Tests,
-    Not,
-}
 
 /// A command of cargo on the copy, with what a build of the library's tests has on: overflow and assertions are seen.
 pub(crate) fn cargo(scratch: &Path, args: &[&str]) -> Result<Output, String> {
@@ -26,6 +18,7 @@ pub(crate) fn cargo(scratch: &Path, args: &[&str]) -> Result<Output, String> {
         .env("CARGO_TARGET_DIR", scratch.join("target"))
         .env("CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS", "true")
         .env("CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS", "true")
+        .env("CARGO_PROFILE_RELEASE_DEBUG", "false")
         .env("RUSTFLAGS", "--cap-lints=allow")
         .stderr(Stdio::inherit())
         .output()
@@ -63,27 +56,41 @@ const TESTS: [&str; 16] = [
     "sync_docs",
 ];
 
-/// Programs to run for each mistake, and how many seconds of the processor each may take.
-pub(crate) struct Tests {
+/// A program with its arguments, and how many seconds of the processor it may take.
+type Run = (Vec<String>, u64);
+
+/// Programs to run for each mistake, until one notices it.
+pub(crate) struct Judge {
     scratch: PathBuf,
-    kit: Option<(Vec<String>, u64)>,
-    tests: Vec<(Vec<String>, u64)>,
+    runs: Vec<Run>,
 }
 
-impl Tests {
-    /// With no schedules the kit is left out.
-    pub(crate) fn build(scratch: &Path, schedules: u64) -> Result<Tests, String> {
-        let kit = match schedules {
-            0 => None,
-            _ => {
-                let kit = programs(scratch, &["build", "-p", "crdt-kit", "--bin", "crdt-fuzz"])?;
-                let kit = kit.first().ok_or("crdt-fuzz was not built")?;
-                let schedules = schedules.to_string();
-                // Its time is that of all its threads, so on many processors a mistake would take too long by itself.
-                let args = [kit, "fuzz", "--schedules", &schedules, "--threads", "1", "--quiet"];
-                Some(args.map(str::to_owned).to_vec())
-            }
+impl Judge {
+    /// The kit on all types. Most mistakes show in a few schedules of some type, so it plays a few of each first.
+    pub(crate) fn kit(scratch: &Path, schedules: u64) -> Result<Judge, String> {
+        let kit =
+            programs(scratch, &["build", "-p", "crdt-kit", "--no-default-features", "--bin", "crdt-fuzz"])?;
+        let kit = kit.first().ok_or("crdt-fuzz was not built")?;
+        let listed =
+            Command::new(kit).args(["list", "--json"]).output().map_err(|error| error.to_string())?;
+        let listed = serde_json::Deserializer::from_slice(&listed.stdout).into_iter::<Value>().flatten();
+        let own: Vec<Value> = listed.filter(|subject| subject["wrong"] == false).collect();
+        let run = |share: u64, subject: &Value| {
+            let (name, schedules) =
+                (subject["name"].as_str().unwrap_or_default(), schedules.div_ceil(share).to_string());
+            // Its time is that of all its threads, so on many processors a mistake would take too long by itself.
+            [kit, "fuzz", name, "--schedules", &schedules, "--threads", "1", "--quiet"]
+                .map(str::to_owned)
+                .to_vec()
         };
+        Judge::new(
+            scratch,
+            [100, 10, 1].into_iter().flat_map(|share| own.iter().map(move |subject| run(share, subject))),
+        )
+    }
+
+    /// The tests of the library.
+    pub(crate) fn tests(scratch: &Path) -> Result<Judge, String> {
         let mut args = vec!["test", "-p", "crdt", "--no-run", "--lib"];
         args.extend(TESTS.iter().flat_map(|test| ["--test", test]));
         let of_others = ["testkit::", "sync::", "doc::", "text::", "graph::"];
@@ -95,8 +102,11 @@ impl Tests {
             TESTS.iter().position(|test| name.rsplit_once('-').is_some_and(|(name, _)| name == *test))
         };
         tests.sort_by_key(place); // the unit tests, which are none of them, first
-        let tests = tests.into_iter().map(|program| [vec![program], skipped.clone()].concat());
-        // Without a mistake nobody notices anything; with one, ten times the time is for ever.
+        Judge::new(scratch, tests.into_iter().map(|program| [vec![program], skipped.clone()].concat()))
+    }
+
+    /// Without a mistake nobody notices anything; with one, ten times the time is for ever.
+    fn new(scratch: &Path, commands: impl IntoIterator<Item = Vec<String>>) -> Result<Judge, String> {
         let peace = |args: Vec<String>| {
             let started = Instant::now();
             match noticed(scratch, &args, None, 600) {
@@ -104,39 +114,29 @@ impl Tests {
                 false => Ok((args, started.elapsed().as_secs() * 10 + 5)),
             }
         };
-        let tests = tests.map(peace).collect::<Result<Vec<_>, _>>()?;
-        Ok(Tests { scratch: scratch.to_owned(), kit: kit.map(peace).transpose()?, tests })
+        Ok(Judge {
+            scratch: scratch.to_owned(),
+            runs: commands.into_iter().map(peace).collect::<Result<_, _>>()?,
+        })
     }
 
-    /// Tries each of them, on all processors.
-    pub(crate) fn try_all(&self, mutants: &[usize]) -> Result<Vec<Caught>, String> {
-        let (next, outcomes) = (AtomicUsize::new(0), Mutex::new(vec![Caught::Not; mutants.len()]));
-        let started = Instant::now();
-        let one = || loop {
-            let at = next.fetch_add(1, Ordering::Relaxed);
-            let Some(mutant) = mutants.get(at) else { return };
-            let caught = self.try_one(*mutant);
-            if let Ok(mut outcomes) = outcomes.lock() {
-                outcomes[at] = caught;
-            }
+    /// Tries each mistake, on all processors; returns those that it does not notice.
+    pub(crate) fn survivors(&self, mutants: &BTreeSet<usize>) -> BTreeSet<usize> {
+        let (queue, started) = (Mutex::new(mutants.iter().enumerate()), Instant::now());
+        let next = || queue.lock().ok()?.next();
+        let survives = |(at, mutant): (usize, &usize)| {
             if at % 50 == 49 {
                 eprintln!("{} of {} in {:.0?}", at + 1, mutants.len(), started.elapsed());
             }
+            let notices = |(args, limit): &Run| noticed(&self.scratch, args, Some(*mutant), *limit);
+            (!self.runs.iter().any(notices)).then_some(*mutant)
         };
+        let one = || std::iter::from_fn(next).filter_map(survives).collect::<Vec<_>>();
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
-        std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(one))));
-        outcomes.into_inner().map_err(|_| "a trial ended badly".to_owned())
-    }
-
-    fn try_one(&self, mutant: usize) -> Caught {
-        let on = |(args, limit): &(Vec<String>, u64)| noticed(&self.scratch, args, Some(mutant), *limit);
-        if self.kit.as_ref().is_some_and(on) {
-            Caught::Kit
-        } else if self.tests.iter().any(on) {
-            Caught::Tests
-        } else {
-            Caught::Not
-        }
+        std::thread::scope(|scope| {
+            let threads: Vec<_> = (0..threads).map(|_| scope.spawn(one)).collect();
+            threads.into_iter().flat_map(|thread| thread.join().expect("a trial does not panic")).collect()
+        })
     }
 }
 
