@@ -7,8 +7,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 /// How much of each row is to be tried for a release, for each type where it has types.
-const BARS: [(&str, u64); 4] =
-    [("histories", 10_000_000), ("networks", 10_000_000), ("power-cuts", 5_000_000), ("clusters", 100_000)];
+const BARS: [(&str, u64); 5] = [
+    ("histories", 10_000_000),
+    ("scenarios", 1_000_000),
+    ("networks", 10_000_000),
+    ("power-cuts", 5_000_000),
+    ("clusters", 100_000),
+];
 
 /// The bar of a row that adds up over runs: one whose cases come from seeds.
 pub(crate) fn bar(what: &str) -> Option<u64> {

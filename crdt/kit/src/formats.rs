@@ -9,9 +9,7 @@ use crdt::sync::{Config, DocId, Fleet, Input, Kind, LinkId, Node, Role};
 use crdt::testkit::edit_doc as edit;
 use crdt::{Delta, Doc, ReplicaId, Replicated, VersionVector};
 
-fn id(n: u8) -> ReplicaId {
-    ReplicaId::from_u128(u128::from(n) + 1)
-}
+use crate::own::id;
 
 /// The content of a document's file, with its format in front, as it stands between the magic and the checksum. What
 /// loads can be read, edited, sent, forgotten and saved in every way.

@@ -30,6 +30,7 @@ use crdt::tree::Tree;
 use crdt::{ApplyError, Delta, Doc, ReplicaId, Replicated, VersionVector};
 
 pub use crate::formats::{files, forget, leases, meet};
+use crate::own::id;
 
 /// A target: its name and its body.
 pub type Target = (&'static str, fn(&[u8]));
@@ -53,10 +54,6 @@ pub const TARGETS: &[Target] = &[
     ("repo", repo),
     ("yjs", yjs),
 ];
-
-fn id(n: u8) -> ReplicaId {
-    ReplicaId::from_u128(u128::from(n) + 1)
-}
 
 /// A delta from anywhere: it is refused and nothing changes, or taken, and the document is sound.
 pub fn delta(bytes: &[u8]) {

@@ -1,36 +1,105 @@
 //! The kit on this crate's own types, and on itself.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 
 use crdt::Doc;
 use crdt::map::OrMap;
 use crdt::replica::Replica;
 use crdt::set::AwSet;
-use crdt::testkit::{Form, Kind, Kit, Law, Model, Ops, Pick, ReplayError, Report, Schedule, Step, Subject};
+use crdt::testkit::{
+    Form, Kind, Kit, Law, Model, Ops, Pick, ReplayError, Report, Schedule, Scope, Step, Subject,
+};
 use crdt_kit::{gallery, subjects};
 use proptest::prelude::*;
 
 /// Every type of this crate bears every schedule, in all its forms. The numbers of `CRDT_FUZZ` schedules each.
 #[test]
 fn own_types_hold_every_law() {
+    use Law::{DeltaIsState, EqualBytes, NoPanic, OpIsState, RoundTrip, Spec};
     let schedules = std::env::var("CRDT_FUZZ").map_or(300, |n| n.parse().expect("CRDT_FUZZ is a number"));
     for subject in subjects().iter().filter(|subject| !subject.is_wrong()) {
         let report = subject.run_while(7, &mut |report| report.schedules < schedules);
         assert!(report.failure.is_none(), "{}: {report}", subject.name());
-        // Nothing is claimed to be checked that is not: every law that a type with all faces has, every fault.
+        // Nothing is claimed to be checked that is not: every law of the faces that a type has, every fault.
         let idle: Vec<Law> = report.laws().filter(|(_, n)| *n == 0).map(|(law, _)| law).collect();
-        // Automerge does not promise equal bytes.
-        let unclaimed = |law: &Law| match law {
-            Law::NoPanic => true,
-            Law::Spec => ["tree", "map-of-trees", "doc", "automerge"].contains(&subject.name()),
-            Law::EqualBytes => subject.name() == "automerge",
-            Law::OpIsState => subject.name() == "text",
-            _ => false,
+        let unclaimed: &[Law] = match subject.name() {
+            "tree" | "map-of-trees" | "doc" | "crowd" => &[Spec],
+            "automerge" => &[EqualBytes, Spec],
+            "text" => &[OpIsState],
+            "siblings" | "matrix" => &[DeltaIsState, OpIsState],
+            "op-logs" => &[DeltaIsState, RoundTrip, EqualBytes, Spec],
+            "forgetting" => &[EqualBytes],
+            "forgetful-doc" => &[OpIsState, RoundTrip, EqualBytes, Spec],
+            "conflicts" => &[DeltaIsState, OpIsState, RoundTrip, EqualBytes],
+            _ => &[],
         };
-        assert!(idle.iter().all(unclaimed), "{}: {idle:?}", subject.name());
+        assert_eq!(idle, [unclaimed, &[NoPanic]].concat(), "{}", subject.name());
         let unused: Vec<Kind> = report.steps().filter(|(_, n)| *n == 0).map(|(kind, _)| kind).collect();
-        assert_eq!(unused, [Kind::Copy], "{}", subject.name());
+        // Where members wait for each other to forget, none comes back as another.
+        let has_members = ["op-logs", "forgetting", "forgetful-doc"].contains(&subject.name());
+        let backups: &[Kind] = if has_members { &[Kind::Save, Kind::Rollback] } else { &[] };
+        assert_eq!(unused, [backups, &[Kind::Copy]].concat(), "{}", subject.name());
     }
+}
+
+/// The operations that came, by author and number.
+#[derive(Clone, Default)]
+struct Overtaken {
+    me: u8,
+    ops: BTreeSet<(u8, usize)>,
+}
+
+thread_local! {
+    static EDITS_AFTER_A_GAP: Cell<u32> = const { Cell::new(0) };
+}
+
+impl Model for Overtaken {
+    type Command = ();
+    type View = BTreeSet<(u8, usize)>;
+
+    fn new(me: u8) -> Self {
+        Overtaken { me, ..Overtaken::default() }
+    }
+
+    fn command(&self, _pick: &mut Pick<'_>) {
+        let has_gap = self.ops.iter().any(|(author, n)| *n > 0 && !self.ops.contains(&(*author, n - 1)));
+        EDITS_AFTER_A_GAP.set(EDITS_AFTER_A_GAP.get() + u32::from(has_gap));
+    }
+
+    fn edit(&mut self, now: u64, command: &()) {
+        self.prepare(now, command);
+    }
+
+    fn merge(&mut self, other: &Self) {
+        self.ops.extend(&other.ops);
+    }
+
+    fn view(&self) -> Self::View {
+        self.ops.clone()
+    }
+}
+
+impl Ops for Overtaken {
+    type Op = (u8, usize);
+    const CAUSAL: bool = false;
+
+    fn prepare(&mut self, _now: u64, _command: &()) -> (u8, usize) {
+        let op = (self.me, self.ops.iter().filter(|(author, _)| *author == self.me).count());
+        self.ops.insert(op);
+        op
+    }
+
+    fn effect(&mut self, op: &(u8, usize)) {
+        self.ops.insert(*op);
+    }
+}
+
+#[test]
+fn operations_often_overtake_each_other() {
+    assert!(Kit::<Overtaken>::new().ops().run(1, 10_000).failure.is_none());
+    println!("{} edits after a gap", EDITS_AFTER_A_GAP.get());
+    assert!(EDITS_AFTER_A_GAP.get() > 200);
 }
 
 /// The kit finds every one; the table says how soon, and how small it made the schedule.
@@ -82,6 +151,8 @@ fn small_scopes_of_own_types_are_exhausted() {
         assert!(done.failure.is_none());
         assert_eq!(done.schedules, schedules, "{replicas} × {edits} of {commands}");
     }
+    // Two edits among three: either of the others may have seen the first, and its author has.
+    assert_eq!(set.exhaustive_while(Scope::shared(3, 2, 2), |_| true).schedules, 3 * (2 + 2 + 1) * 4);
     // With deltas, each of which may come again: 6, 30 and 18 ways. The end is played in both forms.
     let done = Kit::<Replica<AwSet<u8>>>::new().deltas().exhaustive(2, 2, 1);
     assert_eq!(done.schedules, 2 * (6 + 30 + 18) * 2);
@@ -94,8 +165,8 @@ fn small_scopes_of_own_types_are_exhausted() {
 /// Everything in a value in a map was to be taken from what was not there: no small scope changed anything.
 #[test]
 fn a_small_scope_puts_something_in_and_takes_it_away() {
-    for subject in subjects().iter().filter(|subject| !subject.is_wrong()) {
-        let done = subject.exhaustive_while([2, 1, 2], &mut |_| true);
+    for subject in crdt_kit::types() {
+        let done = subject.exhaustive_while(Scope::new(2, 1, 2), &mut |_| true);
         assert!(done.failure.is_none() && done.edits > 0, "{}: {done:?}", subject.name());
     }
     type Sets = Replica<OrMap<u8, AwSet<u8>>>;
@@ -113,8 +184,10 @@ fn a_small_scope_puts_something_in_and_takes_it_away() {
 fn in_a_small_scope_anybody_edits_first() {
     let all = gallery::all();
     let clock = all.iter().find(|subject| subject.name() == "wall-clock").expect("it is in the gallery");
-    let failure =
-        clock.exhaustive_while([2, 1, 2], &mut |_| true).failure.expect("the smallest scope shows it");
+    let failure = clock
+        .exhaustive_while(Scope::new(2, 1, 2), &mut |_| true)
+        .failure
+        .expect("the smallest scope shows it");
     assert_eq!(failure.law(), Some(Law::Spec));
 }
 

@@ -11,9 +11,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use crdt::testkit::Subject;
 use crdt::testkit::sim::{self, Plan, Topology};
-use crdt_kit::subjects;
+use crdt::testkit::{Scope, Subject};
+use crdt_kit::{scenarios, subjects, types};
 use given::given;
 use record::{Record, Row, bar};
 use serde_json::Value;
@@ -25,19 +25,20 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const HELP: &str = "\
 Plays everything that can be played by chance or exhaustively, each for a while, and says what came of it.
 A run adds to the record in its folder and goes on with seeds that the record has not seen, so the bars can be reached in
-several runs: 10,000,000 histories of each type, as many networks, 5,000,000 power cuts, 100,000 clusters.
+several runs: 10,000,000 histories of each type, as many networks, 1,000,000 of each scenario, 5,000,000 power cuts, 100,000 clusters.
 
 Usage: score [OPTIONS] [ROW...]
 
-  ROW             histories, exhaustive, networks, power-cuts, model, clusters   [all]
+  ROW             histories, scenarios, exhaustive, networks, power-cuts, model, clusters   [all]
   --each TIME     seconds for each row, type, and network of the model           [10]
   --most N        until the record has so many of each                           [its bar]
-  --type NAME     of the first two rows these types only, as `crdt-fuzz list` names them; again for more   [all]
+  --type NAME     of the first three rows these only, as `crdt-fuzz list` names them; again for more   [all]
   --seed S        where to begin                                                 [1]
   --out DIR       the folder of the record: score.md and score.json              [.]
   --help          this
 
 histories    schedules of edits, exchanges and faults on each type of the library, against every law of the kit
+scenarios    the same on values that are large, that forget, or that report conflicts
 exhaustive   every schedule of small scopes: 2 or 3 replicas, edits, commands, every order, duplicates; counted are the
              states in which all laws were checked
 networks     networks of sync nodes in virtual time, with faults; all must agree at the end
@@ -118,8 +119,9 @@ fn options() -> Result<Option<Options>, String> {
 
 type Run = fn(&Options);
 
-const ROWS: [(&str, Run); 6] = [
-    ("histories", histories),
+const ROWS: [(&str, Run); 7] = [
+    ("histories", |options| by_chance(options, "histories", types)),
+    ("scenarios", |options| by_chance(options, "scenarios", scenarios)),
     ("exhaustive", exhaustive),
     ("networks", networks),
     ("power-cuts", power_cuts),
@@ -180,14 +182,14 @@ fn spread(
     (done.into_inner(), started.elapsed(), failures.into_iter().map(|(_, failure)| failure).collect())
 }
 
-/// For each of our own types, or those that are asked for, a row; the types are spread over the processors.
-fn by_type(options: &Options, work: impl Fn(&Subject) -> Row + Sync) {
+/// For each subject, or those that are asked for, a row; the subjects are spread over the processors.
+fn by_type(options: &Options, subjects: fn() -> Vec<Subject>, work: impl Fn(&Subject) -> Row + Sync) {
     let next = AtomicUsize::new(0);
     let one = || {
         let subjects = subjects();
         while let Some(subject) = subjects.get(next.fetch_add(1, Ordering::Relaxed)) {
             let asked = options.types.is_empty() || options.types.iter().any(|name| name == subject.name());
-            if asked && !subject.is_wrong() {
+            if asked {
                 options.note(work(subject));
             }
         }
@@ -196,35 +198,40 @@ fn by_type(options: &Options, work: impl Fn(&Subject) -> Row + Sync) {
     std::thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(one))));
 }
 
-fn histories(options: &Options) {
-    by_type(options, |subject| {
-        let (passed, wanted) = options.share("histories", subject.name());
+fn by_chance(options: &Options, what: &str, subjects: fn() -> Vec<Subject>) {
+    by_type(options, subjects, |subject| {
+        let (passed, wanted) = options.share(what, subject.name());
         let started = Instant::now();
         let report = subject.run_while(options.seed.wrapping_add(passed), &mut |report| {
             report.schedules < wanted && (report.schedules % 64 != 0 || started.elapsed() < options.each)
         });
         let failures = report.failure.iter().map(|story| format!("{}: {story}", subject.name())).collect();
-        row("histories", subject.name(), report.schedules, started.elapsed(), failures)
+        row(what, subject.name(), report.schedules, started.elapsed(), failures)
     });
+}
+
+/// The scopes of a type, each larger than the one before.
+const SCOPES: [Scope; 8] = [
+    Scope::new(2, 2, 4),
+    Scope::new(3, 1, 4),
+    Scope::new(2, 3, 1),
+    Scope::shared(3, 4, 2),
+    Scope::new(3, 2, 1),
+    Scope::new(2, 3, 2),
+    Scope::new(3, 2, 2),
+    Scope::new(2, 4, 2),
+];
+
+fn brief(Scope { replicas, edits, total, commands }: Scope) -> String {
+    format!("{replicas}{}{edits} of {commands}", if total == edits { " sharing " } else { "×" })
 }
 
 fn exhaustive(options: &Options) {
     let most = options.most.unwrap_or(u64::MAX);
-    by_type(options, |subject| {
+    by_type(options, types, |subject| {
         let started = Instant::now();
         let (mut count, mut edits, mut failures, mut whole) = (0, 0, Vec::new(), Vec::new());
-        // One scope after the other, each larger.
-        for scope in [
-            [2, 2, 1],
-            [2, 2, 4],
-            [3, 1, 4],
-            [2, 3, 1],
-            [3, 2, 1],
-            [2, 3, 2],
-            [3, 2, 2],
-            [2, 4, 2],
-            [3, 3, 2],
-        ] {
+        for scope in SCOPES {
             let more = &mut |states: u64| started.elapsed() < options.each && count + states < most;
             let done = subject.exhaustive_while(scope, more);
             count += done.states;
@@ -233,7 +240,7 @@ fn exhaustive(options: &Options) {
             if !failures.is_empty() || started.elapsed() >= options.each || count >= most {
                 break;
             }
-            whole.push(format!("{}×{} of {}", scope[0], scope[1], scope[2]));
+            whole.push(brief(scope));
         }
         if edits == 0 && failures.is_empty() {
             failures.push(format!("{}: no edit changed anything", subject.name()));

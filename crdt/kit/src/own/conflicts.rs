@@ -1,0 +1,93 @@
+//! [`Contested`]: what a document reports of insertions that met removals, held against the history.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crdt::doc::{Conflict, Rule, Scalar};
+use crdt::testkit::{Event, History, Model, Pick, Spec};
+use crdt::{Doc, ReplicaId};
+
+use super::id;
+
+/// A document with a set of two members in it.
+#[derive(Clone)]
+pub(crate) struct Contested(Doc);
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Edit {
+    member: i64,
+    is_removal: bool,
+}
+
+/// A member, who inserted it, and who removed it meanwhile.
+type Met = (String, ReplicaId, ReplicaId);
+
+impl Model for Contested {
+    type Command = Edit;
+    type View = BTreeSet<Met>;
+
+    fn new(me: u8) -> Self {
+        // There is something to remove from the start.
+        let mut first = Doc::new(id(99));
+        first.transact(0, |tx| (0..2).for_each(|member| tx.set("s").insert(member)));
+        Contested(first.fork(id(me)))
+    }
+
+    fn command(&self, pick: &mut Pick<'_>) -> Edit {
+        let n = pick.byte();
+        Edit { member: i64::from(n / 2 % 4 == 3), is_removal: n % 2 == 1 }
+    }
+
+    fn edit(&mut self, now: u64, Edit { member, is_removal }: &Edit) {
+        self.0.transact(now, |tx| {
+            if *is_removal { tx.set("s").remove(*member) } else { tx.set("s").insert(*member) }
+        });
+    }
+
+    fn merge(&mut self, other: &Self) {
+        Model::merge(&mut self.0, &other.0);
+    }
+
+    fn view(&self) -> BTreeSet<Met> {
+        let pairs = |Conflict { rule, winner, losers, .. }| {
+            assert_eq!(rule, Rule::EditStays);
+            losers.into_iter().map(move |loser| (winner.value.to_string(), winner.author, loser.author))
+        };
+        self.0.conflicts().into_iter().flat_map(pairs).collect()
+    }
+
+    fn reborn(&mut self, me: u8) {
+        self.0.reborn(me);
+    }
+}
+
+impl Spec for Contested {
+    /// An insertion that stands has met each removal that it did not see, if both go back to the same insertion.
+    fn spec(history: &History<'_, Edit>) -> BTreeSet<Met> {
+        (0..2).flat_map(|member| met(history, member)).collect()
+    }
+}
+
+fn met(history: &History<'_, Edit>, member: i64) -> Vec<Met> {
+    let edits: Vec<&Event<Edit>> = history.events().filter(|event| event.command.member == member).collect();
+    let all = || edits.iter().copied().enumerate();
+    // For each edit, the insertions that it ended and all that those had; `None` is the one from the start.
+    let mut ended: BTreeMap<usize, BTreeSet<Option<usize>>> = BTreeMap::new();
+    for (n, edit) in all() {
+        let seen = || all().filter(|(_, other)| edit.saw(other));
+        let stood = |insertion: &Event<Edit>| !seen().any(|(_, later)| later.saw(insertion));
+        let standing = seen().filter(|(_, other)| !other.command.is_removal && stood(other));
+        let with_theirs = standing.flat_map(|(other, _)| ended[&other].iter().copied().chain([Some(other)]));
+        let its = with_theirs.chain(seen().next().is_none().then_some(None)).collect();
+        ended.insert(n, its);
+    }
+    let stands = |edit: &Event<Edit>| !edit.command.is_removal && !all().any(|(_, later)| later.saw(edit));
+    let mut met = Vec::new();
+    for (i, insertion) in all().filter(|(_, edit)| stands(edit)) {
+        for (r, removal) in all().filter(|(_, edit)| edit.command.is_removal && !insertion.saw(edit)) {
+            if !ended[&i].is_disjoint(&ended[&r]) {
+                met.push((Scalar::from(member).to_string(), id(insertion.me), id(removal.me)));
+            }
+        }
+    }
+    met
+}

@@ -1,0 +1,78 @@
+//! [`ForgetfulDoc`]: a document that forgets whatever all have seen.
+
+use crdt::doc::Value;
+use crdt::matrix::MatrixClock;
+use crdt::testkit::{Deltas, Model, Pick};
+use crdt::{Delta, Doc, VersionVector};
+
+use super::{id, members, same, stable};
+
+#[derive(Clone)]
+pub(crate) struct ForgetfulDoc {
+    me: u8,
+    doc: Doc,
+    told: MatrixClock,
+}
+
+impl Model for ForgetfulDoc {
+    type Command = [u8; 4];
+    /// Without conflicts: those of removals are forgotten with them.
+    type View = Value;
+
+    fn new(me: u8) -> Self {
+        ForgetfulDoc { me, doc: Model::new(me), told: members() }
+    }
+
+    /// Few kinds of edit at one name, which meet often: there are only a few rounds in which to forget.
+    fn command(&self, pick: &mut Pick<'_>) -> [u8; 4] {
+        let [kind, a, b, c] = self.doc.command(pick);
+        let removed = [0, 4, 24, 29, 36, 37, 34, 35];
+        if pick.flip() { [removed[usize::from(kind % 8)], 0, b, c] } else { [kind, a, b, c] }
+    }
+
+    fn edit(&mut self, now: u64, command: &[u8; 4]) {
+        self.doc.edit(now, command);
+    }
+
+    fn merge(&mut self, other: &Self) {
+        self.apply_delta(&other.delta_since(&self.version()));
+    }
+
+    fn view(&self) -> Value {
+        self.doc.value()
+    }
+
+    /// What is left after forgetting is a document like any other.
+    fn invariant(&self) -> Result<(), String> {
+        if self.doc.forgotten().is_empty() {
+            return Ok(());
+        }
+        let file = self.doc.save();
+        let read = Doc::load(&file, id(self.me)).map_err(|error| format!("its file is refused: {error}"))?;
+        same!(read.view(), self.doc.view());
+        same!(read.save(), file);
+        Ok(())
+    }
+}
+
+impl Deltas for ForgetfulDoc {
+    type Version = VersionVector;
+    type Delta = (Delta, MatrixClock);
+
+    fn version(&self) -> VersionVector {
+        self.doc.version()
+    }
+
+    fn delta_since(&self, since: &VersionVector) -> Self::Delta {
+        let mut told = self.told.clone();
+        told.saw(id(self.me), &self.version());
+        (self.doc.delta_since(since), told)
+    }
+
+    fn apply_delta(&mut self, (delta, told): &Self::Delta) {
+        self.doc.apply_delta(delta);
+        self.told.merge(told);
+        let seen = self.version();
+        self.doc.forget(&stable(&mut self.told, self.me, &seen));
+    }
+}
