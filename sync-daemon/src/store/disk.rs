@@ -1,5 +1,7 @@
 //! A simulated disk that can lose power at any operation. Unsynced writes are then lost, partly kept, or torn between sectors; so
 //! are changes of file names.
+//!
+//! The simulations use it and not the file system of `turmoil`, whose hosts crash only where a task yields: a commit never does.
 
 mod bytes;
 
