@@ -30,9 +30,9 @@ Usage: mutants [OPTIONS]
   --out FILE      where to write the table, as Markdown              [standard output]
   --help          show this
 
-The mutations are those that `cargo mutants --list` names (`cargo install cargo-mutants`; .cargo/mutants.toml selects the files).
-All of them are built at once, each behind a switch, so that there is one build and not one for each. Mutations that cannot be
-behind a switch (in a const fn, a field that is left out) are listed: `cargo mutants -F NAME` tests one in its own build.
+The mutations are those that `cargo mutants --list` names (`cargo install --locked cargo-mutants`; .cargo/mutants.toml selects the files).
+All of them are built at once, each behind a switch, so that there is one build and not one for each. Mutations that do not
+compile are left out, as `cargo mutants` leaves them, and listed: `cargo mutants -F NAME` tries one in its own build.
 For each mutation the kit runs its schedules on every type; those that the kit does not detect go to the library's tests.
 Exit code: 0 done, 1 the library fails without a mutation, 2 wrong usage.
 ";
@@ -125,7 +125,7 @@ fn run(options: &Options, scratch: &Path) -> Result<String, String> {
     eprintln!("{} mutations; copying and building …", mutants.len());
     switches::copy(&root, scratch)?;
 
-    // The compiler rejects mutations that cannot be behind a switch. Leave them out and try the rest again.
+    // The compiler rejects some mutations. Leave them out and try the rest again.
     let mut alone = BTreeSet::new();
     loop {
         let placed = switches::place(&root, scratch, &mutants, &alone)?;
@@ -134,7 +134,7 @@ fn run(options: &Options, scratch: &Path) -> Result<String, String> {
         if refused.is_empty() {
             break;
         }
-        eprintln!("{} cannot be behind a switch …", refused.len());
+        eprintln!("{} do not compile …", refused.len());
         alone.extend(refused);
     }
     let tried: BTreeSet<usize> = (0..mutants.len()).filter(|n| !alone.contains(n)).collect();
@@ -177,7 +177,7 @@ fn table(mutants: &[Mutant], left: [&BTreeSet<usize>; 3], alone: &BTreeSet<usize
     for (title, which) in [
         ("Detected by tests, not by the kit", &(by_kit - by_all)),
         ("Not detected", by_all),
-        ("Not behind a switch", alone),
+        ("Do not compile", alone),
     ] {
         let _ = writeln!(out, "\n{title}:\n");
         which.iter().for_each(|n| _ = writeln!(out, "- {}", mutants[*n].name));

@@ -11,12 +11,14 @@ use serde_json::Value;
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 
+/// Where a mistake stands: line from 1, column from 0, and its genre, as several things may begin there.
+type Place = (usize, usize, String);
+
 /// A mistake, as `cargo mutants --list --json` names it.
 pub(crate) struct Mutant {
     pub(crate) name: String,
     pub(crate) file: String,
-    /// Where it stands: line from 1, column from 0.
-    at: (usize, usize),
+    at: Place,
     /// What stands there instead.
     instead: String,
 }
@@ -30,7 +32,7 @@ impl Mutant {
             Some(Mutant {
                 name: mutant["name"].as_str()?.to_owned(),
                 file: mutant["file"].as_str()?.to_owned(),
-                at: (place("line")?, place("column")?.checked_sub(1)?),
+                at: (place("line")?, place("column")?.checked_sub(1)?, mutant["genre"].as_str()?.to_owned()),
                 instead: mutant["replacement"].as_str()?.to_owned(),
             })
         };
@@ -81,11 +83,11 @@ pub(crate) fn place(
     but: &BTreeSet<usize>,
 ) -> Result<BTreeSet<usize>, String> {
     let mut placed = BTreeSet::new();
-    let mut files: BTreeMap<&str, BTreeMap<(usize, usize), Vec<(usize, &str)>>> = BTreeMap::new();
+    let mut files: BTreeMap<&str, BTreeMap<Place, Vec<(usize, &str)>>> = BTreeMap::new();
     for (n, mutant) in mutants.iter().enumerate() {
         let file = files.entry(&mutant.file).or_default();
         if !but.contains(&n) {
-            file.entry(mutant.at).or_default().push((n, &mutant.instead));
+            file.entry(mutant.at.clone()).or_default().push((n, &mutant.instead));
         }
     }
     for (file, wanted) in files {
@@ -122,46 +124,65 @@ enum Kind {
     Guard,
     /// An arm: where its condition is, or comes.
     Arm(Range<usize>),
+    /// A field of a struct expression: its name, its value, and the base that has it otherwise.
+    Field([Range<usize>; 3]),
+    /// The word `const` before a function, which cannot look at a switch. It has no mistakes of its own.
+    Const,
 }
 
 struct Sites<'a, 'b> {
-    wanted: &'b BTreeMap<(usize, usize), Vec<(usize, &'a str)>>,
+    wanted: &'b BTreeMap<Place, Vec<(usize, &'a str)>>,
     found: Vec<Site<'a>>,
 }
 
 impl<'a> Sites<'a, '_> {
     fn at(&mut self, start: LineColumn, whole: Range<usize>, kind: Kind) {
-        if let Some(mutants) = self.wanted.get(&(start.line, start.column)) {
+        let genre = match kind {
+            Kind::Body { .. } | Kind::Const => "FnValue",
+            Kind::Binary(..) => "BinaryOperator",
+            Kind::Unary(_) => "UnaryOperator",
+            Kind::Guard => "MatchArmGuard",
+            Kind::Arm(_) => "MatchArm",
+            Kind::Field(_) => "StructField",
+        };
+        if let Some(mutants) = self.wanted.get(&(start.line, start.column, genre.to_owned())) {
             self.found.push(Site { whole, mutants: mutants.clone(), kind });
         }
     }
 
-    fn body(&mut self, output: &syn::ReturnType, block: &syn::Block) {
-        let iterator =
-            matches!(output, syn::ReturnType::Type(_, ty) if matches!(**ty, syn::Type::ImplTrait(_)));
+    fn body(&mut self, signature: &syn::Signature, block: &syn::Block) {
+        let iterator = matches!(&signature.output, syn::ReturnType::Type(_, ty) if matches!(**ty, syn::Type::ImplTrait(_)));
         // What is within the braces.
         let (open, close) = (block.brace_token.span.open(), block.brace_token.span.close());
         if let Some(first) = block.stmts.first() {
             let whole = open.byte_range().end..close.byte_range().start;
+            let before = self.found.len();
             self.at(first.span().start(), whole, Kind::Body { iterator });
+            if let Some(word) = signature.constness.filter(|_| self.found.len() > before) {
+                self.found.push(Site {
+                    whole: word.span.byte_range(),
+                    mutants: Vec::new(),
+                    kind: Kind::Const,
+                });
+            }
         }
     }
 }
 
 impl<'ast> Visit<'ast> for Sites<'_, '_> {
     fn visit_item_fn(&mut self, item: &'ast syn::ItemFn) {
-        self.body(&item.sig.output, &item.block);
+        self.body(&item.sig, &item.block);
         visit::visit_item_fn(self, item);
     }
 
     fn visit_impl_item_fn(&mut self, item: &'ast syn::ImplItemFn) {
-        self.body(&item.sig.output, &item.block);
+        self.body(&item.sig, &item.block);
         visit::visit_impl_item_fn(self, item);
     }
 
     fn visit_trait_item_fn(&mut self, item: &'ast syn::TraitItemFn) {
         if let Some(block) = &item.default {
-            self.body(&item.sig.output, block);
+            self.body(&item.sig, block);
         }
         visit::visit_trait_item_fn(self, item);
     }
@@ -179,6 +200,14 @@ impl<'ast> Visit<'ast> for Sites<'_, '_> {
         let kind = Kind::Unary(expr.expr.span().byte_range());
         self.at(expr.op.span().start(), expr.span().byte_range(), kind);
         visit::visit_expr_unary(self, expr);
+    }
+
+    fn visit_expr_struct(&mut self, expr: &'ast syn::ExprStruct) {
+        for (field, base) in expr.fields.iter().filter_map(|field| Some((field, expr.rest.as_ref()?))) {
+            let parts = [field.member.span(), field.expr.span(), base.span()].map(|span| span.byte_range());
+            self.at(field.member.span().start(), parts[0].start..parts[1].end, Kind::Field(parts));
+        }
+        visit::visit_expr_struct(self, expr);
     }
 
     fn visit_arm(&mut self, arm: &'ast syn::Arm) {
@@ -258,6 +287,15 @@ fn render(text: &str, range: Range<usize>, sites: &[Site<'_>]) -> String {
                 }
                 let _ = write!(out, "{{ {op} {operand} }})");
             }
+            Kind::Field([name, value, base]) => {
+                let (name, base) = (&text[name.clone()], &text[base.clone()]);
+                let _ = write!(out, "{name}: ");
+                for (n, _) in &site.mutants {
+                    let _ = write!(out, "if {} {{ ({base}).{name}.clone() }} else /*{n}>*/ ", on(*n));
+                }
+                let _ = write!(out, "{{ {} }}", within(value));
+            }
+            Kind::Const => {}
             Kind::Guard => {
                 for (n, instead) in &site.mutants {
                     let _ = write!(out, "if {} {{ {instead} }} else /*{n}>*/ ", on(*n));
