@@ -54,6 +54,7 @@
 
 mod by_ops;
 mod cli;
+mod damage;
 mod exhaustive;
 mod faces;
 mod frames;
@@ -78,6 +79,7 @@ mod world;
 
 pub use by_ops::{ByOps, OnItsWay, OpModel};
 pub use cli::cli;
+pub use damage::damaged;
 pub use exhaustive::{Exhausted, Scope};
 pub use frames::frames;
 pub use fugue::{FugueMax, FugueOp, FugueSide};

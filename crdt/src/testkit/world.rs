@@ -3,6 +3,7 @@
 use std::cell::OnceCell;
 use std::rc::Rc;
 
+use super::damage::damaged;
 use super::exhaustive::Explored;
 use super::faces::{Faces, Packet};
 use super::law::{Broken, Law};
@@ -417,8 +418,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
             let sides = [("its bytes", hex(&bytes)), ("written again", hex(&again))];
             return Err(Broken::new(Law::RoundTrip, &[at], &sides));
         }
-        let [cut, flip] = damage;
-        if let Ok(odd) = (codec.read)(me, &damaged(&bytes, cut, flip)) {
+        if let Ok(odd) = (codec.read)(me, &damaged(&bytes, damage)) {
             let _ = odd.view();
         }
         self.nodes[usize::from(at)].state = Rc::new(back);
@@ -653,17 +653,6 @@ fn lettered(label: &str, at: &[u8]) -> String {
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(" ")
-}
-
-/// Bytes as a bad disk gives them: cut off, or one changed.
-fn damaged(bytes: &[u8], cut: u8, flip: u8) -> Vec<u8> {
-    let mut bytes = bytes.to_vec();
-    let at = usize::from(cut) % bytes.len().max(1);
-    match bytes.get_mut(at) {
-        Some(byte) if !flip.is_multiple_of(4) => *byte ^= flip,
-        _ => bytes.truncate(at),
-    }
-    bytes
 }
 
 #[cfg(test)]
