@@ -137,6 +137,14 @@ pub struct Tree<V> {
     shape: Shape,
 }
 
+#[cfg(feature = "testkit")]
+impl<V: DotStore> Tree<V> {
+    /// Whether the index of its nodes is as it should be.
+    pub(crate) fn is_indexed(&self) -> bool {
+        self.nodes.is_indexed(|node, dot| *node == dot)
+    }
+}
+
 impl<V> Default for Tree<V> {
     fn default() -> Self {
         Tree { nodes: Nodes::at_home(HOME), shape: Shape::default() }
@@ -149,10 +157,13 @@ impl<V: PartialEq> PartialEq for Tree<V> {
     }
 }
 
+/// The outline, and all that `==` compares: where each node was put, also those in the trash, and what it holds.
 impl<V: DotStore> Debug for Tree<V> {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         let shown = self.walk().map(|(depth, node)| format!("{}{node:?}", "  ".repeat(depth)));
-        f.debug_list().entries(shown).finish()
+        let nodes = self.nodes.iter().map(|(name, node)| (name, &node.place, &node.value));
+        let (shown, nodes): (Vec<_>, Vec<_>) = (shown.collect(), nodes.collect());
+        f.debug_struct("Tree").field("shown", &shown).field("nodes", &nodes).finish()
     }
 }
 

@@ -1,5 +1,8 @@
 //! [`DotMap`]: a nested store for each key.
 
+#[cfg(feature = "testkit")]
+mod audit;
+
 use alloc::borrow::Borrow;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

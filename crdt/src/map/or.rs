@@ -46,7 +46,7 @@ use crate::id::Dot;
 /// assert_eq!(a.value(), b.value());
 /// ```
 #[derive(Clone, PartialEq, Debug)]
-pub struct OrMap<K: Ord + Clone + Debug, V: DotStore>(DotMap<K, V>);
+pub struct OrMap<K: Ord + Clone + Debug, V: DotStore>(pub(crate) DotMap<K, V>);
 
 impl<K: Ord + Clone + Debug, V: DotStore> Default for OrMap<K, V> {
     fn default() -> Self {

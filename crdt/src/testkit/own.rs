@@ -13,7 +13,7 @@ use crate::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
 use crate::replica::{Change, Replica};
 use crate::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 use crate::traits::StateCrdt;
-use crate::tree::{Position, Tree};
+use crate::tree::{NodeId, Position, Tree};
 use crate::{ReplicaId, VersionVector};
 
 pub use doc::edit_doc;
@@ -48,34 +48,24 @@ pub trait Edited: DotStore + Encode + Decode + 'static {
 
 /// For each type: what it shows, which byte makes which edit, and the function of [`answers`] that asks the rest.
 macro_rules! edited {
-    ($($type:ty $(=> $shown:ty { |$s:ident| $show:expr })?: |$value:ident, $n:ident, $cx:ident| $edit:expr $(, $answers:expr)?);* $(;)?) => {
+    ($($type:ty => $shown:ty { |$s:ident| $show:expr }: |$value:ident, $n:ident, $cx:ident| $edit:expr $(, $answers:expr)?);* $(;)?) => {
         $(impl Edited for $type {
-            edited!(@shown $($shown, $s, $show)?);
+            type Shown = $shown;
+
+            fn shown(&self) -> $shown {
+                let $s = self;
+                $show
+            }
 
             fn edit(&mut self, pick: &mut Pick<'_>, $cx: &mut Cx) {
                 let ($value, $n) = (self, pick.byte());
-                if is_clear($n) { $value.clear($cx) } else { $edit }
+                if is_clear($n) { cleared($value, $cx) } else { $edit }
             }
 
             $(fn is_consistent(&self) -> bool {
                 $answers(self)
             })?
         })*
-    };
-    (@shown) => {
-        type Shown = Self;
-
-        fn shown(&self) -> Self {
-            self.clone()
-        }
-    };
-    (@shown $shown:ty, $s:ident, $show:expr) => {
-        type Shown = $shown;
-
-        fn shown(&self) -> $shown {
-            let $s = self;
-            $show
-        }
     };
 }
 
@@ -157,6 +147,20 @@ fn counted(n: u64, cx: &mut Cx, count: impl FnOnce(u64, &mut Cx)) {
     assert!(n > 0 || cx.used() == before, "to count nothing took an event");
 }
 
+/// Takes all away, which is no event if nothing goes.
+fn cleared(store: &mut impl DotStore, cx: &mut Cx) {
+    let (before, used) = (store.clone(), cx.used());
+    store.clear(cx);
+    assert_eq!(cx.used() > used, *store != before, "whether to take all away took an event");
+}
+
+/// Writes a register, which then has the time of the edit, unless it had a later one.
+fn written(register: &mut LwwRegister<u8>, n: u8, cx: &mut Cx) {
+    let (before, now) = (register.stamp(), Some(cx.stamp()));
+    register.set(n, cx);
+    assert!(register.stamp() > before && (register.stamp() == now || before >= now), "the stamp of a write");
+}
+
 edited! {
     GCounter => u64 { |count| count.get() }: |count, n, cx| counted(u64::from(3 - n % 4), cx, |n, cx| count.add(n, cx)), answers::g_counter;
     PnCounter => i64 { |count| count.get() }: |count, n, cx| count.add(i64::from(n % 4) - 2, cx), answers::pn_counter;
@@ -169,7 +173,7 @@ edited! {
     DwFlag => bool { |flag| flag.is_enabled() }: |flag, n, cx| if n.is_multiple_of(2) { flag.enable(cx) } else { flag.disable(cx) };
     MaxRegister<u8> => Option<u8> { |best| best.get().copied() }: |best, n, cx| best.set(n, cx);
     MinRegister<u8> => Option<u8> { |best| best.get().copied() }: |best, n, cx| best.set(n, cx);
-    LwwRegister<u8> => Option<u8> { |register| register.get().copied() }: |register, n, cx| register.set(n, cx), answers::lww_register;
+    LwwRegister<u8> => Option<u8> { |register| register.get().copied() }: |register, n, cx| written(register, n, cx), answers::lww_register;
     MvRegister<u8> => Vec<u8> { |register| sorted(register.iter()) }: |register, n, cx| register.set(n, cx), answers::mv_register;
     GSet<u8> => Vec<u8> { |set| set.iter().copied().collect() }: |set, n, cx| assert_ne!(set.contains(&(n % 4)), set.insert(n % 4, cx)), answers::g_set;
     AwSet<u8> => Vec<u8> { |set| set.iter().copied().collect() }: |set, n, cx| if takes(n) { assert_eq!(set.contains(&member(n)), set.remove(&member(n), cx)) } else { set.insert(member(n), cx) }, answers::aw_set;
@@ -182,18 +186,55 @@ edited! {
     Log<u8> => Vec<u8> { |log| sorted(log.iter()) }: |log, n, cx| log.append(n, cx), answers::log;
     LwwMap<u8, u8> => Vec<(u8, u8)> { |map| map.iter().map(|(key, value)| (*key, *value)).collect() }: |map, n, cx| if takes(n) { assert_eq!(map.get(&member(n)).is_some(), map.remove(&member(n), cx)) } else { map.put(member(n), n, cx) }, answers::lww_map;
     GMap<u8, PnCounter> => Vec<(u8, i64)> { |map| entries(map.iter()) }: |map, n, cx| map.update(n % 3, cx, |value, cx| value.add(i64::from(n / 3 % 5) - 2, cx)), answers::g_map;
-    Tree<LwwRegister<u8>>: |tree, n, cx| {
-        let nodes: Vec<_> = tree.walk().map(|(_, node)| node).collect();
+}
+
+/// What the nodes of a bare tree hold.
+impl Edited for () {
+    type Shown = ();
+
+    fn shown(&self) {}
+
+    fn edit(&mut self, _pick: &mut Pick<'_>, cx: &mut Cx) {
+        cleared(self, cx);
+    }
+}
+
+impl<V: Edited> Edited for Tree<V> {
+    /// The nodes in order with their depths, which each replica works out for itself, and all that they hold.
+    type Shown = (Vec<(usize, NodeId)>, Self);
+
+    fn shown(&self) -> Self::Shown {
+        (self.walk().collect(), self.clone())
+    }
+
+    fn edit(&mut self, pick: &mut Pick<'_>, cx: &mut Cx) {
+        let (n, nodes): (_, Vec<_>) = (pick.byte(), self.walk().map(|(_, node)| node).collect());
         let pick = |n: u8| nodes.get(usize::from(n) % (nodes.len() + 1)).copied();
         match (n % 4, pick(n / 4)) {
-            (0, parent) => drop(Some(tree.create(parent, Position::Last, cx))),
-            (1, Some(node)) => drop(tree.update(node, cx, |value, cx| value.set(n, cx))),
-            (2, Some(node)) => drop(Some(tree.move_to(node, pick(n / 9), Position::First, cx))),
-            (3, Some(node)) if n.is_multiple_of(3) => drop(Some(tree.remove(node, cx))),
-            (3, None) => tree.purge(cx),
+            _ if is_clear(n) => cleared(self, cx),
+            (0, parent) => {
+                let node = self.create(parent, Position::Last, cx);
+                assert_eq!(self.children(parent).next_back(), Some(node), "where a new node is");
+            }
+            (1, Some(node)) => drop(self.update(node, cx, |value, cx| value.edit(&mut Pick::new(&[n]), cx))),
+            (2, Some(node)) => {
+                let parent = pick(n / 9);
+                let is_moved = self.move_to(node, parent, Position::First, cx);
+                assert_eq!(
+                    self.children(parent).next() == Some(node),
+                    is_moved,
+                    "where a node is after a move"
+                );
+            }
+            (3, Some(node)) if n.is_multiple_of(3) => assert!(self.remove(node, cx) && !self.contains(node)),
+            (3, None) => self.purge(cx),
             _ => {}
         }
-    };
+    }
+
+    fn is_consistent(&self) -> bool {
+        self.is_indexed()
+    }
 }
 
 fn sorted<'a>(all: impl Iterator<Item = &'a u8>) -> Vec<u8> {
@@ -236,7 +277,7 @@ impl<V: Edited> Edited for OrMap<u8, V> {
     }
 
     fn is_consistent(&self) -> bool {
-        answers::or_map(self)
+        answers::or_map(self) && self.0.is_indexed(|_, _| false)
     }
 }
 

@@ -1,7 +1,9 @@
 //! All that can be asked of this crate's types besides what they show, and whether the answers agree with that.
 
+use std::borrow::Cow;
+
 use super::Edited;
-use crate::context::DotRanges;
+use crate::context::{CausalContext, DotRanges};
 use crate::counter::{BoundedCounter, GCounter, PnCounter};
 use crate::dots::{DotMap, DotSet, DotStore, RemovalLog};
 use crate::log::Log;
@@ -9,7 +11,7 @@ use crate::map::{GMap, LwwMap, OrMap};
 use crate::register::{LwwRegister, MvRegister};
 use crate::replica::Replica;
 use crate::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
-use crate::{Dot, ReplicaId, Span};
+use crate::{Dot, ReplicaId, Span, VersionVector};
 
 /// What holds of every dot store, beside what its replica has seen and what was ended.
 pub(super) fn replica<T: Edited>(replica: &Replica<T>) -> Result<(), &'static str> {
@@ -21,6 +23,7 @@ pub(super) fn replica<T: Edited>(replica: &Replica<T>) -> Result<(), &'static st
     });
     let entries = removals.iter().count();
     let ended: DotRanges = removals.iter().flat_map(|(_, ended)| ended.iter_ranges()).collect();
+    let has_no_gap = replica.seen().beyond().is_empty();
     let laws = [
         (are_live, "it holds an event that was not seen, or was ended"),
         (value.is_bottom() == is_bottom, "it is wrong about whether it holds any event"),
@@ -28,9 +31,41 @@ pub(super) fn replica<T: Edited>(replica: &Replica<T>) -> Result<(), &'static st
         (is_count(entries, removals.len(), removals.is_empty()), "its removals are miscounted"),
         ((*removals == RemovalLog::default()) == (entries == 0), "its removals are compared wrongly"),
         (ended == *removals.removed(), "what was ended is not what its removals say"),
+        (
+            has_no_gap || takes_shortcuts(replica.seen()),
+            "a shortcut of its causal context is wrong, or not taken",
+        ),
+        (has_no_gap || cuts_runs(replica.seen(), &ended), "runs of its events are cut wrongly"),
         (value.is_consistent(), "what it answers does not agree with what it shows"),
     ];
     laws.into_iter().try_for_each(|(holds, broken)| holds.then_some(()).ok_or(broken))
+}
+
+/// What the parts of this crate ask of a context that has gaps, and of its version.
+fn takes_shortcuts(seen: &CausalContext) -> bool {
+    let about = |late: Span| {
+        let (mut version, end) = (seen.version().clone(), seen.version().get(late.replica));
+        let follows = !version.follow(late) && version.follow(Span { after: end, ..late });
+        let is_raised = version.get(late.replica) == late.to;
+        version.lower(late.replica, end);
+        follows && is_raised && version == *seen.version()
+    };
+    matches!(seen.with(seen.iter_ranges()), Cow::Borrowed(_)) && seen.beyond().iter_ranges().all(about)
+}
+
+/// The events without some, or within a run, as documents and forgetting ask for them, against the public difference and meet.
+fn cuts_runs(seen: &CausalContext, ended: &DotRanges) -> bool {
+    let events: DotRanges = seen.iter_ranges().collect();
+    let but = |some: CausalContext| -> DotRanges { seen.since(&some).collect() };
+    let mut within = DotRanges::new();
+    events.iter_ranges().for_each(|span| within.extend_within(ended, span));
+    // A removal of all stands for no event that is forgotten.
+    let forgotten: VersionVector = seen.version().iter().map(|(author, seq)| (author, seq / 2)).collect();
+    let mut removals = RemovalLog::default();
+    removals.record_after(Dot::new(ReplicaId::MIN, 1), events.clone(), &forgotten);
+    events.without(ended) == but(ended.iter_ranges().collect())
+        && within == ended.meet(&events)
+        && *removals.replaced() == but(forgotten.into())
 }
 
 fn dots(store: &impl DotStore) -> Vec<Dot> {
@@ -102,6 +137,8 @@ pub(super) fn aw_set(set: &AwSet<u8>) -> bool {
         && set.iter().flat_map(|member| set.writers(member)).eq(dots(set))
         && set.iter().all(|member| written(member).iter().eq([member]))
         && collected == set.0
+        && collected.is_indexed(|_, _| false)
+        && set.0.is_indexed(|_, _| false)
 }
 
 macro_rules! maps {
