@@ -3,11 +3,14 @@
 mod clocks;
 mod conflicts;
 mod crowd;
+mod damaged;
 mod forgetful_doc;
 mod forgetting;
 mod logs;
+mod redone;
 mod twins;
 mod typed;
+mod watched;
 
 use crdt::counter::{BoundedCounter, GCounter, PnCounter};
 use crdt::dots::DotStore;
@@ -107,6 +110,7 @@ pub fn types() -> Vec<Subject> {
             Kit::<clocks::Siblings>::new().codec().rollback().spec(),
         ),
         Subject::new("matrix", "a matrix clock", Kit::<clocks::Matrix>::new().codec().rollback().spec()),
+        Subject::new("stamps", "a hybrid logical clock", Kit::<clocks::Stamps>::new().rollback().spec()),
     ]
 }
 
@@ -137,6 +141,17 @@ pub fn scenarios() -> Vec<Subject> {
             "what a document reports of insertions that met removals",
             Kit::<conflicts::Contested>::new().rollback().spec(),
         ),
+        Subject::new(
+            "watched",
+            "a screen that follows a document by its patches",
+            Kit::<watched::Watched>::new().deltas().steps(60),
+        ),
+        Subject::new(
+            "redone",
+            "edits made again by an undo or a rescue",
+            Kit::<redone::Redone>::new().rollback(),
+        ),
+        Subject::new("damaged", "changes and files that are nearly right", Kit::<damaged::Damaged>::new()),
     ]
 }
 

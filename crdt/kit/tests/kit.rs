@@ -30,15 +30,16 @@ fn own_types_hold_every_law() {
             "siblings" | "matrix" => &[DeltaIsState, OpIsState],
             "op-logs" => &[DeltaIsState, RoundTrip, EqualBytes, Spec],
             "forgetting" => &[EqualBytes],
-            "forgetful-doc" => &[OpIsState, RoundTrip, EqualBytes, Spec],
-            "conflicts" => &[DeltaIsState, OpIsState, RoundTrip, EqualBytes],
+            "redone" | "damaged" => &[DeltaIsState, OpIsState, RoundTrip, EqualBytes, Spec],
+            "forgetful-doc" | "watched" => &[OpIsState, RoundTrip, EqualBytes, Spec],
+            "conflicts" | "stamps" => &[DeltaIsState, OpIsState, RoundTrip, EqualBytes],
             _ => &[],
         };
         assert_eq!(idle, [unclaimed, &[NoPanic]].concat(), "{}", subject.name());
         let unused: Vec<Kind> = report.steps().filter(|(_, n)| *n == 0).map(|(kind, _)| kind).collect();
-        // Where members wait for each other to forget, none comes back as another.
-        let has_members = ["op-logs", "forgetting", "forgetful-doc"].contains(&subject.name());
-        let backups: &[Kind] = if has_members { &[Kind::Save, Kind::Rollback] } else { &[] };
+        // Where members wait for each other to forget, none comes back as another; nor where a screen is kept.
+        let stay = ["op-logs", "forgetting", "forgetful-doc", "watched", "damaged"].contains(&subject.name());
+        let backups: &[Kind] = if stay { &[Kind::Save, Kind::Rollback] } else { &[] };
         assert_eq!(unused, [backups, &[Kind::Copy]].concat(), "{}", subject.name());
     }
 }

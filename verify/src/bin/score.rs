@@ -38,7 +38,7 @@ Usage: score [OPTIONS] [ROW...]
   --help          this
 
 histories    schedules of edits, exchanges and faults on each type of the library, against every law of the kit
-scenarios    the same on values that are large, that forget, or that report conflicts
+scenarios    the same on values that are large, forget, are watched, undone or damaged, or report conflicts
 exhaustive   every schedule of small scopes: 2 or 3 replicas, edits, commands, every order, duplicates; counted are the
              states in which all laws were checked
 networks     networks of sync nodes in virtual time, with faults; all must agree at the end

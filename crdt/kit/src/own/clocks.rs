@@ -1,4 +1,4 @@
-//! What keeps causality is replicated too: sets of events, siblings, and who has seen what.
+//! What keeps causality is replicated too: sets of events, siblings, who has seen what, and the time.
 
 use std::cmp::Ordering;
 use std::fmt::Debug;
@@ -8,7 +8,7 @@ use crdt::context::{CausalContext, DotRanges};
 use crdt::dvv::DottedVersionVector;
 use crdt::matrix::MatrixClock;
 use crdt::testkit::{Codec, Deltas, History, Model, Ops, Pick, Spec};
-use crdt::{Dot, Span, VersionVector};
+use crdt::{Dot, Hlc, Span, VersionVector};
 
 use super::{id, same};
 
@@ -72,10 +72,12 @@ pub(crate) struct Events {
 impl Events {
     fn insert(&mut self, spans: impl IntoIterator<Item = Span>) {
         for span in spans {
-            if span.len() == 1 {
+            // No event has the number 0: as a dot or as a run, it changes nothing.
+            if span.len() == 1 || span.to == 0 {
                 self.context.insert(Dot::new(span.replica, span.to));
                 self.ranges.insert(Dot::new(span.replica, span.to));
-            } else {
+            }
+            if span.len() != 1 {
                 self.context.insert_span(span);
                 self.ranges.insert_span(span);
             }
@@ -384,5 +386,58 @@ impl Spec for Matrix {
             |member| history.events().map(|event| event.command).filter(move |report| report.0 == member);
         [0, 1, 2]
             .map(|member| [0, 1, 2].map(|author| of(member).map(|(_, seqs)| seqs[author]).fold(0, u64::max)))
+    }
+}
+
+/// A hybrid logical clock, which merges by observing.
+#[derive(Clone)]
+pub(crate) struct Stamps(Hlc);
+
+impl Model for Stamps {
+    /// What the wall clock shows.
+    type Command = u64;
+    /// Milliseconds, and the counter.
+    type View = (u64, u16);
+
+    fn new(_me: u8) -> Self {
+        Stamps(Hlc::ZERO)
+    }
+
+    fn command(&self, pick: &mut Pick<'_>) -> u64 {
+        pick.below(8) as u64
+    }
+
+    fn edit(&mut self, _now: u64, wall: &u64) {
+        assert_eq!(self.0.tick(*wall), self.0);
+    }
+
+    fn merge(&mut self, other: &Self) {
+        assert_eq!(self.0.cmp(&other.0), self.view().cmp(&other.view()));
+        self.0.observe(other.0);
+    }
+
+    fn view(&self) -> (u64, u16) {
+        (self.0.millis(), self.0.to_bits() as u16)
+    }
+
+    fn invariant(&self) -> Result<(), String> {
+        let (millis, counter) = self.view();
+        same!([Hlc::new(millis, counter), Hlc::from_bits(self.0.to_bits())], [self.0; 2]);
+        same!(format!("{:?}", self.0), format!("{millis}.{counter}"));
+        same!([0, 2].map(|drift| self.0.is_ahead_of(3, drift)), [millis > 3, millis > 5]);
+        Ok(())
+    }
+}
+
+impl Spec for Stamps {
+    /// The latest time that a wall clock showed, and the longest chain of events since.
+    fn spec(history: &History<'_, u64>) -> (u64, u16) {
+        let mut stamps: Vec<(u64, u16)> = Vec::new();
+        for event in history.events() {
+            let seen = history.events().zip(&stamps).filter(|(other, _)| event.saw(other));
+            let (millis, counter) = seen.map(|(_, stamp)| *stamp).max().unwrap_or_default();
+            stamps.push((millis, counter + 1).max((event.command, 0)));
+        }
+        stamps.into_iter().max().unwrap_or_default()
     }
 }

@@ -6,11 +6,16 @@ use crdt::doc::{Conflict, Rule, Scalar};
 use crdt::testkit::{Event, History, Model, Pick, Spec};
 use crdt::{Doc, ReplicaId};
 
-use super::id;
+use super::watched::changes;
+use super::{id, same};
 
 /// A document with a set of two members in it.
 #[derive(Clone)]
-pub(crate) struct Contested(Doc);
+pub(crate) struct Contested {
+    doc: Doc,
+    /// What a subscriber was told.
+    heard: BTreeSet<Met>,
+}
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Edit {
@@ -21,6 +26,14 @@ pub(crate) struct Edit {
 /// A member, who inserted it, and who removed it meanwhile.
 type Met = (String, ReplicaId, ReplicaId);
 
+fn pairs(conflicts: impl IntoIterator<Item = Conflict>) -> BTreeSet<Met> {
+    let pairs = |Conflict { rule, winner, losers, .. }| {
+        assert_eq!(rule, Rule::EditStays);
+        losers.into_iter().map(move |loser| (winner.value.to_string(), winner.author, loser.author))
+    };
+    conflicts.into_iter().flat_map(pairs).collect()
+}
+
 impl Model for Contested {
     type Command = Edit;
     type View = BTreeSet<Met>;
@@ -29,7 +42,7 @@ impl Model for Contested {
         // There is something to remove from the start.
         let mut first = Doc::new(id(99));
         first.transact(0, |tx| (0..2).for_each(|member| tx.set("s").insert(member)));
-        Contested(first.fork(id(me)))
+        Contested { doc: first.fork(id(me)), heard: BTreeSet::new() }
     }
 
     fn command(&self, pick: &mut Pick<'_>) -> Edit {
@@ -38,25 +51,31 @@ impl Model for Contested {
     }
 
     fn edit(&mut self, now: u64, Edit { member, is_removal }: &Edit) {
-        self.0.transact(now, |tx| {
+        self.doc.transact(now, |tx| {
             if *is_removal { tx.set("s").remove(*member) } else { tx.set("s").insert(*member) }
         });
     }
 
     fn merge(&mut self, other: &Self) {
-        Model::merge(&mut self.0, &other.0);
+        let changes = changes(&mut self.doc, |doc| Model::merge(doc, &other.doc));
+        for told in changes.into_iter().flat_map(|change| change.conflicts) {
+            assert!(self.doc.conflicts().contains(&told), "a subscriber is told of {told}, which is not so");
+            self.heard.extend(pairs([told]));
+        }
     }
 
     fn view(&self) -> BTreeSet<Met> {
-        let pairs = |Conflict { rule, winner, losers, .. }| {
-            assert_eq!(rule, Rule::EditStays);
-            losers.into_iter().map(move |loser| (winner.value.to_string(), winner.author, loser.author))
-        };
-        self.0.conflicts().into_iter().flat_map(pairs).collect()
+        pairs(self.doc.conflicts())
+    }
+
+    fn invariant(&self) -> Result<(), String> {
+        let all = self.view();
+        same!(all.difference(&self.heard).next(), None);
+        Ok(())
     }
 
     fn reborn(&mut self, me: u8) {
-        self.0.reborn(me);
+        self.doc.reborn(me);
     }
 }
 

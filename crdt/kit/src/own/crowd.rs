@@ -4,9 +4,9 @@
 use std::ops::Range;
 
 use crdt::VersionVector;
-use crdt::codec::seal;
 use crdt::counter::PnCounter;
-use crdt::dots::DotStore;
+use crdt::dots::{Cx, DotStore};
+use crdt::log::Log;
 use crdt::map::OrMap;
 use crdt::register::LwwRegister;
 use crdt::replica::{Change, Replica};
@@ -14,15 +14,23 @@ use crdt::set::AwSet;
 use crdt::testkit::{Codec, Deltas, Edited, Model, Ops, Pick};
 use crdt::tree::{Position, Tree};
 
+use super::damaged::{content, read};
 use super::id;
 
-type Value = (OrMap<u8, PnCounter>, (OrMap<u8, AwSet<u8>>, Tree<LwwRegister<u8>>));
+type Value = (OrMap<u8, (PnCounter, Log<u8>)>, (OrMap<u8, AwSet<u8>>, Tree<LwwRegister<u8>>));
 
-/// How many have counted before a schedule begins.
+/// How many have counted and written before a schedule begins: so many that the map has an index.
 const GUESTS: u8 = 17;
 
+/// A removal includes those before it as long as that adds no more than so many runs.
+const INCLUDED: usize = 8;
+
 #[derive(Clone)]
-pub(crate) struct Crowd(Replica<Value>);
+pub(crate) struct Crowd {
+    replica: Replica<Value>,
+    /// People do the same thing several times, which makes runs of dots in one place.
+    last: Option<Edit>,
+}
 
 #[derive(Clone, Debug)]
 pub(crate) enum Edit {
@@ -37,11 +45,43 @@ pub(crate) enum Edit {
         member: u8,
     },
     RemoveAll,
+    /// Counts so often, each time with something else between: what its removals include is in many runs.
+    Churn(u8),
     Count(i64),
+    Append {
+        key: u8,
+        entries: u8,
+    },
     RemoveCount,
     Plant(usize),
     /// As the subject `tree` does.
     Tree(u8),
+}
+
+fn make(edit: &Edit, (counts, (sets, tree)): &mut Value, cx: &mut Cx) {
+    match edit {
+        Edit::Insert { keys, members } => {
+            for key in keys {
+                sets.update(*key, cx, |set, cx| members.clone().for_each(|member| set.insert(member, cx)));
+            }
+        }
+        Edit::RemoveKeys(keys) => keys.iter().for_each(|key| _ = sets.remove(key, cx)),
+        Edit::RemoveMember { keys, member } => {
+            keys.iter().for_each(|key| _ = sets.update(*key, cx, |set, cx| set.remove(member, cx)));
+        }
+        Edit::RemoveAll => sets.clear(cx),
+        Edit::Churn(_) => {
+            tree.create(None, Position::Last, cx);
+            counts.update(0, cx, |(count, _), cx| count.add(1, cx));
+        }
+        Edit::Count(n) => counts.update(0, cx, |(count, _), cx| count.add(*n, cx)),
+        Edit::Append { key, entries } => {
+            counts.update(*key, cx, |(_, log), cx| (0..*entries).for_each(|n| log.append(n, cx)))
+        }
+        Edit::RemoveCount => _ = counts.remove(&0, cx),
+        Edit::Plant(nodes) => (0..*nodes).for_each(|_| _ = tree.create(None, Position::Last, cx)),
+        Edit::Tree(n) => tree.edit(&mut Pick::new(&[*n]), cx),
+    }
 }
 
 thread_local! {
@@ -50,10 +90,20 @@ thread_local! {
         let mut all = Replica::new(id(0));
         for guest in (0..GUESTS).map(|n| u128::from(n) * 1_000) {
             let mut guest = Replica::<Value>::new(crdt::ReplicaId::from_u128(guest));
-            all.apply(&guest.edit(0, |(counts, _), cx| counts.update(0, cx, |count, cx| count.add(1, cx))));
+            all.apply(&guest.edit(0, |value, cx| {
+                make(&Edit::Count(1), value, cx);
+                make(&Edit::Append { key: 2, entries: 1 }, value, cx);
+            }));
         }
         all
     };
+}
+
+/// In how many runs the dots are that a change ends.
+fn runs(change: &Change<Value>) -> usize {
+    let mut alone = Replica::new(id(0));
+    alone.apply(change);
+    alone.removals().removed().iter_ranges().count()
 }
 
 impl Model for Crowd {
@@ -63,23 +113,26 @@ impl Model for Crowd {
     fn new(me: u8) -> Self {
         let mut replica = Replica::new(id(me));
         BEGINNING.with(|all| replica.merge(all));
-        Crowd(replica)
+        Crowd { replica, last: None }
     }
 
     fn command(&self, pick: &mut Pick<'_>) -> Edit {
-        let (what, first) = (pick.below(32), pick.below(24) as u8);
+        let (what, first) = (pick.below(64), pick.below(24) as u8);
         let (count, step) = ([1, 2, 6, 20][pick.below(4)], 1 + pick.below(2));
         let (mut keys, n): (Vec<u8>, _) = ((first..).step_by(step).take(count).collect(), pick.byte());
         if n >= 128 {
             keys.reverse();
         }
         match what {
-            0 | 20.. => Edit::Insert { keys, members: n % 2..n % 2 + 1 + n / 2 % 3 },
+            44.. => self.last.clone().unwrap_or(Edit::Count(1)),
+            36..44 => Edit::Append { key: first % 2, entries: 1 + n % 2 },
+            0 | 24..32 => Edit::Insert { keys, members: n % 2..n % 2 + 1 + n / 2 % 3 },
             1..=3 => Edit::RemoveKeys(keys),
             4..=9 if n % 16 == 15 => Edit::RemoveCount,
             4..=9 => Edit::Count(i64::from(n % 4) * 2 - 3),
-            10 => Edit::Plant(2 * count),
-            11..=17 => Edit::Tree(n),
+            10..=12 => Edit::Plant([2, 17, 40][usize::from(n % 3)]),
+            13..=19 => Edit::Tree(n),
+            20 | 21 | 32..36 => Edit::Churn(2 + n % 10),
             _ if n % 16 == 15 => Edit::RemoveAll,
             _ => Edit::RemoveMember { keys, member: n % 3 },
         }
@@ -90,19 +143,19 @@ impl Model for Crowd {
     }
 
     fn merge(&mut self, other: &Self) {
-        self.0.merge(&other.0);
+        self.replica.merge(&other.replica);
     }
 
     fn view(&self) -> Self::View {
-        self.0.view()
+        self.replica.view()
     }
 
     fn invariant(&self) -> Result<(), String> {
-        self.0.invariant()
+        self.replica.invariant()
     }
 
     fn reborn(&mut self, me: u8) {
-        self.0.reborn(me);
+        self.replica.reborn(me);
     }
 }
 
@@ -111,15 +164,15 @@ impl Deltas for Crowd {
     type Delta = Vec<u8>;
 
     fn version(&self) -> VersionVector {
-        self.0.version()
+        self.replica.version()
     }
 
     fn delta_since(&self, since: &VersionVector) -> Vec<u8> {
-        self.0.delta_since(since).to_bytes()
+        self.replica.delta_since(since).to_bytes()
     }
 
     fn apply_delta(&mut self, delta: &Vec<u8>) {
-        assert_eq!(Change::from_bytes(delta).map(|change| self.0.apply(&change)), Ok(()));
+        assert_eq!(Change::from_bytes(delta).map(|change| self.replica.apply(&change)), Ok(()));
     }
 }
 
@@ -128,24 +181,17 @@ impl Ops for Crowd {
     const CAUSAL: bool = false;
 
     fn prepare(&mut self, now: u64, edit: &Edit) -> Vec<u8> {
-        let change = self.0.edit(now, |(counts, (sets, tree)), cx| match edit {
-            Edit::Insert { keys, members } => {
-                for key in keys {
-                    sets.update(*key, cx, |set, cx| {
-                        members.clone().for_each(|member| set.insert(member, cx))
-                    });
-                }
+        self.last = Some(edit.clone());
+        let mut change = self.replica.edit(now, |value, cx| make(edit, value, cx));
+        if let Edit::Churn(times) = edit {
+            let mut before = runs(&change);
+            for _ in 1..*times {
+                let next = self.replica.edit(now, |value, cx| make(edit, value, cx));
+                before = if before <= INCLUDED { before + 1 } else { 1 };
+                assert_eq!(runs(&next), before, "the runs that a count ends");
+                change.join(&next);
             }
-            Edit::RemoveKeys(keys) => keys.iter().for_each(|key| _ = sets.remove(key, cx)),
-            Edit::RemoveMember { keys, member } => {
-                keys.iter().for_each(|key| _ = sets.update(*key, cx, |set, cx| set.remove(member, cx)));
-            }
-            Edit::RemoveAll => sets.clear(cx),
-            Edit::Count(n) => counts.update(0, cx, |count, cx| count.add(*n, cx)),
-            Edit::RemoveCount => _ = counts.remove(&0, cx),
-            Edit::Plant(nodes) => (0..*nodes).for_each(|_| _ = tree.create(None, Position::Last, cx)),
-            Edit::Tree(n) => tree.edit(&mut Pick::new(&[*n]), cx),
-        });
+        }
         change.to_bytes()
     }
 
@@ -154,16 +200,12 @@ impl Ops for Crowd {
     }
 }
 
-/// Without the frame of a file, whose checksum would keep all damage from the readers behind it.
 impl Codec for Crowd {
     fn to_bytes(&self) -> Vec<u8> {
-        let file = self.0.save();
-        file[5..file.len() - 4].to_vec()
+        content(&self.replica.save()).to_vec()
     }
 
     fn from_bytes(me: u8, bytes: &[u8]) -> Result<Self, String> {
-        let read = Crowd(Codec::from_bytes(me, &seal(b"CRDR", 2, bytes))?);
-        assert_eq!(read.to_bytes(), bytes, "it is accepted in a form that nobody writes");
-        Ok(read)
+        read(me, bytes).map(|replica| Crowd { replica, last: None })
     }
 }

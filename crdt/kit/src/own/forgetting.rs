@@ -1,7 +1,7 @@
 //! [`Forgetting`]: a replica that forgets whatever all have seen, and must show the same as if it did not.
 
-use crdt::VersionVector;
 use crdt::codec::{from_bytes, to_bytes};
+use crdt::context::DotRanges;
 use crdt::dots::DotStore;
 use crdt::flag::DwFlag;
 use crdt::map::{LwwMap, OrMap};
@@ -9,8 +9,9 @@ use crdt::matrix::MatrixClock;
 use crdt::replica::{Change, Replica};
 use crdt::set::{LwwSet, RwSet};
 use crdt::testkit::{Codec, Deltas, Edited, History, Model, Ops, Pick, Spec};
+use crdt::{Dot, VersionVector};
 
-use super::{dots, members, same, stable};
+use super::{MEMBERS, dots, id, members, same, stable};
 
 /// The types in which a removal leaves something behind.
 type Value = ((LwwSet<u8>, LwwMap<u8, u8>), OrMap<u8, (RwSet<u8>, DwFlag)>);
@@ -20,12 +21,27 @@ pub(crate) struct Forgetting {
     me: u8,
     replica: Replica<Value>,
     told: MatrixClock,
+    /// What its own edits ended since it started, whether that is forgotten or not.
+    ended: Vec<(Dot, DotRanges)>,
 }
 
 impl Forgetting {
     fn forget(&mut self) {
         let stable = stable(&mut self.told, self.me, self.replica.seen().version());
         self.replica.forget(&stable);
+    }
+
+    /// The change of an edit stands for the removals that its author has dropped for it, and for none that it does not bring.
+    fn tells_all(&mut self, mut other: Replica<Value>, change: &Change<Value>) -> Result<(), String> {
+        let (mut stranger, old) = (Replica::new(id(MEMBERS)), self.told.seen_by_all());
+        other.apply(change);
+        stranger.apply(change);
+        let [there, here] = [&other, &self.replica].map(|replica| replica.removals().iter());
+        same!(there.filter(|(by, _)| !old.contains(*by)).eq(here.filter(|(by, _)| !old.contains(*by))), true);
+        let lacks = |ended: &DotRanges| ended.meet(stranger.removals().removed()) != *ended;
+        same!(self.ended.iter().find(|(by, ended)| stranger.seen().contains(*by) && lacks(ended)), None);
+        self.ended.extend(stranger.removals().iter().map(|(by, ended)| (by, ended.clone())));
+        Ok(())
     }
 }
 
@@ -34,7 +50,7 @@ impl Model for Forgetting {
     type View = <Value as Edited>::Shown;
 
     fn new(me: u8) -> Self {
-        Forgetting { me, replica: Model::new(me), told: members() }
+        Forgetting { me, replica: Model::new(me), told: members(), ended: Vec::new() }
     }
 
     fn command(&self, pick: &mut Pick<'_>) -> [u8; 5] {
@@ -61,6 +77,7 @@ impl Model for Forgetting {
         if !self.replica.seen().beyond().is_empty() {
             return Ok(());
         }
+        same!(self.replica.removals().clone().forget(&VersionVector::new()), false);
         let mut later = self.replica.clone();
         later.forget(self.replica.seen().version());
         same!(later.removals().iter().find(|(_, ended)| ended.within(later.seen().version())), None);
@@ -97,7 +114,9 @@ impl Ops for Forgetting {
     type Op = (Vec<u8>, MatrixClock);
 
     fn prepare(&mut self, now: u64, command: &[u8; 5]) -> Self::Op {
+        let before = self.replica.clone();
         let change = Ops::prepare(&mut self.replica, now, command);
+        assert_eq!(self.tells_all(before, &change), Ok(()));
         self.forget();
         (change.to_bytes(), self.told.clone())
     }
@@ -117,7 +136,7 @@ impl Codec for Forgetting {
 
     fn from_bytes(me: u8, bytes: &[u8]) -> Result<Self, String> {
         let (file, told): (Vec<u8>, _) = from_bytes(bytes).map_err(|error| error.to_string())?;
-        Ok(Forgetting { me, replica: Codec::from_bytes(me, &file)?, told })
+        Ok(Forgetting { me, replica: Codec::from_bytes(me, &file)?, told, ended: Vec::new() })
     }
 }
 

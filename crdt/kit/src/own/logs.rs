@@ -4,8 +4,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use crdt::Dot;
-use crdt::causal::{ReceiveError, Tagged};
+use crdt::causal::{CausalBuffer, ReceiveError, Tagged};
 use crdt::codec::{from_bytes, to_bytes};
 use crdt::context::DotRanges;
 use crdt::matrix::MatrixClock;
@@ -13,9 +12,10 @@ use crdt::oplog::{PoLog, PureOp};
 use crdt::replica::{Change, Replica};
 use crdt::testkit::{Model, Ops, Pick};
 use crdt::traits::OpCrdt;
+use crdt::{Dot, Span, VersionVector};
 
 use super::twins::{ALL, Shown, Twins};
-use super::{dots, id, members, same, stable};
+use super::{MEMBERS, dots, id, members, same, stable};
 
 /// How many operations may wait in a log: so few that it is often full.
 const WAITING: usize = 2;
@@ -68,6 +68,25 @@ impl<T: Twins> Both<T> {
         Both { me: *me, log: log.clone(), state: state.clone(), heard, waiting, told }
     }
 
+    /// What some operations wait for that is neither among them nor delivered.
+    fn missing(&self, waiting: &BTreeSet<Dot>, delivered: &VersionVector) -> Vec<Span> {
+        let wanted = waiting.iter().flat_map(|dot| self.heard[dot].0.past.since(delivered));
+        let wanted =
+            wanted.flat_map(|span| (span.after + 1..=span.to).map(move |seq| Dot::new(span.replica, seq)));
+        wanted.filter(|dot| !waiting.contains(dot)).collect::<DotRanges>().iter_ranges().collect()
+    }
+
+    /// A newcomer with room for all operations gets all but one, and knows what it lacks.
+    fn lose(&self, lost: usize) {
+        let (mut buffer, mut waiting) = (CausalBuffer::new(usize::MAX), BTreeSet::new());
+        for (_, (dot, sent)) in self.heard.iter().enumerate().filter(|(n, _)| *n != lost) {
+            assert!(buffer.receive(sent.0.clone()).is_ok());
+            waiting.insert(*dot);
+        }
+        waiting.retain(|dot| !buffer.seen().contains(*dot));
+        assert_eq!(buffer.missing(), self.missing(&waiting, buffer.seen()));
+    }
+
     /// Offers all that is not delivered, the latest first, until nothing more is; then compacts what is stable.
     fn settled(mut self) -> Rc<dyn Logged> {
         loop {
@@ -93,10 +112,14 @@ impl<T: Twins> Logged for Both<T> {
     fn edited(&self, now: u64, n: u8) -> Option<(Rc<dyn Logged>, Dot)> {
         let (op, mut both) = (T::op(n, self.state.value())?, self.copy());
         let change = both.state.edit(now, |state, cx| T::edit(state, &op, cx));
-        let tagged = both.log.apply(now, op);
+        let tagged = both.log.apply(now, op.clone());
         assert_eq!(from_bytes(&to_bytes(&tagged)).as_ref(), Ok(&tagged));
         let dot = tagged.dot;
+        let forged = Tagged { dot: Dot::new(dot.replica, dot.seq + 1), ..tagged.clone() };
+        assert_eq!(both.log.effect(&forged), Err(ReceiveError::Invalid));
         both.heard.insert(dot, Rc::new((tagged, change)));
+        both.lose(usize::from(n) % both.heard.len());
+        assert_eq!(both.log.fork(id(MEMBERS)).apply(now, op).dot, Dot::new(id(MEMBERS), 1));
         Some((both.settled(), dot))
     }
 
@@ -125,17 +148,13 @@ impl<T: Twins> Logged for Both<T> {
         let is_due = |dot: &Dot| log.version().covers(&heard[dot].0.past);
         same!(heard.keys().find(|dot| is_due(dot) != log.version().contains(**dot)), None);
         same!(log.buffer().waiting(), waiting.len());
-        let wanted = waiting.iter().flat_map(|dot| heard[dot].0.past.since(log.version()));
-        let wanted =
-            wanted.flat_map(|span| (span.after + 1..=span.to).map(move |seq| Dot::new(span.replica, seq)));
-        let missing: DotRanges = wanted.filter(|dot| !waiting.contains(dot)).collect();
-        same!(log.buffer().missing(), missing.iter_ranges().collect::<Vec<_>>());
+        same!(log.buffer().missing(), self.missing(waiting, log.version()));
 
         let mut copy = log.fork(id(*me));
         same!(PoLog::load(&log.save(), id(*me), WAITING).as_ref(), Ok(&copy));
         // Once all is stable, a log is no longer than its twin has dots.
         copy.compact(log.version());
-        same!(copy.value(), log.value());
+        same!((copy.value(), copy.len() <= log.len()), (log.value(), true));
         let len = copy.len();
         same!((len <= dots(state.value()), copy.is_empty()), (true, len == 0));
         same!(copy.is_empty() && copy.value() != T::Op::eval([].iter()), false);

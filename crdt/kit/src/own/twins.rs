@@ -50,6 +50,10 @@ twins! {
         |n, _s| (n % 7 != 3).then(|| Add(i64::from(n % 7) - 3)),
         |state, op, cx| state.add(op.0, cx),
         |state| state.get();
+    Huge: Log<i64>, Add, i64, // in units so large that sums run over: no counter is a twin of that
+        |n, _s| (n % 7 != 3).then(|| Add((i64::from(n % 7) - 3) << 61)),
+        |state, op, cx| state.append(op.0 >> 61, cx),
+        |state| state.iter().sum::<i64>().saturating_mul(1 << 61);
     Aw: AwSet<u8>, AwSetOp<u8>, BTreeSet<u8>,
         |n, set| Some(match n % 5 {
             0 | 1 => AwSetOp::Insert(n / 5 % 3),

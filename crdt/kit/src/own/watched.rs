@@ -1,0 +1,267 @@
+//! [`Watched`]: patches say what changed, all of it, and nothing else. Whoever applies them to what was shown shows what is.
+
+use std::collections::BTreeMap;
+use std::sync::mpsc;
+
+use crdt::doc::{Change, ListMut, MapMut, Patch, Scalar, Tx, UndoManager, UndoOptions, Value};
+use crdt::testkit::{Deltas, Model, Pick};
+use crdt::text::TextPatch;
+use crdt::{Delta, Doc, VersionVector};
+
+use super::{id, same};
+
+/// A document, and a screen that follows it by its patches alone.
+#[derive(Clone)]
+pub(crate) struct Watched {
+    doc: Doc,
+    undo: UndoManager,
+    screen: Value,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Edit {
+    Any([u8; 3]),
+    Put(&'static str, i64),
+    /// Of one list.
+    List([u8; 2]),
+    /// Moves an element of that list, and perhaps another back.
+    Move {
+        from: u8,
+        to: u8,
+        and_back: bool,
+    },
+    Undo,
+}
+
+/// What a subscriber is told while something is done to a document.
+pub(super) fn changes(doc: &mut Doc, act: impl FnOnce(&mut Doc)) -> Vec<Change> {
+    let (sender, changes) = mpsc::channel();
+    let _subscription = doc.subscribe(move |change| _ = sender.send(change.clone()));
+    act(doc);
+    changes.try_iter().collect()
+}
+
+impl Watched {
+    fn watch(&mut self, act: impl FnOnce(&mut Doc, &mut UndoManager)) {
+        for Change { patches, .. } in changes(&mut self.doc, |doc| act(doc, &mut self.undo)) {
+            let before = tidy(&self.screen);
+            for patch in &patches {
+                apply(&mut self.screen, patch);
+                // Within a list an index may have meant another element before, and a text that came and went
+                // covered a value.
+                if let Patch::Value { path, value } = patch
+                    && !patches.iter().any(|patch| matches!(patch, Patch::Text { .. }))
+                    && !path.contains("/todo/")
+                    && !path.contains("/days/")
+                {
+                    assert_ne!(
+                        before.pointer(path),
+                        value.as_ref().map(tidy).as_ref(),
+                        "{patch:?} changes nothing"
+                    );
+                }
+            }
+        }
+    }
+}
+
+impl Model for Watched {
+    type Command = Edit;
+    type View = Value;
+
+    fn new(me: u8) -> Self {
+        let mut doc = Doc::new(id(me));
+        Watched { undo: UndoManager::new(&mut doc, UndoOptions::default()), screen: doc.value(), doc }
+    }
+
+    fn command(&self, pick: &mut Pick<'_>) -> Edit {
+        let [what, kind, a, b] = [(); 4].map(|()| pick.byte());
+        // Once there is a list, several move its elements at once.
+        match (what % 8, self.screen.pointer("/todo").is_some()) {
+            (7, _) => Edit::Undo,
+            (6, _) | (5, true) => Edit::List([a % 5, b]),
+            (3 | 4, true) => Edit::Move { from: a, to: b, and_back: kind % 3 == 2 },
+            _ if kind % 6 == 5 => Edit::Put(["title", "form", "todo"][usize::from(a % 3)], i64::from(b % 4)),
+            _ => Edit::Any([kind, a, b]),
+        }
+    }
+
+    fn edit(&mut self, now: u64, command: &Edit) {
+        self.watch(|doc, undo| match *command {
+            Edit::Put(key, n) => {
+                doc.transact(now, |tx| tx.put(key, n));
+                assert_eq!(
+                    doc.get(&format!("/{key}")),
+                    Some(n.into()),
+                    "a value takes the place of anything"
+                );
+            }
+            Edit::Any([kind, a, b]) => doc.transact(now, |tx| edit(tx, kind, a, b)),
+            Edit::List([a, b]) => doc.transact(now, |tx| edit_list(&mut tx.list("todo"), a, b)),
+            Edit::Move { from, to, and_back } => doc.transact(now, |tx| {
+                let mut list = tx.list("todo");
+                let [from, to] = [from, to].map(|at| usize::from(at) % (list.len() + 1));
+                list.move_to(from, to);
+                if and_back {
+                    list.move_to(to, from);
+                }
+            }),
+            Edit::Undo => _ = undo.undo(doc, now),
+        });
+    }
+
+    fn merge(&mut self, other: &Self) {
+        self.watch(|doc, _| Model::merge(doc, &other.doc));
+    }
+
+    fn view(&self) -> Value {
+        self.doc.value()
+    }
+
+    fn invariant(&self) -> Result<(), String> {
+        let shown = self.view();
+        same!(tidy(&self.screen), tidy(&shown));
+        // Moves that lost leave placeholders, which do not count. (Of a move that came in part an element may show that
+        // holds nothing yet.)
+        let list = shown.pointer("/todo").and_then(Value::as_list).unwrap_or_default();
+        let at = |index| self.doc.get(&format!("/todo/{index}"));
+        for (index, value) in list.iter().enumerate().filter(|(_, value)| **value != Scalar::Null.into()) {
+            same!(at(index).as_ref(), Some(value));
+        }
+        same!(at(list.len()), None);
+        Ok(())
+    }
+}
+
+impl Deltas for Watched {
+    type Version = VersionVector;
+    type Delta = Delta;
+
+    fn version(&self) -> VersionVector {
+        self.doc.version()
+    }
+
+    fn delta_since(&self, since: &VersionVector) -> Delta {
+        self.doc.delta_since(since)
+    }
+
+    fn apply_delta(&mut self, delta: &Delta) {
+        self.watch(|doc, _| doc.apply_delta(delta));
+    }
+}
+
+fn edit(tx: &mut Tx<'_>, kind: u8, a: u8, b: u8) {
+    match kind % 6 {
+        0 => edit_list(&mut tx.list("todo"), a, b),
+        1 => {
+            let all = ["page-k", "page-l", "votes", "note", "days", "log", "x", "open"];
+            tx.map("form").remove(all[usize::from(b % 8)]);
+        }
+        2 => tx.remove(["form", "todo", "title"][usize::from(b % 3)]),
+        3 => edit_map(&mut tx.map("form").map(["page-k", "page-l"][usize::from(a % 2)]), a / 2, b),
+        _ => edit_map(&mut tx.map("form"), a, b),
+    }
+}
+
+fn edit_map(map: &mut MapMut<'_>, a: u8, b: u8) {
+    match a % 12 {
+        8 => map.log(["log", "days", "x"][usize::from(b % 3)]).append(i64::from(b)),
+        9 => map.max(["log", "x"][usize::from(b % 2)]).set(100 + i64::from(b / 2 % 8)),
+        10 if b.is_multiple_of(2) => {
+            map.rw_set(["log", "days"][usize::from(a / 16 % 2)]).insert(1000 + i64::from(b % 3))
+        }
+        10 => map.rw_set("log").remove(1000 + i64::from(b % 3)),
+        11 if b.is_multiple_of(2) => map.dw_flag("open").enable(),
+        11 => map.dw_flag("open").disable(),
+        0 | 1 => {
+            let mut text = map.text("note");
+            let pos = usize::from(b) % (text.len() + 1);
+            text.replace(pos..pos + usize::from(b % 3), ["", "a", "bcd", "é"][usize::from(b / 64)]);
+        }
+        2 => map.put(["x", "page-k", "days"][usize::from(b / 64 % 3)], i64::from(b % 4)),
+        3 => map.offer("choice", i64::from(b % 4)),
+        4 => map.counter("votes").add(i64::from(b % 3) - 1),
+        5 if b.is_multiple_of(2) => map.set("tags").insert(i64::from(b % 3)),
+        5 => map.set("tags").remove(i64::from(b % 3)),
+        6 if b.is_multiple_of(2) => map.flag("done").enable(),
+        6 => map.flag("done").disable(),
+        _ => edit_list(&mut map.list("days"), a.rotate_left(3), b),
+    }
+}
+
+fn edit_list(list: &mut ListMut<'_>, a: u8, b: u8) {
+    let at = usize::from(b) % (list.len() + 1);
+    match a % 10 {
+        8 => drop(list.map(at).map(|mut map| map.remove("x"))),
+        9 => drop(list.text(at).map(|mut text| text.delete(0..usize::MAX))),
+        0 => list.insert(at, i64::from(b % 4)),
+        1 => list.insert_map(at).put("x", i64::from(b % 4)),
+        2 => list.insert_text(at).insert(0, "abc"),
+        3 => {
+            list.remove(at);
+        }
+        4 => {
+            list.move_to(at, usize::from(a) % (list.len() + 1));
+        }
+        5 => drop(list.map(at).map(|mut map| map.put("x", i64::from(a % 4)))),
+        6 => drop(list.text(at).map(|mut text| text.insert(1, "x"))),
+        _ => {
+            list.put(at, i64::from(a % 4));
+        }
+    }
+}
+
+/// The place that a pointer means in what is shown, made where it is not, or where a plain value was.
+fn place<'a>(value: &'a mut Value, pointer: &str) -> &'a mut Value {
+    let nothing = || Value::Map(BTreeMap::new());
+    pointer.split('/').skip(1).fold(value, |value, key| {
+        if let Value::Scalar(_) = value {
+            *value = nothing();
+        }
+        match value {
+            Value::List(list) => &mut list[key.parse::<usize>().unwrap_or(usize::MAX)],
+            Value::Map(map) => map.entry(key.to_owned()).or_insert_with(nothing),
+            Value::Scalar(_) => unreachable!(),
+        }
+    })
+}
+
+fn apply(shown: &mut Value, patch: &Patch) {
+    let at = place(shown, patch.path());
+    match patch {
+        Patch::Text { patch, .. } => {
+            let mut text = at.as_str().unwrap_or_default().to_owned();
+            match patch {
+                TextPatch::Insert { pos, text: new } => text.insert_str(pos.utf8(), new),
+                TextPatch::Delete { pos, len } => {
+                    text.replace_range(pos.utf8()..(*pos + *len).utf8(), "");
+                }
+            }
+            *at = text.into();
+        }
+        Patch::List { index, removed, inserted, .. } => {
+            let mut list = at.as_list().unwrap_or_default().to_vec();
+            list.splice(*index..index + removed, inserted.iter().cloned());
+            *at = Value::List(list);
+        }
+        Patch::Value { value, .. } => *at = value.clone().unwrap_or(Value::Map(BTreeMap::new())),
+        other => unreachable!("no edit here leads to {other:?}"),
+    }
+}
+
+/// Without what is empty, as documents are shown; elements of lists stay.
+fn tidy(value: &Value) -> Value {
+    let is_empty = |value: &Value| match value {
+        Value::Map(map) => map.is_empty(),
+        Value::List(list) => list.is_empty(),
+        value => value.as_str() == Some(""),
+    };
+    match value {
+        Value::Map(map) => {
+            let entries = map.iter().map(|(key, value)| (key.clone(), tidy(value)));
+            Value::Map(entries.filter(|(_, value)| !is_empty(value)).collect())
+        }
+        Value::List(list) => Value::List(list.iter().map(tidy).collect()),
+        value => value.clone(),
+    }
+}
