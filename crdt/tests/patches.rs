@@ -97,6 +97,26 @@ fn an_element_is_told_as_what_it_was_made_to_hold_when_nothing_is_left_in_it() {
     assert_eq!(doc.value().to_string(), r#"{"l":["",{}]}"#);
 }
 
+/// Found by the kit: the element left the list, and nobody was told.
+#[test]
+fn an_element_that_was_moved_and_removed_is_told_to_go_with_the_last_that_it_holds() {
+    let mut a = Doc::new(id(0));
+    a.transact(0, |tx| (0..2).for_each(|n| tx.list("l").push(n)));
+    let mut b = a.fork(id(1));
+    a.transact(1, |tx| tx.list("l").remove(0));
+    b.transact(1, |tx| tx.list("l").move_to(0, 1));
+    b.transact(2, |tx| tx.list("l").map(1).unwrap().put("x", 1));
+    a.apply(&b.delta_since(a.version())).unwrap();
+    assert_eq!(a.value().to_string(), r#"{"l":[1,{"x":1}]}"#);
+
+    let (sender, changes) = mpsc::channel();
+    let _subscription = a.subscribe(move |change: &Change| sender.send(change.patches.clone()).unwrap());
+    a.transact(3, |tx| tx.list("l").map(1).unwrap().remove("x"));
+    assert_eq!(a.value().to_string(), r#"{"l":[1]}"#);
+    let goes = Patch::List { path: "/l".to_owned(), index: 1, removed: 1, inserted: Vec::new() };
+    assert_eq!(changes.try_iter().flatten().collect::<Vec<_>>(), [goes]);
+}
+
 /// What an edit had written before it panicked was there and was never told, so that whoever followed the document showed another.
 #[test]
 fn what_a_panic_leaves_is_told() {

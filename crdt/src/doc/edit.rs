@@ -142,10 +142,26 @@ impl<'a> Place<'a> {
 
     /// Runs a mutator on the node at this place; its dots become events, and its removals are recorded.
     pub(super) fn mutate(&mut self, mutate: impl FnOnce(&mut Node, &mut Cx)) {
+        self.touch_moved();
         let Doc { author, graph, tree, removals, record, .. } = &mut *self.doc;
         let record = record.as_deref_mut();
         let mut edit = Edit { author: *author, stamp: self.stamp, graph, tree, removals, record };
         edit.mutate(&self.path, mutate);
+    }
+
+    /// Records where the moved elements are that this place is within. One that was removed meanwhile is only there as long
+    /// as it holds something, so an edit within it may change its list.
+    fn touch_moved(&mut self) {
+        let Doc { record: Some(record), tree, texts, .. } = &mut *self.doc else { return };
+        let keys = self.path.keys();
+        for (depth, key) in keys.iter().enumerate() {
+            if let Some(element) = key.item_name()
+                && let Some(list) = view::node(tree, &keys[..depth]).and_then(Node::list)
+                && list.moves(element).is_some()
+            {
+                record.list(&Path::from(&keys[..depth]), tree, texts, [list.slot(element)].into_iter());
+            }
+        }
     }
 
     /// Records how to undo what is about to be done; costs nothing if nobody can undo.
@@ -164,6 +180,7 @@ impl<'a> Place<'a> {
             return;
         }
         self.undoable(|place| Inverse::restore(place.doc, &place.path));
+        self.touch_moved(); // the marks of a text may be all that such an element holds
         let path = self.path.clone();
         self.clear_texts(&path);
         let tree = self.node().and_then(Node::tree);
