@@ -117,6 +117,24 @@ fn an_element_that_was_moved_and_removed_is_told_to_go_with_the_last_that_it_hol
     assert_eq!(changes.try_iter().flatten().collect::<Vec<_>>(), [goes]);
 }
 
+/// Found by the kit: the value was told again, as if the list in front of it had only now become empty.
+#[test]
+fn nothing_is_told_when_a_write_to_a_removed_element_goes() {
+    let mut a = Doc::new(id(0));
+    a.transact(0, |tx| tx.list("l").push(0));
+    let mut b = a.fork(id(1));
+    a.transact(1, |tx| tx.put("l", 1));
+    b.transact(1, |tx| tx.list("l").put(0, 2));
+    a.apply(&b.delta_since(a.version())).unwrap();
+    assert_eq!(a.value().to_string(), r#"{"l":1}"#);
+
+    let (sender, changes) = mpsc::channel();
+    let _subscription = a.subscribe(move |change: &Change| sender.send(change.patches.clone()).unwrap());
+    b.transact(2, |tx| tx.list("l").remove(0));
+    a.apply(&b.delta_since(a.version())).unwrap();
+    assert_eq!(changes.try_iter().flatten().collect::<Vec<_>>(), []);
+}
+
 /// What an edit had written before it panicked was there and was never told, so that whoever followed the document showed another.
 #[test]
 fn what_a_panic_leaves_is_told() {

@@ -333,6 +333,9 @@ impl Record {
                         || shown.shape != key.shape && !doc.is_visible(&above.child(shown.clone()))
                 });
                 uncovered.extend(behind.map(|key| above.child(key)));
+                if key.item_name().is_some() {
+                    break; // whether its list or tree was shown is recorded with that: this may have been removed before
+                }
                 path = above;
             }
         }
