@@ -213,6 +213,8 @@ pub(crate) struct Driver {
     /// Connections on which this lane has not said anything yet.
     silent: BTreeSet<LinkId>,
     ready: BTreeSet<LinkId>,
+    /// The deltas of this burst, which the store gets at its end.
+    to_store: BTreeMap<DocId, (Kind, Vec<Arc<Delta>>)>,
     /// The room taken by messages whose content is not with the store yet.
     in_hand: Option<OwnedSemaphorePermit>,
     /// A buffer for messages to a socket, reused.
@@ -252,6 +254,7 @@ impl Driver {
             connections: BTreeMap::new(),
             silent: BTreeSet::new(),
             ready: BTreeSet::new(),
+            to_store: BTreeMap::new(),
             in_hand: None,
             scratch: Vec::new(),
             started: Instant::now(),
@@ -432,11 +435,11 @@ impl Driver {
 
     /// Carries out the node's outputs, and sends what is owed on links whose sockets have room.
     async fn carry_out(&mut self) {
-        let mut to_store = BTreeMap::new();
-        self.take_outputs(&mut to_store);
+        self.take_outputs();
         // Try each write now. If each counted as a step of this task, the runtime would put off most of them.
         tokio::task::unconstrained(async { self.transmit() }).await;
-        self.take_outputs(&mut to_store);
+        self.take_outputs();
+        let to_store = std::mem::take(&mut self.to_store);
         if let Some(store) = &self.store {
             for (doc, (kind, deltas)) in to_store {
                 for delta in self.joined(&doc, deltas) {
@@ -467,7 +470,7 @@ impl Driver {
         }
     }
 
-    fn take_outputs(&mut self, to_store: &mut BTreeMap<DocId, (Kind, Vec<Arc<Delta>>)>) {
+    fn take_outputs(&mut self) {
         while let Some(output) = self.node.poll_output() {
             match output {
                 Output::Ready { link } => {
@@ -476,7 +479,7 @@ impl Driver {
                 Output::Load { doc } => self.load(doc),
                 Output::Aside { .. } => self.carry_out_aside(),
                 Output::Store { doc, kind, delta } => {
-                    let (known, deltas) = to_store.entry(doc).or_insert((kind, Vec::new()));
+                    let (known, deltas) = self.to_store.entry(doc).or_insert((kind, Vec::new()));
                     if std::mem::replace(known, kind) != kind {
                         deltas.clear(); // the document was deleted
                     }

@@ -107,7 +107,8 @@ impl Driver {
         (written && self.is_stranded(doc, true)).then(|| PeerError::ReadOnly { writable: words(true) })
     }
 
-    pub(crate) fn standing(&self) -> Standing {
+    pub(crate) fn standing(&mut self) -> Standing {
+        self.take_outputs(); // edits are counted from these, and their authors have an answer before the burst ends
         let links: Vec<LinkId> = self.node.links().map(|(link, _, _)| link).collect();
         // Before the first comparison, missing documents are not known.
         let wanted = &self.node.config().interest;
@@ -157,9 +158,27 @@ mod tests {
     use std::time::Duration;
 
     use crdt::ReplicaId;
-    use crdt::sync::DocId;
+    use crdt::doc::AnyDoc;
+    use crdt::sync::{DocId, Interest, Kind};
 
+    use super::Driver;
     use crate::{Peer, PeerConfig};
+
+    /// An app that asked right after an edit, before the lane had ended its turn, was told one edit too few.
+    #[tokio::test]
+    async fn edits_count_at_once() {
+        let note: DocId = "notes/a".parse().unwrap();
+        let config = PeerConfig::app("ada", "ws://127.0.0.1:1", Interest::one(note.clone()));
+        let (app, id) = (Peer::start(config).await.unwrap(), note.clone());
+        let edit_and_ask = move |driver: &mut Driver, now| {
+            for n in 0..3 {
+                let put = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", n));
+                driver.node.edit(now, &id, Kind::DOC, put).unwrap();
+            }
+            driver.standing().unsynced
+        };
+        assert_eq!(app.with_doc(&note, edit_and_ask).await.unwrap(), 3);
+    }
 
     /// An edit made while the deletion arrived is lost, and its author waited for it forever.
     #[tokio::test]
