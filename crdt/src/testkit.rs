@@ -51,6 +51,9 @@
 //!
 //! One generator serves all: eight bytes are a step, every byte string is a [`Schedule`], and a seed, a fuzzer, a
 //! property test and a replay file only bring the bytes.
+//!
+//! A panic is a failure like any other. A type that ends the process, by a stack overflow or a fault in unsafe code, ends
+//! the kit with it and leaves no story: put [`Kit::check`] in a `fuzz_target!`, which keeps the schedule.
 
 mod by_ops;
 mod cli;

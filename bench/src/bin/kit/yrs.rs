@@ -110,6 +110,11 @@ impl Codec for Document {
 pub(crate) fn all() -> Vec<Subject> {
     vec![
         Subject::new("yrs", "yrs 0.28: map, array, text", Kit::<Document>::new().deltas()),
-        Subject::new("yrs-bytes", "the same, with damaged updates", Kit::<Document>::new().deltas().codec()),
+        // Known to be wrong, so that it is played only when it is named.
+        Subject::wrong(
+            "yrs-bytes",
+            "the same, with damaged updates, which may end the process",
+            Kit::<Document>::new().deltas().codec(),
+        ),
     ]
 }
