@@ -97,8 +97,10 @@ pub enum Position {
 /// | remove `x` | move `x` | the later |
 ///
 /// The tree that is shown is a pure function of where each node was put, so replicas that have seen the same
-/// show the same. Removing a node moves it to the trash, with all below it, until [`purge`](Self::purge). A move
-/// takes one event. `O(depth + log n)` for each operation, and for each node that a join puts elsewhere.
+/// show the same. Removing a node moves it to the trash, with all below it, until [`purge`](Self::purge). An edit
+/// moves no node but its own. A join may: a move that gave way counts after all if a concurrent one opens its cycle.
+/// A move takes one event, and one for each node above that had given way. `O(depth + log n)` for each operation, and
+/// for each node that a join puts elsewhere.
 ///
 /// Source: the rules are those of Kleppmann, Mulligan, Gomes, Beresford, "A highly-available move operation for
 /// replicated trees", 2021; instead of their log of all moves, undone and redone, each node remembers its last
@@ -497,7 +499,19 @@ impl<V: DotStore> Tree<V> {
         node == above || self.ancestors(node).any(|ancestor| ancestor == above)
     }
 
+    /// Puts a node somewhere. It may be on the cycle of a move that gave way, which would count then, or make this one give
+    /// way. The node of such a move is above it, and is first put where it stands; from the top, so that no event moves any.
     fn put(&mut self, node: NodeId, place: Place, cx: &mut Cx) {
+        for above in self.shape.gave_way_above(&self.nodes, node).into_iter().rev() {
+            if let Some((parent, order)) = self.shape.standing(&self.nodes, above) {
+                let before = Some(Box::new((parent, order.clone())));
+                self.write(above, Place { parent, order, before }, cx);
+            }
+        }
+        self.write(node, place, cx);
+    }
+
+    fn write(&mut self, node: NodeId, place: Place, cx: &mut Cx) {
         let put = |nodes: &mut Nodes<V>| nodes.update(node, cx, |node, cx| node.place.set(place, cx));
         self.reshape(&[node], put);
     }
@@ -539,7 +553,7 @@ impl<V: DotStore> Tree<V> {
     }
 
     #[cfg(feature = "doc")]
-    /// The siblings that are put behind a node when that is put somewhere, since there is no room before them.
+    /// The nodes that are put, by an event each, to make room for one: siblings, and those above them that had given way.
     pub(crate) fn crowd_at(
         &self,
         parent: Option<NodeId>,
@@ -547,7 +561,10 @@ impl<V: DotStore> Tree<V> {
         moving: Option<NodeId>,
     ) -> Vec<NodeId> {
         let gap = self.gap(of(parent), position, moving);
-        self.crowd(of(parent), &gap, moving)
+        let mut crowd = self.crowd(of(parent), &gap, moving);
+        let above = crowd.first().map(|first| self.shape.gave_way_above(&self.nodes, *first));
+        crowd.extend(above.into_iter().flatten());
+        crowd
     }
 
     /// A key for `position`. Siblings that leave no room there are put behind it.

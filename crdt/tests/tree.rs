@@ -105,6 +105,33 @@ proptest! {
         prop_assert_eq!(all[0].value(), all[2].value());
     }
 
+    /// Few nodes and many moves, so that cycles lie within cycles; clocks that disagree.
+    #[test]
+    fn an_edit_moves_no_other_node(steps in prop::collection::vec((0..3usize, 0..12usize, 0..6usize, 0..7usize), 0..80)) {
+        let mut all: Vec<Replica<T>> = (0..3).map(|n| Replica::new(id(n))).collect();
+        let few = all[0].update(0, |tree, cx| [(); 6].map(|()| tree.create(None, Position::Last, cx)));
+        for (time, (me, what, node, parent)) in steps.into_iter().enumerate() {
+            let (node, parent) = (few[node], few.get(parent).copied());
+            let others = |tree: &T| {
+                let lists = few.map(Some).into_iter().chain([None]).map(|parent| tree.children(parent));
+                lists.map(|list| list.filter(|n| *n != node && few.contains(n)).collect()).collect::<Vec<Vec<_>>>()
+            };
+            if what < 3 {
+                let delta = all[what].delta_since(all[me].seen().version());
+                all[me].apply(&delta);
+                continue;
+            }
+            let before = others(all[me].value());
+            all[me].update((time * (me + 1)) as u64, |tree, cx| match what {
+                3 => _ = tree.create(parent, Position::At(1), cx),
+                4 => assert!(tree.remove(node, cx) || !tree.contains(node)),
+                _ => assert!(!tree.move_to(node, parent, Position::At(what % 2), cx) || tree.parent(node) == parent),
+            });
+            prop_assert_eq!(others(all[me].value()), before);
+            check(all[me].value());
+        }
+    }
+
     /// In one replica a tree is what a plain vector of children is.
     #[test]
     fn positions_are_what_they_say(inserts in prop::collection::vec((any::<u8>(), any::<u8>()), 0..60)) {
@@ -161,10 +188,46 @@ fn the_cases_of_the_paper() {
     b.edit(40, |tree, cx| tree.move_to(z, Some(y), Position::Last, cx));
     sync(&mut a, &mut b);
     assert_eq!((a.value().parent(y), a.value().parent(z)), (Some(z), None), "the later is as if it was not");
-    // A later move out of the cycle lets the one that gave way stand.
     a.edit(50, |tree, cx| tree.move_to(y, None, Position::Last, cx));
     sync(&mut a, &mut b);
-    assert_eq!((b.value().parent(y), b.value().parent(z)), (None, Some(y)));
+    assert_eq!(
+        (b.value().parent(y), b.value().parent(z)),
+        (None, None),
+        "also when it would be no cycle now"
+    );
+}
+
+/// A replica in which `x` stands below `y`, and the move of `y` below `x` gave way; and the two.
+fn after_a_cycle() -> (Replica<T>, [NodeId; 2]) {
+    let [mut a, mut b] = [0, 1].map(|n| Replica::<T>::new(id(n)));
+    let [x, y] = a.update(0, |tree, cx| [(); 2].map(|()| tree.create(None, Position::Last, cx)));
+    sync(&mut a, &mut b);
+    a.update(10, |tree, cx| tree.move_to(x, Some(y), Position::Last, cx));
+    b.update(20, |tree, cx| tree.move_to(y, Some(x), Position::Last, cx));
+    sync(&mut a, &mut b);
+    (a, [x, y])
+}
+
+#[test]
+fn the_move_that_won_can_be_made_again() {
+    let (mut a, [x, y]) = after_a_cycle();
+    assert!(a.update(30, |tree, cx| tree.move_to(x, Some(y), Position::First, cx)));
+    assert_eq!(a.value().walk().collect::<Vec<_>>(), [(0, y), (1, x)]);
+}
+
+#[test]
+fn a_node_that_gave_way_does_not_follow_another_into_the_trash() {
+    let (mut a, [x, y]) = after_a_cycle();
+    a.update(30, |tree, cx| tree.remove(x, cx));
+    assert_eq!(nodes(a.value()), [y]);
+}
+
+#[test]
+fn a_move_elsewhere_writes_nothing_about_a_node_that_gave_way() {
+    let (mut a, _) = after_a_cycle();
+    let z = a.update(30, |tree, cx| tree.create(None, Position::Last, cx));
+    let change = a.edit(40, |tree, cx| tree.move_to(z, None, Position::First, cx));
+    assert_eq!(change.events().len(), 1);
 }
 
 #[test]

@@ -108,7 +108,8 @@ fn put<V: DotStore>(nodes: &Nodes<V>, node: NodeId) -> Option<((Hlc, Dot), &Plac
 /// Each node stands below the place it was put last. Where that closes a cycle, of the nodes in it the one that
 /// was put there last gives way: it goes back to where it was before, and if that closes a cycle again, to the
 /// root. Cycles have no node in common, and one stays until a node of its own gives way; so the order in which
-/// they are looked at does not matter, and the result follows from the places alone.
+/// they are looked at does not matter, and the result follows from the places alone. The rest of a cycle stands below
+/// the node that gave way, since that is on any later cycle of theirs, and was put after them.
 ///
 /// It is kept up to date: when some nodes were put elsewhere, only they and those that had given way can be on
 /// a new cycle, since all others stand where they stood when there was none.
@@ -386,6 +387,14 @@ impl Shape {
     /// The nodes that a cycle made give way.
     pub(super) fn gave_way(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.yielded.keys().copied()
+    }
+
+    /// Those of the nodes above one that a cycle made give way, the nearest first. `O(depth)` if any did.
+    pub(super) fn gave_way_above<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> Vec<NodeId> {
+        if self.yielded.is_empty() {
+            return Vec::new();
+        }
+        self.way_up(nodes, node).skip(1).filter(|above| self.yielded(*above) > 0).collect()
     }
 
     fn yielded(&self, node: NodeId) -> u8 {
