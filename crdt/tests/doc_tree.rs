@@ -1,7 +1,6 @@
-//! Trees in documents: moves, what nodes hold, patches, undo, history.
+//! Trees in documents: moves, what nodes hold, patches, undo, history. That trees converge and patches tell all, the kit
+//! checks as `moves`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
-
-use std::collections::BTreeMap;
 
 use crdt::doc::{Patch, TreePatch, Tx, UndoManager, UndoOptions};
 use crdt::tree::{NodeId, Position};
@@ -148,57 +147,34 @@ fn what_a_node_holds_waits_for_the_node() {
     assert_eq!(c.value(), b.value());
 }
 
-/// A tree as someone shows it who only hears of patches.
-#[derive(Default, Debug, PartialEq)]
-struct Shown {
-    children: BTreeMap<Option<NodeId>, Vec<NodeId>>,
-}
+/// `top` gave way, and the two below it have one key: to make room between them is to write about all three.
+#[test]
+fn a_node_made_in_a_crowd_below_one_that_gave_way_is_told_and_undone() {
+    let (mut a, mut b) = (doc(1), doc(2));
+    let [top, first] = ["top", "first"].map(|title| add(&mut a, 1, title, None));
+    send(&a, &mut b);
+    a.transact(2, |tx| tx.tree("outline").move_to(first, Some(top), Position::Last));
+    add(&mut b, 2, "second", Some(top));
+    b.transact(3, |tx| tx.tree("outline").move_to(top, Some(first), Position::Last));
+    send(&b, &mut a);
+    assert_eq!(
+        (outline(&a), a.conflicts().len()),
+        (["top", " first", " second"].map(String::from).into(), 1)
+    );
 
-impl Shown {
-    fn parent_of(&self, node: NodeId) -> Option<Option<NodeId>> {
-        self.children.iter().find(|(_, below)| below.contains(&node)).map(|(parent, _)| *parent)
-    }
-
-    fn apply(&mut self, patch: &TreePatch) {
-        let (node, to) = match patch {
-            TreePatch::Create { node, parent, index, .. } => {
-                assert_eq!(self.parent_of(*node), None, "it was not there");
-                (*node, Some((*parent, *index)))
-            }
-            TreePatch::Move { node, parent, index } => (*node, Some((*parent, *index))),
-            TreePatch::Remove { node } => {
-                let mut gone = vec![*node];
-                while let Some(node) = gone.pop() {
-                    gone.extend(self.children.remove(&Some(node)).into_iter().flatten());
-                }
-                (*node, None)
-            }
-            other => panic!("{other:?}"),
-        };
-        if let Some(parent) = self.parent_of(node) {
-            self.children.get_mut(&parent).unwrap().retain(|other| *other != node);
-        } else {
-            assert!(matches!(patch, TreePatch::Create { .. }), "{patch:?} of what is not there");
-        }
-        if let Some((parent, index)) = to {
-            assert!(parent.is_none_or(|parent| self.parent_of(parent).is_some()), "its parent is there");
-            self.children.entry(parent).or_default().insert(index, node);
-        }
-    }
-
-    fn walk(&self) -> Vec<(usize, NodeId)> {
-        let mut out = Vec::new();
-        let mut open: Vec<(usize, NodeId)> = Vec::new();
-        let below = |parent: Option<NodeId>, depth, open: &mut Vec<(usize, NodeId)>| {
-            open.extend(self.children.get(&parent).into_iter().flatten().rev().map(|node| (depth, *node)));
-        };
-        below(None, 0, &mut open);
-        while let Some((depth, node)) = open.pop() {
-            out.push((depth, node));
-            below(Some(node), depth + 1, &mut open);
-        }
-        out
-    }
+    let mut undo = UndoManager::new(&mut a, UndoOptions::default());
+    let heard = std::sync::Arc::new(std::sync::Mutex::new(Vec::new()));
+    let sink = heard.clone();
+    let _watch = a.subscribe(move |change| sink.lock().unwrap().extend(change.patches.clone()));
+    let made = a.transact(4, |tx| tx.tree("outline").create(Some(top), Position::After(first)));
+    let told = heard.lock().unwrap().clone();
+    let [Patch::Tree { patch: TreePatch::Create { node, index: 1, .. }, .. }] = told[..] else {
+        panic!("{told:?}")
+    };
+    assert_eq!((node, a.conflicts()), (made, Vec::new()));
+    assert!(undo.undo(&mut a, 5));
+    send(&a, &mut b);
+    assert_eq!(outline(&b), ["top", " first", " second"]);
 }
 
 fn edit(tx: &mut Tx<'_>, [kind, x, y]: [u8; 3]) {
@@ -216,63 +192,18 @@ fn edit(tx: &mut Tx<'_>, [kind, x, y]: [u8; 3]) {
         (5, Some(node)) => drop(tree.remove(node)),
         (6, Some(node)) => tree.data(node).unwrap().put("n", i64::from(y)),
         (7, Some(node)) => tree.data(node).unwrap().text("t").insert(0, "x"),
-        (_, None) if y == 0 => tx.remove("outline"),
-        (_, None) if y < 20 => tree.purge(),
         _ => {}
     }
 }
 
-/// What one transaction does.
-fn edits() -> impl Strategy<Value = Vec<[u8; 3]>> {
-    prop::collection::vec(any::<[u8; 3]>(), 1..5)
-}
-
 proptest! {
-    /// Three replicas; one is watched through patches alone. All end the same, and what is shown is what is.
-    #[test]
-    fn trees_converge_and_patches_tell_all(
-        steps in prop::collection::vec((0..3usize, 0..3usize, edits(), any::<bool>()), 0..40),
-    ) {
-        let mut docs = [doc(1), doc(2), doc(3)];
-        let heard = std::sync::Arc::new(std::sync::Mutex::new(Vec::new()));
-        let sink = heard.clone();
-        let _watch = docs[0].subscribe(move |change| sink.lock().unwrap().extend(change.patches.clone()));
-        let mut shown = Shown::default();
-        for (now, (to, from, edits, merge)) in steps.into_iter().enumerate() {
-            if merge && to != from {
-                let source = docs[from].clone();
-                send(&source, &mut docs[to]);
-            } else {
-                docs[to].transact(now as u64 / 3, |tx| edits.into_iter().for_each(|what| edit(tx, what)));
-            }
-            for patch in heard.lock().unwrap().drain(..) {
-                if let Patch::Tree { patch, .. } = patch {
-                    shown.apply(&patch);
-                }
-            }
-            let there: Vec<_> = docs[0].tree("outline").map(|tree| tree.walk().collect()).unwrap_or_default();
-            prop_assert_eq!(shown.walk(), there);
-        }
-        for (to, from) in [(0, 1), (0, 2), (1, 0), (2, 0)] {
-            let source = docs[from].clone();
-            send(&source, &mut docs[to]);
-        }
-        for other in &docs[1..] {
-            prop_assert_eq!(docs[0].save(), other.save());
-            prop_assert_eq!(docs[0].value(), other.value());
-        }
-        let again = Doc::load(&docs[0].save(), ReplicaId::from_u128(9)).unwrap();
-        prop_assert_eq!(again.save(), docs[0].save());
-    }
-
     /// Undo of everything leaves nothing, redo of everything leaves what was there.
     #[test]
     fn undo_and_redo_of_everything(steps in prop::collection::vec(any::<[u8; 3]>(), 1..12)) {
         let mut a = doc(1);
         let mut undo = UndoManager::new(&mut a, UndoOptions::default());
-        for (i, [kind, x, y]) in steps.into_iter().enumerate() {
-            // Purging cannot be undone.
-            a.transact(i as u64 * 10_000, |tx| edit(tx, [kind, x, y.max(20)]));
+        for (i, step) in steps.into_iter().enumerate() {
+            a.transact(i as u64 * 10_000, |tx| edit(tx, step));
         }
         let shape = |doc: &Doc| doc.tree("outline").map(|t| t.walk().map(|(depth, node)| (depth, t.data(node))).collect::<Vec<_>>());
         let (end, rows) = (shape(&a).unwrap_or_default(), undo.undo_steps(&mut a));

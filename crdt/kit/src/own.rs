@@ -7,6 +7,7 @@ mod damaged;
 mod forgetful_doc;
 mod forgetting;
 mod logs;
+mod moves;
 mod redone;
 mod twins;
 mod typed;
@@ -145,6 +146,11 @@ pub fn scenarios() -> Vec<Subject> {
             "watched",
             "a screen that follows a document by its patches",
             Kit::<watched::Watched>::new().deltas().steps(60),
+        ),
+        Subject::new(
+            "moves",
+            "a tree whose few nodes all move at once: cycles, patches, undo",
+            Kit::<moves::Moves>::new().deltas().codec().rollback().steps(60),
         ),
         Subject::new(
             "redone",

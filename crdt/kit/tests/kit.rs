@@ -27,6 +27,7 @@ fn own_types_hold_every_law() {
             "tree" | "map-of-trees" | "doc" | "crowd" => &[Spec],
             "automerge" => &[EqualBytes, Spec],
             "text" => &[OpIsState],
+            "moves" => &[OpIsState, Spec],
             "siblings" | "matrix" => &[DeltaIsState, OpIsState],
             "op-logs" => &[DeltaIsState, RoundTrip, EqualBytes, Spec],
             "forgetting" => &[EqualBytes],
