@@ -151,7 +151,8 @@ impl<const MIN: i64> BoundedCounter<MIN> {
         Ok(())
     }
 
-    /// The value: `MIN` and what was added less what was taken. Stops at the ends of `i64`.
+    /// The value: `MIN` and what was added less what was taken. Stops at `i64::MAX`, and at `MIN` while a change that
+    /// took is here and one that added what it took is still on its way.
     ///
     /// ```
     /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};

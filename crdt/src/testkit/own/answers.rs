@@ -95,7 +95,9 @@ pub(super) fn pn_counter(count: &PnCounter) -> bool {
 }
 
 pub(super) fn bounded_counter<const MIN: i64>(stock: &BoundedCounter<MIN>) -> bool {
-    add_up(stock, stock.by_replica(), stock.get() - MIN)
+    // A change that took may have overtaken the one that gave the rights to it.
+    let sum: i64 = stock.by_replica().map(|(_, share)| share).sum();
+    add_up(stock, stock.by_replica(), sum) && stock.get() == MIN + sum.max(0)
 }
 
 pub(super) fn lww_register(register: &LwwRegister<u8>) -> bool {
