@@ -502,18 +502,16 @@ impl<V: DotStore> Tree<V> {
     /// Puts a node somewhere. It may be on the cycle of a move that gave way, which would count then, or make this one give
     /// way. The node of such a move is above it, and is first put where it stands; from the top, so that no event moves any.
     fn put(&mut self, node: NodeId, place: Place, cx: &mut Cx) {
-        for above in self.shape.gave_way_above(&self.nodes, node).into_iter().rev() {
-            if let Some((parent, order)) = self.shape.standing(&self.nodes, above) {
-                let before = Some(Box::new((parent, order.clone())));
-                self.write(above, Place { parent, order, before }, cx);
+        let stays = |above: NodeId| {
+            let (parent, order) = self.shape.standing(&self.nodes, above)?;
+            Some((above, Place { parent, order: order.clone(), before: Some(Box::new((parent, order))) }))
+        };
+        let above: Vec<_> = self.shape.gave_way_above(&self.nodes, node).filter_map(stays).collect();
+        self.reshape(&[node], |nodes| {
+            for (node, place) in above.into_iter().rev().chain([(node, place)]) {
+                nodes.update(node, cx, |node, cx| node.place.set(place, cx));
             }
-        }
-        self.write(node, place, cx);
-    }
-
-    fn write(&mut self, node: NodeId, place: Place, cx: &mut Cx) {
-        let put = |nodes: &mut Nodes<V>| nodes.update(node, cx, |node, cx| node.place.set(place, cx));
-        self.reshape(&[node], put);
+        });
     }
 
     /// The siblings between which a node is put, with their keys.
@@ -588,7 +586,7 @@ impl<V: DotStore> Tree<V> {
         mine
     }
 
-    /// Changes where these nodes are put, and nothing else.
+    /// Changes where these nodes, and those that gave way, are put, and nothing else.
     fn reshape<R>(&mut self, touched: &[NodeId], change: impl FnOnce(&mut Nodes<V>) -> R) -> R {
         let lifted = self.shape.lift(&mut self.nodes, touched);
         let result = change(&mut self.nodes);

@@ -390,11 +390,13 @@ impl Shape {
     }
 
     /// Those of the nodes above one that a cycle made give way, the nearest first. `O(depth)` if any did.
-    pub(super) fn gave_way_above<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> Vec<NodeId> {
-        if self.yielded.is_empty() {
-            return Vec::new();
-        }
-        self.way_up(nodes, node).skip(1).filter(|above| self.yielded(*above) > 0).collect()
+    pub(super) fn gave_way_above<V: DotStore>(
+        &self,
+        nodes: &Nodes<V>,
+        node: NodeId,
+    ) -> impl Iterator<Item = NodeId> {
+        let above = self.way_up(nodes, node).skip(1).filter(|above| self.yielded(*above) > 0);
+        above.take(self.yielded.len())
     }
 
     fn yielded(&self, node: NodeId) -> u8 {
