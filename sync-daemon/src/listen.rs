@@ -60,6 +60,8 @@ use crate::share::{Pool, Share};
 use crate::status;
 use crate::tls::Identity;
 
+mod health;
+
 /// How long a client may take to send the head of a request.
 const HEAD_WITHIN: Duration = Duration::from_secs(5);
 /// The longest head of a request, in bytes: the longest access token plus what browsers add.
@@ -348,16 +350,8 @@ async fn serve(
     let all = granted.access.readable().includes_all(&Interest::everything());
     match path.as_str() {
         "/" => page(),
-        "/healthz" => text(StatusCode::OK, "ok\n"),
-        "/readyz" => match peer.store_failure().await {
-            Ok(None) => {
-                text(StatusCode::OK, &ready(&peer, all && gate.is_meant(request.headers().get(header::HOST))))
-            }
-            Ok(Some(reason)) => {
-                text(StatusCode::SERVICE_UNAVAILABLE, &format!("the store has failed: {reason}\n"))
-            }
-            Err(error) => text(StatusCode::SERVICE_UNAVAILABLE, &format!("{error}\n")),
-        },
+        "/healthz" => health::live(&peer),
+        "/readyz" => health::ready(&peer, all && gate.is_meant(request.headers().get(header::HOST))).await,
         "/metrics" | "/v1/status" if !all => {
             text(StatusCode::FORBIDDEN, "this requires an access token that may read everything\n")
         }
@@ -375,16 +369,6 @@ async fn serve(
             None => text(StatusCode::NOT_FOUND, "not found\n"),
         },
     }
-}
-
-/// The answer of `/readyz` while writes become durable; includes the number of quarantined documents, and optionally their names.
-fn ready(peer: &Peer, names: bool) -> String {
-    let what = peer.quarantined();
-    if what.is_empty() {
-        return if peer.has_store() { "ok\n" } else { "ok, in memory only\n" }.to_owned();
-    }
-    let names = if names { format!(":\n{}", what.join("\n")) } else { String::new() };
-    format!("ok, except for {} unreadable documents in quarantine{names}\n", what.len())
 }
 
 /// The value of a query parameter.

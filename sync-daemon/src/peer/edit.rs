@@ -1,0 +1,96 @@
+//! The methods of [`Peer`] that change a document.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use crdt::doc::{AnyDoc, Tx};
+use crdt::sync::{DocId, Kind};
+use crdt::{Applied, Delta, Doc, Replicated};
+use tokio::sync::oneshot;
+
+use super::{Peer, Written};
+use crate::driver::Driver;
+use crate::error::PeerError;
+use crate::machine;
+
+impl Peer {
+    /// Edits a document in one transaction. A document that this peer does not have is created. The edit is on its way to disk and
+    /// to other peers when this returns; [`wait_durable`](Self::wait_durable) tells when it is safe.
+    ///
+    /// ```
+    /// use sync_daemon::{Peer, PeerConfig};
+    ///
+    /// # tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap().block_on(async {
+    /// let peer = Peer::start(PeerConfig::new("alone, in memory")).await?;
+    /// let note = "notes/a".parse()?;
+    /// let written = peer
+    ///     .transact(&note, |tx| {
+    ///         tx.put("title", "Shopping");
+    ///         tx.text("body").insert(0, "milk");
+    ///         tx.text("body").len()
+    ///     })
+    ///     .await?;
+    /// assert_eq!(written.value, 4);
+    /// assert_eq!(peer.version(&note).await?, written.version);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// See [`PeerError`]. Nothing was written, except what `edit` wrote before it panicked.
+    pub async fn transact<R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        edit: impl FnOnce(&mut Tx<'_>) -> R + Send + 'static,
+    ) -> Result<Written<R>, PeerError> {
+        self.edit(doc, move |doc, now| doc.transact(now, edit)).await
+    }
+
+    /// As [`transact`](Self::transact), for edits that need the whole document, such as [undo](crdt::doc::UndoManager). `edit` gets
+    /// the document and the time in milliseconds, which [`Doc::transact`] takes.
+    ///
+    /// # Errors
+    /// See [`PeerError`]. Nothing was written, except what `edit` wrote before it panicked.
+    pub async fn edit<R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        edit: impl FnOnce(&mut Doc, u64) -> R + Send + 'static,
+    ) -> Result<Written<R>, PeerError> {
+        let written =
+            self.edit_any(doc, Kind::DOC, |doc, now| doc.as_doc_mut().map(|doc| edit(doc, now))).await?;
+        let value = written.value.ok_or(PeerError::OtherKind)?;
+        Ok(Written { value, version: written.version })
+    }
+
+    /// As [`edit`](Self::edit), for a document of any kind.
+    ///
+    /// # Errors
+    /// See [`PeerError`]. Nothing was written, except what `edit` wrote before it panicked.
+    pub async fn edit_any<R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        kind: Kind,
+        edit: impl FnOnce(&mut AnyDoc, u64) -> R + Send + 'static,
+    ) -> Result<Written<R>, PeerError> {
+        let (id, (answer, written)) = (doc.clone(), oneshot::channel());
+        let begin = move |driver: &mut Driver, now| {
+            let wall = machine::wall_clock_ms();
+            let edit = move |doc: &mut AnyDoc| {
+                let value = catch_unwind(AssertUnwindSafe(|| edit(doc, wall)));
+                let value = value.map_err(|_| tracing::error!("an app's edit panicked")).ok()?;
+                Some(Written { value, version: doc.version().clone() })
+            };
+            driver.edit(now, &id, kind, edit, answer)
+        };
+        self.with_doc(doc, begin).await??;
+        written.await.map_err(|_| PeerError::Stopped)?.ok_or(PeerError::Panicked)
+    }
+
+    /// Applies a delta that came some other way: from an import, or from an app that has documents of its own.
+    ///
+    /// # Errors
+    /// See [`PeerError`]; then nothing changed.
+    pub async fn apply(&self, doc: &DocId, kind: Kind, delta: Delta) -> Result<Applied, PeerError> {
+        let id = doc.clone();
+        Ok(self.with_doc(doc, move |driver, now| driver.node.apply(now, &id, kind, &delta)).await??)
+    }
+}
