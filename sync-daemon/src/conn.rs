@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use crdt::sync::LinkId;
 use futures_util::StreamExt;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf, Take};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf, Take};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_tungstenite::WebSocketStream;
@@ -27,9 +27,11 @@ use crate::lanes::{LANES, Lanes};
 use crate::share::{Pool, Share};
 
 mod frames;
+mod refusal;
 mod wire;
 
 use frames::Frames;
+pub(crate) use refusal::{Code, Refusal};
 pub(crate) use wire::{Wire, Writer};
 
 /// The longest message either side may send: the protocol's limit plus room for framing.
@@ -42,8 +44,8 @@ const DEAD_AFTER: Duration = Duration::from_secs(45);
 /// [`MESSAGE_WITHIN`].
 const MESSAGE_WITHIN: Duration = Duration::from_secs(30);
 const EACH_MEGABYTE: Duration = Duration::from_secs(4);
-/// How long a peer that broke the protocol has to receive the reason.
-pub(crate) const GOODBYE_WITHIN: Duration = Duration::from_secs(1);
+/// How long a peer has to receive a close frame.
+const GOODBYE_WITHIN: Duration = Duration::from_secs(1);
 /// How often these limits are checked.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// Bytes that may be read ahead without counting as an unfinished message.
@@ -199,14 +201,15 @@ pub(crate) async fn serve<R>(
     let mut flushing = std::pin::pin!(wire.flush(link, &lanes));
     let reason = tokio::select! {
         biased; // deterministic, so that simulations are reproducible
-        end = read(ws, link, dialed, &wire, &lanes) => match end {
-            Ok(reason) => reason,
-            Err(fault) => {
-                wire.close(CloseCode::Policy, &fault);
-                let _ = tokio::time::timeout(GOODBYE_WITHIN, &mut flushing).await;
-                fault
+        end = read(ws, link, dialed, &wire, &lanes) => {
+            if let Err(refusal) = &end {
+                wire.close(CloseCode::Policy, refusal.reason());
             }
-        },
+            if wire.is_closed() {
+                let _ = tokio::time::timeout(GOODBYE_WITHIN, &mut flushing).await;
+            }
+            end.unwrap_or_else(|refusal| refusal.to_string())
+        }
         reason = &mut flushing => reason,
         never = arrive(link, &wire, &lanes, arrival) => match never {},
     };
@@ -249,8 +252,8 @@ async fn owes(link: LinkId, lanes: &Lanes) -> bool {
     false
 }
 
-/// How a connection ended: `Ok` with the reason, or an error that is the peer's fault and that it is told.
-pub(crate) type End = Result<String, String>;
+/// How a connection ended: `Ok` with the reason, or a refusal that the peer is told.
+pub(crate) type End = Result<String, Refusal>;
 
 /// The messages from a connection, and whether the peer is alive.
 pub(crate) struct Incoming<R> {
@@ -294,9 +297,23 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
             let (settings, pipe) = (*self.ws.get_config(), self.ws.get_mut().go_on());
             self.ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings)).await; // never waits
         } else if received as u64 > 2 * frames::LONG {
-            return Err(Err("messages came before the handshake was over".to_owned()));
+            return Err(Err("messages came before the handshake was over".to_owned().into()));
         }
         Ok(())
+    }
+
+    /// Ends the connection with a close frame, unless one was sent already. Discards what still arrives for a while: otherwise
+    /// the connection would be reset, which can lose the frame and crashes programs in Node.
+    pub(crate) async fn close(mut self, code: CloseCode, reason: &str) {
+        self.wire.close(code, reason);
+        let pipe = self.ws.get_mut();
+        let goodbye = async {
+            pipe.flush().await?;
+            pipe.shutdown().await?;
+            let Some(rest) = &mut pipe.inner else { return Ok(0) };
+            tokio::io::copy(rest.get_mut(), &mut tokio::io::sink()).await
+        };
+        let _ = tokio::time::timeout(GOODBYE_WITHIN, goodbye).await;
     }
 
     /// The next message, or `None` after some seconds without one. Cancel safe.
@@ -309,7 +326,7 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
                 _ = self.look.tick() => None,
             };
             if self.wire.granted.has_expired() {
-                return Err(Err("the access token has expired or was revoked".to_owned()));
+                return Err(Err(Refusal::expired()));
             }
             // An incomplete message also shows that the peer is alive.
             let read = self.ws.get_ref().read;
@@ -332,6 +349,7 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
                 }
                 Some(None) => return Err(Ok("the peer disconnected".to_owned())),
                 Some(Some(Err(Error::ConnectionClosed))) => return Err(Ok("closed".to_owned())),
+                Some(Some(Err(Error::Capacity(error)))) => return Err(Err(Code::OverLimit.because(error))),
                 Some(Some(Err(error))) => return Err(Ok(error.to_string())),
                 Some(Some(Ok(message))) => Some(message),
             };
@@ -355,13 +373,17 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
             let within = MESSAGE_WITHIN + EACH_MEGABYTE * (part >> 20) as u32;
             let stalls = part >> 20 > 0 && self.megabyte.1.elapsed() > MESSAGE_WITHIN;
             if self.begun.is_some_and(|begun| stalls || begun.elapsed() > within) {
-                return Err(Err("a message was not completed in time".to_owned()));
+                return Err(Err("a message was not completed in time".to_owned().into()));
             }
             let Some(message) = message else { return Ok(None) };
             match message {
                 Message::Binary(bytes) => return Ok(Some(bytes)),
-                Message::Text(_) => return Err(Err("the protocol has no text messages".to_owned())),
+                Message::Text(_) => {
+                    return Err(Err(Code::Invalid.because("the protocol has no text messages")));
+                }
                 Message::Close(frame) => {
+                    // RFC 6455, section 5.5.1: a close frame is answered with one, usually with the same code.
+                    self.wire.close(frame.as_ref().map_or(CloseCode::Normal, |frame| frame.code), "");
                     return Err(Ok(frame.map_or_else(String::new, |frame| frame.reason.to_string())));
                 }
                 Message::Ping(_) | Message::Pong(_) | Message::Frame(_) => {}
@@ -395,7 +417,7 @@ where
         let (Some(lane), Some(open), Some(queue)) =
             (lanes.get(number), open.get_mut(number), queues.get_mut(number))
         else {
-            return Err("a message for no lane".to_owned());
+            return Err("a message for no lane".to_owned().into());
         };
         bytes.truncate(bytes.len() - 1);
         if !std::mem::replace(open, true) {
@@ -415,7 +437,6 @@ mod tests {
     use std::collections::BTreeMap;
     use std::task::Waker;
 
-    use tokio::io::AsyncWriteExt;
     use tokio::sync::mpsc;
     use tokio_tungstenite::tungstenite::protocol::Role;
 

@@ -4,9 +4,11 @@
 //! Changes to a document are encoded once for all clients that have it open; a slow client is owed a single difference instead.
 //! While a client does not read, nothing is read from it.
 
+pub(crate) mod admit;
 pub(crate) mod automerge_repo;
 pub(crate) mod hocuspocus;
 mod news;
+mod throttle;
 pub(crate) mod yjs;
 
 use std::time::Duration;
@@ -17,9 +19,10 @@ use tokio::io::AsyncRead;
 use tokio::sync::oneshot;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
-use crate::conn::{GOODBYE_WITHIN, Incoming, Wire};
+use crate::conn::{Code, End, Incoming, Refusal};
 use crate::driver::{Condition, Driver};
 use crate::peer::WeakPeer;
+use throttle::warn_throttled;
 
 /// The longest message: a whole document may come in one.
 pub(crate) const MAX_MESSAGE: usize = MAX_TRANSFER + (64 << 10);
@@ -27,17 +30,39 @@ pub(crate) const MAX_MESSAGE: usize = MAX_TRANSFER + (64 << 10);
 const AT_ONCE: usize = 64 << 10;
 /// How long other daemons have to provide a document before the client is told that there is none.
 const SEARCH: Duration = Duration::from_secs(2);
-const STOPS: &str = "the daemon is stopping";
+/// How long a y-websocket client waits for the refusal of its room. Versions before 3.1 ignore close codes, and reconnect
+/// without backoff whenever a connection was opened.
+const REFUSAL_DELAY: Duration = Duration::from_secs(1);
 
-/// Closes a connection with a reason. Keeps reading for a while: otherwise the connection would be reset, which crashes programs
-/// in Node.
-async fn send_away<R: AsyncRead + Unpin>(incoming: &mut Incoming<R>, wire: &Wire, why: &str) {
-    wire.close(CloseCode::Policy, why);
-    let goodbye = async {
-        let _ = wire.drain().await;
-        while incoming.next().await.is_ok() {}
-    };
-    let _ = tokio::time::timeout(GOODBYE_WITHIN, goodbye).await;
+/// Closes a connection and logs why; `client` names its library.
+async fn close<R: AsyncRead + Unpin>(incoming: Incoming<R>, client: &str, end: End) {
+    match end {
+        Ok(reason) => {
+            tracing::debug!(client, reason, "a client disconnected");
+            incoming.close(CloseCode::Normal, &reason).await;
+        }
+        Err(refusal) => {
+            log_refusal(client, &refusal);
+            incoming.close(refusal.code().into(), refusal.reason()).await;
+        }
+    }
+}
+
+/// Closes the connection of a y-websocket client that may not open its room.
+pub(crate) async fn refuse<R: AsyncRead + Unpin>(incoming: Incoming<R>, refusal: Refusal) {
+    tokio::time::sleep(REFUSAL_DELAY).await;
+    close(incoming, "y-websocket", Err(refusal)).await;
+}
+
+fn log_refusal(client: &str, refusal: &Refusal) {
+    let reason = refusal.reason();
+    match refusal.code() {
+        Code::Stopping | Code::Retry | Code::Expired => tracing::debug!(client, reason, "a client may retry"),
+        Code::Invalid | Code::OverLimit => {
+            warn_throttled!(client, reason, "refused what a client sent, as it is invalid or over a limit");
+        }
+        _ => warn_throttled!(client, reason, "refused a client access to a document"),
+    }
 }
 
 /// The presence of a client of this daemon, as others see it: its id, the clock of its last message, and that message; `None`
@@ -60,13 +85,13 @@ async fn when(
     peer: &WeakPeer,
     doc: &DocId,
     condition: impl FnOnce(&Driver, &DocId) -> Condition + Send + 'static,
-) -> Result<oneshot::Receiver<()>, String> {
-    let Some(peer) = peer.upgrade() else { return Err(STOPS.to_owned()) };
+) -> Result<oneshot::Receiver<()>, Refusal> {
+    let Some(peer) = peer.upgrade() else { return Err(Refusal::stopping()) };
     let ((answer, told), id) = (oneshot::channel(), doc.clone());
     let wait = move |driver: &mut Driver, _| {
         let condition = condition(driver, &id);
         driver.when(id, condition, answer);
     };
-    peer.with(doc, wait).await.map_err(|error| error.to_string())?;
+    peer.with(doc, wait).await?;
     Ok(told)
 }

@@ -6,7 +6,7 @@
 //! | `/sync` | a link, over WebSocket; 503 with `Retry-After` while too many clients connect |
 //! | `/automerge-repo` | the same for clients of automerge-repo, in their protocol |
 //! | `/hocuspocus` | the same for Yjs clients with the Hocuspocus provider; the documents are those of `/yjs` |
-//! | `/yjs/NAME` | the same for Yjs clients with y-websocket; the document is `yjs/NAME` |
+//! | `/yjs/NAME` | the same for Yjs clients with y-websocket; the document is `yjs/NAME`; refusals are close codes |
 //! | `/healthz` | 200 while the process runs |
 //! | `/readyz` | 200 while writes become durable, else 503; lists quarantined documents |
 //! | `/metrics` | the status as counters and gauges, for Prometheus |
@@ -34,25 +34,19 @@ use hyper::body::Incoming;
 use hyper::header::{self, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::{HttpService, service_fn};
-use hyper::upgrade::Upgraded;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
-use tokio_rustls::server::TlsStream;
-use tokio_tungstenite::WebSocketStream;
-use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
-use tokio_tungstenite::tungstenite::protocol::Role;
 
 use crate::access::{Denied, Granted, Keys, MAX_TOKEN};
-use crate::arrive::{Arrival, Arrivals, ComeAgain};
+use crate::arrive::{Arrivals, ComeAgain};
 use crate::concern::{Token, WriteConcern};
 use crate::config::PeerConfig;
-use crate::conn::{self, Pipe, Wire};
 use crate::driver::Driver;
 use crate::error::{PeerError, StartError};
-use crate::gateway::{self, automerge_repo, hocuspocus, yjs};
+use crate::gateway::{admit, automerge_repo, yjs};
 use crate::machine::{TcpListener, TcpStream};
 use crate::metrics;
 use crate::peer::Peer;
@@ -61,6 +55,9 @@ use crate::status;
 use crate::tls::Identity;
 
 mod health;
+mod upgrade;
+
+use upgrade::{Client, upgrade};
 
 /// How long a client may take to send the head of a request.
 const HEAD_WITHIN: Duration = Duration::from_secs(5);
@@ -300,14 +297,30 @@ async fn serve(
     let granted = gate.grants(&request);
     if path == "/automerge-repo" || path == "/automerge-repo/" {
         // These clients are never refused or told to retry: in Node, any other answer than a successful upgrade ends the program.
-        let client = Client::AutomergeRepo(gate.automerge_repo);
-        return upgrade(&mut request, pass, client, granted, gate.arrivals, &peer);
+        let client =
+            Client::AutomergeRepo(gate.automerge_repo, granted.as_ref().err().map(|denied| (*denied).into()));
+        return upgrade(&mut request, pass, client, granted.unwrap_or_default(), gate.arrivals, &peer);
     }
     if path == "/hocuspocus" || path == "/hocuspocus/" {
         // The client shows a token for each document.
         let granted = if gate.keys.is_some() { Granted::default() } else { Granted::everything() };
         let client = Client::Hocuspocus(gate.yjs, gate.keys);
-        return upgrade(&mut request, pass, client, Ok(granted), gate.arrivals, &peer);
+        return upgrade(&mut request, pass, client, granted, gate.arrivals, &peer);
+    }
+    let room = path.strip_prefix("/yjs/").filter(|room| !room.is_empty()).map(decode_percent);
+    if let Some(room) = &room
+        && upgrade::is_requested(request.headers())
+    {
+        // A browser does not show the status of a failed upgrade to the app, so a refusal is sent as a close frame.
+        let admitted = match granted {
+            Ok(granted) => admit::room(&peer, &granted.access, room).await.map(|doc| (doc, granted)),
+            Err(denied) => Err(denied.into()),
+        };
+        let (client, granted) = match admitted {
+            Ok((doc, granted)) => (Client::Yjs(gate.yjs, doc), granted),
+            Err(refusal) => (Client::Refused(refusal), Granted::default()),
+        };
+        return upgrade(&mut request, pass, client, granted, gate.arrivals, &peer);
     }
     let granted = match granted {
         Err(_) if matches!(&*path, "/" | "/healthz" | "/readyz") => Granted::default(),
@@ -316,20 +329,15 @@ async fn serve(
     };
     if path == "/sync" || path == "/sync/" {
         return match gate.arrivals.enter().await {
-            Ok(arrival) => {
-                upgrade(&mut request, pass, Client::Peer(arrival), Ok(granted), gate.arrivals, &peer)
-            }
+            Ok(arrival) => upgrade(&mut request, pass, Client::Peer(arrival), granted, gate.arrivals, &peer),
             Err(when) => busy(when),
         };
     }
-    if path.strip_prefix("/yjs/").is_some_and(|name| !name.is_empty()) {
+    if room.is_some() {
         return match decode_percent(&path[1..]).parse::<DocId>() {
             Ok(doc) if !carries(&peer, &granted.access, &doc) => not_carried(&peer, &granted.access),
             Ok(doc) if peer.is_deleted(&doc).await => gone(),
-            Ok(doc) => {
-                let client = Client::Yjs(gate.yjs, doc);
-                upgrade(&mut request, pass, client, Ok(granted), gate.arrivals, &peer)
-            }
+            Ok(_) => upgrade::required(),
             Err(_) => text(StatusCode::BAD_REQUEST, "not a document name\n"),
         };
     }
@@ -469,98 +477,6 @@ fn again(why: &str, seconds: u64) -> Reply {
     let mut reply = text(StatusCode::SERVICE_UNAVAILABLE, why);
     reply.headers_mut().insert(header::RETRY_AFTER, seconds.into());
     reply
-}
-
-/// The client of a WebSocket connection.
-enum Client {
-    /// A peer, and its place among the arriving connections.
-    Peer(Arrival),
-    /// An app with automerge-repo, and the rooms where it meets others.
-    AutomergeRepo(Arc<automerge_repo::Rooms>),
-    /// An app with Yjs, the rooms where it meets others, and its document.
-    Yjs(Arc<yjs::Rooms>, DocId),
-    /// The same with the Hocuspocus provider, and the keys to check its tokens with.
-    Hocuspocus(Arc<yjs::Rooms>, Option<Keys>),
-}
-
-/// The two halves of the connection, and the bytes received so far.
-fn take_apart(upgraded: Upgraded) -> Option<(conn::Reader, conn::Writer, Vec<u8>)> {
-    match upgraded.downcast::<TokioIo<TcpStream>>() {
-        Ok(parts) => {
-            let (read, write) = parts.io.into_inner().into_split();
-            Some((Box::new(read), Box::new(write), parts.read_buf.to_vec()))
-        }
-        Err(upgraded) => {
-            let parts = upgraded.downcast::<TokioIo<TlsStream<TcpStream>>>().ok()?;
-            let (read, write) = tokio::io::split(parts.io.into_inner());
-            Some((Box::new(read), Box::new(write), parts.read_buf.to_vec()))
-        }
-    }
-}
-
-/// Upgrades the connection to WebSocket and serves it.
-fn upgrade(
-    request: &mut Request<Incoming>,
-    pass: Arc<Pass>,
-    client: Client,
-    granted: Result<Granted, Denied>,
-    arrivals: Arrivals,
-    peer: &Peer,
-) -> Reply {
-    let headers = request.headers();
-    let is = |name, value: &str| {
-        let text = headers.get(name).and_then(|v: &HeaderValue| v.to_str().ok()).unwrap_or_default();
-        text.split(',').any(|part| part.trim().eq_ignore_ascii_case(value))
-    };
-    let key = headers.get(header::SEC_WEBSOCKET_KEY).map(|key| derive_accept_key(key.as_bytes()));
-    let version = is(header::SEC_WEBSOCKET_VERSION, "13");
-    let Some(accept) =
-        key.filter(|_| version && is(header::CONNECTION, "upgrade") && is(header::UPGRADE, "websocket"))
-    else {
-        return text(StatusCode::UPGRADE_REQUIRED, "this path is for WebSocket connections\n");
-    };
-    let Some(lanes) = peer.lanes() else { return text(StatusCode::SERVICE_UNAVAILABLE, "stopping\n") };
-    let peer = peer.downgrade();
-    let upgraded = hyper::upgrade::on(request);
-    tokio::spawn(async move {
-        if let Some((read, write, begun)) = upgraded.await.ok().and_then(take_apart) {
-            let denied = granted.as_ref().err().copied();
-            let wire = Wire::taken(write, granted.unwrap_or_default());
-            let pipe = Pipe::new(read, Arc::clone(&wire));
-            // Clients without a valid token take no place from others. A Hocuspocus client takes one once it has shown a token.
-            if matches!(client, Client::AutomergeRepo(_) | Client::Yjs(..)) && !wire.is_stranger() {
-                wire.arrive(&arrivals).await;
-            }
-            let settings = match client {
-                Client::Peer(_) => conn::settings(),
-                _ => conn::settings_for(gateway::MAX_MESSAGE),
-            };
-            let ws = WebSocketStream::from_partially_read(pipe, begun, Role::Server, Some(settings)).await;
-            match client {
-                Client::Peer(arrival) => conn::serve(ws, false, Some(arrival), lanes).await,
-                Client::AutomergeRepo(rooms) => {
-                    drop(lanes);
-                    automerge_repo::serve(ws, wire, peer, rooms, denied).await;
-                }
-                Client::Yjs(rooms, doc) => {
-                    drop(lanes);
-                    yjs::serve(ws, wire, peer, rooms, doc).await;
-                }
-                Client::Hocuspocus(rooms, keys) => {
-                    drop(lanes);
-                    hocuspocus::serve(ws, wire, peer, rooms, keys, arrivals).await;
-                }
-            }
-        }
-        drop(pass);
-    });
-    let reply = Response::builder()
-        .status(StatusCode::SWITCHING_PROTOCOLS)
-        .header(header::CONNECTION, "upgrade")
-        .header(header::UPGRADE, "websocket")
-        .header(header::SEC_WEBSOCKET_ACCEPT, accept)
-        .body(Full::default());
-    reply.unwrap_or_else(|_| text(StatusCode::INTERNAL_SERVER_ERROR, ""))
 }
 
 fn text(status: StatusCode, body: &str) -> Reply {

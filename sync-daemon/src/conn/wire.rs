@@ -244,7 +244,7 @@ impl Wire {
         }
     }
 
-    /// Sends a close frame after the backlog.
+    /// Sends a close frame after the backlog, unless one was sent already.
     pub(crate) fn close(&self, code: CloseCode, reason: &str) {
         // The reason in a close frame has at most 123 bytes.
         let end = (0..=reason.len().min(120)).rev().find(|end| reason.is_char_boundary(*end)).unwrap_or(0);
@@ -257,6 +257,11 @@ impl Wire {
         if let Some(flusher) = out.flusher.take() {
             flusher.wake();
         }
+    }
+
+    /// Whether a close frame was sent, or waits to be sent.
+    pub(super) fn is_closed(&self) -> bool {
+        self.out().ends
     }
 
     pub(super) fn is_dialed(&self) -> bool {

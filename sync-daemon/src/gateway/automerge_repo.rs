@@ -23,9 +23,8 @@ use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 
 use super::news::Told;
-use super::{AT_ONCE, SEARCH, STOPS, when};
-use crate::access::Denied;
-use crate::conn::{End, Incoming, Pipe, Wire};
+use super::{AT_ONCE, SEARCH, when};
+use crate::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
 use crate::driver::Driver;
 use crate::lanes::ASIDE_BYTES;
 use crate::machine;
@@ -69,7 +68,7 @@ pub(crate) async fn serve<R>(
     wire: Arc<Wire>,
     peer: WeakPeer,
     rooms: Arc<Rooms>,
-    denied: Option<Denied>,
+    refusal: Option<Refusal>,
 ) where
     R: AsyncRead + Unpin,
 {
@@ -89,16 +88,15 @@ pub(crate) async fn serve<R>(
         authors: BTreeMap::new(),
     };
     let mut incoming = Incoming::new(ws);
-    let end = match denied {
-        Some(denied) => Err(denied.to_string()),
+    let end = match refusal {
+        Some(refusal) => Err(refusal),
         None => client.talk(&mut incoming, inbox).await,
     };
     client.rooms.leave(client.open.iter(), &client.said);
-    if let Err(fault) = &end {
-        let _ = client.wire.send_whole(&repo::error(fault)).await;
-        super::send_away(&mut incoming, &client.wire, fault).await;
+    if let Err(refusal) = &end {
+        let _ = client.wire.send_whole(&repo::error(refusal.reason())).await;
     }
-    tracing::debug!(reason = end.unwrap_or_else(|fault| fault), "an automerge-repo client disconnected");
+    super::close(incoming, "automerge-repo", end).await;
 }
 
 struct Client {
@@ -163,7 +161,7 @@ impl Client {
                         let told = match news {
                             Ok(Some(news)) => session.tell(&doc, &news),
                             Ok(None) | Err(RecvError::Lagged(_)) => Err(Behind),
-                            Err(RecvError::Closed) => return Err(STOPS.to_owned()),
+                            Err(RecvError::Closed) => return Err(Refusal::stopping()),
                         };
                         self.listen(doc.clone(), more);
                         match told {
@@ -215,17 +213,17 @@ impl Client {
     }
 
     /// Checks whether a silent client may stay.
-    async fn look(&mut self) -> Result<(), String> {
+    async fn look(&mut self) -> Result<(), Refusal> {
         if !self.has_joined {
-            return Err("the client did not identify itself in time".to_owned());
+            return Err("the client did not identify itself in time".to_owned().into());
         } else if self.peer.upgrade().is_none_or(|peer| peer.is_stopped()) {
-            return Err(STOPS.to_owned());
+            return Err(Refusal::stopping());
         }
-        self.wire.drain().await
+        Ok(self.wire.drain().await?)
     }
 
     /// Handles messages that are not about the content of a document.
-    async fn take(&mut self, session: &mut Session, event: Event) -> Result<(), String> {
+    async fn take(&mut self, session: &mut Session, event: Event) -> Result<(), Refusal> {
         match event {
             Event::Joined { reply, .. } => {
                 self.has_joined = true;
@@ -261,9 +259,9 @@ impl Client {
     }
 
     /// Tells the client that a document is not here, if it waits for that.
-    async fn miss(&mut self, session: &mut Session, doc: &DocId) -> Result<(), String> {
+    async fn miss(&mut self, session: &mut Session, doc: &DocId) -> Result<(), Refusal> {
         match session.unavailable(doc) {
-            Some(message) => self.wire.send_whole(&message).await,
+            Some(message) => Ok(self.wire.send_whole(&message).await?),
             None => Ok(()),
         }
     }
@@ -281,10 +279,10 @@ impl Client {
         &mut self,
         message: Option<Vec<u8>>,
         saved: Option<oneshot::Receiver<()>>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Refusal> {
         if saved.is_none() && self.unsent.is_empty() {
             return match message {
-                Some(message) => self.wire.send_whole(&message).await,
+                Some(message) => Ok(self.wire.send_whole(&message).await?),
                 None => Ok(()),
             };
         }
@@ -306,7 +304,7 @@ impl Client {
         mut session: Session,
         due: BTreeMap<DocId, bool>,
         mut share: Option<Share>,
-    ) -> Result<Session, String> {
+    ) -> Result<Session, Refusal> {
         let mut told = Ok(());
         for (doc, long) in due {
             let talk = self.exchange(session, &doc, long).await?;
@@ -320,18 +318,18 @@ impl Client {
     }
 
     /// Exchanges messages between the client and a document. A `long` exchange does not block other documents.
-    async fn exchange(&mut self, session: Session, doc: &DocId, long: bool) -> Result<Talk, String> {
+    async fn exchange(&mut self, session: Session, doc: &DocId, long: bool) -> Result<Talk, Refusal> {
         if self.open.insert(doc.clone()) {
             let news = self.rooms.enter(&self.peer, doc, &self.said);
             self.listen(doc.clone(), news);
         }
-        let Some(peer) = self.peer.upgrade() else { return Err(STOPS.to_owned()) };
+        let Some(peer) = self.peer.upgrade() else { return Err(Refusal::stopping()) };
         let (answer, talk) = oneshot::channel();
         let (id, may_write) = (doc.clone(), self.wire.access().writes(doc));
         let talks =
             move |driver: &mut Driver, now| talk_in(driver, now, session, id, may_write, long, answer);
-        peer.with_doc(doc, talks).await.map_err(|error| error.to_string())?;
-        talk.await.map_err(|_| STOPS.to_owned())
+        peer.with_doc(doc, talks).await?;
+        talk.await.map_err(|_| Refusal::stopping())
     }
 
     /// Sends the result of an exchange.
@@ -341,15 +339,16 @@ impl Client {
         doc: DocId,
         wrote: bool,
         reply: Result<Option<Vec<u8>>, ApplyError>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Refusal> {
         let saved = if wrote { Some(when_saved(&self.peer, &doc).await?) } else { None };
         if !self.waiting.hold(session.waiting()) {
             return Err("too many changes with missing dependencies, or too long lists of what clients have"
-                .to_owned());
+                .to_owned()
+                .into());
         }
         let reply = match reply {
             Ok(reply) => reply,
-            Err(ApplyError::Engine(why)) => return Err(format!("{doc}: {why}")),
+            Err(ApplyError::Engine(why)) => return Err(format!("{doc}: {why}").into()),
             Err(error) => {
                 if error != OTHER {
                     tracing::error!(%doc, %error, "a document did not accept what an automerge-repo client sent");
@@ -360,9 +359,8 @@ impl Client {
             }
         };
         if session.asks(&doc) {
-            let Some(peer) = self.peer.upgrade() else { return Err(STOPS.to_owned()) };
-            let search = peer.with(&doc, |driver, _| driver.has_daemons()).await;
-            let search = search.map_err(|error| error.to_string())?;
+            let Some(peer) = self.peer.upgrade() else { return Err(Refusal::stopping()) };
+            let search = peer.with(&doc, |driver, _| driver.has_daemons()).await?;
             let within = if search { SEARCH } else { Duration::ZERO };
             self.wakes.push(Box::pin(async move {
                 tokio::time::sleep(within).await;
@@ -374,9 +372,9 @@ impl Client {
 }
 
 /// Lets a session process a message. A long one is decoded on another thread, since that may take seconds.
-async fn receive(wire: &Arc<Wire>, session: &mut Session, message: Bytes) -> Result<Event, String> {
+async fn receive(wire: &Arc<Wire>, session: &mut Session, message: Bytes) -> Result<Event, Refusal> {
     if message.len() < ASIDE_BYTES {
-        return session.receive(&message).map_err(|fault| fault.to_string());
+        return session.receive(&message).map_err(|fault| Code::Invalid.because(fault));
     }
     let (mut taken, wire) = (std::mem::replace(session, Session::new("")), Arc::clone(wire));
     let receive = move || {
@@ -389,13 +387,15 @@ async fn receive(wire: &Arc<Wire>, session: &mut Session, message: Bytes) -> Res
         }
         (taken, event)
     };
-    let (taken, event) = machine::beside(receive).await.ok_or("a message could not be decoded")?;
+    let (taken, event) = machine::beside(receive)
+        .await
+        .ok_or_else(|| Code::Invalid.because("a message could not be decoded"))?;
     *session = taken;
-    event.map_err(|fault| fault.to_string())
+    event.map_err(|fault| Code::Invalid.because(fault))
 }
 
 /// Notifies once everything in a document now is on disk, or never will be, since the daemon then continues in memory.
-async fn when_saved(peer: &WeakPeer, doc: &DocId) -> Result<oneshot::Receiver<()>, String> {
+async fn when_saved(peer: &WeakPeer, doc: &DocId) -> Result<oneshot::Receiver<()>, Refusal> {
     when(peer, doc, |driver, doc| {
         let (doc, version) = (doc.clone(), driver.node.version(doc).cloned().unwrap_or_default());
         Box::new(move |driver| driver.is_decided(&doc, &version))

@@ -18,12 +18,15 @@ use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 
 use super::yjs::{self, Rooms, Source, Way};
+use super::{admit, log_refusal};
 use crate::access::{Granted, Keys};
 use crate::arrive::Arrivals;
-use crate::conn::{End, Incoming, Pipe, Wire};
+use crate::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
 use crate::peer::WeakPeer;
 use crate::share::Share;
 
+/// The name of the library, for the log.
+const CLIENT: &str = "Hocuspocus";
 /// The type of an answer to a token.
 const AUTH: u8 = 2;
 const PONG: &[u8] = &[10];
@@ -43,6 +46,8 @@ const MAX_WAITING_BYTES: usize = 1 << 20;
 const UNUSED: Duration = Duration::from_secs(60);
 /// The longest name that a client may use for a document: the document's, a zero byte, and what follows it.
 const MAX_NAME: usize = 2 * DocId::MAX_BYTES;
+/// A longer name than this makes a message invalid; up to here, only the document is refused.
+const MAX_ANSWERED_NAME: usize = 64 << 10;
 /// How many documents a connection may have open.
 const MAX_OPEN: usize = 1024;
 
@@ -71,11 +76,8 @@ pub(crate) async fn serve<R>(
     };
     let end = client.talk(&mut incoming).await;
     client.open.clear(); // ends the talks
-    if let Err(fault) = &end {
-        super::send_away(&mut incoming, &client.way.wire, fault).await;
-    }
+    super::close(incoming, CLIENT, end).await;
     while client.talks.join_next().await.is_some() {}
-    tracing::debug!(reason = end.unwrap_or_else(|fault| fault), "a Hocuspocus client disconnected");
 }
 
 struct Client {
@@ -115,7 +117,7 @@ struct About {
 impl Source for About {
     async fn next(&mut self) -> Result<Option<Bytes>, End> {
         if self.granted.borrow().has_expired() {
-            return Err(Err("the access token has expired or was revoked".to_owned()));
+            return Err(Err(Refusal::expired()));
         }
         self.room = None;
         match tokio::time::timeout(LOOK_EVERY, self.messages.recv()).await {
@@ -162,7 +164,7 @@ impl Client {
                     match end {
                         // The provider then reconnects.
                         Err(why) if ends_all => return Err(why),
-                        Err(why) => self.way_to(&name).send(&says(DENIED, &why)).await?,
+                        Err(why) => self.deny(&name, &why).await?,
                         Ok(_) => {}
                     }
                 }
@@ -177,10 +179,16 @@ impl Client {
         Way { name: front.into_body(), ..self.way.clone() }
     }
 
-    async fn hear(&mut self, frame: &Bytes, share: Share) -> Result<(), String> {
-        let (name, said) = Hocuspocus::read(frame).map_err(|error| error.to_string())?;
-        if name.len() > MAX_NAME {
-            return Err("a document name that is too long".to_owned()); // each answer would repeat it
+    /// Refuses one document. The provider reports that as `authenticationFailed`, and its other documents continue.
+    async fn deny(&self, name: &[u8], refusal: &Refusal) -> Result<(), Refusal> {
+        log_refusal(CLIENT, refusal);
+        Ok(self.way_to(name).send(&says(DENIED, refusal.reason())).await?)
+    }
+
+    async fn hear(&mut self, frame: &Bytes, share: Share) -> Result<(), Refusal> {
+        let (name, said) = Hocuspocus::read(frame).map_err(|error| Code::Invalid.because(error))?;
+        if name.len() > MAX_ANSWERED_NAME {
+            return Err(Code::Invalid.because("a document name that is too long"));
         }
         match said {
             Hocuspocus::Token(token) => self.admit(name.to_vec(), token).await?,
@@ -204,17 +212,13 @@ impl Client {
     }
 
     /// Opens a document for a client that shows a token, if the token allows it.
-    async fn admit(&mut self, name: Vec<u8>, token: &[u8]) -> Result<(), String> {
+    async fn admit(&mut self, name: Vec<u8>, token: &[u8]) -> Result<(), Refusal> {
         let way = self.way_to(&name);
-        let (doc, granted) = match self.check(&name, token) {
+        let (doc, granted) = match self.check(&name, token).await {
             Ok(admitted) => admitted,
-            Err(why) => return way.send(&says(DENIED, &why)).await,
+            Err(refusal) if refusal.code() == Code::Stopping => return Err(refusal),
+            Err(refusal) => return self.deny(&name, &refusal).await,
         };
-        if let Some(peer) = self.peer.upgrade()
-            && peer.is_deleted(&doc).await
-        {
-            return way.send(&says(DENIED, "the document was deleted")).await;
-        }
         if self.way.wire.meet() {
             self.way.wire.arrive(&self.arrivals).await;
         }
@@ -241,20 +245,20 @@ impl Client {
         Ok(())
     }
 
-    fn check(&self, name: &[u8], token: &[u8]) -> Result<(DocId, Granted), String> {
-        let is_one_more = !self.open.contains_key(name);
-        // After a zero byte, clients may number several sessions on one document.
-        let name = name.split(|byte| *byte == 0).next().and_then(|name| std::str::from_utf8(name).ok());
-        let doc =
-            name.and_then(|name| format!("yjs/{name}").parse::<DocId>().ok()).ok_or("not a document name")?;
+    async fn check(&self, name: &[u8], token: &[u8]) -> Result<(DocId, Granted), Refusal> {
         let token = std::str::from_utf8(token).unwrap_or_default();
-        let granted = self.keys.as_ref().map_or_else(|| Ok(Granted::everything()), |keys| keys.check(token));
-        let granted = granted.map_err(|denied| denied.to_string())?;
-        let carried = self.peer.upgrade().is_some_and(|peer| peer.config().carries(&doc));
-        if !carried || !granted.access.reads(&doc) {
-            return Err("this daemon does not carry the document".to_owned());
-        } else if is_one_more && self.open.len() >= MAX_OPEN {
-            return Err("too many documents on one connection".to_owned());
+        let granted =
+            self.keys.as_ref().map_or_else(|| Ok(Granted::everything()), |keys| keys.check(token))?;
+        // After a zero byte, clients may number several sessions on one document.
+        let room = name.split(|byte| *byte == 0).next().and_then(|room| std::str::from_utf8(room).ok());
+        let room = room.ok_or_else(|| Code::Invalid.because("the room name is not UTF-8"))?;
+        let peer = self.peer.upgrade().ok_or_else(Refusal::stopping)?;
+        let doc = admit::room(&peer, &granted.access, room).await?;
+        if name.len() > MAX_NAME {
+            return Err(Code::Invalid.because("the session id after the room name is too long"));
+        } else if self.open.len() >= MAX_OPEN && !self.open.contains_key(name) {
+            let reason = format!("a connection can have at most {MAX_OPEN} documents open");
+            return Err(Code::OverLimit.because(reason));
         }
         Ok((doc, granted))
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Document, Kind, Lent, Millis, OpenError, Role};
+use crdt::sync::{DocId, Document, Kind, Lent, Millis, Role};
 use crdt::yjs::{Message, YjsDoc};
 use crdt::{ReplicaId, Replicated, Span, VersionVector};
 use futures_util::stream::FuturesOrdered;
@@ -23,8 +23,8 @@ use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 
 use super::news::{FOR_ALL, Told};
-use super::{AT_ONCE, SEARCH, STOPS, when};
-use crate::conn::{End, Incoming, Pipe, Wire};
+use super::{AT_ONCE, SEARCH, when};
+use crate::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
 use crate::driver::Driver;
 use crate::lanes::ASIDE_BYTES;
 use crate::peer::WeakPeer;
@@ -54,12 +54,9 @@ pub(crate) async fn serve<R>(
     R: AsyncRead + Send + Unpin,
 {
     let mut incoming = Incoming::new(ws);
-    let way = Way { wire: Arc::clone(&wire), turn: Arc::default(), name: Vec::new() };
+    let way = Way { wire, turn: Arc::default(), name: Vec::new() };
     let end = converse(&mut incoming, way, &peer, &rooms, &doc).await;
-    if let Err(fault) = &end {
-        super::send_away(&mut incoming, &wire, fault).await;
-    }
-    tracing::debug!(%doc, reason = end.unwrap_or_else(|fault| fault), "a Yjs client disconnected");
+    super::close(incoming, "y-websocket", end).await;
 }
 
 /// Exchanges messages between a client and a document until either side ends it.
@@ -248,7 +245,7 @@ impl Client<'_> {
                             if !late.is_empty()
                                 && let Err(fault) = self.way.send(&Message::Awareness(late).to_bytes()).await
                             {
-                                ended.get_or_insert(Err(fault));
+                                ended.get_or_insert(Err(fault.into()));
                             }
                         }
                         Ok(None) => self.way.drain().await?,
@@ -267,7 +264,7 @@ impl Client<'_> {
                             Err(Behind) => break,
                         },
                         Ok(None) | Err(RecvError::Lagged(_)) => break,
-                        Err(RecvError::Closed) => return Err(STOPS.to_owned()),
+                        Err(RecvError::Closed) => return Err(Refusal::stopping()),
                     },
                     () = &mut search, if session.seeks => {
                         session.sought = true;
@@ -292,7 +289,7 @@ impl Client<'_> {
 
     /// Resolves to `true` once everything in the document now is on disk, or at once without a disk; to `false` if it never will
     /// be.
-    async fn when_saved(&self) -> Result<impl Future<Output = bool> + Send + use<>, String> {
+    async fn when_saved(&self) -> Result<impl Future<Output = bool> + Send + use<>, Refusal> {
         let saved = Arc::new(AtomicBool::new(false));
         let seen = Arc::clone(&saved);
         let decided = when(self.peer, self.doc, |driver, doc| {
@@ -320,7 +317,7 @@ fn hear_all(
     source: &mut impl Source,
     seat: &mut Seat,
     heard: &mut Vec<Heard>,
-) -> Result<Option<End>, String> {
+) -> Result<Option<End>, Refusal> {
     let mut size = first.len();
     hear(first, seat, heard)?;
     while size < AT_ONCE
@@ -342,8 +339,8 @@ fn hear_all(
 }
 
 /// Processes a message: about the document, or about the client itself.
-fn hear(frame: &[u8], seat: &mut Seat, heard: &mut Vec<Heard>) -> Result<(), String> {
-    for message in Message::read(frame).map_err(|error| error.to_string())? {
+fn hear(frame: &[u8], seat: &mut Seat, heard: &mut Vec<Heard>) -> Result<(), Refusal> {
+    for message in Message::read(frame).map_err(|error| Code::Invalid.because(error))? {
         match message {
             Message::Ask(version) => heard.push(Heard::Has(version)),
             Message::Answer(update) => heard.push(Heard::Update(update.into_owned(), true)),
@@ -357,12 +354,17 @@ fn hear(frame: &[u8], seat: &mut Seat, heard: &mut Vec<Heard>) -> Result<(), Str
 }
 
 /// Exchanges messages between a client and a document. Slow work does not block other documents.
-async fn exchange(peer: &WeakPeer, doc: &DocId, session: Session, heard: Vec<Heard>) -> Result<Talk, String> {
-    let Some(peer) = peer.upgrade() else { return Err(STOPS.to_owned()) };
+async fn exchange(
+    peer: &WeakPeer,
+    doc: &DocId,
+    session: Session,
+    heard: Vec<Heard>,
+) -> Result<Talk, Refusal> {
+    let Some(peer) = peer.upgrade() else { return Err(Refusal::stopping()) };
     let ((answer, talk), id) = (oneshot::channel(), doc.clone());
     let talks = move |driver: &mut Driver, now| talk_in(driver, now, &id, session, heard, answer);
-    peer.with_doc(doc, talks).await.map_err(|error| error.to_string())??;
-    talk.await.map_err(|_| STOPS.to_owned())?
+    peer.with_doc(doc, talks).await??;
+    talk.await.map_err(|_| Refusal::stopping())?
 }
 
 /// Applies the client's messages to the document, and computes the answers.
@@ -372,8 +374,8 @@ fn talk_in(
     id: &DocId,
     mut session: Session,
     heard: Vec<Heard>,
-    answer: oneshot::Sender<Result<Talk, String>>,
-) -> Result<(), String> {
+    answer: oneshot::Sender<Result<Talk, Refusal>>,
+) -> Result<(), Refusal> {
     let size = |heard: &Heard| match heard {
         Heard::Update(update, _) if update != NOTHING => update.len(),
         _ => 0,
@@ -381,7 +383,7 @@ fn talk_in(
     let news: usize = heard.iter().map(size).sum();
     if news > 0 && session.may_write {
         // Creates the document if needed; fails if it cannot be written.
-        driver.node.edit(now, id, Kind::YJS, |_| ()).map_err(|error| error.to_string())?;
+        driver.node.edit(now, id, Kind::YJS, |_| ())?;
     }
     let is_here = driver.node.version(id).is_some();
     session.seeks = !is_here && !session.sought && may_bring(driver);
@@ -393,15 +395,14 @@ fn talk_in(
     let talk = move |lent: &mut Lent<AnyDoc>| {
         lent.edit(|doc| match (doc.kind(), doc.as_yjs_mut()) {
             (_, Some(doc)) => talk(doc, session, heard),
-            (Kind::DELETED, _) => Err(OpenError::Deleted.to_string()),
-            _ => Err("it is not a Yjs document here".to_owned()),
+            (kind, None) => Err(Refusal::not_yjs(kind)),
         })
     };
     driver.work_in(now, id, news >= ASIDE_BYTES, talk, answer);
     Ok(())
 }
 
-fn talk(doc: &mut YjsDoc, mut session: Session, heard: Vec<Heard>) -> Result<Talk, String> {
+fn talk(doc: &mut YjsDoc, mut session: Session, heard: Vec<Heard>) -> Result<Talk, Refusal> {
     let mut taken = Vec::new();
     for heard in heard {
         match heard {
@@ -418,7 +419,7 @@ fn talk(doc: &mut YjsDoc, mut session: Session, heard: Vec<Heard>) -> Result<Tal
                 } else {
                     doc.has(&update)
                 };
-                let whole = whole.map_err(|error| error.to_string())?;
+                let whole = whole.map_err(|error| Code::Invalid.because(error))?;
                 if is_answer {
                     // The answer has everything that the client had at that time, and so all its earlier updates.
                     session.asked = false;

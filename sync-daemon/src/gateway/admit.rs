@@ -1,0 +1,37 @@
+//! Whether a Yjs client may open a room, with either provider.
+
+use crdt::sync::{Access, BadDocId, DocId, Kind};
+
+use crate::conn::{Code, Refusal};
+use crate::peer::Peer;
+
+/// The prefix that turns the name of a room into the name of its document.
+const PREFIX: &str = "yjs/";
+
+/// The document of a room, if a client with this access may open it here.
+pub(crate) async fn room(peer: &Peer, access: &Access, room: &str) -> Result<DocId, Refusal> {
+    let doc: DocId = format!("{PREFIX}{room}").parse().map_err(|error| match error {
+        BadDocId::TooLong { .. } => {
+            let (bytes, most) = (room.len(), DocId::MAX_BYTES - PREFIX.len());
+            Code::Invalid.because(format_args!("the room name has {bytes} bytes; the limit is {most}"))
+        }
+        _ => Code::Invalid.because("a room name must not contain control characters"),
+    })?;
+    if !access.reads(&doc) {
+        // The name comes last, because a close frame has room for only 123 bytes.
+        let lacks_prefix = room.parse().is_ok_and(|bare| access.reads(&bare));
+        return Err(Code::Forbidden.because(if lacks_prefix {
+            format!("the access token names this room without the prefix {PREFIX}; it must allow {doc}")
+        } else {
+            format!("the access token does not allow {doc}")
+        }));
+    }
+    if !peer.config().carries(&doc) {
+        return Err(Code::NotCarried.because(format_args!("this daemon does not carry {doc}")));
+    }
+    let id = doc.clone();
+    match peer.with(&doc, move |driver, _| driver.node.kind(&id)).await? {
+        None | Some(Kind::YJS) => Ok(doc),
+        Some(kind) => Err(Refusal::not_yjs(kind)),
+    }
+}
