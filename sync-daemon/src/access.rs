@@ -12,9 +12,12 @@ use data_encoding::BASE64URL_NOPAD;
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
 use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
 use thiserror::Error;
 
 use crate::machine;
+
+mod key_file;
 
 /// The shortest key, in bytes: as long as the signature (RFC 7518, section 3.2).
 const LEAST_KEY: usize = 32;
@@ -61,6 +64,47 @@ pub struct Grant {
 /// JWT times may have fractions.
 fn seconds<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
     Ok(Option::<f64>::deserialize(from)?.map(|seconds| seconds as u64))
+}
+
+/// The claims that decide whether a token is valid here, but are not part of a [`Grant`] or are stricter than there.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Validity {
+    #[serde(deserialize_with = "present")]
+    exp: Option<Value>,
+    #[serde(deserialize_with = "present")]
+    nbf: Option<Value>,
+    #[serde(deserialize_with = "present")]
+    aud: Option<Value>,
+}
+
+/// Tells a claim that is `null` from one that is missing. JavaScript writes `NaN` as `null`.
+fn present<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(from).map(Some)
+}
+
+impl Validity {
+    fn check(&self, audience: Option<&str>) -> Result<(), Denied> {
+        if [&self.exp, &self.nbf].into_iter().flatten().any(|time| !time.is_number()) {
+            return Err(Denied::Time);
+        }
+        match (&self.aud, audience) {
+            (None, _) => Ok(()),
+            (Some(_), None) => Err(Denied::NoAudience),
+            (Some(Value::String(named)), Some(own)) if named == own => Ok(()),
+            (Some(Value::Array(named)), Some(own)) if named.iter().any(|named| named == own) => Ok(()),
+            (Some(_), Some(_)) => Err(Denied::OtherAudience),
+        }
+    }
+}
+
+/// The claims of a token that is being signed.
+#[derive(Serialize)]
+struct Claims<'a> {
+    #[serde(flatten)]
+    grant: &'a Grant,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    aud: Option<&'a str>,
 }
 
 impl Grant {
@@ -112,6 +156,9 @@ pub enum BadGrant {
 /// and all of them verify. To rotate a key, add a new one at the top and remove the old one when its tokens have expired. To
 /// revoke a key's tokens, remove it at once.
 ///
+/// Lines that start with `#` are comments. White space around a key and a byte order mark are ignored. Text that other people
+/// know, such as a public key or a certificate, is [refused](BadKeys::NotSecret).
+///
 /// ```
 /// use sync_daemon::Keys;
 /// let keys: Keys = Keys::generate()?.parse()?;
@@ -120,7 +167,10 @@ pub enum BadGrant {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug)]
-pub struct Keys(Arc<RwLock<Vec<Key>>>);
+pub struct Keys {
+    keys: Arc<RwLock<Vec<Key>>>,
+    audience: Option<Arc<str>>,
+}
 
 #[derive(Clone, Debug)]
 struct Key {
@@ -134,7 +184,9 @@ struct Key {
 #[non_exhaustive]
 pub enum BadKeys {
     /// The file has no key.
-    #[error("there is no key: write one per line, with at least 32 bytes")]
+    #[error(
+        "there is no key: write one per line, with at least 32 bytes; lines that start with # are comments"
+    )]
     None,
     /// A key is so short that it could be guessed.
     #[error("the key in line {line} is too short: it needs at least 32 bytes")]
@@ -142,24 +194,28 @@ pub enum BadKeys {
         /// The line, from 1.
         line: usize,
     },
+    /// A line is evidently not a shared secret. Anyone who knows its text could sign tokens with it.
+    #[error("line {line} is {what}, not a shared secret: anyone who knows it could sign tokens; remove it")]
+    NotSecret {
+        /// The line, from 1.
+        line: usize,
+        /// What the line looks like, such as "an SSH key".
+        what: &'static str,
+    },
 }
 
 impl FromStr for Keys {
     type Err = BadKeys;
 
     fn from_str(text: &str) -> Result<Self, BadKeys> {
-        let lines = text.lines().map(str::trim).enumerate().filter(|(_, line)| !line.is_empty());
-        let key = |(at, line): (usize, &str)| match line.len() {
-            0..LEAST_KEY => Err(BadKeys::Short { line: at + 1 }),
-            _ => {
-                let key = hmac::Key::new(hmac::HMAC_SHA256, line.as_bytes());
-                let mut id = [0; 32];
-                id.copy_from_slice(hmac::sign(&key, b"which key it is").as_ref());
-                Ok(Key { key, id })
-            }
+        let key = |secret: &str| {
+            let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
+            let mut id = [0; 32];
+            id.copy_from_slice(hmac::sign(&key, b"which key it is").as_ref());
+            Key { key, id }
         };
-        let keys = lines.map(key).collect::<Result<Vec<_>, _>>()?;
-        if keys.is_empty() { Err(BadKeys::None) } else { Ok(Keys(Arc::new(RwLock::new(keys)))) }
+        let keys = key_file::secrets(text)?.into_iter().map(key).collect();
+        Ok(Keys { keys: Arc::new(RwLock::new(keys)), audience: None })
     }
 }
 
@@ -204,6 +260,12 @@ pub(crate) enum Denied {
     Early,
     #[error("the access token has claims that are not valid")]
     Grant,
+    #[error("the access token has an exp or nbf claim that is not a number")]
+    Time,
+    #[error("the access token has an aud claim, but this daemon runs without --audience")]
+    NoAudience,
+    #[error("the access token's aud claim does not name this daemon's audience")]
+    OtherAudience,
 }
 
 /// What a connection may do, and for how long.
@@ -239,15 +301,37 @@ struct Header {
     alg: String,
     /// Extensions that a reader must understand. None is supported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    crit: Option<serde_json::Value>,
+    crit: Option<Value>,
 }
 
 impl Keys {
     fn all(&self) -> RwLockReadGuard<'_, Vec<Key>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        self.keys.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Replaces these keys, wherever they are in use. Connections whose tokens none of the new keys has signed are closed.
+    /// Sets the name by which tokens address this service in their `aud` claim (RFC 7519, section 4.1.3). A token with that
+    /// claim is accepted only if it names the audience; a token without it is accepted either way. Tokens that these keys
+    /// [sign](Self::sign) get the claim.
+    ///
+    /// ```
+    /// # use sync_daemon::{Keys, PeerConfig};
+    /// let keys: Keys = Keys::generate()?.parse()?;
+    /// let config = PeerConfig { keys: Some(keys.with_audience("sync.example")), ..PeerConfig::new("daemon") };
+    /// assert_eq!(config.keys.as_ref().and_then(Keys::audience), Some("sync.example"));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    #[must_use]
+    pub fn with_audience(self, audience: &str) -> Keys {
+        Keys { audience: Some(audience.into()), ..self }
+    }
+
+    /// The audience that was set with [`with_audience`](Self::with_audience).
+    pub fn audience(&self) -> Option<&str> {
+        self.audience.as_deref()
+    }
+
+    /// Replaces these keys, wherever they are in use. Connections whose tokens none of the new keys has signed are closed. The
+    /// audience does not change.
     ///
     /// ```
     /// # use sync_daemon::Keys;
@@ -257,7 +341,7 @@ impl Keys {
     /// ```
     pub fn replace(&self, others: &Keys) {
         let others = others.all().clone();
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = others;
+        *self.keys.write().unwrap_or_else(PoisonError::into_inner) = others;
     }
 
     /// Removes all keys, wherever they are in use: no connection is accepted until there are others.
@@ -269,7 +353,7 @@ impl Keys {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn revoke_all(&self) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).clear();
+        self.keys.write().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
     /// Generates a key, as a line for a key file.
@@ -290,7 +374,8 @@ impl Keys {
         grant.access()?;
         let header = Header { alg: SIGNED_BY.to_owned(), crit: None };
         let part = |json: Result<Vec<u8>, _>| BASE64URL_NOPAD.encode(&json.unwrap_or_default());
-        let signed = format!("{}.{}", part(serde_json::to_vec(&header)), part(serde_json::to_vec(grant)));
+        let claims = Claims { grant, aud: self.audience() };
+        let signed = format!("{}.{}", part(serde_json::to_vec(&header)), part(serde_json::to_vec(&claims)));
         let all = self.all();
         let Some(Key { key, .. }) = all.first() else { return Ok(AccessToken(signed)) };
         let signature = BASE64URL_NOPAD.encode(hmac::sign(key, signed.as_bytes()).as_ref());
@@ -310,8 +395,9 @@ impl Keys {
         if header.is_none_or(|header| header.alg != SIGNED_BY || header.crit.is_some()) {
             return Err(Denied::Unknown);
         }
-        let grant = decode(claims).and_then(|json| serde_json::from_slice::<Grant>(&json).ok());
-        let grant = grant.ok_or(Denied::Grant)?;
+        let claims = decode(claims).ok_or(Denied::Grant)?;
+        serde_json::from_slice::<Validity>(&claims).map_err(|_| Denied::Grant)?.check(self.audience())?;
+        let grant: Grant = serde_json::from_slice(&claims).map_err(|_| Denied::Grant)?;
         let access = grant.access().map_err(|_| Denied::Grant)?;
         let ms = |seconds: u64| seconds.saturating_mul(1_000);
         if grant.nbf.is_some_and(|from| ms(from) > machine::wall_clock_ms()) {
@@ -384,6 +470,37 @@ mod tests {
         for bad in ["", ".", "..", unsigned, &format!("{unsigned}."), &none, &critical, &others, &changed] {
             assert_eq!(keys.check(bad).unwrap_err(), Denied::Unknown, "{bad}");
         }
+    }
+
+    /// A backend that computed `exp` as `NaN` wrote `null`, and the token never expired.
+    #[test]
+    fn times_must_be_numbers() {
+        let keys: Keys = KEY.parse().unwrap();
+        for claim in ["exp", "nbf"] {
+            for value in ["null", "\"99999999999\"", "false", "[]", "{}"] {
+                let token = token(r#"{"alg":"HS256"}"#, &format!("{{\"{claim}\":{value}}}"));
+                assert_eq!(keys.check(&token).unwrap_err(), Denied::Time, "{claim}: {value}");
+            }
+        }
+    }
+
+    /// A token for another service that shares the key was accepted.
+    #[test]
+    fn a_token_with_an_audience_must_name_this_one() {
+        let plain: Keys = KEY.parse().unwrap();
+        let named = plain.clone().with_audience("sync");
+        named.replace(&KEY.parse().unwrap());
+        let with = |aud: &str| token(r#"{"alg":"HS256"}"#, &format!("{{\"aud\":{aud}}}"));
+        for token in [with(r#""sync""#), with(r#"["mail","sync"]"#), named.sign(&Grant::default()).unwrap().0]
+        {
+            assert!(named.check(&token).is_ok());
+            assert_eq!(plain.check(&token).unwrap_err(), Denied::NoAudience);
+        }
+        for aud in [r#""mail""#, r#""Sync""#, r#""sync2""#, r#"["mail"]"#, "[]", "null", "7", r#"[["sync"]]"#]
+        {
+            assert_eq!(named.check(&with(aud)).unwrap_err(), Denied::OtherAudience, "{aud}");
+        }
+        assert!(named.check(&plain.sign(&Grant::default()).unwrap().0).is_ok());
     }
 
     #[test]
