@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use hyper::header::{self, HeaderValue};
-use tokio::sync::broadcast;
+use tokio::sync::{broadcast, watch};
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
@@ -20,6 +20,7 @@ use crate::driver::Event;
 use crate::error::StartError;
 use crate::lanes::WeakLanes;
 use crate::machine::TcpStream;
+use crate::status::PeerStatus;
 use crate::tls;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
@@ -78,6 +79,12 @@ impl Target {
             host: format!("{name}:{port}"),
             tls: tls.then(|| ServerName::try_from(of)).transpose().map_err(|_| bad())?,
         })
+    }
+
+    /// The status of this target before the first attempt to connect. It omits the query, which may hold an access token.
+    pub(crate) fn status(&self) -> PeerStatus {
+        let url = self.url.split_once('?').map_or(self.url.as_str(), |(url, _)| url);
+        PeerStatus { url: url.to_owned(), connected: false, error: None }
     }
 }
 
@@ -143,24 +150,33 @@ impl Dialer {
     }
 }
 
-/// Keeps a link to a peer until this one is stopped.
+/// Keeps a link to a peer until this one is stopped, and keeps its `status` up to date.
 pub(crate) async fn keep(
     target: Target,
     dialer: Dialer,
     longest: Duration,
     lanes: WeakLanes,
     events: broadcast::Sender<Event>,
+    status: watch::Sender<PeerStatus>,
 ) {
+    let report = |error: Option<String>| {
+        status.send_replace(PeerStatus { connected: error.is_none(), error, ..target.status() });
+    };
     let (mut pause, mut said) = (FIRST_PAUSE, String::new());
     loop {
         // Held only while connected, so that dialing does not keep a stopped peer alive.
         let Some(lanes) = lanes.upgrade().filter(|lanes| !lanes.is_stopped()) else { return };
         let started = Instant::now();
         match tokio::time::timeout(CONNECT_WITHIN, dialer.connect(&target)).await {
-            Ok(Ok(ws)) => conn::serve(ws, true, None, lanes).await,
+            Ok(Ok(ws)) => {
+                report(None);
+                conn::serve(ws, true, None, lanes).await;
+                report(Some("the connection was closed".to_owned()));
+            }
             Ok(Err(error)) => {
                 drop(lanes);
                 tracing::debug!(peer = %target.url, %error, "cannot connect");
+                report(Some(turned_away(&error).unwrap_or_else(|| error.to_string())));
                 if let Some(told) = come_again(&error) {
                     tokio::time::sleep(told.min(longest)).await;
                     continue;
@@ -176,6 +192,7 @@ pub(crate) async fn keep(
             Err(_) => {
                 drop(lanes);
                 tracing::debug!(peer = %target.url, "cannot connect in time");
+                report(Some(format!("no answer within {CONNECT_WITHIN:?}")));
             }
         }
         if started.elapsed() > STABLE_AFTER {

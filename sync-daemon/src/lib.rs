@@ -59,6 +59,7 @@ mod share;
 pub mod simulation;
 mod status;
 mod store;
+mod supervisor;
 mod tls;
 
 pub use access::{AccessToken, BadGrant, BadKeys, Grant, Keys};
@@ -73,6 +74,6 @@ pub use lanes::lane;
 pub use machine::free_address;
 pub use machine::wall_clock_ms;
 pub use peer::{Peer, Written};
-pub use status::{DocStatus, LinkStatus, Phase, Progress, Status};
+pub use status::{DocStatus, LinkStatus, PeerStatus, Phase, Progress, Status};
 pub use store::Compaction;
 pub use tls::Certificate;

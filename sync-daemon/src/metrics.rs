@@ -13,9 +13,16 @@ type Read = fn(&Traffic) -> u64;
 pub(crate) fn of(status: &Status) -> String {
     let mut text = String::new();
     let failed = u64::from(status.store.starts_with("failed"));
+    let disconnected = status.peers.iter().filter(|peer| !peer.connected).count();
     for (name, help, value) in [
         ("uptime_seconds", "Seconds since the daemon started.", status.uptime_ms / 1000),
         ("store_failed", "1 if the store has failed and saves nothing any more.", failed),
+        (
+            "task_failed",
+            "1 if a task or thread has died and the daemon needs a restart.",
+            status.failure.is_some().into(),
+        ),
+        ("peers_disconnected", "Configured peers without a connection.", disconnected as u64),
         ("documents", "Documents that this daemon has.", status.documents as u64),
         ("documents_in_memory", "Documents in memory.", status.in_memory as u64),
         ("documents_memory_bytes", "Approximate memory of these documents.", status.memory_bytes as u64),

@@ -18,8 +18,9 @@ use crate::error::{PeerError, StartError};
 use crate::lanes::{self, LANES, Lanes};
 use crate::listen::{self, Gate};
 use crate::machine::{self, TcpListener};
-use crate::status::{self, Progress, Status};
+use crate::status::{self, PeerStatus, Progress, Status};
 use crate::store::{Opened, Shared, Store};
+use crate::supervisor::Supervisor;
 
 mod edit;
 mod park;
@@ -39,6 +40,9 @@ struct Inner {
     address: Option<SocketAddr>,
     cluster_size: Option<usize>,
     dialer: Dialer,
+    /// The state of the connection to each configured peer.
+    peers: Vec<watch::Receiver<PeerStatus>>,
+    supervisor: Supervisor,
     lanes: Lanes,
     /// The state of the store, which can be read without waiting for a lane.
     store: Option<Arc<Shared>>,
@@ -129,13 +133,14 @@ impl Peer {
             None => Default::default(),
         };
         let events = broadcast::channel(EVENTS).0;
+        let supervisor = Supervisor::default();
         let mut drivers = JoinSet::new();
         let lanes = nodes.into_iter().zip(inputs).zip(&senders).zip(outboxes).enumerate();
         for (number, (((node, inputs), commands), outbox)) in lanes {
             let (store, events) = (store.clone(), events.clone());
             let commands = commands.downgrade();
             let driver = Driver::new(number, node, store, targets.len(), commands, events, outbox);
-            drivers.spawn(driver.run(inputs));
+            drivers.spawn(supervisor.watch(format!("lane {number}"), driver.run(inputs)));
         }
         let store = store.map(|store| store.shared);
         let (still, running) = watch::channel(());
@@ -147,17 +152,34 @@ impl Peer {
             drop(still);
         });
         let lanes = Lanes::new(senders);
+        let mut peers = Vec::new();
         for target in targets {
             let (dialer, lanes, events) = (dialer.clone(), lanes.downgrade(), events.clone());
-            tokio::spawn(dial::keep(target, dialer, config.dial_backoff_max, lanes, events));
+            let (report, status) = watch::channel(target.status());
+            peers.push(status);
+            let name = format!("the dialer of peer {}", peers.len());
+            let task = dial::keep(target, dialer, config.dial_backoff_max, lanes, events, report);
+            tokio::spawn(supervisor.watch(name, task));
         }
         let listening = Mutex::new(None);
         let cluster_size = config.cluster_size;
-        let inner =
-            Inner { config: common, address, cluster_size, dialer, lanes, store, running, events, listening };
+        let inner = Inner {
+            config: common,
+            address,
+            cluster_size,
+            dialer,
+            peers,
+            supervisor,
+            lanes,
+            store,
+            running,
+            events,
+            listening,
+        };
         let peer = Peer(Arc::new(inner));
         if let Some(listener) = listener {
-            let task = tokio::spawn(listen::accept(listener, gate, peer.downgrade()));
+            let task = listen::accept(listener, gate, peer.downgrade());
+            let task = tokio::spawn(peer.supervisor().watch("the accept loop".to_owned(), task));
             *peer.listening() = Some(task);
         }
         Ok(peer)
@@ -189,6 +211,10 @@ impl Peer {
 
     pub(crate) fn downgrade(&self) -> WeakPeer {
         WeakPeer(Arc::downgrade(&self.0))
+    }
+
+    pub(crate) fn supervisor(&self) -> &Supervisor {
+        &self.0.supervisor
     }
 
     pub(crate) fn is_stopped(&self) -> bool {
@@ -457,6 +483,8 @@ impl Peer {
         Ok(Status {
             cluster_size: self.0.cluster_size,
             store: failed.unwrap_or_else(|| fine.to_owned()),
+            failure: self.supervisor().death().map(ToString::to_string),
+            peers: self.0.peers.iter().map(|peer| peer.borrow().clone()).collect(),
             quarantined: self.quarantined(),
             compaction: store.map(Shared::compaction).unwrap_or_default(),
             ..whole
@@ -466,6 +494,7 @@ impl Peer {
     /// Stops the peer: it accepts no more connections, saves all writes, and closes its links. When this returns, its address and
     /// data directory can be used again.
     pub async fn shutdown(&self) {
+        self.supervisor().stopping();
         let listening = self.listening().take();
         if let Some(task) = listening {
             task.abort();
@@ -481,6 +510,7 @@ impl Peer {
 
 impl Drop for Inner {
     fn drop(&mut self) {
+        self.supervisor.stopping();
         if let Some(task) = self.listening.get_mut().unwrap_or_else(PoisonError::into_inner).take() {
             task.abort();
         }

@@ -31,6 +31,9 @@ pub struct Status {
     pub uptime_ms: u64,
     /// `ok`, `memory`, or `failed: …`; a store that has failed saves nothing any more.
     pub store: String,
+    /// Which task or thread of the peer has died, and why. A peer in this state needs a restart.
+    #[serde(default)]
+    pub failure: Option<String>,
     /// Documents that could not be read from the store, and why. Their data is not changed.
     pub quarantined: Vec<String>,
     /// Edits that are held back because their timestamps are too far ahead of this machine's clock: the document, the author, and
@@ -46,6 +49,9 @@ pub struct Status {
     /// It also carries these documents.
     #[serde(default)]
     pub names: Vec<String>,
+    /// The peers that it is configured to connect to.
+    #[serde(default)]
+    pub peers: Vec<PeerStatus>,
     /// Its links.
     pub links: Vec<LinkStatus>,
     /// How many documents it has.
@@ -161,6 +167,25 @@ pub(crate) fn progress(lanes: &[Standing]) -> Progress {
         (true, true) => Phase::Syncing,
     };
     Progress { phase, unsynced, stranded, undurable }
+}
+
+/// One of the [peers to stay connected to](crate::PeerConfig::peers).
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PeerStatus {
+    /// Its address, without any query.
+    pub url: String,
+    /// Whether a connection to it is open.
+    pub connected: bool,
+    /// Why the last attempt to connect failed, or that the last connection ended.
+    pub error: Option<String>,
+}
+
+impl std::fmt::Display for PeerStatus {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} to {}", if self.connected { "connected" } else { "not connected" }, self.url)?;
+        self.error.as_ref().map_or(Ok(()), |error| write!(f, ": {error}"))
+    }
 }
 
 /// A link.
@@ -302,6 +327,8 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         uptime_ms: 0,
         store: String::new(),
+        failure: None,
+        peers: Vec::new(),
         quarantined: Vec::new(),
         early: Vec::new(),
         cluster_size: None,
