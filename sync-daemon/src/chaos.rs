@@ -14,6 +14,8 @@ use clap::{Args, ValueEnum};
 use serde::Serialize;
 use tokio::process::{Child, Command};
 
+use crate::output::{self, WriteError, errln, outln};
+
 #[derive(Debug, Args)]
 #[command(
     after_help = "Attacks that lack a tool or a permission are skipped, with a message: sigkill, eio and enospc need strace; \
@@ -131,35 +133,38 @@ pub(crate) async fn run(args: ChaosArgs) -> anyhow::Result<u8> {
         };
         let row = Row { attack, seconds: started.elapsed().as_secs_f64(), tally: tally.concluded() };
         if !args.json {
-            say(&row);
+            say(&row)?;
         }
         rows.push(row);
     }
     if args.json {
-        println!("{}", serde_json::to_string_pretty(&rows)?);
+        output::json(&rows)?;
     }
     let good = rows.iter().all(|row| row.tally.failures.is_empty());
     Ok(if good { crate::cli::DONE } else { crate::cli::FAILED })
 }
 
-fn say(row: &Row) {
+fn say(row: &Row) -> Result<(), WriteError> {
     let name = row.attack.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
     let Tally { skipped, points, hit, durable, failures } = &row.tally;
     if let Some(why) = skipped {
-        println!("{name:12} skipped: {why}");
-        return;
+        outln!("{name:12} skipped: {why}")?;
+        return Ok(());
     }
-    println!(
+    outln!(
         "{name:12} {points:>5} points, {hit:>5} hit, {durable:>7} edits reported durable, {} failures, {:.1} s",
         failures.len(),
         row.seconds
-    );
-    failures.iter().take(20).for_each(|failure| println!("    {failure}"));
+    )?;
+    for failure in failures.iter().take(20) {
+        outln!("    {failure}")?;
+    }
+    Ok(())
 }
 
 fn progress(args: &ChaosArgs, what: &str) {
     if !args.quiet {
-        eprintln!("{what}");
+        errln!("{what}");
     }
 }
 

@@ -1,9 +1,11 @@
 //! The commands, and which module runs each.
 
 mod access;
+mod convergence;
 mod daemon;
 mod edit;
 mod inspect;
+mod log;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,16 +14,22 @@ use anyhow::bail;
 use clap::{Args as ClapArgs, Parser, Subcommand};
 use sync_daemon::{AccessToken, Credentials};
 
+use crate::output::{self, WriteError};
+
 /// Done.
 pub(crate) const DONE: u8 = 0;
 /// The command failed, and an error says why.
 pub(crate) const FAILED: u8 = 1;
-/// Peers do not agree.
+/// The command line is wrong.
+const USAGE: u8 = 2;
+/// Peers do not agree, or not all of them could be compared.
 pub(crate) const NOT_CONVERGED: u8 = 3;
 /// The daemon cannot be reached.
 pub(crate) const UNREACHABLE: u8 = 4;
 /// The daemon does not have the requested write yet.
 const NOT_YET: u8 = 5;
+/// The reader of the output has gone away. Shells report the same code for SIGPIPE.
+const CLOSED_PIPE: u8 = 141;
 
 /// Syncs documents between peers in any topology, and stores them
 #[derive(Debug, Parser)]
@@ -119,6 +127,15 @@ impl To {
         To { credentials, ..self.clone() }
     }
 
+    /// The same options for the daemon at another address.
+    fn at(&self, address: &str) -> To {
+        To { address: address.to_owned(), ..self.clone() }
+    }
+
+    fn has_token(&self) -> bool {
+        self.credentials.access_token.is_some()
+    }
+
     fn within(&self) -> Duration {
         Duration::try_from_secs_f64(self.timeout).unwrap_or(Duration::from_secs(10))
     }
@@ -141,16 +158,12 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 }
 
 /// The daemon cannot be reached, which has its own exit code.
-#[derive(Debug)]
-struct Unreachable(String);
-
-impl std::fmt::Display for Unreachable {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.0)
-    }
+#[derive(Debug, thiserror::Error)]
+#[error("cannot reach the daemon at {host}")]
+struct Unreachable {
+    host: String,
+    source: Option<anyhow::Error>,
 }
-
-impl std::error::Error for Unreachable {}
 
 /// Runs a command and returns its exit code.
 pub(crate) async fn run(args: Args) -> u8 {
@@ -170,13 +183,30 @@ pub(crate) async fn run(args: Args) -> u8 {
         Command::Edit(args) => edit::edit(args).await,
         Command::Delete(args) => inspect::delete(args).await,
     };
-    match result {
-        Ok(code) => code,
-        Err(error) => {
-            eprintln!("error: {error:#}");
-            if error.is::<Unreachable>() { UNREACHABLE } else { FAILED }
-        }
+    result.unwrap_or_else(|error| report(&error))
+}
+
+/// Prints an error and returns the exit code for it.
+fn report(error: &anyhow::Error) -> u8 {
+    if error.downcast_ref().is_some_and(WriteError::is_closed_pipe) {
+        return CLOSED_PIPE;
     }
+    output::diagnostic(&format!("error: {error:#}"));
+    if error.is::<Unreachable>() { UNREACHABLE } else { FAILED }
+}
+
+/// Prints the help, the version or a usage error, and returns the exit code.
+pub(crate) fn print_usage(usage: &clap::Error) -> u8 {
+    if !usage.use_stderr() {
+        return usage.print().map_or_else(|error| report(&WriteError::from(error).into()), |()| DONE);
+    }
+    // The error may quote an argument, whose escape sequences could not be told from the colours.
+    if std::env::args_os().any(|arg| arg.to_string_lossy().contains(output::is_control)) {
+        output::diagnostic(usage.render().to_string().trim_end());
+    } else {
+        let _ = usage.print();
+    }
+    USAGE
 }
 
 /// Does work that starts daemons. Dropping it ends them, and removes their data.

@@ -152,9 +152,9 @@ pub(crate) async fn run(args: DemoArgs) -> anyhow::Result<u8> {
         std::fs::write(path, html).with_context(|| format!("cannot write {}", path.display()))?;
     }
     if args.json {
-        println!("{}", serde_json::to_string_pretty(&summary)?);
+        crate::output::json(&summary)?;
     } else {
-        summary.print();
+        summary.print()?;
     }
     Ok(if summary.converged { crate::cli::DONE } else { crate::cli::NOT_CONVERGED })
 }

@@ -1,9 +1,12 @@
 //! The command line of `sync-daemon`.
+// These macros panic when a write fails, and escape nothing. Commands print through `output`.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod chaos;
 mod cli;
 mod cluster;
 mod demo;
+mod output;
 mod soak;
 
 use std::process::ExitCode;
@@ -15,28 +18,15 @@ use mimalloc::MiMalloc;
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
-/// The exit code that shells expect when the reader of a pipe is gone.
-const NOBODY_READS: i32 = 141;
-
-/// Exits when the reader of the output is gone, as with `| head`: `println!` panics then.
-fn end_with_the_reader() {
-    let tell = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
-        let said = panic.payload().downcast_ref::<String>();
-        if said.is_some_and(|said| said.starts_with("failed printing to stdout")) {
-            std::process::exit(NOBODY_READS);
-        }
-        tell(panic);
-    }));
-}
-
 fn main() -> ExitCode {
-    end_with_the_reader();
-    let args = cli::Args::parse();
+    let args = match cli::Args::try_parse() {
+        Ok(args) => args,
+        Err(usage) => return ExitCode::from(cli::print_usage(&usage)),
+    };
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            eprintln!("error: cannot start: {error}");
+            output::errln!("error: cannot start: {error}");
             return ExitCode::from(cli::FAILED);
         }
     };

@@ -105,7 +105,7 @@ pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<u8> {
         }
         if !args.quiet && told.elapsed() >= Duration::from_secs(5) {
             told = Instant::now();
-            eprintln!("{}", report::progress(started.elapsed(), &ledger, &faults, &samples));
+            crate::output::errln!("{}", report::progress(started.elapsed(), &ledger, &faults, &samples));
         }
     }
     faults.end(&mut cluster).await?;

@@ -67,7 +67,7 @@ impl Drop for Disk<'_> {
     fn drop(&mut self) {
         let unmounted = std::process::Command::new("umount").arg("-l").arg(self.0).status();
         if !unmounted.is_ok_and(|status| status.success()) {
-            eprintln!("cannot unmount {}", self.0.display());
+            crate::output::errln!("cannot unmount {}", self.0.display());
         }
     }
 }

@@ -1,12 +1,15 @@
 //! `access-token`: creates keys, and tokens signed with them.
 
-use std::io::Write;
+use std::convert::Infallible;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Args;
 use sync_daemon::{BadKeys, Grant, Keys, wall_clock_ms};
+
+use crate::output::{errln, outln};
 
 /// How often to check whether the key file has changed.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -37,6 +40,9 @@ pub(crate) struct TokenArgs {
     /// Name of the token's holder, for people to read
     #[arg(long = "sub", value_name = "NAME")]
     sub: Option<String>,
+    /// Make the token valid only at daemons that run with this --audience
+    #[arg(long, value_name = "NAME", env = "SYNC_AUDIENCE")]
+    audience: Option<String>,
 }
 
 pub(crate) fn token(args: TokenArgs) -> anyhow::Result<u8> {
@@ -51,26 +57,49 @@ pub(crate) fn token(args: TokenArgs) -> anyhow::Result<u8> {
     grant.exp = args.lasts.map(|lasts| wall_clock_ms() / 1_000 + lasts.as_secs());
     if !args.keys.exists() {
         make(&args.keys).with_context(|| format!("cannot create the key file {}", args.keys.display()))?;
-        eprintln!("created {} with a new key; run daemons with --keys {0}", args.keys.display());
+        errln!("created {} with a new key; run daemons with --keys {0}", args.keys.display());
     }
-    println!("{}", read(&args.keys)?.sign(&grant)?);
+    outln!("{}", with_audience(read(&args.keys)?, args.audience.as_deref()).sign(&grant)?)?;
     Ok(super::DONE)
+}
+
+/// Gives keys an audience, unless it is missing or empty, as an unset variable in a template is.
+pub(super) fn with_audience(keys: Keys, audience: Option<&str>) -> Keys {
+    match audience.map(str::trim) {
+        None | Some("") => keys,
+        Some(audience) => keys.with_audience(audience),
+    }
+}
+
+/// Reads a file in UTF-8, or in UTF-16 with a byte order mark, which Windows PowerShell writes.
+fn read_text(path: &Path) -> io::Result<String> {
+    let bytes = std::fs::read(path)?;
+    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| match bytes.as_chunks() {
+        (pairs, []) => char::decode_utf16(pairs.iter().copied().map(unit)).map(Result::ok).collect(),
+        _ => None,
+    };
+    let text: Option<String> = match bytes.as_slice() {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        _ => String::from_utf8(bytes).ok(),
+    };
+    let not_text = || io::Error::new(io::ErrorKind::InvalidData, "it is not text in UTF-8");
+    text.filter(|text| !text.contains('\0')).ok_or_else(not_text)
 }
 
 /// Reads a key file.
 pub(super) fn read(path: &Path) -> anyhow::Result<Keys> {
-    let text = std::fs::read_to_string(path);
-    let text = text.with_context(|| format!("cannot read the key file {}", path.display()))?;
+    let text = read_text(path).with_context(|| format!("cannot read the key file {}", path.display()))?;
     text.parse().with_context(|| format!("in the key file {}", path.display()))
 }
 
 /// Re-reads a key file whenever it changes.
-pub(super) async fn follow(path: PathBuf, keys: Keys) {
+pub(super) async fn follow(path: PathBuf, keys: Keys) -> Infallible {
     let changed = || Some(std::fs::metadata(&path).and_then(|about| about.modified()).ok());
     // Whether the file exists and has keys in it.
-    let has_keys = || match std::fs::read_to_string(&path) {
+    let has_keys = || match read_text(&path) {
         Ok(text) => !matches!(text.parse::<Keys>(), Err(BadKeys::None)),
-        Err(error) => error.kind() != std::io::ErrorKind::NotFound,
+        Err(error) => error.kind() != io::ErrorKind::NotFound,
     };
     // The file may have changed since it was first read.
     let (mut last, mut had_keys) = (None, true);
@@ -96,7 +125,10 @@ pub(super) async fn follow(path: PathBuf, keys: Keys) {
                 }
                 Err(error) => {
                     had_keys = has_keys();
-                    tracing::warn!(%error, "the changed keys cannot be used: the old ones stay in use");
+                    tracing::warn!(
+                        error = format!("{error:#}"),
+                        "the changed keys cannot be used: the old ones stay in use"
+                    );
                 }
             }
         }
@@ -104,7 +136,7 @@ pub(super) async fn follow(path: PathBuf, keys: Keys) {
 }
 
 /// Creates a file with a new key, readable only by its owner.
-fn make(path: &Path) -> std::io::Result<()> {
+fn make(path: &Path) -> io::Result<()> {
     let mut options = std::fs::OpenOptions::new();
     options.write(true).create_new(true);
     #[cfg(unix)]

@@ -5,12 +5,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use clap::{Args, ValueEnum};
+use clap::Args;
 use crdt::sync::{DocId, Fleet, Interest};
 use serde::Deserialize;
-use sync_daemon::{Certificate, Peer, PeerConfig};
+use sync_daemon::{Certificate, Keys, Peer, PeerConfig};
 
-use super::{CredentialArgs, access, stopped};
+use super::log::{Log, LogFormat};
+use super::{CredentialArgs, DONE, FAILED, access, stopped};
+use crate::output::{self, WriteError, outln};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
@@ -55,6 +57,10 @@ pub(crate) struct RunArgs {
     /// removing a key revokes its tokens
     #[arg(long, value_name = "FILE", env = "SYNC_KEYS")]
     keys: Option<PathBuf>,
+    /// The name of this service in the `aud` claim of access tokens. A token with that claim is accepted only if it names
+    /// this audience
+    #[arg(long, value_name = "NAME", env = "SYNC_AUDIENCE")]
+    audience: Option<String>,
     /// Accept only TLS, with the certificate chain in this PEM file; re-read when it changes
     #[arg(long, value_name = "FILE", env = "SYNC_TLS_CERT", requires = "tls_key")]
     tls_cert: Option<PathBuf>,
@@ -102,12 +108,6 @@ pub(crate) struct RunArgs {
     print_config: bool,
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
-enum LogFormat {
-    Text,
-    Json,
-}
-
 /// The configuration file.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
@@ -129,6 +129,7 @@ struct File {
     hosts: Vec<String>,
     fleet_secret: Option<String>,
     keys: Option<PathBuf>,
+    audience: Option<String>,
     tls_cert: Option<PathBuf>,
     tls_key: Option<PathBuf>,
     access_token: Option<String>,
@@ -186,6 +187,10 @@ fn effective(args: &RunArgs) -> anyhow::Result<(PeerConfig, Option<PathBuf>)> {
         _ => bail!("TLS needs both tls-cert and tls-key"),
     };
     let keys = args.keys.clone().or(file.keys);
+    let audience = args.audience.clone().or(file.audience).filter(|audience| !audience.is_empty());
+    if audience.is_some() && keys.is_none() {
+        bail!("--audience needs --keys: without keys, the daemon checks no access tokens");
+    }
     let credentials = CredentialArgs {
         access_token: args.credentials.access_token.clone().or(file.access_token),
         ca: args.credentials.ca.clone().or(file.ca),
@@ -201,7 +206,11 @@ fn effective(args: &RunArgs) -> anyhow::Result<(PeerConfig, Option<PathBuf>)> {
         listen: Some(args.listen.or(file.listen).unwrap_or(SocketAddr::from(([127, 0, 0, 1], 7420)))),
         insecure: args.insecure || file.insecure.unwrap_or(false),
         interest: if only.is_empty() { usual.interest } else { Interest { prefixes: only, names: vec![] } },
-        keys: keys.as_deref().map(access::read).transpose()?,
+        keys: keys
+            .as_deref()
+            .map(access::read)
+            .transpose()?
+            .map(|keys| access::with_audience(keys, audience.as_deref())),
         tls,
         credentials: credentials.into(),
         peers: either(args.peers.clone(), file.peers),
@@ -217,62 +226,37 @@ fn effective(args: &RunArgs) -> anyhow::Result<(PeerConfig, Option<PathBuf>)> {
 
 pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
     let (config, keys_file) = effective(&args)?;
-    let data_dir = config.data_dir.clone();
     if args.print_config {
-        let listen = config.listen.map(|listen| listen.to_string()).unwrap_or_default();
-        println!("name = {:?}\nlisten = {listen:?}", config.name);
-        data_dir.iter().for_each(|dir| println!("data-dir = {dir:?}"));
-        println!("cache-mb = {}", config.cache_bytes >> 20);
-        println!("max-drift-s = {}", config.max_drift.as_secs());
-        keys_file.iter().for_each(|keys| println!("keys = {keys:?}"));
-        if let Some(tls) = &config.tls {
-            println!("tls-cert = {:?}\ntls-key = {:?}", tls.chain, tls.key);
-        }
-        config.credentials.authority.iter().for_each(|ca| println!("ca = {ca:?}"));
-        config.cluster_size.into_iter().for_each(|daemons| println!("cluster-size = {daemons}"));
-        println!("max-per-address = {}", config.max_connections_per_address);
-        if config.interest != Interest::everything() {
-            println!("only = {:?}", config.interest.prefixes);
-        }
-        println!("peers = {:?}\norigins = {:?}\nhosts = {:?}", config.peers, config.origins, config.hosts);
-        println!("insecure = {}", config.insecure);
-        if config.credentials.access_token.is_some() || config.fleet.is_some() {
-            println!("# An access-token or fleet-secret is also set, and not shown.");
-        }
-        return Ok(super::DONE);
+        print_config(&config, keys_file.as_deref())?;
+        return Ok(DONE);
     }
-    log_as(args.log_format);
-    let (name, only) = (config.name.clone(), config.interest.prefixes.join(", "));
-    let closed = config.keys.is_some();
-    let first = config.interest.prefixes.first().filter(|prefix| !prefix.is_empty());
-    let example = first.map_or("notes/a".to_owned(), |prefix| format!("{prefix}a"));
-    let keys = keys_file.zip(config.keys.clone());
-    let peer = Peer::start(config).await?;
-    if let Some((path, keys)) = keys {
-        tokio::spawn(access::follow(path, keys));
-    }
-    let url = peer.status().await?.address;
-    println!("sync-daemon {} is {name:?}, ready at {url}", env!("CARGO_PKG_VERSION"));
-    match data_dir {
-        Some(dir) => println!("  documents   {}", dir.display()),
-        None => println!("  documents   in memory only: they are lost when the daemon ends"),
-    }
-    if !only.is_empty() {
-        println!("  only        {only}");
-    }
-    let (token, fragment) = if closed { (" --access-token TOKEN", "#TOKEN") } else { ("", "") };
-    println!("  try         sync-daemon put --to {url}{token} {example} title=hello");
-    println!("              sync-daemon status --to {url}{token}");
-    println!("  look        {}/{fragment}", url.replacen("ws", "http", 1));
-    println!(
-        "  access      {}",
-        if closed {
-            "with a TOKEN: sync-daemon access-token --help"
-        } else {
-            "anyone who can reach this address can read and write everything"
+    let log = Log::install(args.log_format).context("cannot start the log")?;
+    let _flush = log.flush_on_drop();
+    let result = serve(config, keys_file).await.inspect_err(|error| log.fatal(error));
+    Ok(if result.is_ok() { DONE } else { FAILED })
+}
+
+/// Runs the daemon until it is told to stop.
+async fn serve(config: PeerConfig, keys_file: Option<PathBuf>) -> anyhow::Result<()> {
+    let peer = Peer::start(config.clone()).await?;
+    let banner = banner(&config, &peer.status().await?.address);
+    // Standard output is often the same pipe or file as the log, and must not stop the daemon either.
+    tokio::task::spawn_blocking(move || {
+        if let Err(error) = banner.iter().try_for_each(|line| output::line(line)) {
+            tracing::warn!("{:#}", anyhow::Error::from(error));
         }
-    );
-    stopped().await?;
+    });
+    // This runs in the main task, so that the daemon cannot outlive it and keep accepting revoked keys.
+    let follow_keys = async {
+        match keys_file.zip(config.keys) {
+            Some((path, keys)) => access::follow(path, keys).await,
+            None => std::future::pending().await,
+        }
+    };
+    tokio::select! {
+        result = stopped() => result?,
+        never = follow_keys => match never {},
+    }
     tracing::info!("stopping");
     tokio::spawn(async {
         if stopped().await.is_ok() {
@@ -280,17 +264,70 @@ pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
         }
     });
     peer.shutdown().await;
-    Ok(super::DONE)
+    Ok(())
 }
 
-fn log_as(format: LogFormat) {
-    let filter = tracing_subscriber::EnvFilter::try_from_env("SYNC_LOG");
-    let filter = filter.unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("info"));
-    let colours = std::io::IsTerminal::is_terminal(&std::io::stderr());
-    let log =
-        tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(colours);
-    match format {
-        LogFormat::Text => log.init(),
-        LogFormat::Json => log.json().init(),
+fn print_config(config: &PeerConfig, keys_file: Option<&Path>) -> Result<(), WriteError> {
+    outln!("name = {:?}", config.name)?;
+    outln!("listen = {:?}", config.listen.map(|listen| listen.to_string()).unwrap_or_default())?;
+    if let Some(dir) = &config.data_dir {
+        outln!("data-dir = {dir:?}")?;
     }
+    outln!("cache-mb = {}", config.cache_bytes >> 20)?;
+    outln!("max-drift-s = {}", config.max_drift.as_secs())?;
+    if let Some(keys) = keys_file {
+        outln!("keys = {keys:?}")?;
+    }
+    if let Some(audience) = config.keys.as_ref().and_then(Keys::audience) {
+        outln!("audience = {audience:?}")?;
+    }
+    if let Some(tls) = &config.tls {
+        outln!("tls-cert = {:?}", tls.chain)?;
+        outln!("tls-key = {:?}", tls.key)?;
+    }
+    if let Some(ca) = &config.credentials.authority {
+        outln!("ca = {ca:?}")?;
+    }
+    if let Some(daemons) = config.cluster_size {
+        outln!("cluster-size = {daemons}")?;
+    }
+    outln!("max-per-address = {}", config.max_connections_per_address)?;
+    if config.interest != Interest::everything() {
+        outln!("only = {:?}", config.interest.prefixes)?;
+    }
+    outln!("peers = {:?}", config.peers)?;
+    outln!("origins = {:?}", config.origins)?;
+    outln!("hosts = {:?}", config.hosts)?;
+    outln!("insecure = {}", config.insecure)?;
+    if config.credentials.access_token.is_some() || config.fleet.is_some() {
+        outln!("# An access-token or fleet-secret is also set, and not shown.")?;
+    }
+    Ok(())
+}
+
+/// The lines that tell the user that the daemon is ready at `url`, and what to try.
+fn banner(config: &PeerConfig, url: &str) -> Vec<String> {
+    let version = env!("CARGO_PKG_VERSION");
+    let mut lines = vec![format!("sync-daemon {version} is {:?}, ready at {url}", config.name)];
+    lines.push(match &config.data_dir {
+        Some(dir) => format!("  documents   {}", dir.display()),
+        None => "  documents   in memory only: they are lost when the daemon ends".to_owned(),
+    });
+    let only = config.interest.prefixes.join(", ");
+    if !only.is_empty() {
+        lines.push(format!("  only        {only}"));
+    }
+    let first = config.interest.prefixes.first().filter(|prefix| !prefix.is_empty());
+    let example = first.map_or("notes/a".to_owned(), |prefix| format!("{prefix}a"));
+    let (token, fragment, access) = match config.keys {
+        Some(_) => (" --access-token TOKEN", "#TOKEN", "with a TOKEN: sync-daemon access-token --help"),
+        None => ("", "", "anyone who can reach this address can read and write everything"),
+    };
+    lines.extend([
+        format!("  try         sync-daemon put --to {url}{token} {example} title=hello"),
+        format!("              sync-daemon status --to {url}{token}"),
+        format!("  look        {}/{fragment}", url.replacen("ws", "http", 1)),
+        format!("  access      {access}"),
+    ]);
+    lines
 }

@@ -14,6 +14,7 @@ use sync_daemon::{Event, Outcome, Peer, PeerConfig, PeerError, Phase, Token, Wri
 use tokio::sync::broadcast::error::RecvError;
 
 use super::{DONE, To, Unreachable};
+use crate::output::{self, errln, escape, outln};
 
 /// A healthy daemon has saved a write by then, and need not be asked why it has not.
 const USUALLY_SAVED: Duration = Duration::from_millis(250);
@@ -128,7 +129,7 @@ impl Session {
         let disks = match how.disks {
             WriteConcern::N(disks) => disks,
             part => {
-                let known = super::inspect::ask(to, &to.address).await?.cluster_size;
+                let known = super::inspect::ask(to).await?.cluster_size;
                 let known = known.map(|daemons| part.in_cluster(daemons));
                 let Some(WriteConcern::N(disks)) = known else {
                     bail!(
@@ -163,14 +164,15 @@ impl Session {
         };
         let Ok(synced) = synced else {
             if matches!(peer.progress().await?.phase, Phase::Offline | Phase::Connecting) {
-                return Err(Unreachable(format!("cannot reach the daemon at {}", to.host())).into());
+                return Err(Unreachable { host: to.host().to_owned(), source: None }.into());
             }
             bail!("{doc} did not arrive from {} in time; use --timeout to wait longer", to.host());
         };
         if let Err(PeerError::NotCarried { carried }) = &synced {
             bail!(
-                "the daemon at {} does not carry {doc}, but only {carried}; nothing was written",
-                to.host()
+                "the daemon at {} does not carry {doc}, but only {}; nothing was written",
+                to.host(),
+                escape(carried)
             );
         }
         synced?;
@@ -201,7 +203,7 @@ impl Session {
         let before = self.peer.version(&self.doc).await?;
         let written = self.peer.edit(&self.doc, edit).await?;
         if written.version == before {
-            println!("nothing to change in {}", self.doc);
+            outln!("nothing to change in {}", self.doc)?;
             return Ok(written.value);
         }
         let (disks, within) = (self.disks, self.how.to.within());
@@ -222,7 +224,7 @@ impl Session {
                 self.how.to.host()
             );
         }
-        match safe? {
+        let durable_at = match safe? {
             Outcome::Pending { by } if by.is_empty() => {
                 bail!(
                     "the daemon did not confirm in time that the write is saved; it may or may not have received it"
@@ -233,15 +235,15 @@ impl Session {
                 self.doc,
                 by.len()
             ),
-            Outcome::Acked { by } if by.len() > 1 => {
-                println!("saved in {}, durable at {} daemons", self.doc, by.len());
-            }
-            Outcome::Acked { .. } => println!("saved in {}, durable at {}", self.doc, self.how.to.host()),
-        }
+            Outcome::Acked { by } if by.len() > 1 => format!("{} daemons", by.len()),
+            Outcome::Acked { .. } => self.how.to.host().to_owned(),
+        };
         // A peer that has these events has everything before them.
         let new: VersionVector = written.version.since(&before).map(|span| (span.replica, span.to)).collect();
-        println!("token {}", Token::from(new));
         self.peer.shutdown().await;
+        // If the output fails, the error must say that the write has succeeded, so that nobody repeats it.
+        let saved = format!("saved in {}, durable at {durable_at}", self.doc);
+        output::line(&saved).and_then(|()| outln!("token {}", Token::from(new))).context(saved)?;
         Ok(written.value)
     }
 
@@ -254,7 +256,7 @@ impl Session {
                 continue;
             }
             match http::ask(&to.credentials(), &to.address, Method::GET, "/readyz", to.within()).await {
-                Ok((StatusCode::SERVICE_UNAVAILABLE, reason)) => return reason.trim().to_owned(),
+                Ok((StatusCode::SERVICE_UNAVAILABLE, reason)) => return escape(reason.trim()),
                 Ok((_, said)) if said.contains("in memory only") => {
                     return "it runs with --in-memory".to_owned();
                 }
@@ -397,7 +399,7 @@ async fn in_editor(session: Session, root: String) -> anyhow::Result<u8> {
     }
     let (from, old, new) = difference(&before, &after);
     if old == 0 && new.is_empty() {
-        println!("nothing has changed");
+        outln!("nothing has changed")?;
         return Ok(DONE);
     }
     let version = copy.version().clone();
@@ -406,6 +408,10 @@ async fn in_editor(session: Session, root: String) -> anyhow::Result<u8> {
     let delta = copy.delta_since(&version);
     let written = session.write(move |doc, _| doc.apply(&delta)).await;
     if let Err(error) = written.and_then(|applied| Ok(applied.map(drop)?)) {
+        // Only the confirmation is lost; the text is saved.
+        if error.is::<output::WriteError>() {
+            return Err(error);
+        }
         let (_, path) = file.keep()?;
         return Err(error.context(format!("your text is in {}", path.display())));
     }
@@ -458,9 +464,9 @@ fn place(parent: Option<crdt::Dot>, index: usize) -> String {
     parent.map_or(format!("at the top level, at {index}"), |parent| format!("under {parent}, at {index}"))
 }
 
-fn as_json(patch: &Patch) -> String {
+fn as_json(patch: &Patch) -> serde_json::Value {
     let plain = |value: &Value| serde_json::from_str::<serde_json::Value>(&value.to_string()).ok();
-    let json = match patch {
+    match patch {
         Patch::Text { path, patch: TextPatch::Insert { pos, text } } => {
             json!({"text": path, "pos": pos.chars(), "insert": text})
         }
@@ -493,8 +499,7 @@ fn as_json(patch: &Patch) -> String {
         Patch::Value { path, value: Some(value) } => json!({"path": path, "value": plain(value)}),
         Patch::Value { path, value: None } => json!({"path": path, "removed": true}),
         _ => json!({}),
-    };
-    json.to_string()
+    }
 }
 
 pub(crate) async fn watch(args: WatchArgs) -> anyhow::Result<u8> {
@@ -519,15 +524,19 @@ pub(crate) async fn watch(args: WatchArgs) -> anyhow::Result<u8> {
                     .count
                     .map_or(usize::MAX, |count| usize::try_from(count - seen).unwrap_or(usize::MAX));
                 for patch in session.peer.patches(&session.doc).await?.iter().take(left) {
-                    println!("{}", if args.json { as_json(patch) } else { as_line(patch) });
+                    if args.json {
+                        output::json_line(&as_json(patch))?;
+                    } else {
+                        output::line(&as_line(patch))?;
+                    }
                     seen += 1;
                 }
             }
             Ok(Event::Deleted { doc }) if doc == session.doc => {
-                eprintln!("{doc} was deleted");
+                errln!("{doc} was deleted");
                 break;
             }
-            Ok(Event::Disconnected { .. }) => eprintln!("lost the connection to the daemon; reconnecting"),
+            Ok(Event::Disconnected { .. }) => errln!("lost the connection to the daemon; reconnecting"),
             Ok(Event::TurnedAway { reason, .. }) => {
                 bail!("cannot reconnect to the daemon at {}: {reason}", session.how.to.host())
             }

@@ -8,6 +8,7 @@ use comfy_table::presets::UTF8_BORDERS_ONLY;
 use serde::Serialize;
 
 use super::observe::Sample;
+use crate::output::{self, WriteError};
 
 /// All measurements.
 #[derive(Debug, Serialize)]
@@ -98,13 +99,14 @@ impl Summary {
         }
     }
 
-    pub(crate) fn print(&self) {
+    pub(crate) fn print(&self) -> Result<(), WriteError> {
         let mut table = Table::new();
         table.load_style(UTF8_BORDERS_ONLY);
         for (name, value) in self.rows() {
-            table.add_row(vec![name, value]);
+            table.add_row([name, value].map(|cell| output::escape(&cell)));
         }
-        println!("{table}\n{}", self.verdict());
+        table.lines().try_for_each(|line| output::line(&line))?;
+        output::line(&self.verdict())
     }
 
     /// The report as one self-contained HTML file.

@@ -48,7 +48,7 @@ pub(crate) fn make(args: &MakeArgs) -> anyhow::Result<u8> {
         flate2::write::GzEncoder::new(std::fs::File::create(&args.out)?, flate2::Compression::best());
     serde_json::to_writer(&mut gz, &trace)?;
     gz.finish()?;
-    println!("{count} transactions in {}", args.out.display());
+    crate::output::outln!("{count} transactions in {}", args.out.display())?;
     Ok(crate::cli::DONE)
 }
 

@@ -10,6 +10,7 @@ use super::SoakArgs;
 use super::faults::Faults;
 use super::ledger::Shared;
 use crate::cluster::Cluster;
+use crate::output::{self, outln};
 
 /// By the end of a run, memory may have grown by an eighth plus this much. Without a leak it went from 31 to 35 MiB in five minutes,
 /// and from 37 to 39 in thirty.
@@ -185,22 +186,28 @@ impl Report {
 
     pub(super) fn print(&self, json: bool) -> anyhow::Result<()> {
         if json {
-            println!("{}", serde_json::to_string_pretty(self)?);
+            output::json(self)?;
             return Ok(());
         }
-        println!(
+        outln!(
             "{} daemons ({}), {} documents at a time, {} s, seed {}",
-            self.nodes, self.topology, self.docs, self.seconds, self.seed
-        );
-        println!(
+            self.nodes,
+            self.topology,
+            self.docs,
+            self.seconds,
+            self.seed
+        )?;
+        outln!(
             "edits      {}, {} of them reported durable before their writer stopped; {} writers started",
-            self.edits, self.durable, self.lives
-        );
-        println!("deletions  {} documents, reported durable", self.deletions);
-        println!("faults     {}", listed(&self.faults));
+            self.edits,
+            self.durable,
+            self.lives
+        )?;
+        outln!("deletions  {} documents, reported durable", self.deletions)?;
+        outln!("faults     {}", listed(&self.faults))?;
         match self.settled_after_seconds {
-            Some(time) => println!("agreed     {time:.1} s after the last fault"),
-            None => println!("agreed     not within {} s", super::SETTLE_WITHIN.as_secs()),
+            Some(time) => outln!("agreed     {time:.1} s after the last fault")?,
+            None => outln!("agreed     not within {} s", super::SETTLE_WITHIN.as_secs())?,
         }
         let mib = |kib| kib as f64 / 1024.0;
         let (first, last) = (mib(self.memory_kib_first_third), mib(self.memory_kib_last_third));
@@ -210,12 +217,14 @@ impl Report {
             Some(true) => "GREW",
             Some(false) => "flat",
         };
-        println!(
+        outln!(
             "memory     n1, never killed: at most {first:.1} MiB in the first third, {last:.1} in the last: {verdict}; any daemon: {most:.1}"
-        );
-        self.missing.iter().take(20).for_each(|what| println!("MISSING    {what}"));
+        )?;
+        for what in self.missing.iter().take(20) {
+            outln!("MISSING    {what}")?;
+        }
         if self.missing.is_empty() {
-            println!("missing    nothing");
+            outln!("missing    nothing")?;
         }
         Ok(())
     }

@@ -1,0 +1,280 @@
+//! The daemon's log. One thread writes it, so that a full disk or a pipe that nobody reads costs log lines and nothing else.
+//!
+//! `tracing-appender` works the same way, but does not count the lines that are lost to write errors.
+
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::io::{self, IsTerminal, Write};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+use clap::ValueEnum;
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
+use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
+
+use crate::output;
+
+/// How many bytes of log lines may wait for the output. Further lines are dropped.
+const MAX_QUEUED: usize = 1 << 20;
+/// How often a quiet daemon tries to report dropped lines.
+const RETRY_EVERY: Duration = Duration::from_secs(1);
+/// How long the last lines may take to be written when the daemon ends.
+const FLUSH_WITHIN: Duration = Duration::from_secs(2);
+/// The pause before writing again to a non-blocking output that is full.
+const PAUSE_WHEN_FULL: Duration = Duration::from_millis(10);
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(super) enum LogFormat {
+    Text,
+    Json,
+}
+
+/// A handle to the thread that writes the log. Queuing a line never blocks or fails.
+#[derive(Clone, Debug)]
+pub(super) struct Log {
+    queue: mpsc::Sender<Entry>,
+    counts: Arc<Counts>,
+    format: LogFormat,
+}
+
+#[derive(Debug)]
+enum Entry {
+    Line(String),
+    /// A request to reply once all earlier lines have been handled.
+    Flush(mpsc::Sender<()>),
+}
+
+#[derive(Debug, Default)]
+struct Counts {
+    queued_bytes: AtomicUsize,
+    /// Lines that were dropped and have not been reported yet.
+    dropped: AtomicU64,
+}
+
+impl Log {
+    /// Sends all events and panics of this process to standard error, through a new log.
+    pub(super) fn install(format: LogFormat) -> io::Result<Log> {
+        let log = Log::start(format, io::stderr())?;
+        let filter = EnvFilter::try_from_env("SYNC_LOG").unwrap_or_else(|_| EnvFilter::new("info"));
+        let writer = log.clone();
+        let subscriber = tracing_subscriber::fmt()
+            .with_env_filter(filter)
+            .with_writer(move || writer.clone())
+            .with_ansi(io::stderr().is_terminal());
+        match format {
+            LogFormat::Text => subscriber.fmt_fields(EscapedFields).init(),
+            LogFormat::Json => subscriber.json().init(),
+        }
+        // The default hook writes to standard error itself, and would block the thread that panics.
+        let panics = log.clone();
+        std::panic::set_hook(Box::new(move |panic| {
+            let backtrace = Backtrace::capture();
+            let is_captured = backtrace.status() == BacktraceStatus::Captured;
+            let message = if is_captured { format!("{panic}\n{backtrace}") } else { panic.to_string() };
+            panics.push(format.line("ERROR", &message));
+        }));
+        Ok(log)
+    }
+
+    fn start(format: LogFormat, out: impl Write + Send + 'static) -> io::Result<Log> {
+        let (queue, entries) = mpsc::channel();
+        let counts = Arc::new(Counts::default());
+        let sink = Sink { out, format, counts: Arc::clone(&counts), in_mid_line: false };
+        std::thread::Builder::new().name("log".into()).spawn(move || sink.run(&entries))?;
+        Ok(Log { queue, counts, format })
+    }
+
+    /// Logs the error that ends the daemon, whatever the filter is.
+    pub(super) fn fatal(&self, error: &anyhow::Error) {
+        self.push(match self.format {
+            LogFormat::Text => output::escape_lines(&format!("error: {error:#}\n")),
+            LogFormat::Json => self.format.line("ERROR", &format!("{error:#}")),
+        });
+    }
+
+    /// Returns a guard that flushes the log when the daemon ends, also by a panic.
+    pub(super) fn flush_on_drop(&self) -> FlushGuard {
+        FlushGuard(self.queue.clone())
+    }
+
+    fn push(&self, line: String) {
+        let line = match self.format {
+            LogFormat::Text => line,
+            LogFormat::Json => output::escape_json(&line),
+        };
+        let reserve = |queued: usize| (queued < MAX_QUEUED).then_some(queued + line.len());
+        if self.counts.queued_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reserve).is_ok() {
+            let _ = self.queue.send(Entry::Line(line));
+        } else {
+            self.counts.dropped.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
+
+/// When dropped, waits until the queued lines are written, but no longer than [`FLUSH_WITHIN`].
+#[derive(Debug)]
+pub(super) struct FlushGuard(mpsc::Sender<Entry>);
+
+impl Drop for FlushGuard {
+    fn drop(&mut self) {
+        let (reply, flushed) = mpsc::channel();
+        let _ = self.0.send(Entry::Flush(reply));
+        let _ = flushed.recv_timeout(FLUSH_WITHIN);
+    }
+}
+
+/// The subscriber passes each event in one call.
+impl Write for Log {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        self.push(String::from_utf8_lossy(line).into_owned());
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl LogFormat {
+    /// Formats a line as the subscriber does, for messages that no filter may hide.
+    fn line(self, level: &str, message: &str) -> String {
+        let mut time = String::new();
+        let _ = SystemTime.format_time(&mut Writer::new(&mut time));
+        let target = module_path!();
+        match self {
+            LogFormat::Text => format!("{time} {level:>5} {target}: {}\n", output::escape(message)),
+            LogFormat::Json => {
+                let fields = serde_json::json!({ "message": message });
+                let line = serde_json::json!({ "timestamp": time, "level": level, "fields": fields, "target": target });
+                format!("{line}\n")
+            }
+        }
+    }
+}
+
+/// Escapes the fields of an event, so that a peer can neither forge a log line nor control the terminal.
+struct EscapedFields;
+
+impl<'w> FormatFields<'w> for EscapedFields {
+    fn format_fields<R: RecordFields>(&self, mut writer: Writer<'w>, fields: R) -> std::fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&output::escape(&text))
+    }
+}
+
+/// The state of the thread that writes the log.
+struct Sink<W> {
+    out: W,
+    format: LogFormat,
+    counts: Arc<Counts>,
+    /// Whether the output ends with a part of a line, because a write failed halfway.
+    in_mid_line: bool,
+}
+
+impl<W: Write> Sink<W> {
+    fn run(mut self, entries: &mpsc::Receiver<Entry>) {
+        loop {
+            let entry = entries.recv_timeout(RETRY_EVERY);
+            self.report_dropped();
+            match entry {
+                Ok(Entry::Line(line)) => {
+                    if self.write_line(&line).is_err() {
+                        self.counts.dropped.fetch_add(1, Ordering::Relaxed);
+                    }
+                    self.counts.queued_bytes.fetch_sub(line.len(), Ordering::Relaxed);
+                }
+                Ok(Entry::Flush(reply)) => drop(reply.send(())),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
+        }
+    }
+
+    fn report_dropped(&mut self) {
+        let dropped = self.counts.dropped.load(Ordering::Relaxed);
+        if dropped > 0 {
+            let message = format!("{dropped} log lines were dropped because the log could not be written");
+            if self.write_line(&self.format.line("WARN", &message)).is_ok() {
+                self.counts.dropped.fetch_sub(dropped, Ordering::Relaxed);
+            }
+        }
+    }
+
+    fn write_line(&mut self, line: &str) -> io::Result<()> {
+        if self.in_mid_line {
+            self.write_all(b"\n")?;
+        }
+        self.write_all(line.as_bytes())
+    }
+
+    fn write_all(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+        while !bytes.is_empty() {
+            match self.out.write(bytes) {
+                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+                Ok(written) => {
+                    bytes = bytes.get(written..).unwrap_or_default();
+                    self.in_mid_line = !bytes.is_empty();
+                }
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    std::thread::sleep(PAUSE_WHEN_FULL)
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead, BufReader};
+
+    use super::*;
+
+    #[test]
+    fn every_line_for_a_stalled_pipe_is_written_or_counted() {
+        const LINES: u64 = 5_000;
+        let (reader, writer) = io::pipe().unwrap();
+        let log = Log::start(LogFormat::Json, writer).unwrap();
+        for _ in 0..LINES {
+            log.push(LogFormat::Json.line("INFO", &"x".repeat(1_000)));
+        }
+        drop(log);
+        let (mut written, mut dropped) = (0, 0);
+        for line in BufReader::new(reader).lines() {
+            let line: serde_json::Value = serde_json::from_str(&line.unwrap()).unwrap();
+            match line["fields"]["message"].as_str().unwrap().split_once(" log lines were dropped") {
+                Some((count, _)) => dropped += count.parse::<u64>().unwrap(),
+                None => written += 1,
+            }
+        }
+        assert!(dropped > 0);
+        assert_eq!(written + dropped, LINES);
+    }
+
+    #[test]
+    fn a_line_that_was_cut_off_is_ended_when_there_is_room_again() {
+        let (mut small, mut large) = ([0; 4], [0; 200]);
+        let mut sink =
+            Sink { out: &mut small[..], format: LogFormat::Text, counts: Arc::default(), in_mid_line: false };
+        let (queue, entries) = mpsc::channel();
+        assert!(sink.write_line("too long\n").is_err());
+        sink.counts.dropped.store(1, Ordering::Relaxed);
+        sink.report_dropped();
+        sink.out = &mut large[..];
+        queue.send(Entry::Line("next\n".to_owned())).unwrap();
+        drop(queue);
+        sink.run(&entries);
+        let text = String::from_utf8_lossy(&large);
+        let lines: Vec<&str> = text.trim_end_matches('\0').lines().collect();
+        assert!(
+            matches!(lines[..], ["", notice, "next"] if notice.contains(": 1 log lines were dropped")),
+            "{text}"
+        );
+    }
+}
