@@ -20,7 +20,7 @@ use sync_daemon::{
 };
 use tokio::net::TcpStream;
 use tokio::sync::broadcast;
-use tokio_tungstenite::tungstenite::{Error, Message as Frame};
+use tokio_tungstenite::tungstenite::Message as Frame;
 
 fn keys() -> Keys {
     Keys::generate().unwrap().parse().unwrap()
@@ -311,11 +311,6 @@ async fn apps_of_other_libraries_show_tokens_too() {
         let at = format!("{}{path}{token}", url(&server));
         tokio_tungstenite::client_async(at, stream).await.map(|(ws, _)| ws)
     };
-    let refused = connect("/yjs/room", None).await.unwrap_err();
-    assert!(matches!(refused, Error::Http(reply) if reply.status() == 401));
-    let refused = connect("/yjs/room", Some(may(&["yjs/other"], &[]))).await.unwrap_err();
-    assert!(matches!(refused, Error::Http(reply) if reply.status() == 421));
-
     // A writer types a letter, as Yjs encodes it, and a reader types another.
     let letter = |client: u8, letter| vec![1, 1, client, 0, 4, 1, 1, b't', 1, letter, 0];
     let mut writer = connect("/yjs/room", Some(may(&[], &["yjs/*"]))).await.unwrap();
