@@ -3,18 +3,19 @@
 //! Items are cut where another names a place within them, and where something was deleted. Then each is put in once all that it
 //! names is in. Source: YATA (Nicolaescu and others, 2016), as Yjs 13 has it.
 
+mod show;
+mod tree;
+
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
 use std::ops::Range;
 
-use crate::codec::Reader;
 use crate::context::DotRanges;
-use crate::doc::{Scalar, Value};
+use crate::doc::Value;
 use crate::id::{Dot, ReplicaId};
 
 use super::YjsDoc;
-use super::block::{Block, Content, Kind, Within, any, skip, units};
+use super::block::{Block, Content, Within, skip, units};
 
 /// A part of a block that is nowhere cut.
 struct Piece<'a> {
@@ -45,13 +46,13 @@ impl Piece<'_> {
     }
 }
 
-/// The items of a type, or those that were put under one of its keys, of which the last counts.
-type Name<'a> = (&'a Within, Option<&'a str>);
+/// The lists of one type: that of its items, and one for each key, in which the last piece counts.
+type Lists<'a> = BTreeMap<Option<&'a str>, usize>;
 
 pub(super) struct View<'a> {
     pieces: Vec<Piece<'a>>,
     clients: Vec<(ReplicaId, Range<usize>)>,
-    names: BTreeMap<Name<'a>, usize>,
+    names: BTreeMap<&'a Within, Lists<'a>>,
     /// Where each list begins.
     lists: Vec<Option<usize>>,
     deleted: &'a DotRanges,
@@ -147,7 +148,14 @@ impl<'a> View<'a> {
                     lists.push(None);
                     lists.len() - 1
                 };
-                Some(*self.names.entry((&place.within, place.key.as_deref())).or_insert_with(new))
+                Some(
+                    *self
+                        .names
+                        .entry(&place.within)
+                        .or_default()
+                        .entry(place.key.as_deref())
+                        .or_insert_with(new),
+                )
             }
             // Beside what is nowhere nothing is.
             _ => before.into_iter().chain(behind).map(|at| self.pieces[at].list).min().flatten(),
@@ -200,131 +208,29 @@ impl<'a> View<'a> {
         piece.block.content != Content::Deleted && !self.deleted.contains(piece.last())
     }
 
-    /// The pieces of a type that are shown and have no key.
-    fn items(&self, within: &Within) -> impl Iterator<Item = &Piece<'a>> {
-        self.pieces(self.names.get(&(within, None)).copied()).filter(|piece| self.is_shown(piece))
+    /// All pieces of a type that have no key, including the deleted ones.
+    fn sequence(&self, within: &Within) -> impl Iterator<Item = &Piece<'a>> {
+        self.pieces(self.names.get(within).and_then(|lists| lists.get(&None)).copied())
     }
 
-    /// The keys of a type, each with what was put there last.
-    fn keys<'s>(&'s self, within: &'s Within) -> impl Iterator<Item = (&'s str, &'s Piece<'a>)> {
-        let lists = self.names.range((within, Some(""))..).take_while(move |((of, _), _)| *of == within);
-        lists.filter_map(|((_, key), list)| {
-            Some(((*key)?, self.pieces(Some(*list)).last().filter(|piece| self.is_shown(piece))?))
-        })
+    /// The pieces of a type that are shown and have no key.
+    fn items(&self, within: &Within) -> impl Iterator<Item = &Piece<'a>> {
+        self.sequence(within).filter(|piece| self.is_shown(piece))
+    }
+
+    /// The keys that a type ever had, each with its last piece, which may be deleted.
+    fn entries(&self, within: &Within) -> impl Iterator<Item = (&'a str, &Piece<'a>)> {
+        let lists = self.names.get(within).into_iter().flatten();
+        lists.filter_map(|(key, list)| Some(((*key)?, self.pieces(Some(*list)).last()?)))
     }
 
     pub(super) fn value(&self) -> Value {
-        let mut roots = BTreeMap::new();
-        for (within, _) in self.names.keys() {
-            if let Within::Root(name) = within
-                && !roots.contains_key(name)
-            {
-                roots.insert(name.clone(), self.show(within, self.guess(within), Reader::MAX_DEPTH));
+        let (mut roots, mut builder) = (BTreeMap::new(), tree::Builder::new(self));
+        for within in self.names.keys() {
+            if let Within::Root(name) = within {
+                roots.insert(name.clone(), show::value(builder.root(within)));
             }
         }
         Value::Map(roots)
-    }
-
-    /// Which type it must be that has such items.
-    fn guess(&self, within: &Within) -> u64 {
-        let has = |is: fn(&Content) -> bool| {
-            self.pieces(self.names.get(&(within, None)).copied()).any(|piece| is(&piece.block.content))
-        };
-        if self.names.range((within, Some(""))..).next().is_some_and(|((of, _), _)| *of == within) {
-            1
-        } else if has(|content| {
-            matches!(content, Content::Text(_) | Content::Whole(Kind::Format | Kind::Embed, _))
-        }) {
-            2
-        } else if has(
-            |content| matches!(content, Content::Whole(Kind::Type, bytes) if bytes.first() >= Some(&3)),
-        ) {
-            4
-        } else {
-            0
-        }
-    }
-
-    /// A type of this number in Yjs.
-    fn show(&self, within: &Within, kind: u64, levels: usize) -> Value {
-        let Some(levels) = levels.checked_sub(1) else { return Scalar::Null.into() };
-        match kind {
-            0 => Value::List(self.items(within).flat_map(|piece| self.values(piece, levels)).collect()),
-            1 => {
-                let last =
-                    |(key, piece): (&str, _)| Some((key.to_owned(), self.values(piece, levels).pop()?));
-                Value::Map(self.keys(within).filter_map(last).collect())
-            }
-            _ => {
-                let mut text = String::new();
-                self.text(within, levels, &mut text);
-                Scalar::from(text).into()
-            }
-        }
-    }
-
-    /// The characters of a type, and its elements of XML.
-    fn text(&self, within: &Within, levels: usize, out: &mut String) {
-        for piece in self.items(within) {
-            match &piece.block.content {
-                Content::Text(text) => out.push_str(&piece.text(text)),
-                Content::Whole(Kind::Type, bytes) => {
-                    self.part(&Within::Item(piece.last()), bytes, levels, out);
-                }
-                _ => {}
-            }
-        }
-    }
-
-    /// What is in a type that an item holds, as text: an element of XML with its tags, as Yjs writes it.
-    fn part(&self, within: &Within, bytes: &[u8], levels: usize, out: &mut String) {
-        let Some(levels) = levels.checked_sub(1) else { return };
-        let mut r = Reader::new(bytes, &[]);
-        let name = if r.u64() == Ok(3) { r.str().ok().map(str::to_lowercase) } else { None };
-        if let Some(name) = &name {
-            let _ = write!(out, "<{name}");
-            for (key, piece) in self.keys(within) {
-                let _ = match self.values(piece, levels).pop() {
-                    Some(Value::Scalar(Scalar::Str(text))) => write!(out, " {key}=\"{text}\""),
-                    Some(value) => write!(out, " {key}=\"{value}\""),
-                    None => Ok(()),
-                };
-            }
-            out.push('>');
-        }
-        self.text(within, levels, out);
-        let _ = name.map(|name| write!(out, "</{name}>"));
-    }
-
-    /// What a piece holds, as elements of a list.
-    fn values(&self, piece: &Piece<'_>, levels: usize) -> Vec<Value> {
-        let text =
-            |bytes: &[u8]| Value::from(Scalar::from(Reader::new(bytes, &[]).str().unwrap_or_default()));
-        if let Content::Text(text) = &piece.block.content {
-            return vec![Scalar::from(&*piece.text(text)).into()];
-        }
-        match &piece.block.part(piece.of, piece.after, piece.to).content {
-            Content::Nothing | Content::Deleted | Content::Text(_) | Content::Whole(Kind::Format, _) => {
-                Vec::new()
-            }
-            Content::Values(Kind::Any, values) => {
-                values.iter().filter_map(|bytes| any(&mut Reader::new(bytes, &[])).ok()).collect()
-            }
-            Content::Values(_, values) => values.iter().map(text).collect(),
-            Content::Whole(Kind::Type, bytes) => {
-                let kind = Reader::new(bytes, &[]).u64().unwrap_or_default();
-                let within = Within::Item(piece.last());
-                if kind != 3 {
-                    return vec![self.show(&within, kind, levels)];
-                }
-                let mut element = String::new();
-                self.part(&within, bytes, levels, &mut element);
-                vec![Scalar::from(element).into()]
-            }
-            Content::Whole(Kind::Binary, bytes) => {
-                vec![Scalar::from(Reader::new(bytes, &[]).bytes().unwrap_or_default().to_vec()).into()]
-            }
-            Content::Whole(_, bytes) => vec![text(bytes)],
-        }
     }
 }
