@@ -30,6 +30,7 @@ use std::fmt;
 use super::AutomergeDoc;
 use super::exchange::Exchange;
 pub use super::exchange::{Behind, News};
+use crate::codec::DecodeError;
 use crate::delta::{ApplyError, Delta, Replicated};
 use crate::id::ReplicaId;
 use crate::sync::{DocId, MAX_TRANSFER};
@@ -41,11 +42,11 @@ const SCHEME: &str = "automerge:";
 /// The version of the protocol, the only one so far.
 const VERSION: &str = "1";
 /// The most documents that one connection may have open.
-const MAX_OPEN: usize = 16_384;
+const MAX_OPEN: usize = 65_536;
 /// The longest name of a peer or a session, in bytes.
 const MAX_NAME: usize = 256;
-/// The longest ephemeral message, in bytes.
-const MAX_EPHEMERAL: usize = 64 << 10;
+/// The longest data in an ephemeral message, in bytes.
+const MAX_EPHEMERAL: usize = 256 << 10;
 /// Where sessions are mapped from (UUID version 5).
 const SESSIONS: Uuid = Uuid::from_u128(0x2b9e_61d4_7c03_4f58_8a1d_95e2_3f70_c6b8);
 
@@ -108,6 +109,13 @@ pub enum Event {
     },
     /// A message for all others who have a document open, such as where a cursor is. It is not kept.
     Ephemeral(Ephemeral),
+    /// The message exceeds a limit and was dropped. The connection continues.
+    OverLimit {
+        /// Which limit, for the log.
+        reason: String,
+        /// What the client is to be told, if it waits for an answer.
+        reply: Option<Vec<u8>>,
+    },
     /// It goes.
     Left,
     /// Nothing that anything is to be done about.
@@ -175,11 +183,10 @@ impl Ephemeral {
     fn of(frame: &Frame<'_>) -> Result<Self, Fault> {
         let (doc, data) = frame.about()?;
         let (author, session) = (frame.sender.unwrap_or_default(), frame.session.unwrap_or_default());
-        if frame.kind != "ephemeral"
-            || data.len() > MAX_EPHEMERAL
-            || author.len().max(session.len()) > MAX_NAME
-        {
-            return Err(Fault("an ephemeral message that is too long".to_owned()));
+        if frame.kind != "ephemeral" || author.len().max(session.len()) > MAX_NAME {
+            return Err(Fault("not an ephemeral message with a valid senderId and sessionId".to_owned()));
+        } else if data.len() > MAX_EPHEMERAL {
+            return Err(Fault(too_long(data)));
         }
         let (author, session) = (author.to_owned(), session.to_owned());
         Ok(Ephemeral { doc, author, session, count: frame.count.unwrap_or_default(), data: data.to_vec() })
@@ -211,6 +218,7 @@ impl Ephemeral {
 #[derive(Debug)]
 pub struct Session {
     me: String,
+    storage: Option<String>,
     peer: Option<String>,
     docs: BTreeMap<DocId, Open>,
     /// See [`waiting`](Self::waiting).
@@ -232,7 +240,39 @@ struct Open {
 impl Session {
     /// A connection on which nothing was said; `me` is what the client is told to talk to.
     pub fn new(me: &str) -> Self {
-        Session { me: me.to_owned(), peer: None, docs: BTreeMap::new(), waiting: 0 }
+        Session { me: me.to_owned(), storage: None, peer: None, docs: BTreeMap::new(), waiting: 0 }
+    }
+
+    /// Sets the storage id that the client is told when it joins. The client then reports the heads in each sync message as saved
+    /// in that storage, so the caller must send these messages only once that is true.
+    ///
+    /// ```
+    /// # use crdt::automerge::repo::{Event, Session};
+    /// let mut session = Session::new("daemon").with_storage_id("disk-1");
+    /// let Event::Joined { reply, .. } = session.receive(b"\xa2\x64type\x64join\x68senderId\x63ann")? else { panic!() };
+    /// assert!(reply.ends_with(b"disk-1"));
+    /// # Ok::<(), crdt::automerge::repo::Fault>(())
+    /// ```
+    #[must_use]
+    pub fn with_storage_id(self, id: &str) -> Self {
+        Session { storage: Some(id.to_owned()), ..self }
+    }
+
+    /// Takes the storage id back, because something cannot be saved. Returns the message that tells the client, if it had one.
+    ///
+    /// ```
+    /// # use crdt::automerge::repo::Session;
+    /// let mut session = Session::new("daemon").with_storage_id("disk-1");
+    /// assert!(session.withdraw_storage_id().is_some());
+    /// assert!(session.withdraw_storage_id().is_none());
+    /// ```
+    pub fn withdraw_storage_id(&mut self) -> Option<Vec<u8>> {
+        self.storage.take().map(|_| self.greeting())
+    }
+
+    /// The answer to a join. A client replaces the metadata that it has of this peer with each such message.
+    fn greeting(&self) -> Vec<u8> {
+        Frame { kind: "peer", speaks: Some(true), storage: self.storage.as_deref(), ..self.frame() }.encode()
     }
 
     /// Takes a message of the client.
@@ -257,30 +297,55 @@ impl Session {
                 return fault("unsupported protocol version: this is 1");
             }
             self.peer = Some(sender.to_owned());
-            let reply = Frame { kind: "peer", speaks: Some(true), ..self.frame() }.encode();
-            return Ok(Event::Joined { peer: sender.to_owned(), reply });
+            return Ok(Event::Joined { peer: sender.to_owned(), reply: self.greeting() });
         }
         let Some(peer) = &self.peer else { return fault("the first message is to be a join") };
         if frame.kind != "ephemeral" && sender != peer {
             return fault("a message in the name of another");
         }
+        if let Some(reason) = self.exceeded_limit(&frame) {
+            let unavailable = Frame { kind: "doc-unavailable", doc: frame.doc, ..self.frame() };
+            return Ok(Event::OverLimit {
+                reason,
+                reply: (frame.kind == "request").then(|| unavailable.encode()),
+            });
+        }
         match frame.kind {
             "request" | "sync" => {
                 let (doc, data) = frame.about()?;
-                if !self.docs.contains_key(&doc) && self.docs.len() >= MAX_OPEN {
-                    return fault("too many documents on one connection");
-                }
                 let open = self.docs.entry(doc.clone()).or_default();
                 open.asks = frame.kind == "request";
                 if open.given_up {
                     return Ok(Event::Sync { doc }); // who asks is told; what it says is not kept
                 }
-                let heard = open.exchange.hear(data).map_err(|error| Fault(format!("{doc}: {error}")))?;
-                Ok(if heard { Event::Sync { doc } } else { Event::Other })
+                match open.exchange.hear(data) {
+                    Ok(true) => Ok(Event::Sync { doc }),
+                    Ok(false) => Ok(Event::Other),
+                    Err(error @ ApplyError::Invalid(DecodeError::Limit { .. })) => {
+                        let reply = self.unavailable(&doc);
+                        self.give_up(&doc);
+                        Ok(Event::OverLimit { reason: format!("{doc}: {error}"), reply })
+                    }
+                    Err(error) => Err(Fault(format!("{doc}: {error}"))),
+                }
             }
             "ephemeral" => Ephemeral::of(&frame).map(Event::Ephemeral),
             "leave" => Ok(Event::Left),
             _ => Ok(Event::Other),
+        }
+    }
+
+    /// The limit that a message exceeds, in words.
+    fn exceeded_limit(&self, frame: &Frame<'_>) -> Option<String> {
+        let (bytes, most) = (frame.doc?.len(), DocId::MAX_BYTES - SCHEME.len());
+        match frame.kind {
+            _ if bytes > most => Some(format!("a document id has {bytes} bytes; the limit is {most}")),
+            "ephemeral" => frame.data.filter(|data| data.len() > MAX_EPHEMERAL).map(too_long),
+            "request" | "sync" if self.docs.len() >= MAX_OPEN => {
+                let is_one_more = frame.about().is_ok_and(|(doc, _)| !self.docs.contains_key(&doc));
+                is_one_more.then(|| format!("a connection can have at most {MAX_OPEN} documents open"))
+            }
+            _ => None,
         }
     }
 
@@ -446,6 +511,10 @@ impl Session {
     }
 }
 
+fn too_long(ephemeral: &[u8]) -> String {
+    format!("an ephemeral message has {} bytes; the limit is {MAX_EPHEMERAL}", ephemeral.len())
+}
+
 /// A document as the protocol names it.
 fn name(id: &DocId) -> Option<&str> {
     id.as_str().strip_prefix(SCHEME)
@@ -570,6 +639,27 @@ mod tests {
         let event = session.receive(&Frame { kind: "request", ..ann }.encode());
         assert_eq!(event, Ok(Event::Sync { doc: id.clone() }));
         assert!(session.unavailable(&id).is_some(), "who asks is told");
+    }
+
+    /// One document too many, or one long broadcast, closed the connection.
+    #[test]
+    fn a_message_over_a_limit_is_dropped_and_the_session_continues() {
+        let mut session = Session::new("daemon");
+        let data = AutoCommit::new().sync().generate_sync_message(&mut State::new()).unwrap().encode();
+        let ann = Frame { kind: "request", sender: Some("ann"), data: Some(&data), ..Frame::default() };
+        session.receive(&Frame { kind: "join", ..ann }.encode()).unwrap();
+        let mut request = |id: &str| session.receive(&Frame { doc: Some(id), ..ann }.encode()).unwrap();
+        (0..MAX_OPEN).for_each(|n| assert!(matches!(request(&n.to_string()), Event::Sync { .. })));
+        for id in ["one more", &"x".repeat(DocId::MAX_BYTES)] {
+            let Event::OverLimit { reply: Some(reply), .. } = request(id) else { panic!("{id}") };
+            let reply = Frame::decode(&reply).unwrap();
+            assert_eq!((reply.kind, reply.doc), ("doc-unavailable", Some(id)));
+        }
+        assert!(matches!(request("0"), Event::Sync { .. }));
+        let long =
+            Frame { kind: "ephemeral", doc: Some("0"), data: Some(&vec![0; MAX_EPHEMERAL + 1]), ..ann }
+                .encode();
+        assert!(matches!(session.receive(&long), Ok(Event::OverLimit { reply: None, .. })));
     }
 
     /// A client sends of two documents the second change alone, and of one then the first.

@@ -22,6 +22,8 @@ pub(super) struct Frame<'a> {
     pub(super) message: Option<&'a str>,
     /// Whether the version of the protocol that is spoken here is among those that the sender speaks.
     pub(super) speaks: Option<bool>,
+    /// The storage id in the metadata of a `peer` message. It is only written.
+    pub(super) storage: Option<&'a str>,
 }
 
 impl<'a> Frame<'a> {
@@ -85,8 +87,11 @@ impl<'a> Frame<'a> {
             e.str(field)?.str(text)?;
         }
         if peer == 1 {
-            // It keeps what it is given, under an id that no client needs to know.
-            e.str("peerMetadata")?.map(1)?.str("isEphemeral")?.bool(true)?;
+            e.str("peerMetadata")?.map(1 + u64::from(self.storage.is_some()))?;
+            e.str("isEphemeral")?.bool(self.storage.is_none())?;
+            if let Some(storage) = self.storage {
+                e.str("storageId")?.str(storage)?;
+            }
         }
         if let Some(count) = self.count {
             e.str("count")?.u64(count)?;
