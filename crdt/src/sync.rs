@@ -27,7 +27,7 @@
 //! requested once their time has come. Received content is acknowledged when the shell reports it safe on disk. Which
 //! peers behind the neighbours have it is asked only on demand ([`Node::ask`]). Presence (cursors, names) uses the
 //! same trees and is never stored. Only its latest value counts, and each link gets that at most a few times a
-//! second.
+//! second. A [`Broadcast`] is not stored either, but every one is delivered: it is flooded to all daemons.
 //!
 //! Not all documents need to be in memory. One that the shell has on disk can be *parked*: the node knows only its
 //! name, kind and version, which is enough for comparing. When its content is needed, the node asks for it
@@ -36,8 +36,6 @@
 //!
 //! The frames are documented byte by byte in `sync/frame.rs`.
 
-use std::fmt;
-use std::str::FromStr;
 use std::sync::Arc;
 
 use crate::delta::{Delta, Replicated};
@@ -46,10 +44,12 @@ use crate::version::VersionVector;
 
 mod access;
 mod awaited;
+mod broadcast;
 mod catalogue;
 #[cfg(feature = "testkit")]
 mod checking;
 mod delete;
+mod doc_id;
 mod docs;
 mod early;
 mod facts;
@@ -59,6 +59,7 @@ mod held;
 #[cfg(test)]
 mod hostile;
 mod interest;
+mod legacy;
 mod lending;
 mod link;
 mod links;
@@ -82,10 +83,12 @@ mod turns;
 mod wants;
 
 pub use access::Access;
+pub use broadcast::Broadcast;
 pub use catalogue::{Catalogue, Entry, Page};
 #[cfg(feature = "testkit")]
 pub use checking::Planted;
 pub use delete::Deleted;
+pub use doc_id::{BadDocId, DocId};
 pub use interest::Interest;
 pub use lending::Lent;
 pub use node::Node;
@@ -102,7 +105,11 @@ pub const MAX_DOCS: usize = 1 << 20;
 /// The maximum number of prefixes and names in the interest of one peer.
 pub const MAX_INTERESTS: usize = 1024;
 /// The maximum size of the presence of one replica in one document, in bytes.
-pub const MAX_PRESENCE_BYTES: usize = 4096;
+pub const MAX_PRESENCE_BYTES: usize = 128 << 10;
+/// Presence up to this size reaches peers of every version, and does not count toward the limit for large values.
+pub const SMALL_PRESENCE_BYTES: usize = 4096;
+/// The maximum size of the data in a [`Broadcast`], in bytes.
+pub const MAX_BROADCAST_BYTES: usize = 512 << 10;
 /// The minimum time between presence messages on one link, in ms: of rapid changes, only the last is sent.
 pub const PRESENCE_INTERVAL: Millis = 30;
 /// The maximum number of writers of a document that the protocol can name.
@@ -196,6 +203,8 @@ const MAX_DELETED: usize = 16;
 /// The maximum number of presences that are kept, in total and of one peer.
 const MAX_PRESENCES: usize = 16_384;
 const MAX_PRESENCES_OF_ONE: usize = 1024;
+/// The maximum size of all presence values over [`SMALL_PRESENCE_BYTES`] together.
+const MAX_LARGE_PRESENCES_BYTES: usize = 32 << 20;
 
 /// Milliseconds since any fixed moment; only differences matter.
 ///
@@ -206,120 +215,6 @@ const MAX_PRESENCES_OF_ONE: usize = 1024;
 /// assert!(now() <= now());
 /// ```
 pub type Millis = u64;
-
-/// The name of a document: 1 to 128 bytes of UTF-8 without control characters, such as `notes/shopping`.
-///
-/// Names are ordered by a hash that is the same everywhere, so comparing two of them takes no look at the strings. To
-/// show them in alphabetical order, sort by [`as_str`](Self::as_str).
-///
-/// ```
-/// use crdt::sync::DocId;
-/// let id: DocId = "notes/shopping".parse().unwrap();
-/// assert_eq!(id.as_str(), "notes/shopping");
-/// assert!("".parse::<DocId>().is_err());
-/// ```
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct DocId {
-    /// A hash of the name, by which documents are also [reconciled](reconcile) with peers.
-    key: [u64; 2],
-    name: Arc<str>,
-}
-
-impl DocId {
-    /// The maximum length of a name, in bytes.
-    pub const MAX_BYTES: usize = 128;
-
-    /// The name.
-    pub fn as_str(&self) -> &str {
-        &self.name
-    }
-
-    /// The place of the document among all documents: the first half of a hash of the name, by which names are
-    /// ordered.
-    ///
-    /// ```
-    /// use crdt::sync::DocId;
-    /// let (a, b): (DocId, DocId) = ("a".parse()?, "b".parse()?);
-    /// assert_eq!(a.place() < b.place(), a < b);
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
-    pub fn place(&self) -> u64 {
-        self.key[0]
-    }
-
-    /// Which of 4096 parts of all documents contains this one, given as the first place in that part.
-    ///
-    /// ```
-    /// use crdt::sync::DocId;
-    /// let note: DocId = "notes/a".parse()?;
-    /// assert_eq!(note.part(), note.place() >> 52 << 52);
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
-    pub fn part(&self) -> u64 {
-        reconcile::part(self.place())
-    }
-
-    /// Comes before every document with this key, but is not a document.
-    fn before(key: [u64; 2]) -> Self {
-        DocId { key, name: Arc::default() }
-    }
-}
-
-/// Why a text is not the name of a document.
-///
-/// ```
-/// use crdt::sync::{BadDocId, DocId};
-/// assert_eq!("a\nb".parse::<DocId>(), Err(BadDocId::Control { at: 1 }));
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum BadDocId {
-    /// The name is empty.
-    Empty,
-    /// The name has more than [`DocId::MAX_BYTES`].
-    TooLong {
-        /// Its length in bytes.
-        bytes: usize,
-    },
-    /// The name contains a control character, such as a line break.
-    Control {
-        /// The byte offset of the character.
-        at: usize,
-    },
-}
-
-messages! { BadDocId {
-    Self::Empty => "a document name must have 1 to 128 bytes, such as notes/shopping",
-    Self::TooLong { bytes } => "a document name has {bytes} bytes; the limit is 128",
-    Self::Control { at } => "a document name must not contain control characters, such as the one at byte {at}",
-} }
-
-impl FromStr for DocId {
-    type Err = BadDocId;
-
-    fn from_str(s: &str) -> Result<Self, BadDocId> {
-        if s.is_empty() {
-            return Err(BadDocId::Empty);
-        } else if s.len() > Self::MAX_BYTES {
-            return Err(BadDocId::TooLong { bytes: s.len() });
-        } else if let Some((at, _)) = s.char_indices().find(|(_, c)| c.is_control()) {
-            return Err(BadDocId::Control { at });
-        }
-        Ok(DocId { key: reconcile::key(s), name: s.into() })
-    }
-}
-
-impl fmt::Display for DocId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.name)
-    }
-}
-
-impl fmt::Debug for DocId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&*self.name, f)
-    }
-}
 
 /// Why a document could not be opened. Nothing was changed.
 ///

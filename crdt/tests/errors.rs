@@ -64,9 +64,9 @@ fn every_error_says_what_became_of_the_state() {
 /// Nobody would think that reading a name changes anything.
 #[test]
 fn errors_of_names_say_what_is_wanted() {
-    let long = "x".repeat(129);
+    let long = "x".repeat(641);
     let docs = ["", "a\nb", &long].map(|name| name.parse::<DocId>().unwrap_err().to_string());
-    assert_eq!(docs[2], "a document name has 129 bytes; the limit is 128");
+    assert_eq!(docs[2], "a document name has 641 bytes; the limit is 640");
     let ids = ["beef", "g", "0000-00000000000000000000000000000a-"];
     let ids = ids.map(|id| id.parse::<ReplicaId>().unwrap_err().to_string());
     assert!(ids.iter().all(|said| said.contains("-00000000002a")), "{ids:?}");

@@ -638,7 +638,9 @@ fn automerge_documents() {
 /// Frames of every kind, put together by hand from the table in `sync/frame.rs`.
 #[test]
 fn frames_of_every_kind() {
-    let all = String::from_utf8(["frames-1.txt", "frames-2.txt", "frames-3.txt"].map(old).concat()).unwrap();
+    let all =
+        String::from_utf8(["frames-1.txt", "frames-2.txt", "frames-3.txt", "frames-4.txt"].map(old).concat())
+            .unwrap();
     let mut kinds = std::collections::BTreeSet::new();
     for line in all.lines() {
         let (hex, name) = line.split_once(' ').unwrap();
@@ -649,7 +651,7 @@ fn frames_of_every_kind() {
         // Cut short it is no frame.
         assert!(crdt::testkit::frames(&bytes[..bytes.len() - 1]).is_empty(), "{name}");
     }
-    assert_eq!(kinds.len(), 23, "{kinds:?}");
+    assert_eq!(kinds.len(), 25, "{kinds:?}");
     // One of a kind that is to come is skipped.
     assert_eq!(crdt::testkit::frames(&[99, 2, 1, 2, 10, 1, 3]), [[10, 1, 3]]);
 }
@@ -661,12 +663,13 @@ fn greetings() {
     let link = LinkId(1);
     let mut a = node(1);
     a.handle(0, Input::LinkUp { link, dialed: true });
-    let now = frozen("greeting-4.bin", &a.poll_transmit(0, link).unwrap());
+    let now = frozen("greeting-5.bin", &a.poll_transmit(0, link).unwrap());
     // Who greets as before does not know that names can begin anew.
     for (hello, renames) in [
         (old("greeting-1.bin"), false),
         (old("greeting-2.bin"), true),
         (old("greeting-3.bin"), true),
+        (old("greeting-4.bin"), true),
         (now, true),
     ] {
         assert_eq!(crdt::testkit::frames(&hello), std::slice::from_ref(&hello));

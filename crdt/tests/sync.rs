@@ -1,10 +1,14 @@
 //! The sync protocol, driven by a simulated network of real nodes.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+#[path = "sync/broadcast.rs"]
+mod broadcast;
 #[path = "sync/delete.rs"]
 mod delete;
 #[path = "sync/graphs.rs"]
 mod graphs;
+#[path = "sync/legacy.rs"]
+mod legacy;
 #[path = "sync/meet.rs"]
 mod meet;
 #[path = "sync/names.rs"]

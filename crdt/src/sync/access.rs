@@ -82,9 +82,9 @@ impl Link {
         self.access.as_ref().is_some_and(|access| !access.write.includes_all(&Interest::everything()))
     }
 
-    /// Whether the peer may know of a document.
+    /// Whether the peer may be told of a document.
     pub(crate) fn may_read(&self, doc: &DocId) -> bool {
-        self.access.as_ref().is_none_or(|access| access.reads(doc))
+        self.accepts_name(doc) && self.access.as_ref().is_none_or(|access| access.reads(doc))
     }
 
     /// Whether the peer may change a document.
@@ -107,7 +107,8 @@ impl Link {
 
     /// The part of an interest, the peer's or our own, that applies on this link.
     pub(crate) fn allowed(&self, interest: &Interest) -> Interest {
-        self.access.as_ref().map_or_else(|| interest.clone(), |access| interest.meet(&access.readable()))
+        let readable = |access: &Access| interest.meet(&access.readable());
+        self.accepted_names(self.access.as_deref().map_or_else(|| interest.clone(), readable))
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! | type | frame | body |
 //! |---|---|---|
-//! | 0 | Hello | oldest, newest protocol, id (16 bytes), name, address, role, interest, required bits, optional bits (1: sketches, 2: Anew, 4: ranges of what both want, 8: frames 24 and 25, 16: digests that name their part) |
+//! | 0 | Hello | oldest, newest protocol, id (16 bytes), name, address, role, interest, required bits, optional bits (1: sketches, 2: Anew, 4: ranges of what both want, 8: frames 24 and 25, 16: digests that name their part, 32: long names and large presence, 64: frame 26) |
 //! | 1 | Interest | prefixes, names |
 //! | 2 | DefineDoc | kind, name; takes the next index |
 //! | 3 | DefineReplica | 16 bytes; takes the next index |
@@ -27,6 +27,8 @@
 //! | 23 | Takes | like Interest: of what the sender wants, the documents for which it accepts your edits (`sync/access.rs`) |
 //! | 24 | Have | like 5, then for each entry how long ago the sender got that event, in steps of 5 ms, plus 1; 0 if unknown |
 //! | 25 | Presence | like 12, with the age of the value, in steps of 5 ms, after the clock |
+//! | 26 | Broadcast | doc, replica, number, links to go (a byte); the rest is the data (`sync/broadcast.rs`) |
+//! | 27 | LongInterest | like Interest, before Hello: the part of its interest with names over 128 bytes (`sync/legacy.rs`) |
 //!
 //! A message ends with the first frame that reaches 16 KiB in total, not counting Anew and definitions; a peer that
 //! sends more in one message is disconnected. A message contains at most one Interest and one Digest.
@@ -45,7 +47,9 @@ use crate::sync::question::Asked;
 use crate::sync::reconcile::Message;
 use crate::sync::resume::Offer;
 use crate::sync::sketch::{CELLS, Cell, Estimate};
-use crate::sync::{DocId, Interest, Kind, MAX_INTERESTS, MAX_PRESENCE_BYTES, MAX_VERSION_ENTRIES, Role};
+use crate::sync::{
+    DocId, Interest, Kind, MAX_BROADCAST_BYTES, MAX_INTERESTS, MAX_PRESENCE_BYTES, MAX_VERSION_ENTRIES, Role,
+};
 
 /// A replica, by its index in the sender's dictionary, and the number of one of its events.
 pub(crate) type Entry = (u64, u64);
@@ -60,6 +64,10 @@ pub(crate) const SHARES: u64 = 4;
 pub(crate) const AGES: u64 = 8;
 /// Digests of a part of all documents end with a fingerprint of that part.
 pub(crate) const PARTS: u64 = 16;
+/// The sender accepts document names over 128 bytes, and presence over 4 KiB.
+pub(crate) const LARGE: u64 = 32;
+/// The sender understands Broadcast.
+pub(crate) const BROADCASTS: u64 = 64;
 /// The unit of ages, in ms; the usual delay of an announcement then takes one byte.
 pub(crate) const AGE_STEP: u64 = 5;
 
@@ -113,6 +121,8 @@ pub(crate) enum Frame {
     Resume { doc: u64, offer: Offer },
     Safe([u8; 16]),
     Takes(Interest),
+    Broadcast { doc: u64, author: u64, number: u64, hops: u8, data: Vec<u8> },
+    LongInterest(Interest),
 }
 
 /// What a side reports about all its documents.
@@ -136,7 +146,10 @@ impl Frame {
 
     /// Whether it only defines names for other frames.
     pub(crate) fn defines(&self) -> bool {
-        matches!(self, Frame::Anew | Frame::DefineDoc { .. } | Frame::DefineReplica(_))
+        matches!(
+            self,
+            Frame::Anew | Frame::DefineDoc { .. } | Frame::DefineReplica(_) | Frame::LongInterest(_)
+        )
     }
 
     /// The index of the document that it is about.
@@ -148,6 +161,7 @@ impl Frame {
             | Frame::Fragment { doc, .. }
             | Frame::Ack { doc, .. }
             | Frame::Presence { doc, .. }
+            | Frame::Broadcast { doc, .. }
             | Frame::Resume { doc, .. }
             | Frame::Question(Asked { doc, .. }) => Some(*doc),
             _ => None,
@@ -268,6 +282,16 @@ impl Frame {
                 write_interest(w, interest);
                 23
             }
+            Frame::Broadcast { doc, author, number, hops, data } => {
+                [doc, author, number].into_iter().for_each(|field| w.u64(*field));
+                w.u8(*hops);
+                w.raw(data);
+                26
+            }
+            Frame::LongInterest(interest) => {
+                write_interest(w, interest);
+                27
+            }
         }
     }
 
@@ -301,6 +325,8 @@ impl Frame {
             22 => Frame::Safe(read_16(r)?),
             23 => Frame::Takes(read_interest(r)?),
             24 => read_aged(r)?,
+            26 => read_broadcast(r)?,
+            27 => Frame::LongInterest(read_interest(r)?),
             _ => return Ok(None),
         };
         body.end()?;
@@ -513,6 +539,14 @@ fn read_presence(r: &mut Reader<'_>, aged: bool) -> Result<Frame, DecodeError> {
     Ok(Frame::Presence { doc, replica, clock, age, value })
 }
 
+fn read_broadcast(r: &mut Reader<'_>) -> Result<Frame, DecodeError> {
+    let (doc, author, number, hops) = (r.u64()?, r.u64()?, r.u64()?, r.u8()?);
+    if r.remaining() > MAX_BROADCAST_BYTES {
+        return Err(r.limit("bytes in a broadcast"));
+    }
+    Ok(Frame::Broadcast { doc, author, number, hops, data: rest(r)? })
+}
+
 fn read_doc_id(r: &mut Reader<'_>) -> Result<DocId, DecodeError> {
     r.str()?.parse().map_err(|_| r.invalid("document name"))
 }
@@ -612,7 +646,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_read_is_what_would_be_written(bytes in proptest::collection::vec(any::<u8>(), 0..64), kind in 0u8..26) {
+        fn what_is_read_is_what_would_be_written(bytes in proptest::collection::vec(any::<u8>(), 0..64), kind in 0u8..28) {
             let mut framed = vec![kind, bytes.len() as u8];
             framed.extend(&bytes);
             if let Ok(Some(frame)) = Frame::read(&mut Reader::new(&framed, &[])) {

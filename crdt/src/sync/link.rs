@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use crate::delta::Delta;
 use crate::id::{ReplicaId, Span};
+use crate::sync::broadcast::Backlog;
 use crate::sync::frame::{Entry, Frame};
+use crate::sync::legacy::Legacy;
 use crate::sync::meet::Meeting;
 use crate::sync::presence::Key;
 use crate::sync::question::Name;
@@ -139,6 +141,12 @@ pub(crate) struct Link {
     pub(crate) renames: bool,
     /// Whether it understands the ages of announced events and presences.
     pub(crate) ages: bool,
+    /// Present if the peer is of a version with lower limits for names and presence.
+    pub(crate) legacy: Option<Legacy>,
+    /// The part of the peer's interest that it sent ahead of its Hello.
+    pub(crate) long_interest: Option<Box<Interest>>,
+    /// The broadcasts that wait for the peer; `None` unless it is a daemon that understands them.
+    pub(crate) broadcasts: Option<Box<Backlog>>,
     /// The encoded frames of the current item; sent before anything else.
     pub(crate) staged: VecDeque<Vec<u8>>,
     pub(crate) hello_sent: bool,
@@ -173,7 +181,7 @@ pub(crate) struct Link {
     pub(crate) owed: Turns,
     /// How many bytes of small differences were sent since the last fragment.
     pub(crate) small_bytes: usize,
-    /// How many bytes of presence were sent since the last content.
+    /// How many bytes of presence and broadcasts were sent since the last content.
     pub(crate) presence_bytes: usize,
     /// Documents with large differences to send: one at a time, after everything else.
     pub(crate) large: BTreeSet<DocId>,
@@ -236,7 +244,8 @@ impl Link {
             || self.tell_digest
             || self.tell_safe.is_some()
             || self.offer;
-        let flags = told || self.bulk.is_some() || self.can_warm() || self.can_name();
+        let flags =
+            told || self.bulk.is_some() || self.can_warm() || self.can_name() || self.has_broadcasts();
         let meeting = &self.meeting;
         let cells = meeting.send.is_some() || meeting.ask.is_some() || meeting.tell;
         let ranges = !self.describe.is_empty() || !self.lacks.is_empty() || cells;
@@ -282,9 +291,9 @@ impl Link {
     /// Whether both sides had the same version of a document when they last agreed on everything both wanted. An app
     /// may also write other documents.
     pub(crate) fn had_equal(&self, mine: &Interest, doc: &DocId) -> bool {
-        self.was_equal && mine.includes(doc) && self.peer_interest.includes(doc)
-            || self.equal_in.as_ref().is_some_and(|both| both.includes(doc))
-            || self.at_rest.contains_key(&doc.key)
+        let compared = self.was_equal && mine.includes(doc) && self.peer_interest.includes(doc)
+            || self.equal_in.as_ref().is_some_and(|both| both.includes(doc));
+        compared && self.accepts_name(doc) || self.at_rest.contains_key(&doc.key)
     }
 
     /// Whether the peer has a document [at rest](Self::rest) safe.
@@ -431,13 +440,15 @@ impl Link {
         }
     }
 
-    /// The next presence to send. Presence goes before content, but must not block it.
-    pub(crate) fn next_presence(&mut self) -> Option<Key> {
+    /// Whether presence and broadcasts must wait for content. They go before it, but must not block it.
+    pub(crate) fn is_turn_of_content(&self) -> bool {
         let owes_content = self.bulk.is_some() || !self.large.is_empty() || !self.owed.is_empty();
-        if owes_content && self.presence_bytes >= FRAGMENT_BYTES {
-            return None;
-        }
-        self.presence.pop_first()
+        owes_content && self.presence_bytes >= FRAGMENT_BYTES
+    }
+
+    /// The next presence to send.
+    pub(crate) fn next_presence(&mut self) -> Option<Key> {
+        if self.is_turn_of_content() { None } else { self.presence.pop_first() }
     }
 
     /// Whether it is a fragment's turn before more small differences.
@@ -504,7 +515,7 @@ impl Link {
             self.presence_bytes = 0;
         }
         match frame {
-            Frame::Presence { .. } => self.presence_bytes += bytes.len(),
+            Frame::Presence { .. } | Frame::Broadcast { .. } => self.presence_bytes += bytes.len(),
             Frame::Delta { .. } => {
                 self.small_bytes += bytes.len();
                 self.owed.sent(bytes.len());

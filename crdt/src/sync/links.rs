@@ -119,7 +119,8 @@ impl Links {
 
     /// The links whose peers want a document. Costs these, and all links whose peers want prefixes.
     pub(crate) fn wanting(&self, doc: &DocId) -> Vec<LinkId> {
-        let includes = |id: &&LinkId| self.get(id).is_some_and(|link| link.peer_interest.includes(doc));
+        let wants = |link: &Link| link.peer_interest.includes(doc) && link.accepts_name(doc);
+        let includes = |id: &&LinkId| self.get(id).is_some_and(wants);
         let mut wanting = self.by_name.of(doc);
         wanting.extend(self.by_prefix.iter().filter(includes));
         wanting.sort_unstable();

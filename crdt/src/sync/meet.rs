@@ -289,6 +289,9 @@ impl<D: Document> Node<D> {
 
     /// Names a document to the peer, with its version. Returns whether the peer must answer for the first time.
     fn name(&mut self, id: LinkId, doc: &DocId) -> bool {
+        if self.hides(id, doc) {
+            return false;
+        }
         let Some(link) = self.links.get_mut(&id) else { return false };
         // Where both had the same version, the peer has reported it, and does not report it again.
         if let Some(held) = self.docs.get(doc) {

@@ -65,7 +65,12 @@ impl<D: Document> Node<D> {
     pub(crate) fn mutual(&self, link: &Link) -> Vec<DocId> {
         let (mine, theirs) = (&self.config.interest, &link.peer_interest);
         let (narrow, wide) = if mine.prefixes.is_empty() { (mine, theirs) } else { (theirs, mine) };
-        self.docs.within(narrow).into_keys().filter(|doc| wide.includes(doc)).cloned().collect()
+        self.docs
+            .within(narrow)
+            .into_keys()
+            .filter(|doc| wide.includes(doc) && link.accepts_name(doc))
+            .cloned()
+            .collect()
     }
 }
 

@@ -8,6 +8,7 @@ use crate::codec::{Encode, Writer};
 use crate::delta::{Applied, ApplyError, Delta};
 use crate::id::{ReplicaId, Span};
 use crate::sync::awaited::Awaited;
+use crate::sync::broadcast::Broadcasts;
 use crate::sync::docs::Docs;
 use crate::sync::early::Early;
 use crate::sync::feed::Feed;
@@ -89,6 +90,7 @@ pub struct Node<D> {
     /// How many times an author was pruned: this orders links by when they last brought its events.
     pub(crate) prunes: u64,
     pub(crate) presences: Presences,
+    pub(crate) broadcasts: Broadcasts,
     pub(crate) questions: Questions,
     /// What is held back until its time has come.
     pub(crate) early: Early,
@@ -150,6 +152,7 @@ impl<D: Document> Node<D> {
             asked: BTreeMap::new(),
             prunes: 0,
             presences: Presences::default(),
+            broadcasts: Broadcasts::default(),
             questions: Questions::default(),
             early: Early::default(),
             marked: None,
@@ -741,11 +744,12 @@ impl<D: Document> Node<D> {
         let Some(link) = self.links.get(&id) else { return digest };
         // For a part, it includes which part: what the other side wants may have changed since it spoke.
         let part = link.meeting.says_of_what && !self.shares_all(link);
-        let part = part.then(|| self.config.interest.meet(&link.peer_interest));
+        let part = part.then(|| link.accepted_names(self.config.interest.meet(&link.peer_interest)));
         let part = part.map_or(0, |both| both.fingerprint());
         digest[8..].copy_from_slice(&part.to_be_bytes());
+        let hidden = self.hidden_items(link);
         if let Some(index) = self.compared_on(id) {
-            digest[..8].copy_from_slice(&index.fingerprint().to_be_bytes());
+            digest[..8].copy_from_slice(&index.fingerprint_without(&hidden).to_be_bytes());
             return digest;
         }
         let Some(link) = self.links.get(&id) else { return digest };

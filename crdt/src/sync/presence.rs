@@ -6,7 +6,8 @@ use crate::id::ReplicaId;
 use crate::sync::node::Node;
 use crate::sync::shares::Shares;
 use crate::sync::{
-    DocId, Document, LinkId, MAX_PRESENCE_BYTES, MAX_PRESENCES, MAX_PRESENCES_OF_ONE, Millis, Output, Role,
+    DocId, Document, LinkId, MAX_LARGE_PRESENCES_BYTES, MAX_PRESENCE_BYTES, MAX_PRESENCES,
+    MAX_PRESENCES_OF_ONE, Millis, Output, Role, SMALL_PRESENCE_BYTES,
 };
 
 /// What somebody shows in a document.
@@ -30,6 +31,8 @@ pub(crate) struct Presences {
     /// The same documents by replica, and how many each replica has.
     places: BTreeMap<ReplicaId, BTreeSet<DocId>>,
     shares: Shares,
+    /// The total of [`Shown::large_bytes`].
+    large_bytes: usize,
     /// Those that had to give way to others, until the next [`expire`](Self::expire).
     displaced: Vec<Key>,
     /// This node, once it has shown something: that does not give way.
@@ -42,7 +45,7 @@ pub(crate) struct Presences {
 /// What a message about presence changed.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum News {
-    /// Nothing: it was not newer than what is known.
+    /// Nothing: it was not newer than what is known, or there is no room for it.
     Stale,
     /// A renewal: it must be passed on, but the value is the same.
     Renewed,
@@ -66,6 +69,10 @@ impl Presences {
 
     /// Applies a message; if two have the same clock, a value wins over an end.
     pub(crate) fn take(&mut self, key: Key, shown: Shown) -> News {
+        let freed = self.shown.get(&key).map_or(0, Shown::large_bytes);
+        if self.large_bytes - freed + shown.large_bytes() > MAX_LARGE_PRESENCES_BYTES {
+            return News::Stale;
+        }
         let Some(old) = self.shown.get(&key) else {
             if shown.value.is_none() || !self.make_room(key.1) {
                 return News::Stale;
@@ -103,6 +110,7 @@ impl Presences {
 
     fn remove(&mut self, key: &Key) -> Option<Shown> {
         let shown = self.shown.remove(key)?;
+        self.large_bytes -= shown.large_bytes();
         self.shares.remove(key.1, 1);
         if let Some(docs) = self.places.get_mut(&key.1) {
             docs.remove(&key.0);
@@ -115,7 +123,8 @@ impl Presences {
 
     fn insert(&mut self, key: Key, shown: Shown) {
         self.expire_at = self.expire_at.into_iter().chain([shown.expires]).min();
-        self.shown.insert(key, shown);
+        self.large_bytes += shown.large_bytes();
+        self.large_bytes -= self.shown.insert(key, shown).map_or(0, |old| old.large_bytes());
     }
 
     /// Sets our own presence, to be renewed three times in its life.
@@ -177,6 +186,11 @@ impl Shown {
         Shown { clock, value, expires: now.saturating_add(ttl.max(1)), flooded: None }
     }
 
+    /// The size of its value, if that is large.
+    fn large_bytes(&self) -> usize {
+        self.value.as_ref().map(Vec::len).filter(|bytes| *bytes > SMALL_PRESENCE_BYTES).unwrap_or(0)
+    }
+
     /// How long ago its owner sent it, up to its maximum life.
     pub(crate) fn age(&self, now: Millis, ttl: Millis) -> Millis {
         ttl.saturating_sub(self.expires.saturating_sub(now))
@@ -184,8 +198,9 @@ impl Shown {
 }
 
 impl<D: Document> Node<D> {
-    /// Sets this peer's presence in a document; `None` ends it. Values over 4 KiB are ignored, and so is presence in
-    /// more than a thousand documents at once.
+    /// Sets this peer's presence in a document; `None` ends it. Values over [`MAX_PRESENCE_BYTES`] are ignored, and
+    /// so is presence in more than a thousand documents at once. Values over [`SMALL_PRESENCE_BYTES`] share 32 MiB in
+    /// each node, and are ignored while that is full.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -230,7 +245,7 @@ impl<D: Document> Node<D> {
     /// message.
     ///
     /// Returns the latest known clock of that client: a later one if this message was too late, 0 if there is no room
-    /// for the client. Values over 4 KiB are ignored.
+    /// for the client. The limits for values are those of [`set_presence`](Self::set_presence).
     ///
     /// ```
     /// use crdt::sync::{Config, DocId, Input, Node, Role};
@@ -339,5 +354,23 @@ mod tests {
         assert_eq!(show(&mut all, MAX_PRESENCES_OF_ONE - 1, 15), News::Stale, "it still has most");
         assert_eq!(all.expire(1_000).len(), MAX_PRESENCES);
         assert!(all.places.is_empty() && all.shares.all() == 0 && all.next_deadline().is_none());
+    }
+
+    #[test]
+    fn large_values_share_a_limit_that_small_ones_do_not_count_toward() {
+        let mut all = Presences::default();
+        let mut show = |who: usize, clock, bytes| {
+            let key = ("a".parse().unwrap(), ReplicaId::from_u128(who as u128));
+            all.take(key, Shown::new(0, clock, Some(vec![7; bytes]), 1_000))
+        };
+        let fit = MAX_LARGE_PRESENCES_BYTES / MAX_PRESENCE_BYTES;
+        (0..fit).for_each(|who| assert_eq!(show(who, 1, MAX_PRESENCE_BYTES), News::Changed));
+        assert_eq!(show(fit, 1, SMALL_PRESENCE_BYTES + 1), News::Stale);
+        assert_eq!(show(fit, 1, SMALL_PRESENCE_BYTES), News::Changed);
+        assert_eq!(show(0, 2, MAX_PRESENCE_BYTES), News::Renewed);
+        assert_eq!(show(0, 3, 1), News::Changed);
+        assert_eq!(show(fit, 2, MAX_PRESENCE_BYTES), News::Changed);
+        all.expire(1_000);
+        assert_eq!(all.large_bytes, 0);
     }
 }

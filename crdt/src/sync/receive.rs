@@ -7,8 +7,9 @@ use crate::delta::{ApplyError, Delta};
 use crate::id::{ReplicaId, Span};
 use crate::pack::FREE_WEIGHT;
 use crate::sync::access::Forbidden;
-use crate::sync::frame::{AGE_STEP, AGES, Entry, Frame, Hello, PARTS, RENAMES, SKETCHES};
+use crate::sync::frame::{AGE_STEP, AGES, BROADCASTS, Entry, Frame, Hello, LARGE, PARTS, RENAMES, SKETCHES};
 use crate::sync::held::Held;
+use crate::sync::legacy::Legacy;
 use crate::sync::link::{Fault, Link};
 use crate::sync::node::Node;
 use crate::sync::presence::Shown;
@@ -112,7 +113,7 @@ impl<D: Document> Node<D> {
 
     fn take_frame(&mut self, now: Millis, id: LinkId, frame: Frame) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        if link.peer.is_some() == matches!(frame, Frame::Hello(_)) {
+        if link.peer.is_some() == matches!(frame, Frame::Hello(_) | Frame::LongInterest(_)) {
             return Err("a connection starts with one hello".into());
         }
         match link.forbids(&frame)? {
@@ -129,6 +130,10 @@ impl<D: Document> Node<D> {
         }
         match frame {
             Frame::Hello(hello) => self.take_hello(now, id, hello),
+            Frame::LongInterest(interest) => {
+                link.long_interest = Some(Box::new(interest));
+                Ok(())
+            }
             Frame::Interest(interest) => {
                 self.take_interest(now, id, &interest);
                 Ok(())
@@ -194,6 +199,9 @@ impl<D: Document> Node<D> {
             Frame::Presence { doc, replica, clock, age, value } => {
                 self.take_presence(now, id, [doc, replica, clock, age], value)
             }
+            Frame::Broadcast { doc, author, number, hops, data } => {
+                self.take_broadcast(id, [doc, author, number], hops, data)
+            }
         }
     }
 
@@ -245,11 +253,14 @@ impl<D: Document> Node<D> {
         if hello.name.chars().chain(hello.address.chars()).any(char::is_control) {
             return Err("has control characters in its name or address".into());
         }
-        let Some(link) = self.links.get(&id) else { return Ok(()) };
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         if hello.role == Role::Daemon && link.access.as_ref().is_some_and(|access| !access.daemon) {
             return Err("may connect only as an app, not as a daemon".into());
         }
-        let theirs = link.allowed(&hello.interest);
+        link.legacy = (hello.optional & LARGE == 0).then(Legacy::default);
+        link.broadcasts = (hello.role == Role::Daemon && hello.optional & BROADCASTS != 0).then(Box::default);
+        let theirs = link.whole_interest(hello.interest)?;
+        let theirs = link.allowed(&theirs);
         let digest_at = now.saturating_add(self.jitter(self.config.anti_entropy_interval));
         let peer = PeerInfo { id: hello.id, name: hello.name, address: hello.address, role: hello.role };
         for doc in self.presences.own() {

@@ -373,6 +373,13 @@ impl Index {
         self.total(Prefix::ROOT).fingerprint()
     }
 
+    /// The fingerprint that it would have without these documents, which it must contain.
+    pub(crate) fn fingerprint_without(&self, items: &[Item]) -> u64 {
+        let mut total = self.total(Prefix::ROOT);
+        items.iter().for_each(|item| total.take(item));
+        total.fingerprint()
+    }
+
     fn total(&self, prefix: Prefix) -> Total {
         let here = || self.range(prefix).total();
         match self.resting_in(&prefix.places()) {

@@ -112,7 +112,7 @@ impl<D: Document> Node<D> {
         }
         // Both sides know both interests, and so agree on this.
         let both = self.config.interest.meet(&link.peer_interest);
-        if both.prefixes.is_empty() {
+        if link.accepted_names(both.clone()).prefixes.is_empty() {
             return None;
         }
         // A daemon has only what it wants.

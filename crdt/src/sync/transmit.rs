@@ -4,15 +4,16 @@ use std::sync::Arc;
 
 use crate::delta::Delta;
 use crate::id::{ReplicaId, Span};
-use crate::sync::frame::{AGE_STEP, AGES, Frame, Hello, PARTS, RENAMES, SHARES, SKETCHES};
+use crate::sync::frame::{AGE_STEP, AGES, BROADCASTS, Frame, Hello, LARGE, PARTS, RENAMES, SHARES, SKETCHES};
 use crate::sync::held::{Held, Live};
+use crate::sync::legacy;
 use crate::sync::link::{Bulk, Fault, Link};
 use crate::sync::made::events;
 use crate::sync::node::Node;
 use crate::sync::reconcile::Message;
 use crate::sync::resume::Transfer;
 use crate::sync::{
-    BATCH_BYTES, DocId, Document, FRAGMENT_BYTES, Kind, LinkId, MAX_MESSAGE, MAX_TRANSFER,
+    BATCH_BYTES, DocId, Document, FRAGMENT_BYTES, Interest, Kind, LinkId, MAX_MESSAGE, MAX_TRANSFER,
     MAX_VERSION_ENTRIES, Millis, Output, PRESENCE_INTERVAL, PROTOCOL, Role, STEP_BYTES, STEP_EVENTS,
 };
 use crate::version::VersionVector;
@@ -154,7 +155,7 @@ impl<D: Document> Node<D> {
             link.stage(&Frame::Interest(link.allowed(&self.config.interest)));
         } else if std::mem::take(&mut link.tell_taken) {
             let written = link.access.as_ref().map(|access| self.config.interest.meet(&access.write));
-            link.stage(&Frame::Takes(written.unwrap_or_default()));
+            link.stage(&Frame::Takes(link.accepted_names(written.unwrap_or_default())));
         } else if std::mem::take(&mut link.offer) {
             self.stage_resume(id)?;
         } else if std::mem::take(&mut link.tell_digest) {
@@ -191,6 +192,8 @@ impl<D: Document> Node<D> {
             self.stage_question(id, question)?;
         } else if let Some(answer) = link.answers.pop_first() {
             self.stage_answer(id, answer)?;
+        } else if link.has_broadcasts() && !link.is_turn_of_content() {
+            self.stage_broadcast(id)?;
         } else if let Some(key) = link.next_presence() {
             if link.presence.is_empty() {
                 link.presence_at = now.saturating_add(PRESENCE_INTERVAL);
@@ -228,6 +231,8 @@ impl<D: Document> Node<D> {
 
     fn stage_hello(&mut self, id: LinkId) {
         let Some(link) = self.links.get(&id) else { return };
+        let (interest, long) = legacy::split(link.allowed(&self.config.interest));
+        let sketches = if self.sketch.is_some() { SKETCHES } else { 0 };
         let hello = Hello {
             oldest: PROTOCOL,
             newest: PROTOCOL,
@@ -235,15 +240,18 @@ impl<D: Document> Node<D> {
             name: self.config.name.chars().take(256).collect(),
             address: self.config.address.chars().take(256).collect(),
             role: self.config.role,
-            interest: link.allowed(&self.config.interest),
+            interest,
             required: 0,
-            optional: RENAMES | SHARES | AGES | PARTS | if self.sketch.is_some() { SKETCHES } else { 0 },
+            optional: RENAMES | SHARES | AGES | PARTS | LARGE | BROADCASTS | sketches,
         };
+        if long != Interest::default() {
+            self.stage(id, &Frame::LongInterest(long));
+        }
         self.stage(id, &Frame::Hello(hello));
     }
 
     /// The kind of a document that is held here or that the peer has named on this link.
-    fn kind_on(&self, link: &Link, doc: &DocId) -> Option<Kind> {
+    pub(crate) fn kind_on(&self, link: &Link, doc: &DocId) -> Option<Kind> {
         self.docs.get(doc).map(|held| held.kind()).or_else(|| link.kind_of(doc))
     }
 
@@ -260,6 +268,9 @@ impl<D: Document> Node<D> {
     }
 
     fn stage_have(&mut self, now: Millis, id: LinkId, doc: &DocId) -> Result<(), Fault> {
+        if self.hides(id, doc) {
+            return Ok(());
+        }
         let Some(kind) = self.links.get(&id).and_then(|link| self.kind_on(link, doc)) else { return Ok(()) };
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let version = self.docs.version(doc).clone();
@@ -318,6 +329,9 @@ impl<D: Document> Node<D> {
         let (Some(link), Some(shown)) = (self.links.get_mut(&id), self.presences.get(&key)) else {
             return Ok(());
         };
+        if !link.accepts_presence(&key.0, shown.value.as_deref()) {
+            return Ok(());
+        }
         let kind = self.docs.get(&key.0).map(|held| held.kind()).or_else(|| link.kind_of(&key.0));
         let doc = link.doc_ix(&key.0, kind.unwrap_or(Kind::DOC))?;
         let replica = link.replica_ix(key.1)?;
@@ -330,6 +344,9 @@ impl<D: Document> Node<D> {
 
     /// Sends the peer what it lacks of a document, except the authors that it pruned.
     fn stage_delta(&mut self, now: Millis, id: LinkId, doc: &DocId) -> Result<(), Fault> {
+        if self.hides(id, doc) {
+            return Ok(());
+        }
         let have_after = self.jitter(self.config.have_interval);
         let (Some(link), Some(held)) = (self.links.get_mut(&id), self.docs.get_mut(doc)) else {
             return Ok(());
