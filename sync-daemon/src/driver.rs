@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Input, Kind, LinkId, Millis, Node, Output, PeerInfo, Role};
+use crdt::sync::{Broadcast, DocId, Input, Kind, LinkId, Millis, Node, Output, PeerInfo, Role};
 use crdt::{Delta, ReplicaId, Replicated, Span, VersionVector};
 use tokio::sync::{OwnedSemaphorePermit, broadcast, mpsc, oneshot};
 use tokio::time::Instant;
@@ -221,6 +221,8 @@ pub(crate) struct Driver {
     scratch: Vec<u8>,
     started: Instant,
     pub(crate) events: broadcast::Sender<Event>,
+    /// Receives the broadcasts of other daemons. Unlike a listener to events, it cannot fall behind.
+    pub(crate) on_broadcast: Option<Box<dyn Fn(Broadcast) + Send>>,
     waiting: BTreeMap<DocId, Vec<Waiter>>,
     /// At how many documents to remove waiters that have given up.
     sweep_at: usize,
@@ -259,6 +261,7 @@ impl Driver {
             scratch: Vec::new(),
             started: Instant::now(),
             events,
+            on_broadcast: None,
             waiting: BTreeMap::new(),
             sweep_at: SWEEP_AT,
             slow: BTreeSet::new(),
@@ -471,6 +474,11 @@ impl Driver {
     }
 
     fn take_outputs(&mut self) {
+        while let Some(broadcast) = self.node.poll_broadcast() {
+            if let Some(deliver) = &self.on_broadcast {
+                deliver(broadcast);
+            }
+        }
         while let Some(output) = self.node.poll_output() {
             match output {
                 Output::Ready { link } => {

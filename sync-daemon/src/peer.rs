@@ -395,7 +395,7 @@ impl Peer {
         if all { Ok(()) } else { Err(PeerError::TooManyInterests) }
     }
 
-    /// Sets what others see as this peer's presence in a document, such as a user's name and cursor, up to 4 KiB; `None` removes it.
+    /// Sets what others see as this peer's presence in a document, such as a user's name and cursor, up to 128 KiB; `None` removes it.
     ///
     /// # Errors
     /// [`PeerError::Stopped`].

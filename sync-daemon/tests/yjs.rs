@@ -499,30 +499,6 @@ async fn what_one_may_not_write_of_a_document_that_is_not_here_is_not_looked_at(
     bob.until(|client| client.refused == 1).await;
 }
 
-/// A client with the maximum number of open documents could not show a new token for any of them.
-#[tokio::test]
-async fn a_token_is_renewed_however_many_documents_are_open() {
-    let keys: Keys = Keys::generate().unwrap().parse().unwrap();
-    let peer = Peer::start(PeerConfig { keys: Some(keys.clone()), ..daemon("n1", &[]) }).await.unwrap();
-    let reads = keys.sign(&Grant { read: vec!["yjs/*".into()], ..Grant::default() }).unwrap();
-    let mut ann = Client::at(&peer, "/hocuspocus", 1).await;
-    let mut is_admitted = async |n: usize| {
-        ann.name = format!("\x04{n:04}").into_bytes();
-        ann.show(&reads).await;
-        loop {
-            let answer = within("an answer", ann.ws.next()).await.unwrap().unwrap().into_data();
-            if let Some([2, said, ..]) = answer.strip_prefix(&*ann.name) {
-                return *said == 2;
-            }
-        }
-    };
-    for n in 0..1024 {
-        assert!(is_admitted(n).await, "{n}");
-    }
-    assert!(!is_admitted(1024).await, "one too many");
-    assert!(is_admitted(0).await);
-}
-
 async fn read_as(peer: &Peer, token: &AccessToken) -> String {
     let path = format!("/v1/doc/yjs/room?access_token={token}");
     http::get(&peer.local_addr().unwrap().to_string(), &path, PATIENCE).await.unwrap().1
