@@ -133,7 +133,7 @@ impl Peer {
             None => Default::default(),
         };
         let events = broadcast::channel(EVENTS).0;
-        let supervisor = Supervisor::default();
+        let supervisor = store.as_ref().map(|store| store.shared.supervisor()).unwrap_or_default();
         let mut drivers = JoinSet::new();
         let lanes = nodes.into_iter().zip(inputs).zip(&senders).zip(outboxes).enumerate();
         for (number, (((node, inputs), commands), outbox)) in lanes {
@@ -544,4 +544,20 @@ async fn listen(address: SocketAddr, insecure: bool) -> Result<TcpListener, Star
         return Err(StartError::Exposed { address });
     }
     machine::listen(address).await.map_err(|source| StartError::Listen { address, source })
+}
+
+#[cfg(all(test, not(feature = "simulation")))]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_dead_store_thread_fails_the_store_and_the_peer() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = PeerConfig { data_dir: Some(dir.path().to_owned()), ..PeerConfig::new("daemon") };
+        let peer = Peer::start(config).await.unwrap();
+        peer.0.store.as_ref().unwrap().supervise(|| panic!("overflow"));
+        let status = peer.status().await.unwrap();
+        assert_eq!(status.failure.unwrap(), "a store thread has panicked: overflow");
+        assert_eq!(status.store, "failed: a store thread has panicked");
+    }
 }

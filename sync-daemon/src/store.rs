@@ -222,8 +222,10 @@ impl Store {
                 let (reader, to_read, tasks) = (reader.clone(), Arc::clone(&to_read), tasks.downgrade());
                 jobs.push(Box::new(move || reader.run(&to_read, &tasks)));
             }
-            let spawn =
-                |job: Box<dyn FnOnce() + Send>| std::thread::Builder::new().name("store".into()).spawn(job);
+            let spawn = |job: Box<dyn FnOnce() + Send>| {
+                let shared = Arc::clone(&shared);
+                std::thread::Builder::new().name("store".into()).spawn(move || shared.supervise(job))
+            };
             let threads = jobs.into_iter().map(spawn).collect::<Result<_, _>>();
             threads.map_err(|error| failed(error.into()))?
         };

@@ -11,6 +11,7 @@ use tokio::sync::Notify;
 use super::table::{Found, Row};
 use super::{Error, Record};
 use crate::lanes::{LANES, lane};
+use crate::supervisor::Supervisor;
 
 /// What the threads report: what is safe, whether the store has failed, which documents are unreadable, and the progress of
 /// compaction. Lanes do not wait for each other here.
@@ -21,6 +22,7 @@ pub(crate) struct Shared {
     failed: OnceLock<String>,
     quarantined: RwLock<BTreeMap<String, Ill>>,
     compaction: Mutex<Compaction>,
+    supervisor: Supervisor,
 }
 
 /// An unreadable document.
@@ -138,6 +140,20 @@ impl Shared {
             drop(lock(&lane.state)); // anyone who has not seen the failure has already reported what is safe
             lane.changed.notify_one();
         }
+    }
+
+    /// Runs the body of a store thread. If it panics, the store fails and so do the health checks.
+    #[cfg(not(feature = "simulation"))]
+    pub(crate) fn supervise(&self, thread: impl FnOnce()) {
+        if let Err(panic) = std::panic::catch_unwind(std::panic::AssertUnwindSafe(thread)) {
+            self.supervisor.record_panic("a store thread".to_owned(), &*panic);
+            self.fail("a store thread has panicked".to_owned());
+        }
+    }
+
+    /// The supervisor of the store's threads, which the peer also uses for its tasks.
+    pub(crate) fn supervisor(&self) -> Supervisor {
+        self.supervisor.clone()
     }
 
     pub(crate) fn failure(&self) -> Option<String> {
