@@ -206,8 +206,12 @@ impl YjsDoc {
         Update::write(&written, deleted.into_iter().collect::<DotRanges>().iter_ranges())
     }
 
-    /// What it shows, as plain data. Yjs does not say what a type is that the app names: it is a map if it has keys, a text if it has
-    /// characters, XML if it has elements, and else a list. XML is shown as text, without the attributes of characters.
+    /// The content as plain data. Updates do not record the class of a root type: it is shown as a map if it has only keys, a text if it
+    /// has characters, XML if it has elements, and otherwise a list.
+    ///
+    /// Each type is shown as `toJSON` of Yjs 13 shows it: XML as a string with its marks as tags, and a `Y.Text` as its characters,
+    /// without marks and embeds. Where that would omit attributes or children, as with Lexical, Slate and Yjs 14, the type is shown as
+    /// `{"name", "attrs", "children"}`. Types are shown to a depth of 512.
     ///
     /// Costs all that was ever written, and the square of how many wrote at one place at once. Where that is more than a second or so, it shows
     /// nothing, which is null: clients of Yjs cannot open such a document either.

@@ -5,6 +5,7 @@ mod convergence;
 mod daemon;
 mod edit;
 mod inspect;
+mod json;
 mod log;
 
 use std::path::PathBuf;

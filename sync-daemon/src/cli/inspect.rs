@@ -236,7 +236,7 @@ pub(crate) async fn get(args: GetArgs) -> anyhow::Result<u8> {
     if !status.is_success() {
         bail!("{}: {}", escape(&args.doc), escape(body.trim()));
     }
-    let value: serde_json::Value = serde_json::from_str(&body)?;
+    let value = super::json::parse_document(&body)?;
     let part = args.part.as_deref().unwrap_or_default();
     let pointer = if part.is_empty() || part.starts_with('/') { part.to_owned() } else { pointer(part) };
     let Some(part) = value.pointer(&pointer) else { bail!("{} has nothing at {part}", args.doc) };
