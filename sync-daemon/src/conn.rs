@@ -350,6 +350,9 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
                 Some(None) => return Err(Ok("the peer disconnected".to_owned())),
                 Some(Some(Err(Error::ConnectionClosed))) => return Err(Ok("closed".to_owned())),
                 Some(Some(Err(Error::Capacity(error)))) => return Err(Err(Code::OverLimit.because(error))),
+                Some(Some(Err(Error::Io(error)))) if error.kind() == std::io::ErrorKind::OutOfMemory => {
+                    return Err(Err(Code::NoRoom.because("there is no room for so long a message now")));
+                }
                 Some(Some(Err(error))) => return Err(Ok(error.to_string())),
                 Some(Some(Ok(message))) => Some(message),
             };

@@ -11,6 +11,8 @@ mod news;
 mod throttle;
 pub(crate) mod yjs;
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crdt::ReplicaId;
@@ -58,7 +60,7 @@ fn log_refusal(client: &str, refusal: &Refusal) {
     let reason = refusal.reason();
     match refusal.code() {
         Code::Stopping | Code::Retry | Code::Expired => tracing::debug!(client, reason, "a client may retry"),
-        Code::Invalid | Code::OverLimit => {
+        Code::Invalid | Code::OverLimit | Code::NoRoom => {
             warn_throttled!(client, reason, "refused what a client sent, as it is invalid or over a limit");
         }
         _ => warn_throttled!(client, reason, "refused a client access to a document"),
@@ -94,4 +96,22 @@ async fn when(
     };
     peer.with(doc, wait).await?;
     Ok(told)
+}
+
+/// Resolves to `true` once everything in the document now is on disk, or at once without a disk; to `false` if it never will be.
+async fn when_saved(
+    peer: &WeakPeer,
+    doc: &DocId,
+) -> Result<impl Future<Output = bool> + Send + use<>, Refusal> {
+    let saved = Arc::new(AtomicBool::new(false));
+    let seen = Arc::clone(&saved);
+    let decided = when(peer, doc, |driver, doc| {
+        let (doc, version) = (doc.clone(), driver.node.version(doc).cloned().unwrap_or_default());
+        Box::new(move |driver| {
+            seen.store(driver.is_saved(&doc, &version), Ordering::Relaxed);
+            driver.is_decided(&doc, &version)
+        })
+    });
+    let decided = decided.await?;
+    Ok(async move { decided.await.is_ok() && saved.load(Ordering::Relaxed) })
 }

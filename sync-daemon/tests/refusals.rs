@@ -116,6 +116,14 @@ async fn only_an_expired_token_lets_the_client_retry() {
     assert_eq!(socket.closed().await.0, 4501);
 }
 
+#[tokio::test]
+async fn a_long_message_before_the_token_lets_the_client_retry() {
+    let (peer, _) = with_keys().await;
+    let mut socket = Socket::connect(&peer, "/hocuspocus").await;
+    socket.send(&vec![0; 100_000]).await;
+    assert_eq!(socket.closed().await.0, 1013);
+}
+
 /// Clients were told that the daemon does not carry the document.
 #[tokio::test]
 async fn a_token_without_the_yjs_prefix_is_told_what_it_lacks() {

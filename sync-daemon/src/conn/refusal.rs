@@ -16,6 +16,8 @@ pub(crate) enum Code {
     Stopping = 1001,
     /// Any other condition that may pass.
     Retry = 1008,
+    /// There is no memory for a message of this length now, or not before the client has shown a token.
+    NoRoom = 1013,
     /// A document name or a message is not valid.
     Invalid = 4400,
     /// The access token is missing or not valid.

@@ -1,6 +1,10 @@
 //! Clients of automerge-repo. [`crdt::automerge::repo`] has the protocol; this is the socket, the documents' lanes, and the room
 //! of clients that have a document open.
+//!
+//! A daemon with a store has a storage id, and clients take the heads in its sync messages as saved there. So each of these
+//! messages waits until the changes in it are on disk, whoever wrote them.
 
+mod inbox;
 mod rooms;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,9 +14,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crdt::automerge::AutomergeDoc;
-use crdt::automerge::repo::{self, Behind, Ephemeral, Event, News, Session};
+use crdt::automerge::repo::{self, Behind, Ephemeral, Event, Session};
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Kind, Lent, MAX_TRANSFER, Millis};
+use crdt::sync::{DocId, Kind, Lent, MAX_TRANSFER, Millis, Role};
 use crdt::{ApplyError, ReplicaId, Replicated};
 use futures_util::stream::{FuturesOrdered, FuturesUnordered};
 use futures_util::{FutureExt, StreamExt};
@@ -23,42 +27,46 @@ use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 
 use super::news::Told;
-use super::{AT_ONCE, SEARCH, when};
+use super::throttle::warn_throttled;
+use super::{AT_ONCE, SEARCH, when_saved};
 use crate::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
 use crate::driver::Driver;
 use crate::lanes::ASIDE_BYTES;
 use crate::machine;
-use crate::peer::WeakPeer;
+use crate::peer::{Peer, WeakPeer};
 use crate::share::{Pool, Share};
+use inbox::Inbox;
 pub(crate) use rooms::Rooms;
-use rooms::{MAX_SAID, SHOWN, Said};
+use rooms::{Change, SHOWN, Saved};
 
 /// How many bytes all connections together may keep of changes whose dependencies are missing, and of what clients say they have.
 static WAITING: Pool = Pool::new(4 * MAX_TRANSFER);
-/// For how many authors per connection presence is passed on to other daemons.
+/// For how many authors per connection messages are also passed on as presence, for older daemons.
 const MAX_SPEAKERS: usize = 16;
 
 const OTHER: ApplyError = ApplyError::Refused("it is not an automerge document here, or it was deleted");
 const CLOSED: ApplyError = ApplyError::Refused("the document cannot be opened");
+const TOO_MUCH: ApplyError =
+    ApplyError::Refused("too many changes with missing dependencies, or too long lists of what clients have");
 
 /// What a connection waits for, besides messages.
 enum Wake {
     /// A document has changed, or changes were missed. The receiver will get more.
-    News(DocId, broadcast::Receiver<Told<News>>, Result<Told<News>, RecvError>),
+    News(DocId, broadcast::Receiver<Told<Change>>, Result<Told<Change>, RecvError>),
     /// Nobody provided the document in time.
     Missing(DocId),
 }
 
 type Wakes = FuturesUnordered<Pin<Box<dyn Future<Output = Wake> + Send>>>;
 
-/// Messages that wait until what they acknowledge is on disk, and messages behind them.
-type Waiting = FuturesOrdered<Pin<Box<dyn Future<Output = Option<Vec<u8>>> + Send>>>;
+/// Messages that wait until their heads are on disk, and messages behind them. The flag is `false` if saving has failed.
+type Waiting = FuturesOrdered<Pin<Box<dyn Future<Output = (Vec<u8>, bool)> + Send>>>;
 
 /// The result of a message exchange between a client and a document.
 struct Talk {
     session: Session,
-    /// Whether the client sent something new.
-    wrote: bool,
+    /// Whether everything in the document is on disk.
+    is_saved: bool,
     reply: Result<Option<Vec<u8>>, ApplyError>,
 }
 
@@ -72,12 +80,13 @@ pub(crate) async fn serve<R>(
 ) where
     R: AsyncRead + Unpin,
 {
-    rooms.listen(&peer);
-    let (said, inbox) = broadcast::channel(MAX_SAID);
+    rooms.listen(&peer).await;
+    let has_store = peer.upgrade().is_some_and(|peer| peer.has_store());
     let mut client = Client {
         peer,
         rooms,
-        said,
+        has_store,
+        inbox: Arc::default(),
         wire,
         wakes: Wakes::new(),
         unsent: Waiting::new(),
@@ -90,9 +99,9 @@ pub(crate) async fn serve<R>(
     let mut incoming = Incoming::new(ws);
     let end = match refusal {
         Some(refusal) => Err(refusal),
-        None => client.talk(&mut incoming, inbox).await,
+        None => client.talk(&mut incoming).await,
     };
-    client.rooms.leave(client.open.iter(), &client.said);
+    client.rooms.leave(client.open.iter(), &client.inbox);
     if let Err(refusal) = &end {
         let _ = client.wire.send_whole(&repo::error(refusal.reason())).await;
     }
@@ -102,7 +111,8 @@ pub(crate) async fn serve<R>(
 struct Client {
     peer: WeakPeer,
     rooms: Arc<Rooms>,
-    said: Said,
+    has_store: bool,
+    inbox: Arc<Inbox>,
     wire: Arc<Wire>,
     wakes: Wakes,
     /// Messages about documents, in order. Each one says what the daemon has, which must be on disk first.
@@ -119,25 +129,21 @@ struct Client {
 }
 
 impl Client {
-    async fn talk<R>(
-        &mut self,
-        incoming: &mut Incoming<R>,
-        mut inbox: broadcast::Receiver<Arc<Ephemeral>>,
-    ) -> End
+    async fn talk<R>(&mut self, incoming: &mut Incoming<R>) -> End
     where
         R: AsyncRead + Unpin,
     {
-        let Some(peer) = self.peer.upgrade() else { return Ok("stopped".to_owned()) };
-        let mut session = Session::new(&peer.id().to_string());
-        drop(peer);
+        let mut session = new_session(self.peer.upgrade().ok_or_else(Refusal::stopping)?).await?;
         loop {
             let has_room = self.unsent_bytes < AT_ONCE;
             tokio::select! {
-                Some(message) = self.unsent.next() => {
-                    if let Some(message) = message {
-                        self.unsent_bytes -= message.len();
-                        self.wire.send_whole(&message).await?;
+                Some((message, is_saved)) = self.unsent.next() => {
+                    if !is_saved && let Some(withdrawal) = session.withdraw_storage_id() {
+                        warn_throttled!("a document cannot be saved: an automerge-repo client gets no more remote heads");
+                        self.wire.send_whole(&withdrawal).await?;
                     }
+                    self.unsent_bytes -= message.len();
+                    self.wire.send_whole(&message).await?;
                 }
                 first = incoming.next(), if has_room => {
                     let (due, end) = self.hear_all(&mut session, first, incoming).await;
@@ -150,22 +156,25 @@ impl Client {
                         return end;
                     }
                 }
-                message = inbox.recv() => {
-                    // A client that does not keep up misses the oldest.
-                    if let Ok(message) = message && let Some(message) = session.pass_on(&message) {
-                        self.wire.send_whole(&message).await?;
-                    }
+                messages = self.inbox.take() => {
+                    let messages: Vec<Vec<u8>> = messages.iter().filter_map(|message| session.pass_on(message)).collect();
+                    self.wire.send_each(&[], &messages).await?;
                 }
                 Some(wake) = self.wakes.next(), if has_room => match wake {
                     Wake::News(doc, more, news) => {
                         let told = match news {
-                            Ok(Some(news)) => session.tell(&doc, &news),
+                            Ok(Some(change)) => session.tell(&doc, change.news()).map(|message| (message, change)),
                             Ok(None) | Err(RecvError::Lagged(_)) => Err(Behind),
                             Err(RecvError::Closed) => return Err(Refusal::stopping()),
                         };
                         self.listen(doc.clone(), more);
                         match told {
-                            Ok(message) => self.tell(message, None).await?,
+                            Ok((Some(message), change)) if self.has_store => {
+                                let saved = change.saved(&self.peer, &doc).await?;
+                                self.tell(message, Some(saved)).await?;
+                            }
+                            Ok((Some(message), _)) => self.tell(message, None).await?,
+                            Ok((None, _)) => {}
                             Err(Behind) => session = self.sync(session, [(doc, false)].into(), None).await?,
                         }
                     }
@@ -235,16 +244,29 @@ impl Client {
                 session.give_up(&doc);
             }
             Event::Ephemeral(message) if self.wire.access().reads(&message.doc) => {
-                let doc = message.doc.clone();
-                if let Some(shown) = self.rooms.pass_on(message, Some(&self.said))
-                    && self.speaks_for(shown.0)
-                {
-                    super::show(&self.peer, &doc, vec![shown]).await;
+                self.publish(message).await?;
+            }
+            Event::OverLimit { reason, reply } => {
+                warn_throttled!(reason, "dropped a message of an automerge-repo client that exceeds a limit");
+                if let Some(reply) = reply {
+                    self.wire.send_whole(&reply).await?;
                 }
             }
             _ => {}
         }
         Ok(())
+    }
+
+    /// Passes an ephemeral message on, unless it is an echo: clients send back what they receive.
+    async fn publish(&mut self, message: Ephemeral) -> Result<(), Refusal> {
+        if self.rooms.has_seen(&message) {
+            return Ok(());
+        }
+        let peer = self.peer.upgrade().ok_or_else(Refusal::stopping)?;
+        let (doc, as_presence) = (message.doc.clone(), self.speaks_for(message.replica()));
+        let (rooms, from) = (Arc::clone(&self.rooms), Arc::clone(&self.inbox));
+        let publish = move |driver: &mut Driver, now| rooms.publish(driver, now, message, &from, as_presence);
+        Ok(peer.with(&doc, publish).await?)
     }
 
     /// Whether to pass an author's presence on to other daemons. A connection may speak for several authors, as a worker does for
@@ -267,7 +289,7 @@ impl Client {
     }
 
     /// Waits for the next change of a document.
-    fn listen(&self, doc: DocId, mut news: broadcast::Receiver<Told<News>>) {
+    fn listen(&self, doc: DocId, mut news: broadcast::Receiver<Told<Change>>) {
         self.wakes.push(Box::pin(async move {
             let told = news.recv().await;
             Wake::News(doc, news, told)
@@ -275,23 +297,16 @@ impl Client {
     }
 
     /// Sends a message about a document, after the previous ones, and only once `saved` has fired.
-    async fn tell(
-        &mut self,
-        message: Option<Vec<u8>>,
-        saved: Option<oneshot::Receiver<()>>,
-    ) -> Result<(), Refusal> {
+    async fn tell(&mut self, message: Vec<u8>, saved: Option<Saved>) -> Result<(), Refusal> {
         if saved.is_none() && self.unsent.is_empty() {
-            return match message {
-                Some(message) => Ok(self.wire.send_whole(&message).await?),
-                None => Ok(()),
-            };
+            return Ok(self.wire.send_whole(&message).await?);
         }
-        self.unsent_bytes += message.as_ref().map_or(0, Vec::len);
+        self.unsent_bytes += message.len();
         self.unsent.push_back(Box::pin(async move {
-            if let Some(saved) = saved {
-                let _ = saved.await;
+            match saved {
+                Some(saved) => (message, saved.await),
+                None => (message, true),
             }
-            message
         }));
         Ok(())
     }
@@ -311,7 +326,7 @@ impl Client {
             session = talk.session;
             share = share.filter(|_| !long);
             if told.is_ok() {
-                told = self.answer(&mut session, doc, talk.wrote, talk.reply).await;
+                told = self.answer(&mut session, doc, talk.is_saved, talk.reply).await;
             }
         }
         told.map(|()| session)
@@ -320,7 +335,7 @@ impl Client {
     /// Exchanges messages between the client and a document. A `long` exchange does not block other documents.
     async fn exchange(&mut self, session: Session, doc: &DocId, long: bool) -> Result<Talk, Refusal> {
         if self.open.insert(doc.clone()) {
-            let news = self.rooms.enter(&self.peer, doc, &self.said);
+            let news = self.rooms.enter(&self.peer, doc, &self.inbox);
             self.listen(doc.clone(), news);
         }
         let Some(peer) = self.peer.upgrade() else { return Err(Refusal::stopping()) };
@@ -337,27 +352,25 @@ impl Client {
         &mut self,
         session: &mut Session,
         doc: DocId,
-        wrote: bool,
+        is_saved: bool,
         reply: Result<Option<Vec<u8>>, ApplyError>,
     ) -> Result<(), Refusal> {
-        let saved = if wrote { Some(when_saved(&self.peer, &doc).await?) } else { None };
-        if !self.waiting.hold(session.waiting()) {
-            return Err("too many changes with missing dependencies, or too long lists of what clients have"
-                .to_owned()
-                .into());
-        }
+        let reply = if self.waiting.hold(session.waiting()) { reply } else { Err(TOO_MUCH) };
         let reply = match reply {
             Ok(reply) => reply,
             Err(ApplyError::Engine(why)) => return Err(format!("{doc}: {why}").into()),
             Err(error) => {
                 if error != OTHER {
-                    tracing::error!(%doc, %error, "a document did not accept what an automerge-repo client sent");
+                    warn_throttled!(%doc, %error, "a document did not accept what an automerge-repo client sent");
                 }
                 let missing = session.unavailable(&doc);
                 session.give_up(&doc);
+                self.waiting.hold(session.waiting());
                 missing
             }
         };
+        let waits = reply.is_some() && self.has_store && !is_saved;
+        let saved = if waits { Some(when_saved(&self.peer, &doc).await?.boxed().shared()) } else { None };
         if session.asks(&doc) {
             let Some(peer) = self.peer.upgrade() else { return Err(Refusal::stopping()) };
             let search = peer.with(&doc, |driver, _| driver.has_daemons()).await?;
@@ -367,6 +380,7 @@ impl Client {
                 Wake::Missing(doc)
             }));
         }
+        let Some(reply) = reply else { return Ok(()) };
         self.tell(reply, saved).await
     }
 }
@@ -394,13 +408,14 @@ async fn receive(wire: &Arc<Wire>, session: &mut Session, message: Bytes) -> Res
     event.map_err(|fault| Code::Invalid.because(fault))
 }
 
-/// Notifies once everything in a document now is on disk, or never will be, since the daemon then continues in memory.
-async fn when_saved(peer: &WeakPeer, doc: &DocId) -> Result<oneshot::Receiver<()>, Refusal> {
-    when(peer, doc, |driver, doc| {
-        let (doc, version) = (doc.clone(), driver.node.version(doc).cloned().unwrap_or_default());
-        Box::new(move |driver| driver.is_decided(&doc, &version))
-    })
-    .await
+/// The session for a new connection, with a storage id if the daemon has a working store.
+async fn new_session(peer: Peer) -> Result<Session, Refusal> {
+    let session = Session::new(&peer.id().to_string());
+    // Only the id of a daemon begins with the number of its store.
+    if !peer.has_store() || peer.config().role != Role::Daemon || peer.store_failure().await?.is_some() {
+        return Ok(session);
+    }
+    Ok(session.with_storage_id(&format!("{:016x}", machine::store_of(peer.id()))))
 }
 
 /// Applies what the client sent to a document, and computes the answer.
@@ -431,11 +446,12 @@ fn talk_in(
         });
         if made != Ok(true) {
             let reply = made.and_then(|_| session.reply(&id, &mut nothing));
-            let _ = answer.send(Talk { session, wrote: false, reply });
+            let _ = answer.send(Talk { session, is_saved: true, reply });
             return;
         }
     }
     let name = id.clone();
+    let was_saved = driver.node.version(&id).is_some_and(|version| driver.is_saved(&id, version));
     let talk = move |lent: &mut Lent<AnyDoc>| {
         let mut wrote = false;
         let reply = lent.edit(|doc| {
@@ -449,7 +465,52 @@ fn talk_in(
                 session.reply(&name, doc)
             })
         });
-        Talk { session, wrote, reply }
+        Talk { session, is_saved: was_saved && !wrote, reply }
     };
     driver.work_in(now, &id, long, talk, answer);
+}
+
+#[cfg(test)]
+mod tests {
+    use automerge::sync::{State, SyncDoc};
+    use automerge::transaction::Transactable;
+    use automerge::{AutoCommit, ROOT};
+    use futures_util::SinkExt;
+    use tokio::net::TcpStream;
+    use tokio_tungstenite::tungstenite::Message;
+
+    use super::*;
+    use crate::PeerConfig;
+
+    /// With a failed disk the daemon continues in memory, and its sync messages must not count as saved any more.
+    #[tokio::test]
+    async fn the_storage_id_is_withdrawn_before_heads_that_cannot_be_saved() {
+        let (dir, doc) = (tempfile::tempdir().unwrap(), "automerge:a".parse().unwrap());
+        let listen = Some("127.0.0.1:0".parse().unwrap());
+        let config = PeerConfig { data_dir: Some(dir.path().into()), listen, ..PeerConfig::new("daemon") };
+        let peer = Peer::start(config).await.unwrap();
+        let stream = TcpStream::connect(peer.local_addr().unwrap()).await.unwrap();
+        let (mut ws, _) =
+            tokio_tungstenite::client_async("ws://localhost/automerge-repo", stream).await.unwrap();
+        let data = AutoCommit::new().sync().generate_sync_message(&mut State::new()).unwrap().encode();
+        for kind in ["join", "request"] {
+            let mut message = minicbor::Encoder::new(Vec::new());
+            message.map(4).unwrap().str("data").unwrap().bytes(&data).unwrap();
+            for text in ["type", kind, "senderId", "ann", "documentId", "a"] {
+                message.str(text).unwrap();
+            }
+            ws.send(Message::binary(message.into_writer())).await.unwrap();
+        }
+        let mut next =
+            async || String::from_utf8_lossy(&ws.next().await.unwrap().unwrap().into_data()).into_owned();
+        assert!(next().await.contains("storageId"));
+        assert!(next().await.contains("doc-unavailable"));
+
+        peer.with(&doc, |driver, _| driver.fail_store()).await.unwrap();
+        let write = |doc: &mut AnyDoc, _| doc.as_automerge_mut().unwrap().edit(|doc| doc.put(ROOT, "x", 1));
+        peer.edit_any(&doc, Kind::AUTOMERGE, write).await.unwrap().value.unwrap();
+        let withdrawal = next().await;
+        assert!(withdrawal.contains("peerMetadata") && !withdrawal.contains("storageId"), "{withdrawal}");
+        assert!(next().await.contains("sync"));
+    }
 }

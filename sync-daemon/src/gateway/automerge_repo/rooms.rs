@@ -1,27 +1,29 @@
 //! Which clients have which document open, and their ephemeral messages, such as cursor positions.
 //!
-//! Other daemons get these messages as the presence of each author: the last message, and as many of the recent ones as fit. So a
-//! peer that seldom receives presence misses little, and authors do not displace each other.
+//! Other daemons get each message as a [`Broadcast`]. Daemons of older versions know only presence, so the author's presence also
+//! holds as many of its recent messages as fit. Whichever copy arrives first is delivered.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crdt::automerge::repo::{Ephemeral, News};
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, MAX_PRESENCE_BYTES};
+use crdt::sync::{Broadcast, DocId, Millis, SMALL_PRESENCE_BYTES};
 use crdt::{ReplicaId, VersionVector};
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Shared};
+use tokio::sync::OnceCell;
 use tokio::sync::broadcast::{self, error::RecvError};
 use tokio::time::Instant;
 
-use crate::driver;
+use super::inbox::Inbox;
+use crate::conn::Refusal;
+use crate::driver::{self, Command, Driver};
 use crate::gateway::news::{FOR_ALL, Teller, Told};
-use crate::gateway::{Shown, show};
+use crate::gateway::{Shown, show, when_saved};
 use crate::peer::WeakPeer;
 
-/// How many messages may wait for a client; further ones are lost to it.
-pub(super) const MAX_SAID: usize = 64;
 /// For how many authors the last message is remembered.
 const MAX_AUTHORS: usize = 16_384;
 /// How long an author is shown to other daemons after the last message; at most twice that.
@@ -29,14 +31,39 @@ pub(super) const SHOWN: Duration = Duration::from_secs(2);
 /// Messages from this long before the last one are shown too.
 const LATELY: Duration = Duration::from_millis(500);
 
-/// The way to a connection, for messages from others.
-pub(super) type Said = broadcast::Sender<Arc<Ephemeral>>;
+/// Resolves to whether something has reached the disk.
+pub(super) type Saved = Shared<BoxFuture<'static, bool>>;
+
+/// A change to a document, for all clients that have it open.
+#[derive(Debug)]
+pub(super) struct Change {
+    news: News,
+    saved: OnceCell<Saved>,
+}
+
+impl Change {
+    /// The changes since a version, if the document's type is one for these clients.
+    fn of(doc: &mut AnyDoc, since: &VersionVector) -> Option<Self> {
+        let news = News::of(doc.as_automerge_mut()?, since);
+        (news.size() <= FOR_ALL).then(|| Change { news, saved: OnceCell::new() })
+    }
+
+    pub(super) fn news(&self) -> &News {
+        &self.news
+    }
+
+    /// Tells when it is on disk. The document's lane is asked once for all clients.
+    pub(super) async fn saved(&self, peer: &WeakPeer, doc: &DocId) -> Result<Saved, Refusal> {
+        let ask = async || Ok(when_saved(peer, doc).await?.boxed().shared());
+        self.saved.get_or_try_init(ask).await.cloned()
+    }
+}
 
 /// Which clients have which document open, over all connections.
 #[derive(Debug, Default)]
 pub(crate) struct Rooms {
     inner: Mutex<Inner>,
-    carried: AtomicBool,
+    listening: OnceCell<()>,
 }
 
 #[derive(Debug, Default)]
@@ -57,8 +84,8 @@ struct Author {
 /// The clients that have a document open.
 #[derive(Debug)]
 struct Room {
-    open: Vec<Said>,
-    news: Teller<News>,
+    open: Vec<Arc<Inbox>>,
+    news: Teller<Change>,
 }
 
 impl Rooms {
@@ -67,19 +94,24 @@ impl Rooms {
     }
 
     /// Subscribes a connection to the messages about a document, and to its changes.
-    pub(super) fn enter(&self, peer: &WeakPeer, doc: &DocId, said: &Said) -> broadcast::Receiver<Told<News>> {
-        let new = || Room { open: Vec::new(), news: Teller::of(peer, doc, news) };
+    pub(super) fn enter(
+        &self,
+        peer: &WeakPeer,
+        doc: &DocId,
+        inbox: &Arc<Inbox>,
+    ) -> broadcast::Receiver<Told<Change>> {
+        let new = || Room { open: Vec::new(), news: Teller::of(peer, doc, Change::of) };
         let mut inner = self.inner();
         let room = inner.rooms.entry(doc.clone()).or_insert_with(new);
-        room.open.push(said.clone());
+        room.open.push(Arc::clone(inbox));
         room.news.listen()
     }
 
-    pub(super) fn leave<'a>(&self, docs: impl Iterator<Item = &'a DocId>, said: &Said) {
+    pub(super) fn leave<'a>(&self, docs: impl Iterator<Item = &'a DocId>, inbox: &Arc<Inbox>) {
         let mut inner = self.inner();
         for doc in docs {
             if let Some(room) = inner.rooms.get_mut(doc) {
-                room.open.retain(|other| !other.same_channel(said));
+                room.open.retain(|other| !Arc::ptr_eq(other, inbox));
                 if room.open.is_empty() {
                     inner.rooms.remove(doc);
                 }
@@ -87,38 +119,77 @@ impl Rooms {
         }
     }
 
-    /// Passes a message on, once, to all other clients here that have the document open. If it came from a client here, returns
-    /// the presence to show to other daemons.
-    pub(super) fn pass_on(&self, message: Ephemeral, from: Option<&Said>) -> Option<Shown> {
-        let (mut inner, replica) = (self.inner(), message.replica());
-        let Inner { rooms, authors, .. } = &mut *inner;
-        let key = (message.doc.clone(), replica);
+    /// Whether a message was passed on already, or a later one of its author.
+    pub(super) fn has_seen(&self, message: &Ephemeral) -> bool {
+        let key = (message.doc.clone(), message.replica());
+        self.inner().authors.get(&key).is_some_and(|author| message.count <= author.last)
+    }
+
+    /// Passes a message of a client here on to all others, here and at other daemons; to older daemons only if `as_presence`.
+    /// This runs in the document's lane, so that messages keep their order even if several connections bring them.
+    pub(super) fn publish(
+        &self,
+        driver: &mut Driver,
+        now: Millis,
+        message: Ephemeral,
+        from: &Arc<Inbox>,
+        as_presence: bool,
+    ) {
+        let broadcast =
+            Broadcast::new(message.doc.clone(), message.replica(), message.count, message.encode());
+        if !self.deliver(message, Some(from)) {
+            return;
+        }
+        driver.node.broadcast(&broadcast);
+        if as_presence && let Some((replica, clock, value)) = self.presence_with(&broadcast) {
+            driver.node.set_presence_of(now, &broadcast.doc, replica, clock, value);
+        }
+    }
+
+    /// Delivers a message from another daemon that came in the name of `doc`.
+    fn receive(&self, doc: &DocId, message: &[u8]) {
+        // A peer with access to one document must not send messages about others.
+        if let Some(message) = Ephemeral::decode(message).ok().filter(|message| message.doc == *doc) {
+            self.deliver(message, None);
+        }
+    }
+
+    /// Queues a message for all other clients here that have the document open, unless it was seen. Returns whether it is new.
+    fn deliver(&self, message: Ephemeral, from: Option<&Arc<Inbox>>) -> bool {
+        let key = (message.doc.clone(), message.replica());
+        let Inner { rooms, authors } = &mut *self.inner();
         if authors.get(&key).is_some_and(|author| message.count <= author.last) {
-            return None;
+            return false;
         }
         if authors.len() >= MAX_AUTHORS {
             authors.clear();
         }
         let author = authors.entry(key).or_default();
         author.last = message.count;
-        let message = Arc::new(message);
-        for said in rooms.get(&message.doc).into_iter().flat_map(|room| &room.open) {
-            if !from.is_some_and(|from| from.same_channel(said)) {
-                let _ = said.send(Arc::clone(&message)); // the client may have left
-            }
-        }
         if from.is_none() {
             author.said.clear(); // the author uses another daemon now
-            return None;
         }
-        let (now, message) = (Instant::now(), message.encode());
-        if message.len() + 2 > MAX_PRESENCE_BYTES {
-            return None; // too long for presence: only clients here get it
+        let message = Arc::new(message);
+        for inbox in rooms.get(&message.doc).into_iter().flat_map(|room| &room.open) {
+            if !from.is_some_and(|from| Arc::ptr_eq(from, inbox)) {
+                inbox.push(Arc::clone(&message));
+            }
         }
-        author.said.push_back((now, message));
+        true
+    }
+
+    /// Adds a message to the recent ones of its author, and returns the presence that holds them.
+    fn presence_with(&self, broadcast: &Broadcast) -> Option<Shown> {
+        let (now, replica, message) = (Instant::now(), broadcast.author, &broadcast.data);
+        if message.len() + 2 > SMALL_PRESENCE_BYTES {
+            return None; // too long for presence: older daemons do not get it
+        }
+        let mut inner = self.inner();
+        let author = inner.authors.get_mut(&(broadcast.doc.clone(), replica))?;
+        author.said.push_back((now, message.to_vec()));
         let size = |said: &VecDeque<(_, Vec<u8>)>| said.iter().map(|(_, said)| said.len() + 2).sum::<usize>();
         while author.said.front().is_some_and(|(at, _)| now - *at > LATELY)
-            || size(&author.said) > MAX_PRESENCE_BYTES
+            || size(&author.said) > SMALL_PRESENCE_BYTES
         {
             author.said.pop_front();
         }
@@ -138,16 +209,20 @@ impl Rooms {
     }
 
     /// Starts listening for messages from other daemons, once.
-    pub(super) fn listen(self: &Arc<Self>, peer: &WeakPeer) {
-        if !self.carried.swap(true, Ordering::AcqRel) {
+    pub(super) async fn listen(self: &Arc<Self>, peer: &WeakPeer) {
+        let start = async || {
             tokio::spawn(carry(Arc::clone(self), peer.clone()));
-        }
+            let Some(lanes) = peer.upgrade().and_then(|peer| peer.lanes()) else { return };
+            for lane in lanes.all() {
+                let rooms = Arc::clone(self);
+                let receive =
+                    Box::new(move |broadcast: Broadcast| rooms.receive(&broadcast.doc, &broadcast.data));
+                let subscribe = move |driver: &mut Driver, _| driver.on_broadcast = Some(receive);
+                let _ = lane.send(Command::Run(Box::new(subscribe))).await; // fails only if the peer has stopped
+            }
+        };
+        self.listening.get_or_init(start).await;
     }
-}
-
-/// The changes to a document, if its type is one for these clients.
-fn news(doc: &mut AnyDoc, since: &VersionVector) -> Option<News> {
-    doc.as_automerge_mut().map(|doc| News::of(doc, since)).filter(|news| news.size() <= FOR_ALL)
 }
 
 /// The presence clock for the message with this number; plus one for the end of the presence.
@@ -161,15 +236,16 @@ fn pack(messages: &VecDeque<(Instant, Vec<u8>)>) -> Vec<u8> {
     messages.iter().flat_map(each).collect()
 }
 
-fn unpack(mut rest: &[u8]) -> impl Iterator<Item = Ephemeral> {
+fn unpack(mut rest: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let (len, after) = rest.split_first_chunk()?;
         let (message, after) = after.split_at_checked(u16::from_be_bytes(*len).into())?;
         rest = after;
-        Ephemeral::decode(message).ok()
+        Some(message)
     })
 }
 
+/// Delivers the messages that arrive as presence, and ends the presence of silent authors.
 async fn carry(rooms: Arc<Rooms>, peer: WeakPeer) {
     let Some(mut events) = peer.upgrade().map(|peer| peer.events()) else { return };
     let mut look = tokio::time::interval(SHOWN);
@@ -177,9 +253,7 @@ async fn carry(rooms: Arc<Rooms>, peer: WeakPeer) {
         tokio::select! {
             event = events.recv() => match event {
                 Ok(driver::Event::Presence { doc, value: Some(value), .. }) => {
-                    // A client that may write to one document must not send messages about others.
-                    let said = unpack(&value).filter(|message| message.doc == doc);
-                    said.for_each(|message| drop(rooms.pass_on(message, None)));
+                    unpack(&value).for_each(|message| rooms.receive(&doc, message));
                 }
                 Err(RecvError::Closed) => return,
                 Ok(_) | Err(RecvError::Lagged(_)) => {}
