@@ -49,7 +49,7 @@ const MAX_NAME: usize = 2 * DocId::MAX_BYTES;
 /// A longer name than this makes a message invalid; up to here, only the document is refused.
 const MAX_ANSWERED_NAME: usize = 64 << 10;
 /// How many documents a connection may have open.
-const MAX_OPEN: usize = 1024;
+const MAX_OPEN: usize = 16_384;
 
 /// Serves a connection until either side ends it.
 pub(crate) async fn serve<R>(

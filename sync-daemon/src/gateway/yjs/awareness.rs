@@ -9,17 +9,20 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crdt::ReplicaId;
-use crdt::sync::{DocId, PRESENCE_INTERVAL};
+use crdt::sync::{DocId, MAX_PRESENCE_BYTES, PRESENCE_INTERVAL};
 use crdt::yjs::{Awareness, Message};
 use serde::de::IgnoredAny;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use crate::gateway::throttle::warn_throttled;
 use crate::gateway::{Shown, show};
 use crate::peer::WeakPeer;
 
 /// For how many clients a connection may speak; apps also pass on what they hear from others.
 const MAX_CLIENTS: usize = 8;
+/// The largest state of one client, in bytes of JSON; the rest of a presence value is for the message around it.
+const MAX_STATE: usize = MAX_PRESENCE_BYTES - (1 << 10);
 /// How long a departed client is remembered; a connection that received nothing for that long is gone itself.
 const KEPT: Duration = Duration::from_secs(60);
 /// How many encoded changes are kept, each for all clients at the same turn.
@@ -188,9 +191,17 @@ impl Seat {
         let (mut all, mut room) = (std::mem::take(&mut self.heard), MAX_CLIENTS - self.ends.len());
         self.board.retain_new(&mut all);
         all.retain(|client, said| {
+            let bytes = said.state.as_ref().map_or(0, String::len);
+            if bytes > MAX_STATE {
+                warn_throttled!(%doc, bytes, limit = MAX_STATE, "dropped an awareness state that is too large");
+                return false;
+            }
             let is_one_more = said.state.is_some() && !self.ends.contains_key(client);
             let fits = !is_one_more || room > 0;
             room -= usize::from(is_one_more && fits);
+            if !fits {
+                warn_throttled!(%doc, limit = MAX_CLIENTS, "dropped an awareness state: too many clients on one connection");
+            }
             fits && is_readable(said)
         });
         let mut late = Vec::new();
@@ -200,6 +211,8 @@ impl Seat {
                 self.ends.insert(said.client, end);
             } else if known > clock(said) && known == clock(&end) {
                 late.push(end);
+            } else if known < clock(said) && said.state.is_some() {
+                warn_throttled!(%doc, "dropped an awareness state: the memory for all states is full");
             }
         }
         late
