@@ -64,4 +64,6 @@ test('typing, a large paste and undo reach an editor at a linked daemon, which s
   await readerCatchesUp()
   assert.deepEqual(await listItems(reader), ['milk', 'bread'])
   assert.equal(await editsSent(reader), 0)
+  const [written, seen] = await Promise.all([writer, reader].map(page => page.evaluate('app.states')))
+  assert.deepEqual(seen.filter(state => !written.includes(state)), [], 'the reader saw states that the writer never had')
 })

@@ -21,7 +21,8 @@ const provider = query.get('provider') === 'Hocuspocus'
   ? new HocuspocusProvider({ url: `${query.get('server')}/hocuspocus`, name: 'doc', document: doc })
   : new WebsocketProvider(`${query.get('server')}/yjs`, 'doc', doc, { disableBc: true })
 
-window.app = { editor, provider, editsSent: 0 }
+window.app = { editor, provider, editsSent: 0, states: [] }
 doc.on('update', (update, origin) => {
   if (origin !== provider) window.app.editsSent++
+  window.app.states.push(doc.getXmlFragment('default').toString().replace(/base64,\w+/g, ''))
 })
