@@ -61,7 +61,7 @@ enum Command {
     #[command(hide = true)]
     MakeTrace(crate::demo::MakeArgs),
     /// Run a daemon
-    Run(daemon::RunArgs),
+    Run(Box<daemon::RunArgs>),
     /// Create an access token for daemons that run with --keys
     AccessToken(access::TokenArgs),
     /// Show the state of a daemon, or whether a whole network agrees
@@ -173,7 +173,7 @@ pub(crate) async fn run(args: Args) -> u8 {
         Command::Soak(args) => unless_stopped(crate::soak::run(args)).await,
         Command::Chaos(args) => unless_stopped(crate::chaos::run(args)).await,
         Command::MakeTrace(args) => crate::demo::make(&args),
-        Command::Run(args) => daemon::run(args).await,
+        Command::Run(args) => daemon::run(*args).await,
         Command::AccessToken(args) => access::token(args),
         Command::Status(args) => inspect::status(args).await,
         Command::Docs(args) => inspect::docs(args).await,

@@ -215,6 +215,9 @@ async fn a_write_that_cannot_be_saved_fails_at_once() {
     };
     within("filling the disk", fill).await;
     fails(&full, "the store has failed");
+    let verdict = sync_daemon(&["status", "--cluster", "--to", &address.to_string()]);
+    assert_eq!(verdict.status.code(), Some(3));
+    assert!(out(&verdict).contains("the store has failed"), "{}", out(&verdict));
 }
 
 /// The commands that `run` prints did not work where it listens on all addresses or requires a token.
