@@ -5,9 +5,8 @@ import { describe, test } from 'node:test'
 import * as Y from 'yjs'
 import { Daemon } from './support/daemon.mjs'
 import { referenceServer } from './support/reference.mjs'
-import { Relay } from './support/relay.mjs'
 import { until } from './support/wait.mjs'
-import { element, PROVIDERS, sameState, synced } from './support/yjs.mjs'
+import { element, PROVIDERS, sameState, saved, Socket, synced } from './support/yjs.mjs'
 
 const SECRET = 'correct horse battery staple'
 const picture = () => randomBytes(150_000).toString('base64')
@@ -58,16 +57,22 @@ async function write(t, connect, server, room, history, witnessAt = server) {
   return doc
 }
 
-/** Opens a document with a client that keeps all that it is sent. */
+/** Opens a document with a client that keeps all that it is sent, and counts the bytes of the messages. */
 async function download(t, connect, server, room, original) {
-  const relay = await Relay.start(t, server)
-  const newcomer = connect(t, relay, room, { doc: new Y.Doc({ gc: false }) })
+  let bytes = 0
+  class CountingSocket extends Socket {
+    constructor(...args) {
+      super(...args)
+      this.on('message', message => { bytes += message.byteLength })
+    }
+  }
+  const newcomer = connect(t, server, room, { doc: new Y.Doc({ gc: false }), WebSocketPolyfill: CountingSocket })
   newcomer.provider.awareness.setLocalState(null)
-  await synced(newcomer)
+  await saved(newcomer) // the last message of the Hocuspocus handshake
   await until('the newcomer has the document', () => sameState(newcomer.doc, original))
   const hasSecret = Buffer.from(Y.encodeStateAsUpdate(newcomer.doc)).includes(SECRET)
   newcomer.close()
-  return { doc: newcomer.doc, bytes: relay.downloaded, hasSecret }
+  return { doc: newcomer.doc, bytes, hasSecret }
 }
 
 for (const [provider, connect] of PROVIDERS) {

@@ -20,6 +20,5 @@ export async function referenceServer(t) {
     for (const socket of server.clients) socket.terminate()
     server.close()
   })
-  const { port } = server.address()
-  return { port, url: `ws://127.0.0.1:${port}` }
+  return { url: `ws://127.0.0.1:${server.address().port}` }
 }
