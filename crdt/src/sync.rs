@@ -43,6 +43,7 @@ use crate::id::{ReplicaId, Span};
 use crate::version::VersionVector;
 
 mod access;
+mod atomic;
 mod awaited;
 mod broadcast;
 mod catalogue;
@@ -58,6 +59,7 @@ pub(crate) mod frame;
 mod held;
 #[cfg(test)]
 mod hostile;
+mod inquiry;
 mod interest;
 mod legacy;
 mod lending;
@@ -322,6 +324,13 @@ pub trait Document: Replicated + Sized {
 
     /// Whether it holds more than its events tell, such as subscriptions: then it stays in memory.
     fn is_watched(&self) -> bool {
+        false
+    }
+
+    /// Whether documents of this kind must get each difference as a whole, because their deltas do not say what they depend on.
+    /// Their edits may then cross more links than necessary while several peers write.
+    fn needs_atomic_delivery(kind: Kind) -> bool {
+        let _ = kind;
         false
     }
 

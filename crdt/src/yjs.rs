@@ -5,6 +5,10 @@
 //! bring twice is known. Yjs has no events for what it deletes: each stretch that was deleted is an event of the replica that
 //! first heard of it.
 //!
+//! So one Yjs transaction has events of two authors, and nothing records which events belong together. Editors delete what looks
+//! invalid in half a transaction, so a document must only ever move between states that writers had: apply updates with
+//! [`YjsDoc::take_whole`], and send a client or another replica everything that it lacks at once.
+//!
 //! [`Message`] is what the provider `y-websocket` sends over a WebSocket.
 //!
 //! ```
@@ -27,6 +31,8 @@
 
 mod block;
 mod message;
+mod redact;
+mod update;
 mod view;
 
 use std::borrow::Cow;
@@ -40,8 +46,9 @@ use crate::id::{Dot, ReplicaId, Span};
 use crate::sync::MAX_CLIENTS;
 use crate::version::VersionVector;
 
-use block::{Block, Names, Update};
+use block::{Block, Names};
 pub use message::{Awareness, Hocuspocus, Message};
+use update::{Blocks, Update};
 
 const FORMAT: u8 = 1;
 
@@ -119,7 +126,41 @@ impl YjsDoc {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn take(&mut self, update: &[u8]) -> Result<bool, ApplyError> {
-        let Update { written, deleted } = Update::read(update)?;
+        self.integrate(Update::read(update)?)
+    }
+
+    /// Applies all of an update, or nothing: `false` if it builds on or deletes something that is not here yet. Unlike
+    /// [`take`](Self::take), this never leaves a part of a transaction in the document.
+    ///
+    /// # Errors
+    /// As for [`take`](Self::take).
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, Replicated, yjs::YjsDoc};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// let a = [1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 0];
+    /// let b_for_a = [1, 1, 12, 0, 0x84, 11, 0, 1, b'B', 1, 11, 1, 0, 1]; // another client replaces A with B
+    /// assert!(!doc.take_whole(&b_for_a)? && doc.version().is_empty());
+    /// assert!(doc.take_whole(&a)? && doc.take_whole(&b_for_a)?);
+    /// assert_eq!(doc.value().to_string(), r#"{"t":"B"}"#);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn take_whole(&mut self, update: &[u8]) -> Result<bool, ApplyError> {
+        self.take_reaching(update, &VersionVector::new())
+    }
+
+    /// As [`take_whole`](Self::take_whole), but only if the document then has everything in `version`, such as the state vector of
+    /// the client that sent the update.
+    ///
+    /// # Errors
+    /// As for [`take`](Self::take).
+    pub fn take_reaching(&mut self, update: &[u8], version: &VersionVector) -> Result<bool, ApplyError> {
+        let update = Update::read(update)?;
+        if update.leads(&self.version, version) { self.integrate(update) } else { Ok(false) }
+    }
+
+    /// Applies as much of an update as follows what is here, and returns whether that was all of it.
+    fn integrate(&mut self, Update { written, deleted }: Update) -> Result<bool, ApplyError> {
         let new = written.iter().filter(|(client, _)| self.version.get(*client) == 0).count();
         if new > 0 && self.version.len() + new > MAX_CLIENTS {
             return Err(ApplyError::Refused("more clients than one document may have"));
@@ -169,7 +210,8 @@ impl YjsDoc {
             && deleted.iter_ranges().all(|span| self.deleted.contains_span(span)))
     }
 
-    /// What one at `since` lacks, as an update of Yjs.
+    /// What one at `since` lacks, as an update of Yjs. It includes deleted content, which clients with `gc: false` need for
+    /// snapshots; for all others use [`live_update_since`](Self::live_update_since).
     ///
     /// ```
     /// # use crdt::{ReplicaId, Replicated, yjs::YjsDoc};
@@ -182,28 +224,49 @@ impl YjsDoc {
         self.update_between(since, &self.version)
     }
 
-    /// What one at `since` lacks of what there was at `until`, as an update of Yjs.
+    /// What one at `since` lacks, as an update of Yjs with only the lengths of deleted content. Yjs itself sends the same after
+    /// its garbage collection.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, VersionVector, yjs::YjsDoc};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// doc.take(&[&[1, 1, 11, 0, 4, 1, 1, b't', 6][..], b"secret", &[1, 11, 1, 0, 6]].concat())?; // typed and deleted
+    /// assert_eq!(doc.live_update_since(&VersionVector::new()), [1, 1, 11, 0, 1, 1, 1, b't', 6, 1, 11, 1, 0, 6]);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn live_update_since(&self, since: &VersionVector) -> Vec<u8> {
+        let (blocks, deleted) = self.between(since, &self.version);
+        Update::write(&redact::redact(blocks, &self.deleted), deleted.iter_ranges())
+    }
+
+    /// What one at `since` lacks of what there was at `until`, as an update of Yjs. Unless the document once had the version
+    /// `until`, the update may end in the middle of a transaction, and must not be sent to an editor.
     ///
     /// ```
     /// # use crdt::{ReplicaId, Replicated, VersionVector, yjs::YjsDoc};
     /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
     /// let nothing = VersionVector::new();
     /// doc.take(&[1, 1, 11, 0, 4, 1, 1, b't', 2, b'h', b'i', 0])?;
-    /// let first = doc.step(&nothing, 1); // a large document is sent in steps
+    /// let first = doc.step(&nothing, 1);
     /// assert_eq!(doc.update_between(&nothing, &first), [1, 1, 11, 0, 4, 1, 1, b't', 1, b'h', 0]);
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn update_between(&self, since: &VersionVector, until: &VersionVector) -> Vec<u8> {
-        let until = until.meet(&self.version);
-        let (mut written, mut deleted) = (Vec::new(), Vec::new());
+        let (blocks, deleted) = self.between(since, &until.meet(&self.version));
+        Update::write(&blocks, deleted.iter_ranges())
+    }
+
+    /// What was written and what was deleted between two versions, of which the second is here.
+    fn between(&self, since: &VersionVector, until: &VersionVector) -> (Blocks<'_>, DotRanges) {
+        let (mut written, mut deleted) = (Blocks::new(), Vec::new());
         for span in until.since(since) {
-            match block::client(span.replica) {
-                Some(client) => written.push((client, self.blocks(span).collect())),
-                None => deleted.extend_from_slice(self.heard(span)),
+            if block::client(span.replica).is_some() {
+                written.insert(span.replica, self.blocks(span).collect());
+            } else {
+                deleted.extend_from_slice(self.heard(span));
             }
         }
-        written.reverse(); // Yjs has an easier time with the greatest client first
-        Update::write(&written, deleted.into_iter().collect::<DotRanges>().iter_ranges())
+        (written, deleted.into_iter().collect())
     }
 
     /// The content as plain data. Updates do not record the class of a root type: it is shown as a map if it has only keys, a text if it
@@ -283,7 +346,8 @@ impl Replicated for YjsDoc {
         Delta::from_writer(spans, w)
     }
 
-    /// First what was written, then what was deleted of it.
+    /// First what was written, then what was deleted of it. Steps cut through transactions; a `sync::Node` uses them only for a
+    /// difference that an older peer cannot take at once.
     fn step(&self, since: &VersionVector, events: u64) -> VersionVector {
         let (mut until, mut left) = (since.meet(&self.version), events.max(1));
         let spans: Vec<Span> = self.version.since(since).collect();

@@ -2,6 +2,11 @@
 //! what they showed at the end.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
+#[path = "yjs/atomic.rs"]
+mod atomic;
+#[path = "yjs/deleted.rs"]
+mod deleted;
+
 use automerge::transaction::Transactable;
 use crdt::codec::Writer;
 use crdt::doc::AnyDoc;

@@ -53,6 +53,7 @@ mod lanes;
 mod listen;
 mod machine;
 mod metrics;
+mod options;
 mod peer;
 mod share;
 #[cfg(feature = "simulation")]
@@ -73,6 +74,7 @@ pub use lanes::lane;
 #[doc(hidden)] // for tests and benchmarks
 pub use machine::free_address;
 pub use machine::wall_clock_ms;
+pub use options::PeerOptions;
 pub use peer::{Peer, Written};
 pub use status::{DocStatus, LinkStatus, PeerStatus, Phase, Progress, Status};
 pub use store::Compaction;

@@ -18,6 +18,7 @@ use crate::error::{PeerError, StartError};
 use crate::lanes::{self, LANES, Lanes};
 use crate::listen::{self, Gate};
 use crate::machine::{self, TcpListener};
+use crate::options::PeerOptions;
 use crate::status::{self, PeerStatus, Progress, Status};
 use crate::store::{Opened, Shared, Store};
 use crate::supervisor::Supervisor;
@@ -37,6 +38,7 @@ pub struct Peer(Arc<Inner>);
 struct Inner {
     /// The configuration that all lanes share.
     config: Config,
+    options: PeerOptions,
     address: Option<SocketAddr>,
     cluster_size: Option<usize>,
     dialer: Dialer,
@@ -86,6 +88,14 @@ impl Peer {
     /// # Errors
     /// See [`StartError`].
     pub async fn start(config: PeerConfig) -> Result<Peer, StartError> {
+        Peer::start_with(config, PeerOptions::default()).await
+    }
+
+    /// Starts a peer as [`start`](Self::start) does, with further options.
+    ///
+    /// # Errors
+    /// See [`StartError`].
+    pub async fn start_with(config: PeerConfig, options: PeerOptions) -> Result<Peer, StartError> {
         let targets = config.peers.iter().map(|peer| Target::parse(peer)).collect::<Result<Vec<_>, _>>()?;
         let dialer = Dialer::new(&config.credentials, &targets)?;
         let gate = Gate::new(&config)?;
@@ -165,6 +175,7 @@ impl Peer {
         let cluster_size = config.cluster_size;
         let inner = Inner {
             config: common,
+            options,
             address,
             cluster_size,
             dialer,
@@ -192,6 +203,10 @@ impl Peer {
 
     pub(crate) fn config(&self) -> &Config {
         &self.0.config
+    }
+
+    pub(crate) fn options(&self) -> &PeerOptions {
+        &self.0.options
     }
 
     /// The address that it listens on, if any.

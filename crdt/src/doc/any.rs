@@ -223,6 +223,10 @@ impl Document for AnyDoc {
         self.as_doc().is_some_and(Doc::is_watched)
     }
 
+    fn needs_atomic_delivery(kind: Kind) -> bool {
+        kind == Kind::YJS
+    }
+
     fn weight(&self, delta: &Delta) -> usize {
         let unpacked = if let AnyDoc::Doc(_) = self { unpacked(delta) } else { 0 };
         delta.body.len().max(unpacked / MAX_RATIO_OF_LONG)

@@ -68,6 +68,8 @@ pub(crate) const PARTS: u64 = 16;
 pub(crate) const LARGE: u64 = 32;
 /// The sender understands Broadcast.
 pub(crate) const BROADCASTS: u64 = 64;
+/// The sender [delivers](super::atomic) Yjs differences atomically, and accepts large ones in a single transfer.
+pub(crate) const ATOMIC: u64 = 128;
 /// The unit of ages, in ms; the usual delay of an announcement then takes one byte.
 pub(crate) const AGE_STEP: u64 = 5;
 

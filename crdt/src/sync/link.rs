@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::delta::Delta;
 use crate::id::{ReplicaId, Span};
+use crate::sync::atomic::Dropped;
 use crate::sync::broadcast::Backlog;
 use crate::sync::frame::{Entry, Frame};
 use crate::sync::legacy::Legacy;
@@ -16,9 +17,8 @@ use crate::sync::resume::{Reassembly, Transfer};
 use crate::sync::turns::Turns;
 use crate::sync::wants::Wants;
 use crate::sync::{
-    Access, DocId, EACH_SPOKEN, FRAGMENT_BYTES, Interest, Kind, MAX_DOC_DEFS, MAX_PRESENCES,
-    MAX_REPLICA_DEFS, MAX_TRANSFER, MAX_VERSION_ENTRIES, MAX_WARMING, Millis, PeerInfo, Role, SMALL_AHEAD,
-    Traffic,
+    Access, DocId, Document, EACH_SPOKEN, FRAGMENT_BYTES, Interest, Kind, MAX_DOC_DEFS, MAX_PRESENCES,
+    MAX_REPLICA_DEFS, MAX_VERSION_ENTRIES, MAX_WARMING, Millis, PeerInfo, Role, SMALL_AHEAD, Traffic,
 };
 use crate::version::VersionVector;
 
@@ -70,6 +70,10 @@ pub(crate) struct Peered {
     pub(crate) too_large: bool,
     /// Whether the document rejected what the peer sent, so that no more of it is accepted on this link.
     pub(crate) refused: bool,
+    /// Whether the document needs [atomic delivery](super::atomic); set when a difference is made.
+    pub(crate) atomic: bool,
+    /// What the peer sent of such a document and was dropped here.
+    pub(crate) dropped: Dropped,
 }
 
 impl Peered {
@@ -147,6 +151,8 @@ pub(crate) struct Link {
     pub(crate) long_interest: Option<Box<Interest>>,
     /// The broadcasts that wait for the peer; `None` unless it is a daemon that understands them.
     pub(crate) broadcasts: Option<Box<Backlog>>,
+    /// Whether it supports [atomic delivery](super::atomic).
+    pub(crate) atomic: bool,
     /// The encoded frames of the current item; sent before anything else.
     pub(crate) staged: VecDeque<Vec<u8>>,
     pub(crate) hello_sent: bool,
@@ -663,7 +669,7 @@ impl Link {
     }
 
     /// Adds a fragment; returns the delta after the last one.
-    pub(crate) fn reassemble(
+    pub(crate) fn reassemble<D: Document>(
         &mut self,
         doc: u64,
         total: u64,
@@ -671,7 +677,7 @@ impl Link {
         bytes: &[u8],
     ) -> Result<Option<Delta>, Fault> {
         let (doc, kind) = self.doc_at(doc)?;
-        let total = usize::try_from(total).ok().filter(|t| *t <= MAX_TRANSFER);
+        let total = usize::try_from(total).ok().filter(|t| *t <= self.max_transfer::<D>(kind));
         let total = total.ok_or("a difference over the maximum size")?;
         // The peer need not accept what it was offered.
         if offset == 0 && self.reassembly.as_ref().is_none_or(|part| part.offered) {

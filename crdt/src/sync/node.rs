@@ -420,7 +420,10 @@ impl<D: Document> Node<D> {
         from: Option<LinkId>,
     ) -> Applied {
         match from {
-            Some(link) => self.note_source(now, link, &delta.spans, &applied),
+            Some(link) => {
+                self.follow_atomic(link, id, &applied.novel);
+                self.note_source(now, link, &delta.spans, &applied);
+            }
             None => self.note_local(now, &applied.novel),
         }
         if let Some(news) = news {
@@ -700,7 +703,12 @@ impl<D: Document> Node<D> {
         let flows = |replica| {
             self.parents.get(&replica).is_some_and(|parent| now < parent.at.saturating_add(self.patience))
         };
-        missing.retain(|span| now >= want.since.saturating_add(longest) || !flows(span.replica));
+        let is_overdue = |span: &Span| now >= want.since.saturating_add(longest) || !flows(span.replica);
+        // A difference that is delivered atomically is requested as a whole.
+        let atomic = held.map(Held::kind).or(peered.kind).is_some_and(D::needs_atomic_delivery);
+        if !atomic || !missing.iter().any(is_overdue) {
+            missing.retain(is_overdue);
+        }
         let stuck = missing.iter().any(|span| version.get(span.replica) < want.claim.get(span.replica));
         let claim = peered.theirs.clone();
         let tries = if stuck { want.tries.saturating_add(1).min(MAX_TRIES) } else { 0 };

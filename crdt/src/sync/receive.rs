@@ -7,7 +7,9 @@ use crate::delta::{ApplyError, Delta};
 use crate::id::{ReplicaId, Span};
 use crate::pack::FREE_WEIGHT;
 use crate::sync::access::Forbidden;
-use crate::sync::frame::{AGE_STEP, AGES, BROADCASTS, Entry, Frame, Hello, LARGE, PARTS, RENAMES, SKETCHES};
+use crate::sync::frame::{
+    AGE_STEP, AGES, ATOMIC, BROADCASTS, Entry, Frame, Hello, LARGE, PARTS, RENAMES, SKETCHES,
+};
 use crate::sync::held::Held;
 use crate::sync::legacy::Legacy;
 use crate::sync::link::{Fault, Link};
@@ -170,7 +172,7 @@ impl<D: Document> Node<D> {
             Frame::Fragment { doc, total, offset, bytes } => {
                 let pieces = |link: &Link| link.reassembly.as_ref().map_or(0, Reassembly::pieces);
                 let before = pieces(link);
-                let whole = link.reassemble(doc, total, offset, &bytes)?;
+                let whole = link.reassemble::<D>(doc, total, offset, &bytes)?;
                 // Not for each byte, because it scans all links.
                 if pieces(link) != before {
                     link.reassembly.iter_mut().for_each(|part| part.grew = now);
@@ -218,7 +220,8 @@ impl<D: Document> Node<D> {
 
     /// Drops the transfers that have stalled longest, while the total is too large.
     pub(crate) fn bound_transfers(&mut self, now: Millis) {
-        let most = (MAX_ALL_TRANSFERS / self.lanes()).max(MAX_TRANSFER);
+        let largest = self.links.iter().filter_map(|(_, link)| Some(link.reassembly.as_ref()?.total)).max();
+        let most = (MAX_ALL_TRANSFERS / self.lanes()).max(MAX_TRANSFER).max(largest.unwrap_or(0));
         let parts = self.links.iter().filter_map(|(id, link)| Some((link.reassembly.as_ref()?, id)));
         let mut parts: Vec<(Millis, usize, LinkId, bool)> =
             parts.map(|(part, id)| (part.grew, part.bytes.len(), id, part.offered)).collect();
@@ -271,6 +274,7 @@ impl<D: Document> Node<D> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         link.meeting.sketches = hello.optional & SKETCHES != 0;
         link.renames = hello.optional & RENAMES != 0;
+        link.atomic = hello.optional & ATOMIC != 0;
         link.ages = hello.optional & AGES != 0;
         link.meeting.says_of_what = hello.optional & PARTS != 0;
         link.tell_digest = true;
@@ -578,6 +582,9 @@ impl<D: Document> Node<D> {
             let error = DecodeError::Limit { at: 0, what: "bytes from so few" };
             return self.absorbed(now, id, doc, delta, Err(error.into()));
         }
+        if !self.admits(id, doc, &delta) {
+            return Ok(());
+        }
         let Some(delta) = self.put_aside(now, id, doc, delta) else { return Ok(()) };
         let taken = self.take_delta(now, doc, &delta, Some(id));
         self.absorbed(now, id, doc, delta, taken.map(drop))
@@ -664,15 +671,21 @@ impl<D: Document> Node<D> {
         if !coming && !self.links.contains_key(&id) {
             return; // see `drop_pending`
         }
+        let atomic = D::needs_atomic_delivery(held.kind());
         let Some(pending) = held.pending() else { return };
         let size = delta.size() + EACH_PENDING;
         let small = coming || pending.bytes + size <= MAX_PENDING_BYTES;
         let most = if coming { MAX_ALL_PENDING_BYTES } else { MAX_ALL_PENDING_BYTES / 2 };
-        let fits = small && self.pending_bytes + size <= most;
-        if fits && pending.deltas.len() < MAX_PENDING {
+        // An atomic transfer may be over the limit by itself.
+        let fits = small && self.pending_bytes + if coming && atomic { 0 } else { size } <= most;
+        // With atomic delivery no predecessor is on its way, and later deltas must not overtake this one.
+        let link = self.links.get_mut(&id).filter(|link| atomic && link.atomic);
+        if fits && pending.deltas.len() < MAX_PENDING && (coming || link.is_none()) {
             self.pending_bytes += size;
             pending.bytes += size;
             pending.deltas.push((id, delta));
+        } else if let Some(link) = link {
+            link.docs.get_mut(doc).into_iter().for_each(|peered| peered.dropped.add(&delta));
         }
     }
 

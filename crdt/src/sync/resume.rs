@@ -64,7 +64,7 @@ impl Transfer {
 pub(crate) struct Reassembly {
     pub(crate) doc: DocId,
     kind: Kind,
-    total: usize,
+    pub(crate) total: usize,
     pub(crate) bytes: Vec<u8>,
     /// When its last piece arrived.
     pub(crate) grew: Millis,
@@ -122,9 +122,9 @@ pub(crate) struct Unfinished {
     came: VecDeque<Kept<Reassembly>>,
 }
 
-/// Forgets the oldest while the total is too large.
+/// Forgets the oldest while the total is too large. The newest stays, as an atomic transfer may be larger by itself.
 fn bound<T>(kept: &mut VecDeque<Kept<T>>, size: impl Fn(&VecDeque<Kept<T>>) -> usize) {
-    while size(kept) > MAX_TRANSFER {
+    while kept.len() > 1 && size(kept) > MAX_TRANSFER {
         kept.pop_front();
     }
 }

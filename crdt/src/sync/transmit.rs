@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use crate::delta::Delta;
 use crate::id::{ReplicaId, Span};
-use crate::sync::frame::{AGE_STEP, AGES, BROADCASTS, Frame, Hello, LARGE, PARTS, RENAMES, SHARES, SKETCHES};
+use crate::sync::frame::{
+    AGE_STEP, AGES, ATOMIC, BROADCASTS, Frame, Hello, LARGE, PARTS, RENAMES, SHARES, SKETCHES,
+};
 use crate::sync::held::{Held, Live};
 use crate::sync::legacy;
 use crate::sync::link::{Bulk, Fault, Link};
@@ -242,7 +244,7 @@ impl<D: Document> Node<D> {
             role: self.config.role,
             interest,
             required: 0,
-            optional: RENAMES | SHARES | AGES | PARTS | LARGE | BROADCASTS | sketches,
+            optional: RENAMES | SHARES | AGES | PARTS | LARGE | BROADCASTS | ATOMIC | sketches,
         };
         if long != Interest::default() {
             self.stage(id, &Frame::LongInterest(long));
@@ -448,7 +450,11 @@ fn push<D: Document>(
     let mut spans = held.lacking(&peered.known, peered.at);
     debug_assert!(held.version().since(&peered.known).eq(spans.iter().copied()));
     let (lacking, lacks) = (spans.len(), events(&spans));
-    spans.retain(|span| !link.pruned_by_peer.contains(&span.replica));
+    let is_pruned = |span: &Span| link.pruned_by_peer.contains(&span.replica);
+    peered.atomic = D::needs_atomic_delivery(held.kind());
+    if !peered.atomic || spans.iter().all(is_pruned) {
+        spans.retain(|span| !is_pruned(span));
+    }
     if spans.len() < lacking {
         link.withheld.insert(doc.clone());
         link.announce_at(have_at, doc);
@@ -472,6 +478,16 @@ fn push<D: Document>(
     let made = (all && live.made.small(&spans).is_none()).then(|| live.large(&peered.known)).flatten();
     let delta = match made {
         Some(delta) if delta.body.len() <= MAX_WHOLE => delta,
+        _ if peered.atomic => {
+            let whole = live.delta(&peered.known, &spans, false);
+            // An older peer can take a very large difference only in steps.
+            if link.atomic || Transfer::new(doc.clone(), kind, whole.clone()).len() <= MAX_TRANSFER {
+                whole
+            } else {
+                shorten(live, peered, &mut spans);
+                live.delta(&peered.known, &spans, false)
+            }
+        }
         _ => {
             if all {
                 shorten(live, peered, &mut spans);
@@ -498,7 +514,7 @@ fn push<D: Document>(
         return Ok(true);
     } else {
         let transfer = Transfer::new(doc.clone(), kind, delta.clone());
-        if transfer.len() > MAX_TRANSFER {
+        if transfer.len() > link.max_transfer::<D>(kind) {
             peered.too_large = true;
             return Ok(false);
         }

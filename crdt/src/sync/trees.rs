@@ -288,7 +288,8 @@ impl Link {
         }
         for doc in &self.withheld {
             self.owed.changed(doc);
-            let Some(peered) = self.docs.get_mut(doc) else { continue };
+            // Atomic delivery needs to know for certain what the peer has.
+            let Some(peered) = self.docs.get_mut(doc).filter(|peered| !peered.atomic) else { continue };
             // What it was told of arrived there another way, or it will request it.
             let told = peered.announced.iter().flat_map(|announced| announced.iter());
             for (replica, seq) in told.filter(|(replica, _)| grafted.contains(replica)) {

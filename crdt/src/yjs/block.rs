@@ -1,13 +1,10 @@
-//! [`Block`]: what a client of Yjs wrote in one go, in Yjs's bytes and in those of a delta; [`Update`], many of them.
+//! [`Block`]: what a client of Yjs wrote in one go, in Yjs's bytes and in those of a delta.
 
 use std::borrow::Cow;
 
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::context::DotRanges;
-use crate::delta::ApplyError;
 use crate::doc::{Scalar, Value};
 use crate::id::{Dot, ReplicaId, Span};
-use crate::sync::MAX_CLIENTS;
 
 /// The upper half of the replica ids that stand for clients of Yjs; the lower one is the client's number.
 const CLIENTS: u128 = 0x3ad1_5f26_9c0e_4b77 << 64;
@@ -15,6 +12,8 @@ const CLIENTS: u128 = 0x3ad1_5f26_9c0e_4b77 << 64;
 const MAX_NUMBER: u64 = (1 << 53) - 1;
 /// What is typed becomes one block up to this many bytes, of which one keystroke then copies at most so many.
 const MAX_RUN: usize = 1024;
+/// How many arrays and objects a value may be nested in. Yjs decodes values recursively, and fails at a few thousand levels.
+const MAX_DEPTH: usize = 1000;
 
 const GAP: u8 = 10;
 const KEYED: u8 = 0x20;
@@ -48,7 +47,7 @@ pub(super) fn read_clock(r: &mut Reader<'_>) -> Result<u64, DecodeError> {
 }
 
 /// Where so many events more end.
-fn further(r: &Reader<'_>, after: u64, more: u64) -> Result<u64, DecodeError> {
+pub(super) fn further(r: &Reader<'_>, after: u64, more: u64) -> Result<u64, DecodeError> {
     match after + more {
         to if to <= MAX_NUMBER => Ok(to),
         _ => Err(r.invalid("a clock over 53 bits")),
@@ -130,9 +129,9 @@ pub(super) enum Content {
 /// Values one behind the other, each as it was encoded: in JSON, or as Yjs does. Many may be a byte long.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Values {
-    bytes: Box<[u8]>,
+    bytes: Vec<u8>,
     /// Where each but the first begins.
-    begins: Box<[u32]>,
+    begins: Vec<u32>,
 }
 
 /// The numbers that Yjs gives to what an item holds.
@@ -148,7 +147,7 @@ pub(super) enum Kind {
 }
 
 impl Block {
-    fn nothing(after: u64, to: u64) -> Block {
+    pub(super) fn nothing(after: u64, to: u64) -> Block {
         let content = Content::Nothing;
         Block { after, to, origin: None, right: None, place: None, keyed: false, content }
     }
@@ -232,28 +231,68 @@ impl Block {
         if (from, to) == (self.after, self.to) {
             return Cow::Borrowed(self);
         }
-        let content = self.content.part(from - self.after, to - self.after);
+        Cow::Owned(self.piece(of, from, to, self.content.part(from - self.after, to - self.after)))
+    }
+
+    /// The block of these of its events, with this content.
+    fn piece(&self, of: ReplicaId, from: u64, to: u64, content: Content) -> Block {
         let (mut origin, mut place) = (self.origin, self.place.clone());
         if from > self.after {
             (origin, place) = (Some(Dot::new(of, from)), None);
         }
-        Cow::Owned(Block { after: from, to, origin, place, right: self.right, keyed: self.keyed, content })
+        Block { after: from, to, origin, place, right: self.right, keyed: self.keyed, content }
+    }
+
+    /// The block in pieces, of which those in the `deleted` ranges have no content. The ranges are sorted and lie within the block.
+    pub(super) fn without(&self, of: ReplicaId, deleted: impl Iterator<Item = Span>) -> Vec<Block> {
+        // A text is read once from start to end, however many pieces it has.
+        let (mut pieces, mut at, mut byte) = (Vec::new(), self.after, 0);
+        let mut cut = |to: u64, is_deleted: bool| {
+            if to == at {
+                return;
+            }
+            let content = match &self.content {
+                _ if is_deleted => Content::Deleted,
+                Content::Text(text) => Content::Text(units(text, byte, to - at).into_owned()),
+                content => content.part(at - self.after, to - self.after),
+            };
+            if let Content::Text(text) = &self.content {
+                byte = skip(text, byte, to - at);
+            }
+            pieces.push(self.piece(of, at, to, content));
+            at = to;
+        };
+        for range in deleted {
+            cut(range.after, false);
+            cut(range.to, true);
+        }
+        cut(self.to, false);
+        pieces
+    }
+
+    /// The events that Yjs must have before it can place the block: its neighbours, or the type that it is in.
+    pub(super) fn dependencies(&self) -> impl Iterator<Item = Dot> {
+        self.origin.into_iter().chain(self.right).chain(self.parent())
+    }
+
+    /// The item of the type that the block is in, if the block names it.
+    fn parent(&self) -> Option<Dot> {
+        match self.place.as_ref()?.within {
+            Within::Item(item) => Some(item),
+            Within::Root(_) => None,
+        }
     }
 
     /// Whether Yjs can read it. A client that is sent another can never open the document again.
-    fn is_readable(&self, of: ReplicaId) -> bool {
+    pub(super) fn is_readable(&self, of: ReplicaId) -> bool {
         self.misplaced(of) == self.after && self.content.mended().is_none()
     }
 
     /// Up to which event they name later ones of the same client as what they stand beside or in.
     fn misplaced(&self, of: ReplicaId) -> u64 {
-        let within = self.place.as_ref().and_then(|place| match place.within {
-            Within::Item(item) => Some(item),
-            Within::Root(_) => None,
-        });
         let is_later = |dot: &Dot| dot.replica == of && dot.seq > self.after;
         // Only the first names these: each other stands behind the one before.
-        let first = self.origin.iter().chain(&within).any(is_later);
+        let first = self.origin.iter().chain(&self.parent()).any(is_later);
         let right = self.right.filter(is_later).map_or(self.after, |right| right.seq.min(self.to));
         right.max(self.after + u64::from(first))
     }
@@ -282,21 +321,52 @@ impl Block {
         all.extend(rest);
     }
 
-    /// Takes the next block of the same client in, if both say together what they say apart; else gives it back.
+    /// Joins the next block of the same client to a stored one, or returns it. Stored blocks stay short and keep the boundaries
+    /// between values and keys, which deltas show.
     fn append(&mut self, of: ReplicaId, next: Block) -> Option<Block> {
-        let is_next = next.origin == Some(Dot::new(of, self.to)) && next.right == self.right;
-        let is_next = is_next && !self.keyed && !next.keyed;
-        match (&mut self.content, &next.content) {
-            _ if next.after != self.to => return Some(next),
-            (Content::Nothing, Content::Nothing) => {}
-            (Content::Deleted, Content::Deleted) if is_next => {}
-            (Content::Text(text), Content::Text(more)) if is_next && text.len() + more.len() <= MAX_RUN => {
-                text.push_str(more);
+        let may_join = match (&self.content, &next.content) {
+            (Content::Text(text), Content::Text(more)) => text.len() + more.len() <= MAX_RUN,
+            (Content::Values(..), _) => false,
+            _ => !self.keyed,
+        };
+        if !may_join || !self.is_continued_by(of, &next) {
+            return Some(next);
+        }
+        self.extend(&next);
+        None
+    }
+
+    /// Whether this block and the next one of the same client mean the same as one block.
+    pub(super) fn is_continued_by(&self, of: ReplicaId, next: &Block) -> bool {
+        let is_adjacent = next.origin == Some(Dot::new(of, self.to)) && next.right == self.right;
+        let is_sequence = is_adjacent && !self.keyed && !next.keyed;
+        match (&self.content, &next.content) {
+            _ if next.after != self.to => false,
+            (Content::Nothing, Content::Nothing) => true,
+            (Content::Deleted, Content::Deleted) => is_adjacent && self.keyed == next.keyed,
+            (Content::Text(_), Content::Text(_)) => is_sequence,
+            (Content::Values(kind, values), Content::Values(next_kind, more)) => {
+                is_sequence
+                    && kind == next_kind
+                    && u32::try_from(values.bytes.len() + more.bytes.len()).is_ok()
             }
-            _ => return Some(next),
+            _ => false,
+        }
+    }
+
+    /// Appends a block that [continues](Self::is_continued_by) this one.
+    pub(super) fn extend(&mut self, next: &Block) {
+        match (&mut self.content, &next.content) {
+            (Content::Text(text), Content::Text(more)) => text.push_str(more),
+            (Content::Values(_, values), Content::Values(_, more)) => {
+                let offset = values.bytes.len() as u32;
+                values.begins.push(offset);
+                values.begins.extend(more.begins.iter().map(|begin| offset + begin));
+                values.bytes.extend_from_slice(&more.bytes);
+            }
+            _ => {}
         }
         self.to = next.to;
-        None
     }
 
     /// How many of its events can go by themselves at about this cost: no character is cut in two, and what is short is not cut.
@@ -416,7 +486,7 @@ impl Values {
             }
             Ok(())
         })?;
-        Ok(Values { bytes, begins: begins.into() })
+        Ok(Values { bytes: bytes.into(), begins })
     }
 
     /// The same with `null` in place of each that is no JSON; `None` if all are.
@@ -431,7 +501,7 @@ impl Values {
             begins.push(w.len() as u32);
             w.str(if is_readable(text) { text } else { "null" });
         }
-        Some(Values { bytes: w.into_body().into(), begins: begins.into_iter().skip(1).collect() })
+        Some(Values { bytes: w.into_body(), begins: begins.into_iter().skip(1).collect() })
     }
 
     /// Where one begins, or they end.
@@ -496,8 +566,34 @@ fn as_it_is(
 
 /// A value as Yjs encodes it.
 pub(super) fn any(r: &mut Reader<'_>) -> Result<Value, DecodeError> {
+    nested(r, 0)
+}
+
+/// A value inside `depth` arrays and objects. Plain loops keep the stack small at the greatest depth.
+fn nested(r: &mut Reader<'_>, depth: usize) -> Result<Value, DecodeError> {
+    match r.u8()? {
+        117 | 118 if depth == MAX_DEPTH => Err(r.limit("levels of nesting in a value (at most 1,000)")),
+        117 => {
+            let mut list = Vec::new();
+            for _ in 0..r.count(1)? {
+                list.push(nested(r, depth + 1)?);
+            }
+            Ok(Value::List(list))
+        }
+        118 => {
+            let mut entries = Vec::new();
+            for _ in 0..r.count(2)? {
+                entries.push((r.str()?.to_owned(), nested(r, depth + 1)?));
+            }
+            Ok(Value::Map(entries.into_iter().collect()))
+        }
+        tag => scalar(r, tag),
+    }
+}
+
+fn scalar(r: &mut Reader<'_>, tag: u8) -> Result<Value, DecodeError> {
     let float = |n: f64| Value::from(Scalar::from(n));
-    Ok(match r.u8()? {
+    Ok(match tag {
         126 | 127 => Scalar::Null.into(), // the other is `undefined`
         125 => Scalar::from(int(r)?).into(),
         124 => float(f32::from_be_bytes(array(r)?).into()),
@@ -506,11 +602,6 @@ pub(super) fn any(r: &mut Reader<'_>) -> Result<Value, DecodeError> {
         121 => Scalar::from(false).into(),
         120 => Scalar::from(true).into(),
         119 => Scalar::from(r.str()?).into(),
-        118 => {
-            let entry = |r: &mut Reader<'_>| Ok((r.str()?.to_owned(), r.nested(any)?));
-            Value::Map((0..r.count(2)?).map(|_| entry(r)).collect::<Result<_, DecodeError>>()?)
-        }
-        117 => Value::List((0..r.count(1)?).map(|_| r.nested(any)).collect::<Result<_, _>>()?),
         116 => Scalar::from(r.bytes()?.to_vec()).into(),
         _ => return Err(r.invalid("a value of a type that is not known")),
     })
@@ -536,86 +627,4 @@ fn int(r: &mut Reader<'_>) -> Result<i64, DecodeError> {
         n |= i64::from(byte & 0x7f) << shift;
     }
     Ok(if first & 0x40 == 0 { n } else { -n })
-}
-
-/// An update of Yjs, in its first version.
-#[derive(Debug, Default)]
-pub(super) struct Update {
-    /// What clients wrote.
-    pub(super) written: Vec<(ReplicaId, Vec<Block>)>,
-    pub(super) deleted: DotRanges,
-}
-
-impl Update {
-    pub(super) fn read(bytes: &[u8]) -> Result<Self, ApplyError> {
-        let mut r = Reader::new(bytes, &[]);
-        let mut update = Update::default();
-        for _ in 0..clients(&mut r)? {
-            let blocks = r.count(2)?;
-            let (client, mut at) = (read_client(&mut r)?, read_clock(&mut r)?);
-            let mut written = Vec::new();
-            for _ in 0..blocks {
-                match Block::read(&mut r, at, Names::Yjs)? {
-                    Some(block) if !block.is_readable(client) => {
-                        return Err(r.invalid("an item that Yjs cannot read").into());
-                    }
-                    Some(block) => {
-                        at = block.to;
-                        Block::push(&mut written, client, block);
-                    }
-                    None => {
-                        let left_out = read_clock(&mut r)?;
-                        at = further(&r, at, left_out)?;
-                    }
-                }
-            }
-            update.written.push((client, written));
-        }
-        let mut deleted = Vec::new();
-        for _ in 0..clients(&mut r)? {
-            let replica = read_client(&mut r)?;
-            for _ in 0..r.count(2)? {
-                let (after, len) = (read_clock(&mut r)?, read_clock(&mut r)?);
-                deleted.push(Span { replica, after, to: after + len });
-            }
-        }
-        update.deleted = deleted.into_iter().collect();
-        r.end()?;
-        Ok(update)
-    }
-
-    /// The bytes of an update.
-    pub(super) fn write<'a>(
-        written: &[(u64, Vec<Cow<'a, Block>>)],
-        deleted: impl Iterator<Item = Span>,
-    ) -> Vec<u8> {
-        let mut w = Writer::new();
-        w.u64(written.len() as u64);
-        for (client, blocks) in written {
-            w.u64(blocks.len() as u64);
-            w.u64(*client);
-            w.u64(blocks.first().map_or(0, |block| block.after));
-            blocks.iter().for_each(|block| block.write(&mut w, Names::Yjs));
-        }
-        let deleted: Vec<Span> = deleted.collect();
-        let by_client = || deleted.chunk_by(|a, b| a.replica == b.replica);
-        w.u64(by_client().count() as u64);
-        for spans in by_client() {
-            w.u64(spans.first().and_then(|span| client(span.replica)).unwrap_or_default());
-            w.u64(spans.len() as u64);
-            for span in spans {
-                w.u64(span.after);
-                w.u64(span.len());
-            }
-        }
-        w.into_body()
-    }
-}
-
-/// Of how many clients an update tells. Each takes some hundred bytes, and may take four there.
-fn clients(r: &mut Reader<'_>) -> Result<usize, ApplyError> {
-    match r.count(2)? {
-        clients if clients <= MAX_CLIENTS => Ok(clients),
-        _ => Err(ApplyError::Refused("more clients than one document may have")),
-    }
 }

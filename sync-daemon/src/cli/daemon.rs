@@ -8,7 +8,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use crdt::sync::{DocId, Fleet, Interest};
 use serde::Deserialize;
-use sync_daemon::{Certificate, Keys, Peer, PeerConfig};
+use sync_daemon::{Certificate, Keys, Peer, PeerConfig, PeerOptions};
 
 use super::log::{Log, LogFormat};
 use super::{CredentialArgs, DONE, FAILED, access, stopped};
@@ -93,6 +93,10 @@ pub(crate) struct RunArgs {
     /// Accept HTTP requests for this host name, besides IP addresses and localhost; repeatable
     #[arg(long = "host", value_name = "NAME", env = "SYNC_HOSTS", value_delimiter = ',')]
     hosts: Vec<String>,
+    /// Also send deleted content to the Yjs clients of documents whose names start with this, such as yjs/history/; repeatable.
+    /// Apps that show snapshots (gc: false) need this
+    #[arg(long, value_name = "PREFIX", env = "SYNC_YJS_KEEP_DELETED", value_delimiter = ',')]
+    yjs_keep_deleted: Vec<String>,
     /// Configuration file
     #[arg(long, value_name = "FILE", env = "SYNC_CONFIG")]
     config: Option<PathBuf>,
@@ -127,6 +131,8 @@ struct File {
     origins: Vec<String>,
     #[serde(default)]
     hosts: Vec<String>,
+    #[serde(default)]
+    yjs_keep_deleted: Vec<String>,
     fleet_secret: Option<String>,
     keys: Option<PathBuf>,
     audience: Option<String>,
@@ -143,6 +149,17 @@ fn prefix(text: &str) -> Result<String, String> {
     valid
         .map(|name| name.to_string())
         .map_err(|_| "expected the beginning of a document's name, such as notes/".to_owned())
+}
+
+/// The beginning of the name of a Yjs document. A room name alone would silently match nothing.
+fn yjs_prefix(text: &str) -> anyhow::Result<String> {
+    let text = text.trim().trim_end_matches('*');
+    if !text.starts_with("yjs/") {
+        bail!(
+            "--yjs-keep-deleted {text:?} matches no Yjs document: their names start with yjs/, as in \"yjs/history/\""
+        );
+    }
+    Ok(text.to_owned())
 }
 
 fn read(path: &Path) -> anyhow::Result<File> {
@@ -169,7 +186,7 @@ fn either(flags: Vec<String>, file: Vec<String>) -> Vec<String> {
 }
 
 /// The resulting configuration, and the path of the key file.
-fn effective(args: &RunArgs) -> anyhow::Result<(PeerConfig, Option<PathBuf>)> {
+fn effective(args: &RunArgs) -> anyhow::Result<(PeerConfig, PeerOptions, Option<PathBuf>)> {
     let file = args.config.as_deref().map(read).transpose()?.unwrap_or_default();
     let data_dir = if args.in_memory {
         None
@@ -221,24 +238,27 @@ fn effective(args: &RunArgs) -> anyhow::Result<(PeerConfig, Option<PathBuf>)> {
         data_dir,
         ..usual
     };
-    Ok((config, keys))
+    let mut options = PeerOptions::default();
+    let keep_deleted = either(args.yjs_keep_deleted.clone(), file.yjs_keep_deleted);
+    options.yjs_keep_deleted = keep_deleted.iter().map(|text| yjs_prefix(text)).collect::<Result<_, _>>()?;
+    Ok((config, options, keys))
 }
 
 pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
-    let (config, keys_file) = effective(&args)?;
+    let (config, options, keys_file) = effective(&args)?;
     if args.print_config {
-        print_config(&config, keys_file.as_deref())?;
+        print_config(&config, &options, keys_file.as_deref())?;
         return Ok(DONE);
     }
     let log = Log::install(args.log_format).context("cannot start the log")?;
     let _flush = log.flush_on_drop();
-    let result = serve(config, keys_file).await.inspect_err(|error| log.fatal(error));
+    let result = serve(config, options, keys_file).await.inspect_err(|error| log.fatal(error));
     Ok(if result.is_ok() { DONE } else { FAILED })
 }
 
 /// Runs the daemon until it is told to stop.
-async fn serve(config: PeerConfig, keys_file: Option<PathBuf>) -> anyhow::Result<()> {
-    let peer = Peer::start(config.clone()).await?;
+async fn serve(config: PeerConfig, options: PeerOptions, keys_file: Option<PathBuf>) -> anyhow::Result<()> {
+    let peer = Peer::start_with(config.clone(), options).await?;
     let banner = banner(&config, &peer.status().await?.address);
     // Standard output is often the same pipe or file as the log, and must not stop the daemon either.
     tokio::task::spawn_blocking(move || {
@@ -267,7 +287,11 @@ async fn serve(config: PeerConfig, keys_file: Option<PathBuf>) -> anyhow::Result
     Ok(())
 }
 
-fn print_config(config: &PeerConfig, keys_file: Option<&Path>) -> Result<(), WriteError> {
+fn print_config(
+    config: &PeerConfig,
+    options: &PeerOptions,
+    keys_file: Option<&Path>,
+) -> Result<(), WriteError> {
     outln!("name = {:?}", config.name)?;
     outln!("listen = {:?}", config.listen.map(|listen| listen.to_string()).unwrap_or_default())?;
     if let Some(dir) = &config.data_dir {
@@ -298,6 +322,9 @@ fn print_config(config: &PeerConfig, keys_file: Option<&Path>) -> Result<(), Wri
     outln!("peers = {:?}", config.peers)?;
     outln!("origins = {:?}", config.origins)?;
     outln!("hosts = {:?}", config.hosts)?;
+    if !options.yjs_keep_deleted.is_empty() {
+        outln!("yjs-keep-deleted = {:?}", options.yjs_keep_deleted)?;
+    }
     outln!("insecure = {}", config.insecure)?;
     if config.credentials.access_token.is_some() || config.fleet.is_some() {
         outln!("# An access-token or fleet-secret is also set, and not shown.")?;

@@ -2,7 +2,9 @@
 //! share.
 
 mod awareness;
+mod loading;
 mod rooms;
+mod session;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -10,36 +12,40 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use crdt::codec::DecodeError;
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Document, Kind, Lent, Millis, Role};
+use crdt::sync::{DocId, Document, Kind, Lent, Millis};
 use crdt::yjs::{Message, YjsDoc};
-use crdt::{ReplicaId, Replicated, Span, VersionVector};
+use crdt::{ApplyError, ReplicaId, Replicated, VersionVector};
+use futures_util::future::OptionFuture;
 use futures_util::stream::FuturesOrdered;
 use futures_util::{FutureExt, StreamExt};
 use tokio::io::AsyncRead;
 use tokio::sync::broadcast::{self, error::RecvError};
-use tokio::sync::{Mutex, oneshot};
-use tokio::time::Instant;
+use tokio::sync::{Mutex, Semaphore, oneshot};
+use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_tungstenite::WebSocketStream;
 
 use super::news::{FOR_ALL, Told};
-use super::{AT_ONCE, SEARCH, when};
+use super::{AT_ONCE, when};
 use crate::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
 use crate::driver::Driver;
 use crate::lanes::ASIDE_BYTES;
 use crate::peer::WeakPeer;
 use awareness::Seat;
+use loading::Loading;
 pub(crate) use rooms::Rooms;
+use session::{Behind, Deleted, Input, NOTHING, Reply, Session};
 
 /// How often to send something: clients close a connection that was silent for 30 seconds.
 const ALIVE: Duration = Duration::from_secs(12);
-/// The approximate size of an update, so that a client of a large document also receives something in that time.
-const STEP: u64 = 1 << 18;
-/// If a client says that it has changes of more authors than this, and than the document has, only those in the document are
-/// remembered. If others bring the rest, the client is sent it, too.
-const MAX_AHEAD: usize = 256;
-/// An empty update.
-const NOTHING: &[u8] = &[0, 0];
+/// The time between two [ticks](Input::Tick) of a session.
+const TICK: Duration = Duration::from_secs(1);
+/// A document with this many events is encoded for a new client outside its lane.
+const ASIDE_EVENTS: u64 = 1 << 18;
+/// How many bytes of large updates may wait for clients to read them, for all together; one counts as at most a quarter of that.
+const MAX_SENDING: usize = 512 << 20;
+static SENDING: Semaphore = Semaphore::const_new(MAX_SENDING);
 /// The Hocuspocus message that says whether an update was accepted.
 const SYNC_STATUS: u8 = 8;
 
@@ -67,8 +73,10 @@ pub(super) async fn converse(
     rooms: &Arc<Rooms>,
     doc: &DocId,
 ) -> End {
-    let (mut seat, news) = rooms.enter(peer, doc);
-    let end = Client { peer, way, doc }.talk(source, &mut seat, news).await;
+    let keeps_deleted = peer.upgrade().is_some_and(|peer| peer.options().keeps_deleted_in(doc));
+    let deleted = if keeps_deleted { Deleted::Included } else { Deleted::Omitted };
+    let (mut seat, news) = rooms.enter(peer, doc, deleted);
+    let end = Client { peer, way, doc, deleted }.talk(source, &mut seat, news).await;
     rooms.leave(peer, doc, seat).await;
     end
 }
@@ -128,27 +136,7 @@ struct Client<'a> {
     peer: &'a WeakPeer,
     way: Way,
     doc: &'a DocId,
-}
-
-/// What a connection knows about its client.
-#[derive(Default)]
-struct Session {
-    may_write: bool,
-    /// Whether the client wants to hear when its changes are saved.
-    is_told: bool,
-    /// What the client has, once it has said so.
-    has: Option<VersionVector>,
-    /// Whether the client waits for an answer to that.
-    asks: bool,
-    /// Whether the client was asked what it has, and has not answered yet.
-    asked: bool,
-    /// How many of its questions and updates still need a confirmation that everything is saved; sent once it has said what it
-    /// has.
-    owed: usize,
-    /// Whether other daemons may still provide the document, so that the client is not told yet that it is empty.
-    seeks: bool,
-    /// Whether they had enough time for that.
-    sought: bool,
+    deleted: Deleted,
 }
 
 /// A change to a document, as a message for all clients.
@@ -160,45 +148,16 @@ struct News {
 }
 
 impl News {
-    fn of(doc: &mut AnyDoc, since: &VersionVector) -> Option<Self> {
-        let doc = doc.as_yjs_mut()?;
-        let until = doc.step(since, STEP);
-        let message = Message::Update(doc.update_between(since, &until).into()).to_bytes();
-        let is_all = until.covers(doc.version()) && message.len() <= FOR_ALL;
-        is_all.then(|| News { since: since.clone(), until, message })
+    /// `None` for a large change, which is encoded for each client when it can take it.
+    fn of(doc: &mut AnyDoc, since: &VersionVector, deleted: Deleted) -> Option<Self> {
+        let doc = doc.as_yjs_mut().filter(|doc| doc.step(since, FOR_ALL as u64).covers(doc.version()))?;
+        let message = Message::Update(deleted.update_since(doc, since).into()).to_bytes();
+        (message.len() <= FOR_ALL).then(|| News {
+            since: since.clone(),
+            until: doc.version().clone(),
+            message,
+        })
     }
-}
-
-/// The client lacks more than this change.
-struct Behind;
-
-impl Session {
-    /// The message for the client, if it needs one; it then counts as sent.
-    fn tell<'a>(&mut self, news: &'a News) -> Result<Option<&'a [u8]>, Behind> {
-        let Some(has) = self.has.as_mut().filter(|has| !has.covers(&news.until)) else { return Ok(None) };
-        if self.asks || !has.covers(&news.since) {
-            return Err(Behind);
-        }
-        has.merge(&news.until);
-        Ok(Some(&news.message))
-    }
-}
-
-/// A message from the client about the document.
-enum Heard {
-    Has(VersionVector),
-    /// An update, and whether it answers a question.
-    Update(Vec<u8>, bool),
-}
-
-/// The result of a message exchange between a client and the document.
-struct Talk {
-    session: Session,
-    messages: Vec<Vec<u8>>,
-    /// Whether there is more to send.
-    more: bool,
-    /// For each update whose saving the client wants to hear of: whether it was accepted.
-    taken: Vec<bool>,
 }
 
 /// Whether updates were accepted, to be sent once they are saved.
@@ -211,35 +170,37 @@ impl Client<'_> {
         seat: &mut Seat,
         mut news: broadcast::Receiver<Told<News>>,
     ) -> End {
-        let is_told = !self.way.name.is_empty();
-        let (mut session, mut heard) = (Session { is_told, ..Session::default() }, Vec::new());
-        let mut search = std::pin::pin!(self.search());
-        let (mut alive, mut saving, mut ended) =
-            (tokio::time::interval_at(Instant::now() + ALIVE, ALIVE), Saving::new(), None);
+        let (mut session, mut inputs) = (Session::new(self.deleted, !self.way.name.is_empty()), Vec::new());
+        let loading = Loading::of(self.peer, self.doc).await?;
+        session.set_loading(loading.is_some());
+        let mut loaded = std::pin::pin!(OptionFuture::from(loading.map(|it| it.wait(self.peer, self.doc))));
+        let (mut alive, mut ticks) = (every(ALIVE), every(TICK));
+        let (mut saving, mut ended) = (Saving::new(), None);
         loop {
-            session.may_write = source.may_write(&self.way.wire, self.doc);
-            let talk = exchange(self.peer, self.doc, session, std::mem::take(&mut heard));
-            let Talk { session: now, messages, more, taken } = talk.await?;
-            session = now;
+            session.set_may_write(source.may_write(&self.way.wire, self.doc));
+            if ended.is_some() {
+                inputs.push(Input::End);
+            }
+            let reply;
+            (session, reply) = exchange(self.peer, self.doc, session, std::mem::take(&mut inputs)).await?;
             source.is_done(); // does not wait for the client to read the answer
-            if !messages.is_empty() {
-                self.way.send_each(&messages).await?;
-            }
-            if session.has.is_some() && !more {
-                self.way.wire.has_arrived();
-            }
             if let Some(end) = ended {
                 return end;
             }
-            if !taken.is_empty() && is_told {
-                let saved = self.when_saved().await?;
-                saving.push_back(Box::pin(async move { if saved.await { taken } else { Vec::new() } }));
+            session = self.reply(session, reply).await?;
+            if session.is_synced() {
+                self.way.wire.has_arrived();
             }
-            while !more && heard.is_empty() && ended.is_none() {
+            let acks = session.take_acks();
+            if !acks.is_empty() {
+                let saved = self.when_saved().await?;
+                saving.push_back(Box::pin(async move { if saved.await { acks } else { Vec::new() } }));
+            }
+            while inputs.is_empty() && ended.is_none() {
                 tokio::select! {
                     frame = source.next() => match frame {
                         Ok(Some(frame)) => {
-                            ended = hear_all(&frame, source, seat, &mut heard)?;
+                            ended = hear_all(&frame, source, seat, &mut inputs)?;
                             let late = seat.pass_on(self.peer, self.doc).await;
                             // What the client wrote is applied even if it has disconnected.
                             if !late.is_empty()
@@ -249,42 +210,60 @@ impl Client<'_> {
                             }
                         }
                         Ok(None) => self.way.drain().await?,
+                        Err(end) if session.is_holding() => ended = Some(end),
                         Err(end) => return end,
                     },
                     message = seat.next() => self.way.send(&message).await?,
-                    Some(taken) = saving.next(), if !saving.is_empty() => {
-                        let told: Vec<[u8; 2]> =
-                            taken.into_iter().map(|taken| [SYNC_STATUS, taken.into()]).collect();
-                        self.way.send_each(&told).await?;
+                    Some(acks) = saving.next(), if !saving.is_empty() => {
+                        let acks: Vec<[u8; 2]> = acks.into_iter().map(|ack| [SYNC_STATUS, ack.into()]).collect();
+                        self.way.send_each(&acks).await?;
                     }
                     news = news.recv() => match news {
-                        Ok(Some(news)) => match session.tell(&news) {
-                            Ok(Some(message)) => self.way.send(message).await?,
-                            Ok(None) => {}
+                        Ok(Some(news)) => match session.follow(&news.since, &news.until) {
+                            Ok(true) => self.way.send(&news.message).await?,
+                            Ok(false) => {}
                             Err(Behind) => break,
                         },
                         Ok(None) | Err(RecvError::Lagged(_)) => break,
                         Err(RecvError::Closed) => return Err(Refusal::stopping()),
                     },
-                    () = &mut search, if session.seeks => {
-                        session.sought = true;
+                    _ = &mut loaded, if session.is_loading() => {
+                        session.set_loading(false);
                         break;
                     }
+                    _ = ticks.tick(), if session.needs_ticks() => inputs.push(Input::Tick),
                     _ = alive.tick() => self.way.send(&Message::Update(NOTHING.into()).to_bytes()).await?,
                 }
             }
         }
     }
 
-    /// Waits until other daemons have said what they have, or had enough time to.
-    async fn search(&self) {
-        let told = async {
-            let told = when(self.peer, self.doc, |_, _| Box::new(|driver| !may_bring(driver)));
-            if let Ok(told) = told.await {
-                let _ = told.await;
+    /// Sends a reply. A large update stays in memory until the client has read it, so it needs room among those of all clients;
+    /// if there is none, it is dropped, and made again when there is.
+    async fn reply(&self, mut session: Session, mut reply: Reply) -> Result<Session, Refusal> {
+        let mut room = None;
+        loop {
+            if let Some(question) = &reply.question {
+                self.way.send(question).await?;
             }
-        };
-        let _ = tokio::time::timeout(SEARCH, told).await;
+            let Some(difference) = reply.difference else { return Ok(session) };
+            let size = difference.message.as_ref().map_or(0, Vec::len);
+            if size > FOR_ALL && room.is_none() {
+                let size = size.min(MAX_SENDING / 4) as u32;
+                room = SENDING.try_acquire_many(size).ok();
+                if room.is_none() {
+                    drop(difference);
+                    room = Some(SENDING.acquire_many(size).await.map_err(|_| Refusal::stopping())?);
+                    (session, reply) = exchange(self.peer, self.doc, session, Vec::new()).await?;
+                    continue;
+                }
+            }
+            if let Some(message) = &difference.message {
+                self.way.send(message).await?;
+            }
+            session.sent(difference);
+            return Ok(session);
+        }
     }
 
     /// Resolves to `true` once everything in the document now is on disk, or at once without a disk; to `false` if it never will
@@ -304,10 +283,11 @@ impl Client<'_> {
     }
 }
 
-/// Whether other daemons may provide a document that is not here: until each linked one has once been in sync with this one.
-fn may_bring(driver: &Driver) -> bool {
-    let mut links = driver.node.links().filter(|(_, peer, _)| peer.role == Role::Daemon).peekable();
-    driver.has_daemons() && (links.peek().is_none() || links.any(|(link, ..)| !driver.node.is_in_step(link)))
+/// A timer that first fires after one period, and does not make up for missed ones.
+fn every(period: Duration) -> Interval {
+    let mut timer = tokio::time::interval_at(Instant::now() + period, period);
+    timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    timer
 }
 
 /// Processes a message and those already received after it, since many cost little more than one. Returns how the connection
@@ -316,7 +296,7 @@ fn hear_all(
     first: &[u8],
     source: &mut impl Source,
     seat: &mut Seat,
-    heard: &mut Vec<Heard>,
+    heard: &mut Vec<Input>,
 ) -> Result<Option<End>, Refusal> {
     let mut size = first.len();
     hear(first, seat, heard)?;
@@ -339,12 +319,12 @@ fn hear_all(
 }
 
 /// Processes a message: about the document, or about the client itself.
-fn hear(frame: &[u8], seat: &mut Seat, heard: &mut Vec<Heard>) -> Result<(), Refusal> {
+fn hear(frame: &[u8], seat: &mut Seat, heard: &mut Vec<Input>) -> Result<(), Refusal> {
     for message in Message::read(frame).map_err(|error| Code::Invalid.because(error))? {
         match message {
-            Message::Ask(version) => heard.push(Heard::Has(version)),
-            Message::Answer(update) => heard.push(Heard::Update(update.into_owned(), true)),
-            Message::Update(update) => heard.push(Heard::Update(update.into_owned(), false)),
+            Message::Ask(version) => heard.push(Input::Has(version)),
+            Message::Answer(update) => heard.push(Input::Answer(update.into_owned())),
+            Message::Update(update) => heard.push(Input::Update(update.into_owned())),
             Message::Awareness(all) => seat.hear(all),
             Message::AskAwareness => seat.tell_all(),
             _ => {}
@@ -353,116 +333,54 @@ fn hear(frame: &[u8], seat: &mut Seat, heard: &mut Vec<Heard>) -> Result<(), Ref
     Ok(())
 }
 
-/// Exchanges messages between a client and a document. Slow work does not block other documents.
+/// Lets a session handle its inputs in the lane of its document. Slow work does not block other documents.
 async fn exchange(
     peer: &WeakPeer,
     doc: &DocId,
     session: Session,
-    heard: Vec<Heard>,
-) -> Result<Talk, Refusal> {
+    inputs: Vec<Input>,
+) -> Result<(Session, Reply), Refusal> {
     let Some(peer) = peer.upgrade() else { return Err(Refusal::stopping()) };
-    let ((answer, talk), id) = (oneshot::channel(), doc.clone());
-    let talks = move |driver: &mut Driver, now| talk_in(driver, now, &id, session, heard, answer);
-    peer.with_doc(doc, talks).await??;
-    talk.await.map_err(|_| Refusal::stopping())?
+    let ((answer, handled), id) = (oneshot::channel(), doc.clone());
+    let handle = move |driver: &mut Driver, now| exchange_in(driver, now, &id, session, inputs, answer);
+    peer.with_doc(doc, handle).await??;
+    handled.await.map_err(|_| Refusal::stopping())?
 }
 
-/// Applies the client's messages to the document, and computes the answers.
-fn talk_in(
+fn exchange_in(
     driver: &mut Driver,
     now: Millis,
     id: &DocId,
     mut session: Session,
-    heard: Vec<Heard>,
-    answer: oneshot::Sender<Result<Talk, Refusal>>,
+    inputs: Vec<Input>,
+    answer: oneshot::Sender<Result<(Session, Reply), Refusal>>,
 ) -> Result<(), Refusal> {
-    let size = |heard: &Heard| match heard {
-        Heard::Update(update, _) if update != NOTHING => update.len(),
-        _ => 0,
-    };
-    let news: usize = heard.iter().map(size).sum();
-    if news > 0 && session.may_write {
+    let written = session.bytes_to_write(&inputs);
+    if written > 0 {
         // Creates the document if needed; fails if it cannot be written.
         driver.node.edit(now, id, Kind::YJS, |_| ())?;
     }
-    let is_here = driver.node.version(id).is_some();
-    session.seeks = !is_here && !session.sought && may_bring(driver);
-    if !is_here {
-        let mut nothing = YjsDoc::new(ReplicaId::MIN);
-        let _ = answer.send(talk(&mut nothing, session, heard));
+    let asks = inputs.iter().any(|input| matches!(input, Input::Has(_)));
+    let handle = move |doc: &mut YjsDoc| match session.handle(doc, inputs) {
+        Ok(reply) => Ok((session, reply)),
+        Err(error @ (ApplyError::Refused(_) | ApplyError::Invalid(DecodeError::Limit { .. }))) => {
+            Err(Code::OverLimit.because(error))
+        }
+        Err(error) => Err(Code::Invalid.because(error)),
+    };
+    let Some(version) = driver.node.version(id) else {
+        let _ = answer.send(handle(&mut YjsDoc::new(ReplicaId::MIN)));
         return Ok(());
-    }
-    let talk = move |lent: &mut Lent<AnyDoc>| {
+    };
+    let is_long = written >= ASIDE_BYTES || asks && version.total() >= ASIDE_EVENTS;
+    let work = move |lent: &mut Lent<AnyDoc>| {
         lent.edit(|doc| match (doc.kind(), doc.as_yjs_mut()) {
-            (_, Some(doc)) => talk(doc, session, heard),
+            (_, Some(doc)) => handle(doc),
             (kind, None) => Err(Refusal::not_yjs(kind)),
         })
     };
-    driver.work_in(now, id, news >= ASIDE_BYTES, talk, answer);
+    driver.work_in(now, id, is_long, work, answer);
     Ok(())
-}
-
-fn talk(doc: &mut YjsDoc, mut session: Session, heard: Vec<Heard>) -> Result<Talk, Refusal> {
-    let mut taken = Vec::new();
-    for heard in heard {
-        match heard {
-            Heard::Has(version) => {
-                (session.has, session.asks) = (Some(version), true);
-                session.owed += 1;
-            }
-            Heard::Update(update, is_answer) => {
-                let before = doc.version().clone();
-                let whole = if session.may_write {
-                    doc.take(&update)
-                } else if doc.version().is_empty() {
-                    Ok(update == NOTHING) // decoding a long update takes seconds, and nothing is here
-                } else {
-                    doc.has(&update)
-                };
-                let whole = whole.map_err(|error| Code::Invalid.because(error))?;
-                if is_answer {
-                    // The answer has everything that the client had at that time, and so all its earlier updates.
-                    session.asked = false;
-                    let owed = std::mem::take(&mut session.owed);
-                    taken.extend(std::iter::repeat_n(whole || session.may_write, owed));
-                } else if !whole && session.may_write {
-                    session.owed += 1; // it depends on missing updates; the client sends both again
-                } else {
-                    taken.push(whole);
-                }
-                if let Some(has) = &mut session.has {
-                    let follows = |span: &Span| has.get(span.replica) >= span.after;
-                    let new: Vec<Span> = doc.version().since(&before).filter(follows).collect();
-                    for span in new {
-                        has.advance(span.replica, span.to);
-                    }
-                }
-            }
-        }
-    }
-    let (mut messages, mut more) = (Vec::new(), false);
-    // A client that may not write is only asked if it wants to hear that its changes are saved.
-    if session.owed > 0 && !session.asked && (session.may_write || session.is_told) {
-        session.asked = true;
-        messages.push(Message::Ask(doc.version().clone()).to_bytes());
-    }
-    if let Some(has) = session.has.as_mut().filter(|_| !session.seeks) {
-        let until = doc.step(has, STEP);
-        more = !until.covers(doc.version());
-        let update = doc.update_between(has, &until);
-        if session.asks && !more {
-            messages.push(Message::Answer(update.into()).to_bytes());
-            session.asks = false;
-        } else if update != NOTHING {
-            messages.push(Message::Update(update.into()).to_bytes());
-        }
-        if has.len() > doc.version().len().max(MAX_AHEAD) {
-            *has = until; // what it has of that, and what it was just sent
-        } else {
-            has.merge(&until);
-        }
-    }
-    Ok(Talk { session, messages, more, taken })
 }
 
 #[cfg(test)]
@@ -470,21 +388,6 @@ mod tests {
     use super::*;
     use crate::access::Granted;
     use crate::{Peer, PeerConfig};
-
-    /// What clients said they had was kept as long as they had the document open, up to 64 MiB for an empty document.
-    #[test]
-    fn of_what_a_client_has_is_remembered_what_can_be_in_the_document() {
-        let mut doc = YjsDoc::new(ReplicaId::MIN);
-        let authors = (1..=100_000).map(|n| (ReplicaId::from_u128(n), 1));
-        let session = Session { may_write: true, ..Session::default() };
-        let has = authors.collect::<VersionVector>();
-        let talk = talk(&mut doc, session, vec![Heard::Has(has)]).unwrap();
-        assert!(talk.session.has.as_ref().is_some_and(|has| has.len() <= MAX_AHEAD));
-        // What it then writes is not sent back to it.
-        let update = [1, 1, 1, 0, 4, 1, 1, b't', 1, b'a', 0];
-        let talk = super::talk(&mut doc, talk.session, vec![Heard::Update(update.to_vec(), true)]).unwrap();
-        assert_eq!((doc.version().total(), talk.messages), (1, Vec::<Vec<u8>>::new()));
-    }
 
     /// With a failed disk, a task waited for each edit to be saved until the connection ended, and each further edit made all of
     /// them check again.
@@ -495,7 +398,7 @@ mod tests {
         let peer = Peer::start(config).await.unwrap();
         let wire = Wire::taken(Box::new(tokio::io::sink()), Granted::everything());
         let way = Way { wire, turn: Arc::default(), name: Vec::new() };
-        let client = Client { peer: &peer.downgrade(), way, doc: &doc };
+        let client = Client { peer: &peer.downgrade(), way, doc: &doc, deleted: Deleted::Omitted };
         for (client_of_yjs, fails) in [(1, false), (2, true)] {
             if fails {
                 peer.with(&doc, |driver, _| driver.fail_store()).await.unwrap();
@@ -504,7 +407,7 @@ mod tests {
             let take = move |doc: &mut AnyDoc, _| doc.as_yjs_mut().map(|doc| doc.take(&update));
             peer.edit_any(&doc, Kind::YJS, take).await.unwrap();
             let saved = client.when_saved().await.unwrap();
-            assert_eq!(tokio::time::timeout(SEARCH * 10, saved).await, Ok(!fails));
+            assert_eq!(tokio::time::timeout(ALIVE * 2, saved).await, Ok(!fails));
         }
     }
 }

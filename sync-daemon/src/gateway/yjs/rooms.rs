@@ -10,8 +10,9 @@ use tokio::task::JoinSet;
 
 use super::News;
 use super::awareness::{Board, Seat, follow};
+use super::session::Deleted;
 use crate::driver::Event;
-use crate::gateway::news::{Teller, Told};
+use crate::gateway::news::{Make, Teller, Told};
 use crate::peer::WeakPeer;
 
 /// The documents that clients have open.
@@ -31,10 +32,14 @@ struct Room {
 }
 
 impl Room {
-    fn new(peer: &WeakPeer, doc: &DocId) -> Self {
+    fn new(peer: &WeakPeer, doc: &DocId, deleted: Deleted) -> Self {
         let (board, mut follows) = (Arc::<Board>::default(), JoinSet::new());
         follows.spawn(follow(Arc::clone(&board), peer.clone(), doc.clone()));
-        Room { open: 0, news: Teller::of(peer, doc, News::of), board, _follows: follows }
+        let make: Make<News> = match deleted {
+            Deleted::Omitted => |doc, since| News::of(doc, since, Deleted::Omitted),
+            Deleted::Included => |doc, since| News::of(doc, since, Deleted::Included),
+        };
+        Room { open: 0, news: Teller::of(peer, doc, make), board, _follows: follows }
     }
 }
 
@@ -48,6 +53,7 @@ impl Rooms {
         self: &Arc<Self>,
         peer: &WeakPeer,
         doc: &DocId,
+        deleted: Deleted,
     ) -> (Seat, broadcast::Receiver<Told<News>>) {
         if !self.carried.swap(true, Ordering::AcqRel)
             && let Some(peer) = peer.upgrade()
@@ -55,7 +61,7 @@ impl Rooms {
             tokio::spawn(stir(Arc::clone(self), peer.events()));
         }
         let mut rooms = self.rooms();
-        let room = rooms.entry(doc.clone()).or_insert_with(|| Room::new(peer, doc));
+        let room = rooms.entry(doc.clone()).or_insert_with(|| Room::new(peer, doc, deleted));
         room.open += 1;
         (Seat::at(&room.board), room.news.listen())
     }

@@ -1,0 +1,47 @@
+//! Whether linked daemons have more of a document than this node, for shells that tell their own clients when they are in sync.
+
+use crate::sync::link::Link;
+use crate::sync::node::Node;
+use crate::sync::{DocId, Document, Kind};
+
+impl<D: Document> Node<D> {
+    /// Asks linked daemons for their version of a document, ahead of all others that anti-entropy has yet to find. Each answer
+    /// leads to [`Output::Synced`](crate::sync::Output::Synced) once its events are here. Does not create the document.
+    pub fn inquire(&mut self, doc: &DocId, kind: Kind) {
+        let silent: Vec<_> = self
+            .links
+            .daemons()
+            .filter(|(_, link)| self.is_unknown_on(link, doc))
+            .map(|(id, _)| id)
+            .collect();
+        for id in silent {
+            let Some(link) = self.links.get_mut(&id) else { continue };
+            link.docs.entry(doc.clone()).or_default().kind.get_or_insert(kind);
+            link.have.insert(doc.clone());
+            self.stirred = true;
+        }
+    }
+
+    /// Whether a linked daemon that carries the document has not said yet what it has of it.
+    pub fn awaits_version(&self, doc: &DocId) -> bool {
+        self.links.daemons().any(|(_, link)| self.is_unknown_on(link, doc))
+    }
+
+    /// Whether a linked daemon is sending the document, or has announced events that have not arrived yet. Only its first
+    /// announcement on a link counts, so continuous edits do not keep this true.
+    pub fn awaits_content(&self, doc: &DocId) -> bool {
+        let version = self.docs.version(doc);
+        self.links.daemons().any(|(_, link)| {
+            let peered = link.docs.get(doc).filter(|peered| !peered.refused);
+            let is_first = version.is_empty() || peered.is_some_and(|peered| !peered.synced);
+            is_first
+                && (link.is_receiving(doc) || peered.is_some_and(|peered| !version.covers(&peered.theirs)))
+        })
+    }
+
+    fn is_unknown_on(&self, link: &Link, doc: &DocId) -> bool {
+        link.peer_interest.includes(doc)
+            && !link.had_equal(&self.config.interest, doc)
+            && !link.docs.get(doc).is_some_and(|peered| peered.heard)
+    }
+}

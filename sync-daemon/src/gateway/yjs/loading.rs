@@ -1,0 +1,72 @@
+//! Waiting for other daemons to provide a document. Apps insert their template when they are told that an empty document is in
+//! sync, so a daemon that is still catching up must not say that.
+
+use std::time::Duration;
+
+use crdt::VersionVector;
+use crdt::sync::{DocId, Kind, Role};
+use tokio::time::timeout;
+
+use crate::conn::Refusal;
+use crate::driver::Driver;
+use crate::gateway::{SEARCH, when};
+use crate::peer::WeakPeer;
+
+/// How long linked daemons have to say whether they have a document that is missing here.
+const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+
+/// What a daemon has of a document for which it waits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Loading {
+    /// Nothing. It waits for a link, for the answers of linked daemons, and then for as long as the transfer takes.
+    Missing,
+    /// A copy that may be out of date. It waits only briefly.
+    Stale,
+}
+
+impl Loading {
+    /// `None` if there is nothing to wait for.
+    pub(super) async fn of(peer: &WeakPeer, doc: &DocId) -> Result<Option<Self>, Refusal> {
+        let (peer, id) = (peer.upgrade().ok_or_else(Refusal::stopping)?, doc.clone());
+        Ok(peer.with_doc(doc, move |driver, _| Loading::in_lane(driver, &id)).await?)
+    }
+
+    fn in_lane(driver: &Driver, doc: &DocId) -> Option<Self> {
+        let is_missing = driver.node.version(doc).is_none_or(VersionVector::is_empty);
+        let waits = is_awaited(driver, doc) || is_missing && driver.has_daemons() && !is_linked(driver);
+        waits.then_some(if is_missing { Loading::Missing } else { Loading::Stale })
+    }
+
+    /// Waits until other daemons have provided what they have of the document, or cannot be reached.
+    pub(super) async fn wait(self, peer: &WeakPeer, doc: &DocId) {
+        let _ = timeout(SEARCH, until(peer, doc, |driver, _| is_linked(driver))).await;
+        if let Some(peer) = peer.upgrade() {
+            let id = doc.clone();
+            let _ = peer.with(doc, move |driver, _| driver.node.inquire(&id, Kind::YJS)).await;
+        }
+        let patience = if self == Loading::Missing { ANSWER_WITHIN } else { SEARCH };
+        let _ = timeout(patience, until(peer, doc, |driver, doc| !is_awaited(driver, doc))).await;
+        // A refused transfer ends without a change of the document, so the condition is checked again from time to time.
+        let has_arrived = |driver: &Driver, doc: &DocId| !driver.node.awaits_content(doc);
+        while self == Loading::Missing && timeout(SEARCH, until(peer, doc, has_arrived)).await.is_err() {}
+    }
+}
+
+fn is_linked(driver: &Driver) -> bool {
+    driver.node.links().any(|(_, peer, _)| peer.role == Role::Daemon)
+}
+
+fn is_awaited(driver: &Driver, doc: &DocId) -> bool {
+    driver.node.awaits_version(doc) || driver.node.awaits_content(doc)
+}
+
+/// Waits until a condition about a document holds, or the peer stops.
+async fn until(peer: &WeakPeer, doc: &DocId, holds: fn(&Driver, &DocId) -> bool) {
+    let told = when(peer, doc, move |_, doc| {
+        let doc = doc.clone();
+        Box::new(move |driver| holds(driver, &doc))
+    });
+    if let Ok(told) = told.await {
+        let _ = told.await;
+    }
+}

@@ -1,0 +1,327 @@
+//! [`Session`]: the Yjs sync protocol for one client and one document, without I/O.
+//!
+//! A client only ever gets whole transactions: everything that it lacks is one update, however large. In the other direction, its
+//! updates are applied whole and in the order in which it made them.
+
+use crdt::yjs::{Message, YjsDoc};
+use crdt::{ApplyError, Replicated, Span, VersionVector};
+
+/// An empty update.
+pub(super) const NOTHING: &[u8] = &[0, 0];
+/// If a client says that it has changes of more authors than this, and than the document has, only those in the document are
+/// remembered. If others bring the rest, the client is sent it, too.
+const MAX_AHEAD: usize = 256;
+/// How many bytes of updates are kept while the client's answer is awaited. The answer includes them, so more are not lost.
+const MAX_HELD: usize = 1 << 20;
+/// After how many ticks held updates are applied although the client has not answered: if the document has everything in its
+/// state vector, and otherwise, when the answer may be a long upload.
+const HOLD_TICKS: u32 = 2;
+const HOLD_TICKS_IF_AHEAD: u32 = 60;
+
+/// Whether clients get deleted content, or only its length.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub(super) enum Deleted {
+    #[default]
+    Omitted,
+    Included,
+}
+
+impl Deleted {
+    /// Everything that a client at `since` lacks.
+    pub(super) fn update_since(self, doc: &YjsDoc, since: &VersionVector) -> Vec<u8> {
+        match self {
+            Deleted::Omitted => doc.live_update_since(since),
+            Deleted::Included => doc.update_since(since),
+        }
+    }
+}
+
+/// An input of a session.
+pub(super) enum Input {
+    /// The client has this version, and asks for the rest (sync step 1).
+    Has(VersionVector),
+    /// Everything that the client has beyond the version that it was told (sync step 2).
+    Answer(Vec<u8>),
+    Update(Vec<u8>),
+    /// About a second has passed while the session [needs ticks](Session::needs_ticks).
+    Tick,
+    /// The connection has ended.
+    End,
+}
+
+/// What to send to the client, in this order.
+pub(super) struct Reply {
+    pub(super) question: Option<Vec<u8>>,
+    pub(super) difference: Option<Difference>,
+}
+
+/// Everything that a client lacks. It counts as sent after [`Session::sent`].
+pub(super) struct Difference {
+    /// `None` if the client needs no message.
+    pub(super) message: Option<Vec<u8>>,
+    until: VersionVector,
+}
+
+/// The client lacks more than a shared change.
+pub(super) struct Behind;
+
+/// Updates that wait for the client's answer, because they may follow edits that the document lacks.
+#[derive(Default)]
+struct Held {
+    updates: Vec<Vec<u8>>,
+    bytes: usize,
+    ticks: u32,
+    /// Whether the client has just connected, so that these may be updates that it queued while offline.
+    is_handshake: bool,
+}
+
+/// The acknowledgements that a Hocuspocus provider counts to know whether everything is saved.
+#[derive(Default)]
+struct Acks {
+    /// Whether each processed message was accepted; to be sent once the document is on disk.
+    ready: Vec<bool>,
+    /// How many become ready with the client's next answer.
+    after_answer: usize,
+    /// Those for updates that the provider may not have counted: it resets its count when it connects, and then sends what it
+    /// queued while offline. Sent early, they would pass for those of later edits, so they wait until the client pauses.
+    uncertain: usize,
+    /// Whether an update has arrived since the last tick.
+    is_busy: bool,
+}
+
+/// What a connection knows about its client.
+#[derive(Default)]
+pub(super) struct Session {
+    deleted: Deleted,
+    may_write: bool,
+    /// Whether the client wants to hear when its changes are saved.
+    wants_acks: bool,
+    /// Whether other daemons may still provide the document, so that the client must not be told yet that it is in sync.
+    is_loading: bool,
+    /// What the client has, once it has said so.
+    has: Option<VersionVector>,
+    /// Whether the client waits for an answer to that.
+    asks: bool,
+    /// Whether the client was asked what it has, and has not answered yet.
+    asked: bool,
+    held: Option<Held>,
+    acks: Acks,
+}
+
+impl Session {
+    pub(super) fn new(deleted: Deleted, wants_acks: bool) -> Self {
+        Session { deleted, wants_acks, ..Session::default() }
+    }
+
+    pub(super) fn set_may_write(&mut self, may_write: bool) {
+        self.may_write = may_write;
+    }
+
+    pub(super) fn set_loading(&mut self, is_loading: bool) {
+        self.is_loading = is_loading;
+    }
+
+    pub(super) fn is_loading(&self) -> bool {
+        self.is_loading
+    }
+
+    /// Whether the client has got what it first asked for.
+    pub(super) fn is_synced(&self) -> bool {
+        self.has.is_some() && !self.asks
+    }
+
+    /// Whether something waits for time to pass.
+    pub(super) fn needs_ticks(&self) -> bool {
+        self.is_holding() || self.acks.uncertain > 0
+    }
+
+    /// Whether updates wait for the client's answer.
+    pub(super) fn is_holding(&self) -> bool {
+        self.held.as_ref().is_some_and(|held| !held.updates.is_empty())
+    }
+
+    /// How many bytes of updates these inputs may write.
+    pub(super) fn bytes_to_write(&self, inputs: &[Input]) -> usize {
+        let size = |input: &Input| match input {
+            Input::Answer(update) | Input::Update(update) if update != NOTHING => update.len(),
+            Input::Tick | Input::End => self.held.as_ref().map_or(0, |held| held.bytes.min(MAX_HELD)),
+            _ => 0,
+        };
+        if self.may_write { inputs.iter().map(size).sum() } else { 0 }
+    }
+
+    /// Whether the client needs a change from `since` to `until` that was encoded for all clients; it then counts as sent.
+    pub(super) fn follow(&mut self, since: &VersionVector, until: &VersionVector) -> Result<bool, Behind> {
+        let Some(has) = self.has.as_mut().filter(|has| !has.covers(until)) else { return Ok(false) };
+        if self.asks || !has.covers(since) {
+            return Err(Behind);
+        }
+        has.merge(until);
+        Ok(true)
+    }
+
+    /// Applies the client's messages to the document, and computes the reply.
+    pub(super) fn handle(&mut self, doc: &mut YjsDoc, inputs: Vec<Input>) -> Result<Reply, ApplyError> {
+        for input in inputs {
+            match input {
+                Input::Has(version) => self.handle_version(version),
+                Input::Answer(update) => self.handle_answer(doc, &update)?,
+                Input::Update(update) => self.handle_update(doc, update)?,
+                Input::Tick => self.handle_tick(doc)?,
+                Input::End => self.release(doc)?,
+            }
+        }
+        // A client that may not write is only asked if it wants to hear that its changes are saved.
+        let ask = self.acks.after_answer > 0 && !self.asked && (self.may_write || self.wants_acks);
+        self.asked |= ask;
+        let question = ask.then(|| Message::Ask(doc.version().clone()).to_bytes());
+        Ok(Reply { question, difference: self.difference(doc) })
+    }
+
+    /// The difference was sent.
+    pub(super) fn sent(&mut self, Difference { until, .. }: Difference) {
+        self.asks = false;
+        match &mut self.has {
+            Some(has) if has.len() <= until.len().max(MAX_AHEAD) => has.merge(&until),
+            has => *has = Some(until),
+        }
+    }
+
+    /// The acknowledgements to send once the document is on disk. The provider also reports "synced" when it has had all that it
+    /// waits for, so there are none before it has got the document.
+    pub(super) fn take_acks(&mut self) -> Vec<bool> {
+        if !self.wants_acks {
+            self.acks.ready.clear();
+        }
+        if self.asks || self.is_loading { Vec::new() } else { std::mem::take(&mut self.acks.ready) }
+    }
+
+    fn handle_version(&mut self, version: VersionVector) {
+        // A state vector does not show deletions, so any client with content may have edits that are missing here.
+        if self.has.is_none() && !version.is_empty() {
+            self.held = Some(Held { is_handshake: true, ..Held::default() });
+        }
+        (self.has, self.asks) = (Some(version), true);
+        self.acks.after_answer += 1;
+    }
+
+    /// The answer has everything that the client had at that time, and so all its earlier updates.
+    fn handle_answer(&mut self, doc: &mut YjsDoc, update: &[u8]) -> Result<(), ApplyError> {
+        // It may also have parts that the client could not place. These must not keep out the rest.
+        let accepted = if self.may_write {
+            self.write(doc, |doc| doc.take(update)).map(|_| true)?
+        } else {
+            is_known(doc, update)?
+        };
+        (self.asked, self.held) = (false, None);
+        self.acks.ready.extend(std::iter::repeat_n(accepted, std::mem::take(&mut self.acks.after_answer)));
+        Ok(())
+    }
+
+    fn handle_update(&mut self, doc: &mut YjsDoc, update: Vec<u8>) -> Result<(), ApplyError> {
+        self.acks.is_busy = true;
+        if !self.may_write {
+            self.acks.ready.push(is_known(doc, &update)?);
+        } else if self.catches_up(doc, &update)? {
+            self.held = None;
+            self.acks.uncertain += usize::from(self.wants_acks);
+        } else if let Some(held) = &mut self.held {
+            if !held.is_handshake {
+                self.acks.after_answer += 1;
+            } else if self.wants_acks {
+                self.acks.uncertain += 1;
+            }
+            held.bytes += update.len();
+            if held.bytes <= MAX_HELD {
+                held.updates.push(update);
+            } else {
+                held.updates = Vec::new();
+            }
+        } else if self.write(doc, |doc| doc.take_whole(&update))? {
+            self.acks.ready.push(true);
+        } else {
+            // It builds on something that is missing here. The client is asked, and sends both.
+            self.held = Some(Held::default());
+            self.acks.after_answer += 1;
+        }
+        Ok(())
+    }
+
+    /// Applies the first update after the handshake if it has all the edits that the client's state vector announced: some clients
+    /// send their offline edits this way, and never answer.
+    fn catches_up(&mut self, doc: &mut YjsDoc, update: &[u8]) -> Result<bool, ApplyError> {
+        let is_first = self.held.as_ref().is_some_and(|held| held.is_handshake && held.bytes == 0);
+        match self.has.as_ref().filter(|_| is_first && self.is_ahead_of(doc)).cloned() {
+            Some(has) => self.write(doc, |doc| doc.take_reaching(update, &has)),
+            None => Ok(false),
+        }
+    }
+
+    fn is_ahead_of(&self, doc: &YjsDoc) -> bool {
+        self.has.as_ref().is_some_and(|has| !doc.version().covers(has))
+    }
+
+    fn handle_tick(&mut self, doc: &mut YjsDoc) -> Result<(), ApplyError> {
+        let patience = if self.is_ahead_of(doc) { HOLD_TICKS_IF_AHEAD } else { HOLD_TICKS };
+        let was_busy = std::mem::take(&mut self.acks.is_busy);
+        if let Some(held) = &mut self.held {
+            held.ticks += 1;
+            if held.ticks >= patience {
+                self.release(doc)?;
+            }
+        } else if !was_busy {
+            self.acks.ready.extend(std::iter::repeat_n(true, std::mem::take(&mut self.acks.uncertain)));
+        }
+        Ok(())
+    }
+
+    /// Applies the held updates of a client that has not answered the handshake.
+    fn release(&mut self, doc: &mut YjsDoc) -> Result<(), ApplyError> {
+        let held = self.held.take_if(|held| held.is_handshake && held.bytes <= MAX_HELD && self.may_write);
+        for update in held.into_iter().flat_map(|held| held.updates) {
+            if !self.write(doc, |doc| doc.take_whole(&update))? {
+                self.held = Some(Held::default());
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Changes the document for the client, which is then not sent its own events.
+    fn write(
+        &mut self,
+        doc: &mut YjsDoc,
+        write: impl FnOnce(&mut YjsDoc) -> Result<bool, ApplyError>,
+    ) -> Result<bool, ApplyError> {
+        let before = doc.version().clone();
+        let whole = write(doc)?;
+        if let Some(has) = &mut self.has {
+            let follows = |span: &Span| has.get(span.replica) >= span.after;
+            let new: Vec<Span> = doc.version().since(&before).filter(follows).collect();
+            for span in new {
+                has.advance(span.replica, span.to);
+            }
+        }
+        Ok(whole)
+    }
+
+    fn difference(&self, doc: &YjsDoc) -> Option<Difference> {
+        let has = self.has.as_ref().filter(|_| !self.is_loading)?;
+        let update = self.deleted.update_since(doc, has);
+        let message = if self.asks {
+            Some(Message::Answer(update.into()).to_bytes())
+        } else {
+            (update != NOTHING).then(|| Message::Update(update.into()).to_bytes())
+        };
+        Some(Difference { message, until: doc.version().clone() })
+    }
+}
+
+/// Whether the document has everything in an update from a client that may not write.
+fn is_known(doc: &YjsDoc, update: &[u8]) -> Result<bool, ApplyError> {
+    // Decoding a long update takes seconds.
+    if doc.version().is_empty() { Ok(update == NOTHING) } else { doc.has(update) }
+}
+
+#[cfg(test)]
+mod tests;
