@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::delta::{Applied, ApplyError, Delta, Replicated};
-use crate::doc::{Scalar, Value};
+use crate::doc::{Lineage, Scalar, Value};
 use crate::id::{Dot, ReplicaId, Span};
 use crate::version::VersionVector;
 
@@ -71,6 +71,7 @@ pub struct AutomergeDoc {
     by_hash: BTreeMap<ChangeHash, usize>,
     /// How many operations they have.
     operations: u64,
+    lineage: Lineage,
 }
 
 /// So many operations a change may have whatever is there.
@@ -120,6 +121,7 @@ impl AutomergeDoc {
             by_replica: BTreeMap::new(),
             by_hash: BTreeMap::new(),
             operations: 0,
+            lineage: Lineage::default(),
         }
     }
 
@@ -253,10 +255,18 @@ impl AutomergeDoc {
         let heads = self.doc.get_heads();
         let result = edit(&mut self.doc);
         self.doc.commit();
+        if !heads.iter().all(|head| self.doc.get_change_meta_by_hash(head).is_some()) {
+            // `edit` put in another document, which lacks changes that are here.
+            self.lineage = Lineage::Broken;
+        }
         for change in self.doc.get_changes(&heads) {
             self.note(&change);
         }
         result
+    }
+
+    pub(crate) fn lineage(&mut self) -> &mut Lineage {
+        &mut self.lineage
     }
 
     fn note(&mut self, change: &Change) {
@@ -290,13 +300,17 @@ impl AutomergeDoc {
 
     /// The changes of these events, each after those it builds on.
     fn changes_of(&self, spans: &[Span]) -> Vec<&[u8]> {
+        self.entries_of(spans).map(|entry| &*entry.bytes).collect()
+    }
+
+    fn entries_of(&self, spans: &[Span]) -> impl Iterator<Item = &Entry> {
         let mut wanted: Vec<usize> = Vec::new();
         for span in spans {
             let own = self.by_replica.get(&span.replica).map_or(&[][..], Vec::as_slice);
             wanted.extend(own.iter().skip(span.after as usize).take(span.len() as usize));
         }
         wanted.sort_unstable();
-        wanted.iter().filter_map(|at| self.changes.get(*at)).map(|entry| &*entry.bytes).collect()
+        wanted.into_iter().filter_map(|at| self.changes.get(at))
     }
 
     fn rebuilt(&self) -> Result<AutoCommit, ApplyError> {
@@ -389,6 +403,11 @@ fn empty(author: ReplicaId) -> AutoCommit {
     AutoCommit::new_with_encoding(TextEncoding::UnicodeCodePoint).with_actor(ActorId::from(author.as_bytes()))
 }
 
+/// Checks that the changes of a delta are within the limits that every replica applies.
+pub(crate) fn check_limits(delta: &Delta) -> Result<(), DecodeError> {
+    decode(delta)?.into_iter().try_for_each(preparse::change)
+}
+
 fn decode(delta: &Delta) -> Result<Vec<&[u8]>, DecodeError> {
     let mut r = Reader::new(&delta.body, &[]);
     match r.u8()? {
@@ -414,6 +433,15 @@ impl Replicated for AutomergeDoc {
         w.u64(changes.len() as u64);
         changes.into_iter().for_each(|bytes| w.bytes(bytes));
         Delta { spans, others: Vec::new(), body: w.into_body() }
+    }
+
+    fn step(&self, since: &VersionVector, events: u64) -> VersionVector {
+        let lacking: Vec<Span> = self.version.since(since).collect();
+        let mut until = since.meet(&self.version);
+        for entry in self.entries_of(&lacking).take(usize::try_from(events.max(1)).unwrap_or(usize::MAX)) {
+            until.advance(entry.dot.replica, entry.dot.seq);
+        }
+        until
     }
 
     fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {

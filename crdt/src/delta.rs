@@ -127,6 +127,25 @@ impl Delta {
         bytes
     }
 
+    /// The length of [`to_bytes`](Self::to_bytes).
+    ///
+    /// ```
+    /// # use crdt::{Delta, ReplicaId, Span};
+    /// let span = Span { replica: ReplicaId::from_u128(1), after: 0, to: 2 };
+    /// let delta = Delta { spans: vec![span], others: vec![], body: vec![7] };
+    /// assert_eq!(delta.encoded_len(), delta.to_bytes().len());
+    /// ```
+    pub fn encoded_len(&self) -> usize {
+        self.head(0).len() + self.body.len()
+    }
+
+    /// Whether [`encoded_len`](Self::encoded_len) is over a limit. A small delta is not measured.
+    #[cfg(feature = "sync")]
+    pub(crate) fn is_larger_than(&self, limit: usize) -> bool {
+        let longest_head = 30 + 36 * self.spans.len() + 16 * self.others.len();
+        self.body.len() + longest_head > limit && self.encoded_len() > limit
+    }
+
     /// The encoded delta up to the body, with capacity for `room` more bytes.
     pub(crate) fn head(&self, room: usize) -> Vec<u8> {
         let mut w = Writer::with_capacity(16 + 28 * self.spans.len() + 16 * self.others.len() + room);
@@ -272,13 +291,29 @@ pub trait Replicated {
         false
     }
 
-    /// The version that a replica at `since` reaches with about `events` more. It existed or could have existed, and
-    /// the replica can apply the difference. Differences that are too large for one delta are sent in such steps.
+    /// The version that a replica at `since` reaches with about `events` more. The replica can apply the difference, but
+    /// the step may end inside a transaction: a link uses it only if a [`whole_step`](Self::whole_step) is too large.
     ///
     /// By default, the whole difference is one step.
     fn step(&self, since: &VersionVector, events: u64) -> VersionVector {
         let _ = (since, events);
         self.version().clone()
+    }
+
+    /// Like [`step`](Self::step), but the step ends between two transactions, even if that takes far more events.
+    /// Large differences are sent in such steps.
+    ///
+    /// By default, this is [`step`](Self::step), for types that never divide a transaction.
+    ///
+    /// ```
+    /// use crdt::{Doc, ReplicaId, Replicated, VersionVector};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.text("note").insert(0, "one transaction"));
+    /// assert_eq!(doc.step(&VersionVector::new(), 3).total(), 3);
+    /// assert_eq!(&doc.whole_step(&VersionVector::new(), 3), doc.version());
+    /// ```
+    fn whole_step(&self, since: &VersionVector, events: u64) -> VersionVector {
+        self.step(since, events)
     }
 
     /// Applies a delta. Applying it twice has no further effect. The order does not matter, except that a delta is
@@ -287,6 +322,29 @@ pub trait Replicated {
     /// # Errors
     /// See [`ApplyError`]; the document is then unchanged.
     fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError>;
+
+    /// Applies a delta that this replica accepted earlier and has read back from its own storage. It skips the checks
+    /// that earlier releases did not make, so that everything they stored still opens.
+    ///
+    /// By default, this is [`apply`](Self::apply).
+    ///
+    /// # Errors
+    /// See [`ApplyError`]; the document is then unchanged.
+    fn apply_stored(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
+        self.apply(delta)
+    }
+
+    /// Makes the checks that [`apply`](Self::apply) leaves out because they are slow. A `Doc` decodes the history in a
+    /// snapshot, which `apply` leaves packed. A daemon calls this before it applies a delta.
+    ///
+    /// By default, there are no such checks.
+    ///
+    /// # Errors
+    /// See [`ApplyError`].
+    fn verify(&self, delta: &Delta) -> Result<(), ApplyError> {
+        let _ = delta;
+        Ok(())
+    }
 
     /// Applies a delta, unless it contains a new event stamped later than `latest_ms`, in milliseconds since 1970. An
     /// event from the future would win over everything written until then, so for deltas from others use the wall

@@ -32,7 +32,11 @@
 mod admit;
 #[cfg(feature = "sync")]
 mod any;
+mod backlog;
+mod causality;
 mod change;
+#[cfg(feature = "sync")]
+mod checked;
 mod conflicts;
 mod cursor;
 mod cut;
@@ -41,6 +45,8 @@ mod edit;
 mod file;
 mod forget;
 mod history;
+#[cfg(feature = "sync")]
+mod lineage;
 mod list;
 mod list_before;
 mod lost;
@@ -61,6 +67,8 @@ mod tree_before;
 mod undo;
 mod value;
 mod view;
+#[cfg(feature = "sync")]
+mod watchers;
 mod whole;
 mod wire;
 
@@ -75,7 +83,7 @@ use crate::codec::Reader;
 use crate::context::{CausalContext, DotRanges};
 use crate::delta::{Applied, ApplyError, Delta, Replicated};
 use crate::dots::{Changes, DotStore, RemovalLog};
-use crate::graph::{EventGraph, GraphError};
+use crate::graph::{Ancestry, EventGraph, GraphError};
 use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId, Span};
 use crate::text::{Ops, Text};
@@ -84,6 +92,8 @@ use crate::version::VersionVector;
 #[cfg(feature = "sync")]
 pub use any::AnyDoc;
 pub use change::{Candidate, Change, Conflict, MarkedRange, Origin, Patch, Rule, Subscription};
+#[cfg(feature = "sync")]
+pub use checked::{EditError, Rollback};
 pub use cursor::Cursor;
 pub use edit::{
     CounterMut, ExtremeMut, FlagMut, ListMut, LogMut, MapMut, RichTextError, SetMut, TextMut, Tx,
@@ -98,9 +108,12 @@ pub use tree::{TreeMut, TreePatch, TreeView};
 pub use undo::{UndoManager, UndoOptions};
 pub use value::{Scalar, Value};
 
-use admit::NEVER_WAS;
+use admit::{NEVER_WAS, Source};
+use backlog::Backlog;
 use change::Subscribers;
 use history::History;
+#[cfg(feature = "sync")]
+pub(crate) use lineage::Lineage;
 use list::List;
 use marks::{Indexes, Marks, News};
 use node::{Node, Places};
@@ -133,6 +146,8 @@ use wire::{Tree, deletes, in_order};
 pub struct Doc {
     author: ReplicaId,
     graph: EventGraph,
+    /// What the authors of recent deltas are known to have seen.
+    ancestry: Ancestry,
     tree: Places,
     removals: RemovalLog,
     /// The next transaction ends what removals up to this version left in the tree.
@@ -141,7 +156,7 @@ pub struct Doc {
     texts: Texts,
     /// For each text that has marks, its marks in the order of the text. Derived from the tree and the texts.
     marks: Indexes,
-    patches: Option<Vec<Patch>>,
+    patches: Option<Backlog<Patch>>,
     subscribers: Subscribers,
     /// All dots that concurrent events may have ended, while somebody listens for conflicts.
     met: Option<DotRanges>,
@@ -152,6 +167,8 @@ pub struct Doc {
     /// What the undo manager has not taken in yet, if there is one.
     undo_log: Option<Box<UndoLog>>,
     history: Option<Box<History>>,
+    #[cfg(feature = "sync")]
+    lineage: Lineage,
 }
 
 impl Doc {
@@ -160,6 +177,7 @@ impl Doc {
         Doc {
             author,
             graph: EventGraph::new(),
+            ancestry: Ancestry::default(),
             tree: Places::default(),
             removals: RemovalLog::default(),
             expiring: VersionVector::new(),
@@ -172,6 +190,8 @@ impl Doc {
             spare: None,
             undo_log: None,
             history: None,
+            #[cfg(feature = "sync")]
+            lineage: Lineage::default(),
         }
     }
 
@@ -347,7 +367,7 @@ impl Doc {
             self.subscribers.notify(&change);
         }
         if let Some(patches) = self.patches.as_mut().filter(|_| change.origin == Origin::Remote) {
-            patches.extend(change.patches);
+            patches.recent().extend(change.patches);
         }
     }
 
@@ -389,7 +409,7 @@ impl Doc {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn take_patches(&mut self) -> Vec<Patch> {
-        self.patches.as_mut().map(std::mem::take).unwrap_or_default()
+        self.patches.as_mut().map(Backlog::take).unwrap_or_default()
     }
 
     /// Writes as another replica from now on; see [`Doc::new`].
@@ -622,7 +642,19 @@ impl Replicated for Doc {
     }
 
     fn step(&self, since: &VersionVector, events: u64) -> VersionVector {
-        self.cut(since, events)
+        self.cut(since, events, false)
+    }
+
+    fn whole_step(&self, since: &VersionVector, events: u64) -> VersionVector {
+        self.cut(since, events, true)
+    }
+
+    fn verify(&self, delta: &Delta) -> Result<(), ApplyError> {
+        self.verify_snapshot(delta)
+    }
+
+    fn apply_stored(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
+        self.apply_from(delta, u64::MAX, Source::Storage)
     }
 
     fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
@@ -634,9 +666,15 @@ impl Replicated for Doc {
     }
 
     fn apply_until(&mut self, delta: &Delta, latest_ms: u64) -> Result<Applied, ApplyError> {
+        self.apply_from(delta, latest_ms, Source::Peer)
+    }
+}
+
+impl Doc {
+    fn apply_from(&mut self, delta: &Delta, latest_ms: u64, source: Source) -> Result<Applied, ApplyError> {
         if whole::is_whole(delta) {
             self.admit_spans(&delta.spans)?;
-            return self.apply_whole(delta, latest_ms);
+            return self.apply_whole(delta, latest_ms, source);
         }
         if delta.is_known_to(self.version()) {
             return Ok(Applied::default());
@@ -653,6 +691,10 @@ impl Replicated for Doc {
         let marks = if body.is_text_only() { Vec::new() } else { body.tree.marks() };
         self.admit(delta, &ordered, &body, &marks)?;
         self.admit_stamps(delta, &body.tree.fragment, latest_ms)?;
+        if source == Source::Peer {
+            causality::check(&self.graph, &mut self.ancestry, &ordered, &body.parents, &body.texts)
+                .inspect_err(|_| self.ancestry = Ancestry::default())?;
+        }
         let watched = self.patches.is_some() || !self.subscribers.is_empty();
         self.record = watched.then(|| Box::new(Record::new(true, None)));
         // What is in a list is noted before either of its halves changes.
@@ -663,7 +705,7 @@ impl Replicated for Doc {
             self.join_tree(&delta.spans, &body.tree, !marks.is_empty())
         };
         if let Err(refused) = self.join_texts(&ordered, &body.texts) {
-            self.record = None;
+            (self.record, self.ancestry) = (None, Ancestry::default());
             return Err(refused);
         }
         if !mark_news.is_empty() {

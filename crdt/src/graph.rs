@@ -4,6 +4,7 @@
 //! listed as its parents. Most events have none, so the graph is small: one entry for each time that an author wrote
 //! after receiving something.
 
+mod ancestry;
 mod draw;
 mod horizon;
 mod turns;
@@ -20,6 +21,7 @@ use crate::pack::Packed;
 use crate::sorted::SortedMap;
 use crate::version::VersionVector;
 
+pub(crate) use ancestry::Ancestry;
 pub(crate) use horizon::Horizon;
 use horizon::Sightings;
 pub(crate) use turns::{Turn, Turns};
@@ -355,7 +357,16 @@ impl EventGraph {
     /// The version that a replica at `since` reaches with the next events, in an order in which each comes after
     /// those it builds on: with at least `events` of them, and more if necessary to include all of `with`.
     /// Everything, if `since` is not a version that can be continued. Costs what the replica lacks.
-    pub(crate) fn step(&self, since: &VersionVector, mut events: u64, with: &BTreeSet<Dot>) -> VersionVector {
+    ///
+    /// With `whole_runs`, the step only ends where an author stopped or received something, which no transaction
+    /// spans. It then has at most `events`, unless its first run or `with` takes more.
+    pub(crate) fn step(
+        &self,
+        since: &VersionVector,
+        mut events: u64,
+        with: &BTreeSet<Dot>,
+        whole_runs: bool,
+    ) -> VersionVector {
         let spans: Vec<Span> = self.version.since(since).collect();
         let there = EventGraph { version: since.clone(), ..EventGraph::new() };
         let Ok(order) = there.order(&spans, &self.parents_in(&spans)) else { return self.version.clone() };
@@ -371,7 +382,11 @@ impl EventGraph {
                 Some(last) if i == last => with_in(span).unwrap_or(0),
                 _ => 0,
             };
-            let taken = span.len().min(events.max(wanted));
+            let taken = match whole_runs {
+                true if i > 0 && wanted == 0 && events < span.len() => break,
+                true => span.len(),
+                false => span.len().min(events.max(wanted)),
+            };
             version.advance(span.replica, span.after + taken);
             events = events.saturating_sub(taken);
             if events == 0 && last_with.is_none_or(|last| i >= last) {
@@ -379,6 +394,19 @@ impl EventGraph {
             }
         }
         version
+    }
+
+    /// A graph read from a file, as it was built: the graph of the forgotten events, the runs that follow in causal
+    /// order, and their parents. `None` if they cannot be read, or do not lead to the heads.
+    pub(crate) fn replay(&self) -> Option<(EventGraph, Vec<Span>, Parents)> {
+        let parents = self.stored.as_ref()?.decode().ok()?;
+        let (version, horizon) = (self.forgotten().clone(), self.horizon.clone());
+        let start = EventGraph { version, heads: horizon.heads().to_vec(), horizon, ..EventGraph::new() };
+        let spans: Vec<Span> = self.version.since(&start.version).collect();
+        let ordered = start.order(&spans, &parents).ok()?;
+        let mut end = start.clone();
+        end.replace_many_heads(&ordered, &parents);
+        (end.heads == self.heads || !start.version.is_empty()).then_some((start, ordered, parents))
     }
 
     /// Adds events that have passed [`order`](Self::order) and [`admit`](Self::admit).

@@ -120,6 +120,11 @@ impl Text {
         Text { stored: Some(Box::new(Stored::new(visible, history, short, order))), ..Text::default() }
     }
 
+    /// Whether the history of a text read from a file can be decoded.
+    pub(crate) fn has_readable_history(&self) -> bool {
+        self.stored.as_ref().is_none_or(|stored| stored.is_readable())
+    }
+
     /// Whether anything was ever written here.
     pub(crate) fn is_written(&self) -> bool {
         self.stored.is_some()

@@ -41,7 +41,7 @@ use std::collections::BTreeMap;
 use crate::codec::{DecodeError, Reader};
 use crate::context::DotRanges;
 use crate::delta::{Applied, ApplyError, Delta, Replicated};
-use crate::doc::{Scalar, Value};
+use crate::doc::{Lineage, Scalar, Value};
 use crate::id::{Dot, ReplicaId, Span};
 use crate::sync::MAX_CLIENTS;
 use crate::version::VersionVector;
@@ -81,6 +81,7 @@ pub struct YjsDoc {
     /// What was deleted, by who heard of it first: one event each.
     heard: BTreeMap<ReplicaId, Vec<Span>>,
     deleted: DotRanges,
+    pub(crate) lineage: Lineage,
 }
 
 impl YjsDoc {
@@ -92,6 +93,7 @@ impl YjsDoc {
             written: BTreeMap::new(),
             heard: BTreeMap::new(),
             deleted: DotRanges::new(),
+            lineage: Lineage::default(),
         }
     }
 

@@ -82,6 +82,9 @@ pub enum PeerError {
     /// The delta was not applied; nothing changed.
     #[error(transparent)]
     Apply(#[from] crdt::ApplyError),
+    /// The edit could not be synced, so it was refused; nothing changed.
+    #[error(transparent)]
+    Edit(#[from] crdt::doc::EditError),
     /// No daemon that this peer is linked to carries the document. Edits stay here and count as
     /// [unsynced](crate::Progress::unsynced) until one does.
     #[error("no linked daemon carries this document, but only {carried}; edits to it are kept here")]

@@ -412,7 +412,7 @@ impl Reader {
         let mut parts = table::parts_in(&tx, &row)?;
         for delta in logged.into_iter().flat_map(|(_, deltas)| deltas) {
             parts.weight += parts.doc.weight(&delta);
-            parts.doc.apply(&delta)?;
+            parts.doc.apply_stored(&delta)?;
         }
         Ok((Box::new(parts.doc), parts.weight))
     }

@@ -15,17 +15,31 @@ use super::wire::{Body, deletes, in_order};
 pub(super) const NEVER_WAS: ApplyError =
     ApplyError::Refused("an edit next to a character that never existed");
 
+/// Where a delta comes from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Source {
+    Peer,
+    /// It was accepted before, perhaps by a release that did not check [causality](super::causality).
+    Storage,
+}
+
 impl Doc {
     /// Checks that these events can come from other replicas: new events of this one cannot.
     pub(super) fn admit_spans(&self, spans: &[Span]) -> Result<(), ApplyError> {
+        Doc::admit_authors(spans)?;
+        if spans.iter().any(|span| span.replica == self.author && span.to > self.version().get(self.author)) {
+            return Err(ApplyError::Refused("events of this replica that it never wrote"));
+        }
+        Ok(())
+    }
+
+    /// Checks that some replica can have written these events.
+    pub(super) fn admit_authors(spans: &[Span]) -> Result<(), ApplyError> {
         if spans.iter().any(|span| span.after >= span.to || span.to > Dot::MAX_SEQ) {
             return Err(ApplyError::Refused("an empty range of events, or one beyond the last number"));
         }
         if spans.iter().any(|span| span.replica == ReplicaId::MIN) {
             return Err(ApplyError::Refused("events of the nil id, which never writes"));
-        }
-        if spans.iter().any(|span| span.replica == self.author && span.to > self.version().get(self.author)) {
-            return Err(ApplyError::Refused("events of this replica that it never wrote"));
         }
         Ok(())
     }

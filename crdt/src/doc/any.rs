@@ -182,6 +182,18 @@ impl Replicated for AnyDoc {
         self.inner().step(since, events)
     }
 
+    fn whole_step(&self, since: &VersionVector, events: u64) -> VersionVector {
+        self.inner().whole_step(since, events)
+    }
+
+    fn apply_stored(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
+        self.inner_mut().apply_stored(delta)
+    }
+
+    fn verify(&self, delta: &Delta) -> Result<(), ApplyError> {
+        self.inner().verify(delta)
+    }
+
     fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
         self.inner_mut().apply(delta)
     }

@@ -376,6 +376,19 @@ impl Subscribers {
         Subscription { _listener: listener }
     }
 
+    #[cfg(feature = "sync")]
+    pub(super) fn contains(&self, subscription: &Subscription) -> bool {
+        self.all
+            .iter()
+            .any(|listener| std::ptr::addr_eq(listener.as_ptr(), Arc::as_ptr(&subscription._listener)))
+    }
+
+    /// Adds the listeners of `earlier` in front of these.
+    #[cfg(feature = "sync")]
+    pub(super) fn prepend(&mut self, earlier: &Subscribers) {
+        self.all.splice(..0, earlier.all.iter().filter(|listener| listener.strong_count() > 0).cloned());
+    }
+
     pub(super) fn notify(&self, change: &Change) {
         for listener in self.all.iter().filter_map(Weak::upgrade) {
             (listener.lock().unwrap_or_else(PoisonError::into_inner))(change);

@@ -1,4 +1,4 @@
-//! Where a difference may be cut, so that each piece can be applied and shows nothing half done.
+//! Where a difference may be cut, so that each piece can be applied and shows no operation half done.
 
 use std::collections::BTreeSet;
 
@@ -9,15 +9,16 @@ use crate::version::VersionVector;
 use super::Doc;
 
 impl Doc {
-    /// [`step`](Replicated::step): the version after the next `events`, or slightly more.
-    pub(super) fn cut(&self, since: &VersionVector, events: u64) -> VersionVector {
+    /// [`step`](Replicated::step): the version after the next `events`, or slightly more. With `whole_runs`, it is
+    /// [`whole_step`](Replicated::whole_step): transactions are not recorded, but none continues past the end of a run.
+    pub(super) fn cut(&self, since: &VersionVector, events: u64, whole_runs: bool) -> VersionVector {
         // A replica that lacks forgotten events can only take the whole document.
         if self.is_behind(since) {
             return self.version().clone();
         }
         let mut with = BTreeSet::new();
         loop {
-            let until = self.graph.step(since, events, &with);
+            let until = self.graph.step(since, events, &with, whole_runs);
             let spans: Vec<Span> = until.since(since).collect();
             // A step that depends on a later one would wait for ever; so would the content of an element without the
             // element, which is placed by the event after it.

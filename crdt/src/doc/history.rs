@@ -4,39 +4,47 @@
 //! deltas from which it was built, as they were made or applied.
 
 use std::ops::Deref;
+use std::sync::Arc;
 
 use crate::delta::{Delta, Replicated};
 use crate::id::{ReplicaId, Span};
 use crate::version::VersionVector;
 
+use super::backlog::Backlog;
 use super::{Doc, Patch};
 
 /// How a document was built, since it began to keep this.
 #[derive(Clone, Debug)]
 pub(super) struct History {
-    start: Doc,
-    deltas: Vec<Delta>,
+    start: Arc<Doc>,
+    deltas: Backlog<Delta>,
 }
 
 impl History {
     pub(super) fn add(&mut self, delta: &Delta) {
-        self.deltas.push(delta.clone());
+        self.deltas.recent().push(delta.clone());
+    }
+
+    /// The history so far, which shares its content with this one.
+    #[cfg(feature = "sync")]
+    pub(super) fn checkpoint(&mut self) -> History {
+        History { start: Arc::clone(&self.start), deltas: self.deltas.checkpoint(Vec::push) }
     }
 
     /// Brings a past document forward to `version`.
     fn forward(&self, doc: &mut Doc, version: &VersionVector) -> Result<(), HistoryError> {
-        for delta in &self.deltas {
+        self.deltas.try_for_each(|delta| {
             // Some of what it brings may be there already.
             let after = |span: &Span| span.after.max(doc.version().get(span.replica));
             let some = delta.spans.iter().any(|span| version.get(span.replica) > after(span));
             if delta.is_known_to(doc.version()) || !some {
-                continue;
+                return Ok(());
             }
             if !delta.is_known_to(version) {
                 return Err(HistoryError::TooCoarse);
             }
-            doc.apply(delta).map_err(|_| HistoryError::NeverWas)?;
-        }
+            doc.apply_stored(delta).map(drop).map_err(|_| HistoryError::NeverWas)
+        })?;
         if doc.version() == version { Ok(()) } else { Err(HistoryError::NeverWas) }
     }
 }
@@ -118,7 +126,8 @@ impl Doc {
     /// ```
     pub fn keep_history(&mut self) {
         if self.history.is_none() {
-            self.history = Some(Box::new(History { start: self.plain_copy(), deltas: Vec::new() }));
+            let start = Arc::new(self.plain_copy());
+            self.history = Some(Box::new(History { start, deltas: Backlog::default() }));
         }
     }
 

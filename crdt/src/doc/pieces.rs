@@ -95,7 +95,7 @@ impl Doc {
         while let Some(rest) = bytes.get(loaded.len..).filter(|rest| !rest.is_empty()) {
             match read_piece(rest) {
                 Ok(Some((delta, len))) => {
-                    loaded.doc.apply(&delta)?;
+                    loaded.doc.apply_stored(&delta)?;
                     loaded.pieces += 1;
                     loaded.len += len;
                 }

@@ -8,6 +8,7 @@ use crate::id::{Dot, Span};
 use crate::text::Cursor;
 
 use super::Doc;
+use super::backlog::Backlog;
 use super::change::Origin;
 use super::edit::{ListMut, Place, Spot, Tx};
 use super::path::{Key, Name, Path};
@@ -99,6 +100,14 @@ struct Step {
     last_ms: u64,
 }
 
+impl Step {
+    /// Makes the next step a part of this one.
+    fn extend(&mut self, next: Step) {
+        next.inverses.all.into_iter().for_each(|inverse| self.inverses.note(inverse));
+        self.last_ms = next.last_ms;
+    }
+}
+
 impl UndoOptions {
     /// Whether a new edit belongs to the same step.
     fn joins(&self, step: &Step, now_ms: u64) -> bool {
@@ -110,7 +119,7 @@ impl UndoOptions {
 #[derive(Clone, Debug)]
 pub(super) struct UndoLog {
     options: UndoOptions,
-    steps: Vec<Step>,
+    steps: Backlog<Step>,
 }
 
 impl UndoLog {
@@ -120,7 +129,7 @@ impl UndoLog {
         if tracked.is_some_and(|names| names.iter().all(|name| name != origin)) {
             return None;
         }
-        let last = self.steps.last_mut().filter(|last| self.options.joins(last, now_ms));
+        let last = self.steps.recent().last_mut().filter(|last| self.options.joins(last, now_ms));
         Some(last.map(|last| std::mem::take(&mut last.inverses)).unwrap_or_default())
     }
 
@@ -128,25 +137,39 @@ impl UndoLog {
     pub(super) fn close(&mut self, now_ms: u64, inverses: Inverses) {
         let grown = inverses.grown;
         let inverses = Inverses { grown: false, ..inverses };
-        match self.steps.last_mut().filter(|last| self.options.joins(last, now_ms)) {
+        let steps = self.steps.recent();
+        match steps.last_mut().filter(|last| self.options.joins(last, now_ms)) {
             Some(last) => {
                 last.inverses = inverses;
                 last.last_ms = if grown { now_ms } else { last.last_ms };
             }
             None if grown => {
-                self.steps.push(Step { inverses, first_ms: now_ms, last_ms: now_ms });
-                let surplus = self.steps.len().saturating_sub(self.options.max_steps);
-                self.steps.drain(..surplus);
+                steps.push(Step { inverses, first_ms: now_ms, last_ms: now_ms });
+                steps.drain(..steps.len().saturating_sub(self.options.max_steps));
             }
             None => {}
         }
+    }
+
+    /// The steps so far, which later transactions do not extend until the next checkpoint.
+    #[cfg(feature = "sync")]
+    pub(super) fn checkpoint(&mut self) -> UndoLog {
+        let options = self.options.clone();
+        let steps = self.steps.checkpoint(|steps, step| {
+            match steps.last_mut().filter(|last| options.joins(last, step.first_ms)) {
+                Some(last) => last.extend(step),
+                None => steps.push(step),
+            }
+            steps.drain(..steps.len().saturating_sub(options.max_steps));
+        });
+        UndoLog { options, steps }
     }
 }
 
 impl UndoManager {
     /// A manager for a document; edits from now on can be undone.
     pub fn new(doc: &mut Doc, options: UndoOptions) -> Self {
-        doc.undo_log = Some(Box::new(UndoLog { options: options.clone(), steps: Vec::new() }));
+        doc.undo_log = Some(Box::new(UndoLog { options: options.clone(), steps: Backlog::default() }));
         UndoManager {
             options,
             done: Vec::new(),
@@ -271,15 +294,12 @@ impl UndoManager {
     /// Collects what was edited since the last call.
     fn collect(&mut self, doc: &mut Doc) {
         let log = doc.undo_log.as_mut();
-        for step in log.map(|log| std::mem::take(&mut log.steps)).unwrap_or_default() {
+        for step in log.map(|log| log.steps.take()).unwrap_or_default() {
             self.undone.clear();
             let options = &self.options;
             let joins = |last: &&mut Step| !self.stopped && options.joins(last, step.first_ms);
             match self.done.last_mut().filter(joins) {
-                Some(last) => {
-                    step.inverses.all.into_iter().for_each(|inverse| last.inverses.note(inverse));
-                    last.last_ms = step.last_ms;
-                }
+                Some(last) => last.extend(step),
                 None => self.done.push(step),
             }
             self.stopped = false;

@@ -14,6 +14,7 @@ use crate::sorted::few;
 use crate::text::{Extent, Text, TextPatch};
 use crate::version::VersionVector;
 
+use super::admit::Source;
 use super::file::{Form, check_forgotten, read_forgotten};
 use super::path::Path;
 use super::record::Record;
@@ -104,7 +105,12 @@ impl Doc {
 
     /// Applies a whole document. Costs its visible content if this document has nothing that the other lacks;
     /// otherwise what is new in it and its history.
-    pub(super) fn apply_whole(&mut self, delta: &Delta, latest_ms: u64) -> Result<Applied, ApplyError> {
+    pub(super) fn apply_whole(
+        &mut self,
+        delta: &Delta,
+        latest_ms: u64,
+        source: Source,
+    ) -> Result<Applied, ApplyError> {
         let here = self.version().clone();
         let known = delta.is_known_to(&here);
         if known && delta.body.first().is_some_and(|flags| flags & SHALLOW == 0) {
@@ -127,7 +133,7 @@ impl Doc {
             error => error,
         })?;
         if !here.is_empty() && here.covers(whole.forgotten()) {
-            return self.apply(&whole.plain_delta(&here, whole.version()));
+            return self.apply_from(&whole.plain_delta(&here, whole.version()), u64::MAX, source);
         }
         self.become_whole(whole);
         if let Some(history) = &mut self.history {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::delta::{Applied, ApplyError, Delta};
 use crate::id::{ReplicaId, Span};
+use crate::sync::lending::Journal;
 use crate::sync::made::{LARGE_EVENTS, Made, events};
 use crate::sync::reconcile::{Item, VersionHash};
 use crate::sync::{DocId, Document, Kind, LinkId, MAX_VERSION_ENTRIES, MOST_WRITERS, Millis};
@@ -46,6 +47,7 @@ pub(crate) struct Live<D> {
     pub(crate) doc: D,
     pub(crate) durable: VersionVector,
     pub(crate) made: Made,
+    pub(crate) journal: Journal,
     /// How many events it has.
     total: u64,
     /// The latest changes.
@@ -122,6 +124,7 @@ impl<D: Document> Held<D> {
         let live = Live {
             durable: doc.version().clone(),
             made: Made::default(),
+            journal: Journal::new(doc.version()),
             total: doc.version().total(),
             recent: VecDeque::new(),
             pending: Pending::default(),
@@ -204,7 +207,10 @@ impl<D: Document> Held<D> {
     /// The disk now has it up to this version.
     pub(crate) fn is_durable(&mut self, version: &VersionVector) {
         match &mut self.body {
-            Body::Live(live) => live.durable.merge(version),
+            Body::Live(live) => {
+                live.durable.merge(version);
+                live.journal.trim(&live.durable);
+            }
             Body::Coming(coming) if coming.out.is_some() => coming.durable.merge(version),
             Body::Parked(_) | Body::Coming(_) => {}
         }
@@ -406,6 +412,7 @@ impl<D: Document> Live<D> {
         }
         self.recent.push_back(Recent { before: self.total, at, from, novel: novel.to_vec() });
         self.total += events(novel);
+        self.journal.push(delta.clone(), &self.doc);
     }
 
     /// Changes the times of what was new.
@@ -422,10 +429,11 @@ impl<D: Document> Live<D> {
 
     /// Encodes all of it, and takes its size from that.
     pub(crate) fn write(&mut self) {
-        let whole = self.doc.delta_since(&VersionVector::new());
+        let whole = Arc::new(self.doc.delta_since(&VersionVector::new()));
+        self.journal.compact(&whole);
         (self.encoded, self.added) = (self.doc.weight(&whole), 0);
         if self.total >= LARGE_EVENTS {
-            self.made.put(whole.into(), || Some(self.doc.version().clone()));
+            self.made.put(whole, || Some(self.doc.version().clone()));
         }
     }
 

@@ -3,12 +3,19 @@
 //! While a document is lent, it is treated like one that is being loaded from disk: everything sent or owed for it
 //! waits.
 
-use std::panic::resume_unwind;
+mod journal;
+
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
 
 use crate::delta::{ApplyError, Delta};
+use crate::id::{ReplicaId, Span};
 use crate::sync::held::{Live, News, Taken, Waiting};
 use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, MAX_OUT, MAX_TRANSFER, Millis, Output};
+use crate::sync::{DocId, Document, Kind, LinkId, MAX_OUT, MAX_TRANSFER, MOST_WRITERS, Millis, Output, Role};
+use crate::version::VersionVector;
+
+pub(crate) use journal::Journal;
 
 /// A document that was [lent](Node::lend), and what was done to it meanwhile.
 ///
@@ -30,6 +37,10 @@ pub struct Lent<D> {
     live: Box<Live<D>>,
     task: Option<Task>,
     edits: Vec<News>,
+    /// The id of the node.
+    author: ReplicaId,
+    /// While the document contains a refused edit: the version to go back to.
+    refused: Option<VersionVector>,
 }
 
 /// A delta that takes long to apply.
@@ -38,6 +49,8 @@ struct Task {
     from: LinkId,
     delta: Delta,
     latest: u64,
+    /// Whether the delta is to be [verified](crate::Replicated::verify) first.
+    verify: bool,
     done: Option<Result<Taken, ApplyError>>,
 }
 
@@ -63,7 +76,8 @@ impl<D: Document> Lent<D> {
     /// ```
     pub fn work(&mut self) {
         if let Some(task) = &mut self.task {
-            task.done = Some(self.live.take(&task.delta, task.latest));
+            let verified = if task.verify { self.live.doc.verify(&task.delta) } else { Ok(()) };
+            task.done = Some(verified.and_then(|()| self.live.take(&task.delta, task.latest)));
         }
     }
 
@@ -86,6 +100,66 @@ impl<D: Document> Lent<D> {
         let (result, news) = self.live.edit(f);
         self.edits.extend(news);
         result.unwrap_or_else(|panic| resume_unwind(panic))
+    }
+
+    pub(crate) fn author(&self) -> ReplicaId {
+        self.author
+    }
+
+    /// The document, for changes that write no events.
+    pub(crate) fn doc_mut(&mut self) -> &mut D {
+        &mut self.live.doc
+    }
+
+    /// Makes sure that the document can be [rebuilt](Self::rebuild). That only takes work if it was handed to a node
+    /// without a store, or replaces a stored document of another kind.
+    pub(crate) fn prepare_rollback(&mut self, has_store: bool) {
+        if self.needs_stored() && (!has_store || self.live.doc.kind() == Kind::DELETED) {
+            self.live.journal = Journal::of(Arc::new(self.live.doc.delta_since(&VersionVector::new())));
+        }
+    }
+
+    /// Changes the document as [`edit`](Self::edit) does, if the result passes both checks. Otherwise the document
+    /// must be [rebuilt](Self::rebuild).
+    pub(crate) fn edit_if<R, E: From<ApplyError>>(
+        &mut self,
+        f: impl FnOnce(&mut D) -> R,
+        check_doc: impl FnOnce(&mut D) -> Result<(), E>,
+        check_delta: impl FnOnce(&D, &Delta) -> Result<(), E>,
+    ) -> Result<std::thread::Result<R>, E> {
+        let doc = &mut self.live.doc;
+        let before = self.refused.get_or_insert_with(|| doc.version().clone());
+        let result = catch_unwind(AssertUnwindSafe(|| f(doc)));
+        check_doc(doc)?;
+        if doc.version().len() > MOST_WRITERS.max(before.len()) {
+            return Err(ApplyError::Refused("the document would have too many writers").into());
+        }
+        let novel: Vec<Span> = doc.version().since(before).collect();
+        if !novel.is_empty() {
+            let delta = doc.delta_since(before);
+            check_delta(doc, &delta)?;
+            self.edits.push((Arc::new(delta), novel));
+        }
+        self.refused = None;
+        Ok(result)
+    }
+
+    /// Whether rebuilding starts from the stored document, rather than from an empty one.
+    pub(crate) fn needs_stored(&self) -> bool {
+        !self.live.journal.is_complete()
+    }
+
+    /// Brings `doc` up to the version before the refused edit, and puts it in the place of the edited document.
+    /// `None` if it does not reach that version.
+    pub(crate) fn rebuild(&mut self, mut doc: D) -> Option<&mut D> {
+        let taken = self.task.iter().filter_map(|task| task.done.as_ref()?.as_ref().ok()?.1.as_ref());
+        for delta in self.live.journal.deltas().chain(taken).chain(self.edits.iter().map(|(delta, _)| delta))
+        {
+            doc.apply_stored(delta).ok()?;
+        }
+        self.refused.take_if(|before| before == doc.version())?;
+        self.live.doc = doc;
+        Some(&mut self.live.doc)
     }
 }
 
@@ -113,7 +187,8 @@ impl<D: Document> Node<D> {
     pub fn lend(&mut self, id: &DocId) -> Option<Lent<D>> {
         self.loans += 1;
         let live = self.docs.get_mut(id)?.lend(self.loans)?;
-        Some(Lent { doc: id.clone(), loan: self.loans, live, task: None, edits: Vec::new() })
+        let (loan, author) = (self.loans, self.config.id);
+        Some(Lent { doc: id.clone(), loan, live, task: None, edits: Vec::new(), author, refused: None })
     }
 
     /// The next document with long work to be done, after [`Output::Aside`]: call [`Lent::work`], and give it back.
@@ -168,12 +243,18 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn give_back(&mut self, now: Millis, lent: Lent<D>) {
-        let Lent { doc, loan, live, task, edits } = lent;
+        let Lent { doc, loan, live, task, edits, refused, .. } = lent;
         self.out -= usize::from(task.is_some());
         self.give_out();
         let Some(waiting) = self.docs.get_mut(&doc).and_then(|held| held.take_back(loan, live)) else {
             return;
         };
+        if refused.is_some() {
+            // The rollback failed. The document is treated like one that the store cannot read.
+            self.lost.insert(doc.clone());
+            self.let_go(&doc);
+            return self.go_on(now, &doc, waiting);
+        }
         for (delta, novel) in edits {
             self.note_local(now, &novel);
             self.changed(now, &doc, delta, novel, None);
@@ -222,9 +303,16 @@ impl<D: Document> Node<D> {
         }
         let Some(lent) = self.lend(id) else { return Some(delta) };
         let latest = self.early.latest(now, self.config.max_drift);
-        self.later.push_back(Lent { task: Some(Task { from, delta, latest, done: None }), ..lent });
+        let task = Task { from, delta, latest, verify: self.verifies(Some(from)), done: None };
+        self.later.push_back(Lent { task: Some(task), ..lent });
         self.give_out();
         None
+    }
+
+    /// Whether a delta from this link, or from the app, is [verified](crate::Replicated::verify). An app relies on
+    /// its daemons, so that it can show a large document at once.
+    pub(crate) fn verifies(&self, from: Option<LinkId>) -> bool {
+        from.is_none() || self.config.role == Role::Daemon
     }
 
     /// Lets the next few documents be worked on elsewhere.

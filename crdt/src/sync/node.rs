@@ -404,6 +404,9 @@ impl<D: Document> Node<D> {
         }
         // An app answers for what it brings itself.
         let latest = if from.is_some() { self.early.latest(now, self.config.max_drift) } else { u64::MAX };
+        if let Some(doc) = self.doc(id).filter(|_| self.verifies(from)) {
+            doc.verify(delta)?;
+        }
         let live = self.docs.get_mut(id).and_then(Held::work);
         let (applied, news) = live.map_or_else(|| Ok(Default::default()), |live| live.take(delta, latest))?;
         Ok(self.took(now, id, delta, applied, news, from))

@@ -60,6 +60,11 @@ impl Stored {
         self.core.get_or_init(|| Box::new(self.decode().unwrap_or_default()))
     }
 
+    /// Decodes the history now; returns whether that succeeded.
+    pub(super) fn is_readable(&self) -> bool {
+        self.decode().map(|core| self.core.get_or_init(|| Box::new(core))).is_ok()
+    }
+
     pub(super) fn into_core(mut self) -> Core {
         self.core();
         self.core.take().map_or_else(Core::default, |core| *core)

@@ -1,9 +1,7 @@
 //! The methods of [`Peer`] that change a document.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
 use crdt::doc::{AnyDoc, Tx};
-use crdt::sync::{DocId, Kind};
+use crdt::sync::{DocId, Kind, MAX_TRANSFER};
 use crdt::{Applied, Delta, Doc, Replicated};
 use tokio::sync::oneshot;
 
@@ -36,7 +34,8 @@ impl Peer {
     /// ```
     ///
     /// # Errors
-    /// See [`PeerError`]. Nothing was written, except what `edit` wrote before it panicked.
+    /// [`PeerError::Edit`] if the edit takes more than [`MAX_TRANSFER`] bytes; see [`PeerError`] for the others. Nothing was
+    /// written, except what `edit` wrote before it panicked.
     pub async fn transact<R: Send + 'static>(
         &self,
         doc: &DocId,
@@ -46,10 +45,12 @@ impl Peer {
     }
 
     /// As [`transact`](Self::transact), for edits that need the whole document, such as [undo](crdt::doc::UndoManager). `edit` gets
-    /// the document and the time in milliseconds, which [`Doc::transact`] takes.
+    /// the document and the time in milliseconds, which [`Doc::transact`] takes. The document's subscribers are called after
+    /// `edit` has returned, and only if the edit is accepted.
     ///
     /// # Errors
-    /// See [`PeerError`]. Nothing was written, except what `edit` wrote before it panicked.
+    /// [`PeerError::Edit`] if `edit` writes more than [`MAX_TRANSFER`] bytes in all, or puts another document in the place of
+    /// this one, such as a backup. See [`PeerError`] for the others. Nothing was written, except what `edit` wrote before it panicked.
     pub async fn edit<R: Send + 'static>(
         &self,
         doc: &DocId,
@@ -75,21 +76,26 @@ impl Peer {
         let begin = move |driver: &mut Driver, now| {
             let wall = machine::wall_clock_ms();
             let edit = move |doc: &mut AnyDoc| {
-                let value = catch_unwind(AssertUnwindSafe(|| edit(doc, wall)));
-                let value = value.map_err(|_| tracing::error!("an app's edit panicked")).ok()?;
-                Some(Written { value, version: doc.version().clone() })
+                let value = edit(doc, wall);
+                Written { value, version: doc.version().clone() }
             };
             driver.edit(now, &id, kind, edit, answer)
         };
         self.with_doc(doc, begin).await??;
-        written.await.map_err(|_| PeerError::Stopped)?.ok_or(PeerError::Panicked)
+        written.await.map_err(|_| PeerError::Stopped)?
     }
 
     /// Applies a delta that came some other way: from an import, or from an app that has documents of its own.
     ///
     /// # Errors
-    /// See [`PeerError`]; then nothing changed.
+    /// [`PeerError::Edit`] if what is new in the delta takes more than [`MAX_TRANSFER`] bytes; see [`PeerError`] for the others.
+    /// Nothing changed.
     pub async fn apply(&self, doc: &DocId, kind: Kind, delta: Delta) -> Result<Applied, PeerError> {
+        if delta.encoded_len() > MAX_TRANSFER {
+            // The part that is new here may still be small enough.
+            let apply = move |doc: &mut AnyDoc, _| doc.verify(&delta).and_then(|()| doc.apply(&delta));
+            return Ok(self.edit_any(doc, kind, apply).await?.value?);
+        }
         let id = doc.clone();
         Ok(self.with_doc(doc, move |driver, now| driver.node.apply(now, &id, kind, &delta)).await??)
     }

@@ -85,7 +85,9 @@ pub(super) fn join(db: &Database, doc: DocId) -> Result<Joined, Error> {
     let parts = table::parts_in(&tx, &row)?;
     let bytes = parts.doc.delta_since(&VersionVector::new()).to_bytes();
     let mut copy = AnyDoc::create(row.kind, ReplicaId::MIN).ok_or("of an unknown kind")?;
-    copy.apply(&Delta::from_bytes(&bytes)?)?;
+    let whole = Delta::from_bytes(&bytes)?;
+    copy.verify(&whole)?;
+    copy.apply_stored(&whole)?;
     if copy.version() != parts.doc.version() {
         return Err("the joined deltas do not read back correctly".into());
     }

@@ -578,7 +578,7 @@ pub(super) fn parts_in(tx: &ReadTransaction, row: &Row) -> Result<Parts, Error> 
         parts.bytes += bytes.len();
         let delta = Delta::from_bytes(bytes)?;
         parts.weight += parts.doc.weight(&delta);
-        parts.doc.apply(&delta)?;
+        parts.doc.apply_stored(&delta)?;
         Ok(())
     };
     let mut from = 0;

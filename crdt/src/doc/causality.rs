@@ -1,0 +1,77 @@
+//! Checks that text edits only name characters that their author had seen.
+//!
+//! A file stores operations in a causal order. An edit that names a character without depending on it could be
+//! stored before that character, and the history of the text could not be read back.
+
+use crate::delta::{ApplyError, Delta, Replicated};
+use crate::graph::{Ancestry, EventGraph, Parents};
+use crate::id::{Dot, Span};
+use crate::text::{Op, Ops};
+
+use super::Doc;
+use super::path::Path;
+use super::whole::is_whole;
+use super::wire::in_order;
+
+const HIDDEN_DEPENDENCY: ApplyError =
+    ApplyError::Refused("a text edit next to a character that its author claims not to have seen");
+const UNREADABLE_HISTORY: ApplyError = ApplyError::Refused("a snapshot whose history cannot be read");
+
+/// Checks the operations of the `ordered` runs of new events, whose parents are `parents`.
+pub(super) fn check(
+    graph: &EventGraph,
+    ancestry: &mut Ancestry,
+    ordered: &[Span],
+    parents: &Parents,
+    texts: &[(Path, Ops<'_>)],
+) -> Result<(), ApplyError> {
+    // The usual case: nothing was written concurrently.
+    if matches!(ordered, [run] if graph.is_seen_by(run, parents)) {
+        return Ok(());
+    }
+    let saw = |(event, named): (Dot, Dot)| ancestry.saw(graph, parents, event, named);
+    let all_seen = if let [(_, ops)] = texts {
+        in_order(ordered, ops).flat_map(foreign_names).all(saw)
+    } else {
+        let ops = texts.iter().flat_map(|(_, ops)| in_order(ordered, ops));
+        let mut names: Vec<(Dot, Dot)> = ops.flat_map(foreign_names).collect();
+        names.sort_unstable();
+        let of_run = |run: &Span| {
+            let until = |seq| names.partition_point(|(event, _)| *event <= Dot::new(run.replica, seq));
+            names[until(run.after)..until(run.to)].iter().copied()
+        };
+        ordered.iter().flat_map(of_run).all(saw)
+    };
+    if all_seen { Ok(()) } else { Err(HIDDEN_DEPENDENCY) }
+}
+
+/// The characters of other replicas that an operation names, each with the operation's first event. The last
+/// character of a deleted range stands for all of it.
+fn foreign_names((at, op): (Dot, Op<'_>)) -> impl Iterator<Item = (Dot, Dot)> + use<> {
+    let names = match op {
+        Op::Insert { left, right, .. } => [left, right],
+        Op::Delete { .. } => [op.targets().map(|span| Dot::new(span.replica, span.to)), None],
+    };
+    names.into_iter().flatten().filter(move |named| named.replica != at.replica).map(move |named| (at, named))
+}
+
+impl Doc {
+    /// [`verify`](Replicated::verify): decodes and checks the history in a snapshot, which applying it leaves packed.
+    pub(super) fn verify_snapshot(&self, delta: &Delta) -> Result<(), ApplyError> {
+        if !is_whole(delta) || delta.is_known_to(self.version()) {
+            return Ok(());
+        }
+        let snapshot = Doc::read_whole(delta)?;
+        let (start, ordered, parents) = snapshot.graph.replay().ok_or(UNREADABLE_HISTORY)?;
+        if !snapshot.texts.iter().all(|(_, text)| text.has_readable_history()) {
+            return Err(UNREADABLE_HISTORY);
+        }
+        let events = snapshot.graph.remembered();
+        let texts = snapshot.texts.iter().map(|(path, text)| {
+            let written = events.iter().filter(|span| span.after < span.to);
+            (path.clone(), written.flat_map(|span| text.ops(*span)).collect())
+        });
+        let texts: Vec<(Path, Ops<'_>)> = texts.collect();
+        check(&start, &mut Ancestry::default(), &ordered, &parents, &texts)
+    }
+}

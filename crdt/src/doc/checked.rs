@@ -1,0 +1,190 @@
+//! Checked edits: an edit that could not be synced is refused, and the document is rolled back.
+//!
+//! Nothing is copied beforehand. A refused edit is undone by rebuilding the document from the store and from the
+//! deltas that the store does not have yet.
+
+use std::panic::resume_unwind;
+use std::sync::Arc;
+
+use crate::delta::{ApplyError, Delta, Replicated};
+use crate::id::ReplicaId;
+use crate::sync::{Document, Kind, Lent, MAX_TRANSFER};
+
+use super::watchers::Watchers;
+use super::{AnyDoc, Doc, Lineage};
+
+/// Why an edit was refused. The document is unchanged.
+///
+/// ```
+/// use crdt::doc::EditError;
+/// assert!(EditError::TooLarge { bytes: 70_000_000 }.to_string().contains("64 MiB"));
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum EditError {
+    /// The delta of the edit is larger than [`MAX_TRANSFER`].
+    TooLarge {
+        /// The size of the delta.
+        bytes: usize,
+    },
+    /// The edit put another document in the place of the one that it was given.
+    Replaced,
+    /// Peers would refuse the delta of the edit with this error.
+    Unacceptable(ApplyError),
+}
+
+messages! { EditError from ApplyError as Unacceptable {
+    Self::TooLarge { bytes } => "the edit takes {bytes} bytes, over the limit of {} MiB for one edit: split it into smaller \
+        edits; the document is unchanged" with MAX_TRANSFER >> 20,
+    Self::Replaced => "the edit replaced the document, which peers cannot follow: to go back to a backup, write its values \
+        in a transaction; the document is unchanged",
+    Self::Unacceptable(error) => "peers would not accept the edit: {error}",
+} }
+
+/// A refused edit that is still in the document; see [`Lent::try_edit`].
+///
+/// ```
+/// # use crdt::doc::{AnyDoc, EditError};
+/// # use crdt::sync::{Config, DocId, Document, Kind, Node, Role};
+/// # use crdt::ReplicaId;
+/// # let (note, id): (DocId, _) = ("notes/a".parse()?, ReplicaId::from_u128(1));
+/// # let mut node: Node<AnyDoc> = Node::new(Config::new(id, "n1", Role::Daemon), 1);
+/// node.edit(0, &note, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)))?;
+/// let mut lent = node.lend(&note).unwrap();
+/// let rollback = lent.try_edit(false, |doc| *doc = AnyDoc::create(Kind::DOC, id).unwrap()).unwrap_err();
+/// assert!(!rollback.needs_stored());
+/// assert_eq!(rollback.finish(&mut lent, None), Some(EditError::Replaced));
+/// node.give_back(0, lent);
+/// assert_eq!(node.doc(&note).unwrap().value().to_string(), r#"{"x":1}"#);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Debug)]
+#[must_use = "the document is lost to its node unless the rollback is finished"]
+pub struct Rollback {
+    error: EditError,
+    needs_stored: bool,
+    before: Box<Before>,
+}
+
+/// What is known about a document before an edit.
+#[derive(Debug)]
+struct Before {
+    kind: Kind,
+    author: ReplicaId,
+    is_empty: bool,
+    lineage: Option<Lineage>,
+    watchers: Option<Watchers>,
+}
+
+impl Lent<AnyDoc> {
+    /// Changes the document as [`edit`](Self::edit) does, unless the edit could not be synced. `has_store` says
+    /// whether the shell can read documents back. The subscribers of a [`Doc`] are told once the edit is accepted.
+    ///
+    /// # Errors
+    /// A [`Rollback`], which must be finished before anything else is done with the document.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
+    /// # use crdt::ReplicaId;
+    /// # let note: DocId = "notes/a".parse()?;
+    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+    /// # node.open(&note, Kind::DOC)?;
+    /// let mut lent = node.lend(&note).unwrap();
+    /// let edited = lent.try_edit(false, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)));
+    /// assert!(edited.is_ok());
+    /// node.give_back(0, lent);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn try_edit<R>(&mut self, has_store: bool, f: impl FnOnce(&mut AnyDoc) -> R) -> Result<R, Rollback> {
+        let author = self.author();
+        self.prepare_rollback(has_store);
+        let before = Before::of(self.doc_mut(), author);
+        let result = match self.edit_if(f, |doc| before.check_same(doc), check_delta) {
+            Ok(result) => result,
+            Err(error) => {
+                return Err(Rollback { error, needs_stored: self.needs_stored(), before: Box::new(before) });
+            }
+        };
+        if let (Some(watchers), Some(doc)) = (before.watchers, self.doc_mut().as_doc_mut()) {
+            watchers.commit(doc);
+        }
+        Ok(result.unwrap_or_else(|panic| resume_unwind(panic)))
+    }
+}
+
+impl Rollback {
+    /// Whether [`finish`](Self::finish) needs the document as the store has it.
+    pub fn needs_stored(&self) -> bool {
+        self.needs_stored
+    }
+
+    /// Rebuilds the document as it was before the edit, and returns why the edit was refused. This costs as much as
+    /// loading it. `None` if `stored` is needed but missing or incomplete: the node then treats the document as one
+    /// that [could not be read](crate::sync::Node::loaded).
+    pub fn finish(self, lent: &mut Lent<AnyDoc>, stored: Option<AnyDoc>) -> Option<EditError> {
+        let Before { kind, author, watchers, .. } = *self.before;
+        let stored = stored.filter(|doc| doc.kind() == kind);
+        let mut doc = if self.needs_stored { stored } else { AnyDoc::create(kind, author) }?;
+        // A document does not accept events of its own author.
+        doc.set_author(ReplicaId::MIN);
+        lent.rebuild(doc)?.set_author(author);
+        if let (Some(watchers), Some(doc)) = (watchers, lent.doc_mut().as_doc_mut()) {
+            watchers.restore(doc);
+        }
+        Some(self.error)
+    }
+}
+
+impl Before {
+    fn of(doc: &mut AnyDoc, node: ReplicaId) -> Self {
+        Before {
+            kind: doc.kind(),
+            author: doc.as_doc().map_or(node, Doc::author),
+            is_empty: doc.version().is_empty(),
+            lineage: lineage(doc).map(Lineage::renew),
+            watchers: doc.as_doc_mut().map(Watchers::before_edit),
+        }
+    }
+
+    /// Checks that this is the document from before the edit, or a clone that the edit made of it. An empty document
+    /// may be replaced by any of its kind, which is an import.
+    fn check_same(&self, doc: &mut AnyDoc) -> Result<(), EditError> {
+        if doc.kind() != self.kind {
+            return Err(EditError::Replaced);
+        }
+        match (&self.lineage, lineage(doc)) {
+            (Some(Lineage::Marked(before)), Some(Lineage::Marked(now))) if Arc::ptr_eq(before, now) => Ok(()),
+            (_, None | Some(Lineage::Unmarked | Lineage::Marked(_))) if self.is_empty => {
+                doc.set_author(self.author);
+                Ok(())
+            }
+            _ => Err(EditError::Replaced),
+        }
+    }
+}
+
+fn lineage(doc: &mut AnyDoc) -> Option<&mut Lineage> {
+    match doc {
+        AnyDoc::Doc(doc) => Some(&mut doc.lineage),
+        #[cfg(feature = "automerge")]
+        AnyDoc::Automerge(doc) => Some(doc.lineage()),
+        #[cfg(feature = "yjs")]
+        AnyDoc::Yjs(doc) => Some(&mut doc.lineage),
+        AnyDoc::Deleted(_) => None,
+    }
+}
+
+/// Checks that peers will accept the delta of an edit.
+fn check_delta(doc: &AnyDoc, delta: &Delta) -> Result<(), EditError> {
+    if delta.is_larger_than(MAX_TRANSFER) {
+        return Err(EditError::TooLarge { bytes: delta.encoded_len() });
+    }
+    match doc {
+        AnyDoc::Doc(_) => Doc::admit_authors(&delta.spans)?,
+        #[cfg(feature = "automerge")]
+        AnyDoc::Automerge(_) => crate::automerge::check_limits(delta).map_err(ApplyError::from)?,
+        _ => {}
+    }
+    Ok(())
+}

@@ -1,0 +1,22 @@
+//! [`Lineage`]: tells a document from another one that was put in its place.
+
+use std::sync::Arc;
+
+/// A mark that a document gets before a checked edit. Clones keep it; new, loaded and forked documents have none.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Lineage {
+    #[default]
+    Unmarked,
+    Marked(Arc<()>),
+    /// The inner document was replaced, and no longer matches the version.
+    #[cfg(feature = "automerge")]
+    Broken,
+}
+
+impl Lineage {
+    /// Replaces the mark by a unique one, and returns a copy.
+    pub(crate) fn renew(&mut self) -> Lineage {
+        *self = Lineage::Marked(Arc::new(()));
+        self.clone()
+    }
+}
