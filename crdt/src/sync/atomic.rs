@@ -13,16 +13,16 @@ use crate::id::Span;
 use crate::sync::held::Held;
 use crate::sync::link::Link;
 use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Kind, LinkId, MAX_TRANSFER};
+use crate::sync::{DocId, Document, LinkId, MAX_TRANSFER};
 use crate::version::VersionVector;
 
-/// The largest difference that is delivered atomically, in bytes.
-pub(crate) const MAX_ATOMIC_TRANSFER: usize = 1 << 30;
+/// The largest transfer between peers that support atomic delivery, in bytes.
+const MAX_ATOMIC_TRANSFER: usize = 1 << 30;
 
 impl Link {
-    /// The largest transfer of a document of this kind, in either direction.
-    pub(crate) fn max_transfer<D: Document>(&self, kind: Kind) -> usize {
-        if self.atomic && D::needs_atomic_delivery(kind) { MAX_ATOMIC_TRANSFER } else { MAX_TRANSFER }
+    /// The largest transfer in either direction.
+    pub(crate) fn max_transfer(&self) -> usize {
+        if self.atomic { MAX_ATOMIC_TRANSFER } else { MAX_TRANSFER }
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! | type | frame | body |
 //! |---|---|---|
-//! | 0 | Hello | oldest, newest protocol, id (16 bytes), name, address, role, interest, required bits, optional bits (1: sketches, 2: Anew, 4: ranges of what both want, 8: frames 24 and 25, 16: digests that name their part, 32: long names and large presence, 64: frame 26) |
+//! | 0 | Hello | oldest, newest protocol, id (16 bytes), name, address, role, interest, required bits, optional bits (1: sketches, 2: Anew, 4: ranges of what both want, 8: frames 24 and 25, 16: digests that name their part, 32: long names and large presence, 64: frame 26, 128: large transfers and atomic delivery) |
 //! | 1 | Interest | prefixes, names |
 //! | 2 | DefineDoc | kind, name; takes the next index |
 //! | 3 | DefineReplica | 16 bytes; takes the next index |

@@ -17,7 +17,7 @@ use crate::sync::resume::{Reassembly, Transfer};
 use crate::sync::turns::Turns;
 use crate::sync::wants::Wants;
 use crate::sync::{
-    Access, DocId, Document, EACH_SPOKEN, FRAGMENT_BYTES, Interest, Kind, MAX_DOC_DEFS, MAX_PRESENCES,
+    Access, DocId, EACH_SPOKEN, FRAGMENT_BYTES, Interest, Kind, MAX_DOC_DEFS, MAX_PRESENCES,
     MAX_REPLICA_DEFS, MAX_VERSION_ENTRIES, MAX_WARMING, Millis, PeerInfo, Role, SMALL_AHEAD, Traffic,
 };
 use crate::version::VersionVector;
@@ -669,7 +669,7 @@ impl Link {
     }
 
     /// Adds a fragment; returns the delta after the last one.
-    pub(crate) fn reassemble<D: Document>(
+    pub(crate) fn reassemble(
         &mut self,
         doc: u64,
         total: u64,
@@ -677,7 +677,7 @@ impl Link {
         bytes: &[u8],
     ) -> Result<Option<Delta>, Fault> {
         let (doc, kind) = self.doc_at(doc)?;
-        let total = usize::try_from(total).ok().filter(|t| *t <= self.max_transfer::<D>(kind));
+        let total = usize::try_from(total).ok().filter(|t| *t <= self.max_transfer());
         let total = total.ok_or("a difference over the maximum size")?;
         // The peer need not accept what it was offered.
         if offset == 0 && self.reassembly.as_ref().is_none_or(|part| part.offered) {

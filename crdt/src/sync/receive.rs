@@ -172,7 +172,7 @@ impl<D: Document> Node<D> {
             Frame::Fragment { doc, total, offset, bytes } => {
                 let pieces = |link: &Link| link.reassembly.as_ref().map_or(0, Reassembly::pieces);
                 let before = pieces(link);
-                let whole = link.reassemble::<D>(doc, total, offset, &bytes)?;
+                let whole = link.reassemble(doc, total, offset, &bytes)?;
                 // Not for each byte, because it scans all links.
                 if pieces(link) != before {
                     link.reassembly.iter_mut().for_each(|part| part.grew = now);
@@ -676,8 +676,9 @@ impl<D: Document> Node<D> {
         let size = delta.size() + EACH_PENDING;
         let small = coming || pending.bytes + size <= MAX_PENDING_BYTES;
         let most = if coming { MAX_ALL_PENDING_BYTES } else { MAX_ALL_PENDING_BYTES / 2 };
-        // An atomic transfer may be over the limit by itself.
-        let fits = small && self.pending_bytes + if coming && atomic { 0 } else { size } <= most;
+        // A large transfer may be over the limit by itself.
+        let counted = if coming && size > MAX_TRANSFER { 0 } else { size };
+        let fits = small && self.pending_bytes + counted <= most;
         // With atomic delivery no predecessor is on its way, and later deltas must not overtake this one.
         let link = self.links.get_mut(&id).filter(|link| atomic && link.atomic);
         if fits && pending.deltas.len() < MAX_PENDING && (coming || link.is_none()) {

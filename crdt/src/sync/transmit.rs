@@ -481,7 +481,7 @@ fn push<D: Document>(
         _ if peered.atomic => {
             let whole = live.delta(&peered.known, &spans, false);
             // An older peer can take a very large difference only in steps.
-            if link.atomic || Transfer::new(doc.clone(), kind, whole.clone()).len() <= MAX_TRANSFER {
+            if link.atomic || !whole.is_larger_than(MAX_TRANSFER) {
                 whole
             } else {
                 shorten(live, peered, &mut spans);
@@ -514,7 +514,7 @@ fn push<D: Document>(
         return Ok(true);
     } else {
         let transfer = Transfer::new(doc.clone(), kind, delta.clone());
-        if transfer.len() > link.max_transfer::<D>(kind) {
+        if transfer.len() > link.max_transfer() {
             peered.too_large = true;
             return Ok(false);
         }
