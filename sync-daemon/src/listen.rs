@@ -7,7 +7,7 @@
 //! | `/automerge-repo` | the same for clients of automerge-repo, in their protocol |
 //! | `/hocuspocus` | the same for Yjs clients with the Hocuspocus provider; the documents are those of `/yjs` |
 //! | `/yjs/NAME` | the same for Yjs clients with y-websocket; the document is `yjs/NAME`; refusals are close codes |
-//! | `/healthz` | 200 while the process runs |
+//! | `/healthz` | 200, or 503 with the cause once a task or thread has died |
 //! | `/readyz` | 200 while writes become durable, else 503; lists quarantined documents |
 //! | `/metrics` | the status as counters and gauges, for Prometheus |
 //! | `/v1/status` | [`Status`](crate::Status) as JSON; `?list=N` adds a list of N documents, `?within=PREFIX` selects documents by prefix |

@@ -211,8 +211,10 @@ impl Rooms {
     /// Starts listening for messages from other daemons, once.
     pub(super) async fn listen(self: &Arc<Self>, peer: &WeakPeer) {
         let start = async || {
-            tokio::spawn(carry(Arc::clone(self), peer.clone()));
-            let Some(lanes) = peer.upgrade().and_then(|peer| peer.lanes()) else { return };
+            let Some(running) = peer.upgrade() else { return };
+            let task = carry(Arc::clone(self), peer.clone());
+            tokio::spawn(running.supervisor().watch("the relay of automerge-repo messages".to_owned(), task));
+            let Some(lanes) = running.lanes() else { return };
             for lane in lanes.all() {
                 let rooms = Arc::clone(self);
                 let receive =

@@ -58,7 +58,8 @@ impl Rooms {
         if !self.carried.swap(true, Ordering::AcqRel)
             && let Some(peer) = peer.upgrade()
         {
-            tokio::spawn(stir(Arc::clone(self), peer.events()));
+            let task = stir(Arc::clone(self), peer.events());
+            tokio::spawn(peer.supervisor().watch("the relay of Yjs awareness".to_owned(), task));
         }
         let mut rooms = self.rooms();
         let room = rooms.entry(doc.clone()).or_insert_with(|| Room::new(peer, doc, deleted));
