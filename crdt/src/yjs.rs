@@ -156,6 +156,16 @@ impl YjsDoc {
     ///
     /// # Errors
     /// As for [`take`](Self::take).
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, Replicated, yjs::YjsDoc};
+    /// let [mut client, mut server] = [1, 2].map(|n| YjsDoc::new(ReplicaId::from_u128(n)));
+    /// let (a, b) = ([1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 0], [1, 1, 11, 1, 0x84, 11, 0, 1, b'B', 0]);
+    /// assert!(client.take(&a)? && client.take(&b)?);
+    /// assert!(!server.take_reaching(&a, client.version())?); // B would be missing
+    /// assert!(server.take_reaching(&client.update_since(server.version()), client.version())?);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
     pub fn take_reaching(&mut self, update: &[u8], version: &VersionVector) -> Result<bool, ApplyError> {
         let update = Update::read(update)?;
         if update.leads(&self.version, version) { self.integrate(update) } else { Ok(false) }
