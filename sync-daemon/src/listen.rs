@@ -24,7 +24,7 @@ use std::convert::Infallible;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use crdt::doc::AnyDoc;
@@ -47,7 +47,7 @@ use crate::config::PeerConfig;
 use crate::driver::Driver;
 use crate::error::{PeerError, StartError};
 use crate::gateway::{admit, automerge_repo, yjs};
-use crate::machine::{TcpListener, TcpStream};
+use crate::machine::{TcpListener, TcpStream, wall_clock_ms};
 use crate::metrics;
 use crate::peer::Peer;
 use crate::share::{Pool, Share};
@@ -252,6 +252,7 @@ async fn connection(
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HEAD_WITHIN).max_buf_size(MAX_HEAD);
+    http.auto_date_header(false); // an upgrade needs none, and `typed` adds it to all other replies
     let served = match tls {
         None => answer(&http, stream, service).await,
         Some(tls) => match tokio::time::timeout(HEAD_WITHIN, tls.acceptor().accept(stream)).await {
@@ -520,6 +521,10 @@ impl AsRef<[u8]> for Answer {
 fn typed(kind: &'static str, body: impl Into<Bytes>) -> Reply {
     let mut reply = Response::new(Full::new(body.into()));
     reply.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
+    if let Ok(date) = httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(wall_clock_ms())).try_into()
+    {
+        reply.headers_mut().insert(header::DATE, date);
+    }
     reply
 }
 
