@@ -106,7 +106,7 @@ fn no_part_of_an_update_is_applied_before_what_it_builds_on() {
 fn updates_queued_while_offline_are_acknowledged_only_in_a_pause() {
     let mut pair = Pair::reconnected(&[TYPE_A]);
     pair.feed(Input::Update(DELETE_A.into()));
-    assert_eq!(pair.session.take_acks(), []);
+    assert!(pair.session.take_acks().is_empty());
     pair.feed(Input::Answer(DELETE_A.into()));
     assert_eq!(pair.session.take_acks(), [true], "the provider counts one for its handshake");
     pair.feed(Input::Update(TYPE_B.into()));
@@ -123,7 +123,7 @@ fn nothing_is_acknowledged_while_the_document_is_loading() {
     pair.session.set_loading(true);
     assert_eq!(pair.feed(Input::Has(VersionVector::new())), None);
     assert_eq!(pair.feed(Input::Answer(NOTHING.into())), None);
-    assert_eq!(pair.session.take_acks(), []);
+    assert!(pair.session.take_acks().is_empty());
     pair.session.set_loading(false);
     assert_eq!(pair.feed(Input::Tick), Some(Message::Answer(NOTHING.into()).to_bytes()));
     assert_eq!(pair.session.take_acks(), [true]);
