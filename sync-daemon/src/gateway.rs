@@ -115,3 +115,31 @@ async fn when_saved(
     let decided = decided.await?;
     Ok(async move { decided.await.is_ok() && saved.load(Ordering::Relaxed) })
 }
+
+#[cfg(test)]
+mod tests {
+    use crdt::doc::AnyDoc;
+    use crdt::sync::Kind;
+
+    use super::*;
+    use crate::{Peer, PeerConfig};
+
+    /// With a failed disk, a task waited for each edit to be saved until the connection ended, and each further edit made all of
+    /// them check again.
+    #[tokio::test]
+    async fn nobody_waits_for_a_disk_that_has_failed() {
+        let (dir, doc) = (tempfile::tempdir().unwrap(), "yjs/room".parse().unwrap());
+        let config = PeerConfig { data_dir: Some(dir.path().into()), ..PeerConfig::new("daemon") };
+        let peer = Peer::start(config).await.unwrap();
+        for (client_of_yjs, fails) in [(1, false), (2, true)] {
+            if fails {
+                peer.with(&doc, |driver, _| driver.fail_store()).await.unwrap();
+            }
+            let update = [1, 1, client_of_yjs, 0, 4, 1, 1, b't', 1, b'a', 0];
+            let take = move |doc: &mut AnyDoc, _| doc.as_yjs_mut().map(|doc| doc.take(&update));
+            peer.edit_any(&doc, Kind::YJS, take).await.unwrap();
+            let saved = when_saved(&peer.downgrade(), &doc).await.unwrap();
+            assert_eq!(tokio::time::timeout(SEARCH * 10, saved).await, Ok(!fails));
+        }
+    }
+}

@@ -8,7 +8,6 @@ mod session;
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -27,7 +26,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_tungstenite::WebSocketStream;
 
 use super::news::{FOR_ALL, Told};
-use super::{AT_ONCE, when};
+use super::{AT_ONCE, when_saved};
 use crate::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
 use crate::driver::Driver;
 use crate::lanes::ASIDE_BYTES;
@@ -193,7 +192,7 @@ impl Client<'_> {
             }
             let acks = session.take_acks();
             if !acks.is_empty() {
-                let saved = self.when_saved().await?;
+                let saved = when_saved(self.peer, self.doc).await?;
                 saving.push_back(Box::pin(async move { if saved.await { acks } else { Vec::new() } }));
             }
             while inputs.is_empty() && ended.is_none() {
@@ -264,22 +263,6 @@ impl Client<'_> {
             session.sent(difference);
             return Ok(session);
         }
-    }
-
-    /// Resolves to `true` once everything in the document now is on disk, or at once without a disk; to `false` if it never will
-    /// be.
-    async fn when_saved(&self) -> Result<impl Future<Output = bool> + Send + use<>, Refusal> {
-        let saved = Arc::new(AtomicBool::new(false));
-        let seen = Arc::clone(&saved);
-        let decided = when(self.peer, self.doc, |driver, doc| {
-            let (doc, version) = (doc.clone(), driver.node.version(doc).cloned().unwrap_or_default());
-            Box::new(move |driver| {
-                seen.store(driver.is_saved(&doc, &version), Ordering::Relaxed);
-                driver.is_decided(&doc, &version)
-            })
-        });
-        let decided = decided.await?;
-        Ok(async move { decided.await.is_ok() && saved.load(Ordering::Relaxed) })
     }
 }
 
@@ -381,33 +364,4 @@ fn exchange_in(
     };
     driver.work_in(now, id, is_long, work, answer);
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::access::Granted;
-    use crate::{Peer, PeerConfig};
-
-    /// With a failed disk, a task waited for each edit to be saved until the connection ended, and each further edit made all of
-    /// them check again.
-    #[tokio::test]
-    async fn nobody_waits_for_a_disk_that_has_failed() {
-        let (dir, doc) = (tempfile::tempdir().unwrap(), "yjs/room".parse().unwrap());
-        let config = PeerConfig { data_dir: Some(dir.path().into()), ..PeerConfig::new("daemon") };
-        let peer = Peer::start(config).await.unwrap();
-        let wire = Wire::taken(Box::new(tokio::io::sink()), Granted::everything());
-        let way = Way { wire, turn: Arc::default(), name: Vec::new() };
-        let client = Client { peer: &peer.downgrade(), way, doc: &doc, deleted: Deleted::Omitted };
-        for (client_of_yjs, fails) in [(1, false), (2, true)] {
-            if fails {
-                peer.with(&doc, |driver, _| driver.fail_store()).await.unwrap();
-            }
-            let update = [1, 1, client_of_yjs, 0, 4, 1, 1, b't', 1, b'a', 0];
-            let take = move |doc: &mut AnyDoc, _| doc.as_yjs_mut().map(|doc| doc.take(&update));
-            peer.edit_any(&doc, Kind::YJS, take).await.unwrap();
-            let saved = client.when_saved().await.unwrap();
-            assert_eq!(tokio::time::timeout(ALIVE * 2, saved).await, Ok(!fails));
-        }
-    }
 }
