@@ -16,6 +16,8 @@ enum Item<'a> {
     Embed(&'a str),
     Format(&'a str, &'a str),
     Str(&'a str),
+    /// One value in the binary encoding of Yjs.
+    Any(&'a [u8]),
     Array,
     Map,
     Element(&'a str),
@@ -49,6 +51,7 @@ impl Update {
             Item::Embed(json) => (5, &[], &[json]),
             Item::Format(name, json) => (6, &[], &[name, json]),
             Item::Str(text) => (8, &[1, 119], &[text]),
+            Item::Any(value) => (8, &[&[1], value].concat(), &[]),
             Item::Array => (7, &[0], &[]),
             Item::Map => (7, &[1], &[]),
             Item::Element(name) => (7, &[3], &[name]),
@@ -166,6 +169,20 @@ fn deep_types_are_shown_and_deeper_ones_do_not_overflow_the_stack() {
         assert!(nested(class, 512).contains("core"));
         assert!(nested(class, 20_000).contains("nested too deeply"));
     }
+}
+
+/// Decoding the value from within the walk over the types overflowed the stack.
+#[test]
+fn the_deepest_value_is_shown_inside_the_deepest_types() {
+    let mut update = Update::default();
+    let mut at = At::Root;
+    for _ in 0..512 {
+        let text = update.sequence(at, &[Item::Format("bold", "true"), Item::XmlText]);
+        update.add(At::Key(text, "key"), Item::Str("value"));
+        at = At::In(text);
+    }
+    update.add(at, Item::Any(&[&[118, 1, 1, b'k'].repeat(1000)[..], &[119, 4], b"core"].concat()));
+    assert!(update.value().to_string().contains("core"));
 }
 
 #[test]

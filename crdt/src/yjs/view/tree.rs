@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::codec::Reader;
 use crate::doc::{Scalar, Value};
+use crate::id::Dot;
 
 use super::super::block::{Content, Kind, Within, any};
 use super::{Piece, View};
@@ -85,11 +86,16 @@ pub(super) struct Builder<'v, 'a> {
     view: &'v View<'a>,
     /// How many more bytes of marks may be repeated.
     mark_bytes: usize,
+    /// The plain values of each live piece, by its last event. They are decoded before the walk, because decoding a deep value
+    /// from within deep types would need the stack for both.
+    values: BTreeMap<Dot, Vec<Value>>,
 }
 
 impl<'v, 'a> Builder<'v, 'a> {
     pub(super) fn new(view: &'v View<'a>) -> Self {
-        Builder { view, mark_bytes: MARK_BYTES }
+        let live = view.pieces.iter().filter(|piece| view.is_shown(piece));
+        let values = live.filter_map(|piece| Some((piece.last(), values(piece)?))).collect();
+        Builder { view, mark_bytes: MARK_BYTES, values }
     }
 
     /// A type that the app names. Updates do not record its class, so the class is inferred from all that it ever held.
@@ -177,36 +183,40 @@ impl<'v, 'a> Builder<'v, 'a> {
             (Content::Whole(Kind::Type, bytes), Some(levels)) => {
                 vec![Part::Node(self.node(&Within::Item(piece.last()), Class::read(bytes), levels))]
             }
-            _ => leaves(piece),
+            _ => self.leaves(piece),
+        }
+    }
+
+    /// The content of a piece, without descending into a shared type.
+    fn leaves(&mut self, piece: &Piece<'a>) -> Vec<Part<'a>> {
+        let string = |bytes: &'a [u8]| Reader::new(bytes, &[]).str().unwrap_or_default();
+        match &piece.block.content {
+            Content::Nothing | Content::Deleted | Content::Whole(Kind::Format, _) => Vec::new(),
+            Content::Text(text) => vec![Part::Text(piece.text(text).into_owned())],
+            Content::Values(..) => {
+                self.values.remove(&piece.last()).into_iter().flatten().map(Part::Value).collect()
+            }
+            Content::Whole(Kind::Embed, bytes) => vec![Part::Embed(string(bytes))],
+            Content::Whole(Kind::Type, _) => vec![Part::Text(TOO_DEEP.to_owned())],
+            Content::Whole(Kind::Binary, bytes) => {
+                let bytes = Reader::new(bytes, &[]).bytes().unwrap_or_default();
+                vec![Part::Value(Scalar::from(bytes.to_vec()).into())]
+            }
+            // A subdocument is synced as a document of its own, and is shown as its id.
+            Content::Whole(_, bytes) => vec![Part::Value(string(bytes).into())],
         }
     }
 }
 
-/// The content of a piece, without descending into a shared type.
-fn leaves<'a>(piece: &Piece<'a>) -> Vec<Part<'a>> {
-    let string = |bytes: &'a [u8]| Reader::new(bytes, &[]).str().unwrap_or_default();
-    match &piece.block.content {
-        Content::Nothing | Content::Deleted | Content::Whole(Kind::Format, _) => Vec::new(),
-        Content::Text(text) => vec![Part::Text(piece.text(text).into_owned())],
-        Content::Values(..) => values(piece).into_iter().map(Part::Value).collect(),
-        Content::Whole(Kind::Embed, bytes) => vec![Part::Embed(string(bytes))],
-        Content::Whole(Kind::Type, _) => vec![Part::Text(TOO_DEEP.to_owned())],
-        Content::Whole(Kind::Binary, bytes) => {
-            let bytes = Reader::new(bytes, &[]).bytes().unwrap_or_default();
-            vec![Part::Value(Scalar::from(bytes.to_vec()).into())]
-        }
-        // A subdocument is synced as a document of its own, and is shown as its id.
-        Content::Whole(_, bytes) => vec![Part::Value(string(bytes).into())],
-    }
-}
-
-/// The plain values of a piece.
-fn values(piece: &Piece<'_>) -> Vec<Value> {
+/// The plain values of a piece, if that is its kind of content.
+fn values(piece: &Piece<'_>) -> Option<Vec<Value>> {
+    // Checked first, because taking a part of a text would scan it from its start.
+    let Content::Values(..) = piece.block.content else { return None };
     let block = piece.block.part(piece.of, piece.after, piece.to);
-    let Content::Values(kind, values) = &block.content else { return Vec::new() };
+    let Content::Values(kind, values) = &block.content else { return None };
     let read = |bytes| {
         let mut r = Reader::new(bytes, &[]);
         if *kind == Kind::Any { any(&mut r).ok() } else { r.str().ok().map(Value::from) }
     };
-    values.iter().filter_map(read).collect()
+    Some(values.iter().filter_map(read).collect())
 }
