@@ -125,6 +125,8 @@ test('one automerge-repo connection gets answers for 17,000 documents', async t 
   const [, data] = Automerge.generateSyncMessage(Automerge.init(), Automerge.initSyncState())
   send({ type: 'join', supportedProtocolVersions: ['1'] })
   for (const documentId of unanswered) send({ type: 'request', documentId, data })
-  await until('every request is answered', () => unanswered.size === 0 || socket.readyState !== Socket.OPEN)
+  for (let left = unanswered.size; left > 0 && socket.readyState === Socket.OPEN; left = unanswered.size) {
+    await until('another request is answered', () => unanswered.size < left || socket.readyState !== Socket.OPEN)
+  }
   assert.equal(socket.readyState, Socket.OPEN, `the connection was closed with ${unanswered.size} requests unanswered`)
 })
