@@ -22,10 +22,12 @@ use crate::store::{Read, Record, Store};
 
 mod beside;
 mod outbox;
+mod repair;
 mod standing;
 
 use beside::Worked;
 pub(crate) use outbox::Outbox;
+use repair::Repair;
 
 /// How many inputs may wait for the driver before senders have to wait.
 pub(crate) const INPUTS: usize = 1024;
@@ -233,6 +235,7 @@ pub(crate) struct Driver {
     /// Whether all waiters should check again, as links have changed or the store has failed.
     all_touched: bool,
     store_failed: bool,
+    repair: Repair,
     commands: mpsc::WeakSender<Command>,
 }
 
@@ -268,6 +271,7 @@ impl Driver {
             touched: BTreeSet::new(),
             all_touched: false,
             store_failed: false,
+            repair: Repair::new(),
             commands,
         }
     }
@@ -334,6 +338,9 @@ impl Driver {
                     read.set_author(author);
                     (*read, bytes)
                 });
+                if read.is_none() {
+                    self.note_unreadable(&doc);
+                }
                 self.node.loaded(now, &doc, read);
                 self.go_on(now, doc);
             }
@@ -371,6 +378,11 @@ impl Driver {
     }
 
     #[cfg(test)]
+    pub(crate) fn store(&self) -> Option<&Store> {
+        self.store.as_ref()
+    }
+
+    #[cfg(test)]
     pub(crate) fn fail_store(&self) {
         self.store.iter().for_each(|store| store.shared.fail("as it was told to".to_owned()));
     }
@@ -400,6 +412,7 @@ impl Driver {
 
     /// Does the work that waited for a document which is now in memory.
     fn go_on(&mut self, now: Millis, doc: DocId) {
+        self.check_restored(&doc);
         for work in self.parked_work.remove(&doc).unwrap_or_default() {
             self.work_on(now, doc.clone(), work);
         }
@@ -432,7 +445,8 @@ impl Driver {
         for (doc, version) in store.shared.take_durable(self.lane) {
             let _ = self.events.send(Event::Durable { doc: doc.clone(), version: version.clone() });
             self.touched.insert(doc.clone());
-            self.node.handle(now, Input::Durable { doc, version });
+            self.node.handle(now, Input::Durable { doc: doc.clone(), version });
+            self.check_restored(&doc);
         }
     }
 
@@ -450,6 +464,7 @@ impl Driver {
                 }
             }
         }
+        self.repair().await;
         self.in_hand = None;
         if self.outbox.record_at.is_some_and(|at| at <= self.now()) {
             self.record_notes().await;
@@ -517,7 +532,9 @@ impl Driver {
     fn load(&mut self, doc: DocId) {
         let commands = self.commands.clone();
         let Some(store) = &self.store else { return };
-        let told = store.read(doc.clone());
+        // A deletion may have replaced the document since the node asked for it, and not be stored yet.
+        let expected = self.node.durable(&doc).filter(|_| self.node.kind(&doc) != Some(Kind::DELETED));
+        let told = store.read_at_least(doc.clone(), expected.cloned().unwrap_or_default());
         tokio::spawn(async move {
             // A store that is closing does not answer.
             if let (Ok(read), Some(commands)) = (told.await, commands.upgrade()) {
@@ -568,7 +585,11 @@ impl Driver {
             | Output::Answered { doc, .. } => {
                 self.touched.insert(doc.clone());
             }
-            Output::Hello { .. } | Output::InStep { .. } => self.all_touched = true,
+            Output::Hello { .. } => self.all_touched = true,
+            Output::InStep { .. } => {
+                self.all_touched = true;
+                self.repair.note_in_step();
+            }
             _ => {}
         }
         let event = match output {

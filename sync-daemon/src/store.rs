@@ -6,44 +6,54 @@
 //! second one, which writes it in short transactions. Others read documents. The first disk error is final: the store then saves
 //! and acknowledges nothing more, and reports that; the peer continues in memory.
 //!
-//! Opening a store reads only names and versions. The content of a document is read when it is needed.
+//! The content of a document is read when it is needed. Every row and record has a checksum. A document that cannot be read is
+//! quarantined and counts as absent, so that peers send it again; damage to the tables themselves makes a start rebuild them.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, mpsc as threads};
 #[cfg(not(feature = "simulation"))]
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
+use std::sync::{Arc, mpsc as threads};
 #[cfg(feature = "simulation")]
 use std::time::Duration;
 
 use crdt::doc::AnyDoc;
 use crdt::sync::sketch::Sketch;
-use crdt::sync::{Catalogue, Config, DocId, Document, Fleet, Kind};
-use crdt::{Delta, Replicated, VersionVector};
+use crdt::sync::{Catalogue, Config, DocId, Fleet, Kind};
+use crdt::{Delta, VersionVector};
 #[cfg(test)]
 use redb::StorageBackend;
-use redb::{Database, DatabaseError, ReadableDatabase};
+use redb::{Database, DatabaseError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::error::StartError;
 use crate::lanes::{LANES, lane};
 use backend::reading;
-use files::Directory;
+use files::{Directory, Options};
+use guard::guarded;
 use log::{Halves, LOG_BYTES};
 use mover::Job;
-use table::Row;
+use quarantine::Report;
+use reader::{Reader, Request};
 use writer::Writer;
 
 mod backend;
+mod checked;
 mod compact;
 mod files;
+mod guard;
 mod log;
 mod lookup;
 mod mover;
 mod notes;
+mod quarantine;
+mod reader;
+mod rebuild;
 mod replace;
+mod replay;
 mod shared;
 mod sums;
 mod table;
+mod upgrade;
 mod writer;
 
 pub(crate) use notes::Notes;
@@ -75,11 +85,14 @@ pub(crate) struct Record {
 
 /// The kind of records that are [`Notes`] about a document.
 const NOTES: Kind = Kind(u8::MAX);
+/// The kind of records that quarantine a document: what is stored of it no longer counts. The spans are the version that it had,
+/// and the body is the reason.
+const RESET: Kind = Kind(u8::MAX - 1);
 
 impl Record {
     /// Whether it is part of the document.
     fn is_content(&self) -> bool {
-        self.kind != NOTES
+        self.kind != NOTES && self.kind != RESET
     }
 
     fn version(&self) -> VersionVector {
@@ -90,17 +103,20 @@ impl Record {
 /// A task for the writing thread.
 #[derive(Debug)]
 enum Task {
-    Keep(Record, OwnedSemaphorePermit),
+    Keep(Record, Option<OwnedSemaphorePermit>),
+    /// Store a [`RESET`] and the whole document in one commit.
+    Rewrite([Record; 2]),
     /// Pass a job on to the thread that writes the tables, after what was sent before it.
     Pass(Job),
 }
 
 impl Task {
-    /// The record to store, if any.
-    fn record(&self) -> Option<&Record> {
+    /// The records to store.
+    fn records(&self) -> &[Record] {
         match self {
-            Task::Keep(record, _) => Some(record),
-            Task::Pass(_) => None,
+            Task::Keep(record, _) => std::slice::from_ref(record),
+            Task::Rewrite(records) => records,
+            Task::Pass(_) => &[],
         }
     }
 }
@@ -146,10 +162,12 @@ pub(crate) struct Store {
 
 /// The threads. They end once all [`Store`] handles are dropped and all work is done.
 #[derive(Debug)]
-pub(crate) struct Threads(Vec<Running>);
-
-/// A document to read, and where to send it.
-type Request = (DocId, oneshot::Sender<Read>);
+pub(crate) struct Threads {
+    running: Vec<Running>,
+    /// Closed after the threads have ended.
+    db: Arc<Database>,
+    shared: Arc<Shared>,
+}
 
 impl Store {
     /// Opens or creates the store in a directory without blocking the caller's thread. `cache_bytes` is the memory for documents.
@@ -169,47 +187,61 @@ impl Store {
 
     fn open_for(dir: &Path, cache_bytes: usize) -> Result<Opened, StartError> {
         let (least, most) = PAGES;
-        let pages = (cache_bytes / 4).clamp(least, most);
+        let options = Options { pages: (cache_bytes / 4).clamp(least, most), ..Options::default() };
         #[cfg(feature = "simulation")]
         if cfg!(not(test)) {
-            return Self::open_in(&crate::simulation::disk(dir), dir, pages);
+            return Self::open_in(&crate::simulation::disk(dir), dir, options, Shared::default());
         }
-        let in_dir = |source| StartError::DataDir { path: dir.to_owned(), source };
-        dir.parent().map_or(Ok(()), std::fs::create_dir_all).map_err(in_dir)?;
-        let mut make = std::fs::DirBuilder::new();
-        #[cfg(unix)]
-        std::os::unix::fs::DirBuilderExt::mode(&mut make, 0o700); // other users must not read it
-        make.recursive(true).create(dir).map_err(in_dir)?; // it may exist already, or be created concurrently
-        Self::open_in(dir, dir, pages)
+        files::create_directory(dir)
+            .map_err(|source| StartError::DataDir { path: dir.to_owned(), source })?;
+        Self::open_with(dir, options)
     }
 
-    fn open_in(files: &(impl Directory + ?Sized), dir: &Path, pages: usize) -> Result<Opened, StartError> {
-        let (path, shared) = (dir.join(files::TABLES), Arc::default());
-        let opened =
-            files::open(files, pages, &shared).map_err(|error| match error.downcast_ref::<DatabaseError>() {
+    fn open_with(dir: &Path, options: Options) -> Result<Opened, StartError> {
+        let open = || Self::open_in(dir, dir, options, Shared::in_directory(dir.to_owned()));
+        let was_requested = dir.has(files::REBUILD);
+        // A database that is too large to be verified as a whole may turn out to be damaged while the log is moved into it.
+        open().or_else(|error| if !was_requested && dir.has(files::REBUILD) { open() } else { Err(error) })
+    }
+
+    fn open_in(
+        files: &(impl Directory + ?Sized),
+        dir: &Path,
+        options: Options,
+        shared: Shared,
+    ) -> Result<Opened, StartError> {
+        let (path, shared) = (dir.join(files::TABLES), Arc::new(shared));
+        let opened = files::open(files, options, &shared).map_err(|error| {
+            match error.downcast_ref::<DatabaseError>() {
                 Some(DatabaseError::DatabaseAlreadyOpen) => StartError::InUse { path: path.clone() },
                 _ => StartError::Store { path: path.clone(), reason: error.to_string() },
-            });
+            }
+        });
         let (db, halves) = opened?;
-        Self::start(db, halves, shared, path)
+        Self::start(db, halves, shared, path).inspect(|_| files::started(files))
     }
 
     /// Opens a store on any backend, to inject faults at every write.
     #[cfg(test)]
     pub(crate) fn on_backend(backend: impl StorageBackend, halves: Halves) -> Result<Opened, StartError> {
         let (path, shared) = (PathBuf::from("backend"), Arc::default());
-        let db = guarded(|| files::database(Box::new(backend), 1 << 20, &shared));
-        let db = db.map_err(|e| StartError::Store { path: path.clone(), reason: e.to_string() })?;
+        let is_new = backend.len().unwrap() == 0;
+        let db = files::database(Box::new(backend), 1 << 20, &shared).unwrap();
+        if is_new {
+            table::prepare(&db).unwrap();
+        }
         Self::start(db, halves, shared, path)
     }
 
     fn start(db: Database, halves: Halves, shared: Arc<Shared>, path: PathBuf) -> Result<Opened, StartError> {
         let failed = |error: Error| StartError::Store { path: path.clone(), reason: error.to_string() };
         let (writer, mut mover) =
-            guarded(|| Writer::open(db, halves, LOG_BYTES, Arc::clone(&shared))).map_err(failed)?;
-        let id = guarded(|| table::id(&mover.db)).map_err(failed)?;
-        let db = Arc::clone(&mover.db);
-        let reader = Reader { db: Arc::clone(&db), shared: Arc::clone(&shared) };
+            Writer::open(db, halves, LOG_BYTES, Arc::clone(&shared)).map_err(|error| {
+                shared.fail_in_tables(&error);
+                failed(shared.failure().map_or(error, Error::from))
+            })?;
+        let (id, db) = (mover.id, Arc::clone(&mover.db));
+        let reader = Reader::new(Arc::clone(&db), Arc::clone(&shared));
         let (tasks, queue) = mpsc::channel(QUEUE);
         let (requests, to_read) = threads::channel::<Request>();
         let compactor = compact::Compactor::new(&mut mover, tasks.downgrade());
@@ -237,7 +269,8 @@ impl Store {
             tokio::spawn(reader.run_simulated(to_read, tasks.downgrade())),
         ];
         let room = std::array::from_fn(|_| Arc::new(Semaphore::new(QUEUE_BYTES / LANES)));
-        Ok(Opened { store: Store { tasks, room, shared, requests, db }, id, threads: Threads(threads) })
+        let threads = Threads { running: threads, db: Arc::clone(&db), shared: Arc::clone(&shared) };
+        Ok(Opened { store: Store { tasks, room, shared, requests, db }, id, threads })
     }
 
     /// Stores a record. Waits only if the disk is hundreds of records or 8 MiB of this lane behind.
@@ -247,7 +280,7 @@ impl Store {
         let Some(room) = self.room.get(usize::from(lane(&record.doc))) else { return };
         let Ok(room) = Arc::clone(room).acquire_many_owned(bytes).await else { return };
         // The thread does not end before this sender is dropped.
-        let _ = self.tasks.send(Task::Keep(record, room)).await;
+        let _ = self.tasks.send(Task::Keep(record, Some(room))).await;
     }
 
     /// Adds to the notes about a document. They reach the disk a little later, without an fsync of their own.
@@ -255,31 +288,41 @@ impl Store {
         self.keep(Record { doc, kind: NOTES, delta: Arc::new(notes.to_delta()) }).await;
     }
 
+    /// Quarantines a document whose stored content is unreadable, and stores it again from `whole`, its copy in memory. The
+    /// quarantine ends when that is durable.
+    pub(crate) async fn rewrite(&self, whole: Record, why: &str) {
+        let report = Report::new(why, whole.version());
+        let reset = report.to_record(whole.doc.clone());
+        self.shared.report(whole.doc.to_string(), report);
+        let _ = self.tasks.send(Task::Rewrite([reset, whole])).await;
+    }
+
+    /// Notes that a lane has everything that another daemon has, which is all that can be done about a loss in unknown documents.
+    pub(crate) async fn caught_up(&self, lane: usize) {
+        if self.shared.catch_up(lane) {
+            tracing::warn!(
+                "the damaged store has caught up with its peers; edits that none of them had are lost"
+            );
+            let _ = self.tasks.send(Task::Pass(Job::CaughtUp)).await;
+        }
+    }
+
     /// Lists all documents that the store had when it was opened.
     pub(crate) fn list(&self, each: &mut dyn FnMut(Listed)) -> Result<(), StartError> {
-        let but = self.shared.quarantined_names();
-        let mut tell = |found, notes| {
-            let found =
-                self.shared.readable(found).filter(|(doc, _)| !but.iter().any(|name| name == doc.as_str()));
-            if let Some((doc, row)) = found {
-                each(Listed { doc, kind: row.kind, version: row.version, notes });
-            }
-        };
-        reading(|| table::list(&self.db, &mut tell)).map_err(at_start)
+        let mut tell =
+            |doc, row: table::Row, notes| each(Listed { doc, kind: row.kind, version: row.version, notes });
+        reading(|| table::list(&self.db, &mut tell)).map_err(|error| self.failed_at_start(error))
     }
 
     /// The sketch of each lane, if this peer belongs to a fleet. To be called at each start, before anything is stored.
     pub(crate) fn sketches(&self, fleet: Option<Fleet>) -> Result<Vec<Sketch>, StartError> {
-        let read = || {
-            let mut sketches = sums::sketches(&self.db, fleet)?;
-            for name in self.shared.quarantined_names() {
-                let Some(Ok((doc, row))) = table::find(&self.db, &name)? else { continue };
-                let sketch = sketches.get_mut(usize::from(lane(&doc))).zip(row.item(&doc));
-                sketch.into_iter().for_each(|(sketch, item)| sketch.remove(item));
-            }
-            Ok(sketches)
-        };
-        guarded(read).map_err(at_start)
+        guarded(|| sums::sketches(&self.db, fleet)).map_err(|error| self.failed_at_start(error))
+    }
+
+    /// The error for a start that cannot read the tables.
+    pub(crate) fn failed_at_start(&self, error: impl Into<Error>) -> StartError {
+        self.shared.fail_in_tables(&error.into());
+        StartError::Store { path: files::TABLES.into(), reason: self.shared.failure().unwrap_or_default() }
     }
 
     /// The store's documents of a lane, for the lane's node.
@@ -288,11 +331,17 @@ impl Store {
         Arc::new(lookup::Lookup { db, shared, lane: lane as u8, config: config.clone() })
     }
 
-    /// Reads a document on another thread. Its author is the nil id, which never writes.
+    /// Reads a document on another thread. Its author is the nil id, which never writes. If the document cannot be read, it is
+    /// quarantined, and the caller must drop it too.
     pub(crate) fn read(&self, doc: DocId) -> oneshot::Receiver<Read> {
+        self.read_at_least(doc, VersionVector::new())
+    }
+
+    /// The same, and a document that lacks something of the `expected` version counts as unreadable.
+    pub(crate) fn read_at_least(&self, doc: DocId, expected: VersionVector) -> oneshot::Receiver<Read> {
         let (tell, told) = oneshot::channel();
         // The threads do not end before this sender is dropped.
-        let _ = self.requests.send((doc, tell));
+        let _ = self.requests.send(Request { doc, expected, tell });
         told
     }
 }
@@ -315,106 +364,23 @@ impl Opened {
 impl Threads {
     /// Waits until all records are committed and the threads have ended. All [`Store`] handles must be dropped.
     pub(crate) async fn ended(self) {
-        let Threads(threads) = self;
+        let Threads { running: threads, db, shared } = self;
+        let close = move || if shared.failure().is_some() { guard::abandon(db) } else { guard::close(db) };
         #[cfg(not(feature = "simulation"))]
         {
-            let join = move || threads.into_iter().map(Running::join).filter(Result::is_err).count();
+            let join = move || {
+                threads.into_iter().for_each(|thread| drop(thread.join()));
+                close();
+            };
             let _ = tokio::task::spawn_blocking(join).await;
         }
         #[cfg(feature = "simulation")]
-        for task in threads {
-            let _ = task.await;
-        }
-    }
-}
-
-pub(crate) fn at_start(error: impl ToString) -> StartError {
-    StartError::Store { path: files::TABLES.into(), reason: error.to_string() }
-}
-
-/// Runs database code, which panics on some damaged files, and turns a panic into an error. After a panic, the database must not
-/// be used: the store has failed.
-fn guarded<R>(work: impl FnOnce() -> Result<R, Error>) -> Result<R, Error> {
-    std::panic::catch_unwind(std::panic::AssertUnwindSafe(work)).unwrap_or_else(|panic| {
-        match panic.downcast::<std::io::Error>() {
-            Ok(error) => Err(error), // see `reading`
-            Err(_) => {
-                Err("the file is damaged; restore a backup, or move it away and sync from peers".into())
+        {
+            for task in threads {
+                let _ = task.await;
             }
+            close();
         }
-    })
-}
-
-/// Reads documents.
-#[derive(Clone, Debug)]
-struct Reader {
-    db: Arc<Database>,
-    shared: Arc<Shared>,
-}
-
-impl Reader {
-    #[cfg(not(feature = "simulation"))]
-    fn run(&self, requests: &Mutex<threads::Receiver<Request>>, tasks: &mpsc::WeakSender<Task>) {
-        loop {
-            let next = requests.lock().unwrap_or_else(PoisonError::into_inner).recv();
-            let Ok((doc, tell)) = next else { return };
-            let (read, task) = self.answer(doc);
-            if let (Some(task), Some(tasks)) = (task, tasks.upgrade()) {
-                let _ = tasks.blocking_send(task);
-            }
-            let _ = tell.send(read);
-        }
-    }
-
-    #[cfg(feature = "simulation")]
-    async fn run_simulated(self, requests: threads::Receiver<Request>, tasks: mpsc::WeakSender<Task>) {
-        loop {
-            match requests.try_recv() {
-                Ok((doc, tell)) => {
-                    let (read, task) = self.answer(doc);
-                    if let (Some(task), Some(tasks)) = (task, tasks.upgrade()) {
-                        let _ = tasks.send(task).await;
-                    }
-                    let _ = tell.send(read);
-                }
-                Err(threads::TryRecvError::Empty) => tokio::time::sleep(LOOK_EVERY).await,
-                Err(threads::TryRecvError::Disconnected) => return,
-            }
-        }
-    }
-
-    /// Reads a document. If that fails, also returns what to tell the writer.
-    fn answer(&self, doc: DocId) -> (Read, Option<Task>) {
-        match reading(|| self.read(&doc)) {
-            Ok(read) => (Some(read), None),
-            Err(error) => {
-                self.shared.quarantine(doc.to_string(), error.to_string(), false);
-                (None, Some(Task::Pass(Job::Quarantine(doc, error.to_string()))))
-            }
-        }
-    }
-
-    fn read(&self, doc: &DocId) -> Result<(Box<AnyDoc>, usize), Error> {
-        // Read the log first: what is moved into the tables meanwhile is then seen twice, rather than missed.
-        let logged = self.shared.logged(doc);
-        let is_ill = self.shared.quarantined_names().iter().any(|name| name == doc.as_str());
-        // Read both in one transaction, because the deltas of a deleted document are soon removed.
-        let tx = self.db.begin_read()?;
-        let row = if is_ill { None } else { table::row_in(&tx, doc.as_str())? };
-        let row = match (row, &logged) {
-            // The tables have nothing of it yet, or it was deleted meanwhile.
-            (row, Some((kind, _))) if row.as_ref().is_none_or(|row| row.kind != *kind) => {
-                Row::new(u64::MAX, *kind)
-            }
-            (Some(row), _) => row,
-            (None, _) => return Err("it is not in the index".into()),
-        };
-        let mut parts = table::parts_in(&tx, &row)?;
-        for delta in logged.into_iter().flat_map(|(_, deltas)| deltas) {
-            parts.weight += parts.doc.weight(&delta);
-            parts.doc.apply_stored(&delta)?;
-        }
-        Ok((Box::new(parts.doc), parts.weight))
     }
 }
 
@@ -426,6 +392,8 @@ pub(crate) mod disk;
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) mod forged;
 
+#[cfg(test)]
+mod damage;
 #[cfg(test)]
 mod older;
 #[cfg(test)]

@@ -223,7 +223,7 @@ impl<D: Document> Node<D> {
 
     /// Adds a document that the node asked for, with the encoded size of its events in bytes. `None` if it cannot be
     /// read: the node then receives it again from others, but writes nothing in it, because it might use the number
-    /// of an event that it wrote before for another one. By then, a [`Catalogue`] must no longer contain it.
+    /// of an event that it wrote before for another one (see [`allow_edits`](Self::allow_edits)). By then, a [`Catalogue`] must no longer contain it.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -248,11 +248,53 @@ impl<D: Document> Node<D> {
             Some((doc, encoded)) => self.hold(id.clone(), Held::new(doc, encoded)),
             None => {
                 self.lost.insert(id.clone());
+                self.ask_again_for(now, id);
                 self.let_go(id)
             }
         };
         let Some((_, waiting)) = old.map(Held::into_parts) else { return };
         self.go_on(now, id, waiting);
+    }
+
+    /// Requests a document that is about to be dropped from the peers that have it. They assume that it is here, and
+    /// would otherwise send it only after the next periodic comparison.
+    fn ask_again_for(&mut self, now: Millis, id: &DocId) {
+        let (had, nothing) = (self.docs.version(id).clone(), VersionVector::new());
+        for link in self.links.wanting(id) {
+            let Some(link) = self.links.get_mut(&link) else { continue };
+            link.expect(&self.config.interest, id, &had, &[]);
+            link.tell_digest = true;
+            if let Some(peered) = link.docs.get(id).filter(|peered| !peered.refused && link.may_write(id)) {
+                link.wants.begin(id, now, 0, &peered.theirs, &nothing);
+            }
+        }
+    }
+
+    /// Allows edits to a document again that could not be [read from disk](Self::loaded). Call it only if the document
+    /// has all the events that this node wrote in it, or if there were none. If the document is in memory, it has
+    /// the nil id as its author, and the caller must set the node's id. Returns `false`, and changes nothing, while the
+    /// document is lent or being loaded.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, DocId, Kind, Node, OpenError, Role};
+    /// # use crdt::ReplicaId;
+    /// # let note: DocId = "notes/a".parse()?;
+    /// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+    /// node.park(note.clone(), Kind::DOC, [(ReplicaId::from_u128(9), 1)].into_iter().collect());
+    /// node.ensure(&note);
+    /// node.loaded(0, &note, None);
+    /// assert_eq!(node.edit(0, &note, Kind::DOC, |_| ()), Err(OpenError::Lost));
+    /// assert!(node.allow_edits(&note)); // only another replica had written in it
+    /// assert_eq!(node.edit(0, &note, Kind::DOC, |_| ()), Ok(()));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn allow_edits(&mut self, id: &DocId) -> bool {
+        let is_away = self.docs.get(id).is_some_and(Held::is_coming);
+        if !is_away {
+            self.lost.remove(id);
+        }
+        !is_away
     }
 
     /// Replaces a document by another one, such as the result of a rescue. The store must already contain the new

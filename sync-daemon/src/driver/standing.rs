@@ -75,9 +75,9 @@ impl Driver {
             || self.node.links().any(|(link, ..)| self.node.peer_durable(link, doc).is_some_and(covers))
     }
 
-    /// Whether these events are on the disk or never will be, as the store has failed or cannot read the document.
+    /// Whether these events are on the disk or never will be, as the store has failed.
     pub(crate) fn is_decided(&self, doc: &DocId, version: &VersionVector) -> bool {
-        let lost = |store: &Store| store.shared.failure().is_some() || store.shared.refuses(doc);
+        let lost = |store: &Store| store.shared.failure().is_some();
         self.is_saved(doc, version) || self.store.as_ref().is_some_and(lost)
     }
 

@@ -8,7 +8,7 @@ use crate::driver::Outbox;
 use crate::error::StartError;
 use crate::lanes::{LANES, lane};
 use crate::status;
-use crate::store::{Listed, Store, at_start};
+use crate::store::{Listed, Store};
 
 /// Returns, by lane, what an app has noted about its edits.
 pub(super) fn park(
@@ -39,13 +39,15 @@ pub(super) fn park(
 /// are to be listed.
 fn by_sums(store: &Store, config: &Config, nodes: &mut [Node<AnyDoc>]) -> Result<bool, StartError> {
     // Only daemons that both carry everything compare sketches.
-    let carries_all = config.interest.includes_all(&Interest::everything());
+    let everything = Interest::everything();
+    let carries_all = config.interest.includes_all(&everything);
     let mut sketches = store.sketches(config.fleet.filter(|_| carries_all))?.into_iter();
     let (mut stored, mut carried) = (0, Vec::new());
     for (number, node) in nodes.iter_mut().enumerate() {
         let catalogue = store.catalogue(number, config);
-        stored += count(&totals(&*catalogue, &Interest::everything())?.unwrap_or_default());
-        carried.extend(totals(&*catalogue, &config.interest)?);
+        let totals = |of| totals(&*catalogue, of).map_err(|error| store.failed_at_start(error));
+        stored += count(&totals(&everything)?.unwrap_or_default());
+        carried.extend(totals(&config.interest)?);
         node.set_catalogue(catalogue);
     }
     // If the names fit in memory, load them now: going through the documents then takes a fraction of a second.
@@ -58,9 +60,9 @@ fn by_sums(store: &Store, config: &Config, nodes: &mut [Node<AnyDoc>]) -> Result
 }
 
 /// The totals of the documents within an interest; `None` unless it consists of large folders.
-fn totals(catalogue: &dyn Catalogue, of: &Interest) -> Result<Option<Vec<(u64, Total)>>, StartError> {
+fn totals(catalogue: &dyn Catalogue, of: &Interest) -> std::io::Result<Option<Vec<(u64, Total)>>> {
     let each = of.outermost().into_iter().map(|prefix| catalogue.totals(prefix, &[]));
-    let each = each.collect::<Result<Option<Vec<_>>, _>>().map_err(at_start)?;
+    let each = each.collect::<Result<Option<Vec<_>>, _>>()?;
     Ok(each.filter(|_| of.names.is_empty()).map(|each| each.concat()))
 }
 

@@ -23,9 +23,9 @@ fn is_only_here(driver: &Driver, doc: &DocId, events: &VersionVector) -> bool {
     covers(driver.node.version(doc)) && !daemons.any(|(link, ..)| covers(driver.node.peer_version(link, doc)))
 }
 
-/// Why nothing more of a document becomes durable in this peer's own store, if so.
-fn failure(store: &Shared, doc: &DocId) -> Option<PeerError> {
-    store.failure().or_else(|| store.illness(doc)).map(PeerError::Store)
+/// Why nothing more becomes durable in this peer's own store, if so.
+fn failure(store: &Shared) -> Option<PeerError> {
+    store.failure().map(PeerError::Store)
 }
 
 impl Peer {
@@ -102,7 +102,7 @@ impl Peer {
         })
         .await?;
         let store = self.0.store.as_ref().filter(|_| own);
-        store.and_then(|store| failure(store, doc)).map_or(Ok(()), Err)
+        store.and_then(|store| failure(store)).map_or(Ok(()), Err)
     }
 
     /// Waits until events of a document are as safe as `concern` asks, for at most `timeout`. Events that are still pending then
@@ -153,7 +153,7 @@ impl Peer {
         let own = self.0.store.clone().filter(|_| concern == WriteConcern::Local);
         let hopeless = move |driver: &Driver| match &own {
             // This peer's own disk is all that was asked for, whoever carries the document.
-            Some(store) => failure(store, &id),
+            Some(store) => failure(store),
             None if driver.is_decided(&id, &wanted) => {
                 driver.stranded(&id, is_only_here(driver, &id, &wanted))
             }

@@ -60,6 +60,12 @@ impl Backend {
         Backend { file, shared, unsynced: RwLock::default(), syncing: Mutex::default() }
     }
 
+    /// A view of a file: what redb writes stays in memory, as after a failure of the disk.
+    pub(super) fn view(file: Box<dyn StorageBackend>) -> io::Result<Self> {
+        let unsynced = Unsynced { len: Some(file.len()?), ..Unsynced::default() };
+        Ok(Backend { unsynced: RwLock::new(unsynced), ..Backend::new(file, Arc::default()) })
+    }
+
     fn unsynced(&self) -> RwLockReadGuard<'_, Unsynced> {
         self.unsynced.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -83,13 +89,18 @@ impl Backend {
 
     fn read_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let unsynced = self.unsynced();
-        if unsynced.len.is_none() {
+        let Some(len) = unsynced.len else {
             drop(unsynced); // so that writers do not wait for readers
             return self.file.read(offset, out);
+        };
+        if offset.saturating_add(out.len() as u64) > len {
+            return Err(io::ErrorKind::UnexpectedEof.into());
         }
         let there = self.file.len()?.saturating_sub(offset).min(out.len() as u64) as usize;
         let (old, new) = out.split_at_mut(there);
-        self.file.read(offset, old)?;
+        if there > 0 {
+            self.file.read(offset, old)?;
+        }
         new.fill(0);
         for (at, piece) in &unsynced.pieces {
             // Skip to where the two overlap.

@@ -12,8 +12,8 @@ use redb::{Database, ReadableDatabase};
 use tokio::sync::mpsc;
 
 use super::mover::{Job, Mover};
-use super::table::{self, Parts};
-use super::{Error, Task, reading};
+use super::table::{self, Parts, Row};
+use super::{Error, Shared, Task, reading};
 
 /// One delta that replaces those of a document up to number `last`.
 #[derive(Debug)]
@@ -31,6 +31,7 @@ pub(super) struct Joined {
 /// The thread that joins deltas.
 pub(super) struct Compactor {
     db: Arc<Database>,
+    shared: Arc<Shared>,
     queue: threads::Receiver<DocId>,
     tasks: mpsc::WeakSender<Task>,
 }
@@ -38,7 +39,7 @@ pub(super) struct Compactor {
 impl Compactor {
     pub(super) fn new(mover: &mut Mover, tasks: mpsc::WeakSender<Task>) -> Self {
         let queue = mover.compacts.take().unwrap_or_else(|| threads::channel().1);
-        Compactor { db: Arc::clone(&mover.db), queue, tasks }
+        Compactor { db: Arc::clone(&mover.db), shared: Arc::clone(&mover.shared), queue, tasks }
     }
 
     /// Runs until the thread that writes the tables has ended.
@@ -68,7 +69,8 @@ impl Compactor {
 
     /// `None` if the deltas cannot be joined and stay as they are.
     fn joined(&self, doc: DocId) -> Option<Joined> {
-        let joined = reading(|| join(&self.db, doc.clone()));
+        let read = reading(|| read(&self.db, &doc)).inspect_err(|error| self.shared.suspect(&doc, error));
+        let joined = read.and_then(|(row, parts)| reading(|| join_parts(doc.clone(), &row, parts)));
         joined
             .inspect_err(
                 |error| tracing::error!(%doc, %error, "cannot compact a document; its deltas stay separate"),
@@ -77,12 +79,23 @@ impl Compactor {
     }
 }
 
-/// Joins the deltas of a document. It is an error if the result does not read back with the same version; that would be a bug,
-/// not a disk fault.
-pub(super) fn join(db: &Database, doc: DocId) -> Result<Joined, Error> {
+fn read(db: &Database, doc: &DocId) -> Result<(Row, Parts), Error> {
     let tx = db.begin_read()?;
     let row = table::row_in(&tx, doc.as_str())?.ok_or("it is not in the index")?;
     let parts = table::parts_in(&tx, &row)?;
+    Ok((row, parts))
+}
+
+/// Reads a document and joins its deltas: for tests.
+#[cfg(any(test, feature = "simulation"))]
+pub(super) fn join(db: &Database, doc: DocId) -> Result<Joined, Error> {
+    let (row, parts) = read(db, &doc)?;
+    join_parts(doc, &row, parts)
+}
+
+/// Joins the deltas of a document. It is an error if the result does not read back with the same version; that would be a bug,
+/// not a disk fault.
+fn join_parts(doc: DocId, row: &Row, parts: Parts) -> Result<Joined, Error> {
     let bytes = parts.doc.delta_since(&VersionVector::new()).to_bytes();
     let mut copy = AnyDoc::create(row.kind, ReplicaId::MIN).ok_or("of an unknown kind")?;
     let whole = Delta::from_bytes(&bytes)?;

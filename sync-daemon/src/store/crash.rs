@@ -148,12 +148,12 @@ impl Live {
 fn live(disk: &Disk, ledger: &mut Ledger, round: u64, rng: &mut fastrand::Rng, story: &str) -> bool {
     let author = ReplicaId::from_u128(u128::from(round) + 1);
     let shared = Arc::default();
-    let Ok((db, halves)) = files::open(disk, 1 << 20, &shared) else { return false };
+    let Ok((db, halves)) = files::open(disk, Options::default(), &shared) else { return false };
     // One or a few commits fill half of the log.
-    let log_bytes = rng.u64(200..4_000);
+    let log_bytes = rng.u64(300..4_000);
     let Ok((writer, mut mover)) = Writer::open(db, halves, log_bytes, shared) else { return false };
-    let mut check = |found: table::Found, notes: Notes| {
-        let (doc, _) = found.unwrap();
+    assert!(!disk.has("store.redb.damaged-1"), "{story}: a power cut was taken for damage");
+    let mut check = |doc: DocId, _: table::Row, notes: Notes| {
         let written = ledger.written.get(&doc).cloned().unwrap_or_default();
         assert!(written.covers(notes.elsewhere()), "{story}: others have edits of {doc} that nobody made");
     };
@@ -214,15 +214,18 @@ fn live(disk: &Disk, ledger: &mut Ledger, round: u64, rng: &mut fastrand::Rng, s
 
 /// A number from the environment, or the default.
 #[cfg(test)]
-fn number(name: &str, or: u64) -> u64 {
+pub(super) fn number(name: &str, or: u64) -> u64 {
     std::env::var(name).ok().and_then(|n| n.parse().ok()).unwrap_or(or)
 }
 
 /// Opens the store, finishes what was interrupted, and returns its content.
 #[allow(clippy::type_complexity)]
-fn read_again(disk: &Disk, story: &str) -> Result<(Vec<(DocId, AnyDoc)>, Vec<(String, String)>), Error> {
+pub(super) fn read_again(
+    disk: &Disk,
+    story: &str,
+) -> Result<(Vec<(DocId, AnyDoc)>, Vec<(String, String)>), Error> {
     let shared = Arc::default();
-    let (db, halves) = files::open(disk, 1 << 20, &shared)?;
+    let (db, halves) = files::open(disk, Options::default(), &shared)?;
     let (_, mut mover) = Writer::open(db, halves, 0, shared)?;
     while mover.is_replacing() {
         mover.replace()?;

@@ -1,22 +1,45 @@
-//! The files of a store. They are created in such a way that a power cut leaves either a whole store or none.
+//! The files of a store: creating them, checking them, and replacing the database by an upgraded or rebuilt copy. A power cut
+//! at any moment leaves a whole store or none.
 
+use std::io;
 use std::path::Path;
-
 use std::sync::Arc;
 
 use redb::backends::FileBackend;
-use redb::{Database, StorageBackend};
+use redb::{Database, DatabaseError, StorageBackend};
 
 use super::backend::Backend;
-use super::log::Halves;
-use super::{Error, Shared, guarded, table};
+use super::guard::abandon;
+use super::log::{self, Halves, Header};
+use super::rebuild::{self, Target};
+use super::{Error, Shared, guarded, quarantine, reading, table, upgrade};
 
 /// The file of the tables.
 pub(super) const TABLES: &str = "store.redb";
 /// Its name while it is being created.
 const IN_THE_MAKING: &str = "store.new";
+/// Its name when it is complete, and the damaged file that it replaces is being moved away.
+const READY: &str = "store.ready";
 /// The files of the log, one for each half.
 pub(super) const LOG_FILES: [&str; 2] = ["store.log", "store.log2"];
+/// If this file exists, the next start rebuilds the database.
+pub(super) const REBUILD: &str = "store.rebuild";
+/// If this file exists, the next start verifies the database however large it is. A start that skips the verification creates it
+/// until it has succeeded, so that damage which ends the program is found by the next one.
+pub(super) const VERIFY: &str = "store.verify";
+/// If this file exists, the next start dismisses the reports of damage.
+pub(super) const ACCEPT: &str = "store.accept";
+
+/// A database of up to this size is verified as a whole at each start. A larger one would delay the start, and is verified row
+/// by row as it is read.
+pub(super) const VERIFIED_BYTES: u64 = 64 << 20;
+
+/// The offset of the byte in redb's header whose lowest bit says which of its two commit slots is the current one.
+const CURRENT_SLOT: u64 = 9;
+
+/// What an operator can do about a store that cannot be opened.
+const ADVICE: &str = "restore all files of the data directory from one backup, or move the directory away and start with an \
+                      empty one to get the documents from peers";
 
 /// A directory with the files of a store, on a real or a simulated disk.
 pub(super) trait Directory {
@@ -24,44 +47,239 @@ pub(super) trait Directory {
     fn lock(&self) -> Option<std::fs::File>;
     fn has(&self, name: &str) -> bool;
     /// Opens a file, and creates it if it does not exist.
-    fn file(&self, name: &str) -> std::io::Result<Box<dyn StorageBackend>>;
-    fn rename(&self, from: &str, to: &str) -> std::io::Result<()>;
-    fn remove(&self, name: &str) -> std::io::Result<()>;
+    fn file(&self, name: &str) -> io::Result<Box<dyn StorageBackend>>;
+    fn rename(&self, from: &str, to: &str) -> io::Result<()>;
+    fn remove(&self, name: &str) -> io::Result<()>;
     /// Returns once the names are safe. Without this, a file's content may survive a power cut and its name not.
-    fn sync(&self) -> std::io::Result<()>;
+    fn sync(&self) -> io::Result<()>;
 }
 
-/// Opens or creates the files of a store; `cache_bytes` is the size of the page cache.
+/// How to open a store.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Options {
+    /// The size of the page cache, in bytes.
+    pub(super) pages: usize,
+    /// See [`VERIFIED_BYTES`].
+    pub(super) verified_bytes: u64,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Options { pages: 1 << 20, verified_bytes: VERIFIED_BYTES }
+    }
+}
+
+/// Opens or creates the files of a store. A database of an earlier format is upgraded first, and a damaged one is rebuilt.
 pub(super) fn open(
     dir: &(impl Directory + ?Sized),
-    pages: usize,
+    options: Options,
     shared: &Arc<Shared>,
 ) -> Result<(Database, Halves), Error> {
     // Two programs that create a store at the same time would remove each other's files.
     let _lock = dir.lock();
-    let is_new = !dir.has(TABLES);
-    if is_new {
-        create(dir, shared)?;
+    if dir.has(READY) {
+        replace_damaged(dir)?;
     }
-    let file = dir.file(TABLES)?;
-    if file.len()? == 0 {
-        return Err("it is empty".into()); // it would be taken for a new store
+    if dir.has(TABLES) {
+        inspect(dir, options)?;
+    } else if let Some(log) = LOG_FILES.iter().find(|log| dir.has(log)) {
+        return Err(format!("it is missing, although {log} is there; {ADVICE}").into());
+    } else {
+        build(dir, options, |_| Ok(()))?;
+        rename(dir, IN_THE_MAKING, TABLES)?;
     }
-    let db = guarded(|| database(file, pages, shared))?;
+    let db = guarded(|| {
+        let db = database(dir.file(TABLES)?, options.pages, shared)?;
+        if dir.has(ACCEPT) {
+            quarantine::dismiss_all(&db)?;
+            shared.works()?;
+            dir.remove(ACCEPT)?;
+            dir.sync()?;
+        }
+        Ok(db)
+    })?;
     let [first, second] = LOG_FILES;
-    Ok((db, [open_half(dir, first, !is_new)?, open_half(dir, second, !is_new)?]))
+    Ok((db, [open_half(dir, first)?, open_half(dir, second)?]))
 }
 
-/// Creates an empty store under another name first. So a power cut leaves no half-made file that would be refused forever.
-fn create(dir: &(impl Directory + ?Sized), shared: &Arc<Shared>) -> Result<(), Error> {
+/// Checks an existing database without writing to it, and replaces it if it is damaged or of an earlier format.
+fn inspect(dir: &(impl Directory + ?Sized), options: Options) -> Result<(), Error> {
+    let len = dir.file(TABLES)?.len()?;
+    if len == 0 {
+        return Err(format!("it is empty; {ADVICE}").into()); // redb would make a new database of it
+    }
+    let format = |commit| viewing(dir, options, commit, |db| Ok(reading(|| table::format(db)).ok()));
+    let latest = match format(Commit::Latest) {
+        Ok(latest) => latest,
+        // redb cannot open a file if its own bookkeeping is damaged, but that of the commit before may be intact. That commit
+        // nearly always has the same documents; if not, the log is newer than it, and the loss is reported.
+        Err(error) if is_damage(&error) && matches!(format(Commit::Previous), Ok(Some(table::FORMAT))) => {
+            return rebuild(dir, options, Commit::Previous, "its latest commit cannot be opened");
+        }
+        Err(error) => return Err(error),
+    };
+    let damage = match latest {
+        Some(format) if format > table::FORMAT => {
+            let known = table::FORMAT;
+            return Err(
+                format!("its format {format} is newer than {known}, the newest this program reads").into()
+            );
+        }
+        Some(format) if format < table::FORMAT => return upgrade(dir, options, format),
+        None => Some("its format cannot be read".to_owned()),
+        Some(_) if dir.has(REBUILD) => Some(format!("the file {REBUILD} asks for it")),
+        Some(_) if len > options.verified_bytes && !dir.has(VERIFY) => {
+            let _ = dir.file(VERIFY); // a full disk must not prevent the start
+            None
+        }
+        Some(_) => viewing(dir, options, Commit::Latest, |db| {
+            Ok(guarded(|| rebuild::verify(db)).err().map(|error| error.to_string()))
+        })?,
+    };
+    damage.map_or(Ok(()), |reason| rebuild(dir, options, Commit::Latest, &reason))
+}
+
+/// Notes that a start has succeeded.
+pub(super) fn started(dir: &(impl Directory + ?Sized)) {
+    if dir.has(VERIFY) {
+        let _ = dir.remove(VERIFY); // otherwise the next start only takes longer
+    }
+}
+
+fn rebuild(
+    dir: &(impl Directory + ?Sized),
+    options: Options,
+    commit: Commit,
+    reason: &str,
+) -> Result<(), Error> {
+    tracing::warn!(reason, "{TABLES} may be damaged, and is rebuilt from its intact rows");
+    let owner = logs(dir)?.iter().find_map(|bytes| Header::read(bytes)).map(|header| header.store);
+    let is_complete =
+        viewing(dir, options, commit, |old| build(dir, options, |new| rebuild::salvage(old, new, owner)))?;
+    install(dir, is_complete && commit == Commit::Latest)?;
+    if dir.has(REBUILD) {
+        dir.remove(REBUILD)?;
+    }
+    Ok(())
+}
+
+fn upgrade(dir: &(impl Directory + ?Sized), options: Options, format: u64) -> Result<(), Error> {
+    tracing::info!(from = format, to = table::FORMAT, "upgrading the format of the store");
+    let logs = logs(dir)?;
+    let is_complete = viewing(dir, options, Commit::Latest, |old| {
+        // These formats cannot tell which rows are damaged, and the copy would give them all valid checksums.
+        guarded(|| Ok(old.check_integrity()?))?;
+        build(dir, options, |new| upgrade::copy(old, &logs, new))
+    })?;
+    if !is_complete {
+        for (name, bytes) in LOG_FILES.iter().zip(&logs) {
+            keep_copy(dir, name, bytes)?;
+        }
+    }
+    install(dir, is_complete)
+}
+
+/// One of the two commits that a file of redb has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Commit {
+    Latest,
+    Previous,
+}
+
+/// Whether an error comes from the content of the database, and not from another program or from a file operation.
+fn is_damage(error: &Error) -> bool {
+    !matches!(error.downcast_ref(), Some(DatabaseError::DatabaseAlreadyOpen)) && !error.is::<io::Error>()
+}
+
+/// Runs `work` on a view of the database, which leaves the file as it is. Errors get advice for the operator.
+fn viewing<R>(
+    dir: &(impl Directory + ?Sized),
+    options: Options,
+    commit: Commit,
+    work: impl FnOnce(&mut Database) -> Result<R, Error>,
+) -> Result<R, Error> {
+    let view = Backend::view(dir.file(TABLES)?)?;
+    if commit == Commit::Previous {
+        let mut flags = [0];
+        view.read(CURRENT_SLOT, &mut flags)?;
+        view.write(CURRENT_SLOT, &flags.map(|flags| flags ^ 1))?;
+    }
+    let db = guarded(|| Ok(Database::builder().set_cache_size(options.pages).create_with_backend(view)?));
+    let result = db.and_then(|mut db| {
+        let result = guarded(|| work(&mut db));
+        abandon(db);
+        result
+    });
+    result.map_err(|error| {
+        if is_damage(&error) { format!("it is damaged ({error}); {ADVICE}").into() } else { error }
+    })
+}
+
+/// Creates a database under a temporary name, and has `fill` write its content. So a power cut leaves no half-made file that
+/// would be refused forever.
+fn build<R>(
+    dir: &(impl Directory + ?Sized),
+    options: Options,
+    fill: impl FnOnce(&Target<'_>) -> Result<R, Error>,
+) -> Result<R, Error> {
     if dir.has(IN_THE_MAKING) {
         dir.remove(IN_THE_MAKING)?;
     }
-    let file = dir.file(IN_THE_MAKING)?;
-    guarded(|| table::prepare(&database(file, 1 << 20, shared)?))?;
-    shared.works()?;
-    dir.rename(IN_THE_MAKING, TABLES)?;
-    Ok(dir.sync()?)
+    let (file, shared) = (dir.file(IN_THE_MAKING)?, Arc::<Shared>::default());
+    let filled = guarded(|| {
+        let db = database(file, options.pages, &shared)?;
+        table::prepare(&db)?;
+        fill(&Target { db: &db, shared: &shared })
+    });
+    let failed = |reason| Err(io::Error::other(format!("cannot write {IN_THE_MAKING}: {reason}")).into());
+    shared.failure().map_or(filled, failed).inspect_err(|_| drop(dir.remove(IN_THE_MAKING)))
+}
+
+/// Puts the database that was built in the place of the old one. The old one is kept unless the new one `is_complete`.
+fn install(dir: &(impl Directory + ?Sized), is_complete: bool) -> Result<(), Error> {
+    if is_complete {
+        return Ok(rename(dir, IN_THE_MAKING, TABLES)?);
+    }
+    rename(dir, IN_THE_MAKING, READY)?;
+    Ok(replace_damaged(dir)?)
+}
+
+fn replace_damaged(dir: &(impl Directory + ?Sized)) -> io::Result<()> {
+    if dir.has(TABLES) {
+        let kept = name_for_damaged(dir, TABLES);
+        rename(dir, TABLES, &kept)?;
+        tracing::warn!("the damaged database is kept as {kept}");
+    }
+    rename(dir, READY, TABLES)
+}
+
+/// Keeps the bytes of a log file that is about to be reused although not all of it could be read.
+pub(super) fn keep_copy(dir: &(impl Directory + ?Sized), name: &str, bytes: &[u8]) -> io::Result<()> {
+    if bytes.iter().skip(log::START).all(|byte| *byte == 0) {
+        return Ok(());
+    }
+    let kept = name_for_damaged(dir, name);
+    let file = dir.file(&kept)?;
+    file.set_len(bytes.len() as u64)?;
+    file.write(0, bytes)?;
+    file.sync_data()?;
+    tracing::warn!("a copy of {name} is kept as {kept}");
+    dir.sync()
+}
+
+fn name_for_damaged(dir: &(impl Directory + ?Sized), name: &str) -> String {
+    (1_u64..).map(|n| format!("{name}.damaged-{n}")).find(|name| !dir.has(name)).unwrap_or_default()
+}
+
+fn rename(dir: &(impl Directory + ?Sized), from: &str, to: &str) -> io::Result<()> {
+    dir.rename(from, to)?;
+    dir.sync()
+}
+
+/// The bytes of both halves of the log; none for a missing file.
+fn logs(dir: &(impl Directory + ?Sized)) -> io::Result<[Vec<u8>; 2]> {
+    let read = |name| if dir.has(name) { log::contents(&*dir.file(name)?) } else { Ok(Vec::new()) };
+    Ok([read(LOG_FILES[0])?, read(LOG_FILES[1])?])
 }
 
 /// Opens a database, or creates one in an empty file.
@@ -74,21 +292,42 @@ pub(super) fn database(
     Ok(Database::builder().set_cache_size(pages).create_with_backend(backend)?)
 }
 
-/// Opens or creates half of the log. A file that is too short was still being created.
-fn open_half(
-    dir: &(impl Directory + ?Sized),
-    name: &str,
-    is_expected: bool,
-) -> Result<Box<dyn StorageBackend>, Error> {
+/// Opens or creates half of the log. Whether it should have existed is decided when it is read.
+fn open_half(dir: &(impl Directory + ?Sized), name: &str) -> io::Result<Box<dyn StorageBackend>> {
     let is_new = !dir.has(name);
-    if is_new && is_expected {
-        tracing::warn!("{name} is missing: if it existed, the latest durable edits are lost");
-    }
     let file = dir.file(name)?;
     if is_new {
         dir.sync()?;
     }
     Ok(file)
+}
+
+/// Creates a data directory unless it exists. Before it gets a store, its name is synced in its parent, and so are the names of
+/// parents that were created: otherwise a power cut could take the directory with all its synced files.
+pub(super) fn create_directory(dir: &Path) -> io::Result<()> {
+    let dir = std::path::absolute(dir)?;
+    let missing = dir.ancestors().take_while(|path| !path.exists()).count();
+    dir.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+    let mut make = std::fs::DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut make, 0o700); // other users must not read it
+    make.recursive(true).create(&dir)?; // it may exist already, or be created concurrently
+    if dir.has(TABLES) {
+        return Ok(());
+    }
+    for parent in dir.ancestors().skip(1).take(missing.max(1)) {
+        use io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
+        match parent.sync() {
+            // The parent of a mount point may be unreadable, or on a file system that cannot be synced.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    PermissionDenied | InvalidInput | ReadOnlyFilesystem | Unsupported
+                ) => {}
+            synced => synced?,
+        }
+    }
+    Ok(())
 }
 
 impl Directory for Path {
@@ -102,21 +341,21 @@ impl Directory for Path {
         self.join(name).symlink_metadata().is_ok()
     }
 
-    fn file(&self, name: &str) -> std::io::Result<Box<dyn StorageBackend>> {
+    fn file(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
         let mut options = std::fs::File::options();
         let file = options.read(true).write(true).create(true).truncate(false).open(self.join(name))?;
-        Ok(Box::new(FileBackend::new(file).map_err(std::io::Error::other)?))
+        Ok(Box::new(FileBackend::new(file).map_err(io::Error::other)?))
     }
 
-    fn rename(&self, from: &str, to: &str) -> std::io::Result<()> {
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         std::fs::rename(self.join(from), self.join(to))
     }
 
-    fn remove(&self, name: &str) -> std::io::Result<()> {
+    fn remove(&self, name: &str) -> io::Result<()> {
         std::fs::remove_file(self.join(name))
     }
 
-    fn sync(&self) -> std::io::Result<()> {
+    fn sync(&self) -> io::Result<()> {
         std::fs::File::open(self)?.sync_all()
     }
 }

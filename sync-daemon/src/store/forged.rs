@@ -8,17 +8,21 @@ use crdt::{Replicated, VersionVector};
 use redb::StorageBackend;
 
 use super::disk::{Disk, Opened};
+use super::files::{self, Options};
+use super::log::{self, Header};
 use super::writer::Writer;
-use super::{Error, files, log, table};
+use super::{Error, table};
 
 /// The generations of the halves of the log.
 const OLDER: u64 = 0;
 const NEWER: u64 = 1;
+/// The id of the store.
+const ID: u64 = 7;
 
 type Docs = Vec<(DocId, AnyDoc)>;
 
 /// Cuts the bytes into parts, each prefixed with its length in two bytes. The first part is the version in the row of a document,
-/// the second one its delta. The others are log records, which get valid headers: the first is in the older half, the rest in the
+/// the second one its delta. The others are log records, with one byte for the length of the name, which get valid heads: the first is in the older half, the rest in the
 /// newer one. If such a store opens, it must have the same content when it is opened again.
 ///
 /// # Panics
@@ -27,10 +31,7 @@ pub(crate) fn opens_or_is_refused(bytes: &[u8]) {
     let mut parts = parts(bytes);
     let disk = Disk::default();
     let made = table_of(&disk, parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
-    let mut halves = [Vec::new(), Vec::new()];
-    let [older, newer] = &mut halves;
-    parts.next().into_iter().for_each(|content| log::seal(older, OLDER, |out| out.extend(content)));
-    parts.for_each(|content| log::seal(newer, NEWER, |out| out.extend(content)));
+    let halves = [sealed(OLDER, parts.next()), sealed(NEWER, parts)];
     if made.is_err() {
         return; // not a valid version for a row
     }
@@ -47,6 +48,16 @@ pub(crate) fn opens_or_is_refused(bytes: &[u8]) {
     assert_eq!(quarantined, and_those);
 }
 
+/// The bytes of half of a log with these records, none of which is known to be durable.
+fn sealed<'a>(generation: u64, records: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
+    let mut half = Header { store: ID, generation, turn: generation + 1, synced: 0 }.to_bytes();
+    for (name_len, rest) in records.into_iter().filter_map(<[u8]>::split_first) {
+        let offset = half.len() as u64;
+        log::seal(&mut half, generation, offset, &[&[*name_len, 0], rest].concat(), 0);
+    }
+    half
+}
+
 fn parts(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let (len, rest) = bytes.split_first_chunk::<2>()?;
@@ -60,13 +71,16 @@ fn parts(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
 fn table_of(disk: &Disk, version: &[u8], delta: &[u8]) -> Result<(), Error> {
     let db = files::database(Box::new(disk.open(files::TABLES)?), 1 << 20, &Arc::default())?;
     table::prepare(&db)?;
-    let tx = db.begin_write()?;
-    tx.open_table(table::META)?.insert(table::LOG, OLDER)?;
-    tx.open_table(table::META)?.insert(table::NEXT, NEWER)?;
-    tx.open_table(table::META)?.insert(table::NUMBER, 1)?;
+    let tx = table::begin(&db)?;
+    for (key, value) in
+        [(table::LOG, OLDER), (table::NEXT, NEWER), (table::TURN, 2), (table::NUMBER, 1), (table::ID, ID)]
+    {
+        table::META.write(&tx)?.insert(key, value)?;
+    }
     if !version.is_empty() {
-        tx.open_table(table::INDEX)?.insert("d", (0, 0, 1, 1, delta.len() as u64, 0, version))?;
-        tx.open_table(table::DELTAS)?.insert((0, 0), delta)?;
+        table::INDEX.write(&tx)?.insert("d", (0, 0, 1, 1, delta.len() as u64, 0, version))?;
+        table::PLACES.write(&tx)?.insert(table::place_of(&"d".parse()?), ())?;
+        table::DELTAS.write(&tx)?.insert((0, 0), delta)?;
     }
     Ok(tx.commit()?)
 }
@@ -79,7 +93,7 @@ fn fill_log(disk: &Disk, half: &str, records: &[u8]) {
 
 fn open(disk: &Disk) -> Result<(Docs, Vec<(String, String)>), Error> {
     let shared = Arc::default();
-    let (db, halves) = files::open(disk, 1 << 20, &shared)?;
+    let (db, halves) = files::open(disk, Options::default(), &shared)?;
     let (_, mover) = Writer::open(db, halves, 0, shared)?;
     table::read_all(&mover.db)
 }
@@ -110,9 +124,8 @@ mod tests {
         let all: Vec<&[u8]> = parts(&bytes).collect();
         let disk = Disk::default();
         table_of(&disk, all[0], all[1]).unwrap();
-        let mut records = Vec::new();
-        all[2..].iter().for_each(|content| log::seal(&mut records, OLDER, |out| out.extend(*content)));
-        fill_log(&disk, files::LOG_FILES[0], &records);
+        fill_log(&disk, files::LOG_FILES[0], &sealed(OLDER, all[2..].iter().copied()));
+        fill_log(&disk, files::LOG_FILES[1], &sealed(NEWER, None));
         let (docs, quarantined) = open(&disk).unwrap();
         let names: Vec<_> = docs.iter().map(|(id, _)| id.as_str()).collect();
         assert_eq!((names, quarantined), (vec!["d", "e"], vec![]));
@@ -145,15 +158,13 @@ mod tests {
         let (disk, [first, second]) = (Disk::default(), [1, 2].map(&mut record));
         table_of(&disk, &[], &[]).unwrap();
         let content = |record: &Record| [&[1, b'd', record.kind.0], &record.delta.to_bytes()[..]].concat();
-        let mut log = Vec::new();
-        log::seal(&mut log, OLDER, |out| out.extend(content(&first)));
-        let torn = log.len();
-        log::seal(&mut log, OLDER, |out| out.extend(content(&second)));
-        log[..torn].fill(0);
+        let mut log = sealed(OLDER, [&content(&first)[..], &content(&second)]);
+        log[log::START..sealed(OLDER, [&content(&first)[..]]).len()].fill(0);
         fill_log(&disk, files::LOG_FILES[0], &log);
+        fill_log(&disk, files::LOG_FILES[1], &sealed(NEWER, None));
 
         let shared = Arc::default();
-        let (db, halves) = files::open(&disk, 1 << 20, &shared).unwrap();
+        let (db, halves) = files::open(&disk, Options::default(), &shared).unwrap();
         let (mut writer, mover) = Writer::open(db, halves, 1_000, shared).unwrap();
         // By another author, and as long as the torn record.
         let mut elsewhere = Doc::new(ReplicaId::from_u128(8));

@@ -5,13 +5,13 @@ use std::io;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use crdt::VersionVector;
 use crdt::sync::reconcile::{Item, Total, VersionHash};
-use crdt::sync::{Catalogue, Config, DocId, Entry, Kind, Page};
+use crdt::sync::{Catalogue, Config, DocId, Entry, Page};
 use redb::{Database, ReadableDatabase};
 
+use super::shared::Logged;
 use super::table::{self, Found, INDEX};
-use super::{Error, Shared, reading, sums};
+use super::{Error, RESET, Shared, reading, sums};
 use crate::lanes::lane;
 
 /// The documents in the store that a lane serves.
@@ -25,38 +25,37 @@ pub(super) struct Lookup {
 
 impl Lookup {
     fn serves(&self, doc: &DocId) -> bool {
-        lane(doc) == self.lane && self.config.carries(doc) && !self.shared.refuses(doc)
+        lane(doc) == self.lane && self.config.carries(doc)
     }
 
     /// Combines the log's documents with those of the tables. The log must be read first: what is moved into the tables meanwhile
-    /// is then seen twice, rather than missed. Unreadable documents do not count.
+    /// is then seen twice, rather than missed. Unreadable documents count as absent.
     fn join(
         &self,
-        mut logged: BTreeMap<DocId, (Kind, VersionVector)>,
+        mut logged: BTreeMap<DocId, Logged>,
         rows: impl FnOnce() -> Result<Vec<Found>, Error>,
     ) -> Result<Vec<Entry>, Error> {
-        let but = self.shared.quarantined_names();
         let rows = rows()?;
         let mut entries = Vec::with_capacity(rows.len() + logged.len());
-        for (doc, row) in rows.into_iter().filter_map(|row| self.shared.readable(row)) {
-            if but.iter().any(|name| name == doc.as_str()) {
-                continue;
-            }
+        for (doc, row) in rows {
             let (kind, version) = match logged.remove(&doc) {
-                Some((kind, logged)) if row.kind == kind => (kind, row.version.merged(&logged)),
-                logged => logged.unwrap_or((row.kind, row.version)),
+                Some(logged) if logged.continues(row.kind) => {
+                    (row.kind, row.version.merged(&logged.version()))
+                }
+                Some(logged) => (logged.kind, logged.version()),
+                None => (row.kind, row.version),
             };
             entries.push((doc, kind, version));
         }
-        entries.extend(logged.into_iter().map(|(doc, (kind, version))| (doc, kind, version)));
-        entries.retain(|(doc, _, _)| self.serves(doc));
+        entries.extend(logged.into_iter().map(|(doc, logged)| (doc, logged.kind, logged.version())));
+        entries.retain(|(doc, kind, _)| *kind != RESET && self.serves(doc));
         Ok(entries)
     }
 
     /// Reads something. The first disk error is final.
     fn read<R>(&self, work: impl FnOnce() -> Result<R, Error>) -> io::Result<R> {
         reading(work).map_err(|error| {
-            self.shared.fail(error.to_string());
+            self.shared.fail_in_tables(&error);
             io::Error::other(error)
         })
     }
@@ -64,24 +63,23 @@ impl Lookup {
 
 impl Catalogue for Lookup {
     fn find(&self, doc: &DocId) -> io::Result<Option<Entry>> {
-        // An unreadable document is reported as missing, whatever else is unreadable.
         if !self.serves(doc) {
             return Ok(None);
         }
-        let logged = self.shared.logged_version(doc).map(|logged| (doc.clone(), logged));
-        let row = || Ok(Vec::from_iter(table::find(&self.db, doc.as_str())?));
+        let logged = self.shared.logged(doc).map(|logged| (doc.clone(), logged));
+        let row = || Ok(Vec::from_iter(table::find(&self.db, doc)?));
         self.read(|| Ok(self.join(logged.into_iter().collect(), row)?.pop()))
     }
 
     fn between(&self, prefix: &str, places: RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
         let there = |doc: &DocId| places.contains(&doc.place()) && doc.as_str().starts_with(prefix);
-        let logged = self.shared.logged_versions(self.lane, there);
+        let logged = self.shared.all_logged(self.lane, there);
         self.read(|| self.join(logged, || table::between(&self.db, self.lane, prefix, places)))
     }
 
     fn beginning(&self, prefix: &str, after: &str) -> io::Result<Page> {
         let from_there = |doc: &DocId| doc.as_str().starts_with(prefix) && doc.as_str() > after;
-        let mut logged = self.shared.logged_versions(self.lane, from_there);
+        let mut logged = self.shared.all_logged(self.lane, from_there);
         self.read(|| {
             let (rows, next) = table::beginning(&self.db, self.lane, prefix, after)?;
             if let Some(last) = &next {
@@ -94,20 +92,18 @@ impl Catalogue for Lookup {
     fn totals(&self, prefix: &str, but: &[&DocId]) -> io::Result<Option<Vec<(u64, Total)>>> {
         let inside = |doc: &DocId| lane(doc) == self.lane && doc.as_str().starts_with(prefix);
         let (logged, but) =
-            (self.shared.logged_versions(self.lane, inside), BTreeSet::from_iter(but.iter().copied()));
+            (self.shared.all_logged(self.lane, inside), BTreeSet::from_iter(but.iter().copied()));
         // These do not count as they are in the tables.
-        let ill = self.shared.quarantined_names().into_iter().filter_map(|name| name.parse().ok());
-        let changed: BTreeSet<DocId> =
-            logged.keys().chain(but.iter().copied()).cloned().chain(ill.filter(inside)).collect();
+        let changed: BTreeSet<DocId> = logged.keys().chain(but.iter().copied()).cloned().collect();
         let mut totals = None;
         let take_out = || {
             let (tx, mut rows) = (self.db.begin_read()?, Vec::new());
             totals = sums::totals(&tx, prefix, self.lane)?;
-            let (Some(totals), index) = (&mut totals, tx.open_table(INDEX)?) else { return Ok(rows) };
+            let (Some(totals), index) = (&mut totals, INDEX.read(&tx)?) else { return Ok(rows) };
             for doc in &changed {
                 rows.extend(table::find_in(&index, doc.as_str())?);
             }
-            for (doc, row) in rows.iter().flatten() {
+            for (doc, row) in &rows {
                 row.item(doc).iter().for_each(|item| totals.entry(doc.part()).or_default().take(item));
             }
             Ok(rows)
@@ -125,10 +121,11 @@ impl Catalogue for Lookup {
 mod tests {
     use std::time::Duration;
 
-    use crdt::Replicated;
     use crdt::sync::sketch::Sketch;
-    use crdt::sync::{Fleet, Interest, Role};
+    use crdt::sync::{Fleet, Interest, Kind, Role};
+    use crdt::{Replicated, VersionVector};
 
+    use super::super::quarantine::Report;
     use super::super::tests::{committed, id, read, record};
     use super::super::{Listed, Record, Store};
     use super::*;
@@ -237,8 +234,14 @@ mod tests {
         assert!(read(&opened.store, "d").await.is_some() && has_totals(&opened.store, &config, ""));
         let notes = Interest { prefixes: vec!["notes/".into()], names: vec![] };
         assert_eq!(all(&opened.store, &Config { interest: notes, ..config.clone() }), []);
-        opened.store.shared.quarantine("d".into(), "as a test".into(), false);
-        assert_eq!(all(&opened.store, &config), []);
+        let deleted = all(&opened.store, &config);
+        let other = Record { doc: "other".parse().unwrap(), ..record(&mut crdt::Doc::new(id(1)), 1) };
+        opened.store.keep(other.clone()).await;
+        while all(&opened.store, &config) == deleted {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        opened.store.shared.quarantine(other.doc.clone(), Report::new("as a test", other.version()));
+        assert_eq!(all(&opened.store, &config), deleted);
         assert!(has_totals(&opened.store, &config, ""));
     }
 

@@ -1,4 +1,4 @@
-//! The thread that writes the tables: it moves full halves of the log, stores joined deltas, and notes unreadable documents.
+//! The thread that writes the tables: it moves full halves of the log, and stores joined deltas.
 //!
 //! Moving the log comes first. Everything else is done in short transactions in between, so that commits do not wait long.
 //! Meanwhile, they continue in the other half. A half belongs to the writing thread, or to this one while it is being moved; it
@@ -10,10 +10,11 @@ use std::sync::{Arc, mpsc as threads};
 use crdt::sync::DocId;
 use redb::Database;
 
-use super::log::{Halves, Log};
+use super::guard::abandon;
+use super::log::{Generations, Halves, Log};
 use super::replace::{Replacement, STEP_BYTES};
-use super::table::{self, Generations, Moved};
-use super::{Error, Record, Shared, compact, guarded};
+use super::table::{self, Moved};
+use super::{Error, Record, Shared, compact, guarded, quarantine, replay};
 
 /// A task.
 #[derive(Debug)]
@@ -22,22 +23,22 @@ pub(super) enum Job {
     Move(Log, Vec<Record>),
     /// Replace many deltas with one; `None` if they could not be joined.
     Replace(Option<compact::Joined>),
-    /// Note that a document is unreadable, and why.
-    Quarantine(DocId, String),
+    /// Remove the report about a loss in unknown documents.
+    CaughtUp,
 }
 
 /// The thread that writes the tables.
 #[derive(Debug)]
 pub(super) struct Mover {
     pub(super) db: Arc<Database>,
-    shared: Arc<Shared>,
+    /// The permanent number of the store.
+    pub(super) id: u64,
+    pub(super) shared: Arc<Shared>,
     pub(super) jobs: threads::Receiver<Job>,
     /// Takes back halves of the log that have been moved.
     emptied: threads::Sender<Log>,
     /// The generations of the halves of the log as stored in the tables, the older first.
     generations: Generations,
-    /// The number for the next new document.
-    next_number: u64,
     to_compact: threads::Sender<DocId>,
     /// Taken by the compactor.
     pub(super) compacts: Option<threads::Receiver<DocId>>,
@@ -58,73 +59,42 @@ pub(super) struct Begun {
     pub(super) emptied: threads::Receiver<Log>,
 }
 
-/// Moves records into the tables. If that fails, they are only in the log.
-fn put(
-    db: &Database,
-    shared: &Shared,
-    records: &[Record],
-    generations: Generations,
-    next_number: &mut u64,
-) -> Result<Moved, Error> {
-    let mut anew = Vec::new();
-    let begins_anew = |record: &Record| {
-        let begins =
-            shared.may_begin_anew(&record.doc) && record.delta.spans.iter().all(|span| span.after == 0);
-        anew.extend(begins.then(|| record.doc.clone()));
-        begins
-    };
-    let mut moved = table::put(db, records.iter(), generations, next_number, begins_anew)?;
-    shared.works()?;
-    shared.began_anew(&anew);
-    let unreadable = std::mem::take(&mut moved.unreadable);
-    unreadable.into_iter().for_each(|(doc, why)| shared.quarantine(doc.to_string(), why, false));
-    Ok(moved)
-}
-
 impl Mover {
-    /// Opens a store of any supported format.
+    /// Moves the log into the tables, and gets ready to write.
     pub(super) fn open(
         db: Database,
         halves: Halves,
         log_bytes: u64,
         shared: Arc<Shared>,
     ) -> Result<Begun, Error> {
-        table::prepare(&db)?;
-        let [first, second] = halves;
-        let [mut first, mut second] = [Log::open(first, log_bytes)?, Log::open(second, log_bytes)?];
-        let mut logged = Vec::new();
-        for generation in table::generations(&db)? {
-            for half in [&first, &second] {
-                logged.append(&mut half.records(generation)?);
+        let start = || {
+            Ok((table::id(&db)?, replay::start(&db, halves, log_bytes, &shared)?, table::interrupted(&db)?))
+        };
+        let (id, (halves, generations), interrupted) = match guarded(start) {
+            Ok(started) => started,
+            Err(error) => {
+                abandon(db);
+                return Err(error);
             }
-        }
-        // Choose new generations even for an empty log: complete records may follow one that was torn by a power cut, and would
-        // count again after new ones.
-        let generations = [fastrand::u64(..), fastrand::u64(..)];
-        let mut next_number = table::next_number(&db)?;
-        table::quarantined(&db)?.into_iter().for_each(|(name, why)| shared.quarantine(name, why, true));
-        put(&db, &shared, &logged, generations, &mut next_number)?;
-        table::conclude(&db)?;
-        first.restart(generations[0])?;
-        second.restart(generations[1])?;
-        let replacing = table::interrupted(&db)?.into_iter().map(Replacement::interrupted).collect();
+        };
+        let replacing = interrupted.into_iter().map(Replacement::interrupted).collect();
         let (to_compact, compacts) = threads::channel();
         let (jobs, to_do) = threads::channel();
         let (empty, emptied) = threads::channel();
         let mover = Mover {
             db: Arc::new(db),
+            id,
             shared,
             jobs: to_do,
             emptied: empty,
             generations,
-            next_number,
             to_compact,
             compacts: Some(compacts),
             compacting: BTreeSet::new(),
             replacing,
             step_bytes: STEP_BYTES,
         };
-        Ok(Begun { mover, halves: [first, second], jobs, emptied })
+        Ok(Begun { mover, halves, jobs, emptied })
     }
 
     /// Runs until the writing thread has ended or the disk fails. In that case the writing thread gets no half back, and fails
@@ -167,8 +137,7 @@ impl Mover {
         if self.shared.failure().is_none()
             && let Err(error) = guarded(|| self.work(job))
         {
-            tracing::error!(%error, "the store has failed; nothing more becomes durable");
-            self.shared.fail(error.to_string());
+            self.shared.fail_in_tables(&error);
         }
         self.shared.failure().is_none()
     }
@@ -191,25 +160,24 @@ impl Mover {
                 self.shared.compaction_mut().waiting -= 1;
                 Ok(())
             }
-            Job::Quarantine(doc, why) => table::quarantine(&self.db, doc.as_str(), &why),
+            Job::CaughtUp => quarantine::change(&self.db, |tables| tables.remove(quarantine::UNKNOWN)),
         }
     }
 
     /// Moves half of the log into the tables, and hands it back.
     fn put(&mut self, mut half: Log, records: &[Record]) -> Result<(), Error> {
-        let [_, next] = self.generations;
-        let generations = [next, fastrand::u64(..)];
-        let Moved { rows, mut deleted, .. } =
-            put(&self.db, &self.shared, records, generations, &mut self.next_number)?;
+        let generations = self.generations.advanced();
+        let Moved { long, mut deleted } = table::put(&self.db, records.iter(), generations)?;
+        self.shared.works()?; // otherwise the records are only in the log
         // If its deltas are being replaced, that also removes them.
         deleted.retain(|number| self.replacing.iter().all(|replacement| replacement.number() != *number));
         self.replacing.extend(deleted.into_iter().map(Replacement::interrupted));
         self.generations = generations;
         self.shared.end_moving();
-        half.restart(generations[1])?;
+        half.restart(generations.next, generations.turn)?;
         // The writing thread has ended if this was the last half.
         let _ = self.emptied.send(half);
-        rows.into_iter().filter(|(_, row)| row.is_long()).for_each(|(doc, _)| self.compact(doc));
+        long.into_iter().for_each(|doc| self.compact(doc));
         Ok(())
     }
 

@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crdt::codec::{DecodeError, Reader, Writer};
 use crdt::{Delta, Dot, ReplicaId, Span, VersionVector};
-use redb::{ReadTransaction, ReadableTable, Table, TableDefinition, WriteTransaction};
+use redb::{ReadTransaction, WriteTransaction};
 
 use super::Error;
+use super::checked::{Definition, Writable};
 use super::table::{version_of, without_content};
 
 /// By name: what others have of a document.
-pub(super) const ELSEWHERE: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("elsewhere");
+pub(super) const ELSEWHERE: Definition<&str, &[u8]> = Definition::new("elsewhere.checked");
 /// By name, author and the last of them: the last events of edits that others do not have.
-pub(super) const EDITS: TableDefinition<'_, Key<'_>, &[u8]> = TableDefinition::new("edits");
+pub(super) const EDITS: Definition<Key<'static>, &[u8]> = Definition::new("edits.checked");
 
 type Key<'a> = (&'a str, [u8; 16], u64);
 
@@ -96,20 +97,20 @@ fn write_ends(w: &mut Writer, ends: &VecDeque<u64>) {
 
 /// The tables of notes in a write transaction.
 pub(super) struct Tables<'tx> {
-    elsewhere: Table<'tx, &'static str, &'static [u8]>,
-    edits: Table<'tx, Key<'static>, &'static [u8]>,
+    elsewhere: Writable<'tx, &'static str, &'static [u8]>,
+    edits: Writable<'tx, Key<'static>, &'static [u8]>,
 }
 
 impl<'tx> Tables<'tx> {
     pub(super) fn open(tx: &'tx WriteTransaction) -> Result<Self, Error> {
-        Ok(Tables { elsewhere: tx.open_table(ELSEWHERE)?, edits: tx.open_table(EDITS)? })
+        Ok(Tables { elsewhere: ELSEWHERE.write(tx)?, edits: EDITS.write(tx)? })
     }
 
     /// Adds to the notes of a document, and removes the rows of edits that others have.
     pub(super) fn add(&mut self, name: &str, mut notes: Notes) -> Result<(), Error> {
         for (author, seq) in notes.elsewhere.iter() {
             let author = *author.as_bytes();
-            self.edits.retain_in((name, author, 0)..=(name, author, seq), |_, _| false)?;
+            self.edits.remove_range((name, author, 0)..=(name, author, seq))?;
         }
         if let Some(before) = self.elsewhere.get(name)? {
             notes.is_elsewhere(&version_of(before.value()).unwrap_or_default());
@@ -128,12 +129,12 @@ impl<'tx> Tables<'tx> {
 /// The notes of all documents, by name.
 pub(super) fn all(tx: &ReadTransaction) -> Result<BTreeMap<String, Notes>, Error> {
     let mut all: BTreeMap<String, Notes> = BTreeMap::new();
-    for entry in tx.open_table(ELSEWHERE)?.iter()? {
+    for entry in ELSEWHERE.read(tx)?.iter()? {
         let (name, version) = entry?;
         all.entry(name.value().to_owned()).or_default().elsewhere =
             version_of(version.value()).unwrap_or_default();
     }
-    for entry in tx.open_table(EDITS)?.iter()? {
+    for entry in EDITS.read(tx)?.iter()? {
         let (key, ends) = entry?;
         let (name, author, _) = key.value();
         // What cannot be read counts as one edit.
@@ -146,7 +147,7 @@ pub(super) fn all(tx: &ReadTransaction) -> Result<BTreeMap<String, Notes>, Error
 #[cfg(test)]
 mod tests {
     use redb::backends::InMemoryBackend;
-    use redb::{Database, ReadableDatabase, ReadableTableMetadata};
+    use redb::{Database, ReadableDatabase};
 
     use super::*;
 
@@ -175,7 +176,7 @@ mod tests {
             Tables::open(&tx).unwrap().add("d", read).unwrap();
             tx.commit().unwrap();
             let tx = db.begin_read().unwrap();
-            (all(&tx).unwrap().remove("d").unwrap(), tx.open_table(EDITS).unwrap().len().unwrap())
+            (all(&tx).unwrap().remove("d").unwrap(), EDITS.read(&tx).unwrap().len().unwrap())
         };
         assert_eq!(add(notes(0, &[3, 4, 300])), (notes(0, &[3, 4, 300]), 1));
         assert_eq!(add(notes(3, &[301])), (notes(3, &[4, 300, 301]), 2));

@@ -1,196 +1,176 @@
 //! Tests that stores of older versions can be opened and are upgraded.
 
 use automerge::transaction::Transactable;
+use crdt::Replicated;
 use crdt::sync::Document;
-use redb::ReadableDatabase;
+use redb::{ReadableDatabase, TableDefinition};
 
-use super::tests::{committed, id, read, record};
+use super::disk::Disk;
+use super::table::{DELTAS, INDEX, META, PIECES, Row, WHOLE};
+use super::tests::{id, read, record};
 use super::*;
 
-/// Creates a store in format 1: names and numbers, without an index.
-fn in_format_1(dir: &Path, docs: &[(&str, Vec<Arc<Delta>>)]) {
-    let db = Database::create(dir.join("store.redb")).unwrap();
+/// The generations of the halves of the log.
+const GENERATIONS: [u64; 2] = [0x1111_2222_3333_4444, 0x5555_6666_7777_8888];
+
+/// A record of the log as formats 3 to 8 wrote it.
+fn log_record(generation: u64, record: &Record) -> Vec<u8> {
+    let name = record.doc.as_str().as_bytes();
+    let content = [&[name.len() as u8], name, &[record.kind.0], &record.delta.to_bytes()].concat();
+    let head = [&generation.to_le_bytes()[..], &(content.len() as u32).to_le_bytes()].concat();
+    let sum = crc32fast::hash(&[&head[..], &content].concat());
+    [&head[..], &sum.to_le_bytes(), &content].concat()
+}
+
+/// Writes a store as a program of this format left it when it was killed. It has the document `in/d`, with a joined delta, two
+/// more in the tables, and one in each half of the log that the format had. Returns that document.
+fn write_store(dir: &(impl Directory + ?Sized), format: u64) -> crdt::Doc {
+    let mut doc = crdt::Doc::new(id(1));
+    let edit = |doc: &mut crdt::Doc, n| Record { doc: "in/d".parse().unwrap(), ..record(doc, n) };
+    (0..3).for_each(|n| drop(edit(&mut doc, n)));
+    let joined = doc.delta_since(&VersionVector::new());
+    let db = files::database(dir.file(files::TABLES).unwrap(), 1 << 20, &Arc::default()).unwrap();
     let tx = db.begin_write().unwrap();
-    tx.open_table(table::META).unwrap().insert("format", 1).unwrap();
-    for (number, (name, deltas)) in (0..).zip(docs) {
-        tx.open_table(table::DOCS_1).unwrap().insert(name, (number, 0)).unwrap();
-        for (n, delta) in (3..).zip(deltas) {
-            tx.open_table(table::DELTAS).unwrap().insert((number, n), &delta.to_bytes()[..]).unwrap();
+    {
+        let (mut meta, mut deltas) =
+            (tx.open_table(META.unchecked()).unwrap(), tx.open_table(DELTAS.unchecked()).unwrap());
+        let (mut row, bytes) = (Row::new(5, Kind::DOC), joined.to_bytes());
+        if format < 5 {
+            deltas.insert((5, 2), &bytes[..]).unwrap();
+        } else {
+            tx.open_table(WHOLE.unchecked()).unwrap().insert(5, (1, 1, 2)).unwrap();
+            tx.open_table(PIECES.unchecked()).unwrap().insert((5, 1, 0), &bytes[..]).unwrap();
+        }
+        row.next = 2;
+        row.add(bytes.len(), &joined.spans);
+        for n in 3..5 {
+            let delta = edit(&mut doc, n).delta;
+            deltas.insert((5, row.next), &delta.to_bytes()[..]).unwrap();
+            row.add(delta.to_bytes().len(), &delta.spans);
+        }
+        if format == 1 {
+            tx.open_table(upgrade::DOCS_1).unwrap().insert("in/d", (5, 0)).unwrap();
+        } else {
+            tx.open_table(INDEX.unchecked())
+                .unwrap()
+                .insert("in/d", row.value(&row.version_bytes()))
+                .unwrap();
+        }
+        if format >= 5 {
+            let elsewhere = table::without_content(&row.version).to_bytes();
+            tx.open_table(notes::ELSEWHERE.unchecked()).unwrap().insert("in/d", &elsewhere[..]).unwrap();
+        }
+        if format == 7 {
+            let totals: TableDefinition<'_, (u8, u64), (u64, u128)> = TableDefinition::new("totals");
+            tx.open_table(totals).unwrap().insert((0, 0), (1, 1)).unwrap();
+        }
+        let rows = [
+            (1, "format", format),
+            (3, "log", GENERATIONS[0]),
+            (4, "next", GENERATIONS[1]),
+            (7, "number", 6),
+            (8, "id", 77),
+        ];
+        for (_, key, value) in rows.into_iter().filter(|(since, ..)| format >= *since) {
+            meta.insert(key, value).unwrap();
         }
     }
     tx.commit().unwrap();
+    for half in 0..format.saturating_sub(2).min(2) as usize {
+        let file = dir.file(files::LOG_FILES[half]).unwrap();
+        file.set_len(if format == 8 { LOG_BYTES } else { 4096 }).unwrap();
+        file.write(0, &log_record(GENERATIONS[half], &edit(&mut doc, 9))).unwrap();
+        file.sync_data().unwrap();
+    }
+    dir.sync().unwrap();
+    doc
 }
 
 #[tokio::test]
-async fn a_store_of_the_first_format_opens() {
+async fn stores_of_all_earlier_formats_are_upgraded() {
+    for format in 1..table::FORMAT {
+        let dir = tempfile::tempdir().unwrap();
+        let mut doc = write_store(dir.path(), format);
+        for round in 0..2 {
+            let opened = Store::open(dir.path()).unwrap();
+            assert_eq!(opened.store.shared.quarantined(), Vec::<String>::new(), "format {format}");
+            assert_eq!(opened.id == 77, format == 8);
+            let listed = opened.docs().remove(0);
+            assert_eq!(listed.version, *doc.version(), "format {format}");
+            assert_eq!(listed.notes.elsewhere().total(), if format >= 5 { 5 } else { 0 });
+            let (stored, _) = read(&opened.store, "in/d").await.unwrap();
+            assert_eq!(stored.as_doc().unwrap().value(), doc.value());
+            opened.store.keep(Record { doc: listed.doc, ..record(&mut doc, round) }).await;
+            let new = format!("in/new{round}").parse().unwrap();
+            opened.store.keep(Record { doc: new, ..record(&mut crdt::Doc::new(id(2)), 0) }).await;
+            opened.close().await;
+        }
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 3, "no other file stays");
+        let db = Database::open(dir.path().join(files::TABLES)).unwrap();
+        assert_eq!((table::format(&db).unwrap(), table::strays(&db).unwrap()), (table::FORMAT, 0));
+        let totals = |lane| sums::totals(&db.begin_read().unwrap(), "in/", lane).unwrap().unwrap();
+        assert_eq!((0..LANES as u8).flat_map(totals).map(|(_, total)| total.count).sum::<usize>(), 3);
+    }
+}
+
+#[test]
+fn an_upgrade_survives_a_power_cut_at_any_operation() {
+    let (old, mut rng) = (Disk::default(), fastrand::Rng::with_seed(1));
+    let doc = write_store(&old, 7); // its small log is quick to read
+    // Most operations write one page of the new file, and are alike.
+    for operations in (0..).filter(|n| n % 5 == 0 || *n > 100) {
+        let disk = old.copy().fuse(Some(operations));
+        let finished = crash::read_again(&disk, "").is_ok();
+        let (docs, quarantined) = crash::read_again(&disk.cut_power(&mut rng), "").unwrap();
+        assert_eq!(
+            (docs[0].1.version(), quarantined),
+            (doc.version(), vec![]),
+            "after {operations} operations"
+        );
+        if finished {
+            assert!(operations > 20);
+            return;
+        }
+    }
+}
+
+/// The upgrade would give a damaged value a valid checksum.
+#[test]
+fn a_damaged_store_of_an_earlier_format_is_refused_unchanged() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut a, mut b) = (crdt::Doc::new(id(1)), crdt::Doc::new(id(1)));
-    let deltas = |doc: &mut crdt::Doc| (0..5).map(|n| record(doc, n).delta).collect::<Vec<_>>();
-    let many: Vec<String> = (0..5_000).map(|n| format!("n{n}")).collect();
-    let mut docs = vec![("a", deltas(&mut a)), ("b", deltas(&mut b))];
-    docs.extend(many.iter().map(|name| (name.as_str(), vec![])));
-    in_format_1(dir.path(), &docs);
-    for _ in 0..2 {
-        let opened = Store::open(dir.path()).unwrap();
-        let docs = opened.docs();
-        assert_eq!(docs.len(), 5_002);
-        let found = docs.iter().find(|listed| listed.doc.as_str() == "b").unwrap();
-        assert_eq!((found.kind, &found.version), (Kind::DOC, b.version()));
-        let (doc, _) = read(&opened.store, "b").await.unwrap();
-        assert_eq!(doc.as_doc().unwrap().value(), b.value());
-        opened.store.keep(Record { doc: "b".parse().unwrap(), ..record(&mut b, 7) }).await;
-        opened.close().await;
-    }
-    let db = Database::open(dir.path().join("store.redb")).unwrap();
-    assert!(!table::names(&db).contains(&"docs".to_owned()));
-    assert_eq!(table::row(&db, "b").unwrap().unwrap().deltas, 7);
+    write_store(dir.path(), 8);
+    damage::replace_in(dir.path(), files::TABLES, b"in/d", b"in/e");
+    let before = std::fs::read(dir.path().join(files::TABLES)).unwrap();
+    let error = Store::open(dir.path()).unwrap_err().to_string();
+    assert!(error.contains("it is damaged") && error.contains("backup"), "{error}");
+    assert!(std::fs::read(dir.path().join(files::TABLES)).unwrap() == before);
 }
 
-/// Converts a store to an older format, in which `meta` had fewer rows and the log fewer halves.
-fn in_format(dir: &Path, format: u64, rows: &[&str], halves: &[&str]) {
-    halves.iter().for_each(|half| std::fs::remove_file(dir.join(half)).unwrap());
-    let db = Database::open(dir.join("store.redb")).unwrap();
-    let tx = db.begin_write().unwrap();
-    if format < 5 {
-        tx.delete_table(table::PIECES).unwrap();
-        tx.delete_table(table::WHOLE).unwrap();
-        tx.delete_table(notes::ELSEWHERE).unwrap();
-    }
-    if format < 6 {
-        tx.delete_table(table::PLACES).unwrap();
-    }
-    if format == 7 {
-        tx.open_table(table::TOTALS_7).unwrap().insert((0, 0), (1, 1)).unwrap();
-    } else {
-        tx.open_table(table::META).unwrap().remove(table::NUMBER).unwrap();
-    }
-    tx.delete_table(notes::EDITS).unwrap();
-    tx.delete_table(sums::FOLDERS).unwrap();
-    tx.delete_table(sums::SUMS).unwrap();
-    tx.delete_table(sums::SKETCHES).unwrap();
-    tx.open_table(table::META).unwrap().insert("format", format).unwrap();
-    for row in rows {
-        tx.open_table(table::META).unwrap().remove(row).unwrap();
-    }
-    tx.commit().unwrap();
-}
-
-fn format(db: &Database) -> u64 {
-    let meta = db.begin_read().unwrap().open_table(table::META).unwrap();
-    meta.get("format").unwrap().unwrap().value()
-}
-
-/// Format 2 only lacked the log.
 #[tokio::test]
-async fn a_store_of_the_second_format_opens() {
+async fn damage_in_a_log_of_an_earlier_format_is_reported_and_later_records_are_kept() {
     let dir = tempfile::tempdir().unwrap();
-    let mut doc = crdt::Doc::new(id(1));
+    write_store(dir.path(), 8);
+    let new = |name: &str| Record { doc: name.parse().unwrap(), ..record(&mut crdt::Doc::new(id(2)), 0) };
+    let records = ["first", "second", "third"].map(|name| log_record(GENERATIONS[1], &new(name)));
+    dir.path().file(files::LOG_FILES[1]).unwrap().write(0, &records.concat()).unwrap();
+    damage::replace_in(dir.path(), files::LOG_FILES[1], b"second", b"secoNd");
     let opened = Store::open(dir.path()).unwrap();
-    opened.store.keep(record(&mut doc, 1)).await;
+    let names: Vec<String> = opened.docs().iter().map(|listed| listed.doc.to_string()).collect();
+    assert_eq!(names, ["first", "in/d", "third"]);
+    assert!(opened.store.shared.quarantined()[0].contains("store.log2 is damaged"));
     opened.close().await;
-    in_format(dir.path(), 2, &["log", "next"], &files::LOG_FILES);
-    for n in 2..4 {
-        let opened = Store::open(dir.path()).unwrap();
-        opened.store.keep(record(&mut doc, n)).await;
-        opened.close().await;
-    }
-    let db = Database::open(dir.path().join("store.redb")).unwrap();
-    assert_eq!(format(&db), table::FORMAT);
-    assert_eq!(table::row(&db, "d").unwrap().unwrap().deltas, 3);
 }
 
-/// The log had one half; its content must survive a crash.
-#[tokio::test]
-async fn a_store_of_the_third_format_opens() {
+#[test]
+fn a_store_of_a_newer_format_is_refused() {
     let dir = tempfile::tempdir().unwrap();
-    let mut doc = crdt::Doc::new(id(1));
-    let opened = Store::open(dir.path()).unwrap();
-    opened.store.keep(record(&mut doc, 1)).await;
-    let name: DocId = "d".parse().unwrap();
-    while opened.store.shared.logged(&name).is_none() {
-        committed(&opened.store).await;
-    }
-    // As if the program had been killed.
-    let copy = tempfile::tempdir().unwrap();
-    for file in ["store.redb", "store.log", "store.log2"] {
-        std::fs::copy(dir.path().join(file), copy.path().join(file)).unwrap();
-    }
-    opened.close().await;
-    in_format(copy.path(), 3, &["next"], &["store.log2"]);
-    for n in 2..4 {
-        let opened = Store::open(copy.path()).unwrap();
-        assert_eq!(opened.docs().first().unwrap().version, *doc.version());
-        opened.store.keep(record(&mut doc, n)).await;
-        opened.close().await;
-    }
-    let db = Database::open(copy.path().join("store.redb")).unwrap();
-    assert_eq!((format(&db), table::row(&db, "d").unwrap().unwrap().deltas), (table::FORMAT, 3));
-}
-
-/// Earlier versions stored joined deltas among the others, and did not record what others have.
-#[tokio::test]
-async fn a_store_of_the_fourth_format_opens() {
-    let dir = tempfile::tempdir().unwrap();
-    let mut doc = crdt::Doc::new(id(1));
-    (0..3).for_each(|n| drop(record(&mut doc, n)));
-    let opened = Store::open(dir.path()).unwrap();
-    let whole = Arc::new(doc.delta_since(&VersionVector::new()));
-    opened.store.keep(Record { delta: whole, ..record(&mut doc.fork(id(9)), 0) }).await;
-    opened.close().await;
-    in_format(dir.path(), 4, &[], &[]);
-    let db = Database::open(dir.path().join("store.redb")).unwrap();
-    let tx = db.begin_write().unwrap();
-    {
-        let mut deltas = tx.open_table(table::DELTAS).unwrap();
-        let joined = deltas.remove((0, 0)).unwrap().unwrap().value().to_vec();
-        deltas.insert((0, 2), &joined[..]).unwrap();
-        let mut row = table::row(&db, "d").unwrap().unwrap();
-        row.next = 3;
-        tx.open_table(table::INDEX).unwrap().insert("d", row.value(&row.version_bytes())).unwrap();
-    }
+    let db = Database::create(dir.path().join(files::TABLES)).unwrap();
+    table::prepare(&db).unwrap();
+    let tx = table::begin(&db).unwrap();
+    META.write(&tx).unwrap().insert(table::FORMAT_KEY, table::FORMAT + 1).unwrap();
     tx.commit().unwrap();
     drop(db);
-    for n in 3..5 {
-        let opened = Store::open(dir.path()).unwrap();
-        assert_eq!(read(&opened.store, "d").await.unwrap().0.version(), doc.version());
-        opened.store.keep(record(&mut doc, n)).await;
-        let mut notes = Notes::default();
-        notes.is_elsewhere(doc.version());
-        opened.store.keep_notes("d".parse().unwrap(), &notes).await;
-        opened.close().await;
-    }
-    let again = Store::open(dir.path()).unwrap();
-    assert_eq!((&again.docs()[0].version, again.docs()[0].notes.elsewhere()), (doc.version(), doc.version()));
-    again.close().await;
-    assert_eq!(format(&Database::open(dir.path().join("store.redb")).unwrap()), table::FORMAT);
-}
-
-/// There were no totals, and then only those of all documents together.
-#[tokio::test]
-async fn stores_of_the_sixth_and_seventh_format_open() {
-    for older in [6, 7] {
-        let dir = tempfile::tempdir().unwrap();
-        let mut docs: Vec<crdt::Doc> = (1..9).map(|n| crdt::Doc::new(id(n))).collect();
-        let mut write = async |n| {
-            let opened = Store::open(dir.path()).unwrap();
-            for doc in &mut docs {
-                let name = format!("notes/{n}/{}", doc.author()).parse().unwrap();
-                opened.store.keep(Record { doc: name, ..record(doc, n) }).await;
-            }
-            opened.close().await;
-        };
-        write(1).await;
-        in_format(dir.path(), older, &[], &[]);
-        write(2).await;
-        let db = Database::open(dir.path().join("store.redb")).unwrap();
-        assert_eq!((format(&db), table::strays(&db).unwrap()), (table::FORMAT, 0));
-        assert!(!table::names(&db).contains(&"totals".to_owned()));
-        let count = |folder| -> usize {
-            let totals = |lane| sums::totals(&db.begin_read().unwrap(), folder, lane).unwrap().unwrap();
-            (0..LANES as u8).flat_map(totals).map(|(_, total)| total.count).sum()
-        };
-        assert_eq!(["", "notes/", "notes/1/", "notes/2/"].map(count), [16, 16, 8, 8]);
-    }
+    assert!(Store::open(dir.path()).unwrap_err().to_string().contains("is newer than"));
 }
 
 /// What earlier versions took from others and stored is judged by the rules of their time: a document that is refused would begin anew.

@@ -4,9 +4,11 @@
 //! After that, the old deltas are removed, again a part at a time. After a power cut, exactly one of the two is valid and
 //! complete; the next start removes the other. Small replacements take a single transaction.
 
-use redb::{Database, ReadableTable, Table};
+use redb::Database;
 
+use super::checked::{Verified, Writable};
 use super::compact::Joined;
+use super::quarantine::SET_ASIDE;
 use super::table::{self, COMPACTING, DELETED, DELTAS, INDEX, META, PIECES, Row, WHOLE};
 use super::{Error, reading};
 
@@ -61,13 +63,17 @@ impl Replacement {
         }
         let tx = table::begin(db)?;
         let done = {
-            let (mut whole, mut pieces) = (tx.open_table(WHOLE)?, tx.open_table(PIECES)?);
-            let (mut index, mut deltas) = (tx.open_table(INDEX)?, tx.open_table(DELTAS)?);
-            let mut meta = tx.open_table(META)?;
+            let (mut whole, mut pieces) = (WHOLE.write(&tx)?, PIECES.write(&tx)?);
+            let (mut index, mut deltas) = (INDEX.write(&tx)?, DELTAS.write(&tx)?);
+            let (mut meta, aside) = (META.write(&tx)?, SET_ASIDE.write(&tx)?);
             let mut counts = whole.get(self.number)?.map(|row| row.value());
             if let Some(joined) = self.joined.as_ref().filter(|_| !self.counts) {
-                // The document may have been deleted since its deltas were joined.
-                let here = index.get(joined.doc.as_str())?.is_some_and(|row| row.value().0 == self.number);
+                // The document may have been deleted or quarantined since its deltas were joined.
+                let is_this = |row: Verified<'_, table::Value<'static>>| row.value().0 == self.number;
+                if aside.get(joined.doc.as_str())?.is_some_and(is_this) {
+                    return Ok(true); // its old deltas stay as they are
+                }
+                let here = index.get(joined.doc.as_str())?.is_some_and(is_this);
                 counts = if here { counts } else { Some(DELETED) };
             }
             let is_deleted = counts == Some(DELETED);
@@ -119,7 +125,7 @@ impl Replacement {
 
 /// Removes the rows in a range, as far as the transaction's budget allows.
 fn remove<K: redb::Key + Copy + for<'a> redb::Value<SelfType<'a> = K> + 'static>(
-    table: &mut Table<'_, K, &'static [u8]>,
+    table: &mut Writable<'_, K, &'static [u8]>,
     range: std::ops::Range<K>,
     left: &mut usize,
 ) -> Result<(), Error> {
@@ -133,7 +139,7 @@ fn remove<K: redb::Key + Copy + for<'a> redb::Value<SelfType<'a> = K> + 'static>
         last = Some(key.value());
     }
     if let Some(last) = last {
-        table.retain_in(range.start..=last, |_, _| false)?;
+        table.remove_range(range.start..=last)?;
     }
     Ok(())
 }
@@ -147,6 +153,7 @@ mod tests {
 
     use super::super::disk::Disk;
     use super::super::files::TABLES;
+    use super::super::log::Generations;
     use super::super::{Record, compact, table};
     use super::*;
 
@@ -157,7 +164,7 @@ mod tests {
         let disk = Disk::default();
         let db = Database::builder().create_with_backend(disk.open(TABLES).unwrap()).unwrap();
         table::prepare(&db).unwrap();
-        let (mut doc, mut number) = (Doc::new(crdt::ReplicaId::from_u128(1)), 0);
+        let mut doc = Doc::new(crdt::ReplicaId::from_u128(1));
         let mut write = |bytes: usize| {
             let before = doc.version().clone();
             // Incompressible.
@@ -165,7 +172,7 @@ mod tests {
             doc.transact(0, |tx| tx.text("t").insert(0, &text));
             let delta = Arc::new(doc.delta_since(&before));
             let record = Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta };
-            table::put(&db, [&record].into_iter(), [1, 2], &mut number, |_| false).unwrap();
+            table::put(&db, [&record].into_iter(), Generations::unused()).unwrap();
             doc.version().clone()
         };
         for _ in 0..20 {
@@ -203,13 +210,12 @@ mod tests {
         let disk = Disk::default();
         let db = Database::builder().create_with_backend(disk.open(TABLES).unwrap()).unwrap();
         table::prepare(&db).unwrap();
-        let mut number = 0;
-        let mut write = |name: &str, kind| {
+        let write = |name: &str, kind| {
             let mut doc = Doc::new(crdt::ReplicaId::from_u128(1));
             doc.transact(0, |tx| tx.text("t").insert(0, &"all but empty ".repeat(1_000)));
             let delta = Arc::new(doc.delta_since(&crdt::VersionVector::new()));
             let record = Record { doc: name.parse().unwrap(), kind, delta };
-            table::put(&db, [&record].into_iter(), [1, 2], &mut number, |_| false).unwrap();
+            table::put(&db, [&record].into_iter(), Generations::unused()).unwrap();
         };
         write("deleted", Kind::DOC);
         write("compacted", Kind::DOC);

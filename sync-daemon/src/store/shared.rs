@@ -1,37 +1,32 @@
-//! The state shared by a store's threads: what is safe, by lane; whether the store has failed; which documents are unreadable.
+//! The state shared by a store's threads: what is safe, by lane; whether the store has failed; which documents are damaged.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use crdt::sync::{DocId, Kind};
 use crdt::{Delta, VersionVector};
 use tokio::sync::Notify;
 
-use super::table::{Found, Row};
-use super::{Error, Record};
+use super::files::{self, Directory};
+use super::quarantine::{Report, UNKNOWN};
+use super::{Error, NOTES, RESET, Record};
 use crate::lanes::{LANES, lane};
 use crate::supervisor::Supervisor;
 
-/// What the threads report: what is safe, whether the store has failed, which documents are unreadable, and the progress of
+/// What the threads report: what is safe, whether the store has failed, which documents are damaged, and the progress of
 /// compaction. Lanes do not wait for each other here.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     lanes: [OfLane; LANES],
     /// The reason, once the store has failed.
     failed: OnceLock<String>,
-    quarantined: RwLock<BTreeMap<String, Ill>>,
+    reports: RwLock<BTreeMap<String, Report>>,
     compaction: Mutex<Compaction>,
     supervisor: Supervisor,
-}
-
-/// An unreadable document.
-#[derive(Debug)]
-struct Ill {
-    why: String,
-    /// Whether this was known when the store was opened. Then everything that has arrived since belongs to a new start of the
-    /// document; otherwise it may depend on unreadable data.
-    from_start: bool,
+    /// The data directory, unless the disk is simulated.
+    dir: Option<PathBuf>,
 }
 
 #[derive(Debug, Default)]
@@ -46,31 +41,64 @@ struct State {
     durable: BTreeMap<DocId, VersionVector>,
     /// Deltas in the log but not in the tables yet, in order: those of the half that is being moved, and those of the half in
     /// use.
-    moving: Logged,
-    logged: Logged,
+    moving: BTreeMap<DocId, Logged>,
+    logged: BTreeMap<DocId, Logged>,
+    /// Unreadable documents whose [`RESET`] record is not in the log yet.
+    resetting: BTreeSet<DocId>,
+    /// Documents whose stored content turned out to be unreadable while they may be in memory, with the reasons.
+    suspects: BTreeMap<DocId, String>,
+    /// Whether the lane has been in step with a daemon since the start.
+    has_caught_up: bool,
 }
 
-type Logged = BTreeMap<DocId, (Kind, Vec<Arc<Delta>>)>;
+/// What the log has of a document.
+#[derive(Clone, Debug)]
+pub(super) struct Logged {
+    /// [`RESET`] if the document was quarantined and nothing of it has arrived since.
+    pub(super) kind: Kind,
+    pub(super) deltas: Vec<Arc<Delta>>,
+    /// Whether what the tables have of the document no longer counts.
+    is_reset: bool,
+}
 
-/// Appends deltas to those of a document. If it was deleted, the earlier ones no longer count.
-fn add<'a>(logged: &mut (Kind, Vec<Arc<Delta>>), kind: Kind, more: impl IntoIterator<Item = &'a Arc<Delta>>) {
-    if std::mem::replace(&mut logged.0, kind) != kind {
-        logged.1.clear();
+impl Logged {
+    fn empty(kind: Kind) -> Self {
+        Logged { kind, deltas: Vec::new(), is_reset: kind == RESET }
     }
-    logged.1.extend(more.into_iter().cloned());
+
+    /// Appends later deltas. Earlier ones no longer count if the document was deleted or reset; a deletion is final.
+    fn add(&mut self, kind: Kind, is_reset: bool, deltas: &[Arc<Delta>]) {
+        if self.kind == Kind::DELETED && kind != Kind::DELETED {
+            return;
+        }
+        if std::mem::replace(&mut self.kind, kind) != kind || is_reset {
+            self.deltas.clear();
+        }
+        self.is_reset |= is_reset;
+        self.deltas.extend_from_slice(deltas);
+    }
+
+    /// Whether these deltas continue a document of this kind in the tables, and do not replace it.
+    pub(super) fn continues(&self, stored: Kind) -> bool {
+        self.kind == stored && !self.is_reset
+    }
+
+    pub(super) fn version(&self) -> VersionVector {
+        let mut version = VersionVector::new();
+        for span in self.deltas.iter().flat_map(|delta| &delta.spans) {
+            version.advance(span.replica, span.to);
+        }
+        version
+    }
 }
 
 impl State {
-    fn logged_version(&self, doc: &DocId) -> Option<(Kind, VersionVector)> {
-        let halves = [&self.moving, &self.logged].into_iter().filter_map(|half| half.get(doc));
-        halves.fold(None, |known, (kind, deltas)| {
-            let same = known.filter(|(of, _)| of == kind);
-            let mut version = same.map_or_else(VersionVector::new, |(_, version)| version);
-            for span in deltas.iter().flat_map(|delta| &delta.spans) {
-                version.advance(span.replica, span.to);
-            }
-            Some((*kind, version))
-        })
+    fn logged(&self, doc: &DocId) -> Option<Logged> {
+        let reset = self.resetting.contains(doc).then(|| Logged::empty(RESET));
+        let mut parts = [self.moving.get(doc), self.logged.get(doc), reset.as_ref()].into_iter().flatten();
+        let mut logged = parts.next()?.clone();
+        parts.for_each(|later| logged.add(later.kind, later.is_reset, &later.deltas));
+        Some(logged)
     }
 }
 
@@ -92,6 +120,11 @@ pub struct Compaction {
 }
 
 impl Shared {
+    /// The state of a store in this directory of a real disk.
+    pub(super) fn in_directory(dir: PathBuf) -> Self {
+        Shared { dir: Some(dir), ..Shared::default() }
+    }
+
     fn lane(&self, lane: usize) -> Option<MutexGuard<'_, State>> {
         self.lanes.get(lane).map(|of| lock(&of.state))
     }
@@ -156,6 +189,35 @@ impl Shared {
         self.supervisor.clone()
     }
 
+    /// Marks the store as failed because the tables cannot be used. Failed writes are reported before they get here, so a first
+    /// failure means that the tables are damaged.
+    pub(super) fn fail_in_tables(&self, error: &Error) {
+        if self.failure().is_none() {
+            let reason =
+                if error.is::<std::io::Error>() { error.to_string() } else { self.request_rebuild(error) };
+            tracing::error!(reason, "the store has failed; nothing more becomes durable");
+            self.fail(reason);
+        }
+    }
+
+    /// Has the next start rebuild the tables, which gave this error. Returns the message for the operator.
+    fn request_rebuild(&self, error: &Error) -> String {
+        let requested = self.dir.as_ref().is_some_and(|dir| dir.file(files::REBUILD).is_ok());
+        let first = if requested {
+            String::new()
+        } else {
+            format!("create the file {} beside it and ", files::REBUILD)
+        };
+        format!("{} is damaged ({error}); {first}restart to have it rebuilt", files::TABLES)
+    }
+
+    /// Keeps a copy of a damaged log file in the data directory, if there is room.
+    pub(super) fn keep_copy(&self, name: &str, bytes: &[u8]) {
+        if let Some(Err(error)) = self.dir.as_deref().map(|dir| files::keep_copy(dir, name, bytes)) {
+            tracing::error!(%error, "cannot keep a copy of {name}");
+        }
+    }
+
     pub(crate) fn failure(&self) -> Option<String> {
         self.failed.get().cloned()
     }
@@ -167,36 +229,32 @@ impl Shared {
 
     /// Notes records that are in the log, and not in the tables yet.
     pub(super) fn note_logged(&self, records: &[Record]) {
-        for Record { doc, kind, delta } in records.iter().filter(|record| record.is_content()) {
-            let Some(mut state) = self.lane_of(doc) else { continue };
-            let logged = state.logged.entry(doc.clone()).or_insert((*kind, Vec::new()));
-            add(logged, *kind, std::iter::once(delta));
+        // Readers must see both records of a rewrite or neither, so the lock is held for a run of records of one document.
+        for run in records.chunk_by(|a, b| a.doc == b.doc) {
+            let Some(mut state) = run.first().and_then(|record| self.lane_of(&record.doc)) else { continue };
+            for Record { doc, kind, delta } in run.iter().filter(|record| record.kind != NOTES) {
+                let logged = state.logged.entry(doc.clone()).or_insert_with(|| Logged::empty(*kind));
+                if *kind == RESET {
+                    logged.add(RESET, true, &[]);
+                    state.resetting.remove(doc);
+                } else {
+                    logged.add(*kind, false, std::slice::from_ref(delta));
+                }
+            }
         }
     }
 
     /// A document's deltas in the log, which may not be in the tables.
-    pub(super) fn logged(&self, doc: &DocId) -> Option<(Kind, Vec<Arc<Delta>>)> {
-        let state = self.lane_of(doc)?;
-        let mut halves = [&state.moving, &state.logged].into_iter().filter_map(|half| half.get(doc));
-        let mut logged = halves.next()?.clone();
-        halves.for_each(|(kind, deltas)| add(&mut logged, *kind, deltas));
-        Some(logged)
-    }
-
-    /// The kind and version of a document, from the log alone.
-    pub(super) fn logged_version(&self, doc: &DocId) -> Option<(Kind, VersionVector)> {
-        self.lane_of(doc)?.logged_version(doc)
+    pub(super) fn logged(&self, doc: &DocId) -> Option<Logged> {
+        self.lane_of(doc)?.logged(doc)
     }
 
     /// The same for all of these documents of a lane.
-    pub(super) fn logged_versions(
-        &self,
-        lane: u8,
-        which: impl Fn(&DocId) -> bool,
-    ) -> BTreeMap<DocId, (Kind, VersionVector)> {
+    pub(super) fn all_logged(&self, lane: u8, which: impl Fn(&DocId) -> bool) -> BTreeMap<DocId, Logged> {
         let Some(state) = self.lane(usize::from(lane)) else { return BTreeMap::new() };
-        let docs = state.moving.keys().chain(state.logged.keys()).filter(|doc| which(doc));
-        docs.filter_map(|doc| Some((doc.clone(), state.logged_version(doc)?))).collect()
+        let docs =
+            state.moving.keys().chain(state.logged.keys()).chain(&state.resetting).filter(|doc| which(doc));
+        docs.filter_map(|doc| Some((doc.clone(), state.logged(doc)?))).collect()
     }
 
     /// Notes that the current half of the log is being moved into the tables, and that the other one is in use.
@@ -215,55 +273,83 @@ impl Shared {
         }
     }
 
-    fn ill(&self) -> impl std::ops::Deref<Target = BTreeMap<String, Ill>> {
-        self.quarantined.read().unwrap_or_else(PoisonError::into_inner)
+    fn reports(&self) -> RwLockReadGuard<'_, BTreeMap<String, Report>> {
+        self.reports.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether nothing of a document is stored, since new deltas may depend on unreadable data.
-    pub(crate) fn refuses(&self, doc: &DocId) -> bool {
-        self.illness(doc).is_some()
+    fn reports_mut(&self) -> RwLockWriteGuard<'_, BTreeMap<String, Report>> {
+        self.reports.write().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The reason for that.
-    pub(crate) fn illness(&self, doc: &DocId) -> Option<String> {
-        self.ill().get(doc.as_str()).filter(|ill| !ill.from_start).map(|ill| ill.why.clone())
-    }
-
-    /// Documents whose data in the tables does not count.
-    pub(super) fn quarantined_names(&self) -> Vec<String> {
-        self.ill().keys().cloned().collect()
-    }
-
-    /// Unreadable documents, with reasons.
+    /// The documents that have lost edits to damage and have not got them back, with reasons.
     pub(crate) fn quarantined(&self) -> Vec<String> {
-        self.ill().iter().map(|(name, ill)| format!("{name}: {}", ill.why)).collect()
+        let line = |(name, report): (&String, &Report)| {
+            format!("{}: {}", if name == UNKNOWN { "(unknown documents)" } else { name }, report.why)
+        };
+        self.reports().iter().map(line).collect()
     }
 
-    /// An index row, unless it is unreadable; in that case, quarantines the document.
-    pub(super) fn readable(&self, found: Found) -> Option<(DocId, Row)> {
-        found.map_err(|(name, why)| self.quarantine(name, why, false)).ok()
-    }
-
-    /// Marks a document as unreadable: its data stays as it is, and it counts as missing.
-    pub(super) fn quarantine(&self, name: String, why: String, from_start: bool) {
-        let mut quarantined = self.quarantined.write().unwrap_or_else(PoisonError::into_inner);
-        if let Entry::Vacant(new) = quarantined.entry(name) {
-            tracing::error!(name = new.key(), why, "unreadable document, now in quarantine");
-            new.insert(Ill { why, from_start });
+    /// Logs damage, and shows it until it is repaired.
+    pub(super) fn report(&self, name: String, report: Report) {
+        let why = &report.why;
+        if name == UNKNOWN {
+            tracing::error!(why, "the store is damaged; this is reported until it has caught up with a peer");
+        } else {
+            tracing::error!(name, why, "a damaged document is in quarantine until a peer has restored it");
+        }
+        match self.reports_mut().entry(name) {
+            Entry::Occupied(known) => {
+                known.into_mut().had.merge(&report.had);
+            }
+            Entry::Vacant(new) => drop(new.insert(report)),
         }
     }
 
-    /// Whether everything received for a document since the store was opened belongs to a new start of it.
-    pub(super) fn may_begin_anew(&self, doc: &DocId) -> bool {
-        self.ill().get(doc.as_str()).is_some_and(|ill| ill.from_start)
+    /// Quarantines an unreadable document, which counts as absent from now on. Returns the record that must be stored before
+    /// any further delta of it.
+    pub(super) fn quarantine(&self, doc: DocId, report: Report) -> Record {
+        let record = report.to_record(doc.clone());
+        if let Some(mut state) = self.lane_of(&doc) {
+            state.resetting.insert(doc.clone());
+        }
+        self.report(doc.to_string(), report);
+        record
     }
 
-    /// Notes that these documents are in the tables anew, beside their unreadable data.
-    pub(super) fn began_anew(&self, docs: &[DocId]) {
-        if !docs.is_empty() {
-            let mut quarantined = self.quarantined.write().unwrap_or_else(PoisonError::into_inner);
-            quarantined.retain(|name, _| !docs.iter().any(|doc| doc.as_str() == name));
+    /// Whether any damage is reported.
+    pub(crate) fn has_damage(&self) -> bool {
+        !self.reports().is_empty()
+    }
+
+    /// Ends the quarantine of a document if this durable state restores it. The tables do the same when they get that state.
+    pub(crate) fn settle(&self, doc: &DocId, kind: Kind, durable: &VersionVector) {
+        let mut reports = self.reports_mut();
+        if reports.get(doc.as_str()).is_some_and(|report| report.is_restored_by(kind, durable)) {
+            reports.remove(doc.as_str());
+            drop(reports);
+            tracing::info!(name = doc.as_str(), "a damaged document is restored, and out of quarantine");
         }
+    }
+
+    /// Notes that a lane has everything that another daemon has. Returns whether that ends the report about a loss in unknown
+    /// documents.
+    pub(super) fn catch_up(&self, lane: usize) -> bool {
+        self.lane(lane).into_iter().for_each(|mut state| state.has_caught_up = true);
+        self.lanes.iter().all(|lane| lock(&lane.state).has_caught_up)
+            && self.reports_mut().remove(UNKNOWN).is_some()
+    }
+
+    /// Tells a document's lane that its stored content is unreadable.
+    pub(super) fn suspect(&self, doc: &DocId, error: &Error) {
+        if let Some(lane) = self.lanes.get(usize::from(lane(doc))) {
+            lock(&lane.state).suspects.insert(doc.clone(), error.to_string());
+            lane.changed.notify_one();
+        }
+    }
+
+    /// The documents of a lane that were [suspected](Self::suspect) since the last call, with the reasons.
+    pub(crate) fn take_suspects(&self, lane: usize) -> BTreeMap<DocId, String> {
+        self.lane(lane).map(|mut state| std::mem::take(&mut state.suspects)).unwrap_or_default()
     }
 
     pub(super) fn compaction_mut(&self) -> MutexGuard<'_, Compaction> {

@@ -9,21 +9,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use crdt::sync::reconcile::{Item, Total};
 use crdt::sync::sketch::Sketch;
 use crdt::sync::{DocId, Fleet};
-use redb::{
-    Database, ReadTransaction, ReadableDatabase, ReadableTable, ReadableTableMetadata, Table,
-    TableDefinition, WriteTransaction,
-};
+use redb::{Database, ReadTransaction, ReadableDatabase, ReadableTable, WriteTransaction};
 
 use super::Error;
-use super::table::{self, INDEX, Index};
+use super::checked::{Checked, Definition, Writable};
+use super::table::{self, ByName, INDEX, Index};
 use crate::lanes::{LANES, lane};
 
 /// The number of each folder that has totals.
-pub(super) const FOLDERS: TableDefinition<'_, &str, u64> = TableDefinition::new("folders");
+pub(super) const FOLDERS: Definition<&str, u64> = Definition::new("folders.checked");
 /// By number of the folder, lane and [part](DocId::part): the count and the sum of a [`Total`].
-pub(super) const SUMS: TableDefinition<'_, Key, (u64, u128)> = TableDefinition::new("sums");
+pub(super) const SUMS: Definition<Key, (u64, u128)> = Definition::new("sums.checked");
 /// By lane, if the daemon belongs to a fleet.
-pub(super) const SKETCHES: TableDefinition<'_, u8, &[u8]> = TableDefinition::new("sketches");
+pub(super) const SKETCHES: Definition<u8, &[u8]> = Definition::new("sketches.checked");
 
 type Key = (u64, u8, u64);
 
@@ -47,9 +45,9 @@ fn folders(doc: &DocId) -> impl Iterator<Item = &str> {
 
 /// The sums in a write transaction. Nothing is written before [`finish`](Self::finish).
 pub(super) struct Sums<'tx> {
-    folders: Table<'tx, &'static str, u64>,
-    sums: Table<'tx, Key, (u64, u128)>,
-    sketches: Table<'tx, u8, &'static [u8]>,
+    folders: Writable<'tx, &'static str, u64>,
+    sums: Writable<'tx, Key, (u64, u128)>,
+    sketches: Writable<'tx, u8, &'static [u8]>,
     /// What was read of these tables, and changed since.
     numbers: BTreeMap<String, Option<u64>>,
     totals: BTreeMap<Key, Total>,
@@ -60,8 +58,7 @@ pub(super) struct Sums<'tx> {
 
 impl<'tx> Sums<'tx> {
     pub(super) fn open(tx: &'tx WriteTransaction) -> Result<Self, Error> {
-        let (folders, sums, sketches) =
-            (tx.open_table(FOLDERS)?, tx.open_table(SUMS)?, tx.open_table(SKETCHES)?);
+        let (folders, sums, sketches) = (FOLDERS.write(tx)?, SUMS.write(tx)?, SKETCHES.write(tx)?);
         let (numbers, totals, sketched, grown) = Default::default();
         Ok(Sums { folders, sums, sketches, numbers, totals, sketched, grown })
     }
@@ -103,28 +100,28 @@ impl<'tx> Sums<'tx> {
         Ok(match self.totals.entry((number, lane(doc), doc.part())) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(unread) => {
-                let stored = self.sums.get(unread.key())?.map(|total| read_total(total.value()));
+                let stored = self.sums.get(*unread.key())?.map(|total| read_total(total.value()));
                 unread.insert(stored.unwrap_or_default())
             }
         })
     }
 
     /// Forgets all sums and makes them anew, from each document: for a new store, one of an older format, or after damage.
-    pub(super) fn recount(mut self, index: &impl Index) -> Result<(), Error> {
+    pub(super) fn recount(mut self, index: &Index<impl ByName>) -> Result<(), Error> {
         for lane in 0..LANES as u8 {
             let fleet = read_sketch(&self.sketches, lane)?.map(|sketch| sketch.fleet());
             self.sketched.insert(lane, fleet.map(Sketch::new));
         }
         (self.numbers, self.totals, self.grown) = Default::default();
-        self.sums.retain(|_, _| false)?;
-        self.folders.retain(|_, _| false)?;
+        self.sums.clear()?;
+        self.folders.clear()?;
         self.folders.insert("", 0)?;
         each_item(index, "", |doc, item| self.change(doc, None, Some(item)))?;
         self.finish(index)
     }
 
     /// Writes what has changed, and the totals of folders that have become large. `index` must have all changes.
-    pub(super) fn finish(mut self, index: &impl Index) -> Result<(), Error> {
+    pub(super) fn finish(mut self, index: &Index<impl ByName>) -> Result<(), Error> {
         for folder in std::mem::take(&mut self.grown) {
             if table::rows(index, &folder)?.take(LARGE).try_fold(0, |n, row| row.map(|_| n + 1))? == LARGE {
                 let number = self.folders.len()?;
@@ -147,41 +144,43 @@ fn is_counted(doc: &DocId) -> bool {
     (doc.place() >> 16).is_multiple_of(COUNT_EVERY)
 }
 
-/// Visits the documents of a folder, except those without events and unreadable ones.
+/// Visits the documents of a folder, except those without events.
 fn each_item(
-    index: &impl Index,
+    index: &Index<impl ByName>,
     folder: &str,
     mut visit: impl FnMut(&DocId, Item) -> Result<(), Error>,
 ) -> Result<(), Error> {
     for found in table::rows(index, folder)? {
-        if let Ok((doc, row)) = found? {
-            row.item(&doc).map_or(Ok(()), |item| visit(&doc, item))?;
-        }
+        let (doc, row) = found?;
+        row.item(&doc).map_or(Ok(()), |item| visit(&doc, item))?;
     }
     Ok(())
 }
 
-fn read_total((count, sum): (u64, u128)) -> Total {
+pub(super) fn read_total((count, sum): (u64, u128)) -> Total {
     Total { count: count as usize, sum }
 }
 
-/// A damaged sketch counts as none, and the next start makes it anew.
-fn read_sketch(sketches: &impl ReadableTable<u8, &'static [u8]>, lane: u8) -> Result<Option<Sketch>, Error> {
+/// A sketch that cannot be decoded counts as none, and the next start makes it anew.
+fn read_sketch(
+    sketches: &Checked<impl ReadableTable<u8, &'static [u8]>, u8, &'static [u8]>,
+    lane: u8,
+) -> Result<Option<Sketch>, Error> {
     Ok(sketches.get(lane)?.and_then(|bytes| Sketch::from_bytes(bytes.value()).ok()))
 }
 
 fn read_sketches(tx: &ReadTransaction) -> Result<Vec<Sketch>, Error> {
-    let kept = tx.open_table(SKETCHES)?;
+    let kept = SKETCHES.read(tx)?;
     (0..LANES as u8).filter_map(|lane| read_sketch(&kept, lane).transpose()).collect()
 }
 
 /// The totals of a folder in a lane; `None` if it is not a large folder.
 pub(super) fn totals(tx: &ReadTransaction, folder: &str, lane: u8) -> Result<Option<Totals>, Error> {
-    let Some(number) = tx.open_table(FOLDERS)?.get(folder)?.map(|number| number.value()) else {
+    let Some(number) = FOLDERS.read(tx)?.get(folder)?.map(|number| number.value()) else {
         return Ok(None);
     };
     let mut totals = Totals::new();
-    for entry in tx.open_table(SUMS)?.range((number, lane, 0)..=(number, lane, u64::MAX))? {
+    for entry in SUMS.read(tx)?.range((number, lane, 0)..=(number, lane, u64::MAX))? {
         let (key, total) = entry?;
         totals.insert(key.value().2, read_total(total.value()));
     }
@@ -198,11 +197,11 @@ pub(super) fn sketches(db: &Database, fleet: Option<Fleet>) -> Result<Vec<Sketch
     }
     let tx = table::begin(db)?;
     {
-        let (index, mut kept) = (tx.open_table(INDEX)?, tx.open_table(SKETCHES)?);
+        let (index, mut kept) = (INDEX.write(&tx)?, SKETCHES.write(&tx)?);
         if fleet.is_some() {
             sketch_all(&index, &mut made)?;
         }
-        kept.retain(|_, _| false)?;
+        kept.clear()?;
         for (lane, sketch) in (0..).zip(&made) {
             kept.insert(lane, &sketch.to_bytes()[..])?;
         }
@@ -212,7 +211,7 @@ pub(super) fn sketches(db: &Database, fleet: Option<Fleet>) -> Result<Vec<Sketch
     Ok(made)
 }
 
-fn sketch_all(index: &impl Index, sketches: &mut [Sketch]) -> Result<(), Error> {
+fn sketch_all(index: &Index<impl ByName>, sketches: &mut [Sketch]) -> Result<(), Error> {
     each_item(index, "", |doc, item| {
         sketches.get_mut(usize::from(lane(doc))).into_iter().for_each(|sketch| sketch.add(item));
         Ok(())
@@ -222,8 +221,8 @@ fn sketch_all(index: &impl Index, sketches: &mut [Sketch]) -> Result<(), Error> 
 /// How many sums differ from those of the documents: for tests.
 #[cfg(any(test, feature = "simulation"))]
 pub(super) fn wrong(tx: &ReadTransaction) -> Result<usize, Error> {
-    let (index, mut wrong) = (tx.open_table(INDEX)?, 0);
-    for entry in tx.open_table(FOLDERS)?.iter()? {
+    let (index, mut wrong) = (INDEX.read(tx)?, 0);
+    for entry in FOLDERS.read(tx)?.iter()? {
         let (folder, mut right) = (entry?.0.value().to_owned(), [const { Totals::new() }; LANES]);
         each_item(&index, &folder, |doc, item| {
             right[usize::from(lane(doc))].entry(doc.part()).or_default().add(&item);

@@ -2,9 +2,9 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crdt::ReplicaId;
+use crdt::{ReplicaId, Replicated};
 use futures_util::FutureExt;
-use redb::ReadableTable;
+use redb::ReadableDatabase;
 use redb::backends::InMemoryBackend;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -71,7 +71,7 @@ impl StorageBackend for Failing {
 }
 
 /// A document with this much incompressible text.
-fn noise(name: &str, bytes: usize) -> (Record, String) {
+pub(super) fn noise(name: &str, bytes: usize) -> (Record, String) {
     let mut doc = crdt::Doc::new(id(1));
     let text: String = std::iter::repeat_with(fastrand::alphanumeric).take(bytes).collect();
     doc.transact(0, |tx| tx.text("t").insert(0, &text));
@@ -218,8 +218,8 @@ async fn deltas_are_joined_while_more_come() {
     opened.close().await;
     let db = Database::open(dir.path().join("store.redb")).unwrap();
     let row = table::row(&db, "d").unwrap().unwrap();
-    let deltas = db.begin_read().unwrap().open_table(table::DELTAS).unwrap().iter().unwrap().count();
-    assert_eq!(row.deltas, 1 + deltas as u64, "joined deltas count as one");
+    let deltas = table::DELTAS.read(&db.begin_read().unwrap()).unwrap().len().unwrap();
+    assert_eq!(row.deltas, 1 + deltas, "joined deltas count as one");
     // Each time, more than 512 became one; how many have arrived since depends on the load of the machine.
     assert!(row.deltas + 2 * 512 <= written as u64, "{row:?}");
     assert_eq!(row.next, written as u64);
@@ -268,7 +268,7 @@ async fn what_is_in_the_log_is_read() {
             opened.store.keep(record(&mut doc, n)).await;
         }
         let name: DocId = "d".parse().unwrap();
-        while opened.store.shared.logged(&name).is_none_or(|(_, deltas)| deltas.len() < 50) {
+        while opened.store.shared.logged(&name).is_none_or(|logged| logged.deltas.len() < 50) {
             committed(&opened.store).await;
         }
         let (read, _) = read(&opened.store, "d").await.unwrap();
@@ -353,12 +353,15 @@ async fn what_was_there_is_read_when_the_disk_is_full() {
 /// The first unreadable page made the store fail, at every later start too.
 #[tokio::test]
 async fn a_page_that_the_disk_does_not_give_costs_its_document_and_no_other() {
-    let (inner, bad) = (Arc::default(), Arc::<Mutex<String>>::default());
+    let (inner, bad) = ([(); 3].map(|()| Arc::default()), Arc::<Mutex<String>>::default());
     let open = || {
-        let writes_left = Arc::new(AtomicU64::new(u64::MAX));
-        let tables =
-            Failing { inner: Arc::clone(&inner), bad: Arc::clone(&bad), writes_left, ..Failing::default() };
-        Store::on_backend(tables, new_halves()).unwrap()
+        let [tables, first, second] = inner.each_ref().map(|inner| Failing {
+            inner: Arc::clone(inner),
+            writes_left: Arc::new(AtomicU64::new(u64::MAX)),
+            ..Failing::default()
+        });
+        Store::on_backend(Failing { bad: Arc::clone(&bad), ..tables }, [Box::new(first), Box::new(second)])
+            .unwrap()
     };
     let opened = open();
     let (record, text) = noise("d", 25_000);
@@ -376,6 +379,13 @@ async fn a_page_that_the_disk_does_not_give_costs_its_document_and_no_other() {
         assert_eq!(shared.failure(), None);
         assert_eq!(shared.quarantined(), ["d: a bad sector"]);
     }
+    // The fault passes, and no peer was needed.
+    bad.lock().unwrap().clear();
+    let opened = open();
+    assert_eq!(opened.store.shared.quarantined(), Vec::<String>::new());
+    let (back, _) = read(&opened.store, "d").await.unwrap();
+    assert_eq!(back.as_doc().unwrap().text("t").unwrap().to_string(), text);
+    opened.close().await;
 }
 
 /// An unreadable record takes its own document out of service, and no other.
@@ -388,8 +398,8 @@ async fn a_damaged_record_quarantines_its_document_alone() {
     opened.store.keep(Record { doc: "other".parse().unwrap(), ..record(&mut b, 1) }).await;
     opened.close().await;
     let db = Database::create(dir.path().join("store.redb")).unwrap();
-    let tx = db.begin_write().unwrap();
-    tx.open_table(table::DELTAS).unwrap().insert((0, 0), &b"rubbish"[..]).unwrap();
+    let tx = table::begin(&db).unwrap();
+    tx.open_table(table::DELTAS.raw()).unwrap().insert((0, 0), &b"rubbish"[..]).unwrap();
     tx.commit().unwrap();
     drop(db);
     let again = Store::open(dir.path()).unwrap();
@@ -403,15 +413,19 @@ async fn a_damaged_record_quarantines_its_document_alone() {
     assert_eq!(again.docs().first().unwrap().doc.as_str(), "other");
     let quarantined = again.store.shared.quarantined();
     assert!(quarantined.first().unwrap().starts_with("d:"), "{quarantined:?}");
-    // New deltas belong to a new start of the document, and are stored beside the unreadable data.
+    // Other edits are stored, but the quarantine lasts until the lost ones are back.
     let mut anew = crdt::Doc::new(id(2));
-    for n in 0..3 {
-        again.store.keep(record(&mut anew, n)).await;
-    }
+    again.store.keep(record(&mut anew, 2)).await;
+    again.close().await;
+    let again = Store::open(dir.path()).unwrap();
+    assert_eq!(again.store.shared.quarantined(), quarantined);
+    assert_eq!(read(&again.store, "d").await.unwrap().0.version(), anew.version());
+    let delta = Arc::new(a.delta_since(&VersionVector::new()));
+    again.store.keep(Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta }).await;
     again.close().await;
     let again = Store::open(dir.path()).unwrap();
     assert_eq!(again.store.shared.quarantined(), Vec::<String>::new());
-    assert_eq!(read(&again.store, "d").await.unwrap().0.version(), anew.version());
+    assert_eq!(read(&again.store, "d").await.unwrap().0.version().total(), 2);
     again.close().await;
 }
 
@@ -421,9 +435,8 @@ async fn who_asks_a_strange_host_hears_no_names_of_documents_in_quarantine() {
     let dir = tempfile::tempdir().unwrap();
     Store::open(dir.path()).unwrap().close().await;
     let db = Database::create(dir.path().join(files::TABLES)).unwrap();
-    let tx = db.begin_write().unwrap();
-    tx.open_table(table::INDEX).unwrap().insert("secret", (0, 0, 1, 1, 1, 0, &b"rubbish"[..])).unwrap();
-    tx.commit().unwrap();
+    quarantine::change(&db, |tables| tables.add("secret", &Report::new("as a test", VersionVector::new())))
+        .unwrap();
     drop(db);
     let (data_dir, listen) = (Some(dir.path().to_owned()), Some("127.0.0.1:0".parse().unwrap()));
     let peer = Peer::start(PeerConfig { data_dir, listen, ..PeerConfig::new("daemon") }).await.unwrap();
@@ -433,11 +446,11 @@ async fn who_asks_a_strange_host_hears_no_names_of_documents_in_quarantine() {
         stream.write_all(ask.as_bytes()).await.unwrap();
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.contains("1 unreadable") && answer.contains("secret") == hears, "{answer}");
+        assert!(answer.contains("quarantine") && answer.contains("secret") == hears, "{answer}");
     }
 }
 
-/// With one such row, and a record of its document in the log, the store refused every start.
+/// An index row with a wrong checksum costs its document, and damaged notes cost nothing.
 #[tokio::test]
 async fn a_damaged_row_quarantines_its_document_alone() {
     let dir = tempfile::tempdir().unwrap();
@@ -449,17 +462,15 @@ async fn a_damaged_row_quarantines_its_document_alone() {
     opened.close().await;
     let db = open_tables();
     let tx = db.begin_write().unwrap();
-    tx.open_table(table::INDEX).unwrap().insert("d", (0, 0, 1, 1, 1, 0, &b"rubbish"[..])).unwrap();
-    tx.open_table(notes::ELSEWHERE).unwrap().insert("other", &b"rubbish"[..]).unwrap();
+    tx.open_table(table::INDEX.raw()).unwrap().insert("d", &b"rubbish"[..]).unwrap();
+    tx.open_table(notes::ELSEWHERE.raw()).unwrap().insert("other", &b"rubbish"[..]).unwrap();
     tx.commit().unwrap();
     drop(db);
     let again = Store::open(dir.path()).unwrap();
-    again.store.keep(record(&mut a, 2)).await;
     let shared = Arc::clone(&again.store.shared);
     again.close().await;
-    assert_eq!((shared.failure(), shared.quarantined().len()), (None, 1));
+    assert_eq!((shared.failure(), shared.quarantined()), (None, vec!["d: its index row is damaged".into()]));
     assert_eq!(table::strays(&open_tables()).unwrap(), 0);
-    // The next start lets it begin anew.
     let again = Store::open(dir.path()).unwrap();
     assert_eq!(again.docs().first().unwrap().doc.as_str(), "other");
     let mut anew = crdt::Doc::new(id(2));
@@ -551,7 +562,7 @@ async fn a_burst_is_one_record_for_each_document() {
     }
     peer.shutdown().await;
     let db = Database::create(dir.path().join("store.redb")).unwrap();
-    let records = db.begin_read().unwrap().open_table(table::DELTAS).unwrap().iter().unwrap().count();
+    let records = table::DELTAS.read(&db.begin_read().unwrap()).unwrap().len().unwrap();
     assert_eq!(records, 2);
     for name in names {
         let row = table::row(&db, name).unwrap().unwrap();

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 
 use super::log::{Halves, Log};
 use super::mover::{Begun, Job, Mover};
-use super::{Error, Record, Shared, Task, guarded};
+use super::{Error, NOTES, Record, Shared, Task, guarded};
 
 /// The maximum number of records in a commit.
 const COMMIT_RECORDS: usize = 2048;
@@ -36,7 +36,7 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    /// Opens a store of any supported format.
+    /// Moves the log into the tables, and gets ready to write.
     pub(super) fn open(
         db: Database,
         halves: Halves,
@@ -54,7 +54,7 @@ impl Writer {
         while let Some(first) = queue.recv().await {
             tokio::time::sleep(COMMIT_EVERY + Duration::from_millis(fastrand::u64(0..60))).await;
             let tasks = gather(first, &mut queue);
-            let records = || tasks.iter().filter_map(Task::record);
+            let records = || tasks.iter().flat_map(Task::records);
             while self.must_wait(records) && self.shared.failure().is_none() {
                 tokio::time::sleep(super::LOOK_EVERY).await;
             }
@@ -101,6 +101,7 @@ impl Writer {
                     batch.push(record);
                     permits.push(permit);
                 }
+                Task::Rewrite(records) => batch.extend(records),
                 // If the other thread has ended, it has failed, and that is already noted.
                 Task::Pass(job) => drop(self.jobs.send(job)),
             }
@@ -110,7 +111,6 @@ impl Writer {
 
     /// Writes records to the log, and switches to its other half if this one is full.
     pub(super) fn commit(&mut self, mut batch: Vec<Record>) -> Result<(), Error> {
-        batch.retain(|record| !self.shared.refuses(&record.doc));
         let mut durable: BTreeMap<DocId, VersionVector> = BTreeMap::new();
         for record in batch.iter().filter(|record| record.is_content()) {
             durable.entry(record.doc.clone()).or_default().merge(&record.version());
@@ -122,7 +122,7 @@ impl Writer {
         // Notes need no sync of their own: the next one makes them safe, and they survive if only the
         // program is killed.
         self.half.write()?;
-        if !durable.is_empty() {
+        if batch.iter().any(|record| record.kind != NOTES) {
             self.half.sync()?;
         }
         self.shared.note_logged(&batch);
@@ -160,7 +160,7 @@ impl Writer {
 
 /// The first task and those that wait behind it, as many as fit into one commit.
 fn gather(first: Task, queue: &mut mpsc::Receiver<Task>) -> Vec<Task> {
-    let size = |task: &Task| task.record().map_or(0, |record| record.delta.body.len());
+    let size = |task: &Task| task.records().iter().map(|record| record.delta.body.len()).sum::<usize>();
     let mut bytes = size(&first);
     let mut tasks = vec![first];
     while tasks.len() < COMMIT_RECORDS && bytes < COMMIT_BYTES {
