@@ -120,8 +120,9 @@ function goOffline(client, clients) {
   client.provider.disconnect()
   return async () => {
     if (!clients().includes(client)) return
-    // Hocuspocus ignores `connect` until its socket has closed.
-    await until('the socket has closed', () => client.provider.configuration?.websocketProvider.status !== 'connected')
+    // Hocuspocus ignores `connect` until its socket has closed. An overlapping offline period may have reconnected it already.
+    const socket = client.provider.configuration?.websocketProvider
+    if (socket) await until('the socket has closed', () => socket.shouldConnect || socket.status !== 'connected')
     client.provider.connect()
   }
 }
@@ -176,8 +177,9 @@ test('Yjs clients on a ring with restarts see only whole transactions, and conve
   for (const { name, client } of writers) {
     for (const { doc } of readers) assert.equal(digest(doc, name), digest(client.doc, name), `the section of ${name}`)
   }
+  const pairs = `${readers[0].doc.getArray('left').toArray()}`
   for (const daemon of daemons) {
-    assert.deepEqual((await daemon.read(`yjs/${ROOM}`)).left, readers[0].doc.getArray('left').toJSON())
+    await until('every daemon shows the same pairs', async () => `${(await daemon.read(`yjs/${ROOM}`))?.left}` === pairs)
   }
   t.diagnostic(`checked ${statesSeen} states`)
 })
