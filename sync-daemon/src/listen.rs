@@ -420,7 +420,16 @@ async fn document(peer: &Peer, access: &Access, name: &str, query: &str) -> Repl
     match value.await {
         Ok(Some(value)) => json(value, &DOCUMENTS),
         Ok(None) => gone(),
-        Err(_) => text(StatusCode::NOT_FOUND, "no such document\n"),
+        Err(_) => absent(peer, id).await,
+    }
+}
+
+/// The answer about a document of which nothing is here.
+async fn absent(peer: &Peer, doc: DocId) -> Reply {
+    let id = doc.clone();
+    match peer.with(&doc, move |driver, _| driver.is_lost(&id)).await {
+        Ok(true) => again("the stored copy is damaged, and in quarantine until a peer has restored it\n", 5),
+        _ => text(StatusCode::NOT_FOUND, "no such document\n"),
     }
 }
 

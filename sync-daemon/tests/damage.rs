@@ -103,7 +103,8 @@ async fn reports_and_recovers(dir: &Path, healthy: &Peer, report: &str) {
     for n in 0..DOCS {
         assert_eq!(value(&damaged, n).await.contains(&amount(n)), n != 7, "account {n}");
     }
-    assert!(!value(&damaged, 7).await.contains("EUR"));
+    let lost = value(&damaged, 7).await;
+    assert!(lost.contains(if report == "accounts/07" { "quarantine" } else { "no such document" }), "{lost}");
     drop(damaged);
 
     let mut linked = start(dir, free_address(), &["--peer", &url(healthy)]).await;

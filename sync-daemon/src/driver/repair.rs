@@ -33,6 +33,12 @@ impl Repair {
 }
 
 impl Driver {
+    /// Whether nothing of a document is here because its stored copy is damaged. It must not pass for one that never existed.
+    pub(crate) fn is_lost(&self, doc: &DocId) -> bool {
+        self.store.as_ref().is_some_and(|store| store.shared.is_quarantined(doc))
+            && self.node.version(doc).is_none_or(VersionVector::is_empty)
+    }
+
     /// Notes that a document could not be read, before the node drops it.
     pub(super) fn note_unreadable(&mut self, doc: &DocId) {
         let own = self.own_events(doc);

@@ -316,6 +316,11 @@ impl Shared {
         record
     }
 
+    /// Whether this document has lost edits to damage and has not got them back.
+    pub(crate) fn is_quarantined(&self, doc: &DocId) -> bool {
+        self.reports().contains_key(doc.as_str())
+    }
+
     /// Whether any damage is reported.
     pub(crate) fn has_damage(&self) -> bool {
         !self.reports().is_empty()

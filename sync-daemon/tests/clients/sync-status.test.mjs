@@ -21,6 +21,22 @@ for (const [provider, connect] of PROVIDERS) {
     assert.equal(whenSynced[0], 'existing content')
   })
 
+  test(`${provider} is synced with a damaged document only once another client has restored it`, async t => {
+    const [daemon, original] = [await Daemon.start(t), new Y.Doc()]
+    original.getText('text').insert(0, 'existing content')
+    await upload(t, daemon, 'doc', original)
+    await daemon.stop('SIGTERM')
+    daemon.damage('existing content', 'existing cOntent')
+    await daemon.start()
+    const client = connect(t, daemon, 'doc')
+    const whenSynced = []
+    client.provider.on('synced', () => whenSynced.push(client.doc.getText('text').toString()))
+    await assert.rejects(daemon.get('yjs/doc'), /quarantine/)
+    await upload(t, daemon, 'doc', original)
+    await synced(client)
+    assert.equal(whenSynced[0], 'existing content')
+  })
+
   test(`${provider} is synced with an empty document that no daemon has`, async t => {
     const daemon = await Daemon.start(t, '--peer', (await Daemon.start(t)).url)
     const { doc } = await synced(connect(t, daemon, 'new'))

@@ -19,6 +19,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Loading {
     /// Nothing. It waits for a link, for the answers of linked daemons, and then for as long as the transfer takes.
+    /// If its own copy is damaged, it waits until a peer or a client has brought another.
     Missing,
     /// A copy that may be out of date. It waits only briefly.
     Stale,
@@ -33,7 +34,9 @@ impl Loading {
 
     fn in_lane(driver: &Driver, doc: &DocId) -> Option<Self> {
         let is_missing = driver.node.version(doc).is_none_or(VersionVector::is_empty);
-        let waits = is_awaited(driver, doc) || is_missing && driver.has_daemons() && !is_linked(driver);
+        let waits = driver.is_lost(doc)
+            || is_awaited(driver, doc)
+            || is_missing && driver.has_daemons() && !is_linked(driver);
         waits.then_some(if is_missing { Loading::Missing } else { Loading::Stale })
     }
 
@@ -47,7 +50,8 @@ impl Loading {
         let patience = if self == Loading::Missing { ANSWER_WITHIN } else { SEARCH };
         let _ = timeout(patience, until(peer, doc, |driver, doc| !is_awaited(driver, doc))).await;
         // A refused transfer ends without a change of the document, so the condition is checked again from time to time.
-        let has_arrived = |driver: &Driver, doc: &DocId| !driver.node.awaits_content(doc);
+        let has_arrived =
+            |driver: &Driver, doc: &DocId| !driver.node.awaits_content(doc) && !driver.is_lost(doc);
         while self == Loading::Missing && timeout(SEARCH, until(peer, doc, has_arrived)).await.is_err() {}
     }
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -82,6 +82,14 @@ export class Daemon {
     this.port = undefined
     this.#child?.kill(signal)
     await until('the daemon has exited', () => !running.has(this.#child))
+  }
+
+  /** Replaces some text in the database of a stopped daemon, as a faulty disk would. */
+  damage(text, replacement) {
+    const file = join(this.#dataDir, 'store.redb')
+    const content = readFileSync(file, 'latin1')
+    assert.ok(content.includes(text))
+    writeFileSync(file, content.replaceAll(text, replacement), 'latin1')
   }
 
   async restart(signal) {
