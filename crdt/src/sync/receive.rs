@@ -220,8 +220,11 @@ impl<D: Document> Node<D> {
 
     /// Drops the transfers that have stalled longest, while the total is too large.
     pub(crate) fn bound_transfers(&mut self, now: Millis) {
-        let largest = self.links.iter().filter_map(|(_, link)| Some(link.reassembly.as_ref()?.total)).max();
-        let most = (MAX_ALL_TRANSFERS / self.lanes()).max(MAX_TRANSFER).max(largest.unwrap_or(0));
+        // One large transfer comes on top of the limit, so that it does not crowd out all others.
+        let large =
+            self.links.iter().filter_map(|(_, link)| link.reassembly.as_ref().filter(|_| link.atomic));
+        let largest = large.map(|part| part.total).max().unwrap_or(0);
+        let most = (MAX_ALL_TRANSFERS / self.lanes()).max(MAX_TRANSFER) + largest;
         let parts = self.links.iter().filter_map(|(id, link)| Some((link.reassembly.as_ref()?, id)));
         let mut parts: Vec<(Millis, usize, LinkId, bool)> =
             parts.map(|(part, id)| (part.grew, part.bytes.len(), id, part.offered)).collect();

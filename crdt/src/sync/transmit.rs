@@ -1,5 +1,7 @@
 //! The sending half of a [`Node`]: turns marks into frames when a socket can take them.
 
+mod steps;
+
 use std::sync::Arc;
 
 use crate::delta::Delta;
@@ -15,13 +17,11 @@ use crate::sync::node::Node;
 use crate::sync::reconcile::Message;
 use crate::sync::resume::Transfer;
 use crate::sync::{
-    BATCH_BYTES, DocId, Document, FRAGMENT_BYTES, Interest, Kind, LinkId, MAX_MESSAGE, MAX_TRANSFER,
-    MAX_VERSION_ENTRIES, Millis, Output, PRESENCE_INTERVAL, PROTOCOL, Role, STEP_BYTES, STEP_EVENTS,
+    BATCH_BYTES, DocId, Document, FRAGMENT_BYTES, Interest, Kind, LinkId, MAX_MESSAGE, MAX_VERSION_ENTRIES,
+    Millis, Output, PRESENCE_INTERVAL, PROTOCOL, Role,
 };
 use crate::version::VersionVector;
 
-/// A larger difference is sent in steps, if it can be divided, even if it was made already.
-const MAX_WHOLE: usize = 16 << 20;
 /// With more replicas than this, a difference is sent in the stand-alone form.
 const MAX_INDEXED: usize = 1024;
 
@@ -405,23 +405,6 @@ impl<D: Document> Node<D> {
     }
 }
 
-/// Reduces these spans, which are all that the peer lacks, to one step.
-fn shorten<D: Document>(live: &mut Live<D>, peered: &mut crate::sync::link::Peered, spans: &mut Vec<Span>) {
-    if peered.step == 0 {
-        peered.step = STEP_EVENTS;
-    }
-    while events(spans) > peered.step || live.delta(&peered.known, spans, false).body.len() > STEP_BYTES {
-        let step = peered.step.min(events(spans).div_ceil(2));
-        let until = live.doc.step(&peered.known, step);
-        let fewer: Vec<Span> = until.since(&peered.known).collect();
-        if fewer.is_empty() || events(&fewer) >= events(spans) {
-            break; // it cannot be divided
-        }
-        peered.step = step.max(1);
-        *spans = fewer;
-    }
-}
-
 /// Stages the difference between a document and what the peer knows of it. Returns `false` if it is too large for any
 /// link.
 fn push<D: Document>(
@@ -472,33 +455,7 @@ fn push<D: Document>(
         return Ok(true);
     };
     let all = spans.len() == lacking;
-    if all && peered.has_nothing_of(live.doc.version()) && live.is_unwritten() {
-        live.write();
-    }
-    let made = (all && live.made.small(&spans).is_none()).then(|| live.large(&peered.known)).flatten();
-    let delta = match made {
-        Some(delta) if delta.body.len() <= MAX_WHOLE => delta,
-        _ if peered.atomic => {
-            let whole = live.delta(&peered.known, &spans, false);
-            // An older peer can take a very large difference only in steps.
-            if link.atomic || !whole.is_larger_than(MAX_TRANSFER) {
-                whole
-            } else {
-                shorten(live, peered, &mut spans);
-                live.delta(&peered.known, &spans, false)
-            }
-        }
-        _ => {
-            if all {
-                shorten(live, peered, &mut spans);
-            }
-            live.delta(&peered.known, &spans, !all)
-        }
-    };
-    // One event may have been large while those after it are small.
-    if delta.body.len() < STEP_BYTES / 4 {
-        peered.step = peered.step.saturating_mul(2).min(STEP_EVENTS);
-    }
+    let (delta, all) = live.next_delta(peered, spans, all, link.max_transfer());
     let brings_all = all && events(&delta.spans) >= lacks;
     if all && !brings_all {
         link.owed.lacks(doc);
