@@ -15,7 +15,7 @@ const MAX_AHEAD: usize = 256;
 const MAX_HELD: usize = 1 << 20;
 /// After how many ticks held updates are applied although the client has not answered: if the document has everything in its
 /// state vector, and otherwise, when the answer may be a long upload.
-const HOLD_TICKS: u32 = 2;
+const HOLD_TICKS: u32 = 10;
 const HOLD_TICKS_IF_AHEAD: u32 = 60;
 
 /// Whether clients get deleted content, or only its length.
@@ -45,8 +45,6 @@ pub(super) enum Input {
     Update(Vec<u8>),
     /// About a second has passed while the session [needs ticks](Session::needs_ticks).
     Tick,
-    /// The connection has ended.
-    End,
 }
 
 /// What to send to the client, in this order.
@@ -65,7 +63,8 @@ pub(super) struct Difference {
 /// The client lacks more than a shared change.
 pub(super) struct Behind;
 
-/// Updates that wait for the client's answer, because they may follow edits that the document lacks.
+/// Updates that wait for the client's answer, because they may follow edits that the document lacks. If the connection ends
+/// first, they are dropped: the client still has them, and brings them with its next answer.
 #[derive(Default)]
 struct Held {
     updates: Vec<Vec<u8>>,
@@ -132,19 +131,14 @@ impl Session {
 
     /// Whether something waits for time to pass.
     pub(super) fn needs_ticks(&self) -> bool {
-        self.is_holding() || self.acks.uncertain > 0
-    }
-
-    /// Whether updates wait for the client's answer.
-    pub(super) fn is_holding(&self) -> bool {
-        self.held.as_ref().is_some_and(|held| !held.updates.is_empty())
+        self.held.as_ref().is_some_and(|held| !held.updates.is_empty()) || self.acks.uncertain > 0
     }
 
     /// How many bytes of updates these inputs may write.
     pub(super) fn bytes_to_write(&self, inputs: &[Input]) -> usize {
         let size = |input: &Input| match input {
             Input::Answer(update) | Input::Update(update) if update != NOTHING => update.len(),
-            Input::Tick | Input::End => self.held.as_ref().map_or(0, |held| held.bytes.min(MAX_HELD)),
+            Input::Tick => self.held.as_ref().map_or(0, |held| held.bytes.min(MAX_HELD)),
             _ => 0,
         };
         if self.may_write { inputs.iter().map(size).sum() } else { 0 }
@@ -168,7 +162,6 @@ impl Session {
                 Input::Answer(update) => self.handle_answer(doc, &update)?,
                 Input::Update(update) => self.handle_update(doc, update)?,
                 Input::Tick => self.handle_tick(doc)?,
-                Input::End => self.release(doc)?,
             }
         }
         // A client that may not write is only asked if it wants to hear that its changes are saved.

@@ -67,13 +67,14 @@ fn a_live_edit_does_not_overtake_an_offline_deletion() {
 
 #[test]
 fn the_edits_of_a_client_that_never_answers_are_applied() {
-    for end in [vec![Input::End], vec![Input::Tick, Input::Tick]] {
-        let mut pair = Pair::reconnected(&[TYPE_A]);
-        pair.feed(Input::Update(TYPE_B.into()));
+    let mut pair = Pair::reconnected(&[TYPE_A]);
+    pair.feed(Input::Update(TYPE_B.into()));
+    for _ in 0..HOLD_TICKS {
         assert!(pair.session.needs_ticks());
-        end.into_iter().for_each(|input| drop(pair.feed(input)));
-        assert_eq!(pair.shows(), r#"{"t":"ab"}"#);
+        assert_eq!(pair.shows(), r#"{"t":"a"}"#);
+        pair.feed(Input::Tick);
     }
+    assert_eq!(pair.shows(), r#"{"t":"ab"}"#);
 }
 
 #[test]
