@@ -51,10 +51,10 @@ fn a_document_with_all_the_writers_it_may_have_goes_on() {
     assert_eq!(net.peers[1].node.kind(&doc), Some(Kind::DELETED));
 }
 
-/// It ended the link, again and again.
+/// Regression test: a delta that is too large for a peer without large transfers ended the link, again and again.
 #[test]
 fn an_edit_that_no_link_takes_stays_where_it_is() {
-    let mut net = Net::daemons(2, &[(0, 1)]);
+    let mut net = Net { legacy: true, ..Net::new() }.with_daemons(2, &[(0, 1)]);
     net.edit(0, "large", b"x");
     net.run(1_000);
     net.edit(0, "large", &vec![7; 65 << 20]);
