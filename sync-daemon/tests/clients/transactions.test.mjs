@@ -1,11 +1,12 @@
 // A Yjs client only ever sees states that some writer had: on first sync, live, after reconnecting, and across daemons.
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { describe, test } from 'node:test'
 import * as Y from 'yjs'
 import { Daemon, ring } from './support/daemon.mjs'
 import { Relay } from './support/relay.mjs'
 import { until } from './support/wait.mjs'
-import { PROVIDERS, sameState, synced, upload, watchReader } from './support/yjs.mjs'
+import { PROVIDERS, sameState, synced, upload, watchReader, yWebsocket } from './support/yjs.mjs'
 
 const LARGE = 1_500_000
 
@@ -113,3 +114,23 @@ for (const [provider, connect] of PROVIDERS) {
     })
   })
 }
+
+test('an edit made during an aborted handshake does not overtake offline edits', async t => {
+  const daemon = await Daemon.start(t)
+  const [{ doc, provider }, reader] = await Promise.all([1, 2].map(() => synced(yWebsocket(t, daemon, 'doc'))))
+  const text = doc.getText('text')
+  text.insert(0, 'old')
+  await caughtUp([reader], doc)
+  const faults = watchReader(reader, seen => seen.getText('text').length === 0 && 'saw the deletion without the earlier insertion')
+  provider.disconnect()
+  text.insert(3, 'new')
+  provider.connect()
+  const socket = provider.ws
+  await once(socket, 'open') // the provider has sent its state vector, and has not read the daemon's yet
+  text.delete(0, 3)
+  provider.disconnect()
+  await once(socket, 'close')
+  provider.connect()
+  await caughtUp([reader], doc)
+  assert.deepEqual(faults, [])
+})
