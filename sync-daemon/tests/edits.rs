@@ -11,7 +11,7 @@ use automerge::{ActorId, AutoCommit, ROOT};
 use common::{client, daemon, has, note, put, url, within};
 use crdt::automerge::AutomergeDoc;
 use crdt::doc::{AnyDoc, EditError, Tx, UndoManager, UndoOptions};
-use crdt::sync::{Document, Kind, MAX_TRANSFER};
+use crdt::sync::{Config, Document, Kind, MAX_TRANSFER, Node, Role};
 use crdt::yjs::YjsDoc;
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use sync_daemon::{Peer, PeerConfig, PeerError};
@@ -65,11 +65,14 @@ async fn state(peer: &Peer, kind: Kind) -> (String, VersionVector) {
     (state.value, state.version)
 }
 
-/// A Yjs update in which a new client writes a text.
-fn yjs_update(client: u8, text: &[u8]) -> Vec<u8> {
+const YJS_BINARY: u8 = 3;
+const YJS_STRING: u8 = 4;
+
+/// A Yjs update in which a new client writes one item.
+fn yjs_update(client: u8, kind: u8, content: &[u8]) -> Vec<u8> {
     let mut w = crdt::codec::Writer::new();
-    w.raw(&[1, 1, client, 0, 4, 1, 1, b't']);
-    w.bytes(text);
+    w.raw(&[1, 1, client, 0, kind, 1, 1, b't']);
+    w.bytes(content);
     w.u8(0);
     w.into_body()
 }
@@ -83,7 +86,7 @@ fn small_edit(doc: &mut AnyDoc, now: u64) {
             tx.list("items").push(n as i64);
         }),
         AnyDoc::Automerge(doc) => doc.edit(|doc| doc.put(ROOT, "title", n)).unwrap(),
-        AnyDoc::Yjs(doc) => assert!(doc.take(&yjs_update(n as u8 + 1, b"a")).unwrap()),
+        AnyDoc::Yjs(doc) => assert!(doc.take(&yjs_update(n as u8 + 1, YJS_STRING, b"a")).unwrap()),
         _ => panic!("it was deleted"),
     }
 }
@@ -100,10 +103,6 @@ fn destructive(more: impl FnOnce(&mut Tx<'_>) + Send) -> impl FnOnce(&mut AnyDoc
     }
 }
 
-fn oversized_text() -> String {
-    "👋".repeat(MAX_TRANSFER / 4)
-}
-
 fn oversized_value(tx: &mut Tx<'_>) {
     tx.put("video", vec![7_u8; MAX_TRANSFER]);
 }
@@ -118,9 +117,13 @@ async fn an_oversized_edit_is_refused_and_never_reaches_the_disk() {
     // From here on, the rollback starts from what the store has.
     let version = pair.app.version(&note()).await.unwrap();
     within("the commit", pair.app.wait_durable(&note(), &version)).await.unwrap();
-    let many_values = |tx: &mut Tx<'_>| (0..65).for_each(|n| tx.put(&n.to_string(), vec![n; 1 << 20]));
-    pair.refuses_size(destructive(many_values)).await;
-    pair.refuses_size(destructive(|tx| tx.text("body").insert(0, &oversized_text()))).await;
+    // A step includes the edit that overwrote a value in it, so these small values cannot be divided.
+    let overwriting = |tx: &mut Tx<'_>| {
+        tx.put("state", "started");
+        (0..65).for_each(|n| tx.put(&n.to_string(), vec![n; 1 << 20]));
+        tx.put("state", "done");
+    };
+    pair.refuses_size(destructive(overwriting)).await;
 
     let before = state(&pair.app, Kind::DOC).await;
     within("the commit", pair.app.wait_durable(&note(), &before.1)).await.unwrap();
@@ -146,42 +149,77 @@ async fn an_oversized_edit_of_an_automerge_or_yjs_document_is_refused() {
 
     let pair = Pair::start(Kind::YJS, None).await;
     pair.edit_and_compare().await;
-    let update = yjs_update(100, &vec![b'x'; MAX_TRANSFER]);
+    let update = yjs_update(100, YJS_BINARY, &vec![7; MAX_TRANSFER]);
     pair.refuses_size(move |doc, _| assert!(doc.as_yjs_mut().unwrap().take(&update).unwrap())).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn an_import_is_limited_by_what_is_new_in_it() {
-    let peer = Peer::start(PeerConfig::new("alone")).await.unwrap();
-    let (mut source, nothing) = (Doc::new(STRANGER), VersionVector::new());
-    source.transact(0, |tx| tx.put("first", vec![1_u8; MAX_TRANSFER / 2]));
-    let first = source.delta_since(&nothing);
-    source.transact(0, |tx| tx.put("second", vec![2_u8; MAX_TRANSFER / 2]));
-    let refused = peer.apply(&note(), Kind::DOC, source.delta_since(&nothing)).await;
-    assert!(matches!(refused, Err(PeerError::Edit(EditError::TooLarge { .. }))), "{refused:?}");
-    assert_eq!(peer.version(&note()).await.unwrap(), nothing);
-    peer.apply(&note(), Kind::DOC, first).await.unwrap();
-    peer.apply(&note(), Kind::DOC, source.delta_since(&nothing)).await.unwrap();
-    assert_eq!(&peer.version(&note()).await.unwrap(), source.version());
+/// Writes more than the limit in transactions of a megabyte.
+fn many_edits(doc: &mut Doc, now: u64) {
+    (0..66).for_each(|n| doc.transact(now, |tx| tx.put(&n.to_string(), vec![n; 1 << 20])));
 }
 
-#[cfg(unix)]
 #[tokio::test(flavor = "multi_thread")]
-async fn the_command_line_reports_an_oversized_edit() {
-    let (dir, hub) = (tempfile::tempdir().unwrap(), Peer::start(daemon("hub", &[])).await.unwrap());
-    let version = put(&hub, "title", 1).await;
-    let text = dir.path().join("text");
-    std::fs::write(&text, oversized_text()).unwrap();
-    let output = tokio::process::Command::new(env!("CARGO_BIN_EXE_sync-daemon"))
-        .args(["edit", "--to", &url(&hub), "notes/a", "body"])
-        .env("VISUAL", format!("cp '{}'", text.display()))
-        .env("TMPDIR", dir.path())
-        .output()
-        .await
-        .unwrap();
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && error.contains("over the limit of 64 MiB"), "{error}");
-    assert_eq!(hub.version(&note()).await.unwrap(), version);
+async fn an_import_of_many_small_edits_may_exceed_the_limit() {
+    let dir = tempfile::tempdir().unwrap();
+    let Pair { app, hub, .. } = Pair::start(Kind::DOC, Some(dir.path())).await;
+    let mut source = Doc::new(STRANGER);
+    many_edits(&mut source, 0);
+    app.apply(&note(), Kind::DOC, source.delta_since(&VersionVector::new())).await.unwrap();
+    has(&hub, source.version()).await;
+    within("the commit", app.wait_durable(&note(), source.version())).await.unwrap();
+    let expected = source.value();
+    assert!(hub.read(&note(), move |doc| doc.value() == expected).await.unwrap().unwrap());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_call_may_exceed_the_limit_with_many_small_edits() {
+    let Pair { app, hub, .. } = Pair::start(Kind::DOC, None).await;
+    has(&hub, &app.edit(&note(), many_edits).await.unwrap().version).await;
+
+    let Pair { app, hub, .. } = Pair::start(Kind::YJS, None).await;
+    let updates = |doc: &mut AnyDoc, _| {
+        for client in 1..=66 {
+            assert!(
+                doc.as_yjs_mut().unwrap().take(&yjs_update(client, YJS_BINARY, &vec![7; 1 << 20])).unwrap()
+            );
+        }
+    };
+    has(&hub, &app.edit_any(&note(), Kind::YJS, updates).await.unwrap().version).await;
+}
+
+/// After `Peer::rescue`, a new peer imports a snapshot whose history is mostly forgotten, and which cannot be divided.
+/// This calls the check without a peer, which would compress the snapshot several times.
+#[test]
+fn a_rescued_document_may_exceed_the_limit() {
+    let mut rescued = Doc::new(STRANGER);
+    let mut state = 1_u64;
+    let mut noise = || {
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (state ^ state >> 32).to_le_bytes()
+    };
+    let incompressible: Vec<u8> = (0..1 << 17).flat_map(|_| noise()).collect();
+    (0..66).for_each(|n| rescued.transact(0, |tx| tx.put(&n.to_string(), incompressible.clone())));
+    rescued.forget(&rescued.version().clone());
+    rescued.transact(0, |tx| tx.put("rescued", true));
+    let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "new", Role::Client), 1);
+    node.open(&note(), Kind::DOC).unwrap();
+    let mut lent = node.lend(&note()).unwrap();
+    assert!(lent.try_edit(false, |doc| *doc = AnyDoc::Doc(rescued)).is_ok());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_with_one_oversized_value_among_small_edits_is_refused() {
+    let pair = Pair::start(Kind::DOC, None).await;
+    pair.edit_and_compare().await;
+    let (mut source, before) = (Doc::new(STRANGER), state(&pair.app, Kind::DOC).await);
+    source.transact(0, |tx| tx.text("body").insert(0, &"before ".repeat(100)));
+    source.transact(0, oversized_value);
+    source.transact(0, |tx| tx.text("body").insert(0, &"after ".repeat(100)));
+    let import = source.delta_between(&VersionVector::new(), &source.step(&VersionVector::new(), 1_000));
+    let refused = pair.app.apply(&note(), Kind::DOC, import).await;
+    assert!(matches!(refused, Err(PeerError::Edit(EditError::TooLarge { .. }))), "{refused:?}");
+    assert_eq!(state(&pair.app, Kind::DOC).await, before);
+    pair.edit_and_compare().await;
 }
 
 /// Regression test: later edits reused the numbers of events that peers already had, so they were acknowledged and ignored.
@@ -235,7 +273,7 @@ async fn replacing_an_automerge_or_yjs_document_is_refused() {
     pair.edit_and_compare().await;
     let diverged = |doc: &mut AnyDoc, _| {
         let mut other = YjsDoc::new(STRANGER);
-        other.take(&yjs_update(1, b"longer")).unwrap();
+        other.take(&yjs_update(1, YJS_STRING, b"longer")).unwrap();
         assert!(other.version().covers(doc.version()));
         *doc.as_yjs_mut().unwrap() = other;
     };

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use crate::delta::{ApplyError, Delta, Replicated};
 use crate::id::ReplicaId;
 use crate::sync::{Document, Kind, Lent, MAX_TRANSFER};
+use crate::version::VersionVector;
 
 use super::watchers::Watchers;
 use super::{AnyDoc, Doc, Lineage};
@@ -22,9 +23,9 @@ use super::{AnyDoc, Doc, Lineage};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum EditError {
-    /// The delta of the edit is larger than [`MAX_TRANSFER`].
+    /// A part of the edit that cannot be divided, such as one value, is larger than [`MAX_TRANSFER`].
     TooLarge {
-        /// The size of the delta.
+        /// The size of that part as a delta.
         bytes: usize,
     },
     /// The edit put another document in the place of the one that it was given.
@@ -34,8 +35,8 @@ pub enum EditError {
 }
 
 messages! { EditError from ApplyError as Unacceptable {
-    Self::TooLarge { bytes } => "the edit takes {bytes} bytes, over the limit of {} MiB for one edit: split it into smaller \
-        edits; the document is unchanged" with MAX_TRANSFER >> 20,
+    Self::TooLarge { bytes } => "a part of the edit that cannot be divided takes {bytes} bytes, over the limit of {} MiB: \
+        split it into smaller values or edits; the document is unchanged" with MAX_TRANSFER >> 20,
     Self::Replaced => "the edit replaced the document, which peers cannot follow: to go back to a backup, write its values \
         in a transaction; the document is unchanged",
     Self::Unacceptable(error) => "peers would not accept the edit: {error}",
@@ -176,15 +177,44 @@ fn lineage(doc: &mut AnyDoc) -> Option<&mut Lineage> {
 }
 
 /// Checks that peers will accept the delta of an edit.
-fn check_delta(doc: &AnyDoc, delta: &Delta) -> Result<(), EditError> {
+fn check_delta(doc: &AnyDoc, before: &VersionVector, delta: &Delta) -> Result<(), EditError> {
     if delta.is_larger_than(MAX_TRANSFER) {
-        return Err(EditError::TooLarge { bytes: delta.encoded_len() });
+        // What an imported document has forgotten, its peers have already, as after a rescue.
+        let imported = doc.as_doc().filter(|_| before.is_empty());
+        check_steps(doc, imported.map_or(before, Doc::forgotten))?;
     }
     match doc {
         AnyDoc::Doc(_) => Doc::admit_authors(&delta.spans)?,
         #[cfg(feature = "automerge")]
         AnyDoc::Automerge(_) => crate::automerge::check_limits(delta).map_err(ApplyError::from)?,
         _ => {}
+    }
+    Ok(())
+}
+
+/// Checks that the difference from `since` can be divided into [steps](Replicated::step) that every link carries.
+fn check_steps(doc: &AnyDoc, since: &VersionVector) -> Result<(), EditError> {
+    let mut reached = since.clone();
+    let mut events = doc.version().total().saturating_sub(since.total()).div_ceil(2);
+    while !reached.covers(doc.version()) {
+        let mut until = doc.step(&reached, events);
+        let mut step = doc.delta_between(&reached, &until);
+        while step.is_larger_than(MAX_TRANSFER) || step.is_empty() {
+            if events <= 1 {
+                return Err(EditError::TooLarge { bytes: step.encoded_len() });
+            }
+            events = events.min(step.events()).div_ceil(2);
+            let shorter = doc.step(&reached, events);
+            if shorter != until {
+                step = doc.delta_between(&reached, &shorter);
+                until = shorter;
+            }
+        }
+        reached.merge(&until);
+        // One event may have been large while those after it are small.
+        if step.body.len() < MAX_TRANSFER / 4 {
+            events = events.saturating_mul(2);
+        }
     }
     Ok(())
 }

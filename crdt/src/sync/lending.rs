@@ -120,12 +120,12 @@ impl<D: Document> Lent<D> {
     }
 
     /// Changes the document as [`edit`](Self::edit) does, if the result passes both checks. Otherwise the document
-    /// must be [rebuilt](Self::rebuild).
+    /// must be [rebuilt](Self::rebuild). `check_delta` also gets the version before the edit.
     pub(crate) fn edit_if<R, E: From<ApplyError>>(
         &mut self,
         f: impl FnOnce(&mut D) -> R,
         check_doc: impl FnOnce(&mut D) -> Result<(), E>,
-        check_delta: impl FnOnce(&D, &Delta) -> Result<(), E>,
+        check_delta: impl FnOnce(&D, &VersionVector, &Delta) -> Result<(), E>,
     ) -> Result<std::thread::Result<R>, E> {
         let doc = &mut self.live.doc;
         let before = self.refused.get_or_insert_with(|| doc.version().clone());
@@ -137,7 +137,7 @@ impl<D: Document> Lent<D> {
         let novel: Vec<Span> = doc.version().since(before).collect();
         if !novel.is_empty() {
             let delta = doc.delta_since(before);
-            check_delta(doc, &delta)?;
+            check_delta(doc, before, &delta)?;
             self.edits.push((Arc::new(delta), novel));
         }
         self.refused = None;

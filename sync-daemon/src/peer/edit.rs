@@ -34,8 +34,8 @@ impl Peer {
     /// ```
     ///
     /// # Errors
-    /// [`PeerError::Edit`] if the edit takes more than [`MAX_TRANSFER`] bytes; see [`PeerError`] for the others. Nothing was
-    /// written, except what `edit` wrote before it panicked.
+    /// [`PeerError::Edit`] if a part of the edit that cannot be divided, such as one value, takes more than [`MAX_TRANSFER`]
+    /// bytes; see [`PeerError`] for the others. Nothing was written, except what `edit` wrote before it panicked.
     pub async fn transact<R: Send + 'static>(
         &self,
         doc: &DocId,
@@ -49,8 +49,9 @@ impl Peer {
     /// `edit` has returned, and only if the edit is accepted.
     ///
     /// # Errors
-    /// [`PeerError::Edit`] if `edit` writes more than [`MAX_TRANSFER`] bytes in all, or puts another document in the place of
-    /// this one, such as a backup. See [`PeerError`] for the others. Nothing was written, except what `edit` wrote before it panicked.
+    /// [`PeerError::Edit`] if `edit` writes more than [`MAX_TRANSFER`] bytes that cannot be divided, or puts another document
+    /// in the place of this one, such as a backup. See [`PeerError`] for the others. Nothing was written, except
+    /// what `edit` wrote before it panicked.
     pub async fn edit<R: Send + 'static>(
         &self,
         doc: &DocId,
@@ -88,11 +89,11 @@ impl Peer {
     /// Applies a delta that came some other way: from an import, or from an app that has documents of its own.
     ///
     /// # Errors
-    /// [`PeerError::Edit`] if what is new in the delta takes more than [`MAX_TRANSFER`] bytes; see [`PeerError`] for the others.
-    /// Nothing changed.
+    /// [`PeerError::Edit`] if what is new in the delta cannot be divided into steps of at most [`MAX_TRANSFER`] bytes; see
+    /// [`PeerError`] for the others. Nothing changed.
     pub async fn apply(&self, doc: &DocId, kind: Kind, delta: Delta) -> Result<Applied, PeerError> {
         if delta.encoded_len() > MAX_TRANSFER {
-            // The part that is new here may still be small enough.
+            // Whether it can be divided shows only once it is applied, so it may have to be rolled back.
             let apply = move |doc: &mut AnyDoc, _| doc.verify(&delta).and_then(|()| doc.apply(&delta));
             return Ok(self.edit_any(doc, kind, apply).await?.value?);
         }
