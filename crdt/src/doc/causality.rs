@@ -29,30 +29,48 @@ pub(super) fn check(
     if matches!(ordered, [run] if graph.is_seen_by(run, parents)) {
         return Ok(());
     }
-    let saw = |(event, named): (Dot, Dot)| ancestry.saw(graph, parents, event, named);
+    let mut saw = |event: Dot, named: Dot| ancestry.saw(graph, parents, event, named);
     let all_seen = if let [(_, ops)] = texts {
-        in_order(ordered, ops).flat_map(foreign_names).all(saw)
+        let mut saw_names = |at: Dot, op: &Op<'_>| {
+            let [first, second] = foreign_names(at, op);
+            first.is_none_or(|named| saw(at, named)) && second.is_none_or(|named| saw(at, named))
+        };
+        if is_one_run(ordered, ops) {
+            ops.iter().all(|(at, op)| saw_names(*at, op))
+        } else {
+            in_order(ordered, ops).all(|(at, op)| saw_names(at, &op))
+        }
     } else {
         let ops = texts.iter().flat_map(|(_, ops)| in_order(ordered, ops));
-        let mut names: Vec<(Dot, Dot)> = ops.flat_map(foreign_names).collect();
+        let names = ops
+            .flat_map(|(at, op)| foreign_names(at, &op).into_iter().flatten().map(move |named| (at, named)));
+        let mut names: Vec<(Dot, Dot)> = names.collect();
         names.sort_unstable();
         let of_run = |run: &Span| {
             let until = |seq| names.partition_point(|(event, _)| *event <= Dot::new(run.replica, seq));
             names[until(run.after)..until(run.to)].iter().copied()
         };
-        ordered.iter().flat_map(of_run).all(saw)
+        ordered.iter().flat_map(of_run).all(|(event, named)| saw(event, named))
     };
     if all_seen { Ok(()) } else { Err(HIDDEN_DEPENDENCY) }
 }
 
-/// The characters of other replicas that an operation names, each with the operation's first event. The last
-/// character of a deleted range stands for all of it.
-fn foreign_names((at, op): (Dot, Op<'_>)) -> impl Iterator<Item = (Dot, Dot)> + use<> {
-    let names = match op {
+/// Whether the new events are one run that contains all of `ops`, which then need not be sorted or cut.
+fn is_one_run(ordered: &[Span], ops: &[(Dot, Op<'_>)]) -> bool {
+    let ([run], Some((first, _)), Some((last, _))) = (ordered, ops.first(), ops.last()) else { return false };
+    first.replica == run.replica && last.replica == run.replica && first.seq > run.after
+}
+
+/// The characters of other replicas that an operation names; `at` is its first event. The last character of a deleted
+/// range stands for all of it.
+#[inline]
+fn foreign_names(at: Dot, op: &Op<'_>) -> [Option<Dot>; 2] {
+    let [first, second] = match *op {
         Op::Insert { left, right, .. } => [left, right],
         Op::Delete { .. } => [op.targets().map(|span| Dot::new(span.replica, span.to)), None],
     };
-    names.into_iter().flatten().filter(move |named| named.replica != at.replica).map(move |named| (at, named))
+    let is_foreign = |named: &Dot| named.replica != at.replica;
+    [first.filter(is_foreign), second.filter(is_foreign)]
 }
 
 impl Doc {

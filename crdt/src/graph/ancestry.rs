@@ -3,6 +3,8 @@
 //! The answer takes a search backwards through the graph. An author's later events have seen everything that its
 //! earlier ones had, so each author's search is kept and resumed, and a new author takes over the search of an author
 //! that it builds on. A long session therefore follows each parent about once for each concurrent author.
+//!
+//! Most questions need no search: the previous answer covers them, or a recent parent is an event of the right author.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,12 +15,19 @@ use super::{EventGraph, Parents};
 /// The searches may together name this many replicas before all but the current one are dropped.
 const MAX_REACHED: usize = 1 << 16;
 
+/// Before a search, this many recent lists of parents are read for an author, and for each of its newest parents.
+const RECENT_LISTS: usize = 8;
+/// The number of those newest parents.
+const RECENT_PARENTS: usize = 64;
+
 /// A cache of searches, by author. It must be cleared when events that it was asked about are not added to the graph.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ancestry {
     searches: BTreeMap<ReplicaId, Search>,
     /// The number of replicas that the searches have reached, added up.
     reached: usize,
+    /// The last answer: an event, and the latest event of another replica that it is known to have seen.
+    last: Option<(Dot, Dot)>,
 }
 
 /// What an author is known to have seen.
@@ -35,24 +44,45 @@ struct Search {
 impl Ancestry {
     /// Whether the author of `event` had seen `other`, an event of another replica. `new` has the parents of events
     /// that are not in the graph yet. It is fastest to ask about events in causal order.
+    #[inline]
     pub(crate) fn saw(&mut self, graph: &EventGraph, new: &Parents, event: Dot, other: Dot) -> bool {
-        let from = match self.searches.get(&event.replica) {
-            Some(search) if search.tip <= event.seq && search.contains(other) => return true,
-            Some(_) => event,
+        if self.last.is_some_and(|(asked, seen)| covers(event, asked) && covers(seen, other)) {
+            return true;
+        }
+        self.last = self.find(graph, new, event, other).map(|seen| (event, seen));
+        self.last.is_some()
+    }
+
+    /// An event that the author of `event` had seen, and that is `other` or a later one of its replica.
+    fn find(&mut self, graph: &EventGraph, new: &Parents, event: Dot, other: Dot) -> Option<Dot> {
+        let from = if let Some(search) = self.searches.get(&event.replica) {
+            if let Some(seen) = search.covering(other).filter(|_| search.tip <= event.seq) {
+                return Some(seen);
+            }
+            event
+        } else {
+            if let Some(seen) = graph.latest_parents(new, event).and_then(|named| covering(named, other)) {
+                return Some(seen);
+            }
             // Many authors may start from the same event, and share its search.
-            None => graph.only_parent(new, event).filter(|parent| self.can_resume(*parent)).unwrap_or(event),
+            graph.only_parent(new, event).filter(|parent| self.can_resume(*parent)).unwrap_or(event)
         };
         // `EventGraph::admit` checks that new events have seen everything that is forgotten.
         if graph.forgotten().contains(other) {
-            return true;
+            return Some(other);
         }
         if from.replica == other.replica {
-            return from.seq >= other.seq;
+            return covers(from, other).then_some(from);
         }
         let mut search = self.take(from.replica).filter(|search| search.tip <= from.seq).unwrap_or_default();
         search.tip = from.seq;
         search.reach(from);
-        while !search.contains(other)
+        if search.covering(other).is_none()
+            && let Some(seen) = graph.find_recent(new, from, other)
+        {
+            search.reach(seen);
+        }
+        while search.covering(other).is_none()
             && let Some(span) = search.next_open()
         {
             let is_ahead = |theirs: &Search| theirs.tip <= span.to && theirs.len() > 2 * search.len();
@@ -66,13 +96,13 @@ impl Ancestry {
             graph.parents_within(new, span).for_each(|parent| search.reach(parent));
             search.reached.insert(span.replica, Span { after: span.to, ..span });
         }
-        let saw = search.contains(other);
+        let seen = search.covering(other);
         if self.reached > MAX_REACHED {
             *self = Ancestry::default();
         }
         self.reached += search.len();
         self.searches.insert(from.replica, search);
-        saw
+        seen
     }
 
     fn can_resume(&self, event: Dot) -> bool {
@@ -86,13 +116,26 @@ impl Ancestry {
     }
 }
 
+/// Whether `later` is `event`, or follows it at the same replica.
+fn covers(later: Dot, event: Dot) -> bool {
+    later.replica == event.replica && later.seq >= event.seq
+}
+
+/// The one of some sorted parents that covers `event`.
+fn covering(parents: &[Dot], event: Dot) -> Option<Dot> {
+    let at = parents.partition_point(|parent| parent.replica < event.replica);
+    parents.get(at).copied().filter(|parent| covers(*parent, event))
+}
+
 impl Search {
     fn len(&self) -> usize {
         self.reached.len()
     }
 
-    fn contains(&self, event: Dot) -> bool {
-        self.reached.get(&event.replica).is_some_and(|span| span.to >= event.seq)
+    /// The latest event that was reached of the replica of `event`, unless it is earlier than `event`.
+    fn covering(&self, event: Dot) -> Option<Dot> {
+        let span = self.reached.get(&event.replica)?;
+        (span.to >= event.seq).then(|| Dot::new(span.replica, span.to))
     }
 
     /// Records that an event was seen.
@@ -147,6 +190,37 @@ impl EventGraph {
             parents.0.range(Dot::new(span.replica, after + 1)..=Dot::new(span.replica, to))
         };
         old.into_iter().chain(new).flat_map(within).flat_map(|(_, named)| named.iter().copied())
+    }
+
+    /// The parents that an author named last, up to an event.
+    fn latest_parents<'a>(&'a self, new: &'a Parents, event: Dot) -> Option<&'a [Dot]> {
+        let here = self.version.get(event.replica);
+        let latest = |parents: &'a Parents, after: u64| {
+            let (at, named) = parents.0.onward(&event).next()?;
+            (covers(event, *at) && at.seq > after).then_some(named.as_slice())
+        };
+        // What a delta claims about events that are here already does not count.
+        latest(new, here).or_else(|| latest(self.named(), 0))
+    }
+
+    /// The last few lists of parents that an author named up to an event, newest first.
+    fn recent_parents<'a>(&'a self, new: &'a Parents, event: Dot) -> impl Iterator<Item = &'a [Dot]> {
+        let here = self.version.get(event.replica);
+        let lists = [(new, here, event.seq), (self.named(), 0, here.min(event.seq))];
+        let lists =
+            lists.into_iter().filter(|(_, after, to)| after < to).flat_map(move |(parents, after, to)| {
+                parents.0.range(Dot::new(event.replica, after + 1)..=Dot::new(event.replica, to)).rev()
+            });
+        lists.take(RECENT_LISTS).map(|(_, named)| named.as_slice())
+    }
+
+    /// Looks for an event that covers `other` among the recent parents of `event`, and among theirs. While many
+    /// authors write at once, they name each other all the time, and a full search would read all of that.
+    fn find_recent(&self, new: &Parents, event: Dot, other: Dot) -> Option<Dot> {
+        let named_by = |event| self.recent_parents(new, event).find_map(|named| covering(named, other));
+        named_by(event).or_else(|| {
+            self.recent_parents(new, event).flatten().take(RECENT_PARENTS).copied().find_map(named_by)
+        })
     }
 
     /// The only parent that an author has named up to an event, if there is exactly one.
