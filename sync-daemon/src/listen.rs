@@ -336,7 +336,7 @@ async fn serve(
     }
     if room.is_some() {
         return match decode_percent(&path[1..]).parse::<DocId>() {
-            Ok(doc) if !carries(&peer, &granted.access, &doc) => not_carried(&peer, &granted.access),
+            Ok(doc) if !carries(&peer, &granted.access, &doc) => not_carried(&peer, &granted.access, &doc),
             Ok(doc) if peer.is_deleted(&doc).await => gone(),
             Ok(_) => upgrade::required(),
             Err(_) => text(StatusCode::BAD_REQUEST, "not a document name\n"),
@@ -391,7 +391,7 @@ async fn document(peer: &Peer, access: &Access, name: &str, query: &str) -> Repl
         return text(StatusCode::BAD_REQUEST, "not a document name\n");
     };
     if !carries(peer, access, &id) {
-        return not_carried(peer, access);
+        return not_carried(peer, access, &id);
     }
     if let Some(token) = option(query, "covers") {
         let token = match token.parse::<Token>() {
@@ -410,26 +410,25 @@ async fn document(peer: &Peer, access: &Access, name: &str, query: &str) -> Repl
     let (doc, (answer, value)) = (id.clone(), oneshot::channel());
     let read = |doc: &mut AnyDoc| (doc.kind() != Kind::DELETED).then(|| doc.value().to_string());
     let reads = move |driver: &mut Driver, now| {
+        if driver.is_lost(&doc) {
+            return false;
+        }
         // Converting a Yjs document takes long, since its order must be computed.
         let long = driver.node.kind(&doc) == Some(Kind::YJS);
         driver.work_in(now, &doc, long, move |lent| lent.edit(read), answer);
+        true
     };
-    if let Err(error) = peer.with_doc(&id, reads).await {
-        return text(StatusCode::SERVICE_UNAVAILABLE, &format!("{error}\n"));
+    match peer.with_doc(&id, reads).await {
+        Ok(true) => {}
+        Ok(false) => {
+            return again("the stored copy is damaged, and in quarantine until a peer has restored it\n", 5);
+        }
+        Err(error) => return text(StatusCode::SERVICE_UNAVAILABLE, &format!("{error}\n")),
     }
     match value.await {
         Ok(Some(value)) => json(value, &DOCUMENTS),
         Ok(None) => gone(),
-        Err(_) => absent(peer, id).await,
-    }
-}
-
-/// The answer about a document of which nothing is here.
-async fn absent(peer: &Peer, doc: DocId) -> Reply {
-    let id = doc.clone();
-    match peer.with(&doc, move |driver, _| driver.is_lost(&id)).await {
-        Ok(true) => again("the stored copy is damaged, and in quarantine until a peer has restored it\n", 5),
-        _ => text(StatusCode::NOT_FOUND, "no such document\n"),
+        Err(_) => text(StatusCode::NOT_FOUND, "no such document\n"),
     }
 }
 
@@ -439,7 +438,7 @@ async fn delete(peer: &Peer, access: &Access, name: &str) -> Reply {
         return text(StatusCode::BAD_REQUEST, "not a document name\n");
     };
     if !carries(peer, access, &id) {
-        return not_carried(peer, access);
+        return not_carried(peer, access, &id);
     } else if !access.writes(&id) {
         return text(StatusCode::FORBIDDEN, "you may read it but not delete it\n");
     }
@@ -465,9 +464,13 @@ fn carries(peer: &Peer, access: &Access, doc: &DocId) -> bool {
     peer.config().carries(doc) && access.reads(doc)
 }
 
-fn not_carried(peer: &Peer, access: &Access) -> Reply {
-    let carried = status::in_words(&peer.config().interest.meet(&access.readable()));
-    let why = format!("this daemon does not carry it, but only {carried}; ask another daemon\n");
+fn not_carried(peer: &Peer, access: &Access, doc: &DocId) -> Reply {
+    let why = if access.reads(doc) {
+        let carried = status::in_words(&peer.config().interest.meet(&access.readable()));
+        format!("this daemon does not carry it, but only {carried}; ask another daemon\n")
+    } else {
+        format!("the access token does not allow it, but only {}\n", status::in_words(&access.readable()))
+    };
     text(StatusCode::MISDIRECTED_REQUEST, &why)
 }
 

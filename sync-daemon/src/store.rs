@@ -301,7 +301,7 @@ impl Store {
     pub(crate) async fn caught_up(&self, lane: usize) {
         if self.shared.catch_up(lane) {
             tracing::warn!(
-                "the damaged store has caught up with its peers; edits that none of them had are lost"
+                "the damaged store again has everything that its peers have; only edits that never reached a peer can be lost"
             );
             let _ = self.tasks.send(Task::Pass(Job::CaughtUp)).await;
         }

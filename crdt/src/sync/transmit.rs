@@ -239,8 +239,8 @@ impl<D: Document> Node<D> {
             oldest: PROTOCOL,
             newest: PROTOCOL,
             id: self.config.id,
-            name: self.config.name.chars().take(256).collect(),
-            address: self.config.address.chars().take(256).collect(),
+            name: printable(&self.config.name),
+            address: printable(&self.config.address),
             role: self.config.role,
             interest,
             required: 0,
@@ -403,6 +403,11 @@ impl<D: Document> Node<D> {
         }
         Ok(())
     }
+}
+
+/// A name or address as a Hello may carry it: peers close the link on control characters.
+fn printable(text: &str) -> String {
+    text.chars().map(|c| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c }).take(256).collect()
 }
 
 /// Stages the difference between a document and what the peer knows of it. Returns `false` if it is too large for any

@@ -1,6 +1,10 @@
 //! How many documents one connection can speak of: as many as a node holds, though it has names for fewer at once.
 
+use crdt::ReplicaId;
+use crdt::sync::{Config, Input, LinkId, Node, Role};
+
 use super::net::Net;
+use super::toy::Toy;
 
 /// So many documents come over one connection.
 fn come(net: &mut Net, docs: usize) {
@@ -34,4 +38,15 @@ fn names_begin_anew_at_any_moment() {
     }
     net.run(2_000);
     net.assert_converged(&["large", "larger", "small 0", "small 1", "small 2"]);
+}
+
+/// A daemon whose own name had a control character was refused by all its peers and clients.
+#[test]
+fn a_control_character_in_the_name_of_a_peer_is_replaced() {
+    let node = |id, name| Node::<Toy>::new(Config::new(ReplicaId::from_u128(id), name, Role::Daemon), 1);
+    let (mut a, mut b, link) = (node(1, "a\u{1b}[2J"), node(2, "b"), LinkId(1));
+    a.handle(0, Input::LinkUp { link, dialed: true });
+    b.handle(0, Input::LinkUp { link, dialed: false });
+    b.handle(0, Input::Frame { link, bytes: a.poll_transmit(0, link).unwrap() });
+    assert_eq!(b.links().next().unwrap().1.name, "a\u{fffd}[2J");
 }

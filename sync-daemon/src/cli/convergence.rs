@@ -132,7 +132,8 @@ impl Survey {
             }
             if let Some(first) = status.quarantined.first() {
                 let count = status.quarantined.len();
-                self.problems.push(format!("{name}: {count} documents are in quarantine, such as {first}"));
+                self.problems
+                    .push(format!("{name}: damage in quarantine ({count} reported), such as {first}"));
             }
         }
     }
@@ -286,7 +287,7 @@ mod tests {
         assert_eq!(problems(|s| s.failure = Some("lane 1 has panicked".into())), "n1: lane 1 has panicked");
         assert_eq!(
             problems(|s| s.quarantined = vec!["a: wrong checksum".into()]),
-            "n1: 1 documents are in quarantine, such as a: wrong checksum"
+            "n1: damage in quarantine (1 reported), such as a: wrong checksum"
         );
     }
 }

@@ -240,7 +240,11 @@ fn effective(args: &RunArgs) -> anyhow::Result<(PeerConfig, PeerOptions, Option<
     };
     let mut options = PeerOptions::default();
     let keep_deleted = either(args.yjs_keep_deleted.clone(), file.yjs_keep_deleted);
-    options.yjs_keep_deleted = keep_deleted.iter().map(|text| yjs_prefix(text)).collect::<Result<_, _>>()?;
+    options.yjs_keep_deleted = keep_deleted
+        .iter()
+        .filter(|text| !text.trim().is_empty())
+        .map(|text| yjs_prefix(text))
+        .collect::<Result<_, _>>()?;
     Ok((config, options, keys))
 }
 

@@ -142,7 +142,8 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
         output::json(&first)?;
         return Ok(DONE);
     }
-    outln!("{} at {}, up {} s, store {}", first.name, first.address, first.uptime_ms / 1000, first.store)?;
+    let store = if first.store == "ok" && !first.quarantined.is_empty() { "damaged" } else { &first.store };
+    outln!("{} at {}, up {} s, store {store}", first.name, first.address, first.uptime_ms / 1000)?;
     if !carries_all_of(&first, "") {
         outln!("carries only {}", [&*first.prefixes, &*first.names].concat().join(", "))?;
     }
@@ -153,7 +154,7 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
         outln!("{peer}")?;
     }
     for what in &first.quarantined {
-        outln!("cannot be read: {what}")?;
+        outln!("in quarantine: {what}")?;
     }
     for what in &first.early {
         outln!("held back until this machine's clock catches up: {what}")?;

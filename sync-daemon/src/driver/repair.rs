@@ -33,10 +33,13 @@ impl Repair {
 }
 
 impl Driver {
-    /// Whether nothing of a document is here because its stored copy is damaged. It must not pass for one that never existed.
+    /// Whether all that a document had is missing because its stored copy is damaged. It must not pass for one that never
+    /// existed, or for one that has only the edits made since.
     pub(crate) fn is_lost(&self, doc: &DocId) -> bool {
-        self.store.as_ref().is_some_and(|store| store.shared.is_quarantined(doc))
-            && self.node.version(doc).is_none_or(VersionVector::is_empty)
+        let nothing = VersionVector::new();
+        let version = self.node.version(doc).unwrap_or(&nothing);
+        self.node.kind(doc) != Some(Kind::DELETED)
+            && self.store.as_ref().is_some_and(|store| store.shared.is_lost(doc, version))
     }
 
     /// Notes that a document could not be read, before the node drops it.

@@ -177,6 +177,9 @@ impl Client<'_> {
         let (mut saving, mut ended) = (Saving::new(), None);
         loop {
             session.set_may_write(source.may_write(&self.way.wire, self.doc));
+            if ended.is_some() {
+                inputs.push(Input::End);
+            }
             let reply;
             (session, reply) = exchange(self.peer, self.doc, session, std::mem::take(&mut inputs)).await?;
             source.is_done(); // does not wait for the client to read the answer
@@ -206,6 +209,7 @@ impl Client<'_> {
                             }
                         }
                         Ok(None) => self.way.drain().await?,
+                        Err(end) if session.is_holding() => ended = Some(end),
                         Err(end) => return end,
                     },
                     message = seat.next() => self.way.send(&message).await?,

@@ -36,7 +36,7 @@ fn summary(peer: &Peer, names: bool) -> String {
         return if peer.has_store() { "ok\n" } else { "ok, in memory only\n" }.to_owned();
     }
     let names = if names { format!(":\n{}", what.join("\n")) } else { String::new() };
-    format!("ok, except for {} unreadable documents in quarantine{names}\n", what.len())
+    format!("ok, except for damage in quarantine ({} reported){names}\n", what.len())
 }
 
 #[cfg(test)]

@@ -58,9 +58,13 @@ pub(super) fn start(
 fn scan(contents: &[Vec<u8>; 2], headers: [Option<Header>; 2], stored: Generations) -> Scan {
     let mut scan = Scan::default();
     let halves = || LOG_FILES.iter().zip(contents).zip(headers);
+    let mut faults = Vec::new();
     for ((file, bytes), _) in halves().filter(|(_, header)| header.is_none() && stored.turn > 0) {
         let fault = if bytes.is_empty() { "is missing or empty" } else { "has no valid header" };
-        scan.lost = Some(format!("{file} {fault}, so the latest durable edits may be lost"));
+        faults.push(format!("{file} {fault}"));
+    }
+    if !faults.is_empty() {
+        scan.lost = Some(format!("{}, so the latest durable edits may be lost", faults.join(" and ")));
     }
     // A half gets a generation only after the tables have recorded it.
     let mut newer: Vec<Header> =

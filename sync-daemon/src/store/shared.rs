@@ -316,9 +316,11 @@ impl Shared {
         record
     }
 
-    /// Whether this document has lost edits to damage and has not got them back.
-    pub(crate) fn is_quarantined(&self, doc: &DocId) -> bool {
-        self.reports().contains_key(doc.as_str())
+    /// Whether a document is in quarantine, and at this version has none of the edits that it had before the damage.
+    pub(crate) fn is_lost(&self, doc: &DocId, version: &VersionVector) -> bool {
+        let has_none = |had: &VersionVector| had.iter().all(|(author, _)| version.get(author) == 0);
+        let is_lost = |report: &Report| version.is_empty() || !report.had.is_empty() && has_none(&report.had);
+        self.reports().get(doc.as_str()).is_some_and(is_lost)
     }
 
     /// Whether any damage is reported.

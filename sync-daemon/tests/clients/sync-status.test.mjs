@@ -32,6 +32,9 @@ for (const [provider, connect] of PROVIDERS) {
     const whenSynced = []
     client.provider.on('synced', () => whenSynced.push(client.doc.getText('text').toString()))
     await assert.rejects(daemon.get('yjs/doc'), /quarantine/)
+    client.doc.getText('other').insert(0, 'a new edit does not restore it')
+    await until('the daemon has the new edit', async () => (await daemon.command('docs')).includes('yjs/doc'))
+    await assert.rejects(daemon.get('yjs/doc'), /quarantine/)
     await upload(t, daemon, 'doc', original)
     await synced(client)
     assert.equal(whenSynced[0], 'existing content')
@@ -122,4 +125,24 @@ test('automerge-repo gets remote-heads for a change only once it is on disk', as
   adapter.close()
   await daemon.restart('SIGKILL')
   assert.deepEqual(await daemon.read(handle.url), { count: 20 })
+})
+
+test('the check for saved automerge edits from the manual holds after concurrent edits', async t => {
+  const daemon = await Daemon.start(t)
+  const [{ repo, adapter }, other] = await Promise.all([1, 2].map(() => connectRepo(t, daemon)))
+  const handle = repo.create({ mine: 0, theirs: 0 })
+  let isSaved = false
+  const showStatus = () => {
+    const saved = handle.getSyncInfo(repo.getStorageIdOfPeer(adapter.remotePeerId))?.lastHeads ?? []
+    isSaved = handle.heads().every(head => saved.includes(head))
+  }
+  handle.on('remote-heads', showStatus).on('heads-changed', showStatus)
+  await until('the document is saved', () => isSaved)
+  const theirs = await other.repo.find(handle.url)
+  for (let round = 1; round <= 5; round++) {
+    theirs.change(doc => { doc.theirs = round })
+    handle.change(doc => { doc.mine = round })
+    assert.ok(!isSaved)
+    await until('both edits are saved', () => isSaved && handle.doc().theirs === round)
+  }
 })

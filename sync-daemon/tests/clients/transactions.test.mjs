@@ -134,3 +134,18 @@ test('an edit made during an aborted handshake does not overtake offline edits',
   await caughtUp([reader], doc)
   assert.deepEqual(faults, [])
 })
+
+test('an edit made when the provider reports that it is connected does not overtake offline edits', async t => {
+  const daemon = await Daemon.start(t)
+  const [{ doc, provider }, reader] = await Promise.all([1, 2].map(() => synced(yWebsocket(t, daemon, 'doc'))))
+  const text = doc.getText('text')
+  text.insert(0, 'old')
+  await caughtUp([reader], doc)
+  const faults = watchReader(reader, seen => seen.getText('text').length === 0 && 'saw the deletion without the earlier insertion')
+  provider.disconnect()
+  text.insert(3, 'new')
+  provider.connect()
+  provider.once('status', () => text.delete(0, 3)) // before the provider sends its state vector
+  await until('the reader has both edits', () => reader.doc.getText('text').toString() === 'new')
+  assert.deepEqual(faults, [])
+})

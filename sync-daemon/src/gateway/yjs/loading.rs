@@ -34,9 +34,10 @@ impl Loading {
 
     fn in_lane(driver: &Driver, doc: &DocId) -> Option<Self> {
         let is_missing = driver.node.version(doc).is_none_or(VersionVector::is_empty);
-        let waits = driver.is_lost(doc)
-            || is_awaited(driver, doc)
-            || is_missing && driver.has_daemons() && !is_linked(driver);
+        if driver.is_lost(doc) {
+            return Some(Loading::Missing);
+        }
+        let waits = is_awaited(driver, doc) || is_missing && driver.has_daemons() && !is_linked(driver);
         waits.then_some(if is_missing { Loading::Missing } else { Loading::Stale })
     }
 

@@ -45,6 +45,8 @@ pub(super) enum Input {
     Update(Vec<u8>),
     /// About a second has passed while the session [needs ticks](Session::needs_ticks).
     Tick,
+    /// The connection has ended.
+    End,
 }
 
 /// What to send to the client, in this order.
@@ -64,7 +66,7 @@ pub(super) struct Difference {
 pub(super) struct Behind;
 
 /// Updates that wait for the client's answer, because they may follow edits that the document lacks. If the connection ends
-/// first, they are dropped: the client still has them, and brings them with its next answer.
+/// during the handshake, they are dropped: the client still has them, and brings them with its next answer.
 #[derive(Default)]
 struct Held {
     updates: Vec<Vec<u8>>,
@@ -72,6 +74,12 @@ struct Held {
     ticks: u32,
     /// Whether the client has just connected, so that these may be updates that it queued while offline.
     is_handshake: bool,
+}
+
+impl Held {
+    fn for_handshake() -> Self {
+        Held { is_handshake: true, ..Held::default() }
+    }
 }
 
 /// The acknowledgements that a Hocuspocus provider counts to know whether everything is saved.
@@ -109,7 +117,8 @@ pub(super) struct Session {
 
 impl Session {
     pub(super) fn new(deleted: Deleted, wants_acks: bool) -> Self {
-        Session { deleted, wants_acks, ..Session::default() }
+        // y-websocket reports that it is connected, and the app may edit, just before it sends its state vector.
+        Session { deleted, wants_acks, held: Some(Held::for_handshake()), ..Session::default() }
     }
 
     pub(super) fn set_may_write(&mut self, may_write: bool) {
@@ -131,15 +140,19 @@ impl Session {
 
     /// Whether something waits for time to pass.
     pub(super) fn needs_ticks(&self) -> bool {
-        self.held.as_ref().is_some_and(|held| !held.updates.is_empty()) || self.acks.uncertain > 0
+        self.is_holding() || self.acks.uncertain > 0
+    }
+
+    /// Whether updates wait for the handshake.
+    pub(super) fn is_holding(&self) -> bool {
+        self.held.as_ref().is_some_and(|held| !held.updates.is_empty())
     }
 
     /// How many bytes of updates these inputs may write.
     pub(super) fn bytes_to_write(&self, inputs: &[Input]) -> usize {
         let size = |input: &Input| match input {
             Input::Answer(update) | Input::Update(update) if update != NOTHING => update.len(),
-            Input::Tick => self.held.as_ref().map_or(0, |held| held.bytes.min(MAX_HELD)),
-            _ => 0,
+            _ => self.held.as_ref().map_or(0, |held| held.bytes.min(MAX_HELD)),
         };
         if self.may_write { inputs.iter().map(size).sum() } else { 0 }
     }
@@ -158,10 +171,12 @@ impl Session {
     pub(super) fn handle(&mut self, doc: &mut YjsDoc, inputs: Vec<Input>) -> Result<Reply, ApplyError> {
         for input in inputs {
             match input {
-                Input::Has(version) => self.handle_version(version),
+                Input::Has(version) => self.handle_version(doc, version)?,
                 Input::Answer(update) => self.handle_answer(doc, &update)?,
                 Input::Update(update) => self.handle_update(doc, update)?,
                 Input::Tick => self.handle_tick(doc)?,
+                Input::End if self.has.is_none() => self.release(doc)?,
+                Input::End => {}
             }
         }
         // A client that may not write is only asked if it wants to hear that its changes are saved.
@@ -189,13 +204,18 @@ impl Session {
         if self.asks || self.is_loading { Vec::new() } else { std::mem::take(&mut self.acks.ready) }
     }
 
-    fn handle_version(&mut self, version: VersionVector) {
-        // A state vector does not show deletions, so any client with content may have edits that are missing here.
-        if self.has.is_none() && !version.is_empty() {
-            self.held = Some(Held { is_handshake: true, ..Held::default() });
-        }
-        (self.has, self.asks) = (Some(version), true);
+    fn handle_version(&mut self, doc: &mut YjsDoc, version: VersionVector) -> Result<(), ApplyError> {
+        let is_empty = version.is_empty();
+        let is_first = self.has.replace(version).is_none();
+        self.asks = true;
         self.acks.after_answer += 1;
+        // A state vector does not show deletions, so any client with content may have edits that are missing here.
+        if is_first && is_empty {
+            self.release(doc)?;
+        } else if is_first {
+            self.held.get_or_insert_with(Held::for_handshake);
+        }
+        Ok(())
     }
 
     /// The answer has everything that the client had at that time, and so all its earlier updates.
@@ -213,6 +233,10 @@ impl Session {
 
     fn handle_update(&mut self, doc: &mut YjsDoc, update: Vec<u8>) -> Result<(), ApplyError> {
         self.acks.is_busy = true;
+        let is_full = self.held.as_ref().is_some_and(|held| held.bytes + update.len() > MAX_HELD);
+        if is_full && self.has.is_none() {
+            self.release(doc)?; // a client that only sends will not bring them again
+        }
         if !self.may_write {
             self.acks.ready.push(is_known(doc, &update)?);
         } else if self.catches_up(doc, &update)? {
@@ -255,7 +279,11 @@ impl Session {
     }
 
     fn handle_tick(&mut self, doc: &mut YjsDoc) -> Result<(), ApplyError> {
-        let patience = if self.is_ahead_of(doc) { HOLD_TICKS_IF_AHEAD } else { HOLD_TICKS };
+        let patience = match self.has {
+            None => 1, // the client only sends
+            Some(_) if self.is_ahead_of(doc) => HOLD_TICKS_IF_AHEAD,
+            Some(_) => HOLD_TICKS,
+        };
         let was_busy = std::mem::take(&mut self.acks.is_busy);
         if let Some(held) = &mut self.held {
             held.ticks += 1;
@@ -270,10 +298,12 @@ impl Session {
 
     /// Applies the held updates of a client that has not answered the handshake.
     fn release(&mut self, doc: &mut YjsDoc) -> Result<(), ApplyError> {
-        let held = self.held.take_if(|held| held.is_handshake && held.bytes <= MAX_HELD && self.may_write);
-        for update in held.into_iter().flat_map(|held| held.updates) {
+        let held = self.held.take_if(|held| held.is_handshake && held.bytes <= MAX_HELD);
+        let updates = held.filter(|_| self.may_write).map(|held| held.updates);
+        for update in updates.unwrap_or_default() {
             if !self.write(doc, |doc| doc.take_whole(&update))? {
                 self.held = Some(Held::default());
+                self.acks.after_answer = self.acks.after_answer.max(1); // the client is asked for what is missing
                 break;
             }
         }

@@ -78,6 +78,34 @@ fn the_edits_of_a_client_that_never_answers_are_applied() {
 }
 
 #[test]
+fn an_edit_before_the_state_vector_waits_for_the_answer_too() {
+    let mut pair = Pair::new(&[TYPE_A]);
+    pair.feed(Input::Update(TYPE_B.into()));
+    pair.feed(Input::Has(pair.doc.version().clone()));
+    pair.feed(Input::End);
+    assert_eq!(pair.shows(), r#"{"t":"a"}"#);
+}
+
+#[test]
+fn the_edits_of_a_client_that_only_sends_are_applied() {
+    for next in [Input::End, Input::Tick, Input::Has(VersionVector::new()), Input::Update(large_update())] {
+        let mut pair = Pair::new(&[]);
+        pair.feed(Input::Update(TYPE_A.into()));
+        pair.feed(next);
+        assert!(pair.shows().contains(r#""t":"a""#) && !pair.session.is_holding());
+    }
+}
+
+/// Client 2 types more than is held into another text.
+fn large_update() -> Vec<u8> {
+    let mut update = crdt::codec::Writer::new();
+    update.raw(&[1, 1, 2, 0, 4, 1, 1, b'u']);
+    update.str(&"x".repeat(MAX_HELD));
+    update.u8(0);
+    update.into_body()
+}
+
+#[test]
 fn offline_edits_may_come_as_an_update_in_place_of_the_answer() {
     let mut client = YjsDoc::new(ReplicaId::from_u128(8));
     assert!(client.take(TYPE_A).unwrap() && client.take(TYPE_B).unwrap());
