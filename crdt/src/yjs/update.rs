@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use smallvec::SmallVec;
+
 use super::block::{Block, Names, client, further, read_client, read_clock};
 use crate::codec::{Reader, Writer};
 use crate::context::DotRanges;
@@ -63,17 +65,18 @@ impl Update {
     /// Whether a document at `version` has everything that the update builds on or deletes, so that all of it takes effect,
     /// and then has everything in `target`.
     pub(super) fn leads(&self, version: &VersionVector, target: &VersionVector) -> bool {
-        let mut ends = BTreeMap::new();
+        // Most updates have one client. Yjs names none twice, so each is checked by itself.
+        let mut ends: SmallVec<[(ReplicaId, u64); 2]> = SmallVec::new();
         for (client, blocks) in &self.written {
-            let end = ends.entry(*client).or_insert_with(|| version.get(*client));
-            for block in blocks {
-                if block.after > *end {
-                    return false;
-                }
-                *end = block.to.max(*end);
-            }
+            let follow = |end: u64, block: &Block| (block.after <= end).then_some(end.max(block.to));
+            let Some(end) = blocks.iter().try_fold(version.get(*client), follow) else { return false };
+            ends.push((*client, end));
         }
-        let end = |client| ends.get(&client).copied().unwrap_or_else(|| version.get(client));
+        ends.sort_unstable();
+        let end = |client| {
+            let written = ends.binary_search_by_key(&client, |(client, _)| *client).ok();
+            written.and_then(|at| ends.get(at)).map_or_else(|| version.get(client), |(_, end)| *end)
+        };
         let mut new = self.written.iter().flat_map(|(client, blocks)| {
             let known = version.get(*client);
             blocks.iter().filter(move |block| block.to > known)

@@ -169,6 +169,7 @@ impl Session {
 
     /// Applies the client's messages to the document, and computes the reply.
     pub(super) fn handle(&mut self, doc: &mut YjsDoc, inputs: Vec<Input>) -> Result<Reply, ApplyError> {
+        let before = doc.version().clone();
         for input in inputs {
             match input {
                 Input::Has(version) => self.handle_version(doc, version)?,
@@ -179,6 +180,7 @@ impl Session {
                 Input::End => {}
             }
         }
+        self.note_written(doc.version().since(&before));
         // A client that may not write is only asked if it wants to hear that its changes are saved.
         let ask = self.acks.after_answer > 0 && !self.asked && (self.may_write || self.wants_acks);
         self.asked |= ask;
@@ -221,11 +223,7 @@ impl Session {
     /// The answer has everything that the client had at that time, and so all its earlier updates.
     fn handle_answer(&mut self, doc: &mut YjsDoc, update: &[u8]) -> Result<(), ApplyError> {
         // It may also have parts that the client could not place. These must not keep out the rest.
-        let accepted = if self.may_write {
-            self.write(doc, |doc| doc.take(update)).map(|_| true)?
-        } else {
-            is_known(doc, update)?
-        };
+        let accepted = if self.may_write { doc.take(update).map(|_| true)? } else { is_known(doc, update)? };
         (self.asked, self.held) = (false, None);
         self.acks.ready.extend(std::iter::repeat_n(accepted, std::mem::take(&mut self.acks.after_answer)));
         Ok(())
@@ -254,7 +252,7 @@ impl Session {
             } else {
                 held.updates = Vec::new();
             }
-        } else if self.write(doc, |doc| doc.take_whole(&update))? {
+        } else if doc.take_whole(&update)? {
             self.acks.ready.push(true);
         } else {
             // It builds on something that is missing here. The client is asked, and sends both.
@@ -266,10 +264,10 @@ impl Session {
 
     /// Applies the first update after the handshake if it has all the edits that the client's state vector announced: some clients
     /// send their offline edits this way, and never answer.
-    fn catches_up(&mut self, doc: &mut YjsDoc, update: &[u8]) -> Result<bool, ApplyError> {
+    fn catches_up(&self, doc: &mut YjsDoc, update: &[u8]) -> Result<bool, ApplyError> {
         let is_first = self.held.as_ref().is_some_and(|held| held.is_handshake && held.bytes == 0);
-        match self.has.as_ref().filter(|_| is_first && self.is_ahead_of(doc)).cloned() {
-            Some(has) => self.write(doc, |doc| doc.take_reaching(update, &has)),
+        match self.has.as_ref().filter(|_| is_first && self.is_ahead_of(doc)) {
+            Some(has) => doc.take_reaching(update, has),
             None => Ok(false),
         }
     }
@@ -301,7 +299,7 @@ impl Session {
         let held = self.held.take_if(|held| held.is_handshake && held.bytes <= MAX_HELD);
         let updates = held.filter(|_| self.may_write).map(|held| held.updates);
         for update in updates.unwrap_or_default() {
-            if !self.write(doc, |doc| doc.take_whole(&update))? {
+            if !doc.take_whole(&update)? {
                 self.held = Some(Held::default());
                 self.acks.after_answer = self.acks.after_answer.max(1); // the client is asked for what is missing
                 break;
@@ -310,22 +308,14 @@ impl Session {
         Ok(())
     }
 
-    /// Changes the document for the client, which is then not sent its own events.
-    fn write(
-        &mut self,
-        doc: &mut YjsDoc,
-        write: impl FnOnce(&mut YjsDoc) -> Result<bool, ApplyError>,
-    ) -> Result<bool, ApplyError> {
-        let before = doc.version().clone();
-        let whole = write(doc)?;
-        if let Some(has) = &mut self.has {
-            let follows = |span: &Span| has.get(span.replica) >= span.after;
-            let new: Vec<Span> = doc.version().since(&before).filter(follows).collect();
-            for span in new {
+    /// Notes that the client has what it has just written, so that it is not sent its own events.
+    fn note_written(&mut self, written: impl Iterator<Item = Span>) {
+        let Some(has) = &mut self.has else { return };
+        for span in written {
+            if has.get(span.replica) >= span.after {
                 has.advance(span.replica, span.to);
             }
         }
-        Ok(whole)
     }
 
     fn difference(&self, doc: &YjsDoc) -> Option<Difference> {
