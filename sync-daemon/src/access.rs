@@ -385,9 +385,6 @@ impl Keys {
 
     /// Verifies a token and returns what it allows.
     pub(crate) fn check(&self, token: &str) -> Result<Granted, Denied> {
-        if token.is_empty() {
-            return Err(Denied::NoToken);
-        }
         let decode = |part: &str| BASE64URL_NOPAD.decode(part.as_bytes()).ok();
         let (signed, signature) = token.rsplit_once('.').ok_or(Denied::Unknown)?;
         let signature = decode(signature).ok_or(Denied::Unknown)?;

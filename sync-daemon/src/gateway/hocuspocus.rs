@@ -246,6 +246,9 @@ impl Client {
     }
 
     async fn check(&self, name: &[u8], token: &[u8]) -> Result<(DocId, Granted), Refusal> {
+        if token.is_empty() && self.keys.is_some() {
+            return Err(crate::access::Denied::NoToken.into());
+        }
         let token = std::str::from_utf8(token).unwrap_or_default();
         let granted =
             self.keys.as_ref().map_or_else(|| Ok(Granted::everything()), |keys| keys.check(token))?;
