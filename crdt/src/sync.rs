@@ -328,7 +328,7 @@ pub trait Document: Replicated + Sized {
     }
 
     /// Whether documents of this kind must get each difference as a whole, because their deltas do not say what they depend on.
-    /// Their edits may then cross more links than necessary while several peers write.
+    /// Their edits may then cross more links than necessary in a graph with cycles.
     fn needs_atomic_delivery(kind: Kind) -> bool {
         let _ = kind;
         false

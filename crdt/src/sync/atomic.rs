@@ -64,8 +64,8 @@ impl<D: Document> Node<D> {
         is_repaired
     }
 
-    /// Grafts pruned authors whose events this link brought first, along with those of others. Authors that write together then
-    /// share one tree; with a tree each, every transaction would travel along both.
+    /// Grafts pruned authors whose events this link brought first, along with those of others. This moves the trees of authors
+    /// that write together towards each other; where they still differ, a transaction travels along both.
     pub(crate) fn follow_atomic(&mut self, id: LinkId, doc: &DocId, novel: &[Span]) {
         if !self.docs.get(doc).is_some_and(|held| D::needs_atomic_delivery(held.kind())) {
             return;

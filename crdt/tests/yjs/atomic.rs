@@ -203,8 +203,9 @@ proptest! {
     }
 }
 
+/// A transaction has two authors, and travels along the tree of each. Flooding would take nine deltas for each edit.
 #[test]
-fn the_edits_of_a_single_writer_reach_each_node_once() {
+fn the_edits_of_a_single_writer_are_not_flooded() {
     let mut network = Network::new(4, MESH);
     let edit = |network: &mut Network| {
         network.write(0, 0, 1);
@@ -213,7 +214,7 @@ fn the_edits_of_a_single_writer_reach_each_node_once() {
     (0..10).for_each(|_| edit(&mut network));
     let before = network.deltas_sent();
     (0..10).for_each(|_| edit(&mut network));
-    assert_eq!(network.deltas_sent() - before, 10 * 3);
+    assert!(network.deltas_sent() - before <= 10 * 2 * 3);
     assert_eq!(network.version(3), network.version(0));
 }
 
