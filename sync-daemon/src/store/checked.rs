@@ -212,7 +212,12 @@ mod tests {
         assert!(first.read(&tx).unwrap().get("b").is_err());
         assert!(second.read(&tx).unwrap().get("a").is_err());
         let mut intact = Vec::new();
-        let whole = first.salvage(&tx, |key, value| Ok(intact.push((key.to_owned(), value)))).unwrap();
+        let whole = first
+            .salvage(&tx, |key, value| {
+                intact.push((key.to_owned(), value));
+                Ok(())
+            })
+            .unwrap();
         assert_eq!((whole, intact), (false, vec![("a".to_owned(), 1)]));
     }
 }

@@ -76,10 +76,10 @@ fn write_store(dir: &(impl Directory + ?Sized), format: u64) -> crdt::Doc {
         }
     }
     tx.commit().unwrap();
-    for half in 0..format.saturating_sub(2).min(2) as usize {
+    for (half, generation) in GENERATIONS.into_iter().enumerate().take(format.saturating_sub(2) as usize) {
         let file = dir.file(files::LOG_FILES[half]).unwrap();
         file.set_len(if format == 8 { LOG_BYTES } else { 4096 }).unwrap();
-        file.write(0, &log_record(GENERATIONS[half], &edit(&mut doc, 9))).unwrap();
+        file.write(0, &log_record(generation, &edit(&mut doc, 9))).unwrap();
         file.sync_data().unwrap();
     }
     dir.sync().unwrap();
