@@ -18,6 +18,7 @@
 //! | `forgotten` | what is kept of characters whose insertion everybody has seen; `runs`: their places in a file; `expired`: how deleted ones are dropped |
 //! | `gone` | characters that were deleted more than once, so that one more deletion passes them at once |
 
+mod adjacency;
 mod ancestors;
 mod beside;
 mod blocks;

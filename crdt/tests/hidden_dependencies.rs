@@ -4,7 +4,7 @@
 
 use crdt::doc::{AnyDoc, Tx};
 use crdt::sync::{Config, DocId, Input, Kind, LinkId, Node, Output, Role};
-use crdt::{ApplyError, Delta, Doc, ReplicaId, Replicated, VersionVector};
+use crdt::{ApplyError, Delta, Doc, Dot, ReplicaId, Replicated, Span, VersionVector};
 use proptest::prelude::*;
 
 fn doc(n: u128) -> Doc {
@@ -116,7 +116,66 @@ fn a_daemon_refuses_a_snapshot_that_contains_a_forged_edit() {
     }
 }
 
+/// A delta that builds on all of `base`, and inserts two characters between any two of its characters.
+fn insertion_between(base: &Doc, author: ReplicaId, left: Dot, right: Dot) -> Delta {
+    let spans = vec![Span { replica: author, after: 0, to: 2 }];
+    let mut w = Delta::writer(&spans);
+    w.u8(2); // only texts
+    let heads = base.graph().heads();
+    [1, 1, heads.len() as u64].into_iter().for_each(|n| w.u64(n)); // the first event has parents
+    heads.iter().for_each(|head| w.dot(*head));
+    [1, 0].into_iter().for_each(|n| w.u64(n)); // one text, in the root
+    w.str("note");
+    [1, 0].into_iter().for_each(|n| w.u64(n)); // one operation, at the first event
+    w.u8(0); // an insertion that names both neighbours
+    w.dot(left);
+    w.dot(right);
+    w.str("XY");
+    Delta::from_writer(spans, w)
+}
+
+fn characters(doc: &Doc) -> Vec<Dot> {
+    doc.text("note").map(|text| text.dots().collect()).unwrap_or_default()
+}
+
 proptest! {
+    /// Regression test: such a text loaded reordered or, rarely, empty.
+    #[test]
+    fn a_text_with_forged_neighbours_converges_and_loads_unchanged(
+        authors in any::<[u32; 3]>(),
+        steps in prop::collection::vec((0..3usize, 0..6usize, any::<[prop::sample::Index; 2]>(), any::<u32>()), 0..40),
+    ) {
+        let id = |order: u32, n: u128| ReplicaId::from_u128(u128::from(order) << 32 | n);
+        let mut docs: Vec<Doc> = (1..).zip(authors).map(|(n, order)| Doc::new(id(order, n))).collect();
+        for (n, (at, what, [first, second], order)) in (100..).zip(steps) {
+            let dots = characters(&docs[at]);
+            match what {
+                0 => {
+                    let other = docs[first.index(3)].clone();
+                    pull(&mut docs[at], &other);
+                }
+                1 | 2 if !dots.is_empty() => {
+                    let forged = insertion_between(&docs[at], id(order, n), *first.get(&dots), *second.get(&dots));
+                    docs[at].apply(&forged)?;
+                    prop_assert_eq!(characters(&docs[at]).len(), dots.len() + 2);
+                }
+                3 if dots.len() > 1 => {
+                    let pos = first.index(dots.len() - 1);
+                    docs[at].transact(0, |tx| tx.text("note").delete(pos..pos + 2));
+                }
+                _ => docs[at].transact(0, |tx| tx.text("note").insert(first.index(dots.len() + 1), "abc")),
+            }
+        }
+        let all = docs.clone();
+        docs.iter_mut().for_each(|doc| all.iter().for_each(|other| pull(doc, other)));
+        for merged in &docs {
+            prop_assert_eq!(characters(merged), characters(&docs[0]));
+            let loaded = Doc::load(&merged.save(), ReplicaId::from_u128(99))?;
+            prop_assert_eq!(characters(&loaded), characters(merged));
+            doc(98).verify(&merged.delta_since(&VersionVector::new()))?;
+        }
+    }
+
     #[test]
     fn honest_deltas_and_snapshots_are_accepted(
         steps in prop::collection::vec((0..5usize, 0..5usize, 0..9u8, any::<prop::sample::Index>()), 0..80),

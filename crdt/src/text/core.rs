@@ -165,7 +165,7 @@ impl Core {
     ) -> Option<()> {
         let (what, logged) = match op {
             Op::Insert { left, right, text, len } => {
-                let (first, place, [left, right]) = self.place(at, left, right)?;
+                let (first, place, [left, right]) = self.place(at, left, right, is_blank)?;
                 if let Some(patches) = patches {
                     let pos = self.sequence.extent_before(place);
                     patches.push(TextPatch::Insert { pos, text: text.to_owned() });
@@ -194,11 +194,13 @@ impl Core {
     }
 
     /// The first character of an insertion, its place, and its neighbours; `None` if one of them is not here.
+    /// Forged neighbours are [repaired](Self::checked_right), except in a file: its positions assume the recorded ones.
     pub(super) fn place(
         &mut self,
         at: Dot,
         left: Option<Dot>,
         right: Option<Dot>,
+        is_from_file: bool,
     ) -> Option<(Id, Place, [Option<Id>; 2])> {
         // Usually an author continues behind its own characters.
         let author = self.roster.get(at.replica);
@@ -219,11 +221,15 @@ impl Core {
         if let Some(right) = right {
             self.sequence.find(right)?;
         }
+        let first = name(self);
+        if !is_from_file {
+            let right = self.checked_right(left, right);
+            return Some((first, self.destination(here, first, left, right), [left, right]));
+        }
         // No honest author sees the right neighbour before the left one.
         let sane = right.filter(|right| {
             left.is_none_or(|left| self.sequence.order(left, *right).is_some_and(Ordering::is_lt))
         });
-        let first = name(self);
         Some((first, self.destination(here, first, left, sane), [left, right]))
     }
 

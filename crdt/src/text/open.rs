@@ -251,7 +251,7 @@ impl Open {
         self.settle(core);
         *self = match op {
             Op::Insert { left, right, text, len } => {
-                let (first, place, [left, right]) = core.place(at, left, right)?;
+                let (first, place, [left, right]) = core.place(at, left, right, false)?;
                 let typed = Typed::Forwards(core.log.text(first.replica).len());
                 core.log.push(first, len, What::Insert { left, right }, text);
                 Open::Insert { pos: None, place, first, len: len as usize, left, right, typed }

@@ -60,9 +60,9 @@ impl Stored {
         self.core.get_or_init(|| Box::new(self.decode().unwrap_or_default()))
     }
 
-    /// Decodes the history now; returns whether that succeeded.
+    /// Decodes the history now; returns whether that succeeded, and will succeed again after more edits and a save.
     pub(super) fn is_readable(&self) -> bool {
-        self.decode().map(|core| self.core.get_or_init(|| Box::new(core))).is_ok()
+        self.decode().is_ok_and(|core| !self.core.get_or_init(|| Box::new(core)).has_forged_neighbours())
     }
 
     pub(super) fn into_core(mut self) -> Core {
