@@ -5,7 +5,9 @@
 //! body by their index, in the order of first use; so is checked on reading. See [`Writer`] and [`Reader`].
 //! What a method of one wrote is read by the method of that name: a file has dots and times in a shorter form.
 
-mod brief;
+mod compact;
+#[cfg(feature = "doc")]
+pub(crate) mod compress;
 mod primitives;
 mod reader;
 
@@ -14,9 +16,9 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
-use crate::id::{Dot, ReplicaId};
+use crate::clock::id::{Dot, ReplicaId};
 
-use brief::Last;
+use compact::Last;
 pub use reader::Reader;
 pub(crate) use reader::Twice;
 

@@ -29,48 +29,22 @@
 //!
 //! Places have names; [`schema`] declares them as a struct, checked by the compiler.
 
-mod admit;
 #[cfg(feature = "sync")]
 mod any;
-mod backlog;
-mod causality;
-mod change;
 #[cfg(feature = "sync")]
 mod checked;
 mod conflicts;
-mod cursor;
-mod cut;
-mod early;
 mod edit;
-mod file;
-mod forget;
+mod encoding;
+mod events;
 mod history;
-#[cfg(feature = "sync")]
-mod lineage;
-mod list;
-mod list_before;
-mod lost;
-mod marks;
-mod node;
-mod occupants;
+mod merge;
 mod path;
-mod pieces;
-mod pretty;
-mod record;
-mod refs;
-mod rescue;
+mod read;
 pub mod schema;
-mod spans;
-mod texts;
-mod tree;
-mod tree_before;
+mod state;
 mod undo;
 mod value;
-mod view;
-#[cfg(feature = "sync")]
-mod watchers;
-mod whole;
-mod wire;
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -79,50 +53,50 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use smallvec::SmallVec;
 
+use crate::clock::context::{CausalContext, DotRanges};
+use crate::clock::hlc::Hlc;
+use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::clock::version::VersionVector;
 use crate::codec::Reader;
-use crate::context::{CausalContext, DotRanges};
 use crate::delta::{Applied, ApplyError, Delta, Replicated};
 use crate::dots::{Changes, DotStore, RemovalLog};
 use crate::graph::{Ancestry, EventGraph, GraphError};
-use crate::hlc::Hlc;
-use crate::id::{Dot, ReplicaId, Span};
 use crate::text::{Ops, Text};
-use crate::version::VersionVector;
 
 #[cfg(feature = "sync")]
 pub use any::AnyDoc;
-pub use change::{Candidate, Change, Conflict, MarkedRange, Origin, Patch, Rule, Subscription};
 #[cfg(feature = "sync")]
 pub use checked::{EditError, Rollback};
-pub use cursor::Cursor;
 pub use edit::{
     CounterMut, ExtremeMut, FlagMut, ListMut, LogMut, MapMut, RichTextError, SetMut, TextMut, Tx,
 };
+pub use encoding::incremental::Loaded;
+pub use events::{Candidate, Change, Conflict, MarkedRange, Origin, Patch, Rule, Subscription};
+pub use history::rebase::{Rescue, Rescued, RescuedEdit};
 pub use history::{HistoryError, Past};
-pub use marks::Expand;
-pub use pieces::Loaded;
-pub use refs::{Ref, Segment};
-pub use rescue::{Rescue, Rescued, RescuedEdit};
-pub use spans::{Attributes, Spans, TextSpan};
-pub use tree::{TreeMut, TreePatch, TreeView};
+pub use read::cursor::Cursor;
+pub use read::refs::{Ref, Segment};
+pub use read::spans::{Attributes, Spans, TextSpan};
+pub use state::marks::Expand;
+pub use state::tree::{TreeMut, TreePatch, TreeView};
 pub use undo::{UndoManager, UndoOptions};
 pub use value::{Scalar, Value};
 
-use admit::{NEVER_WAS, Source};
-use backlog::Backlog;
-use change::Subscribers;
-use history::History;
 #[cfg(feature = "sync")]
-pub(crate) use lineage::Lineage;
-use list::List;
-use marks::{Indexes, Marks, News};
-use node::{Node, Places};
+pub(crate) use checked::lineage::Lineage;
+use encoding::delta::{Tree, deletes, in_order};
+use events::Subscribers;
+use events::backlog::Backlog;
+use events::recorder::Record;
+use history::History;
+use merge::validate::{NEVER_WAS, Source};
 use path::{Key, Path, Shape};
-use record::Record;
-use texts::Texts;
-use tree::Outline;
+use state::container::{Node, Places};
+use state::list::List;
+use state::marks::{Indexes, Marks, News};
+use state::texts::Texts;
+use state::tree::Outline;
 use undo::{Inverses, UndoLog};
-use wire::{Tree, deletes, in_order};
 
 /// A document.
 ///
@@ -439,7 +413,7 @@ impl Doc {
         let tree = self.tree_between(&spans, until, since);
         let texts: Vec<_> = self.texts.iter().filter(|(_, text)| text.touches(&spans)).collect();
         let parents = self.graph.parents_in(&spans);
-        wire::encode(spans, &parents, &tree, &texts)
+        encoding::delta::encode(spans, &parents, &tree, &texts)
     }
 
     /// Notes what is in lists before a delta changes their order.
@@ -526,7 +500,7 @@ impl Doc {
         let nothing = Text::default(); // marks may arrive before any text
         for (path, news) in news.into_iter().filter(|(_, news)| !news.is_empty()) {
             let text = self.texts.get(&path).unwrap_or(&nothing);
-            if view::marks_at(&self.tree, &path).is_none() {
+            if read::marks_at(&self.tree, &path).is_none() {
                 self.marks.remove(&path);
             } else if let Some(index) = self.marks.entry(path.clone()).or_default().get_mut() {
                 news.added.iter().for_each(|made| index.insert(made.clone(), text));
@@ -613,7 +587,7 @@ impl Doc {
                 record.inserted(path, inserted);
             }
             if path.is_list()
-                && let Some(list) = view::list_mut(&mut self.tree, path)
+                && let Some(list) = read::list_mut(&mut self.tree, path)
             {
                 let gone: DotRanges = ops.iter().filter_map(|(_, op)| op.targets()).collect();
                 gone.iter_ranges().for_each(|span| list.deleted(span));
@@ -672,7 +646,7 @@ impl Replicated for Doc {
 
 impl Doc {
     fn apply_from(&mut self, delta: &Delta, latest_ms: u64, source: Source) -> Result<Applied, ApplyError> {
-        if whole::is_whole(delta) {
+        if encoding::snapshot::is_whole(delta) {
             self.admit_spans(&delta.spans)?;
             return self.apply_whole(delta, latest_ms, source);
         }
@@ -681,7 +655,7 @@ impl Doc {
         }
         self.admit_spans(&delta.spans)?;
         let table: SmallVec<[ReplicaId; 4]> = delta.replicas().collect();
-        let body = wire::decode(delta, &table)?;
+        let body = encoding::delta::decode(delta, &table)?;
         let ordered = self.graph.order(&delta.spans, &body.parents).map_err(|error| match error {
             GraphError::Missing => ApplyError::Missing,
             GraphError::Circle => ApplyError::Refused("events that form a cycle"),
@@ -692,7 +666,7 @@ impl Doc {
         self.admit(delta, &ordered, &body, &marks)?;
         self.admit_stamps(delta, &body.tree.fragment, latest_ms)?;
         if source == Source::Peer {
-            causality::check(&self.graph, &mut self.ancestry, &ordered, &body.parents, &body.texts)
+            merge::causality::check(&self.graph, &mut self.ancestry, &ordered, &body.parents, &body.texts)
                 .inspect_err(|_| self.ancestry = Ancestry::default())?;
         }
         let watched = self.patches.is_some() || !self.subscribers.is_empty();

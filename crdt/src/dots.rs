@@ -7,27 +7,27 @@
 //!
 //! Source: Almeida, Shoker, Baquero, "Delta state replicated data types", 2018.
 
-mod gathered;
 mod index;
 mod map;
 mod removal;
+mod sort;
 
 use alloc::collections::BTreeMap;
 use core::fmt::Debug;
 
 use smallvec::SmallVec;
 
+use crate::clock::context::{CausalContext, DotRanges};
+use crate::clock::hlc::Hlc;
+use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::context::{CausalContext, DotRanges};
-use crate::hlc::Hlc;
-use crate::id::{Dot, ReplicaId, Span};
-use crate::version::VersionVector;
 
-pub(crate) use gathered::Gathered;
 pub(crate) use index::Home;
 pub use map::DotMap;
 pub(crate) use removal::Entries;
 pub use removal::RemovalLog;
+pub(crate) use sort::Gathered;
 
 /// Values tagged with the dots of the events that wrote them.
 ///
@@ -554,8 +554,8 @@ macro_rules! wraps_store {
 
             fn expire(
                 &mut self,
-                since: &$crate::version::VersionVector,
-                stable: &$crate::version::VersionVector,
+                since: &$crate::clock::version::VersionVector,
+                stable: &$crate::clock::version::VersionVector,
                 cx: &mut Cx,
             ) {
                 wraps_store!(@expire self, since, stable, cx $(, $expire)?);

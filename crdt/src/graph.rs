@@ -7,24 +7,24 @@
 mod ancestry;
 mod draw;
 mod horizon;
-mod turns;
+mod linear_order;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use smallvec::SmallVec;
 
+use crate::clock::context::DotRanges;
+use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::clock::version::VersionVector;
+use crate::codec::compress::Packed;
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::context::DotRanges;
-use crate::id::{Dot, ReplicaId, Span};
-use crate::pack::Packed;
-use crate::sorted::SortedMap;
-use crate::version::VersionVector;
+use crate::util::sorted_map::SortedMap;
 
 pub(crate) use ancestry::Ancestry;
 pub(crate) use horizon::Horizon;
 use horizon::Sightings;
-pub(crate) use turns::{Turn, Turns};
+pub(crate) use linear_order::{Turn, Turns};
 
 /// Events of a document that build on others than the previous one of their replica, with those others.
 #[derive(Clone, Default, PartialEq, Debug)]

@@ -123,43 +123,21 @@
 extern crate alloc;
 
 #[macro_use]
-mod messages;
+mod util;
 
-#[cfg(feature = "arbitrary")]
-pub mod arbitrary;
-#[cfg(feature = "automerge")]
-pub mod automerge;
-pub mod causal;
+mod clock;
 pub mod codec;
-pub mod context;
-pub mod counter;
 mod delta;
 #[cfg(feature = "doc")]
 pub mod doc;
 pub mod dots;
-pub mod dvv;
-pub mod flag;
 #[cfg(feature = "doc")]
 pub mod graph;
-mod hlc;
-mod id;
-pub mod lease;
-pub mod log;
-pub mod map;
-pub mod matrix;
-pub mod one_of;
-pub mod oplog;
-#[cfg(feature = "doc")]
-mod pack;
+mod interop;
+mod ops;
 #[cfg(feature = "serde")]
 pub mod plain;
-mod pretty;
-pub mod register;
 pub mod replica;
-pub mod set;
-mod sorted;
-#[cfg(feature = "proptest")]
-pub mod strategy;
 #[cfg(feature = "sync")]
 pub mod sync;
 #[cfg(feature = "testkit")]
@@ -167,11 +145,12 @@ pub mod testkit;
 #[cfg(feature = "doc")]
 pub mod text;
 pub mod traits;
-pub mod tree;
-mod version;
-#[cfg(feature = "yjs")]
-pub mod yjs;
+mod types;
 
+pub use clock::hlc::Hlc;
+pub use clock::id::{BadReplicaId, Dot, ReplicaId, Span};
+pub use clock::version::VersionVector;
+pub use clock::{context, dvv, lease, matrix};
 #[cfg(feature = "derive")]
 #[doc = include_str!("derive.md")]
 pub use crdt_derive::Crdt;
@@ -180,9 +159,16 @@ pub use crdt_derive::{Decode, Encode};
 pub use delta::{Applied, ApplyError, Delta, Replicated};
 #[cfg(feature = "doc")]
 pub use doc::Doc;
-pub use hlc::Hlc;
-pub use id::{BadReplicaId, Dot, ReplicaId, Span};
-pub use version::VersionVector;
+#[cfg(feature = "automerge")]
+pub use interop::automerge;
+#[cfg(feature = "yjs")]
+pub use interop::yjs;
+pub use ops::{causal, oplog};
+#[cfg(feature = "arbitrary")]
+pub use testkit::arbitrary;
+#[cfg(feature = "proptest")]
+pub use testkit::strategy;
+pub use types::{counter, flag, log, map, one_of, register, set, tree};
 
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]

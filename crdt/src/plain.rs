@@ -36,26 +36,26 @@ use std::fmt::{self, Debug};
 use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
-use crate::context::{CausalContext, DotRanges};
-use crate::counter::{BoundedCounter, GCounter, PnCounter};
+use crate::clock::context::{CausalContext, DotRanges};
+use crate::clock::dvv::DottedVersionVector;
+use crate::clock::hlc::Hlc;
+use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::clock::matrix::MatrixClock;
+use crate::clock::version::VersionVector;
 use crate::doc::{
     Candidate, Change, Conflict, Cursor, Doc, MarkedRange, Origin, Patch, Rule, Scalar, TreePatch, Value,
 };
 use crate::dots::DotStore;
-use crate::dvv::DottedVersionVector;
-use crate::flag::{DwFlag, EwFlag};
-use crate::hlc::Hlc;
-use crate::id::{Dot, ReplicaId, Span};
-use crate::log::Log;
-use crate::map::{GMap, LwwMap, OrMap};
-use crate::matrix::MatrixClock;
-use crate::one_of::{OneOf, Variants};
-use crate::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
 use crate::replica::Replica;
-use crate::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 use crate::text::{Extent, Text, TextPatch};
-use crate::tree::{NodeId, Tree};
-use crate::version::VersionVector;
+use crate::types::counter::{BoundedCounter, GCounter, PnCounter};
+use crate::types::flag::{DwFlag, EwFlag};
+use crate::types::log::Log;
+use crate::types::map::{GMap, LwwMap, OrMap};
+use crate::types::one_of::{OneOf, Variants};
+use crate::types::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
+use crate::types::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
+use crate::types::tree::{NodeId, Tree};
 
 /// One line for each type: its bounds, and what it is as plain data.
 macro_rules! shown {
@@ -460,7 +460,7 @@ mod tests {
     #[test]
     fn a_tree_is_shown_as_it_nests() {
         use crate::replica::Replica;
-        use crate::tree::Position;
+        use crate::types::tree::Position;
         let mut tree: Replica<Tree<LwwRegister<String>>> = Replica::new(ReplicaId::from_u128(1));
         tree.edit(0, |tree, cx| {
             let top = tree.create(None, Position::Last, cx);

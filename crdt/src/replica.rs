@@ -4,16 +4,16 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt::Debug;
 
+use crate::clock::context::{CausalContext, DotRanges};
+use crate::clock::hlc::Hlc;
+use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::clock::version::VersionVector;
 use crate::codec::{
     Decode, DecodeError, Encode, Reader, Twice, Writer, from_brief_bytes, from_bytes, read_body, seal_brief,
     stand_alone, unseal,
 };
-use crate::context::{CausalContext, DotRanges};
 use crate::dots::{Changes, Cx, DotStore, Entries, Gathered, RemovalLog};
-use crate::hlc::Hlc;
-use crate::id::{Dot, ReplicaId, Span};
 use crate::traits::{DeltaCrdt, OpCrdt, StateCrdt};
-use crate::version::VersionVector;
 
 /// A replica of one value: any [`DotStore`], nested as deep as you like.
 ///

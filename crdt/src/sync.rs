@@ -38,64 +38,43 @@
 
 use std::sync::Arc;
 
+use crate::clock::id::{ReplicaId, Span};
+use crate::clock::version::VersionVector;
 use crate::delta::{Delta, Replicated};
-use crate::id::{ReplicaId, Span};
-use crate::version::VersionVector;
 
 mod access;
-mod atomic;
-mod awaited;
+mod ack_query;
+mod anti_entropy;
 mod broadcast;
-mod catalogue;
-#[cfg(feature = "testkit")]
-mod checking;
-mod delete;
 mod doc_id;
 mod docs;
-mod early;
-mod facts;
-mod feed;
 pub(crate) mod frame;
-mod held;
-#[cfg(test)]
-mod hostile;
-mod inquiry;
+mod gossip;
 mod interest;
-mod legacy;
-mod lending;
+#[cfg(test)]
+mod limit_tests;
 mod link;
-mod links;
-mod made;
-mod meet;
-mod names;
+#[cfg(feature = "testkit")]
+mod model_check;
 mod node;
-mod parking;
 mod presence;
-mod question;
-mod receive;
-pub mod reconcile;
-mod resume;
-mod shared;
-mod shares;
-pub mod sketch;
+mod quota;
+pub use anti_entropy::reconcile;
+pub use anti_entropy::sketch;
 mod traffic;
-mod transmit;
-mod trees;
-mod turns;
-mod wants;
 
 pub use access::Access;
+pub use ack_query::Whom;
+pub use anti_entropy::sketch::Fleet;
 pub use broadcast::Broadcast;
-pub use catalogue::{Catalogue, Entry, Page};
-#[cfg(feature = "testkit")]
-pub use checking::Planted;
-pub use delete::Deleted;
 pub use doc_id::{BadDocId, DocId};
+pub use docs::catalogue::{Catalogue, Entry, Page};
+pub use docs::offload::Lent;
+pub use docs::tombstone::Deleted;
 pub use interest::Interest;
-pub use lending::Lent;
+#[cfg(feature = "testkit")]
+pub use model_check::Planted;
 pub use node::Node;
-pub use question::Whom;
-pub use sketch::Fleet;
 pub use traffic::Traffic;
 
 /// The protocol version of this program.

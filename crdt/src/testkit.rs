@@ -55,6 +55,8 @@
 //! A panic is a failure like any other. A type that ends the process, by a stack overflow or a fault in unsafe code, ends
 //! the kit with it and leaves no story: put [`Kit::check`] in a `fuzz_target!`, which keeps the schedule.
 
+#[cfg(feature = "arbitrary")]
+pub mod arbitrary;
 mod by_ops;
 mod cli;
 mod damage;
@@ -67,6 +69,8 @@ mod law;
 mod model;
 mod own;
 mod picture;
+#[cfg(feature = "proptest")]
+pub mod strategy;
 pub mod reading {
     #![doc = include_str!("testkit/reading.md")]
 }

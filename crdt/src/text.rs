@@ -18,37 +18,16 @@
 //! | `forgotten` | what is kept of characters whose insertion everybody has seen; `runs`: their places in a file; `expired`: how deleted ones are dropped |
 //! | `gone` | characters that were deleted more than once, so that one more deletion passes them at once |
 
-mod adjacency;
-mod ancestors;
-mod beside;
-mod blocks;
-mod chunk;
 mod core;
-mod crowds;
 mod cursor;
 mod draft;
-mod expired;
-mod extent;
-mod forgotten;
-mod gone;
-mod history;
-mod index;
-mod log;
-mod op;
-mod open;
-mod order;
-mod past;
+mod encoding;
+mod fugue;
+mod gc;
+mod oplog;
 mod patch;
-mod pile;
-mod replay;
 mod rope;
-mod roster;
-mod runs;
 mod sequence;
-mod steps;
-mod stored;
-mod tree;
-mod view;
 
 use std::borrow::Cow;
 use std::fmt;
@@ -57,23 +36,23 @@ use std::sync::{Arc, LazyLock};
 
 use smallvec::SmallVec;
 
+use crate::clock::context::DotRanges;
+use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::clock::version::VersionVector;
+use crate::codec::compress::Packed;
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::context::DotRanges;
 use crate::graph::{Order, Turns};
-use crate::id::{Dot, ReplicaId, Span};
-use crate::pack::Packed;
-use crate::version::VersionVector;
 
 use self::core::Core;
 pub use cursor::{Cursor, Side};
 use draft::Draft;
-pub use extent::Extent;
-use extent::Unit;
-pub(crate) use op::{Op, Ops};
-use open::Open;
+use encoding::lazy::Stored;
+pub(crate) use oplog::op::{Op, Ops};
 pub use patch::TextPatch;
-use stored::Stored;
-use view::Pieces;
+pub use rope::metrics::Extent;
+use rope::metrics::Unit;
+use rope::view::Pieces;
+use sequence::pending_edit::Open;
 
 /// A text of a [`Doc`](crate::Doc), for reading. Positions count characters (Unicode scalar values).
 ///
@@ -591,7 +570,7 @@ impl Text {
     /// All operations and what they deleted, for a file; `turns` is [`Order::of`] all events of the document, and
     /// `replicas` are their authors.
     pub(crate) fn history(&self, turns: &Turns, replicas: &[ReplicaId]) -> [Packed; 2] {
-        let (ops, deleted) = history::encode(&self.settled(), turns, replicas);
+        let (ops, deleted) = encoding::columns::encode(&self.settled(), turns, replicas);
         [Packed::numbers(ops), Packed::new(deleted.into_bytes())]
     }
 
@@ -607,13 +586,13 @@ impl Text {
     /// The places of the characters and the operations of `spans`, for a file; all other operations must be
     /// forgotten.
     pub(crate) fn shallow(&self, spans: &[Span], replicas: &[ReplicaId], anchors: &DotRanges) -> [Packed; 2] {
-        let [places, ops] = forgotten::encode(&self.settled(), spans, replicas, anchors);
+        let [places, ops] = gc::history::encode(&self.settled(), spans, replicas, anchors);
         [Packed::numbers(places), Packed::new(ops)]
     }
 
     /// Reads what [`encode`](Self::encode) wrote.
     pub(crate) fn decode<'a>(spans: &[Span], r: &mut Reader<'a>) -> Result<Ops<'a>, DecodeError> {
-        op::decode(spans, r)
+        oplog::op::decode(spans, r)
     }
 }
 

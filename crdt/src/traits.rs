@@ -24,7 +24,7 @@
 //! assert!(by_op.value() == a.value() && by_delta.value() == a.value() && by_state.value() == a.value());
 //! ```
 
-use crate::version::VersionVector;
+use crate::clock::version::VersionVector;
 
 /// A state-based CRDT: a join-semilattice.
 ///

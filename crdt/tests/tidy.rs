@@ -70,7 +70,7 @@ fn numbered_examples_are_short() {
 fn each_documented(see: &mut impl FnMut(&Path, &str)) {
     each_source(&top().join("crdt/src"), &mut |path, text| {
         let aside = ["testkit", "bin"].iter().any(|dir| path.components().any(|c| c.as_os_str() == *dir));
-        if !aside && !path.ends_with("testkit.rs") && !path.ends_with("sync/checking.rs") {
+        if !aside && !path.ends_with("testkit.rs") && !path.ends_with("sync/model_check.rs") {
             see(path, text);
         }
     });

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use crdt::sync::{Fleet, Interest, Role};
 
-use crate::access::Keys;
-use crate::dial::Credentials;
-use crate::tls::Certificate;
+use crate::auth::Keys;
+use crate::net::dial::Credentials;
+use crate::net::tls::Certificate;
 
 /// The configuration of a [`Peer`](crate::Peer).
 ///

@@ -6,8 +6,8 @@
 
 pub(crate) mod admit;
 pub(crate) mod automerge_repo;
+mod fanout;
 pub(crate) mod hocuspocus;
-mod news;
 mod throttle;
 pub(crate) mod yjs;
 
@@ -21,8 +21,8 @@ use tokio::io::AsyncRead;
 use tokio::sync::oneshot;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
-use crate::conn::{Code, End, Incoming, Refusal};
-use crate::driver::{Condition, Driver};
+use crate::lane::driver::{Condition, Driver};
+use crate::net::conn::{Code, End, Incoming, Refusal};
 use crate::peer::WeakPeer;
 use throttle::warn_throttled;
 

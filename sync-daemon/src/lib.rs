@@ -38,44 +38,37 @@
 //!
 //! What a document can hold, and how to undo edits in it, is in [`crdt::Doc`].
 
-mod access;
-mod arrive;
-mod concern;
+mod api;
+mod auth;
 mod config;
-mod conn;
-mod dial;
-mod driver;
 mod error;
 mod gateway;
+mod lane;
+mod net;
+mod platform;
 #[doc(hidden)] // for the program, tests and benchmarks
-pub mod http;
-mod lanes;
-mod listen;
-mod machine;
-mod metrics;
+pub use api::client as http;
 mod options;
 mod peer;
-mod share;
 #[cfg(feature = "simulation")]
-pub mod simulation;
+pub use platform::simulation;
 mod status;
 mod store;
 mod supervisor;
-mod tls;
 
-pub use access::{AccessToken, BadGrant, BadKeys, Grant, Keys};
-pub use concern::{BadToken, Outcome, Token, WriteConcern};
+pub use auth::{AccessToken, BadGrant, BadKeys, Grant, Keys};
 pub use config::PeerConfig;
-pub use dial::Credentials;
-pub use driver::Event;
 pub use error::{PeerError, StartError};
+pub use lane::driver::Event;
 #[doc(hidden)] // for tests and benchmarks
-pub use lanes::lane;
-#[doc(hidden)] // for tests and benchmarks
-pub use machine::free_address;
-pub use machine::wall_clock_ms;
+pub use lane::lane;
+pub use net::dial::Credentials;
+pub use net::tls::Certificate;
 pub use options::PeerOptions;
+pub use peer::write_concern::{BadToken, Outcome, Token, WriteConcern};
 pub use peer::{Peer, Written};
+#[doc(hidden)] // for tests and benchmarks
+pub use platform::free_address;
+pub use platform::wall_clock_ms;
 pub use status::{DocStatus, LinkStatus, PeerStatus, Phase, Progress, Status};
 pub use store::Compaction;
-pub use tls::Certificate;

@@ -9,23 +9,24 @@ use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
-use crate::access::AccessToken;
-use crate::concern::Token;
+use crate::auth::AccessToken;
 use crate::config::PeerConfig;
-use crate::dial::{self, Dialer, Target};
-use crate::driver::{Command, Driver, EVENTS, Event, INPUTS, Work};
 use crate::error::{PeerError, StartError};
-use crate::lanes::{self, LANES, Lanes};
-use crate::listen::{self, Gate};
-use crate::machine::{self, TcpListener};
+use crate::lane::driver::{Command, Driver, EVENTS, Event, INPUTS, Work};
+use crate::lane::{self, LANES, Lanes};
+use crate::net::dial::{self, Dialer, Target};
+use crate::net::listener::{self, Gate};
 use crate::options::PeerOptions;
+use crate::peer::write_concern::Token;
+use crate::platform::{self, TcpListener};
 use crate::status::{self, PeerStatus, Progress, Status};
 use crate::store::{Opened, Shared, Store};
 use crate::supervisor::Supervisor;
 
 mod edit;
-mod park;
+mod start;
 mod wait;
+pub(crate) mod write_concern;
 
 /// A running peer: documents, a store, and links to other peers. Clones are cheap handles to the same peer, which stops when the
 /// last one is dropped.
@@ -103,7 +104,7 @@ impl Peer {
             Some(address) => Some(listen(address, config.insecure || gate.is_closed()).await?),
             None => None,
         };
-        let parts = (0..LANES).map(|number| lanes::part(&config.interest, number));
+        let parts = (0..LANES).map(|number| lane::part(&config.interest, number));
         if parts.map(|part| part.prefixes.len() + part.names.len()).any(|wanted| wanted > MAX_INTERESTS) {
             return Err(StartError::TooManyInterests);
         }
@@ -113,9 +114,9 @@ impl Peer {
             None => None,
         };
         let id = match &opened {
-            Some(opened) if config.role == Role::Daemon => machine::new_daemon(opened.id),
+            Some(opened) if config.role == Role::Daemon => platform::new_daemon(opened.id),
             // No other peer counts an app's disk, and readers of a document need not learn which edits came from one device.
-            _ => machine::new_identity(),
+            _ => platform::new_identity(),
         };
         let cache_bytes = if opened.is_some() { (config.cache_bytes / LANES).max(1) } else { usize::MAX };
         let (senders, inputs): (Vec<_>, Vec<_>) = (0..LANES).map(|_| mpsc::channel(INPUTS)).unzip();
@@ -123,21 +124,21 @@ impl Peer {
             address: address.map(|address| gate.url(address)).unwrap_or_default(),
             interest: config.interest.clone(),
             cache_bytes,
-            aside_bytes: lanes::ASIDE_BYTES,
+            aside_bytes: lane::ASIDE_BYTES,
             max_drift: u64::try_from(config.max_drift.as_millis()).unwrap_or(u64::MAX),
             fleet: config.fleet,
             ..Config::new(id, &config.name, config.role)
         };
         let mut nodes: Vec<Node<AnyDoc>> = (0..LANES)
             .map(|number| {
-                let interest = lanes::part(&common.interest, number);
+                let interest = lane::part(&common.interest, number);
                 let lane = Some(Lane { number: number as u8, of: LANES as u8 });
                 Node::new(Config { interest, lane, ..common.clone() }, fastrand::u64(..))
             })
             .collect();
         let (store, threads, outboxes) = match opened {
             Some(Opened { store, threads, .. }) => {
-                let outboxes = park::park(&store, &common, &mut nodes)?;
+                let outboxes = start::park(&store, &common, &mut nodes)?;
                 (Some(store), Some(threads), outboxes)
             }
             None => Default::default(),
@@ -189,7 +190,7 @@ impl Peer {
         };
         let peer = Peer(Arc::new(inner));
         if let Some(listener) = listener {
-            let task = listen::accept(listener, gate, peer.downgrade());
+            let task = listener::accept(listener, gate, peer.downgrade());
             let task = tokio::spawn(peer.supervisor().watch("the accept loop".to_owned(), task));
             *peer.listening() = Some(task);
         }
@@ -328,7 +329,7 @@ impl Peer {
         let found = self.with_doc(doc, move |driver, _| {
             let Some(theirs) = driver.node.ahead(&id) else { return Ok(None) };
             let late = driver.node.doc(&id).and_then(AnyDoc::as_doc).ok_or(PeerError::OtherKind)?;
-            let mut onto = Doc::new(machine::new_identity());
+            let mut onto = Doc::new(platform::new_identity());
             onto.apply(theirs)?;
             Ok(Some(late.rescue(onto)))
         });
@@ -402,7 +403,7 @@ impl Peer {
         }
         let mut all = true;
         for (number, lane) in self.0.lanes.all().enumerate() {
-            let part = lanes::part(&interest, number);
+            let part = lane::part(&interest, number);
             if !part.prefixes.is_empty() || !part.names.is_empty() {
                 all &= run(Some(lane), move |driver, _| driver.node.subscribe(part), Command::Run).await?;
             }
@@ -558,7 +559,7 @@ async fn listen(address: SocketAddr, insecure: bool) -> Result<TcpListener, Star
     if !address.ip().is_loopback() && !insecure {
         return Err(StartError::Exposed { address });
     }
-    machine::listen(address).await.map_err(|source| StartError::Listen { address, source })
+    platform::listen(address).await.map_err(|source| StartError::Listen { address, source })
 }
 
 #[cfg(all(test, not(feature = "simulation")))]

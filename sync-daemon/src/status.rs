@@ -5,7 +5,7 @@ use crdt::sync::{Interest, Kind, Node, Role, Traffic};
 use crdt::{Replicated, VersionVector};
 use serde::{Deserialize, Serialize};
 
-use crate::lanes::LANES;
+use crate::lane::LANES;
 use crate::store::Compaction;
 
 /// How many documents are listed by default. Their versions may have to be read from disk while others wait.

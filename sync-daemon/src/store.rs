@@ -26,39 +26,32 @@ use redb::{Database, DatabaseError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::error::StartError;
-use crate::lanes::{LANES, lane};
-use backend::reading;
+use crate::lane::{LANES, lane};
+use checkpoint::Job;
 use files::{Directory, Options};
-use guard::guarded;
-use log::{Halves, LOG_BYTES};
-use mover::Job;
-use quarantine::Report;
 use reader::{Reader, Request};
-use writer::Writer;
+use recovery::quarantine::Report;
+use tables::panic_guard::guarded;
+use tables::redb_file::reading;
+use wal::writer::Writer;
+use wal::{Halves, LOG_BYTES};
 
-mod backend;
-mod checked;
+mod catalogue;
+mod checkpoint;
 mod compact;
 mod files;
-mod guard;
-mod log;
-mod lookup;
-mod mover;
-mod notes;
-mod quarantine;
+mod outbox;
 mod reader;
-mod rebuild;
-mod replace;
-mod replay;
-mod shared;
-mod sums;
-mod table;
-mod upgrade;
-mod writer;
+mod recovery;
+mod state;
+mod tables;
+#[cfg(any(test, feature = "simulation"))]
+pub(crate) mod testing;
+mod wal;
 
-pub(crate) use notes::Notes;
-pub use shared::Compaction;
-pub(crate) use shared::Shared;
+pub(crate) use outbox::Notes;
+pub use state::Compaction;
+pub(crate) use state::Shared;
 
 /// How many records may wait for the disk, and how many bytes of them. Each lane has an eighth of both, so that a busy document
 /// delays no other lane: when a lane has used its part, it has to wait.
@@ -190,7 +183,7 @@ impl Store {
         let options = Options { pages: (cache_bytes / 4).clamp(least, most), ..Options::default() };
         #[cfg(feature = "simulation")]
         if cfg!(not(test)) {
-            return Self::open_in(&crate::simulation::disk(dir), dir, options, Shared::default());
+            return Self::open_in(&crate::platform::simulation::disk(dir), dir, options, Shared::default());
         }
         files::create_directory(dir)
             .map_err(|source| StartError::DataDir { path: dir.to_owned(), source })?;
@@ -228,7 +221,7 @@ impl Store {
         let is_new = backend.len().unwrap() == 0;
         let db = files::database(Box::new(backend), 1 << 20, &shared).unwrap();
         if is_new {
-            table::prepare(&db).unwrap();
+            tables::prepare(&db).unwrap();
         }
         Self::start(db, halves, shared, path)
     }
@@ -310,13 +303,14 @@ impl Store {
     /// Lists all documents that the store had when it was opened.
     pub(crate) fn list(&self, each: &mut dyn FnMut(Listed)) -> Result<(), StartError> {
         let mut tell =
-            |doc, row: table::Row, notes| each(Listed { doc, kind: row.kind, version: row.version, notes });
-        reading(|| table::list(&self.db, &mut tell)).map_err(|error| self.failed_at_start(error))
+            |doc, row: tables::Row, notes| each(Listed { doc, kind: row.kind, version: row.version, notes });
+        reading(|| tables::list(&self.db, &mut tell)).map_err(|error| self.failed_at_start(error))
     }
 
     /// The sketch of each lane, if this peer belongs to a fleet. To be called at each start, before anything is stored.
     pub(crate) fn sketches(&self, fleet: Option<Fleet>) -> Result<Vec<Sketch>, StartError> {
-        guarded(|| sums::sketches(&self.db, fleet)).map_err(|error| self.failed_at_start(error))
+        guarded(|| tables::fingerprints::sketches(&self.db, fleet))
+            .map_err(|error| self.failed_at_start(error))
     }
 
     /// The error for a start that cannot read the tables.
@@ -328,7 +322,7 @@ impl Store {
     /// The store's documents of a lane, for the lane's node.
     pub(crate) fn catalogue(&self, lane: usize, config: &Config) -> Arc<dyn Catalogue> {
         let (db, shared) = (Arc::clone(&self.db), Arc::clone(&self.shared));
-        Arc::new(lookup::Lookup { db, shared, lane: lane as u8, config: config.clone() })
+        Arc::new(catalogue::Lookup { db, shared, lane: lane as u8, config: config.clone() })
     }
 
     /// Reads a document on another thread. Its author is the nil id, which never writes. If the document cannot be read, it is
@@ -365,7 +359,13 @@ impl Threads {
     /// Waits until all records are committed and the threads have ended. All [`Store`] handles must be dropped.
     pub(crate) async fn ended(self) {
         let Threads { running: threads, db, shared } = self;
-        let close = move || if shared.failure().is_some() { guard::abandon(db) } else { guard::close(db) };
+        let close = move || {
+            if shared.failure().is_some() {
+                tables::panic_guard::abandon(db)
+            } else {
+                tables::panic_guard::close(db)
+            }
+        };
         #[cfg(not(feature = "simulation"))]
         {
             let join = move || {
@@ -384,17 +384,5 @@ impl Threads {
     }
 }
 
-#[cfg(any(test, feature = "simulation"))]
-pub(crate) mod crash;
-#[cfg(any(test, feature = "simulation"))]
-#[allow(dead_code)] // Simulations of daemons do not use all of it.
-pub(crate) mod disk;
-#[cfg(any(test, feature = "simulation"))]
-pub(crate) mod forged;
-
-#[cfg(test)]
-mod damage;
-#[cfg(test)]
-mod older;
 #[cfg(test)]
 mod tests;

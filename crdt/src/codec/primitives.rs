@@ -4,8 +4,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::hlc::Hlc;
-use crate::id::Dot;
+use crate::clock::hlc::Hlc;
+use crate::clock::id::Dot;
 
 impl Encode for Dot {
     fn encode(&self, w: &mut Writer) {

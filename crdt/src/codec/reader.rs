@@ -4,8 +4,8 @@ use alloc::boxed::Box;
 use core::cmp::Ordering;
 
 use super::DecodeError;
-use super::brief::Last;
-use crate::id::{Dot, ReplicaId};
+use super::compact::Last;
+use crate::clock::id::{Dot, ReplicaId};
 
 /// Where it is looked whether a dot stands twice.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

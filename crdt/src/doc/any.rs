@@ -1,16 +1,16 @@
 //! [`AnyDoc`]: a document of any kind, as a sync node hosts it.
 
-#[cfg(feature = "automerge")]
-use crate::automerge::AutomergeDoc;
+use crate::clock::id::ReplicaId;
+use crate::clock::version::VersionVector;
+use crate::codec::compress::MAX_RATIO_OF_LONG;
 use crate::delta::{Applied, ApplyError, Delta, Replicated};
-use crate::id::ReplicaId;
-use crate::pack::MAX_RATIO_OF_LONG;
-use crate::sync::{Deleted, Document, Kind};
-use crate::version::VersionVector;
+#[cfg(feature = "automerge")]
+use crate::interop::automerge::AutomergeDoc;
 #[cfg(feature = "yjs")]
-use crate::yjs::YjsDoc;
+use crate::interop::yjs::YjsDoc;
+use crate::sync::{Deleted, Document, Kind};
 
-use super::whole::unpacked;
+use super::encoding::snapshot::unpacked;
 use super::{Doc, Scalar, Value};
 
 /// A document of any kind that this crate supports.

@@ -3,16 +3,22 @@
 //! Nothing is copied beforehand. A refused edit is undone by rebuilding the document from the store and from the
 //! deltas that the store does not have yet.
 
+#[cfg(feature = "sync")]
+pub(super) mod watchers;
+
+#[cfg(feature = "sync")]
+pub(super) mod lineage;
+
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
+use crate::clock::id::ReplicaId;
+use crate::clock::version::VersionVector;
 use crate::delta::{ApplyError, Delta, Replicated};
-use crate::id::ReplicaId;
 use crate::sync::{Document, Kind, Lent, MAX_TRANSFER};
-use crate::version::VersionVector;
 
-use super::watchers::Watchers;
 use super::{AnyDoc, Doc, Lineage};
+use watchers::Watchers;
 
 /// Why an edit was refused. The document is unchanged.
 ///
@@ -186,7 +192,7 @@ fn check_delta(doc: &AnyDoc, before: &VersionVector, delta: &Delta) -> Result<()
     match doc {
         AnyDoc::Doc(_) => Doc::admit_authors(&delta.spans)?,
         #[cfg(feature = "automerge")]
-        AnyDoc::Automerge(_) => crate::automerge::check_limits(delta).map_err(ApplyError::from)?,
+        AnyDoc::Automerge(_) => crate::interop::automerge::check_limits(delta).map_err(ApplyError::from)?,
         _ => {}
     }
     Ok(())

@@ -8,23 +8,26 @@
 //!
 //! [`Change::conflicts`]: super::Change::conflicts
 
+pub(super) mod marks;
+pub(super) mod removed_parent;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::context::DotRanges;
+use crate::clock::context::DotRanges;
+use crate::clock::hlc::Hlc;
+use crate::clock::id::{Dot, Span};
 use crate::dots::{DotSet, DotStore, RemovalLog};
-use crate::flag::DwFlag;
-use crate::hlc::Hlc;
-use crate::id::{Dot, Span};
-use crate::register::LwwRegister;
 use crate::text::Text;
-use crate::tree::Parent;
+use crate::types::flag::DwFlag;
+use crate::types::register::LwwRegister;
+use crate::types::tree::Parent;
 
-use super::change::{Candidate, Conflict, Rule};
-use super::list::List;
-use super::node::Node;
+use super::events::recorder::Record;
+use super::events::{Candidate, Conflict, Rule};
 use super::path::Path;
-use super::record::Record;
-use super::tree::Outline;
+use super::state::container::Node;
+use super::state::list::List;
+use super::state::tree::Outline;
 use super::{Doc, Scalar};
 
 /// What a merge moved at one place, and which nodes of a tree had given way before it.
@@ -300,7 +303,7 @@ fn moved(dot: Dot, stamp: Hlc, parent: Parent) -> Candidate {
     let value = match parent {
         Parent::Root => Scalar::from("top"),
         Parent::Trash => Scalar::Null,
-        Parent::Node(node) => Scalar::from(super::tree::id_of(node)),
+        Parent::Node(node) => Scalar::from(super::state::tree::id_of(node)),
     };
     Candidate { value, author: dot.replica, stamp: Some(stamp) }
 }

@@ -7,19 +7,19 @@ mod text;
 
 use std::ops::{Deref, DerefMut};
 
-use crate::context::CausalContext;
+use crate::clock::context::CausalContext;
+use crate::clock::hlc::Hlc;
+use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::dots::{Changes, Cx, DotStore, RemovalLog};
 use crate::graph::EventGraph;
-use crate::hlc::Hlc;
-use crate::id::{Dot, ReplicaId, Span};
 use crate::text::Text;
 
-use super::marks::Index;
-use super::node::{Node, Places};
+use super::events::recorder::Record;
 use super::path::{Key, Path, Shape};
-use super::record::Record;
+use super::state::container::{Node, Places};
+use super::state::marks::Index;
 use super::undo::Inverse;
-use super::{Doc, Scalar, view};
+use super::{Doc, Scalar, read};
 
 pub use list::ListMut;
 pub(super) use list::Spot;
@@ -156,7 +156,7 @@ impl<'a> Place<'a> {
         let keys = self.path.keys();
         for (depth, key) in keys.iter().enumerate() {
             if let Some(element) = key.item_name()
-                && let Some(list) = view::node(tree, &keys[..depth]).and_then(Node::list)
+                && let Some(list) = read::node(tree, &keys[..depth]).and_then(Node::list)
                 && list.moves(element).is_some()
             {
                 record.list(&Path::from(&keys[..depth]), tree, texts, [list.slot(element)].into_iter());
@@ -251,7 +251,7 @@ impl Edit<'_> {
 
     /// The marks of the text at a path, in the order of the text.
     fn index(&self, path: &Path, text: &Text) -> Index {
-        Index::new(view::marks_at(self.tree, path), text)
+        Index::new(read::marks_at(self.tree, path), text)
     }
 }
 
@@ -443,7 +443,7 @@ impl Place<'_> {
     /// Records all entries of this log, if there is one, before they are removed.
     fn touch_log(&mut self) {
         let Doc { record, tree, .. } = &mut *self.doc;
-        if let (Some(record), Some(log)) = (record, view::node(tree, self.path.keys()).and_then(Node::log)) {
+        if let (Some(record), Some(log)) = (record, read::node(tree, self.path.keys()).and_then(Node::log)) {
             record.log(&self.path, tree, log.stamped().map(|(_, entry, _)| entry));
         }
     }

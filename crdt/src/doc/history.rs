@@ -3,14 +3,17 @@
 //! A document does not contain what a register held before its last write. It keeps its past only on request: the
 //! deltas from which it was built, as they were made or applied.
 
+pub(super) mod gc;
+pub(super) mod rebase;
+
 use std::ops::Deref;
 use std::sync::Arc;
 
+use crate::clock::id::{ReplicaId, Span};
+use crate::clock::version::VersionVector;
 use crate::delta::{Delta, Replicated};
-use crate::id::{ReplicaId, Span};
-use crate::version::VersionVector;
 
-use super::backlog::Backlog;
+use super::events::backlog::Backlog;
 use super::{Doc, Patch};
 
 /// How a document was built, since it began to keep this.

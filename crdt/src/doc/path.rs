@@ -3,8 +3,8 @@
 use smallvec::SmallVec;
 use smol_str::SmolStr;
 
+use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::id::Dot;
 
 /// Declares the types with their numbers, which are part of the format: new ones go last.
 macro_rules! shapes {

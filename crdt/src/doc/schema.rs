@@ -140,8 +140,8 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use super::edit::{Place, Tx};
-use super::node::Node;
 use super::path::{Key, Name, Path, Shape};
+use super::state::container::Node;
 use super::{Doc, Scalar, Value};
 
 /// A field that is read by [`FieldRef`] and edited by [`FieldMut`].

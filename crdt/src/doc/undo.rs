@@ -4,15 +4,15 @@ mod inverse;
 
 use std::collections::BTreeMap;
 
-use crate::id::{Dot, Span};
+use crate::clock::id::{Dot, Span};
 use crate::text::Cursor;
 
 use super::Doc;
-use super::backlog::Backlog;
-use super::change::Origin;
 use super::edit::{ListMut, Place, Spot, Tx};
+use super::events::Origin;
+use super::events::backlog::Backlog;
 use super::path::{Key, Name, Path};
-use super::tree::{Spot as NodeSpot, TreeMut};
+use super::state::tree::{Spot as NodeSpot, TreeMut};
 
 pub(super) use inverse::{Holds, Inverse, Inverses};
 

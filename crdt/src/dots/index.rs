@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use smallvec::SmallVec;
 
 use super::Gathered;
-use crate::id::{Dot, ReplicaId, Span};
-use crate::sorted::{FEW, SortedMap};
+use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::util::sorted_map::{FEW, SortedMap};
 
 /// Under which key each live dot stands.
 ///

@@ -10,12 +10,12 @@ use core::fmt::Debug;
 
 use super::index::{Home, Index, is_at_home};
 use super::{Changes, Cx, DotStore, Gathered};
+use crate::clock::context::{CausalContext, DotRanges};
+use crate::clock::id::{Dot, Span};
+use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Twice, Writer};
-use crate::context::{CausalContext, DotRanges};
-use crate::id::{Dot, Span};
-use crate::sorted::few;
-use crate::sorted::{FEW, SortedMap};
-use crate::version::VersionVector;
+use crate::util::sorted_map::few;
+use crate::util::sorted_map::{FEW, SortedMap};
 use smallvec::SmallVec;
 
 /// A nested store for each key, and an index from live dot to key.
@@ -372,9 +372,9 @@ impl<K: Decode + Ord + Clone, S: Decode + DotStore> Decode for DotMap<K, S> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::clock::hlc::Hlc;
+    use crate::clock::id::ReplicaId;
     use crate::dots::DotSet;
-    use crate::hlc::Hlc;
-    use crate::id::ReplicaId;
     use proptest::prelude::*;
 
     type Map = DotMap<u64, DotSet>;

@@ -6,11 +6,11 @@ use alloc::vec::Vec;
 
 use smallvec::SmallVec;
 
+use crate::clock::context::DotRanges;
+use crate::clock::id::{Dot, Span};
+use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::context::DotRanges;
-use crate::id::{Dot, Span};
-use crate::sorted::SortedMap;
-use crate::version::VersionVector;
+use crate::util::sorted_map::SortedMap;
 
 /// Which event ended which dots: what one who missed the event must still be told.
 ///
@@ -470,7 +470,7 @@ fn decode_removal(r: &mut Reader<'_>) -> Result<Removal, DecodeError> {
 #[cfg(feature = "doc")]
 mod tests {
     use super::*;
-    use crate::id::ReplicaId;
+    use crate::clock::id::ReplicaId;
 
     /// An event that ended one which had ended so many dots that do not touch.
     fn ending(dots: u64) -> RemovalLog {

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::id::{Dot, ReplicaId, Span};
+use crate::clock::id::{Dot, ReplicaId, Span};
 
 use super::{EventGraph, Parents};
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use super::EventGraph;
-use crate::id::{Dot, ReplicaId, Span};
+use crate::clock::id::{Dot, ReplicaId, Span};
 
 impl EventGraph {
     /// The graph in the language of Graphviz. Each node is a run of events without other parents or children inside,

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::id::{Dot, Span};
-use crate::version::VersionVector;
+use crate::clock::id::{Dot, Span};
+use crate::clock::version::VersionVector;
 
 use super::Parents;
 

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::id::ReplicaId;
+use crate::clock::id::ReplicaId;
 use crate::sync::frame::Frame;
 use crate::sync::link::{Fault, Link};
 use crate::sync::node::Node;

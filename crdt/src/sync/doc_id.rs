@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use crate::sync::reconcile;
+use crate::sync::anti_entropy::reconcile;
 
 /// The name of a document: 1 to 640 bytes of UTF-8 without control characters, such as `notes/shopping`.
 ///

@@ -2,16 +2,25 @@
 //!
 //! With a [`Catalogue`], documents that are on disk and not in use are not kept here; they are looked up when needed.
 
+pub(super) mod cache;
+pub(super) mod catalogue;
+pub(super) mod clock_skew;
+pub(super) mod delta_cache;
+pub(super) mod offload;
+pub(super) mod prefix_index;
+pub(super) mod slot;
+pub(super) mod tombstone;
+
 use std::collections::{BTreeMap, btree_map};
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use crate::sync::catalogue::{self, Catalogue, Entry, Page};
-use crate::sync::held::Held;
-use crate::sync::names::Names;
-use crate::sync::reconcile::{Index, Item};
+use crate::clock::version::VersionVector;
+use crate::sync::anti_entropy::reconcile::{Index, Item};
+use crate::sync::docs::catalogue::{Catalogue, Entry, Page};
+use crate::sync::docs::prefix_index::Names;
+use crate::sync::docs::slot::Held;
 use crate::sync::{DocId, Document, Interest, Kind};
-use crate::version::VersionVector;
 
 /// The kind assumed for a document that the disk could not report: no program has documents of this kind.
 const UNREADABLE: Kind = Kind(u8::MAX);

@@ -6,7 +6,7 @@
 //! | 1 | Interest | prefixes, names |
 //! | 2 | DefineDoc | kind, name; takes the next index |
 //! | 3 | DefineReplica | 16 bytes; takes the next index |
-//! | 4 | Digest | 16 bytes, cursor or 0, 0, or 2 and 64 bytes (`sync/sketch.rs`) |
+//! | 4 | Digest | 16 bytes, cursor or 0, 0, or 2 and 64 bytes (`sync/anti_entropy/sketch.rs`) |
 //! | 5 | Have | doc, entries: events the sender holds |
 //! | 6 | Want | doc, entries, counted from 0: send the events of these replicas from here on |
 //! | 7 | Delta | doc, spans (replica, after, length), other replicas; the rest is the body of the delta |
@@ -15,20 +15,20 @@
 //! | 10 | Prune | replica: do not send its events here any more |
 //! | 11 | Graft | replica: send its events here again |
 //! | 12 | Presence | doc, replica, clock, 0, or 1 and then the value |
-//! | 13 | Reconcile | information on a range of documents (`sync/reconcile.rs`) |
+//! | 13 | Reconcile | information on a range of documents (`sync/anti_entropy/reconcile.rs`) |
 //! | 15 | More | from, count: send these cells |
 //! | 16 | Fed | moment: you have everything that changed here until then |
-//! | 17 | Cells | from; the rest is cells of 12 bytes (`sync/sketch.rs`) |
-//! | 18 | Question | doc, asking replica, number, round, links to go, peer or none, entries: who has these (`sync/question.rs`) |
+//! | 17 | Cells | from; the rest is cells of 12 bytes (`sync/anti_entropy/sketch.rs`) |
+//! | 18 | Question | doc, asking replica, number, round, links to go, peer or none, entries: who has these (`sync/ack_query.rs`) |
 //! | 19 | Answer | replica that asked, its number, replica that has them |
 //! | 20 | Anew | nothing: the sender's indices of documents and replicas start again from 0 |
-//! | 21 | Resume | doc, total, offset, CRC-32 of the bytes before it: continue this transfer here (`sync/resume.rs`) |
+//! | 21 | Resume | doc, total, offset, CRC-32 of the bytes before it: continue this transfer here (`sync/link/transfer.rs`) |
 //! | 22 | Safe | 16 bytes: all documents covered by this digest of yours are safe on the sender's disk |
 //! | 23 | Takes | like Interest: of what the sender wants, the documents for which it accepts your edits (`sync/access.rs`) |
 //! | 24 | Have | like 5, then for each entry how long ago the sender got that event, in steps of 5 ms, plus 1; 0 if unknown |
 //! | 25 | Presence | like 12, with the age of the value, in steps of 5 ms, after the clock |
 //! | 26 | Broadcast | doc, replica, number, links to go (a byte); the rest is the data (`sync/broadcast.rs`) |
-//! | 27 | LongInterest | like Interest, before Hello: the part of its interest with names over 128 bytes (`sync/legacy.rs`) |
+//! | 27 | LongInterest | like Interest, before Hello: the part of its interest with names over 128 bytes (`sync/link/legacy.rs`) |
 //!
 //! A message ends with the first frame that reaches 16 KiB in total, not counting Anew and definitions; a peer that
 //! sends more in one message is disconnected. A message contains at most one Interest and one Digest.
@@ -40,13 +40,13 @@
 //! All numbers are varints; documents and replicas are indices into the dictionaries defined by the sender's
 //! `DefineDoc` and `DefineReplica` frames. Frames of unknown type are skipped.
 
+use crate::clock::id::{Dot, ReplicaId};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::delta::Delta;
-use crate::id::{Dot, ReplicaId};
-use crate::sync::question::Asked;
-use crate::sync::reconcile::Message;
-use crate::sync::resume::Offer;
-use crate::sync::sketch::{CELLS, Cell, Estimate};
+use crate::sync::ack_query::Asked;
+use crate::sync::anti_entropy::reconcile::Message;
+use crate::sync::anti_entropy::sketch::{CELLS, Cell, Estimate};
+use crate::sync::link::transfer::Offer;
 use crate::sync::{
     DocId, Interest, Kind, MAX_BROADCAST_BYTES, MAX_INTERESTS, MAX_PRESENCE_BYTES, MAX_VERSION_ENTRIES, Role,
 };
@@ -68,7 +68,7 @@ pub(crate) const PARTS: u64 = 16;
 pub(crate) const LARGE: u64 = 32;
 /// The sender understands Broadcast.
 pub(crate) const BROADCASTS: u64 = 64;
-/// The sender [delivers](super::atomic) Yjs differences atomically, and accepts large ones in a single transfer.
+/// The sender [delivers](super::gossip::atomic) Yjs differences atomically, and accepts large ones in a single transfer.
 pub(crate) const ATOMIC: u64 = 128;
 /// The unit of ages, in ms; the usual delay of an announcement then takes one byte.
 pub(crate) const AGE_STEP: u64 = 5;
@@ -573,8 +573,8 @@ fn rest(r: &mut Reader<'_>) -> Result<Vec<u8>, DecodeError> {
 mod tests {
     use super::*;
     use crate::sync::Fleet;
-    use crate::sync::reconcile::{Item, VersionHash};
-    use crate::sync::sketch::Sketch;
+    use crate::sync::anti_entropy::reconcile::{Item, VersionHash};
+    use crate::sync::anti_entropy::sketch::Sketch;
     use proptest::prelude::*;
 
     fn hex(frame: &Frame) -> String {

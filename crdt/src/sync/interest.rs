@@ -1,6 +1,7 @@
 //! [`Interest`]: a selection of documents: what somebody wants, carries, or may access.
 
-use crate::sync::{DocId, reconcile};
+use crate::sync::DocId;
+use crate::sync::anti_entropy::reconcile;
 
 /// The documents that a peer wants to receive. A daemon carries exactly these.
 ///

@@ -1,26 +1,32 @@
 //! One connection: who the peer is, what it knows, and marks for what it is owed.
 
+pub(super) mod doc_index;
+pub(super) mod legacy;
+pub(super) mod scheduler;
+pub(super) mod table;
+pub(super) mod transfer;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use crate::clock::id::{ReplicaId, Span};
+use crate::clock::version::VersionVector;
 use crate::delta::Delta;
-use crate::id::{ReplicaId, Span};
-use crate::sync::atomic::Dropped;
+use crate::sync::ack_query::Name;
+use crate::sync::anti_entropy::Meeting;
+use crate::sync::anti_entropy::reconcile::{Item, Prefix};
 use crate::sync::broadcast::Backlog;
 use crate::sync::frame::{Entry, Frame};
-use crate::sync::legacy::Legacy;
-use crate::sync::meet::Meeting;
+use crate::sync::gossip::atomic::Dropped;
+use crate::sync::gossip::requests::Wants;
+use crate::sync::link::legacy::Legacy;
+use crate::sync::link::scheduler::Turns;
+use crate::sync::link::transfer::{Reassembly, Transfer};
 use crate::sync::presence::Key;
-use crate::sync::question::Name;
-use crate::sync::reconcile::{Item, Prefix};
-use crate::sync::resume::{Reassembly, Transfer};
-use crate::sync::turns::Turns;
-use crate::sync::wants::Wants;
 use crate::sync::{
     Access, DocId, EACH_SPOKEN, FRAGMENT_BYTES, Interest, Kind, MAX_DOC_DEFS, MAX_PRESENCES,
     MAX_REPLICA_DEFS, MAX_VERSION_ENTRIES, MAX_WARMING, Millis, PeerInfo, Role, SMALL_AHEAD, Traffic,
 };
-use crate::version::VersionVector;
 
 /// With more names of documents than this, they are forgotten once both sides have the same.
 const MANY_NAMES: usize = 256;
@@ -70,7 +76,7 @@ pub(crate) struct Peered {
     pub(crate) too_large: bool,
     /// Whether the document rejected what the peer sent, so that no more of it is accepted on this link.
     pub(crate) refused: bool,
-    /// Whether the document needs [atomic delivery](super::atomic); set when a difference is made.
+    /// Whether the document needs [atomic delivery](super::gossip::atomic); set when a difference is made.
     pub(crate) atomic: bool,
     /// What the peer sent of such a document and was dropped here.
     pub(crate) dropped: Dropped,
@@ -151,7 +157,7 @@ pub(crate) struct Link {
     pub(crate) long_interest: Option<Box<Interest>>,
     /// The broadcasts that wait for the peer; `None` unless it is a daemon that understands them.
     pub(crate) broadcasts: Option<Box<Backlog>>,
-    /// Whether it supports [atomic delivery](super::atomic).
+    /// Whether it supports [atomic delivery](super::gossip::atomic).
     pub(crate) atomic: bool,
     /// The encoded frames of the current item; sent before anything else.
     pub(crate) staged: VecDeque<Vec<u8>>,
@@ -162,7 +168,7 @@ pub(crate) struct Link {
     equal_in: Option<Box<Interest>>,
     /// `Output::Ready` was given, and there is still something to send.
     pub(crate) ready: bool,
-    /// Used by [`Links`](crate::sync::links::Links): whether the link may have changed since it was settled, and its
+    /// Used by [`Links`](crate::sync::link::table::Links): whether the link may have changed since it was settled, and its
     /// deadline then.
     pub(crate) touched: bool,
     pub(crate) due: Option<Millis>,

@@ -1,34 +1,39 @@
 //! [`Node`]: documents and links, and what each link is owed.
 
+pub(super) mod inquiry;
+pub(super) mod inspect;
+pub(super) mod receive;
+pub(super) mod transmit;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
+use crate::clock::id::{ReplicaId, Span};
+use crate::clock::version::VersionVector;
 use crate::codec::{Encode, Writer};
 use crate::delta::{Applied, ApplyError, Delta};
-use crate::id::{ReplicaId, Span};
-use crate::sync::awaited::Awaited;
+use crate::sync::ack_query::Questions;
+use crate::sync::anti_entropy::change_feed::Feed;
+use crate::sync::anti_entropy::reconcile::Item;
+use crate::sync::anti_entropy::scoped_index::Shared;
+use crate::sync::anti_entropy::sketch::Sketch;
 use crate::sync::broadcast::Broadcasts;
 use crate::sync::docs::Docs;
-use crate::sync::early::Early;
-use crate::sync::feed::Feed;
-use crate::sync::held::Held;
-use crate::sync::lending::Lent;
-use crate::sync::links::Links;
-use crate::sync::parking::Spared;
+use crate::sync::docs::cache::Spared;
+use crate::sync::docs::clock_skew::Early;
+use crate::sync::docs::offload::Lent;
+use crate::sync::docs::slot::Held;
+use crate::sync::gossip::plumtree::Parents;
+use crate::sync::gossip::requests::Want;
+use crate::sync::link::doc_index::Awaited;
+use crate::sync::link::table::Links;
+use crate::sync::link::transfer::Unfinished;
 use crate::sync::presence::Presences;
-use crate::sync::question::Questions;
-use crate::sync::reconcile::Item;
-use crate::sync::resume::Unfinished;
-use crate::sync::shared::Shared;
-use crate::sync::sketch::Sketch;
-use crate::sync::trees::Parents;
-use crate::sync::wants::Want;
 use crate::sync::{
     Config, DOC_DEFS, DocId, Document, Input, Interest, Kind, LinkId, MAX_DOCS, MAX_INTERESTS, MAX_PATIENCE,
     MAX_TREES, MAX_TRIES, MAX_WRITERS, Millis, OpenError, Output, Role, Traffic,
 };
-use crate::version::VersionVector;
 
 /// One peer of the graph, without I/O: its documents and links, and what each link is owed.
 ///
@@ -126,7 +131,7 @@ pub struct Node<D> {
     /// For each peer and start, the moment up to which all of its changes are here.
     pub(crate) cursors: BTreeMap<ReplicaId, u64>,
     #[cfg(feature = "testkit")]
-    pub(crate) planted: Option<crate::sync::checking::Planted>,
+    pub(crate) planted: Option<crate::sync::model_check::Planted>,
 }
 
 impl<D: Document> Node<D> {

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::id::ReplicaId;
+use crate::clock::id::ReplicaId;
 use crate::sync::node::Node;
-use crate::sync::shares::Shares;
+use crate::sync::quota::Shares;
 use crate::sync::{
     DocId, Document, LinkId, MAX_LARGE_PRESENCES_BYTES, MAX_PRESENCE_BYTES, MAX_PRESENCES,
     MAX_PRESENCES_OF_ONE, Millis, Output, Role, SMALL_PRESENCE_BYTES,

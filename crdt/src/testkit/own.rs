@@ -4,16 +4,16 @@ use std::fmt::Debug;
 
 use super::model::{Codec, Deltas, Model, Ops, Pick};
 use crate::codec::{Decode, Encode};
-use crate::counter::{BoundedCounter, GCounter, PnCounter};
 use crate::dots::{Cx, DotStore};
-use crate::flag::{DwFlag, EwFlag};
-use crate::log::Log;
-use crate::map::{GMap, LwwMap, OrMap};
-use crate::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
 use crate::replica::{Change, Replica};
-use crate::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 use crate::traits::StateCrdt;
-use crate::tree::{NodeId, Position, Tree};
+use crate::types::counter::{BoundedCounter, GCounter, PnCounter};
+use crate::types::flag::{DwFlag, EwFlag};
+use crate::types::log::Log;
+use crate::types::map::{GMap, LwwMap, OrMap};
+use crate::types::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
+use crate::types::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
+use crate::types::tree::{NodeId, Position, Tree};
 use crate::{ReplicaId, VersionVector};
 
 pub use doc::edit_doc;

@@ -2,19 +2,19 @@
 
 use std::cmp::Ordering;
 
+use crate::clock::context::DotRanges;
+use crate::clock::id::{Dot, Span};
 use crate::codec::Writer;
-use crate::context::DotRanges;
-use crate::id::{Dot, Span};
 
 use super::TextPatch;
-use super::ancestors::Ancestors;
-use super::chunk::{Id, by_number};
-use super::extent::byte_of_char;
-use super::forgotten::Forgotten;
-use super::gone::Gone;
-use super::log::{Entry, Log, What};
-use super::op::{self, Op};
-use super::roster::Roster;
+use super::fugue::ancestors::Ancestors;
+use super::gc::history::Forgotten;
+use super::oplog::op::{self, Op};
+use super::oplog::replica_table::Roster;
+use super::oplog::{Entry, Log, What};
+use super::rope::metrics::byte_of_char;
+use super::sequence::chunk::{Id, by_number};
+use super::sequence::redeleted::Gone;
 use super::sequence::{Place, Sequence};
 
 #[derive(Clone, Debug, Default)]

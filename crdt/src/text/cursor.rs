@@ -1,7 +1,7 @@
 //! [`Cursor`]: a place in a text that moves with the character beside it.
 
+use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::id::Dot;
 
 use super::Text;
 

@@ -4,17 +4,19 @@
 //! edits, when something needs them: a difference for others, edits by others, a cursor. So writing before anything
 //! is shared costs as much as in a plain rope, in time and in memory.
 
+pub(super) mod edits;
+
 use std::sync::OnceLock;
 
-use crate::id::{Dot, ReplicaId};
+use crate::clock::id::{Dot, ReplicaId};
 
-use super::chunk::Id;
 use super::core::Core;
-use super::extent::byte_of_char;
-use super::log::What;
+use super::oplog::What;
 use super::rope::Rope;
-use super::steps::{Kind, Step, Steps};
-use super::view::{Pieces, View};
+use super::rope::metrics::byte_of_char;
+use super::rope::view::{Pieces, View};
+use super::sequence::chunk::Id;
+use edits::{Kind, Step, Steps};
 
 /// How many typed bytes are buffered before they go into the rope. Longer text goes there directly.
 const TYPED: usize = 1 << 10;

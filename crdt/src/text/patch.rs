@@ -1,6 +1,6 @@
 //! [`TextPatch`]: what changed in a text, for programs that show it.
 
-use super::extent::Extent;
+use super::rope::metrics::Extent;
 
 /// A change of a text. Its position and length are given in every common unit, and refer to the text just before the
 /// change: take the unit of your editor from the [`Extent`].

@@ -1,9 +1,14 @@
 //! Plain text in pieces, found by a [`Tree`]. An edit costs `O(log n)` and moves at most one piece.
 
-use super::chunk::small;
-use super::extent::{Extent, Unit, boundary};
-use super::tree::{Tree, push};
-use super::view::{Pieces, byte_in};
+pub(super) mod btree;
+pub(super) mod flat;
+pub(super) mod metrics;
+pub(super) mod view;
+
+use super::sequence::chunk::small;
+use btree::{Tree, push};
+use metrics::{Extent, Unit, boundary};
+use view::{Pieces, byte_in};
 
 /// The longest piece, in bytes.
 const MAX_PIECE: usize = small(2048, 24);
@@ -110,7 +115,7 @@ impl Rope {
 
 #[cfg(test)]
 mod tests {
-    use super::super::extent::byte_of_char;
+    use super::metrics::byte_of_char;
     use super::*;
     use proptest::prelude::*;
 

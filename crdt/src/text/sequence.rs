@@ -4,15 +4,21 @@
 //! [`Index`] for each replica finds characters. So local edits, remote edits and deletions cost `O(log n)` plus a
 //! scan within one chunk, whatever was concurrent.
 
+pub(super) mod chunk;
+pub(super) mod id_index;
+pub(super) mod pending_edit;
+pub(super) mod redeleted;
+pub(super) mod tombstones;
+
 use std::cmp::Ordering;
 
 use smallvec::SmallVec;
 
-use super::chunk::{Chunk, Id, MAX_BYTES, MAX_RUN, Run, Spot, by_number};
-use super::extent::{Extent, Unit, boundary, byte_of_char};
-use super::index::Index;
-use super::tree::{Tree, push};
-use super::view::Pieces;
+use super::rope::btree::{Tree, push};
+use super::rope::metrics::{Extent, Unit, boundary, byte_of_char};
+use super::rope::view::Pieces;
+use chunk::{Chunk, Id, MAX_BYTES, MAX_RUN, Run, Spot, by_number};
+use id_index::Index;
 
 /// A place between characters, or that of the character behind it.
 #[derive(Clone, Copy, Debug)]

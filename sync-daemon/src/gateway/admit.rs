@@ -2,7 +2,7 @@
 
 use crdt::sync::{Access, BadDocId, DocId, Kind};
 
-use crate::conn::{Code, Refusal};
+use crate::net::conn::{Code, Refusal};
 use crate::peer::Peer;
 
 /// The prefix that turns the name of a room into the name of its document.

@@ -26,15 +26,15 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 
-use super::news::Told;
+use super::fanout::Told;
 use super::throttle::warn_throttled;
 use super::{AT_ONCE, SEARCH, when_saved};
-use crate::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
-use crate::driver::Driver;
-use crate::lanes::ASIDE_BYTES;
-use crate::machine;
+use crate::lane::ASIDE_BYTES;
+use crate::lane::driver::Driver;
+use crate::net::budget::{Pool, Share};
+use crate::net::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
 use crate::peer::{Peer, WeakPeer};
-use crate::share::{Pool, Share};
+use crate::platform;
 use inbox::Inbox;
 pub(crate) use rooms::Rooms;
 use rooms::{Change, SHOWN, Saved};
@@ -401,7 +401,7 @@ async fn receive(wire: &Arc<Wire>, session: &mut Session, message: Bytes) -> Res
         }
         (taken, event)
     };
-    let (taken, event) = machine::beside(receive)
+    let (taken, event) = platform::beside(receive)
         .await
         .ok_or_else(|| Code::Invalid.because("a message could not be decoded"))?;
     *session = taken;
@@ -415,7 +415,7 @@ async fn new_session(peer: Peer) -> Result<Session, Refusal> {
     if !peer.has_store() || peer.config().role != Role::Daemon || peer.store_failure().await?.is_some() {
         return Ok(session);
     }
-    Ok(session.with_storage_id(&format!("{:016x}", machine::store_of(peer.id()))))
+    Ok(session.with_storage_id(&format!("{:016x}", platform::store_of(peer.id()))))
 }
 
 /// Applies what the client sent to a document, and computes the answer.

@@ -19,11 +19,11 @@ use tokio_tungstenite::WebSocketStream;
 
 use super::yjs::{self, Rooms, Source, Way};
 use super::{admit, log_refusal};
-use crate::access::{Granted, Keys};
-use crate::arrive::Arrivals;
-use crate::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
+use crate::auth::{Granted, Keys};
+use crate::net::admission::Arrivals;
+use crate::net::budget::Share;
+use crate::net::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
 use crate::peer::WeakPeer;
-use crate::share::Share;
 
 /// The name of the library, for the log.
 const CLIENT: &str = "Hocuspocus";
@@ -247,7 +247,7 @@ impl Client {
 
     async fn check(&self, name: &[u8], token: &[u8]) -> Result<(DocId, Granted), Refusal> {
         if token.is_empty() && self.keys.is_some() {
-            return Err(crate::access::Denied::NoToken.into());
+            return Err(crate::auth::Denied::NoToken.into());
         }
         let token = std::str::from_utf8(token).unwrap_or_default();
         let granted =

@@ -25,11 +25,11 @@ use tokio::sync::{Mutex, Semaphore, oneshot};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_tungstenite::WebSocketStream;
 
-use super::news::{FOR_ALL, Told};
+use super::fanout::{FOR_ALL, Told};
 use super::{AT_ONCE, when_saved};
-use crate::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
-use crate::driver::Driver;
-use crate::lanes::ASIDE_BYTES;
+use crate::lane::ASIDE_BYTES;
+use crate::lane::driver::Driver;
+use crate::net::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
 use crate::peer::WeakPeer;
 use awareness::Seat;
 use loading::Loading;

@@ -6,9 +6,9 @@ use crdt::{Applied, Delta, Doc, Replicated};
 use tokio::sync::oneshot;
 
 use super::{Peer, Written};
-use crate::driver::Driver;
 use crate::error::PeerError;
-use crate::machine;
+use crate::lane::driver::Driver;
+use crate::platform;
 
 impl Peer {
     /// Edits a document in one transaction. A document that this peer does not have is created. The edit is on its way to disk and
@@ -75,7 +75,7 @@ impl Peer {
     ) -> Result<Written<R>, PeerError> {
         let (id, (answer, written)) = (doc.clone(), oneshot::channel());
         let begin = move |driver: &mut Driver, now| {
-            let wall = machine::wall_clock_ms();
+            let wall = platform::wall_clock_ms();
             let edit = move |doc: &mut AnyDoc| {
                 let value = edit(doc, wall);
                 Written { value, version: doc.version().clone() }

@@ -8,9 +8,9 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::Peer;
-use crate::concern::{Outcome, WriteConcern};
-use crate::driver::Driver;
 use crate::error::PeerError;
+use crate::lane::driver::Driver;
+use crate::peer::write_concern::{Outcome, WriteConcern};
 use crate::store::Shared;
 
 /// How long linked daemons have to say that an edit is safe before others are asked.
@@ -253,7 +253,7 @@ mod tests {
     use crdt::sync::{Config, Input, Interest, LinkId, Node};
 
     use super::*;
-    use crate::{PeerConfig, machine};
+    use crate::{PeerConfig, platform};
 
     /// A distant daemon confirmed an edit, restarted while a peer was waiting for more disks, and confirmed it again as a new
     /// replica: its one disk was counted twice.
@@ -336,7 +336,7 @@ mod tests {
         let (doc, version) = (note.clone(), written.version);
         let link_daemons = move |driver: &mut Driver, now| {
             for (link, store) in [(1, 7), (2, 7), (3, 8), (4, 9), (5, 9)] {
-                let mut config = Config::new(machine::new_daemon(store), "daemon", Role::Daemon);
+                let mut config = Config::new(platform::new_daemon(store), "daemon", Role::Daemon);
                 if store == 9 {
                     config.interest = Interest { prefixes: vec!["photos/".into()], names: vec![] };
                 }

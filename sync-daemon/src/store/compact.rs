@@ -1,7 +1,9 @@
 //! Compaction: joins the deltas of a document into one, on a separate thread.
 //!
 //! The result is read back and compared before anything is replaced. Then the thread that writes the tables stores it in short
-//! transactions ([`Replacement`](super::replace::Replacement)); deltas that arrived meanwhile stay after the new one.
+//! transactions ([`Replacement`](install::Replacement)); deltas that arrived meanwhile stay after the new one.
+
+pub(super) mod install;
 
 use std::sync::{Arc, mpsc as threads};
 
@@ -11,8 +13,8 @@ use crdt::{Delta, ReplicaId, Replicated, VersionVector};
 use redb::{Database, ReadableDatabase};
 use tokio::sync::mpsc;
 
-use super::mover::{Job, Mover};
-use super::table::{self, Parts, Row};
+use super::checkpoint::{Job, Mover};
+use super::tables::{self, Parts, Row};
 use super::{Error, Shared, Task, reading};
 
 /// One delta that replaces those of a document up to number `last`.
@@ -81,8 +83,8 @@ impl Compactor {
 
 fn read(db: &Database, doc: &DocId) -> Result<(Row, Parts), Error> {
     let tx = db.begin_read()?;
-    let row = table::row_in(&tx, doc.as_str())?.ok_or("it is not in the index")?;
-    let parts = table::parts_in(&tx, &row)?;
+    let row = tables::row_in(&tx, doc.as_str())?.ok_or("it is not in the index")?;
+    let parts = tables::parts_in(&tx, &row)?;
     Ok((row, parts))
 }
 

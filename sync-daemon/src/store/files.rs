@@ -8,11 +8,12 @@ use std::sync::Arc;
 use redb::backends::FileBackend;
 use redb::{Database, DatabaseError, StorageBackend};
 
-use super::backend::Backend;
-use super::guard::abandon;
-use super::log::{self, Halves, Header};
-use super::rebuild::{self, Target};
-use super::{Error, Shared, guarded, quarantine, reading, table, upgrade};
+use super::recovery::rebuild::{self, Target};
+use super::recovery::{migrate, quarantine};
+use super::tables::panic_guard::abandon;
+use super::tables::redb_file::Backend;
+use super::wal::{self, Halves, Header};
+use super::{Error, Shared, guarded, reading, tables};
 
 /// The file of the tables.
 pub(super) const TABLES: &str = "store.redb";
@@ -108,24 +109,24 @@ fn inspect(dir: &(impl Directory + ?Sized), options: Options) -> Result<(), Erro
     if len == 0 {
         return Err(format!("it is empty; {ADVICE}").into()); // redb would make a new database of it
     }
-    let format = |commit| viewing(dir, options, commit, |db| Ok(reading(|| table::format(db)).ok()));
+    let format = |commit| viewing(dir, options, commit, |db| Ok(reading(|| tables::format(db)).ok()));
     let latest = match format(Commit::Latest) {
         Ok(latest) => latest,
         // redb cannot open a file if its own bookkeeping is damaged, but that of the commit before may be intact. That commit
         // nearly always has the same documents; if not, the log is newer than it, and the loss is reported.
-        Err(error) if is_damage(&error) && matches!(format(Commit::Previous), Ok(Some(table::FORMAT))) => {
+        Err(error) if is_damage(&error) && matches!(format(Commit::Previous), Ok(Some(tables::FORMAT))) => {
             return rebuild(dir, options, Commit::Previous, "its latest commit cannot be opened");
         }
         Err(error) => return Err(error),
     };
     let damage = match latest {
-        Some(format) if format > table::FORMAT => {
-            let known = table::FORMAT;
+        Some(format) if format > tables::FORMAT => {
+            let known = tables::FORMAT;
             return Err(
                 format!("its format {format} is newer than {known}, the newest this program reads").into()
             );
         }
-        Some(format) if format < table::FORMAT => return upgrade(dir, options, format),
+        Some(format) if format < tables::FORMAT => return upgrade(dir, options, format),
         None => Some("its format cannot be read".to_owned()),
         Some(_) if dir.has(REBUILD) => Some(format!("the file {REBUILD} asks for it")),
         Some(_) if len > options.verified_bytes && !dir.has(VERIFY) => {
@@ -164,12 +165,12 @@ fn rebuild(
 }
 
 fn upgrade(dir: &(impl Directory + ?Sized), options: Options, format: u64) -> Result<(), Error> {
-    tracing::info!(from = format, to = table::FORMAT, "upgrading the format of the store");
+    tracing::info!(from = format, to = tables::FORMAT, "upgrading the format of the store");
     let logs = logs(dir)?;
     let is_complete = viewing(dir, options, Commit::Latest, |old| {
         // These formats cannot tell which rows are damaged, and the copy would give them all valid checksums.
         guarded(|| Ok(old.check_integrity()?))?;
-        build(dir, options, |new| upgrade::copy(old, &logs, new))
+        build(dir, options, |new| migrate::copy(old, &logs, new))
     })?;
     if !is_complete {
         for (name, bytes) in LOG_FILES.iter().zip(&logs) {
@@ -228,7 +229,7 @@ fn build<R>(
     let (file, shared) = (dir.file(IN_THE_MAKING)?, Arc::<Shared>::default());
     let filled = guarded(|| {
         let db = database(file, options.pages, &shared)?;
-        table::prepare(&db)?;
+        tables::prepare(&db)?;
         fill(&Target { db: &db, shared: &shared })
     });
     let failed = |reason| Err(io::Error::other(format!("cannot write {IN_THE_MAKING}: {reason}")).into());
@@ -255,7 +256,7 @@ fn replace_damaged(dir: &(impl Directory + ?Sized)) -> io::Result<()> {
 
 /// Keeps the bytes of a log file that is about to be reused although not all of it could be read.
 pub(super) fn keep_copy(dir: &(impl Directory + ?Sized), name: &str, bytes: &[u8]) -> io::Result<()> {
-    if bytes.iter().skip(log::START).all(|byte| *byte == 0) {
+    if bytes.iter().skip(wal::START).all(|byte| *byte == 0) {
         return Ok(());
     }
     let kept = name_for_damaged(dir, name);
@@ -278,7 +279,7 @@ fn rename(dir: &(impl Directory + ?Sized), from: &str, to: &str) -> io::Result<(
 
 /// The bytes of both halves of the log; none for a missing file.
 fn logs(dir: &(impl Directory + ?Sized)) -> io::Result<[Vec<u8>; 2]> {
-    let read = |name| if dir.has(name) { log::contents(&*dir.file(name)?) } else { Ok(Vec::new()) };
+    let read = |name| if dir.has(name) { wal::contents(&*dir.file(name)?) } else { Ok(Vec::new()) };
     Ok([read(LOG_FILES[0])?, read(LOG_FILES[1])?])
 }
 

@@ -10,8 +10,8 @@ use crdt::{Replicated, VersionVector};
 use redb::{Database, ReadableDatabase};
 use tokio::sync::{mpsc, oneshot};
 
-use super::quarantine::Report;
-use super::table::{self, Row};
+use super::recovery::quarantine::Report;
+use super::tables::{self, Row};
 use super::{Error, RESET, Read, Shared, Task, reading};
 
 /// A document to read, the version that it must have at least, and where to send it.
@@ -75,7 +75,7 @@ impl Reader {
             Err(error) => error,
         };
         let logged = self.shared.logged(&doc).map(|logged| logged.version()).unwrap_or_default();
-        let listed = reading(|| table::find(&self.db, &doc)).ok().flatten().map(|(_, row)| row.version);
+        let listed = reading(|| tables::find(&self.db, &doc)).ok().flatten().map(|(_, row)| row.version);
         let report = Report::new(error, expected.merged(&logged).merged(&listed.unwrap_or_default()));
         (None, Some(Task::Keep(self.shared.quarantine(doc, report), None)))
     }
@@ -85,7 +85,7 @@ impl Reader {
         let logged = self.shared.logged(doc);
         // Read both in one transaction, because the deltas of a deleted document are soon removed.
         let tx = self.db.begin_read()?;
-        let row = match (table::row_in(&tx, doc.as_str())?, &logged) {
+        let row = match (tables::row_in(&tx, doc.as_str())?, &logged) {
             (_, Some(logged)) if logged.kind == RESET => return Err("it is in quarantine".into()),
             // The tables have nothing of it yet, or it was deleted or quarantined meanwhile.
             (row, Some(logged)) if !row.as_ref().is_some_and(|row| logged.continues(row.kind)) => {
@@ -94,7 +94,7 @@ impl Reader {
             (Some(row), _) => row,
             (None, _) => return Err("it is not in the index".into()),
         };
-        let mut parts = table::parts_in(&tx, &row)?;
+        let mut parts = tables::parts_in(&tx, &row)?;
         for delta in logged.into_iter().flat_map(|logged| logged.deltas) {
             parts.weight += parts.doc.weight(&delta);
             parts.doc.apply_stored(&delta)?;

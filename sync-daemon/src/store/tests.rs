@@ -1,5 +1,11 @@
 //! Tests of the store's guarantees, on real files and on failing disks.
 
+#[cfg(test)]
+pub(super) mod migration;
+
+#[cfg(test)]
+pub(super) mod damage;
+
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crdt::{ReplicaId, Replicated};
@@ -217,13 +223,13 @@ async fn deltas_are_joined_while_more_come() {
     assert!(compaction.bytes_before > 4 * compaction.bytes_after, "{compaction:?}");
     opened.close().await;
     let db = Database::open(dir.path().join("store.redb")).unwrap();
-    let row = table::row(&db, "d").unwrap().unwrap();
-    let deltas = table::DELTAS.read(&db.begin_read().unwrap()).unwrap().len().unwrap();
+    let row = tables::row(&db, "d").unwrap().unwrap();
+    let deltas = tables::DELTAS.read(&db.begin_read().unwrap()).unwrap().len().unwrap();
     assert_eq!(row.deltas, 1 + deltas, "joined deltas count as one");
     // Each time, more than 512 became one; how many have arrived since depends on the load of the machine.
     assert!(row.deltas + 2 * 512 <= written as u64, "{row:?}");
     assert_eq!(row.next, written as u64);
-    let parts = table::parts(&db, &row).unwrap();
+    let parts = tables::parts(&db, &row).unwrap();
     assert_eq!(parts.doc.as_doc().unwrap().value(), doc.value());
 }
 
@@ -398,8 +404,8 @@ async fn a_damaged_record_quarantines_its_document_alone() {
     opened.store.keep(Record { doc: "other".parse().unwrap(), ..record(&mut b, 1) }).await;
     opened.close().await;
     let db = Database::create(dir.path().join("store.redb")).unwrap();
-    let tx = table::begin(&db).unwrap();
-    tx.open_table(table::DELTAS.raw()).unwrap().insert((0, 0), &b"rubbish"[..]).unwrap();
+    let tx = tables::begin(&db).unwrap();
+    tx.open_table(tables::DELTAS.raw()).unwrap().insert((0, 0), &b"rubbish"[..]).unwrap();
     tx.commit().unwrap();
     drop(db);
     let again = Store::open(dir.path()).unwrap();
@@ -435,8 +441,10 @@ async fn who_asks_a_strange_host_hears_no_names_of_documents_in_quarantine() {
     let dir = tempfile::tempdir().unwrap();
     Store::open(dir.path()).unwrap().close().await;
     let db = Database::create(dir.path().join(files::TABLES)).unwrap();
-    quarantine::change(&db, |tables| tables.add("secret", &Report::new("as a test", VersionVector::new())))
-        .unwrap();
+    recovery::quarantine::change(&db, |tables| {
+        tables.add("secret", &Report::new("as a test", VersionVector::new()))
+    })
+    .unwrap();
     drop(db);
     let (data_dir, listen) = (Some(dir.path().to_owned()), Some("127.0.0.1:0".parse().unwrap()));
     let peer = Peer::start(PeerConfig { data_dir, listen, ..PeerConfig::new("daemon") }).await.unwrap();
@@ -462,15 +470,15 @@ async fn a_damaged_row_quarantines_its_document_alone() {
     opened.close().await;
     let db = open_tables();
     let tx = db.begin_write().unwrap();
-    tx.open_table(table::INDEX.raw()).unwrap().insert("d", &b"rubbish"[..]).unwrap();
-    tx.open_table(notes::ELSEWHERE.raw()).unwrap().insert("other", &b"rubbish"[..]).unwrap();
+    tx.open_table(tables::INDEX.raw()).unwrap().insert("d", &b"rubbish"[..]).unwrap();
+    tx.open_table(outbox::ELSEWHERE.raw()).unwrap().insert("other", &b"rubbish"[..]).unwrap();
     tx.commit().unwrap();
     drop(db);
     let again = Store::open(dir.path()).unwrap();
     let shared = Arc::clone(&again.store.shared);
     again.close().await;
     assert_eq!((shared.failure(), shared.quarantined()), (None, vec!["d: its index row is damaged".into()]));
-    assert_eq!(table::strays(&open_tables()).unwrap(), 0);
+    assert_eq!(tables::strays(&open_tables()).unwrap(), 0);
     let again = Store::open(dir.path()).unwrap();
     assert_eq!(again.docs().first().unwrap().doc.as_str(), "other");
     let mut anew = crdt::Doc::new(id(2));
@@ -549,7 +557,7 @@ async fn a_burst_is_one_record_for_each_document() {
     for name in names {
         let id: DocId = name.parse().unwrap();
         let of = id.clone();
-        let burst = move |driver: &mut crate::driver::Driver, now| {
+        let burst = move |driver: &mut crate::lane::driver::Driver, now| {
             for n in 0..200 {
                 let edit = |doc: &mut AnyDoc| {
                     let doc = doc.as_doc_mut().unwrap();
@@ -562,11 +570,11 @@ async fn a_burst_is_one_record_for_each_document() {
     }
     peer.shutdown().await;
     let db = Database::create(dir.path().join("store.redb")).unwrap();
-    let records = table::DELTAS.read(&db.begin_read().unwrap()).unwrap().len().unwrap();
+    let records = tables::DELTAS.read(&db.begin_read().unwrap()).unwrap().len().unwrap();
     assert_eq!(records, 2);
     for name in names {
-        let row = table::row(&db, name).unwrap().unwrap();
-        let doc = table::parts(&db, &row).unwrap().doc;
+        let row = tables::row(&db, name).unwrap().unwrap();
+        let doc = tables::parts(&db, &row).unwrap().doc;
         assert_eq!(doc.as_doc().unwrap().text("t").unwrap().to_string(), name.repeat(200));
     }
 }

@@ -3,12 +3,12 @@
 use std::iter::once;
 
 use super::{MapMut, Place, TextMut};
-use crate::doc::list::List;
-use crate::doc::node::Node;
+use crate::clock::id::{Dot, Span};
 use crate::doc::path::{Key, Name, Shape};
+use crate::doc::state::container::Node;
+use crate::doc::state::list::List;
 use crate::doc::undo::{Holds, Inverse};
-use crate::doc::{Scalar, view};
-use crate::id::{Dot, Span};
+use crate::doc::{Scalar, read};
 use crate::text::Text;
 
 /// Where an element of a list goes in its order.
@@ -391,7 +391,7 @@ impl ListMut<'_> {
         if let Some((pos, true)) = order.text.place_of(slot) {
             order.delete_unrecorded(pos..pos + 1);
             let span = Span::from(slot);
-            view::list_mut(&mut self.0.doc.tree, &self.0.path)
+            read::list_mut(&mut self.0.doc.tree, &self.0.path)
                 .into_iter()
                 .for_each(|list| list.deleted(span));
         }

@@ -3,7 +3,7 @@
 use super::{ListMut, Place, TextMut};
 use crate::doc::Scalar;
 use crate::doc::path::{Key, Name, Shape};
-use crate::doc::tree::TreeMut;
+use crate::doc::state::tree::TreeMut;
 
 /// A map under edit, with values of any type. Concurrent edits of the keys merge as in [`OrMap`](crate::map::OrMap),
 /// those of a value as its type says.

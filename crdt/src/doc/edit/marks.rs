@@ -6,17 +6,17 @@ use std::sync::Arc;
 
 use smol_str::SmolStr;
 
-use crate::doc::forget::is_expired;
-use crate::doc::marks::{Expand, Index, Made, Mark, Marks, News, Placed, Rank};
-use crate::doc::node::Node;
+use crate::clock::id::Dot;
+use crate::doc::history::gc::is_expired;
 use crate::doc::path::Shape;
-use crate::doc::spans::{Attributes, attributes_at, attributes_of};
+use crate::doc::read::spans::{Attributes, attributes_at, attributes_of};
+use crate::doc::state::container::Node;
+use crate::doc::state::marks::{Expand, Index, Made, Mark, Marks, News, Placed, Rank};
 use crate::doc::undo::Inverse;
 use crate::doc::{Scalar, Value};
 use crate::dots::DotStore;
-use crate::id::Dot;
-use crate::sorted::few;
 use crate::text::{Cursor, Side, Text};
+use crate::util::sorted_map::few;
 
 use super::TextMut;
 

@@ -2,15 +2,15 @@
 
 use std::ops::{Deref, Range};
 
+use crate::clock::hlc::Hlc;
+use crate::clock::id::{Dot, Span};
 use crate::doc::Doc;
-use crate::doc::forget::{can_name, is_expired};
-use crate::doc::list::PLACEHOLDER;
-use crate::doc::marks::Indexes;
+use crate::doc::history::gc::{can_name, is_expired};
 use crate::doc::path::Path;
-use crate::doc::texts::Texts;
+use crate::doc::state::list::PLACEHOLDER;
+use crate::doc::state::marks::Indexes;
+use crate::doc::state::texts::Texts;
 use crate::doc::undo::Inverse;
-use crate::hlc::Hlc;
-use crate::id::{Dot, Span};
 use crate::text::{Text, TextPatch};
 
 use super::marks::tight;

@@ -4,11 +4,11 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use super::{Container, Element, Field, FieldMut, FieldRef, Kind, Plain};
+use crate::clock::hlc::Hlc;
+use crate::clock::id::Dot;
 use crate::doc::TextMut;
-use crate::doc::node::Node;
 use crate::doc::path::Shape;
-use crate::hlc::Hlc;
-use crate::id::Dot;
+use crate::doc::state::container::Node;
 use crate::text;
 
 /// A plain value; of concurrent writes the one with the later stamp wins, and

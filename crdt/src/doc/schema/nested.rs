@@ -3,10 +3,10 @@
 use std::marker::PhantomData;
 
 use super::{Container, Element, Field, FieldMut, FieldRef, Kind, Plain, Register, Schema};
-use crate::doc::node::Node;
 use crate::doc::path::{Key, Name, Shape};
+use crate::doc::state::container::Node;
 use crate::doc::{Doc, ListMut, TreeMut, TreeView};
-use crate::tree::{NodeId, Position};
+use crate::types::tree::{NodeId, Position};
 
 /// A list whose elements can move. Each is a struct, a text, a map, a list, or a plain value in a [`Register`].
 ///

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use smol_str::SmolStr;
 
-use crate::doc::marks::{Index, Mark, Marks, Rank};
-use crate::doc::node::Node;
+use crate::clock::hlc::Hlc;
+use crate::clock::id::{Dot, Span};
 use crate::doc::path::{Key, Name, Path, Shape};
-use crate::doc::tree::Spot as NodeSpot;
-use crate::doc::{Doc, Scalar, view};
-use crate::hlc::Hlc;
-use crate::id::{Dot, Span};
+use crate::doc::state::container::Node;
+use crate::doc::state::marks::{Index, Mark, Marks, Rank};
+use crate::doc::state::tree::Spot as NodeSpot;
+use crate::doc::{Doc, Scalar, read};
 use crate::text::{Cursor, Text};
 
 /// What reverts one edit. It refers to events, not to positions, so that it means the same whatever others did
@@ -149,7 +149,7 @@ fn restore_into(doc: &Doc, path: &Path, all: &mut Vec<Inverse>) {
             if let Some(text) = doc.texts.get(path) {
                 all.extend(Inverse::reinsert(text, doc.marks_of(path), path, 0..text.len()));
             }
-            all.extend(view::marks_at(&doc.tree, path).map(|marks| mark_again(doc, path, marks)));
+            all.extend(read::marks_at(&doc.tree, path).map(|marks| mark_again(doc, path, marks)));
         }
         (Shape::List, _) => {
             let elements = doc.elements(path);

@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 
 use super::Edited;
-use crate::context::{CausalContext, DotRanges};
-use crate::counter::{BoundedCounter, GCounter, PnCounter};
+use crate::clock::context::{CausalContext, DotRanges};
 use crate::dots::{DotMap, DotSet, DotStore, RemovalLog};
-use crate::log::Log;
-use crate::map::{GMap, LwwMap, OrMap};
-use crate::register::{LwwRegister, MvRegister};
 use crate::replica::Replica;
-use crate::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
+use crate::types::counter::{BoundedCounter, GCounter, PnCounter};
+use crate::types::log::Log;
+use crate::types::map::{GMap, LwwMap, OrMap};
+use crate::types::register::{LwwRegister, MvRegister};
+use crate::types::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 use crate::{Dot, ReplicaId, Span, VersionVector};
 
 /// What holds of every dot store, beside what its replica has seen and what was ended.

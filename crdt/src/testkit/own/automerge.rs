@@ -6,7 +6,7 @@ use automerge::transaction::Transactable;
 use automerge::{AutomergeError, ObjId, ObjType, Prop, ROOT, ReadDoc, ScalarValue, Value};
 
 use super::id;
-use crate::automerge::AutomergeDoc;
+use crate::interop::automerge::AutomergeDoc;
 use crate::testkit::model::{Codec, Deltas, Model, Pick};
 use crate::{Delta, Replicated, VersionVector};
 

@@ -5,7 +5,7 @@ use std::cell::OnceCell;
 use super::id;
 use crate::doc::{Conflict, Expand, ListMut, MapMut, Scalar, TextMut, TreeMut, Tx, Value};
 use crate::testkit::model::{Codec, Deltas, Model, Pick};
-use crate::tree::Position;
+use crate::types::tree::Position;
 use crate::{Delta, Doc, Replicated, VersionVector};
 
 impl Model for Doc {

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Edited, amount, is_clear, key, member, takes};
-use crate::counter::{BoundedCounter, GCounter, PnCounter};
-use crate::flag::{DwFlag, EwFlag};
-use crate::log::Log;
-use crate::map::{GMap, LwwMap, OrMap};
-use crate::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
 use crate::replica::Replica;
-use crate::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 use crate::testkit::model::{Event, History, Spec};
+use crate::types::counter::{BoundedCounter, GCounter, PnCounter};
+use crate::types::flag::{DwFlag, EwFlag};
+use crate::types::log::Log;
+use crate::types::map::{GMap, LwwMap, OrMap};
+use crate::types::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
+use crate::types::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 
 /// An edit of a value, which may be within another: the choices that are left for it, or nothing where all of it was taken
 /// away from above.

@@ -18,10 +18,10 @@ use tokio::sync::broadcast::{self, error::RecvError};
 use tokio::time::Instant;
 
 use super::inbox::Inbox;
-use crate::conn::Refusal;
-use crate::driver::{self, Command, Driver};
-use crate::gateway::news::{FOR_ALL, Teller, Told};
+use crate::gateway::fanout::{FOR_ALL, Teller, Told};
 use crate::gateway::{Shown, show, when_saved};
+use crate::lane::driver::{self, Command, Driver};
+use crate::net::conn::Refusal;
 use crate::peer::WeakPeer;
 
 /// For how many authors the last message is remembered.

@@ -7,9 +7,9 @@ use crdt::VersionVector;
 use crdt::sync::{DocId, Kind, Role};
 use tokio::time::timeout;
 
-use crate::conn::Refusal;
-use crate::driver::Driver;
 use crate::gateway::{SEARCH, when};
+use crate::lane::driver::Driver;
+use crate::net::conn::Refusal;
 use crate::peer::WeakPeer;
 
 /// How long linked daemons have to say whether they have a document that is missing here.

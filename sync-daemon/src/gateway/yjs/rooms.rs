@@ -11,8 +11,8 @@ use tokio::task::JoinSet;
 use super::News;
 use super::awareness::{Board, Seat, follow};
 use super::session::Deleted;
-use crate::driver::Event;
-use crate::gateway::news::{Make, Teller, Told};
+use crate::gateway::fanout::{Make, Teller, Told};
+use crate::lane::driver::Event;
 use crate::peer::WeakPeer;
 
 /// The documents that clients have open.

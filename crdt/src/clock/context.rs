@@ -1,0 +1,257 @@
+//! Sets of events that arrive out of order: [`DotRanges`] and [`CausalContext`].
+
+mod ranges;
+
+use alloc::borrow::Cow;
+use core::cmp::Ordering;
+
+use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::clock::version::{VersionVector, causal_order};
+use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::util::sorted_map::Walk;
+
+pub use ranges::DotRanges;
+
+/// Which events have been seen, in any order: a [`VersionVector`] for those without gaps before them, and
+/// [`DotRanges`] for the rest.
+///
+/// Common mistakes:
+/// - *[`version`](Self::version) is not all that was seen.* It ends before the first gap of each replica; what came early is
+///   [`beyond`](Self::beyond) it. Whether an event was seen, [`contains`](Self::contains) says.
+/// - *Who asks a peer for all since `version()` is sent again what lies beyond the gaps.* That does no harm, as nothing counts
+///   twice; it only takes longer.
+/// - *Seen does not mean still there.* What an event wrote may have been removed. It is the other way round: an event that was
+///   seen, and of which nothing is there, was removed.
+/// - *So an event is added together with what it wrote*, never before: until then it would count as removed.
+///
+/// ```
+/// use crdt::context::CausalContext;
+/// use crdt::{Dot, ReplicaId};
+/// let a = ReplicaId::from_u128(1);
+/// let mut seen = CausalContext::new();
+/// seen.insert(Dot::new(a, 2));
+/// assert_eq!(seen.version().get(a), 0); // 1 is missing
+/// seen.insert(Dot::new(a, 1));
+/// assert_eq!(seen.version().get(a), 2);
+/// ```
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub struct CausalContext {
+    version: VersionVector,
+    beyond: DotRanges,
+}
+
+impl CausalContext {
+    /// Nothing has been seen.
+    pub const fn new() -> Self {
+        CausalContext { version: VersionVector::new(), beyond: DotRanges::new() }
+    }
+
+    /// The events without gaps before them.
+    pub fn version(&self) -> &VersionVector {
+        &self.version
+    }
+
+    /// The events after a gap.
+    ///
+    /// ```
+    /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
+    /// let a = ReplicaId::from_u128(1);
+    /// let mut seen = CausalContext::new();
+    /// seen.insert(Dot::new(a, 1));
+    /// seen.insert(Dot::new(a, 3)); // 2 is missing
+    /// assert_eq!((seen.version().get(a), seen.beyond().len()), (1, 1));
+    /// ```
+    pub fn beyond(&self) -> &DotRanges {
+        &self.beyond
+    }
+
+    /// Whether an event has been seen.
+    ///
+    /// ```
+    /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
+    /// let a = ReplicaId::from_u128(1);
+    /// let seen: CausalContext = [Span { replica: a, after: 4, to: 6 }].into_iter().collect();
+    /// assert!(seen.contains(Dot::new(a, 5)) && !seen.contains(Dot::new(a, 4)));
+    /// ```
+    pub fn contains(&self, dot: Dot) -> bool {
+        self.version.contains(dot) || self.beyond.contains(dot)
+    }
+
+    /// The context, for lookups in order.
+    pub(crate) fn in_order(&self) -> InOrder<'_> {
+        InOrder { version: self.version.walk(), beyond: &self.beyond }
+    }
+
+    /// Adds an event.
+    ///
+    /// ```
+    /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
+    /// let a = ReplicaId::from_u128(1);
+    /// let mut seen = CausalContext::new();
+    /// seen.insert(Dot::new(a, 2));
+    /// assert_eq!(seen.version().get(a), 0); // 1 was not seen
+    /// seen.insert(Dot::new(a, 1));
+    /// assert_eq!(seen.version().get(a), 2);
+    /// ```
+    pub fn insert(&mut self, dot: Dot) {
+        if dot.seq > 0 {
+            self.insert_span(Span { replica: dot.replica, after: dot.seq - 1, to: dot.seq });
+        }
+    }
+
+    /// Adds a run of events.
+    ///
+    /// ```
+    /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
+    /// let a = ReplicaId::from_u128(1);
+    /// let mut seen = CausalContext::new();
+    /// seen.insert_span(Span { replica: a, after: 0, to: 10 });
+    /// assert_eq!(seen.version().get(a), 10);
+    /// ```
+    pub fn insert_span(&mut self, span: Span) {
+        let nothing_beyond = self.beyond.runs(span.replica).is_empty();
+        if !(nothing_beyond && self.version.follow(span)) {
+            self.beyond.insert_span(span);
+            self.beyond.settle(span.replica, &mut self.version);
+        }
+    }
+
+    /// Adds everything that another context has seen (the join).
+    ///
+    /// ```
+    /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
+    /// let a = ReplicaId::from_u128(1);
+    /// let mut seen: CausalContext = [Span { replica: a, after: 0, to: 2 }].into_iter().collect();
+    /// let more: CausalContext = [Span { replica: a, after: 1, to: 5 }].into_iter().collect();
+    /// seen.merge(&more);
+    /// assert!(seen >= more && seen.version().get(a) == 5);
+    /// ```
+    pub fn merge(&mut self, other: &CausalContext) {
+        self.version.merge(&other.version);
+        self.beyond.extend(&other.beyond);
+        self.beyond.settle_all(&mut self.version);
+    }
+
+    /// This context with more runs; copied only if some of them are missing.
+    pub(crate) fn with(&self, spans: impl Iterator<Item = Span>) -> Cow<'_, CausalContext> {
+        let mut all = Cow::Borrowed(self);
+        for span in spans {
+            if all.version.get(span.replica) < span.to && !all.beyond.contains_span(span) {
+                all.to_mut().insert_span(span);
+            }
+        }
+        all
+    }
+
+    /// What both have seen (the intersection). `O(ranges · log ranges)`.
+    ///
+    /// ```
+    /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
+    /// let a = ReplicaId::from_u128(1);
+    /// let one: CausalContext = [Span { replica: a, after: 0, to: 4 }].into_iter().collect();
+    /// let two: CausalContext = [Dot::new(a, 3), Dot::new(a, 9)].into_iter().map(Span::from).collect();
+    /// assert!(one.meet(&two).iter_ranges().eq([Span::from(Dot::new(a, 3))]));
+    /// ```
+    pub fn meet(&self, other: &CausalContext) -> CausalContext {
+        self.iter_ranges().flat_map(|span| other.parts(span)).collect()
+    }
+
+    /// What has been seen here but not in `other` (the difference), as runs. `O(ranges · log ranges)`.
+    ///
+    /// ```
+    /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
+    /// let a = ReplicaId::from_u128(1);
+    /// let here: CausalContext = [Span { replica: a, after: 0, to: 4 }].into_iter().collect();
+    /// let there: CausalContext = [Span { replica: a, after: 1, to: 2 }].into_iter().collect();
+    /// let lacks = [Span { replica: a, after: 0, to: 1 }, Span { replica: a, after: 2, to: 4 }];
+    /// assert!(here.since(&there).eq(lacks));
+    /// ```
+    pub fn since<'a>(&'a self, other: &'a CausalContext) -> impl Iterator<Item = Span> + 'a {
+        self.iter_ranges().flat_map(|span| {
+            // The gaps between the parts that are there, and after the last one.
+            let end = Span { after: span.to, ..span };
+            let mut after = span.after;
+            other.parts(span).chain([end]).filter_map(move |part| {
+                let gap = Span { after, to: part.after, ..span };
+                after = part.to;
+                (gap.after < gap.to).then_some(gap)
+            })
+        })
+    }
+
+    /// Whether this contains everything that another context has seen. Also `>=`.
+    ///
+    /// ```
+    /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
+    /// let a = ReplicaId::from_u128(1);
+    /// let one: CausalContext = [Span { replica: a, after: 0, to: 4 }].into_iter().collect();
+    /// let two: CausalContext = [Dot::new(a, 3)].into_iter().map(Span::from).collect();
+    /// assert!(one.covers(&two) && !two.covers(&one));
+    /// ```
+    pub fn covers(&self, other: &CausalContext) -> bool {
+        other.since(self).next().is_none()
+    }
+
+    /// The parts of a run that have been seen, in order.
+    fn parts(&self, span: Span) -> impl Iterator<Item = Span> + '_ {
+        let first = Span { to: span.to.min(self.version.get(span.replica)), ..span };
+        (first.after < first.to).then_some(first).into_iter().chain(self.beyond.parts(span))
+    }
+
+    /// Everything that has been seen, as runs.
+    pub fn iter_ranges(&self) -> impl Iterator<Item = Span> + '_ {
+        let base = self.version.iter().map(|(replica, to)| Span { replica, after: 0, to });
+        base.chain(self.beyond.iter_ranges())
+    }
+}
+
+/// A context for one lookup after the other, which is cheap if they are in order.
+#[derive(Debug)]
+pub(crate) struct InOrder<'a> {
+    version: Walk<'a, ReplicaId, u64>,
+    beyond: &'a DotRanges,
+}
+
+impl InOrder<'_> {
+    pub(crate) fn contains(&mut self, dot: Dot) -> bool {
+        let before = self.version.get(&dot.replica);
+        before.is_some_and(|seen| dot.seq <= *seen) || self.beyond.contains(dot)
+    }
+}
+
+impl PartialOrd for CausalContext {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        causal_order(self.covers(other), other.covers(self))
+    }
+}
+
+impl From<VersionVector> for CausalContext {
+    fn from(version: VersionVector) -> Self {
+        CausalContext { version, beyond: DotRanges::new() }
+    }
+}
+
+impl FromIterator<Span> for CausalContext {
+    fn from_iter<I: IntoIterator<Item = Span>>(spans: I) -> Self {
+        let mut seen = CausalContext::new();
+        spans.into_iter().for_each(|span| seen.insert_span(span));
+        seen
+    }
+}
+
+impl Encode for CausalContext {
+    fn encode(&self, w: &mut Writer) {
+        self.version.encode(w);
+        self.beyond.encode(w);
+    }
+}
+
+impl Decode for CausalContext {
+    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let (version, beyond) = (VersionVector::decode(r)?, DotRanges::decode(r)?);
+        if beyond.iter_ranges().any(|span| span.after <= version.get(span.replica)) {
+            return Err(r.invalid("a dot range that belongs in the version vector"));
+        }
+        Ok(CausalContext { version, beyond })
+    }
+}

@@ -1,0 +1,235 @@
+//! Edits in a node of a tree, or an element of a list, that another replica removed concurrently: they are gone too,
+//! and their author should learn of it. Unlike under a removed key, what was written is still here: a node in the
+//! trash keeps everything it held, and an element keeps what its removal had not seen.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::clock::context::DotRanges;
+use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::dots::DotStore;
+use crate::types::tree::{NodeId, Parent};
+use crate::util::sorted_map::few;
+
+use super::Moved;
+use crate::doc::events::recorder::Record;
+use crate::doc::events::{Candidate, Conflict, Rule};
+use crate::doc::path::{Key, Name, Path};
+use crate::doc::state::container::Node;
+use crate::doc::state::tree::{Outline, id_of};
+use crate::doc::{Doc, Scalar};
+
+impl Doc {
+    /// The edits in the trash of the tree at a place that the removals had not seen.
+    pub(in crate::doc) fn lost_conflicts(&self, path: &Path, node: &Node) -> Vec<Conflict> {
+        let Node::Tree(tree) = node else { return Vec::new() };
+        tree.trash().filter_map(|node| Some(self.lost_with(path, tree, node)?.0)).collect()
+    }
+
+    /// The new ones of all trees and lists after a merge.
+    pub(in crate::doc) fn new_lost_conflicts(&self, record: &Record) -> Vec<Conflict> {
+        let is_new = |dot: &Dot| record.news.contains(*dot);
+        let in_lists = self.lost_elements(self.changed_elements(record)).into_iter();
+        let mut found: Vec<Conflict> =
+            in_lists.filter(|(_, events)| events.iter().any(is_new)).map(|(conflict, _)| conflict).collect();
+        for path in record.trees_with_news() {
+            let Some(Node::Tree(tree)) = self.node(path.keys()) else { continue };
+            if tree.trash().next().is_none() {
+                continue;
+            }
+            // Something below a removed node changed, or on the way there.
+            let moved = moved_in(record, &path, tree);
+            let part = tree.part(&record.news);
+            let written = part.items().iter().filter_map(|(key, _)| key.item_name());
+            let typed = record.texts().filter_map(|text| node_below(&path, text));
+            let changed = moved.iter().copied().chain(written).chain(typed);
+            let removed: BTreeSet<NodeId> = changed.filter_map(|node| removed_with(tree, node)).collect();
+            for node in removed {
+                let Some((conflict, events)) = self.lost_with(&path, tree, node) else { continue };
+                let way_is_new = || moved.iter().any(|moved| removed_with(tree, *moved) == Some(node));
+                if events.iter().any(is_new) || way_is_new() {
+                    found.push(conflict);
+                }
+            }
+        }
+        found
+    }
+
+    /// What the removal of a node removed without having seen it, and the events that wrote it.
+    fn lost_with(&self, path: &Path, tree: &Outline, node: NodeId) -> Option<(Conflict, Vec<Dot>)> {
+        let removal = tree.moves(node)?.into_iter().next().filter(|(_, _, to)| *to == Parent::Trash)?.0;
+        let all = self.graph.unseen_by(removal)?;
+        let unseen: Vec<Span> = all.into_iter().map(|span| self.graph.unaware(span, removal)).collect();
+        let unseen: Vec<Span> = unseen.into_iter().filter(|span| span.to > span.after).collect();
+        let events: DotRanges = unseen.iter().copied().collect();
+        let part = tree.part(&events);
+        let mut lost: Vec<(Dot, Scalar)> = Vec::new();
+        for (key, written) in part.items().iter() {
+            if key.item_name().and_then(|below| removed_with(tree, below)) == Some(node) {
+                written.for_each_dot(&mut |dot| lost.extend(self.written_by(dot).map(|value| (dot, value))));
+            }
+        }
+        for below in part.placed().filter(|below| *below != node && removed_with(tree, *below) == Some(node))
+        {
+            let put = tree.moves(below).and_then(|moves| moves.into_iter().next());
+            let counts = put.filter(|(dot, _, _)| events.contains(*dot));
+            lost.extend(counts.map(|(dot, _, _)| (dot, Scalar::from(id_of(below)))));
+        }
+        for (at, text) in self.texts.iter().filter(|(at, _)| !at.is_list()) {
+            if node_below(path, at).and_then(|below| removed_with(tree, below)) == Some(node) {
+                let typed = unseen.iter().filter(|span| text.touches(&[**span]));
+                lost.extend(
+                    typed.map(|span| (Dot::new(span.replica, span.to), Scalar::from(text.to_string()))),
+                );
+            }
+        }
+        self.loss(path, node, removal, lost)
+    }
+
+    /// Reports what was lost with a node or an element, and the events that wrote it.
+    fn loss(
+        &self,
+        path: &Path,
+        item: Dot,
+        removal: Dot,
+        mut lost: Vec<(Dot, Scalar)>,
+    ) -> Option<(Conflict, Vec<Dot>)> {
+        lost.sort_unstable_by(|(a, _), (b, _)| b.cmp(a));
+        // Two additions to a number by one author are reported as one.
+        let mut told: BTreeSet<(ReplicaId, String)> = BTreeSet::new();
+        lost.retain(|(dot, value)| told.insert((dot.replica, value.to_string())));
+        let of = |value: Scalar, dot: Dot| Candidate { value, author: dot.replica, stamp: None };
+        let events: Vec<Dot> = lost.iter().map(|(dot, _)| *dot).chain([removal]).collect();
+        let losers: Vec<Candidate> = lost.into_iter().map(|(dot, value)| of(value, dot)).collect();
+        let path = self.pointer(path).filter(|_| !losers.is_empty())?;
+        let winner = of(Scalar::Null, removal);
+        let conflict =
+            Conflict { path, mark: None, item: Some(item), rule: Rule::RemovalWins, winner, losers };
+        Some((conflict, events))
+    }
+
+    /// The edits in removed elements of lists that the removals had not seen.
+    pub(in crate::doc) fn lost_in_lists(&self) -> impl Iterator<Item = Conflict> {
+        let mut elements = BTreeSet::new();
+        let mut open = vec![(Path::default(), &self.tree)];
+        while let Some((path, places)) = open.pop() {
+            for (key, node) in places.iter() {
+                if path.is_list() {
+                    let gone = key.item_name().filter(|element| self.is_gone(&path, *element));
+                    elements.extend(gone.map(|element| (path.clone(), element)));
+                }
+                open.extend(node.places().map(|places| (path.child(key.clone()), places)));
+            }
+        }
+        let typed = self.texts.paths().flat_map(elements_above);
+        elements.extend(typed.filter(|(list, element)| self.is_gone(list, *element)));
+        self.lost_elements(elements).into_iter().map(|(conflict, _)| conflict)
+    }
+
+    /// Whether an element is not in its list.
+    fn is_gone(&self, list: &Path, element: Dot) -> bool {
+        self.place_of(list, element).is_none_or(|(_, here)| !here)
+    }
+
+    /// The removed elements in which a merge changed something, or that it removed.
+    fn changed_elements(&self, record: &Record) -> BTreeSet<(Path, Dot)> {
+        if record.news.is_empty() {
+            return BTreeSet::new();
+        }
+        let changed = record.touched().chain(record.texts()).flat_map(elements_above);
+        few(changed.chain(record.elements()).filter(|(list, element)| self.is_gone(list, *element)))
+    }
+
+    /// What was lost with removed elements, each with its events. Costs the removal log, if there is anything.
+    fn lost_elements(&self, elements: BTreeSet<(Path, Dot)>) -> Vec<(Conflict, Vec<Dot>)> {
+        let lost = elements.into_iter().map(|(list, element)| {
+            let left = self.left_in(&list, element);
+            (list, element, left)
+        });
+        let lost: Vec<_> = lost.filter(|(_, _, left)| !left.is_empty()).collect();
+        let removals = self.removals_of(lost.iter().map(|(_, element, _)| *element));
+        let told = lost
+            .into_iter()
+            .filter_map(|(list, element, left)| self.loss(&list, element, *removals.get(&element)?, left));
+        told.collect()
+    }
+
+    /// What is left in a removed element: what its removal had not seen.
+    fn left_in(&self, list: &Path, element: Dot) -> Vec<(Dot, Scalar)> {
+        let mut left = Vec::new();
+        for key in Key::all_named(&Name::Item(element)) {
+            let place = list.child(key);
+            if let Some(node) = self.node(place.keys()) {
+                node.for_each_dot(&mut |dot| left.extend(self.written_by(dot).map(|value| (dot, value))));
+            }
+            for text in self.texts_below(&place).filter(|text| !text.is_list()) {
+                let Some(text) = self.texts.get(text).filter(|text| !text.is_empty()) else { continue };
+                let mut last: BTreeMap<ReplicaId, Dot> = BTreeMap::new();
+                for dot in text.dots() {
+                    last.entry(dot.replica).and_modify(|last| *last = dot.max(*last)).or_insert(dot);
+                }
+                left.extend(last.into_values().map(|dot| (dot, Scalar::from(text.to_string()))));
+            }
+        }
+        left
+    }
+
+    /// The events that removed elements; if several removed one element, the greatest.
+    fn removals_of(&self, elements: impl Iterator<Item = Dot>) -> BTreeMap<Dot, Dot> {
+        // The first content of an element is written by the event before the one that places it.
+        let held = |element: Dot| Some((Dot::new(element.replica, element.seq.checked_sub(1)?), element));
+        let mut ended: BTreeMap<Dot, Dot> = elements.filter_map(held).collect();
+        // Forged events may have ended each other, so each is followed only once.
+        let (mut removals, mut followed) = (BTreeMap::new(), BTreeSet::new());
+        while !ended.is_empty() {
+            let events: DotRanges = ended.keys().copied().collect();
+            let mut later = BTreeMap::new();
+            for (by, all) in self.removals.iter().filter(|(_, all)| all.intersects(&events)) {
+                let of = all.meet(&events).iter_ranges().flat_map(Span::dots).collect::<Vec<Dot>>();
+                for element in of.iter().filter_map(|dot| ended.get(dot)) {
+                    // What replaced it was ended in turn, or is still there; a removal leaves nothing to end.
+                    if self.removals.removed().contains(by) {
+                        later.extend(followed.insert(by).then_some((by, *element)));
+                    } else if self.leaf_of(by).is_none() {
+                        let last = removals.entry(*element).or_insert(by);
+                        *last = by.max(*last);
+                    }
+                }
+            }
+            ended = later;
+        }
+        removals
+    }
+}
+
+/// The list elements that contain a place, with their lists.
+fn elements_above(path: &Path) -> impl Iterator<Item = (Path, Dot)> + '_ {
+    let ways = (1..path.keys().len()).map(|len| path.keys().split_at(len));
+    ways.filter_map(|(list, below)| {
+        let list = Path::from(list);
+        Some((list.is_list().then_some(list)?, below.first()?.item_name()?))
+    })
+}
+
+/// The nodes that a merge moved, or that are elsewhere because others were moved.
+fn moved_in(record: &Record, path: &Path, tree: &Outline) -> BTreeSet<NodeId> {
+    let Some(Moved { placed, gave_way }) = record.moved.get(path) else { return BTreeSet::new() };
+    let now: BTreeSet<NodeId> = tree.gave_way().collect();
+    placed.iter().chain(now.symmetric_difference(gave_way)).copied().collect()
+}
+
+/// The removed node that is this node or one above it.
+fn removed_with(tree: &Outline, node: NodeId) -> Option<NodeId> {
+    let top = tree.way_up(node).last()?;
+    (tree.parent_of(top)? == Parent::Trash).then_some(top)
+}
+
+/// The node of the tree at `tree` through which `path` leads.
+fn node_below(tree: &Path, path: &Path) -> Option<NodeId> {
+    path.keys().strip_prefix(tree.keys())?.first()?.item_name()
+}
+
+/// The trees that contain a place.
+pub(in crate::doc) fn trees_above(path: &Path) -> impl Iterator<Item = Path> + '_ {
+    let prefixes = (1..path.keys().len()).map(|len| Path::from(&path.keys()[..len]));
+    prefixes.filter(Path::is_tree)
+}

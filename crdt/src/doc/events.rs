@@ -1,0 +1,440 @@
+//! What changed, for programs that show the document: [`Change`] with its [`Patch`]es and [`Conflict`]s.
+
+pub(super) mod backlog;
+pub(super) mod list_diff;
+pub(super) mod marks_diff;
+pub(super) mod recorder;
+pub(super) mod tree_diff;
+
+use std::fmt;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use smol_str::SmolStr;
+
+use crate::clock::hlc::Hlc;
+use crate::clock::id::{Dot, ReplicaId};
+use crate::text::{Extent, TextPatch};
+
+use super::{Scalar, TreePatch, Value};
+
+/// One visible change of a document. Paths are JSON pointers (RFC 6901), as in [`Doc::get`](super::Doc::get). Patches
+/// apply one after the other, and turn what was shown before into what is shown now.
+///
+/// ```
+/// use crdt::doc::Patch;
+/// use crdt::text::TextPatch;
+/// # use crdt::{Doc, ReplicaId, Replicated};
+/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
+/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
+/// bob.record_patches();
+/// alice.transact(0, |tx| {
+///     tx.text("note").insert(0, "hel");
+///     tx.text("note").insert(3, "lo");
+///     tx.list("days").push("Monday");
+/// });
+/// bob.apply(&alice.delta_since(bob.version()))?;
+/// let mut screen = String::new();
+/// for patch in bob.take_patches() {
+///     match patch {
+///         Patch::Text { path, patch: TextPatch::Insert { text, .. } } => screen += &format!("{path} {text}; "),
+///         Patch::List { path, inserted, .. } => screen += &format!("{path} {}; ", inserted[0]),
+///         other => unreachable!("{other:?}"),
+///     }
+/// }
+/// // One merge; text that was typed in one piece is one patch.
+/// assert_eq!(screen, r#"/days "Monday"; /note hello; "#);
+/// # Ok::<(), crdt::ApplyError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Patch {
+    /// A text changed. Positions refer to the text at the time of this patch.
+    Text {
+        /// Where the text is.
+        path: String,
+        /// What was inserted or deleted.
+        patch: TextPatch,
+    },
+    /// Characters of a text gained, changed or lost an attribute. Inserted text has no attributes at first; those
+    /// that it takes from its surroundings follow as patches like this.
+    Mark {
+        /// Where the text is.
+        path: String,
+        /// Which characters: how much of the text precedes their start and their end.
+        range: Range<Extent>,
+        /// The attribute.
+        key: String,
+        /// The new value; `None` if they have lost the attribute.
+        value: Option<Scalar>,
+    },
+    /// Elements of a list, or entries of a log, were replaced by others. A moved element is removed and inserted.
+    List {
+        /// Where the list or log is.
+        path: String,
+        /// The index of the first element that was removed or inserted.
+        index: usize,
+        /// How many were removed.
+        removed: usize,
+        /// What was inserted.
+        inserted: Vec<Value>,
+    },
+    /// A node of a tree was created, moved or removed.
+    Tree {
+        /// Where the tree is.
+        path: String,
+        /// What happened to which node.
+        patch: TreePatch,
+    },
+    /// The value at a path changed. A write that loses to a concurrent one changes nothing; it is reported in
+    /// [`Change::conflicts`].
+    Value {
+        /// Where the value is.
+        path: String,
+        /// The new value; `None` if there is none any more.
+        value: Option<Value>,
+    },
+}
+
+impl Patch {
+    /// The place that the patch changes.
+    pub fn path(&self) -> &str {
+        match self {
+            Patch::Text { path, .. }
+            | Patch::Mark { path, .. }
+            | Patch::List { path, .. }
+            | Patch::Tree { path, .. }
+            | Patch::Value { path, .. } => path,
+        }
+    }
+
+    /// Whether the patch may have changed what is at a JSON pointer: it is about that place, one below it, or one
+    /// above it.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// let (sender, patches) = std::sync::mpsc::channel();
+    /// let _subscription = doc.subscribe(move |change| sender.send(change.patches[0].clone()).unwrap());
+    /// doc.transact(0, |tx| tx.map("form").put("name", "Ada"));
+    /// let patch = patches.recv().unwrap();
+    /// assert!(patch.touches("/form/name") && patch.touches("/form") && patch.touches(""));
+    /// assert!(!patch.touches("/form/n"));
+    /// ```
+    pub fn touches(&self, pointer: &str) -> bool {
+        let [short, long] =
+            if self.path().len() < pointer.len() { [self.path(), pointer] } else { [pointer, self.path()] };
+        long.strip_prefix(short).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    }
+}
+
+/// What kind of edit made a change.
+///
+/// ```
+/// use crdt::doc::Origin;
+/// # use crdt::{Doc, ReplicaId, Replicated};
+/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
+/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
+/// let (sender, origins) = std::sync::mpsc::channel();
+/// let _subscription = alice.subscribe(move |change| sender.send(change.origin.clone()).unwrap());
+/// alice.transact_with_origin("import", 0, |tx| tx.put("a", 1));
+/// bob.transact(0, |tx| tx.put("b", 2));
+/// alice.apply(&bob.delta_since(alice.version()))?;
+/// assert_eq!(origins.try_iter().collect::<Vec<_>>(), [Origin::Local("import".into()), Origin::Remote]);
+/// # Ok::<(), crdt::ApplyError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[non_exhaustive]
+pub enum Origin {
+    /// A local transaction, with the name of its origin; empty for [`Doc::transact`](super::Doc::transact).
+    Local(SmolStr),
+    /// A delta from other replicas.
+    Remote,
+    /// [`UndoManager::undo`](super::UndoManager::undo) or `redo`.
+    Undo,
+}
+
+/// One transaction or one merge, as subscribers see it.
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId, Replicated};
+/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
+/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
+/// let (sender, changes) = std::sync::mpsc::channel();
+/// let _subscription = alice.subscribe(move |change| sender.send(change.clone()).unwrap());
+/// bob.transact(1_000, |tx| tx.map("form").put("name", "Ada"));
+/// alice.apply(&bob.delta_since(alice.version()))?;
+/// let change = changes.try_recv().unwrap();
+/// assert_eq!(change.patches[0].path(), "/form/name");
+/// assert!(change.conflicts.is_empty() && change.authors == [bob.author()]);
+/// # Ok::<(), crdt::ApplyError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Change {
+    /// How the change was made.
+    pub origin: Origin,
+    /// The replicas whose events it brought, by id; for a transaction or an undo, only the document's own author.
+    pub authors: Vec<ReplicaId>,
+    /// What changed, in order.
+    pub patches: Vec<Patch>,
+    /// Where concurrent edits met in this change, and which won. Costs what changed. If something was removed while
+    /// another replica edited it, it also costs the removal log; so does the first change after subscribing.
+    pub conflicts: Vec<Conflict>,
+}
+
+/// Concurrent edits that met: which won, and why.
+///
+/// | what met | the values reported | which won |
+/// |---|---|---|
+/// | writes to one register | what was written | [the later](Rule::Later) |
+/// | marks on the same characters | the value of the mark; null for one that removes its key | the later |
+/// | moves of one element of a list | the index at which it is, or would be | the later |
+/// | moves of one node of a tree | the [id](super::TreeView) of the parent, `"top"`, or null for a removal | the later |
+/// | removing a node and writing in it, or putting something below it | null; what was written, the current text, the id of what was put there | [the removal](Rule::RemovalWins), until the node is moved back |
+/// | removing an element of a list and writing in it | null; what was written, what is left of the text | the removal |
+/// | moves of nodes below each other | where the node is, and where it would have been | [the earlier](Rule::Circle) |
+/// | enabling and disabling a flag that was enabled | true, false | [enabling](Rule::EditStays) |
+/// | writing and removing the value of a key | what was written; null | the write |
+/// | adding a member that is there and removing it | the member; null | adding |
+/// | adding to a counter and removing it | the sum; null | adding |
+/// | enabling and disabling a [`dw_flag`](super::MapMut::dw_flag) | true, false | [disabling](Rule::RemovalWins) |
+/// | adding a member of an [`rw_set`](super::MapMut::rw_set) and removing it | the member; null | removing |
+///
+/// Greatest and least numbers never conflict, nor do entries of a log.
+///
+/// The losers are kept until the next write to the same value (for a counter, the next by the same author), so an app
+/// can show them. All replicas report the same conflicts, whatever the order of their merges.
+///
+/// An edit that survives a concurrent removal is reported only if both replaced the same value. A new key in a map
+/// that another replica removed concurrently is not: a removal records which events it ended, but not where they
+/// were, so replicas could not all report it. A removed node of a tree stays in the trash with its removal, so both
+/// are reported. What is left in a removed element of a list is reported as long as the removal is known; a move of
+/// the element is not. After [`Doc::forget`](super::Doc::forget), forgotten removals are no longer reported.
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId, Replicated};
+/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
+/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
+/// alice.transact(1_000, |tx| tx.put("title", "Launch"));
+/// bob.transact(2_000, |tx| tx.put("title", "Ship it"));
+/// alice.apply(&bob.delta_since(alice.version()))?;
+/// let conflict = &alice.conflicts()[0];
+/// assert!(!conflict.is_tie());
+/// let said = r#"/title: "Ship it" of 00000002 at 2000 ms beats "Launch" of 00000001 at 1000 ms (later)"#;
+/// assert_eq!(conflict.to_string(), said);
+/// # Ok::<(), crdt::ApplyError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Conflict {
+    /// The JSON pointer of the value, the marked text, the list or the tree.
+    pub path: String,
+    /// Which characters of the text, and which attribute; `None` for everything but marks.
+    pub mark: Option<MarkedRange>,
+    /// The element of the list, or node of the tree, that was moved or removed; `None` for everything else.
+    pub item: Option<Dot>,
+    /// The rule by which the winner won.
+    pub rule: Rule,
+    /// The value that is shown.
+    pub winner: Candidate,
+    /// The others, latest first.
+    pub losers: Vec<Candidate>,
+}
+
+/// The rule by which one of several concurrent edits wins.
+///
+/// ```
+/// use crdt::doc::Rule;
+/// # use crdt::{Doc, ReplicaId, Replicated};
+/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
+/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
+/// alice.transact(0, |tx| tx.flag("done").enable());
+/// bob.apply(&alice.delta_since(bob.version()))?;
+/// alice.transact(1, |tx| tx.flag("done").enable()); // again
+/// bob.transact(2, |tx| tx.flag("done").disable());
+/// alice.apply(&bob.delta_since(alice.version()))?;
+/// let conflict = &alice.conflicts()[0];
+/// assert_eq!((conflict.rule, conflict.winner.author), (Rule::EditStays, alice.author()));
+/// assert_eq!(conflict.to_string(), "/done: true of 00000001 beats false of 00000002 (an edit stays)");
+/// # Ok::<(), crdt::ApplyError>(())
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[non_exhaustive]
+pub enum Rule {
+    /// The later stamp wins; for equal stamps, the greater replica id.
+    Later,
+    /// Of several moves that would form a cycle, the last is ignored. It is the loser, and [`item`](Conflict::item)
+    /// is its node; the winner says where the node is, and who made the move that counts.
+    Circle,
+    /// What is written stays, although what was there before is removed concurrently.
+    EditStays,
+    /// What is removed stays removed, although it is added concurrently: in types where removing wins, and for nodes
+    /// of a tree and elements of a list that were edited.
+    RemovalWins,
+}
+
+impl Conflict {
+    /// Whether the stamps were equal, so that the replica ids decided.
+    pub fn is_tie(&self) -> bool {
+        self.rule == Rule::Later && self.losers.first().is_some_and(|loser| loser.stamp == self.winner.stamp)
+    }
+}
+
+/// For people: `/title: "x" of … at 5 beats "y" of … at 4 (later)`.
+impl fmt::Display for Conflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.path)?;
+        if let Some(MarkedRange { key, range }) = &self.mark {
+            write!(f, ", {key} of {}..{}", range.start, range.end)?;
+        }
+        if let Some(item) = self.item {
+            let what = if self.rule == Rule::RemovalWins { "removed" } else { "moved" };
+            write!(f, ", {item:?} {what}")?;
+        }
+        write!(f, ": {} beats ", self.winner)?;
+        for (i, loser) in self.losers.iter().enumerate() {
+            write!(f, "{}{loser}", if i > 0 { ", " } else { "" })?;
+        }
+        f.write_str(match self.rule {
+            Rule::Later if self.is_tie() => " (same time, greater replica id)",
+            Rule::Later => " (later)",
+            Rule::Circle => " (it would form a cycle)",
+            Rule::EditStays => " (an edit stays)",
+            Rule::RemovalWins => " (a removal wins)",
+        })
+    }
+}
+
+/// An attribute of some characters.
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId, Replicated};
+/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
+/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
+/// use crdt::doc::Expand;
+/// alice.transact(0, |tx| tx.text("note").insert(0, "hello"));
+/// bob.apply(&alice.delta_since(bob.version()))?;
+/// alice.transact(1, |tx| tx.text("note").mark(0..3, "colour", "red", Expand::After));
+/// bob.transact(2, |tx| tx.text("note").mark(1..5, "colour", "blue", Expand::After));
+/// alice.apply(&bob.delta_since(alice.version()))?;
+/// let mark = alice.conflicts()[0].mark.clone().unwrap();
+/// assert_eq!((mark.key.as_str(), mark.range), ("colour", 1..3));
+/// # Ok::<(), crdt::ApplyError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct MarkedRange {
+    /// The attribute.
+    pub key: String,
+    /// Which characters.
+    pub range: Range<usize>,
+}
+
+/// One of several concurrent values.
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId, Replicated};
+/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
+/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
+/// alice.transact(1_000, |tx| tx.put("title", "Launch"));
+/// bob.transact(2_000, |tx| tx.put("title", "Ship it"));
+/// alice.apply(&bob.delta_since(alice.version()))?;
+/// let loser = &alice.conflicts()[0].losers[0];
+/// assert_eq!((loser.author, loser.stamp.map(|stamp| stamp.millis())), (alice.author(), Some(1_000)));
+/// # Ok::<(), crdt::ApplyError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Candidate {
+    /// The value.
+    pub value: Scalar,
+    /// Who wrote it.
+    pub author: ReplicaId,
+    /// When, by the author's clock; `None` if time does not decide.
+    pub stamp: Option<Hlc>,
+}
+
+impl fmt::Display for Candidate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {}", self.value, self.author.short())?;
+        self.stamp.map_or(Ok(()), |stamp| write!(f, " at {} ms", stamp.millis()))
+    }
+}
+
+type Listener = Box<dyn FnMut(&Change) + Send>;
+
+/// The listeners of a document. A copy of the document starts with none.
+#[derive(Default)]
+pub(super) struct Subscribers {
+    all: Vec<Weak<Mutex<Listener>>>,
+}
+
+impl Subscribers {
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.iter().all(|listener| listener.strong_count() == 0)
+    }
+
+    pub(super) fn add(&mut self, listener: Listener) -> Subscription {
+        let listener = Arc::new(Mutex::new(listener));
+        self.all.retain(|listener| listener.strong_count() > 0);
+        self.all.push(Arc::downgrade(&listener));
+        Subscription { _listener: listener }
+    }
+
+    #[cfg(feature = "sync")]
+    pub(super) fn contains(&self, subscription: &Subscription) -> bool {
+        self.all
+            .iter()
+            .any(|listener| std::ptr::addr_eq(listener.as_ptr(), Arc::as_ptr(&subscription._listener)))
+    }
+
+    /// Adds the listeners of `earlier` in front of these.
+    #[cfg(feature = "sync")]
+    pub(super) fn prepend(&mut self, earlier: &Subscribers) {
+        self.all.splice(..0, earlier.all.iter().filter(|listener| listener.strong_count() > 0).cloned());
+    }
+
+    pub(super) fn notify(&self, change: &Change) {
+        for listener in self.all.iter().filter_map(Weak::upgrade) {
+            (listener.lock().unwrap_or_else(PoisonError::into_inner))(change);
+        }
+    }
+}
+
+impl Clone for Subscribers {
+    fn clone(&self) -> Self {
+        Subscribers::default()
+    }
+}
+
+impl fmt::Debug for Subscribers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} subscribers", self.all.len())
+    }
+}
+
+/// Keeps a listener subscribed; dropping this ends the subscription. See [`Doc::subscribe`](super::Doc::subscribe).
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId};
+/// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+/// use std::sync::{Arc, atomic::{AtomicU32, Ordering}};
+/// let heard = Arc::new(AtomicU32::new(0));
+/// let count = heard.clone();
+/// let subscription = doc.subscribe(move |_| drop(count.fetch_add(1, Ordering::Relaxed)));
+/// doc.transact(0, |tx| tx.put("a", 1));
+/// drop(subscription);
+/// doc.transact(0, |tx| tx.put("a", 2));
+/// assert_eq!(heard.load(Ordering::Relaxed), 1);
+/// ```
+#[must_use = "a subscription ends when this is dropped"]
+pub struct Subscription {
+    _listener: Arc<Mutex<Listener>>,
+}
+
+impl fmt::Debug for Subscription {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Subscription")
+    }
+}

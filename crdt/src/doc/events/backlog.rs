@@ -1,0 +1,60 @@
+//! [`Backlog`]: a growing list that can be checkpointed without being copied.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// Items that a document collects for an app: patches, undo steps, past deltas.
+#[derive(Debug)]
+pub(in crate::doc) struct Backlog<T> {
+    /// The items from before the last checkpoint, which shares them.
+    earlier: Option<Arc<Mutex<Vec<T>>>>,
+    recent: Vec<T>,
+}
+
+fn lock<T>(items: &Mutex<Vec<T>>) -> MutexGuard<'_, Vec<T>> {
+    items.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl<T> Backlog<T> {
+    /// The items since the last checkpoint.
+    pub(in crate::doc) fn recent(&mut self) -> &mut Vec<T> {
+        &mut self.recent
+    }
+
+    /// Removes and returns all items.
+    pub(in crate::doc) fn take(&mut self) -> Vec<T> {
+        let Some(earlier) = self.earlier.take() else { return std::mem::take(&mut self.recent) };
+        let mut all = std::mem::take(&mut *lock(&earlier));
+        all.append(&mut self.recent);
+        all
+    }
+
+    /// Visits the items in order, until `visit` fails.
+    pub(in crate::doc) fn try_for_each<E>(&self, visit: impl FnMut(&T) -> Result<(), E>) -> Result<(), E> {
+        let earlier = self.earlier.as_deref().map(lock);
+        earlier.iter().flat_map(|items| items.iter()).chain(&self.recent).try_for_each(visit)
+    }
+
+    /// A backlog with the items that are here now, unless they are taken first. `add` appends one recent item to the
+    /// earlier ones.
+    #[cfg(feature = "sync")]
+    pub(in crate::doc) fn checkpoint(&mut self, mut add: impl FnMut(&mut Vec<T>, T)) -> Self {
+        let mut earlier = lock(self.earlier.get_or_insert_default());
+        self.recent.drain(..).for_each(|item| add(&mut earlier, item));
+        drop(earlier);
+        Backlog { earlier: self.earlier.clone(), recent: Vec::new() }
+    }
+}
+
+impl<T> Default for Backlog<T> {
+    fn default() -> Self {
+        Backlog { earlier: None, recent: Vec::new() }
+    }
+}
+
+/// A clone shares nothing with the original.
+impl<T: Clone> Clone for Backlog<T> {
+    fn clone(&self) -> Self {
+        let earlier = self.earlier.as_deref().map(|items| Arc::new(Mutex::new(lock(items).clone())));
+        Backlog { earlier, recent: self.recent.clone() }
+    }
+}

@@ -1,0 +1,143 @@
+//! [`ListBefore`]: what was where in a list before a change, and what changed; [`LogBefore`]: the same for a log.
+//!
+//! Placeholders never change their order, nor do entries of a log. So it is enough to record which elements were at
+//! the placeholders that an edit or a merge touches: compared with those there afterwards, that gives all changes, at
+//! the cost of what was touched, not of the list.
+
+use std::collections::BTreeMap;
+
+use crate::clock::hlc::Hlc;
+use crate::clock::id::Dot;
+use crate::text::Text;
+use crate::types::log::Log;
+
+use crate::doc::Scalar;
+use crate::doc::state::list::List;
+
+/// See the module.
+#[derive(Clone, Debug)]
+pub(in crate::doc) struct ListBefore {
+    /// Whether there was any element.
+    pub(in crate::doc) was_shown: bool,
+    /// For each placeholder that was touched: the element there.
+    at: BTreeMap<Dot, Option<Dot>>,
+}
+
+/// Elements that were removed, and those that replaced them.
+#[derive(Debug)]
+pub(in crate::doc) struct Shift {
+    /// How many elements precede it now.
+    pub(in crate::doc) index: usize,
+    pub(in crate::doc) gone: Vec<Dot>,
+    pub(in crate::doc) come: Vec<Dot>,
+}
+
+impl Shift {
+    /// Adds what was removed and inserted at an index to the changes before it.
+    pub(in crate::doc) fn add(all: &mut Vec<Shift>, index: usize, gone: Option<Dot>, come: Option<Dot>) {
+        // Unless the two touch, there are unchanged elements between them.
+        match all.last_mut().filter(|last| last.index + last.come.len() == index) {
+            Some(last) => {
+                last.gone.extend(gone);
+                last.come.extend(come);
+            }
+            None => {
+                let [gone, come] = [gone, come].map(|element| element.into_iter().collect());
+                all.push(Shift { index, gone, come });
+            }
+        }
+    }
+}
+
+/// The element at a placeholder.
+fn element(list: Option<&List>, placeholder: Dot) -> Option<Dot> {
+    list.map_or(Some(placeholder), |list| list.element(placeholder))
+}
+
+impl ListBefore {
+    /// The state before a change of the list with this order, if there is one.
+    pub(in crate::doc) fn new(list: Option<&List>, order: Option<&Text>) -> Self {
+        let len = order.map_or(0, |order| list.map_or(order.len(), |list| list.len(order)));
+        ListBefore { was_shown: len > 0, at: BTreeMap::new() }
+    }
+
+    /// Records which elements are at placeholders before that may change; the first record of each counts.
+    pub(in crate::doc) fn note(
+        &mut self,
+        list: Option<&List>,
+        order: Option<&Text>,
+        placeholders: impl Iterator<Item = Dot>,
+    ) {
+        for placeholder in placeholders {
+            let is_here = || order.is_some_and(|order| order.position_of(placeholder).is_some());
+            let stood = || is_here().then(|| element(list, placeholder)).flatten();
+            self.at.entry(placeholder).or_insert_with(stood);
+        }
+    }
+
+    /// The elements that were at touched placeholders.
+    pub(in crate::doc) fn elements(&self) -> impl Iterator<Item = Dot> + '_ {
+        self.at.values().copied().flatten()
+    }
+
+    /// What has changed since, from the start of the list to its end. `O(log n)` for each touched placeholder.
+    pub(in crate::doc) fn shifts(&self, list: Option<&List>, order: &Text) -> Vec<Shift> {
+        let mut all: Vec<Shift> = Vec::new();
+        for (placeholder, pos, is_visible) in order.in_order(self.at.keys().copied()) {
+            let stood = self.at.get(&placeholder).copied().flatten();
+            let stands = element(list, placeholder).filter(|_| is_visible);
+            if stood != stands {
+                let index = list.map_or(pos, |list| list.before(order, pos));
+                Shift::add(&mut all, index, stood, stands);
+            }
+        }
+        all
+    }
+}
+
+/// What was in a log before it changed.
+#[derive(Clone, Debug)]
+pub(in crate::doc) struct LogBefore {
+    /// Whether there was any entry.
+    pub(in crate::doc) was_shown: bool,
+    /// For each entry that was touched: its stamp, if it was there.
+    at: BTreeMap<Dot, Option<Hlc>>,
+}
+
+impl LogBefore {
+    pub(in crate::doc) fn new(log: Option<&Log<Scalar>>) -> Self {
+        LogBefore { was_shown: log.is_some_and(|log| !log.is_empty()), at: BTreeMap::new() }
+    }
+
+    /// Records entries before they are added or removed; the first record of each counts.
+    pub(in crate::doc) fn note(&mut self, log: Option<&Log<Scalar>>, entries: impl Iterator<Item = Dot>) {
+        for entry in entries {
+            self.at.entry(entry).or_insert_with(|| log?.stamp(entry));
+        }
+    }
+
+    /// What has changed since, from the start of the log to its end. Costs the entries from the first touched one on;
+    /// usually that is the last.
+    pub(in crate::doc) fn shifts(&self, log: &Log<Scalar>) -> Vec<Shift> {
+        let changed = self.at.iter().filter_map(|(entry, before)| {
+            let now = log.stamp(*entry);
+            (before.is_some() != now.is_some()).then_some((before.or(now)?, *entry, now.is_some()))
+        });
+        let mut changed: Vec<(Hlc, Dot, bool)> = changed.collect();
+        changed.sort_unstable();
+        let mut behind = log.stamped().rev().map(|(stamp, entry, _)| (stamp, entry)).peekable();
+        let mut index = log.len();
+        let mut indices = Vec::with_capacity(changed.len());
+        for (stamp, entry, _) in changed.iter().rev() {
+            while behind.next_if(|other| *other >= (*stamp, *entry)).is_some() {
+                index -= 1;
+            }
+            indices.push(index);
+        }
+        let mut all = Vec::new();
+        for ((_, entry, came), index) in changed.into_iter().zip(indices.into_iter().rev()) {
+            Shift::add(&mut all, index, (!came).then_some(entry), came.then_some(entry));
+        }
+        all
+    }
+}

@@ -1,0 +1,394 @@
+//! [`Record`]: what one transaction or merge did, recorded on the way, for patches and for undo.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::clock::context::DotRanges;
+use crate::clock::id::{Dot, Span};
+use crate::text::{Text, TextPatch};
+use crate::types::log::Log;
+use crate::util::sorted_map::few;
+
+use super::Patch;
+use super::list_diff::{ListBefore, LogBefore, Shift};
+use super::tree_diff::TreeBefore;
+use crate::doc::conflicts::Moved;
+use crate::doc::conflicts::removed_parent::trees_above;
+use crate::doc::path::{Key, Path};
+use crate::doc::state::container::{Node, Places};
+use crate::doc::state::marks::{self, Index, News};
+use crate::doc::state::texts::Texts;
+use crate::doc::state::tree::Outline;
+use crate::doc::undo::{Inverse, Inverses};
+use crate::doc::{Doc, Value, read};
+
+/// What has happened so far in an open transaction or merge.
+#[derive(Clone, Debug, Default)]
+pub(in crate::doc) struct Record {
+    /// Whether there is a listener, so that patches are needed.
+    watched: bool,
+    /// The places in the tree that changed, with their values before.
+    touched: BTreeMap<Path, Option<Value>>,
+    /// The lists that changed, with the elements they had.
+    lists: BTreeMap<Path, ListBefore>,
+    /// The logs that changed, with the entries they had.
+    logs: BTreeMap<Path, LogBefore>,
+    /// The trees that changed, with where their nodes were.
+    trees: BTreeMap<Path, TreeBefore>,
+    texts: Vec<(Path, TextPatch)>,
+    /// For texts that had marks before: the spans that were inserted, each in one place.
+    inserted: BTreeMap<Path, Vec<Span>>,
+    /// The marks that were added and removed, by the paths of their texts.
+    marks: BTreeMap<Path, News>,
+    /// How to undo it, if that is wanted.
+    inverses: Option<Inverses>,
+    /// What a merge moved, at each list and tree.
+    pub(in crate::doc) moved: BTreeMap<Path, Moved>,
+    /// The dots that a merge ended and something else ended too.
+    pub(in crate::doc) twice: DotRanges,
+    /// The events that a merge brought.
+    pub(in crate::doc) news: DotRanges,
+}
+
+impl Record {
+    pub(in crate::doc) fn new(watched: bool, inverses: Option<Inverses>) -> Self {
+        Record { watched, inverses, ..Record::default() }
+    }
+
+    pub(in crate::doc) fn wants_patches(&self) -> bool {
+        self.watched
+    }
+
+    pub(in crate::doc) fn wants_inverses(&self) -> bool {
+        self.inverses.is_some()
+    }
+
+    /// Records a place that changed; `before` is its old value, which [`before`](Self::before) read.
+    pub(in crate::doc) fn touch(&mut self, path: &Path, before: Option<Value>) {
+        if !self.touched.contains_key(path) {
+            self.touched.insert(path.clone(), before);
+        }
+    }
+
+    /// The value of a place that may now change for the first time, if anybody wants to know. For a map, it only says
+    /// that there is one: its entries have places of their own.
+    pub(in crate::doc) fn before(&self, path: &Path, tree: &Places) -> Option<Value> {
+        let wanted = self.watched && !self.touched.contains_key(path);
+        match read::node(tree, path.keys()).filter(|_| wanted)? {
+            node @ Node::Map(_) => node.shows().then(|| Value::Map(BTreeMap::new())),
+            Node::Log(_) => None, // recorded by its entries
+            node => node.leaf(),
+        }
+    }
+
+    /// Records what is at placeholders of a list before they change.
+    pub(in crate::doc) fn list(
+        &mut self,
+        path: &Path,
+        tree: &Places,
+        texts: &Texts,
+        placeholders: impl Iterator<Item = Dot>,
+    ) {
+        if self.watched {
+            let (list, order) = (read::list(tree, path), texts.get(path));
+            let before = match self.lists.get_mut(path) {
+                Some(before) => before,
+                None => self.lists.entry(path.clone()).or_insert_with(|| ListBefore::new(list, order)),
+            };
+            before.note(list, order, placeholders);
+        }
+    }
+
+    /// Records what is at all placeholders of a list.
+    pub(in crate::doc) fn whole_list(&mut self, path: &Path, tree: &Places, texts: &Texts) {
+        let order = texts.get(path).into_iter();
+        self.list(path, tree, texts, order.flat_map(Text::dots));
+    }
+
+    /// Records entries of a log before they are added or removed.
+    pub(in crate::doc) fn log(&mut self, path: &Path, tree: &Places, entries: impl Iterator<Item = Dot>) {
+        if self.watched {
+            let log = read::node(tree, path.keys()).and_then(Node::log);
+            let logged = match self.logs.get_mut(path) {
+                Some(logged) => logged,
+                None => self.logs.entry(path.clone()).or_insert_with(|| LogBefore::new(log)),
+            };
+            logged.note(log, entries);
+        }
+    }
+
+    /// Records where nodes of a tree are before they are created, moved or removed.
+    pub(in crate::doc) fn tree(&mut self, path: &Path, tree: &Places, nodes: impl Iterator<Item = Dot>) {
+        if self.watched {
+            let tree = read::node(tree, path.keys()).and_then(Node::tree).map(Outline::nodes);
+            let before = match self.trees.get_mut(path) {
+                Some(before) => before,
+                None => self.trees.entry(path.clone()).or_insert_with(|| TreeBefore::new(tree)),
+            };
+            before.note(tree, nodes);
+        }
+    }
+
+    /// Records a change of a text; one that continues the last change is merged with it.
+    pub(in crate::doc) fn text(&mut self, path: &Path, patch: TextPatch) {
+        match self.texts.last_mut().filter(|(last, _)| last == path) {
+            Some((_, last)) if last.goes_on(&patch) => last.extend(patch),
+            _ => self.texts.push((path.clone(), patch)),
+        }
+    }
+
+    /// Records what was inserted in a text that has marks.
+    pub(in crate::doc) fn inserted(&mut self, path: &Path, spans: impl IntoIterator<Item = Span>) {
+        match self.inserted.get_mut(path) {
+            Some(all) => all.extend(spans),
+            None => drop(self.inserted.insert(path.clone(), spans.into_iter().collect())),
+        }
+    }
+
+    /// Records which marks of a text were added and removed.
+    pub(in crate::doc) fn marks(&mut self, path: &Path, news: News) {
+        self.marks.entry(path.clone()).or_default().extend(news);
+    }
+
+    /// The marks that were added and removed, by the paths of their texts.
+    pub(in crate::doc) fn new_marks(&self) -> impl Iterator<Item = (&Path, &News)> {
+        self.marks.iter()
+    }
+
+    /// The patches of the attributes of texts.
+    fn mark_patches(&self, doc: &Doc, shown: impl Fn(&Path) -> Option<String>, patches: &mut Vec<Patch>) {
+        let (nothing, none) = (News::default(), Index::default());
+        let paths: BTreeSet<Path> = few(self.inserted.keys().chain(self.marks.keys()).cloned());
+        for path in &paths {
+            if let (Some(pointer), Some(text)) = (shown(path), doc.texts.get(path)) {
+                let index = doc.marks_of(path).unwrap_or(&none);
+                let news = self.marks.get(path).unwrap_or(&nothing);
+                let inserted = self.inserted.get(path).map_or(&[][..], Vec::as_slice);
+                patches.extend(marks::patches(&pointer, text, index, news, inserted));
+            }
+        }
+    }
+
+    pub(in crate::doc) fn inverse(&mut self, inverse: Inverse) {
+        if let Some(inverses) = &mut self.inverses {
+            inverses.note(inverse);
+        }
+    }
+
+    pub(in crate::doc) fn inverses(&mut self) -> Option<&mut Inverses> {
+        self.inverses.as_mut()
+    }
+
+    pub(in crate::doc) fn take_inverses(&mut self) -> Option<Inverses> {
+        self.inverses.take()
+    }
+
+    /// Records what a merge of `there` into `here` will move in the list or tree at a path.
+    pub(in crate::doc) fn moves(&mut self, path: &Path, here: Option<&Node>, there: Option<&Node>) {
+        let placed = match there {
+            Some(Node::List(list)) => list.moved().collect(),
+            Some(Node::Tree(tree)) => tree.placed().collect(),
+            _ => BTreeSet::new(),
+        };
+        let gave_way = match here {
+            Some(Node::Tree(tree)) => tree.gave_way().collect(),
+            _ => BTreeSet::new(),
+        };
+        self.moved.insert(path.clone(), Moved { placed, gave_way });
+    }
+
+    /// The trees in which a merge may have changed something.
+    pub(in crate::doc) fn trees_with_news(&self) -> BTreeSet<Path> {
+        let changed = self.texts().chain(self.touched()).flat_map(trees_above);
+        few(changed.chain(self.moved.keys().filter(|path| path.is_tree()).cloned()))
+    }
+
+    /// The elements of lists that were where something changed, with their lists.
+    pub(in crate::doc) fn elements(&self) -> impl Iterator<Item = (Path, Dot)> + '_ {
+        self.lists.iter().flat_map(|(path, before)| before.elements().map(|element| (path.clone(), element)))
+    }
+
+    /// The texts that changed.
+    pub(in crate::doc) fn texts(&self) -> impl Iterator<Item = &Path> {
+        self.texts.iter().map(|(path, _)| path)
+    }
+
+    /// The places whose registers may now have conflicts.
+    pub(in crate::doc) fn touched(&self) -> impl Iterator<Item = &Path> {
+        self.touched.keys()
+    }
+
+    /// The patches: lists and trees from the outside in, then texts, then their attributes, then values. Paths are
+    /// those of the current document. What was inserted in a list contains everything below it.
+    pub(in crate::doc) fn patches(&self, doc: &Doc) -> Vec<Patch> {
+        let mut patches = Vec::new();
+        let mut came = BTreeSet::new();
+        let shown = |path: &Path, came: &BTreeSet<Dot>| {
+            let is_told = |path: &Path| path.items().any(|element| came.contains(&element));
+            // For what was created together with its node, the place of the node in the tree is not looked up.
+            if is_told(path) { None } else { doc.pointer(path).filter(|_| doc.is_in_view(path)) }
+        };
+        let mut whole = self.uncovered(doc);
+        let others = self.sequences().filter(|(path, was_shown)| self.was_other(doc, path, *was_shown));
+        whole.extend(others.map(|(path, _)| path.clone()));
+        for (path, before) in &self.lists {
+            let (Some(pointer), Some(order)) = (shown(path, &came), doc.texts.get(path)) else { continue };
+            if whole.contains(path) {
+                came.extend(doc.elements(path));
+                continue;
+            }
+            let value = |element| doc.element_value(path, element);
+            for Shift { index, gone, come } in before.shifts(doc.list(path), order) {
+                list_patches((&pointer, index), (&gone, &come), &value, &mut came, &mut patches);
+            }
+        }
+        let nothing = Log::default();
+        for (path, logged) in self.logs.iter().filter(|(path, _)| !whole.contains(*path)) {
+            let Some(pointer) = shown(path, &came) else { continue };
+            let log = doc.node(path.keys()).and_then(Node::log).unwrap_or(&nothing);
+            let value = |entry| log.get(entry).cloned().unwrap_or_default().into();
+            for Shift { index, gone, come } in logged.shifts(log) {
+                list_patches((&pointer, index), (&gone, &come), &value, &mut came, &mut patches);
+            }
+        }
+        for (path, before) in &self.trees {
+            if let Some(pointer) = shown(path, &came) {
+                let nothing = Outline::default();
+                let after = doc.node(path.keys()).and_then(Node::tree).unwrap_or(&nothing);
+                for patch in before.patches(after.nodes(), &mut came, |node| doc.node_data(path, node)) {
+                    patches.push(Patch::Tree { path: pointer.clone(), patch });
+                }
+            }
+        }
+        for (path, patch) in &self.texts {
+            if let Some(path) = shown(path, &came) {
+                patches.push(Patch::Text { path, patch: patch.clone() });
+            }
+        }
+        self.mark_patches(doc, |path| shown(path, &came), &mut patches);
+        for (path, before) in self.touched.iter().filter(|(path, _)| !path.is_hidden()) {
+            let value = doc.value_of(path);
+            // A write that lost, or that repeats the current value, changes nothing visible.
+            if value != *before
+                && let Some(path) = shown(path, &came)
+            {
+                patches.push(Patch::Value { path, value });
+            }
+        }
+        for path in whole {
+            if let Some(pointer) = shown(&path, &came) {
+                let element =
+                    path.parent().and_then(|(list, key)| Some((Path::from(list), key.item_name()?)));
+                let value = match element.filter(|(list, _)| list.is_list()) {
+                    Some((list, element)) => Some(doc.element_value(&list, element)),
+                    None => doc.value_of(&path),
+                };
+                patches.push(Patch::Value { path: pointer, value });
+            }
+        }
+        patches
+    }
+
+    /// The lists and logs that changed, and whether there was anything in them.
+    fn sequences(&self) -> impl Iterator<Item = (&Path, bool)> {
+        let lists = self.lists.iter().map(|(path, before)| (path, before.was_shown));
+        lists.chain(self.logs.iter().map(|(path, logged)| (path, logged.was_shown)))
+    }
+
+    /// Whether something else was shown under the name of a list, so that its own insertions and removals do not
+    /// describe the change: something with precedence, or, if the list was empty, something behind it.
+    fn was_other(&self, doc: &Doc, path: &Path, list_was_shown: bool) -> bool {
+        let Some((above, list)) = path.parent() else { return false };
+        let was_shown = |path: &Path| {
+            self.touched.get(path).is_some_and(Option::is_some)
+                || self.lists.get(path).is_some_and(|before| before.was_shown)
+                || self.logs.get(path).is_some_and(|logged| logged.was_shown)
+                || self.texts.iter().any(|(text, _)| text == path)
+        };
+        let (above, is_new) = (Path::from(above), !list_was_shown && doc.is_visible(path));
+        let others = Key::all_named(&list.name).filter(|other| other.shape < list.shape || is_new);
+        others.filter(|other| other.shape != list.shape).any(|other| {
+            let (is_behind, path) = (other.shape > list.shape, above.child(other));
+            was_shown(&path) || is_behind && doc.is_visible(&path)
+        })
+    }
+
+    /// The places that became visible because another one with the same name and precedence is now empty.
+    fn uncovered(&self, doc: &Doc) -> BTreeSet<Path> {
+        let lists = self.sequences().filter(|(_, was_shown)| *was_shown).map(|(path, _)| path);
+        let trees = self.trees.iter().filter(|(_, before)| before.was_shown).map(|(path, _)| path);
+        let touched = self.touched.iter().filter(|(_, before)| before.is_some()).map(|(path, _)| path);
+        // For those who follow the patches, a text that came and went covered what is behind it.
+        let texts = self.texts.iter().map(|(path, _)| path).filter(|path| doc.pointer(path).is_some());
+        let mut uncovered = BTreeSet::new();
+        for path in lists.chain(trees).chain(texts).chain(touched) {
+            let mut path = path.clone();
+            while !doc.is_visible(&path)
+                && let Some((above, key)) = path.parent()
+            {
+                let above = Path::from(above);
+                let behind = doc.shown(&above, &key.name).filter(|shown| {
+                    // An element with no content left shows the container it was made to hold, even if that has
+                    // precedence.
+                    shown.shape > key.shape
+                        || shown.shape != key.shape && !doc.is_visible(&above.child(shown.clone()))
+                });
+                uncovered.extend(behind.map(|key| above.child(key)));
+                if key.item_name().is_some() {
+                    break; // whether its list or tree was shown is recorded with that: this may have been removed before
+                }
+                path = above;
+            }
+        }
+        uncovered
+    }
+}
+
+/// The smallest removals and insertions that turn one order of elements into another, from an index on.
+fn list_patches(
+    (pointer, from): (&str, usize),
+    (old, new): (&[Dot], &[Dot]),
+    value: &dyn Fn(Dot) -> Value,
+    came: &mut BTreeSet<Dot>,
+    out: &mut Vec<Patch>,
+) {
+    let stays = common(old, new);
+    let (mut i, mut j, mut index) = (0, 0, from);
+    for kept in stays.iter().copied().map(Some).chain([None]) {
+        let to_kept = |from: &[Dot]| from.iter().take_while(|dot| Some(**dot) != kept).count();
+        let (gone, come) = (to_kept(&old[i..]), to_kept(&new[j..]));
+        if gone + come > 0 {
+            let inserted = new[j..j + come].iter();
+            came.extend(inserted.clone());
+            let inserted = inserted.copied().map(value).collect();
+            out.push(Patch::List { path: pointer.to_owned(), index, removed: gone, inserted });
+        }
+        (i, j, index) = (i + gone + 1, j + come + 1, index + come + 1);
+    }
+}
+
+/// A longest common subsequence of both orders: the longest increasing run of new places, in the old order. `O(n log
+/// n)`.
+pub(in crate::doc) fn common(old: &[Dot], new: &[Dot]) -> Vec<Dot> {
+    let prefix = old.iter().zip(new).take_while(|(a, b)| a == b).count();
+    let (old, rest) = (&old[prefix..], &new[prefix..]);
+    let place: BTreeMap<Dot, usize> = rest.iter().enumerate().map(|(i, dot)| (*dot, i)).collect();
+    // `tails[n]`: the run of length n + 1 that ends earliest, as an index into `links`.
+    let (mut tails, mut links): (Vec<usize>, Vec<(usize, Option<usize>)>) = (Vec::new(), Vec::new());
+    for at in old.iter().filter_map(|dot| place.get(dot)).copied() {
+        let length = tails.partition_point(|tail| links[*tail].0 < at);
+        links.push((at, length.checked_sub(1).map(|i| tails[i])));
+        let link = links.len() - 1;
+        match tails.get_mut(length) {
+            Some(tail) => *tail = link,
+            None => tails.push(link),
+        }
+    }
+    let mut run = Vec::new();
+    let mut link = tails.last().copied();
+    while let Some((at, before)) = link.map(|link| links[link]) {
+        run.push(rest[at]);
+        link = before;
+    }
+    run.reverse();
+    new[..prefix].iter().copied().chain(run).collect()
+}

@@ -1,0 +1,152 @@
+//! What a delta must satisfy before anything of it is joined, so that joining cannot fail.
+
+use std::cell::{Cell, OnceCell};
+
+use crate::clock::context::DotRanges;
+use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::delta::{ApplyError, Delta, Replicated};
+use crate::text::{Op, Text};
+
+use crate::doc::Doc;
+use crate::doc::encoding::delta::{Body, deletes, in_order};
+use crate::doc::path::Path;
+use crate::doc::state::marks::Marks;
+
+pub(in crate::doc) const NEVER_WAS: ApplyError =
+    ApplyError::Refused("an edit next to a character that never existed");
+
+/// Where a delta comes from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::doc) enum Source {
+    Peer,
+    /// It was accepted before, perhaps by a release that did not check [causality](super::causality).
+    Storage,
+}
+
+impl Doc {
+    /// Checks that these events can come from other replicas: new events of this one cannot.
+    pub(in crate::doc) fn admit_spans(&self, spans: &[Span]) -> Result<(), ApplyError> {
+        Doc::admit_authors(spans)?;
+        if spans.iter().any(|span| span.replica == self.author && span.to > self.version().get(self.author)) {
+            return Err(ApplyError::Refused("events of this replica that it never wrote"));
+        }
+        Ok(())
+    }
+
+    /// Checks that some replica can have written these events.
+    pub(in crate::doc) fn admit_authors(spans: &[Span]) -> Result<(), ApplyError> {
+        if spans.iter().any(|span| span.after >= span.to || span.to > Dot::MAX_SEQ) {
+            return Err(ApplyError::Refused("an empty range of events, or one beyond the last number"));
+        }
+        if spans.iter().any(|span| span.replica == ReplicaId::MIN) {
+            return Err(ApplyError::Refused("events of the nil id, which never writes"));
+        }
+        Ok(())
+    }
+
+    /// Checks that a decoded delta fits this document, so that applying it cannot fail.
+    pub(in crate::doc) fn admit(
+        &self,
+        delta: &Delta,
+        ordered: &[Span],
+        body: &Body<'_>,
+        marks: &[(Path, &Marks)],
+    ) -> Result<(), ApplyError> {
+        if !body.is_text_only() {
+            self.admit_tree(delta, ordered, body, marks)?;
+        }
+        // For events that are here already, an operation no longer says what it was, so its new part is checked on
+        // its own.
+        let is_new = |span: &Span| self.version().get(span.replica) <= span.after;
+        for (path, ops) in &body.texts {
+            // A single operation in one piece, such as a keystroke, is checked when it is applied.
+            if body.is_one_op() && ordered.len() == 1 && self.texts.contains(path) {
+                break;
+            }
+            let text = self.texts.get(path);
+            // Many may have deleted the same characters, which are looked up once.
+            let gone = deletes(ops, self.version());
+            if !gone.iter_ranges().all(|span| Text::here_or_coming(text, span, &DotRanges::new())) {
+                return Err(NEVER_WAS);
+            }
+            if delta.spans.iter().all(is_new) && names_what_is_known(ops, text, &gone) {
+                continue;
+            }
+            let mut come = gone;
+            in_order(ordered, ops).try_for_each(|(at, op)| {
+                let is_known = op.names(|span| Text::here_or_coming(text, span, &come));
+                if let Some(span) = op.inserted(at) {
+                    come.insert_span(span);
+                }
+                is_known.then_some(()).ok_or(NEVER_WAS)
+            })?;
+        }
+        Ok(())
+    }
+
+    fn admit_tree(
+        &self,
+        delta: &Delta,
+        ordered: &[Span],
+        body: &Body<'_>,
+        marks: &[(Path, &Marks)],
+    ) -> Result<(), ApplyError> {
+        let coming = |dot: &Dot| delta.spans.iter().any(|s| s.replica == dot.replica && dot.seq <= s.to);
+        let here = |dot: &Dot| self.version().contains(*dot) || coming(dot);
+        // What an element holds is written just before the element is placed; the two are applied together.
+        if !body.tree.needed.iter().all(here)
+            || !body.tree.placeholders().iter().all(here)
+            || !marks.iter().flat_map(|(_, marks)| marks.anchors()).all(|dot| here(&dot))
+        {
+            return Err(ApplyError::Missing);
+        }
+        let coming = body.inserted();
+        let come =
+            |path: &Path| coming.binary_search_by(|(at, _)| (*at).cmp(path)).ok().map(|i| &coming[i].1);
+        // A mark that is known may have been ended, and its characters dropped.
+        let is_placed = |path: &Path, marks: &Marks| {
+            let new = marks.iter().filter(|(dot, _)| !self.version().contains(*dot));
+            new.flat_map(|(_, mark)| mark.anchors())
+                .all(|dot| Text::has(self.texts.get(path), dot, come(path)))
+        };
+        if !marks.iter().all(|(path, marks)| is_placed(path, marks)) {
+            return Err(ApplyError::Refused("a mark beside a character that never existed"));
+        }
+        let known = delta.spans.iter().fold(self.version().clone(), |mut version, span| {
+            version.advance(span.replica, span.to);
+            version
+        });
+        if !body.tree.removals.removed().within(&known) {
+            return Err(ApplyError::Refused("removal of what was never written"));
+        }
+        // For events that are here already, it may be forgotten that they were ended.
+        if !body.accounts_for(ordered, self.removals.removed()) {
+            return Err(ApplyError::Refused("events without any effect"));
+        }
+        Ok(())
+    }
+}
+
+/// Whether each operation names only what is here or what its author wrote before it. That is the usual case, and
+/// then the order of the operations does not matter. The characters in `gone` are here.
+fn names_what_is_known(ops: &[(Dot, Op<'_>)], text: Option<&Text>, gone: &DotRanges) -> bool {
+    let (own, named_last) = (OnceCell::new(), Cell::new(None));
+    (0..).zip(ops).all(|(i, (at, op)): (usize, _)| {
+        let before = i.checked_sub(1).and_then(|before| ops.get(before));
+        let just_written = before.filter(|(before, _)| before.replica == at.replica);
+        let just_written = just_written.and_then(|(at, op)| op.inserted(*at));
+        op.names(|span| {
+            // Typing backwards names the same neighbours, and the characters typed last, again and again.
+            if just_written.is_some_and(|written| written.includes(&span)) || named_last.get() == Some(span) {
+                return true;
+            }
+            if span.replica == at.replica {
+                let own = own.get_or_init(|| Body::characters(ops).united(gone.clone()));
+                return span.to < at.seq && Text::here_or_coming(text, span, own);
+            }
+            let is_here = Text::here_or_coming(text, span, gone);
+            named_last.set(is_here.then_some(span));
+            is_here
+        })
+    })
+}

@@ -1,0 +1,491 @@
+//! Reading a document: as plain data, by path, by JSON pointer.
+
+pub(super) mod cursor;
+pub(super) mod display;
+pub(super) mod refs;
+pub(super) mod spans;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use crate::clock::id::Dot;
+use crate::text::Text;
+use crate::types::log::Log;
+
+use super::events::Conflict;
+use super::path::{Key, Name, Path, Shape, point, segments};
+use super::state::container::{Node, Places};
+use super::state::list::List;
+use super::state::marks::{self, Index, Marks, News, Placed};
+use super::{Doc, Scalar, Value};
+
+/// The node at a path.
+pub(super) fn node<'a>(tree: &'a Places, path: &[Key]) -> Option<&'a Node> {
+    let (first, rest) = path.split_first()?;
+    rest.iter().try_fold(tree.get(first)?, |node, key| node.places()?.get(key))
+}
+
+/// The list at a path.
+pub(super) fn list<'a>(tree: &'a Places, path: &Path) -> Option<&'a List> {
+    node(tree, path.keys())?.list()
+}
+
+/// The list at a path, to change what is not among its dots.
+pub(super) fn list_mut<'a>(tree: &'a mut Places, path: &Path) -> Option<&'a mut List> {
+    let (first, rest) = path.keys().split_first()?;
+    match rest.iter().try_fold(tree.get_mut(first)?, |node, key| node.places_mut()?.get_mut(key))? {
+        Node::List(list) => Some(list),
+        _ => None,
+    }
+}
+
+/// The marks of the text at a path.
+pub(super) fn marks_at<'a>(tree: &'a Places, text: &Path) -> Option<&'a Marks> {
+    node(tree, text.beside(Shape::Marks).keys())?.marks()
+}
+
+impl Doc {
+    /// The whole document as plain data. Texts are shown as strings, trees as their rows
+    /// ([`TreeView`](super::TreeView)). If places of several types share one name, only the first is shown, in this
+    /// order: text, list, map, set, counter, flag, several values, register, tree, greatest number, least number,
+    /// [`dw_flag`](super::MapMut::dw_flag), [`rw_set`](super::MapMut::rw_set), log. Containers without visible
+    /// content are left out, except as elements of a list.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| {
+    ///     tx.text("note").insert(0, "hi");
+    ///     tx.map("form").put("name", "Ada");
+    /// });
+    /// assert_eq!(doc.value().to_string(), r#"{"form":{"name":"Ada"},"note":"hi"}"#);
+    /// ```
+    pub fn value(&self) -> Value {
+        Value::Map(self.entries(&Path::default(), Some(&self.tree)))
+    }
+
+    /// The value at a JSON pointer (RFC 6901) such as `/form/name`, or in the root of that name. The empty pointer
+    /// means the whole document.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.put("title", "Shopping"));
+    /// assert_eq!(doc.get("title"), Some("Shopping".into())); // or "/title"
+    /// doc.transact(0, |tx| tx.list("todo").push_map().put("what/when", "milk"));
+    /// assert_eq!(doc.get("/todo/0/what~1when"), Some("milk".into())); // `~1` is a slash in a key
+    /// assert_eq!(doc.get("/todo/1"), None);
+    /// ```
+    pub fn get(&self, pointer: &str) -> Option<Value> {
+        match self.resolve(pointer)? {
+            Found::Whole => Some(self.value()),
+            Found::At(path) => self.value_of(&path).or_else(|| match path.parent()? {
+                (list, Key { name: Name::Item(element), .. }) => {
+                    Some(self.element_value(&Path::from(list), *element))
+                }
+                _ => None,
+            }),
+            Found::Below(value) => Some(value),
+        }
+    }
+
+    /// The text at a JSON pointer, or in the root of that name. `None` if nothing was ever written there.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.map("page").text("body").insert(0, "hello"));
+    /// assert_eq!(doc.text("/page/body").unwrap().len(), 5);
+    /// ```
+    pub fn text(&self, pointer: &str) -> Option<&Text> {
+        self.texts.get(&self.text_path(pointer)?).filter(|text| text.is_written())
+    }
+
+    /// The log at a JSON pointer, or in the root of that name. `None` if there is none, or if something else is shown
+    /// there.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(5, |tx| tx.map("room").log("chat").append("hello"));
+    /// let (at, event, entry) = doc.log("/room/chat").unwrap().stamped().next().unwrap();
+    /// assert_eq!((at.millis(), event.replica, entry), (5, doc.author(), &"hello".into()));
+    /// ```
+    pub fn log(&self, pointer: &str) -> Option<&Log<Scalar>> {
+        let Found::At(path) = self.resolve(pointer)? else { return None };
+        self.node(path.keys())?.log()
+    }
+
+    /// The path of a tree at a JSON pointer.
+    pub(super) fn tree_path(&self, pointer: &str) -> Option<Path> {
+        match self.resolve(pointer)? {
+            Found::At(path) if path.is_tree() => Some(path),
+            _ => None,
+        }
+    }
+
+    /// The path of a text, which may be empty, at a JSON pointer or at a root by its name alone.
+    pub(super) fn text_path(&self, pointer: &str) -> Option<Path> {
+        if !pointer.starts_with('/') {
+            return Some(Path::root_text(pointer));
+        }
+        let (above, name) = pointer.rsplit_once('/')?;
+        let above = match self.resolve(above)? {
+            Found::Whole => Path::default(),
+            Found::At(path) => path,
+            Found::Below(_) => return None,
+        };
+        let name = self.name_below(&above, &segments(&format!("/{name}"))?.next()?)?;
+        Some(above.child(Key { name, shape: Shape::Text }))
+    }
+
+    /// The marks of the text at a path, in the order of the text.
+    pub(super) fn marks_of(&self, path: &Path) -> Option<&Index> {
+        let text = self.texts.get(path)?;
+        Some(self.marks.get(path)?.get_or_init(|| Index::new(marks_at(&self.tree, path), text)))
+    }
+
+    /// Where concurrent edits met and no later edit has settled the matter; [`Conflict`] says what is reported. Costs
+    /// the document without its texts, the removal log, and for each removed node of a tree the event graph.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// let mut alice = Doc::new(ReplicaId::from_u128(1));
+    /// let mut bob = Doc::new(ReplicaId::from_u128(2));
+    /// alice.transact(1_000, |tx| tx.put("title", "Launch"));
+    /// bob.transact(2_000, |tx| tx.put("title", "Ship it"));
+    /// alice.apply(&bob.delta_since(alice.version()))?;
+    /// let conflicts = alice.conflicts();
+    /// assert_eq!((conflicts[0].path.as_str(), &conflicts[0].winner.value), ("/title", &"Ship it".into()));
+    /// assert_eq!(conflicts[0].losers[0].value, "Launch".into());
+    /// alice.transact(3_000, |tx| tx.put("title", "Ship the launch")); // settles it
+    /// assert!(alice.conflicts().is_empty());
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn conflicts(&self) -> Vec<Conflict> {
+        let mut found = Vec::new();
+        let mut open = vec![(Path::default(), &self.tree)];
+        while let Some((path, places)) = open.pop() {
+            for (key, node) in places.iter() {
+                let path = path.child(key.clone());
+                found.extend(self.move_conflicts(&path, node, None));
+                found.extend(self.lost_conflicts(&path, node));
+                if let Some(places) = node.places() {
+                    open.push((path, places));
+                } else {
+                    found.extend(self.leaf_conflicts(&path, node, None));
+                }
+            }
+        }
+        for path in self.marks.keys() {
+            let len = self.texts.get(path).map_or(0, Text::len);
+            found.extend(self.mark_conflicts(path, 0..len).into_iter().map(|(conflict, _)| conflict));
+        }
+        found.extend(self.removal_conflicts(&self.ended_by_several()).0);
+        found.extend(self.lost_in_lists());
+        super::conflicts::by_path(&mut found);
+        found
+    }
+
+    /// The conflicts of marks in a range of the text at a path, each with the events that made the marks.
+    fn mark_conflicts(&self, path: &Path, range: Range<usize>) -> Vec<(Conflict, BTreeSet<Dot>)> {
+        let found = self.texts.get(path).zip(self.marks_of(path)).zip(self.pointer(path));
+        found.map_or_else(Vec::new, |(text, pointer)| marks::conflicts(&pointer, text, &self.graph, range))
+    }
+
+    /// The conflicts that new marks of the text at a path have with others.
+    pub(super) fn new_mark_conflicts(&self, path: &Path, news: &News) -> Vec<Conflict> {
+        let Some(text) = self.texts.get(path) else { return Vec::new() };
+        let placed: Vec<Placed<'_>> = news.added.iter().filter_map(|made| Placed::new(made, text)).collect();
+        let from = placed.iter().map(|placed| placed.start.pos).min().unwrap_or_default();
+        let to = placed.iter().map(|placed| placed.end.pos).max().unwrap_or_default();
+        let is_new = |dots: &BTreeSet<Dot>| placed.iter().any(|placed| dots.contains(&placed.dot));
+        let found = self.mark_conflicts(path, from..to).into_iter();
+        found.filter(|(_, dots)| is_new(dots)).map(|(conflict, _)| conflict).collect()
+    }
+
+    /// The places right below a place, or below the root.
+    pub(super) fn places(&self, path: &Path) -> Option<&Places> {
+        if path.depth() == 0 { Some(&self.tree) } else { self.node(path.keys())?.places() }
+    }
+
+    pub(super) fn node(&self, path: &[Key]) -> Option<&Node> {
+        node(&self.tree, path)
+    }
+
+    pub(super) fn list(&self, path: &Path) -> Option<&List> {
+        list(&self.tree, path)
+    }
+
+    /// The elements of the list at a path, in order.
+    pub(super) fn elements(&self, path: &Path) -> Vec<Dot> {
+        match (self.list(path), self.texts.get(path)) {
+            (Some(list), Some(order)) => list.elements(order).collect(),
+            (None, Some(order)) => order.dots().collect(),
+            (_, None) => Vec::new(),
+        }
+    }
+
+    /// The path of the list at a JSON pointer, and its length.
+    pub(super) fn list_path(&self, pointer: &str) -> Option<(Path, usize)> {
+        let Found::At(path) = self.resolve(pointer)? else { return None };
+        self.texts.get(&path).filter(|_| path.is_list())?;
+        let len = self.list_len(&path);
+        Some((path, len))
+    }
+
+    /// How many elements the list at a path has.
+    pub(super) fn list_len(&self, path: &Path) -> usize {
+        let Some(order) = self.texts.get(path) else { return 0 };
+        self.list(path).map_or(order.len(), |list| list.len(order))
+    }
+
+    /// How many elements of a list precede an element, and whether it is there itself.
+    pub(super) fn place_of(&self, path: &Path, element: Dot) -> Option<(usize, bool)> {
+        let order = self.texts.get(path)?;
+        match self.list(path) {
+            Some(list) => list.place(order, element),
+            None => order.place_of(element),
+        }
+    }
+
+    /// The element at an index of the list at a path.
+    pub(super) fn element(&self, path: &Path, index: usize) -> Option<Dot> {
+        let order = self.texts.get(path)?;
+        match self.list(path) {
+            Some(list) => list.element(order.dot_at(list.position(order, index))?),
+            None => order.dot_at(index),
+        }
+    }
+
+    fn index(&self, path: &Path, element: Dot) -> Option<usize> {
+        self.place_of(path, element).filter(|(_, here)| *here).map(|(index, _)| index)
+    }
+
+    /// The nearest occupied placeholder to the left of another one in the order of a list.
+    pub(super) fn left_of(&self, list: &Path, slot: Dot) -> Option<Dot> {
+        let (order, list) = (self.texts.get(list)?, self.list(list));
+        let left = (0..order.place_of(slot)?.0).rev().filter_map(|pos| order.dot_at(pos));
+        let mut taken = left.filter(|left| list.is_none_or(|list| list.element(*left).is_some()));
+        taken.next()
+    }
+
+    /// The paths of the texts and lists at a place and below it.
+    pub(super) fn texts_below<'a>(&'a self, path: &'a Path) -> impl Iterator<Item = &'a Path> {
+        let from = self.texts.paths_from(path);
+        from.take_while(|text| text.keys().starts_with(path.keys()))
+    }
+
+    /// The keys right below a place, including texts, and lists of which only the order is here.
+    pub(super) fn keys_below(&self, path: &Path, places: Option<&Places>) -> Vec<Key> {
+        let mut keys: Vec<Key> =
+            places.into_iter().flat_map(|places| places.iter().map(|(key, _)| key.clone())).collect();
+        let depth = path.depth();
+        for key in self.texts_below(path).filter_map(|text| text.keys().get(depth)) {
+            if keys.last() != Some(key) {
+                keys.push(key.clone());
+            }
+        }
+        keys.sort_unstable();
+        keys.dedup();
+        keys
+    }
+
+    /// The visible entries of a map.
+    fn entries(&self, path: &Path, places: Option<&Places>) -> BTreeMap<String, Value> {
+        let mut entries = BTreeMap::new();
+        for key in self.keys_below(path, places) {
+            let Name::Str(name) = &key.name else { continue };
+            if !entries.contains_key(name.as_str())
+                && let Some(value) = self.visible(&path.child(key.clone()), places.and_then(|p| p.get(&key)))
+            {
+                entries.insert(name.to_string(), value);
+            }
+        }
+        entries
+    }
+
+    /// The value of a place with this node; `None` if nothing is visible there.
+    fn visible(&self, path: &Path, node: Option<&Node>) -> Option<Value> {
+        let (_, key) = path.parent()?;
+        match key.shape {
+            Shape::Text => {
+                self.texts.get(path).filter(|text| !text.is_empty()).map(|text| text.to_string().into())
+            }
+            Shape::List => {
+                let elements = self.elements(path);
+                // All types that are there, in order: trying each type would cost a search for every one.
+                let places = node.and_then(Node::places);
+                let keys = self.keys_below(path, places);
+                let value = |element: &Dot| {
+                    let name = Name::Item(*element);
+                    let held = &keys[keys.partition_point(|key| key.name < name)..];
+                    let shown = held.iter().take_while(|key| key.name == name).find_map(|key| {
+                        self.visible(&path.child(key.clone()), places.and_then(|places| places.get(key)))
+                    });
+                    shown.unwrap_or_else(|| self.empty_value(path, *element))
+                };
+                (!elements.is_empty()).then(|| Value::List(elements.iter().map(value).collect()))
+            }
+            Shape::Map => {
+                let entries = self.entries(path, node.and_then(Node::places));
+                (!entries.is_empty()).then_some(Value::Map(entries))
+            }
+            Shape::Tree => self.rows(path, node?),
+            _ => node?.leaf(),
+        }
+    }
+
+    pub(super) fn is_visible(&self, path: &Path) -> bool {
+        let Some((_, key)) = path.parent() else { return true };
+        let node = self.node(path.keys());
+        match key.shape {
+            Shape::Text => self.texts.get(path).is_some_and(|text| !text.is_empty()),
+            Shape::List => self.list_len(path) > 0,
+            Shape::Map => {
+                let below = self.keys_below(path, node.and_then(Node::places));
+                below.into_iter().any(|key| self.is_visible(&path.child(key)))
+            }
+            Shape::Tree => matches!(node, Some(Node::Tree(tree)) if !tree.is_empty()),
+            Shape::Present | Shape::Marks => false,
+            _ => node.is_some_and(Node::shows),
+        }
+    }
+
+    pub(super) fn value_of(&self, path: &Path) -> Option<Value> {
+        self.visible(path, self.node(path.keys()))
+    }
+
+    /// The content of an element of a list; an empty container if nothing is visible in it.
+    pub(super) fn element_value(&self, list: &Path, element: Dot) -> Value {
+        let name = Name::Item(element);
+        let shown = Key::all_named(&name).find_map(|key| self.value_of(&list.child(key)));
+        shown.unwrap_or_else(|| self.empty_value(list, element))
+    }
+
+    /// What an element without visible content shows.
+    fn empty_value(&self, list: &Path, element: Dot) -> Value {
+        match self.container_kind(list, element) {
+            Some(Shape::Text) => "".into(),
+            Some(Shape::List) => Value::List(Vec::new()),
+            Some(Shape::Map) => Value::Map(BTreeMap::new()),
+            _ => Scalar::Null.into(),
+        }
+    }
+
+    /// The kind of container that an element of a list was created with.
+    pub(super) fn container_kind(&self, list: &Path, element: Dot) -> Option<Shape> {
+        match self.node(list.child(Key::item(element, Shape::Present)).keys())? {
+            Node::Present(kind) => Shape::container(*kind.get()?),
+            _ => None,
+        }
+    }
+
+    /// The place that a JSON pointer or the name of a root refers to, or the part of a plain value.
+    fn resolve(&self, pointer: &str) -> Option<Found> {
+        if !pointer.is_empty() && !pointer.starts_with('/') {
+            return self
+                .shown(&Path::default(), &Name::from(pointer))
+                .map(|root| Found::At(Path::from(root)));
+        }
+        let mut path = Path::default();
+        let mut rest = segments(pointer)?;
+        while let Some(segment) = rest.next() {
+            if path.is_tree() {
+                // A row: its content is below `data`.
+                let node = self.row(&path, &segment)?;
+                match rest.next() {
+                    Some(part) if part == "data" => path.push(Key::item(node, Shape::Map)),
+                    part => {
+                        let row = self.row_value(&path, node)?;
+                        return row.pointer_by(part.into_iter().chain(rest)).cloned().map(Found::Below);
+                    }
+                }
+                continue;
+            }
+            let name = self.name_below(&path, &segment)?;
+            let key = self.shown(&path, &name)?;
+            path.push(key.clone());
+            if !key.shape.nests() {
+                let value = rest.next().map(|key| (key, self.value_of(&path)));
+                let Some((key, value)) = value else { break };
+                return value?.pointer_by(std::iter::once(key).chain(rest)).cloned().map(Found::Below);
+            }
+        }
+        Some(if path.depth() == 0 { Found::Whole } else { Found::At(path) })
+    }
+
+    /// The name that a segment of a JSON pointer refers to at a place.
+    fn name_below(&self, path: &Path, segment: &str) -> Option<Name> {
+        match path.parent() {
+            Some((_, key)) if key.shape == Shape::List => {
+                self.element(path, segment.parse().ok()?).map(Name::Item)
+            }
+            _ => Some(Name::from(segment)),
+        }
+    }
+
+    /// The key that is shown for a name: the first one with visible content.
+    pub(super) fn shown(&self, path: &Path, name: &Name) -> Option<Key> {
+        let visible = |key: &Key| self.is_visible(&path.child(key.clone()));
+        let mut keys = Key::all_named(name).filter(|key| key.shape != Shape::Present);
+        match name {
+            Name::Str(_) => keys.find(visible),
+            // An empty container in a list is there, too.
+            Name::Item(element) => {
+                keys.find(visible).or_else(|| Some(Key::item(*element, self.container_kind(path, *element)?)))
+            }
+        }
+    }
+
+    /// Whether a place of another type with the same name is shown instead. One search.
+    pub(super) fn has_in_front(&self, path: &Path) -> bool {
+        let Some((above, key)) = path.parent() else { return false };
+        let Some(last) = key.shape.in_front().last() else { return false };
+        let last = path.beside(*last);
+        let places =
+            if above.is_empty() { Some(&self.tree) } else { self.node(above).and_then(Node::places) };
+        let node = places.zip(last.keys().last()).and_then(|(places, last)| places.last_up_to(last));
+        // For a text or list, there may be only the order.
+        let text = self.texts.last_up_to(&last).filter(|text| text.keys().starts_with(above));
+        let text = text.and_then(|text| text.keys().get(above.len()));
+        [node, text].into_iter().flatten().any(|other| other.name == key.name)
+    }
+
+    /// Whether nothing on the path is hidden by a place of another type with the same name.
+    pub(super) fn is_in_view(&self, path: &Path) -> bool {
+        let mut above = Path::default();
+        path.keys().iter().all(|key| {
+            let mut in_front = Key::all_named(&key.name).take_while(|other| other.shape < key.shape);
+            let hidden = in_front.any(|other| self.is_visible(&above.child(other)));
+            above.push(key.clone());
+            !hidden
+        })
+    }
+
+    /// A path as a JSON pointer; `None` if an element on the way is not in its list.
+    pub(super) fn pointer(&self, path: &Path) -> Option<String> {
+        let mut pointer = String::new();
+        let mut above = Path::default();
+        for key in path.keys() {
+            match &key.name {
+                Name::Str(name) => point(&mut pointer, name),
+                Name::Item(node) if above.is_tree() => {
+                    point(&mut pointer, &self.row_of(&above, *node)?.to_string());
+                    point(&mut pointer, "data");
+                }
+                Name::Item(element) => point(&mut pointer, &self.index(&above, *element)?.to_string()),
+            }
+            above.push(key.clone());
+        }
+        Some(pointer)
+    }
+}
+
+/// What a JSON pointer refers to.
+enum Found {
+    Whole,
+    At(Path),
+    /// Within a plain value.
+    Below(Value),
+}

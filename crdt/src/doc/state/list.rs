@@ -1,0 +1,300 @@
+//! [`List`]: what the elements of a list hold, and where moved elements are.
+//!
+//! The order of a list is a [`Text`] of placeholders, one for each element, so lists and texts share their core. An
+//! element is named for ever by the event of its first placeholder. Moving it (Kleppmann, "Moving elements in list
+//! CRDTs", 2020) inserts a new placeholder at its destination, deletes the old one, and records the new one as the
+//! element's *slot*. Of concurrent moves the later stamp wins, so the element never appears twice.
+
+pub(in crate::doc) mod move_index;
+
+use std::collections::BTreeSet;
+
+use smallvec::SmallVec;
+
+use crate::clock::context::{CausalContext, DotRanges};
+use crate::clock::hlc::Hlc;
+use crate::clock::id::{Dot, Span};
+use crate::clock::version::VersionVector;
+use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::dots::{Changes, Cx, DotStore};
+use crate::text::Text;
+use crate::types::map::OrMap;
+use crate::types::register::LwwRegister;
+
+use super::container::{Node, Places, decode_places};
+use crate::doc::path::{Key, Name, Shape};
+use move_index::Occupants;
+
+/// What stands for each element in the text of the order.
+pub(in crate::doc) const PLACEHOLDER: &str = "-";
+
+/// The contents of a list's elements, and the slots of those that were moved.
+#[derive(Clone, Debug)]
+pub(in crate::doc) struct List {
+    items: Places,
+    /// For each element that was ever moved: its slot.
+    slots: OrMap<Dot, LwwRegister<Dot>>,
+    /// Which moved element is at which placeholder. An element without content was removed while another replica
+    /// moved it, and is nowhere. Derived from the two fields above.
+    occupants: Occupants,
+}
+
+/// The first name of what an event wrote into a new element, which is named by the next event. So the index of
+/// elements only needs what was written later.
+pub(in crate::doc) fn home(event: Dot) -> Key {
+    Key::item(Dot::new(event.replica, event.seq + 1), Shape::FIRST)
+}
+
+impl Default for List {
+    fn default() -> Self {
+        let (slots, occupants) = (OrMap::default(), Occupants::default());
+        List { items: Places::at_home(home), slots, occupants }
+    }
+}
+
+impl PartialEq for List {
+    fn eq(&self, other: &Self) -> bool {
+        self.items == other.items && self.slots == other.slots
+    }
+}
+
+/// The placeholders of a moved element, and whether it is there.
+type Slots = SmallVec<[(Dot, bool); 1]>;
+
+impl List {
+    /// What the elements hold.
+    pub(in crate::doc) fn items(&self) -> &Places {
+        &self.items
+    }
+
+    /// What the elements hold, to change what is not among their dots.
+    pub(in crate::doc) fn items_mut(&mut self) -> &mut Places {
+        &mut self.items
+    }
+
+    /// The element at a placeholder, if there is one.
+    pub(in crate::doc) fn element(&self, placeholder: Dot) -> Option<Dot> {
+        self.occupants.at(placeholder)
+    }
+
+    /// The placeholder where an element is.
+    pub(in crate::doc) fn slot(&self, element: Dot) -> Dot {
+        self.slots.get(&element).and_then(LwwRegister::get).copied().unwrap_or(element)
+    }
+
+    /// All placeholders of an element that may still be visible: its slot, and those of concurrent moves that lost.
+    pub(in crate::doc) fn all_slots(&self, element: Dot) -> Vec<Dot> {
+        let lost = self.slots.get(&element).into_iter().flat_map(LwwRegister::losers);
+        lost.map(|(_, slot)| *slot).chain([self.slot(element)]).collect()
+    }
+
+    /// The number of elements.
+    pub(in crate::doc) fn len(&self, order: &Text) -> usize {
+        self.occupants.len(order)
+    }
+
+    /// The position in `order` of the element at `index`; past the end, the end. `O(log n · log g)` with `g`
+    /// placeholders without an element.
+    pub(in crate::doc) fn position(&self, order: &Text, index: usize) -> usize {
+        self.occupants.position(order, index)
+    }
+
+    /// How many elements precede an element, and whether it is there itself; `None` if it never was. Costs the same
+    /// as [`position`](Self::position).
+    pub(in crate::doc) fn place(&self, order: &Text, element: Dot) -> Option<(usize, bool)> {
+        let slot = self.slot(element);
+        let (pos, visible) = order.place_of(slot)?;
+        let here = visible && self.element(slot) == Some(element);
+        Some((self.occupants.before(order, pos), here))
+    }
+
+    /// How many elements precede a position in `order`.
+    pub(in crate::doc) fn before(&self, order: &Text, pos: usize) -> usize {
+        self.occupants.before(order, pos)
+    }
+
+    /// The elements in order.
+    pub(in crate::doc) fn elements<'a>(&'a self, order: &'a Text) -> impl Iterator<Item = Dot> + 'a {
+        order.dots().filter_map(|placeholder| self.element(placeholder))
+    }
+
+    /// Records that placeholders were deleted in the order.
+    pub(in crate::doc) fn deleted(&mut self, span: Span) {
+        self.occupants.deleted(span);
+    }
+
+    /// Every event that must have placed something for this list to be valid: elements and slots.
+    pub(in crate::doc) fn placeholders(&self) -> impl Iterator<Item = Dot> + '_ {
+        let elements = self.items.iter().filter_map(|(key, _)| match key.name {
+            Name::Item(element) => Some(element),
+            Name::Str(_) => None,
+        });
+        let moved = self.slots.iter().flat_map(|(element, register)| {
+            register.candidates().map(|(_, _, slot)| *slot).chain([*element])
+        });
+        elements.chain(moved)
+    }
+
+    /// Edits what an element holds.
+    pub(in crate::doc) fn update<R>(
+        &mut self,
+        key: Key,
+        cx: &mut Cx,
+        edit: impl FnOnce(&mut Node, &mut Cx) -> R,
+    ) -> R {
+        match key.item_name() {
+            Some(element) => self.settled_after(element, |list| list.items.update(key, cx, edit)),
+            None => self.items.update(key, cx, edit),
+        }
+    }
+
+    /// Writes where an element is.
+    pub(in crate::doc) fn set_slot(&mut self, element: Dot, slot: Dot, cx: &mut Cx) {
+        self.settled_after(element, |list| {
+            list.slots.update(element, cx, |register, cx| register.set(slot, cx));
+        });
+    }
+
+    /// Removes what an element holds, and its slot, by one event.
+    pub(in crate::doc) fn clear_element(&mut self, element: Dot, cx: &mut Cx) {
+        self.settled_after(element, |list| {
+            let mut any = false;
+            for key in Key::all_named(&Name::Item(element)) {
+                any |= list.items.get(&key).is_some() && list.items.update(key, cx, Node::end);
+            }
+            any |= list.slots.get(&element).is_some() && list.slots.update(element, cx, LwwRegister::end);
+            if any {
+                cx.event();
+            }
+        });
+    }
+
+    /// The elements that were moved.
+    pub(in crate::doc) fn moved(&self) -> impl Iterator<Item = Dot> + '_ {
+        self.slots.iter().map(|(element, _)| *element)
+    }
+
+    /// Where an element was moved to, if it was moved.
+    pub(in crate::doc) fn moves(&self, element: Dot) -> Option<&LwwRegister<Dot>> {
+        self.slots.get(&element)
+    }
+
+    /// Calls `f` with the event and the stamp of each move.
+    pub(in crate::doc) fn each_stamp(&self, f: &mut dyn FnMut(Dot, Hlc)) {
+        self.slots.iter().for_each(|(_, register)| register.each_stamp(f));
+    }
+
+    /// How many elements precede a placeholder.
+    pub(in crate::doc) fn index_of(&self, order: &Text, slot: Dot) -> Option<usize> {
+        Some(self.before(order, order.place_of(slot)?.0))
+    }
+
+    /// The elements that may be elsewhere after a join with another list that has seen that these events ended.
+    fn unsettled_by(&self, other: &List, ended: &DotRanges) -> BTreeSet<Dot> {
+        if self.slots.is_empty() && other.slots.is_empty() {
+            return BTreeSet::new();
+        }
+        let mut moved = self.slots.keys_within(ended);
+        moved.extend(other.moved());
+        let held = self.items.keys_within(ended).into_iter();
+        let held = held.chain(other.items.iter().map(|(key, _)| key.clone()));
+        moved.extend(held.filter_map(|key| key.item_name()));
+        moved
+    }
+
+    /// The placeholders whose elements may change in that join.
+    pub(in crate::doc) fn slots_changed_by(
+        &self,
+        other: &List,
+        ended: &DotRanges,
+    ) -> impl Iterator<Item = Dot> {
+        let unsettled = self.unsettled_by(other, ended).into_iter();
+        unsettled.flat_map(move |element| [self, other].map(|list| list.all_slots(element))).flatten()
+    }
+
+    /// Changes what an element holds or where it is, and then updates the occupants.
+    fn settled_after<R>(&mut self, element: Dot, change: impl FnOnce(&mut Self) -> R) -> R {
+        let before = self.stands(element);
+        let result = change(self);
+        self.settle(element, before);
+        result
+    }
+
+    /// The placeholders of a moved element.
+    fn stands(&self, element: Dot) -> Slots {
+        let Some(register) = self.slots.get(&element) else { return Slots::new() };
+        let holds_something =
+            || Key::all_named(&Name::Item(element)).any(|key| self.items.get(&key).is_some());
+        let lost = register.losers().map(|(_, slot)| (*slot, false));
+        lost.chain(register.get().map(|slot| (*slot, holds_something()))).collect()
+    }
+
+    /// Updates the occupants to where an element is now.
+    fn settle(&mut self, element: Dot, before: Slots) {
+        let now = self.stands(element);
+        if now != before {
+            before.into_iter().for_each(|(slot, _)| self.occupants.set(slot, element, None));
+            now.into_iter().for_each(|(slot, stands)| self.occupants.set(slot, element, Some(stands)));
+        }
+    }
+
+    fn settled(mut self) -> Self {
+        let moved: Vec<Dot> = self.moved().collect();
+        moved.into_iter().for_each(|element| self.settle(element, Slots::new()));
+        self
+    }
+}
+
+impl DotStore for List {
+    fn is_bottom(&self) -> bool {
+        self.items.is_bottom() && self.slots.is_bottom()
+    }
+
+    fn for_each_dot(&self, f: &mut dyn FnMut(Dot)) {
+        self.items.for_each_dot(f);
+        self.slots.for_each_dot(f);
+    }
+
+    fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
+        let unsettled = self.unsettled_by(other, &theirs.iter_ranges().collect());
+        let before: Vec<(Dot, Slots)> =
+            unsettled.into_iter().map(|element| (element, self.stands(element))).collect();
+        self.items.join(ours, &other.items, theirs, changes);
+        self.slots.join(ours, &other.slots, theirs, changes);
+        before.into_iter().for_each(|(element, before)| self.settle(element, before));
+    }
+
+    fn part(&self, wanted: &DotRanges) -> Self {
+        let (items, slots) = (self.items.part(wanted), self.slots.part(wanted));
+        List { items, slots, ..List::default() }.settled()
+    }
+
+    fn end(&mut self, cx: &mut Cx) -> bool {
+        self.occupants = Occupants::default();
+        self.items.end(cx) | self.slots.end(cx)
+    }
+
+    fn expire(&mut self, since: &VersionVector, stable: &VersionVector, cx: &mut Cx) {
+        let before: Vec<(Dot, Slots)> = self.moved().map(|element| (element, self.stands(element))).collect();
+        self.items.expire(since, stable, cx);
+        before.into_iter().for_each(|(element, before)| self.settle(element, before));
+    }
+}
+
+impl Encode for List {
+    fn encode(&self, w: &mut Writer) {
+        self.items.encode(w);
+        self.slots.encode(w);
+    }
+}
+
+impl Decode for List {
+    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let items = decode_places(Some(Shape::List), r)?;
+        let slots = OrMap::decode(r)?;
+        Ok(List { items, slots, ..List::default() }.settled())
+    }
+}
+
+#[cfg(test)]
+mod tests;

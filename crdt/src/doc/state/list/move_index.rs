@@ -1,0 +1,109 @@
+//! [`Occupants`]: which element is at which placeholder of a list, after moves.
+//!
+//! Of several concurrent moves of an element only one counts. The placeholders of the others stay in the order, but
+//! no element is there: they are *ghosts*, and indexes must skip them. Placeholders never change their order, so
+//! ghosts are kept sorted by it, and counting those before a place is a binary search.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+
+use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::text::Text;
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub(in crate::doc) struct Occupants {
+    /// By placeholder and element: whether the element is there.
+    all: BTreeMap<(Dot, Dot), bool>,
+    /// The ghosts that are visible in the order, sorted by it; updated when needed.
+    ghosts: OnceLock<Vec<Dot>>,
+    /// The value of `ghosts` before the latest changes.
+    before: Vec<Dot>,
+    /// The placeholders that may have become ghosts since, or may no longer be any.
+    changed: BTreeSet<Dot>,
+}
+
+impl Occupants {
+    /// The element at a placeholder, if there is one: its own, if nothing was moved.
+    pub(in crate::doc) fn at(&self, placeholder: Dot) -> Option<Dot> {
+        let from = (placeholder, Dot::new(ReplicaId::MIN, 0));
+        let mut here = self.all.range(from..).take_while(|((slot, _), _)| *slot == placeholder).peekable();
+        if here.peek().is_none() {
+            return Some(placeholder);
+        }
+        here.find(|(_, stands)| **stands).map(|((_, element), _)| *element)
+    }
+
+    /// Records whether an element is at a placeholder; `None` if they are unrelated.
+    pub(in crate::doc) fn set(&mut self, placeholder: Dot, element: Dot, stands: Option<bool>) {
+        let was_ghost = self.at(placeholder).is_none();
+        match stands {
+            Some(stands) => drop(self.all.insert((placeholder, element), stands)),
+            None => drop(self.all.remove(&(placeholder, element))),
+        }
+        if was_ghost || self.at(placeholder).is_none() {
+            self.note(placeholder);
+        }
+    }
+
+    /// Records that placeholders were deleted in the order.
+    pub(in crate::doc) fn deleted(&mut self, span: Span) {
+        let [first, last] = [span.after + 1, span.to].map(|seq| Dot::new(span.replica, seq));
+        let from = self.all.range((first, Dot::new(ReplicaId::MIN, 0))..).map(|((slot, _), _)| *slot);
+        let ghosts = from.take_while(|slot| *slot <= last).filter(|slot| self.at(*slot).is_none());
+        ghosts.collect::<Vec<Dot>>().into_iter().for_each(|ghost| self.note(ghost));
+    }
+
+    fn note(&mut self, placeholder: Dot) {
+        if let Some(ghosts) = self.ghosts.take() {
+            self.before = ghosts;
+            self.changed.clear();
+        }
+        self.changed.insert(placeholder);
+    }
+
+    /// The ghosts that are visible in the order, sorted by it. `O(log n)` for each that changed since the last call,
+    /// and a copy of the others.
+    fn ghosts(&self, order: &Text) -> &[Dot] {
+        self.ghosts.get_or_init(|| {
+            let stays = |ghost: &&Dot| !self.changed.contains(*ghost);
+            let mut all: Vec<Dot> = self.before.iter().filter(stays).copied().collect();
+            for ghost in self.changed.iter().filter(|placeholder| self.at(**placeholder).is_none()) {
+                if let Some(pos) = order.position_of(*ghost) {
+                    let at = all.partition_point(|other| order.position_of(*other) < Some(pos));
+                    all.insert(at, *ghost);
+                }
+            }
+            all
+        })
+    }
+
+    /// How many placeholders of an order have an element. `O(1)`.
+    pub(in crate::doc) fn len(&self, order: &Text) -> usize {
+        order.len().saturating_sub(self.ghosts(order).len())
+    }
+
+    /// How many elements precede a position in the order. `O(log n · log g)` with `g` ghosts.
+    pub(in crate::doc) fn before(&self, order: &Text, pos: usize) -> usize {
+        let ghosts = self.ghosts(order).partition_point(|ghost| order.position_of(*ghost) < Some(pos));
+        pos.saturating_sub(ghosts)
+    }
+
+    /// The position in the order of the element at `index`; past the end, the end. Costs the same as
+    /// [`before`](Self::before).
+    pub(in crate::doc) fn position(&self, order: &Text, index: usize) -> usize {
+        let ghosts = self.ghosts(order);
+        let (index, mut low, mut high) = (index.min(order.len()), 0, ghosts.len());
+        // The `i`-th ghost has `i` ghosts before it; everything else before it is an element.
+        while low < high {
+            let middle = low.midpoint(high);
+            let pos = ghosts.get(middle).and_then(|ghost| order.position_of(*ghost));
+            if pos.is_some_and(|pos| pos <= index + middle) {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        (index + low).min(order.len())
+    }
+}

@@ -1,0 +1,266 @@
+//! Rich text: [`Mark`]s over ranges of a text, and [`Marks`], all marks of one text.
+//!
+//! A mark is an event of the document, stored beside the text, at the same path. It gives the characters between two
+//! anchors an attribute (a key with a value), or removes it. An anchor is one side of a character, deleted or not, or
+//! an end of the text, so a mark covers the same characters for ever, on every replica, whatever is inserted or
+//! deleted around and among them. Of the marks of one key over a character the greatest stamp wins, and for equal
+//! stamps the greater event. A mark is stamped later than all marks that its author had seen on this text.
+//!
+//! A mark that lies wholly within a newer mark of its key can never win again: the newer one ends it, and nothing is
+//! kept of it. A mark that several others hide together is kept; so is one whose characters are all deleted, because
+//! others may still be inserting among them.
+//!
+//! Source: Litt, Lim, Kleppmann, van Hardenberg, "Peritext: A CRDT for collaborative rich text editing", 2022.
+
+pub(in crate::doc) mod index;
+pub(in crate::doc) mod sweep;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use smol_str::SmolStr;
+
+use crate::clock::context::{CausalContext, DotRanges};
+use crate::clock::hlc::Hlc;
+use crate::clock::id::Dot;
+use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::dots::{Changes, Cx, DotStore, within};
+use crate::text::{Cursor, Side};
+use crate::util::sorted_map::few;
+
+use crate::doc::Scalar;
+use crate::doc::path::Path;
+
+pub(in crate::doc) use crate::doc::conflicts::marks::conflicts;
+pub(in crate::doc) use crate::doc::events::marks_diff::patches;
+pub(in crate::doc) use index::{Index, Placed, Rank};
+pub(in crate::doc) use sweep::Sweep;
+
+/// At which of its ends a mark grows when text is typed right there. This belongs to the key: use the same for every
+/// mark of one key.
+///
+/// ```
+/// # use crdt::{Doc, ReplicaId, doc::Expand};
+/// let mut doc = Doc::new(ReplicaId::from_u128(1));
+/// doc.transact(0, |tx| {
+///     let mut note = tx.text("note");
+///     note.insert(0, "bold link");
+///     note.mark(0..4, "bold", true, Expand::After);
+///     note.mark(5..9, "link", "https://a.example", Expand::None);
+///     note.insert(9, "!"); // after the link
+///     note.insert(4, "er"); // at the end of the bold text
+/// });
+/// let parts: Vec<String> = doc.spans("note").unwrap().map(|span| span.to_string()).collect();
+/// assert_eq!(parts, ["bolder", " ", "link", "!"]);
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+pub enum Expand {
+    /// At neither end: for links, comments and other things with a fixed extent.
+    None,
+    /// At its start.
+    Before,
+    /// At its end, as people expect of bold, italic and colours.
+    #[default]
+    After,
+    /// At both ends.
+    Both,
+}
+
+impl Expand {
+    pub(in crate::doc) fn at_start(self) -> bool {
+        matches!(self, Expand::Before | Expand::Both)
+    }
+
+    pub(in crate::doc) fn at_end(self) -> bool {
+        matches!(self, Expand::After | Expand::Both)
+    }
+
+    /// How marks that remove a key grow: into exactly those gaps into which the remaining marks of the key do not.
+    pub(in crate::doc) fn of_removal(self) -> Expand {
+        match self {
+            Expand::None => Expand::Both,
+            Expand::Both => Expand::None,
+            one_end => one_end,
+        }
+    }
+}
+
+/// One mark.
+#[derive(Clone, PartialEq, Debug)]
+pub(in crate::doc) struct Mark {
+    pub(in crate::doc) key: SmolStr,
+    /// Null if the key is removed.
+    pub(in crate::doc) value: Scalar,
+    pub(in crate::doc) start: Cursor,
+    pub(in crate::doc) end: Cursor,
+    pub(in crate::doc) stamp: Hlc,
+}
+
+impl Mark {
+    /// The value that it gives its key.
+    pub(in crate::doc) fn shown(&self) -> Option<&Scalar> {
+        Some(&self.value).filter(|value| **value != Scalar::Null)
+    }
+
+    /// The characters that its anchors name.
+    pub(in crate::doc) fn anchors(&self) -> impl Iterator<Item = Dot> + use<> {
+        [self.start.anchor(), self.end.anchor()].into_iter().flatten()
+    }
+}
+
+impl Encode for Mark {
+    fn encode(&self, w: &mut Writer) {
+        w.str(&self.key);
+        self.value.encode(w);
+        self.stamp.encode(w);
+        self.start.encode(w);
+        self.end.encode(w);
+    }
+}
+
+impl Decode for Mark {
+    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let (key, value) = (r.str()?.into(), Scalar::decode(r)?);
+        let (stamp, start, end) = (Hlc::decode(r)?, Cursor::decode(r)?, Cursor::decode(r)?);
+        if start == Cursor::new(None, Side::Before) || end == Cursor::new(None, Side::After) {
+            return Err(r.invalid("a mark that starts at the end or ends at the start"));
+        }
+        Ok(Mark { key, value, start, end, stamp })
+    }
+}
+
+/// A mark with the event that made it.
+pub(in crate::doc) type Made = (Dot, Arc<Mark>);
+
+/// The marks of one text, except those that a newer one has ended.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(in crate::doc) struct Marks(BTreeMap<Dot, Arc<Mark>>);
+
+impl Marks {
+    pub(in crate::doc) fn iter(&self) -> impl Iterator<Item = (Dot, &Arc<Mark>)> {
+        self.0.iter().map(|(dot, mark)| (*dot, mark))
+    }
+
+    /// The characters that their anchors name.
+    pub(in crate::doc) fn anchors(&self) -> impl Iterator<Item = Dot> + '_ {
+        self.0.values().flat_map(|mark| mark.anchors())
+    }
+
+    /// The marks, as shared values.
+    pub(in crate::doc) fn all(&self) -> impl Iterator<Item = Made> + '_ {
+        self.iter().map(|(dot, mark)| (dot, Arc::clone(mark)))
+    }
+
+    /// Adds a mark and ends those that it makes useless; returns its event.
+    pub(in crate::doc) fn add(&mut self, mark: Arc<Mark>, ended: &[Made], cx: &mut Cx) -> Dot {
+        for (dot, _) in ended {
+            self.0.remove(dot);
+            cx.remove(*dot);
+        }
+        let dot = cx.add();
+        self.0.insert(dot, mark);
+        dot
+    }
+
+    /// The marks that a join with `other` will add and end, for a replica that has seen `ours`.
+    pub(in crate::doc) fn news(
+        here: Option<&Marks>,
+        ours: &CausalContext,
+        other: Option<&Marks>,
+        ended: &DotRanges,
+    ) -> News {
+        let nothing = Marks::default();
+        let (here, other) = (here.unwrap_or(&nothing), other.unwrap_or(&nothing));
+        let added = other.all().filter(|(dot, _)| !ours.contains(*dot)).collect();
+        let gone = within(&here.0, ended.iter_ranges()).filter(|(dot, _)| !other.0.contains_key(dot));
+        News { added, removed: gone.map(|(dot, mark)| (*dot, Arc::clone(mark))).collect() }
+    }
+}
+
+/// The indexes of all texts that have marks, by path; each is built when first needed.
+pub(in crate::doc) type Indexes = BTreeMap<Path, OnceLock<Index>>;
+
+/// The marks of a text that were added and removed.
+#[derive(Clone, Debug, Default)]
+pub(in crate::doc) struct News {
+    pub(in crate::doc) added: Vec<Made>,
+    pub(in crate::doc) removed: Vec<Made>,
+}
+
+impl News {
+    pub(in crate::doc) fn is_empty(&self) -> bool {
+        self.added.is_empty() && self.removed.is_empty()
+    }
+
+    /// Adds later changes; marks that were added and removed again are dropped.
+    pub(in crate::doc) fn extend(&mut self, later: News) {
+        for gone in later.removed {
+            match self.added.iter().rposition(|(dot, _)| *dot == gone.0) {
+                Some(at) => drop(self.added.swap_remove(at)),
+                None => self.removed.push(gone),
+            }
+        }
+        self.added.extend(later.added);
+    }
+}
+
+impl DotStore for Marks {
+    fn is_bottom(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    fn for_each_dot(&self, f: &mut dyn FnMut(Dot)) {
+        self.0.keys().for_each(|dot| f(*dot));
+    }
+
+    fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
+        let seen: DotRanges = theirs.iter_ranges().collect();
+        let News { added, removed } = Marks::news(Some(self), ours, Some(other), &seen);
+        for (dot, _) in removed {
+            self.0.remove(&dot);
+            changes.remove(dot);
+        }
+        for (dot, mark) in added {
+            changes.add(dot);
+            self.0.insert(dot, mark);
+        }
+    }
+
+    fn part(&self, wanted: &DotRanges) -> Self {
+        let part = within(&self.0, wanted.iter_ranges());
+        Marks(few(part.map(|(dot, mark)| (*dot, Arc::clone(mark)))))
+    }
+
+    fn end(&mut self, cx: &mut Cx) -> bool {
+        let gone = std::mem::take(&mut self.0);
+        gone.keys().for_each(|dot| cx.remove(*dot));
+        !gone.is_empty()
+    }
+}
+
+impl Encode for Marks {
+    fn encode(&self, w: &mut Writer) {
+        w.u64(self.0.len() as u64);
+        for (dot, mark) in &self.0 {
+            w.dot(*dot);
+            mark.encode(w);
+        }
+    }
+}
+
+impl Decode for Marks {
+    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let mut marks: BTreeMap<Dot, Arc<Mark>> = BTreeMap::new();
+        for _ in 0..r.count(7)? {
+            let dot = r.dot()?;
+            if marks.last_key_value().is_some_and(|(last, _)| *last >= dot) {
+                return Err(r.invalid("marks must be sorted by event"));
+            }
+            marks.insert(dot, Arc::new(Mark::decode(r)?));
+        }
+        Ok(Marks(marks))
+    }
+}
+
+#[cfg(test)]
+mod tests;

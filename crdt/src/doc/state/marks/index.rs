@@ -1,0 +1,361 @@
+//! [`Index`]: the marks of a text in the order of the text, to find those over a place.
+//!
+//! Characters never change their order, so neither do anchors: edits of the text do not affect the index. It is
+//! derived from the marks and the text, and built when first needed.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use crate::clock::hlc::Hlc;
+use crate::clock::id::Dot;
+use crate::text::{Cursor, Side, Text};
+
+use super::{Made, Mark, Marks};
+
+/// The current place of an anchor.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(in crate::doc) struct Rank {
+    /// How many visible characters precede it.
+    pub(in crate::doc) pos: usize,
+    spot: Spot,
+}
+
+/// The place of an anchor between two visible characters.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Spot {
+    /// Right behind the previous one.
+    First,
+    /// Beside a deleted one.
+    Amid(Dot, Side),
+    /// Right before the next one.
+    Last,
+}
+
+impl Rank {
+    /// The place of an anchor; `None` if its character is not in this text. `O(log n)`.
+    pub(in crate::doc) fn of(anchor: &Cursor, text: &Text) -> Option<Rank> {
+        #[cfg(test)]
+        LOOKED_UP.set(LOOKED_UP.get() + 1);
+        let (pos, spot) = match (anchor.anchor(), anchor.side()) {
+            (None, Side::After) => (0, Spot::First),
+            (None, Side::Before) => (text.len(), Spot::Last),
+            (Some(dot), side) => match (text.place_of(dot)?, side) {
+                ((pos, true), Side::Before) => (pos, Spot::Last),
+                ((pos, true), Side::After) => (pos + 1, Spot::First),
+                ((pos, false), side) => (pos, Spot::Amid(dot, side)),
+            },
+        };
+        Some(Rank { pos, spot })
+    }
+
+    /// Right before a visible character.
+    pub(in crate::doc) fn before(pos: usize) -> Rank {
+        Rank { pos, spot: Spot::Last }
+    }
+
+    /// Right behind the visible character before `pos`.
+    pub(in crate::doc) fn behind(pos: usize) -> Rank {
+        Rank { pos, spot: Spot::First }
+    }
+
+    pub(in crate::doc) fn cmp(&self, other: &Rank, text: &Text) -> Ordering {
+        let class = |spot: &Spot| match spot {
+            Spot::First => 0,
+            Spot::Amid(..) => 1,
+            Spot::Last => 2,
+        };
+        let coarse = (self.pos, class(&self.spot)).cmp(&(other.pos, class(&other.spot)));
+        match (self.spot, other.spot) {
+            (Spot::Amid(a, side), Spot::Amid(b, other)) if coarse.is_eq() => {
+                let by_character = text.order(a, b).unwrap_or(Ordering::Equal);
+                by_character.then((side == Side::After).cmp(&(other == Side::After)))
+            }
+            _ => coarse,
+        }
+    }
+
+    /// The deleted character that it is right behind, if any.
+    fn behind_deleted(&self) -> Option<Dot> {
+        match self.spot {
+            Spot::Amid(dot, Side::After) => Some(dot),
+            _ => None,
+        }
+    }
+}
+
+/// A mark and its current place.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::doc) struct Placed<'a> {
+    pub(in crate::doc) dot: Dot,
+    pub(in crate::doc) mark: &'a Arc<Mark>,
+    pub(in crate::doc) start: Rank,
+    pub(in crate::doc) end: Rank,
+}
+
+impl<'a> Placed<'a> {
+    pub(in crate::doc) fn new((dot, mark): &'a Made, text: &Text) -> Option<Placed<'a>> {
+        let (start, end) = (Rank::of(&mark.start, text)?, Rank::of(&mark.end, text)?);
+        Some(Placed { dot: *dot, mark, start, end })
+    }
+
+    /// Which of two overlapping marks wins: the greater.
+    pub(in crate::doc) fn priority(&self) -> (Hlc, Dot) {
+        (self.mark.stamp, self.dot)
+    }
+
+    /// Whether it covers, now or ever, something between two anchors.
+    pub(in crate::doc) fn meets(&self, from: &Rank, to: &Rank, text: &Text) -> bool {
+        self.start.cmp(to, text).is_lt() && self.end.cmp(from, text).is_gt()
+    }
+
+    /// Whether everything it can ever cover is between two anchors.
+    pub(in crate::doc) fn is_within(&self, from: &Rank, to: &Rank, text: &Text) -> bool {
+        self.start.cmp(from, text).is_ge() && self.end.cmp(to, text).is_le()
+    }
+}
+
+/// Marks that start next to each other, or blocks of them.
+#[derive(Clone, Debug)]
+struct Block {
+    holds: Holds,
+    /// The furthest end of its marks.
+    reach: Cursor,
+}
+
+/// Sorted by start.
+#[derive(Clone, Debug)]
+enum Holds {
+    Marks(Vec<Made>),
+    /// None of them is empty.
+    Blocks(Vec<Block>),
+}
+
+/// A block with more entries than this is split.
+const MAX_BLOCK: usize = if cfg!(debug_assertions) { 4 } else { 16 };
+
+/// The marks of a text, sorted by start, in a tree of blocks that know how far they reach. Finding the marks over a
+/// place costs `O(log m · log n)` for each of them, and the same if there are none, with `m` marks.
+#[derive(Clone, Debug, Default)]
+pub(in crate::doc) struct Index {
+    root: Block,
+    /// The latest stamp of any mark that was ever here.
+    last: Hlc,
+}
+
+impl Index {
+    pub(in crate::doc) fn new(marks: Option<&Marks>, text: &Text) -> Index {
+        let all: Vec<Made> = marks.into_iter().flat_map(Marks::all).collect();
+        let mut placed: Vec<Placed<'_>> = all.iter().filter_map(|made| Placed::new(made, text)).collect();
+        placed.sort_by(|a, b| a.start.cmp(&b.start, text));
+        let last = placed.iter().map(|placed| placed.mark.stamp).max().unwrap_or_default();
+        let made = |placed: &Placed<'_>| (placed.dot, Arc::clone(placed.mark));
+        let marks = placed.chunks(MAX_BLOCK).map(|marks| Holds::Marks(marks.iter().map(made).collect()));
+        let mut blocks: Vec<Block> = marks.map(|marks| Block::of(marks, text)).collect();
+        while blocks.len() > 1 {
+            let above =
+                blocks.chunks(MAX_BLOCK).map(|blocks| Block::of(Holds::Blocks(blocks.to_vec()), text));
+            blocks = above.collect();
+        }
+        Index { root: blocks.pop().unwrap_or_default(), last }
+    }
+
+    /// All marks, by their starts.
+    pub(in crate::doc) fn iter(&self) -> impl Iterator<Item = &Made> {
+        self.root.iter()
+    }
+
+    /// The latest stamp of any mark that was ever here.
+    pub(in crate::doc) fn last(&self) -> Hlc {
+        self.last
+    }
+
+    /// Adds a mark; one whose anchors are not in this text covers nothing.
+    pub(in crate::doc) fn insert(&mut self, made: Made, text: &Text) {
+        let Some(Placed { start, end, mark, .. }) = Placed::new(&made, text) else { return };
+        self.last.observe(mark.stamp);
+        if let Some(rest) = self.root.insert(made, (start, end), text) {
+            let first = std::mem::take(&mut self.root);
+            self.root = Block::of(Holds::Blocks(vec![first, rest]), text);
+        }
+    }
+
+    /// Removes a mark.
+    pub(in crate::doc) fn remove(&mut self, (dot, mark): &Made, text: &Text) {
+        if let Some(start) = Rank::of(&mark.start, text) {
+            self.root.remove(*dot, &start, text);
+        }
+        if self.root.len() == 0 {
+            self.root = Block::default();
+        }
+    }
+
+    /// The marks that start at or before `to`, and end at or behind `from`, sorted by start.
+    pub(in crate::doc) fn touching<'a>(
+        &'a self,
+        from: Rank,
+        to: Rank,
+        text: &Text,
+    ) -> impl Iterator<Item = Placed<'a>> + use<'a> {
+        let mut found = Vec::new();
+        self.root.touching(&from, &to, text, &mut found);
+        found.into_iter()
+    }
+
+    /// The marks that cover something between two anchors, sorted by start.
+    pub(in crate::doc) fn between<'a>(
+        &'a self,
+        from: Rank,
+        to: Rank,
+        text: &'a Text,
+    ) -> impl Iterator<Item = Placed<'a>> + 'a {
+        self.touching(from, to, text).filter(move |placed| placed.meets(&from, &to, text))
+    }
+
+    /// The deleted character behind which an insertion at `pos` goes; `None` if it goes right behind the previous
+    /// visible one. It is the last one at whose right side a mark starts or ends: so the insertion is inside the
+    /// marks that grow and outside those that do not, as if nothing had been deleted.
+    pub(in crate::doc) fn insertion(&self, pos: usize, text: &Text) -> Option<Dot> {
+        if !text.hides_before(pos) {
+            return None;
+        }
+        let (from, to) = (Rank::behind(pos), Rank::before(pos));
+        let ends = self.touching(from, to, text).flat_map(|placed| [placed.start, placed.end]);
+        let amid = ends.filter(|rank| rank.pos == pos).filter_map(|rank| rank.behind_deleted());
+        amid.max_by(|a, b| text.order(*a, *b).unwrap_or(Ordering::Equal))
+    }
+}
+
+/// An empty block.
+impl Default for Block {
+    fn default() -> Self {
+        Block { holds: Holds::Marks(Vec::new()), reach: Cursor::new(None, Side::After) }
+    }
+}
+
+impl Block {
+    fn of(holds: Holds, text: &Text) -> Block {
+        let mut block = Block { holds, ..Block::default() };
+        block.measure(text);
+        block
+    }
+
+    /// Computes how far it reaches.
+    fn measure(&mut self, text: &Text) {
+        let start = Cursor::new(None, Side::After);
+        let further = |a: Cursor, b: Cursor| if is_before(&a, &b, text) { b } else { a };
+        self.reach = match &self.holds {
+            Holds::Marks(marks) => marks.iter().map(|(_, mark)| mark.end).fold(start, further),
+            Holds::Blocks(blocks) => blocks.iter().map(|block| block.reach).fold(start, further),
+        };
+    }
+
+    fn len(&self) -> usize {
+        match &self.holds {
+            Holds::Marks(marks) => marks.len(),
+            Holds::Blocks(blocks) => blocks.len(),
+        }
+    }
+
+    fn iter(&self) -> Box<dyn Iterator<Item = &Made> + '_> {
+        match &self.holds {
+            Holds::Marks(marks) => Box::new(marks.iter()),
+            Holds::Blocks(blocks) => Box::new(blocks.iter().flat_map(Block::iter)),
+        }
+    }
+
+    /// Compares the start of its first mark with a place.
+    fn starts(&self, at: &Rank, text: &Text) -> Ordering {
+        match &self.holds {
+            Holds::Marks(marks) => marks.first().map_or(Ordering::Less, |mark| starts(mark, at, text)),
+            Holds::Blocks(blocks) => blocks.first().map_or(Ordering::Less, |block| block.starts(at, text)),
+        }
+    }
+
+    /// Adds a mark at these places; returns the part that had to be split off, which goes behind this block.
+    fn insert(&mut self, made: Made, at: (Rank, Rank), text: &Text) -> Option<Block> {
+        let (start, end) = &at;
+        if Rank::of(&self.reach, text).is_none_or(|reach| reach.cmp(end, text).is_lt()) {
+            self.reach = made.1.end;
+        }
+        match &mut self.holds {
+            Holds::Marks(marks) => {
+                let place = marks.partition_point(|mark| starts(mark, start, text).is_lt());
+                marks.insert(place, made);
+            }
+            Holds::Blocks(blocks) => {
+                let place = blocks.partition_point(|block| block.starts(start, text).is_lt()).max(1);
+                let rest = blocks.get_mut(place - 1).and_then(|block| block.insert(made, at, text));
+                if let Some(rest) = rest {
+                    blocks.insert(place, rest);
+                }
+            }
+        }
+        if self.len() <= MAX_BLOCK {
+            return None;
+        }
+        let rest = match &mut self.holds {
+            Holds::Marks(marks) => Holds::Marks(marks.split_off(MAX_BLOCK / 2)),
+            Holds::Blocks(blocks) => Holds::Blocks(blocks.split_off(MAX_BLOCK / 2)),
+        };
+        self.measure(text);
+        Some(Block::of(rest, text))
+    }
+
+    /// Removes a mark that starts at a place; returns whether it was here.
+    fn remove(&mut self, dot: Dot, start: &Rank, text: &Text) -> bool {
+        let was_here = match &mut self.holds {
+            Holds::Marks(marks) => {
+                let place = marks.iter().position(|(other, _)| *other == dot);
+                place.map(|place| marks.remove(place)).is_some()
+            }
+            Holds::Blocks(blocks) => {
+                // Several blocks may have marks that start there.
+                let first = blocks.partition_point(|block| block.starts(start, text).is_lt()).max(1) - 1;
+                let last = blocks.partition_point(|block| block.starts(start, text).is_le());
+                let place = (first..last).find(|place| blocks[*place].remove(dot, start, text));
+                if let Some(place) = place.filter(|place| blocks[*place].len() == 0) {
+                    blocks.remove(place);
+                }
+                place.is_some()
+            }
+        };
+        if was_here {
+            self.measure(text);
+        }
+        was_here
+    }
+
+    /// Finds the marks that start at or before `to`, and end at or behind `from`.
+    fn touching<'a>(&'a self, from: &Rank, to: &Rank, text: &Text, found: &mut Vec<Placed<'a>>) {
+        if Rank::of(&self.reach, text).is_none_or(|reach| reach.cmp(from, text).is_lt()) {
+            return;
+        }
+        match &self.holds {
+            Holds::Marks(marks) => {
+                let placed = marks.iter().filter_map(|made| Placed::new(made, text));
+                let starting = placed.take_while(|placed| placed.start.cmp(to, text).is_le());
+                found.extend(starting.filter(|placed| placed.end.cmp(from, text).is_ge()));
+            }
+            Holds::Blocks(blocks) => {
+                let starting = blocks.partition_point(|block| block.starts(to, text).is_le());
+                blocks.iter().take(starting).for_each(|block| block.touching(from, to, text, found));
+            }
+        }
+    }
+}
+
+/// Compares the start of a mark with a place.
+fn starts((_, mark): &Made, at: &Rank, text: &Text) -> Ordering {
+    Rank::of(&mark.start, text).map_or(Ordering::Less, |start| start.cmp(at, text))
+}
+
+fn is_before(a: &Cursor, b: &Cursor, text: &Text) -> bool {
+    let ranks = Rank::of(a, text).zip(Rank::of(b, text));
+    ranks.is_some_and(|(a, b)| a.cmp(&b, text).is_lt())
+}
+
+#[cfg(test)]
+thread_local! {
+    /// How many anchors were looked up, for tests of the cost of finding marks.
+    pub(in crate::doc) static LOOKED_UP: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
+}

@@ -1,0 +1,76 @@
+//! [`Turns`]: all events of a document in sequence, as its replicas took turns.
+
+use std::collections::BTreeMap;
+
+use crate::clock::id::{Dot, ReplicaId, Span};
+
+/// The number of events before a run, and the run, which belongs to one replica.
+pub(crate) type Turn = (u64, Span);
+
+/// Events in an order in which each comes after those it builds on, with lookups by position and by replica: so a
+/// text in a document with many others costs only its own events.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Turns {
+    all: Vec<Turn>,
+    /// The turns of each replica, as indices into `all`.
+    of: BTreeMap<ReplicaId, Vec<u32>>,
+}
+
+impl Turns {
+    /// The spans of each replica ascend.
+    pub(super) fn new(order: Vec<Span>) -> Turns {
+        let mut of: BTreeMap<ReplicaId, Vec<u32>> = BTreeMap::new();
+        let mut before = 0;
+        let turn = |(n, span): (u32, Span)| {
+            of.entry(span.replica).or_default().push(n);
+            before += span.len();
+            (before - span.len(), span)
+        };
+        let all = (0..).zip(order).map(turn).collect();
+        Turns { all, of }
+    }
+
+    /// The event at a position, and how many events of its turn are left from there on.
+    pub(crate) fn event(&self, before: u64) -> Option<(Dot, u64)> {
+        let next = self.all.partition_point(|(first, _)| *first <= before);
+        let (first, span) = self.all.get(next.checked_sub(1)?)?;
+        let done = before - first;
+        (done < span.len()).then(|| (Dot::new(span.replica, span.after + 1 + done), span.len() - done))
+    }
+
+    /// The turns in which some of these events are, in order.
+    pub(crate) fn with(&self, events: impl Iterator<Item = Span>) -> Vec<Turn> {
+        let mut found: Vec<u32> = Vec::new();
+        for span in events {
+            let of = self.of.get(&span.replica).map_or(&[][..], Vec::as_slice);
+            let turn = |n: &u32| &self.all[*n as usize].1;
+            let from = of.partition_point(|n| turn(n).to <= span.after);
+            found.extend(of[from..].iter().take_while(|n| turn(n).after < span.to));
+        }
+        found.sort_unstable();
+        found.dedup();
+        found.into_iter().map(|n| self.all[n as usize]).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn turns_are_found_by_number_and_by_replica() {
+        let [a, b] = [1, 2].map(ReplicaId::from_u128);
+        let span = |replica, after, to| Span { replica, after, to };
+        let order = vec![span(a, 0, 3), span(b, 0, 2), span(a, 3, 6), span(b, 2, 9)];
+        let turns = Turns::new(order.clone());
+        let events: Vec<Dot> = (0..).map_while(|n| Some(turns.event(n)?.0)).collect();
+        assert!(events.into_iter().eq(order.iter().copied().flat_map(Span::dots)));
+        assert_eq!(turns.event(6), Some((Dot::new(a, 5), 2)));
+        let with = |events: &[Span]| turns.with(events.iter().copied());
+        assert_eq!(with(&[span(a, 0, 3)]), [(0, order[0])]);
+        assert_eq!(
+            with(&[span(b, 4, 5), span(a, 2, 4), span(a, 4, 5)]),
+            [(0, order[0]), (5, order[2]), (8, order[3])]
+        );
+    }
+}

@@ -1,0 +1,735 @@
+//! What [automerge-repo](https://automerge.org) speaks over a WebSocket, without I/O: bytes come in, bytes go out.
+//!
+//! A [`Session`] is one connection of such a client. Its documents are [`AutomergeDoc`]s, and named by their automerge URL:
+//! `automerge:4NMNnkMhL8jXrdJ9jamS58PAVdXu`. Messages are CBOR (RFC 8949), each one map; what is in them is looked at strictly
+//! and in place.
+//!
+//! ```
+//! use automerge::{ROOT, transaction::Transactable};
+//! use crdt::automerge::AutomergeDoc;
+//! use crdt::automerge::repo::{Event, Session};
+//! use crdt::{ReplicaId, Replicated};
+//!
+//! let mut session = Session::new("daemon");
+//! // {"type": "join", "senderId": "ann"}
+//! let Event::Joined { peer, reply } = session.receive(b"\xa2\x64type\x64join\x68senderId\x63ann")? else { panic!() };
+//! assert_eq!(peer, "ann"); // and the reply is sent
+//!
+//! let mut doc = AutomergeDoc::new(ReplicaId::from_u128(1));
+//! doc.edit(|doc| doc.put(ROOT, "title", "hello")).unwrap();
+//! let url = "automerge:4NMNnkMhL8jXrdJ9jamS58PAVdXu".parse()?;
+//! assert!(session.reply(&url, &mut doc)?.is_some()); // tells the client what there is
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+
+mod frame;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use super::AutomergeDoc;
+use super::sync::Exchange;
+pub use super::sync::{Behind, News};
+use crate::clock::id::ReplicaId;
+use crate::codec::DecodeError;
+use crate::delta::{ApplyError, Delta, Replicated};
+use crate::sync::{DocId, MAX_TRANSFER};
+use frame::Frame;
+use uuid::Uuid;
+
+/// What the names of documents begin with.
+const SCHEME: &str = "automerge:";
+/// The version of the protocol, the only one so far.
+const VERSION: &str = "1";
+/// The most documents that one connection may have open.
+const MAX_OPEN: usize = 65_536;
+/// The longest name of a peer or a session, in bytes.
+const MAX_NAME: usize = 256;
+/// The longest data in an ephemeral message, in bytes.
+const MAX_EPHEMERAL: usize = 256 << 10;
+/// Where sessions are mapped from (UUID version 5).
+const SESSIONS: Uuid = Uuid::from_u128(0x2b9e_61d4_7c03_4f58_8a1d_95e2_3f70_c6b8);
+
+/// A client does not speak the protocol; nothing was taken. It is to be [told so](error), and the connection closed.
+///
+/// ```
+/// use crdt::automerge::repo::Session;
+/// let fault = Session::new("daemon").receive(b"GET / HTTP/1.1").unwrap_err();
+/// assert!(fault.to_string().starts_with("not a message"));
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Fault(String);
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Fault {}
+
+impl From<minicbor::decode::Error> for Fault {
+    fn from(error: minicbor::decode::Error) -> Self {
+        Fault(format!("not a message: {error}"))
+    }
+}
+
+/// The message that says why a connection is going to be closed.
+///
+/// ```
+/// let message = crdt::automerge::repo::error("the daemon stops");
+/// assert!(message.ends_with(b"the daemon stops"));
+/// ```
+pub fn error(why: &str) -> Vec<u8> {
+    Frame { kind: "error", message: Some(why), ..Frame::default() }.encode()
+}
+
+/// What a client sent.
+///
+/// ```
+/// # use crdt::automerge::repo::{Event, Session};
+/// // {"type": "join", "senderId": "ann"}
+/// let event = Session::new("daemon").receive(b"\xa2\x64type\x64join\x68senderId\x63ann");
+/// assert!(matches!(event, Ok(Event::Joined { .. })));
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Event {
+    /// It said who it is. Nothing proves it.
+    Joined {
+        /// Its name.
+        peer: String,
+        /// What it is to be told.
+        reply: Vec<u8>,
+    },
+    /// Something about a document: now [`Session::news`] is to be taken, and [`Session::reply`] sent.
+    Sync {
+        /// The document.
+        doc: DocId,
+    },
+    /// A message for all others who have a document open, such as where a cursor is. It is not kept.
+    Ephemeral(Ephemeral),
+    /// The message exceeds a limit and was dropped. The connection continues.
+    OverLimit {
+        /// Which limit, for the log.
+        reason: String,
+        /// What the client is to be told, if it waits for an answer.
+        reply: Option<Vec<u8>>,
+    },
+    /// It goes.
+    Left,
+    /// Nothing that anything is to be done about.
+    Other,
+}
+
+/// A message that is passed on and not kept.
+///
+/// ```
+/// # use crdt::automerge::repo::Ephemeral;
+/// let said = Ephemeral { doc: "automerge:x".parse()?, author: "ann".into(), session: "s".into(), count: 1, data: vec![0xf6] };
+/// assert_eq!(said.clone(), said);
+/// # Ok::<(), crdt::sync::BadDocId>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Ephemeral {
+    /// The document that it is about.
+    pub doc: DocId,
+    /// The peer that said it; others pass it on.
+    pub author: String,
+    /// A life of that peer.
+    pub session: String,
+    /// Grows from message to message in a session.
+    pub count: u64,
+    /// What the app said, in CBOR.
+    pub data: Vec<u8>,
+}
+
+impl Ephemeral {
+    /// This life of its author, as who is present in the document.
+    ///
+    /// ```
+    /// # use crdt::automerge::repo::Ephemeral;
+    /// let first = Ephemeral { doc: "automerge:x".parse()?, author: "ann".into(), session: "s".into(), count: 1, data: vec![0xf6] };
+    /// let second = Ephemeral { count: 2, ..first.clone() };
+    /// let later = Ephemeral { session: "t".into(), ..first.clone() };
+    /// assert!(first.replica() == second.replica() && first.replica() != later.replica());
+    /// # Ok::<(), crdt::sync::BadDocId>(())
+    /// ```
+    pub fn replica(&self) -> ReplicaId {
+        // No text has a byte 0xff, so it is known where the first ends.
+        Uuid::new_v5(&SESSIONS, &[self.author.as_bytes(), &[0xff], self.session.as_bytes()].concat()).into()
+    }
+
+    /// Its bytes, for another daemon.
+    ///
+    /// ```
+    /// # use crdt::automerge::repo::Ephemeral;
+    /// let said = Ephemeral { doc: "automerge:x".parse()?, author: "ann".into(), session: "s".into(), count: 1, data: vec![0xf6] };
+    /// assert_eq!(Ephemeral::decode(&said.encode()), Ok(said));
+    /// # Ok::<(), crdt::sync::BadDocId>(())
+    /// ```
+    pub fn encode(&self) -> Vec<u8> {
+        self.frame().encode()
+    }
+
+    /// Reads what [`encode`](Self::encode) wrote, or a client.
+    ///
+    /// # Errors
+    /// [`Fault`] for anything else.
+    pub fn decode(bytes: &[u8]) -> Result<Self, Fault> {
+        Self::of(&Frame::decode(bytes)?)
+    }
+
+    fn of(frame: &Frame<'_>) -> Result<Self, Fault> {
+        let (doc, data) = frame.about()?;
+        let (author, session) = (frame.sender.unwrap_or_default(), frame.session.unwrap_or_default());
+        if frame.kind != "ephemeral" || author.len().max(session.len()) > MAX_NAME {
+            return Err(Fault("not an ephemeral message with a valid senderId and sessionId".to_owned()));
+        } else if data.len() > MAX_EPHEMERAL {
+            return Err(Fault(too_long(data)));
+        }
+        let (author, session) = (author.to_owned(), session.to_owned());
+        Ok(Ephemeral { doc, author, session, count: frame.count.unwrap_or_default(), data: data.to_vec() })
+    }
+
+    fn frame(&self) -> Frame<'_> {
+        Frame {
+            kind: "ephemeral",
+            sender: Some(&self.author),
+            doc: name(&self.doc),
+            session: Some(&self.session),
+            count: Some(self.count),
+            data: Some(&self.data),
+            ..Frame::default()
+        }
+    }
+}
+
+/// One connection of an automerge-repo client. The module's page shows how a document gets to it.
+///
+/// ```
+/// # use crdt::automerge::repo::{Event, Session};
+/// let mut session = Session::new("daemon");
+/// // {"type": "join", "senderId": "ann"}, then the same with "leave"
+/// session.receive(b"\xa2\x64type\x64join\x68senderId\x63ann")?;
+/// assert_eq!(session.receive(b"\xa2\x64type\x65leave\x68senderId\x63ann")?, Event::Left);
+/// # Ok::<(), crdt::automerge::repo::Fault>(())
+/// ```
+#[derive(Debug)]
+pub struct Session {
+    me: String,
+    storage: Option<String>,
+    peer: Option<String>,
+    docs: BTreeMap<DocId, Open>,
+    /// See [`waiting`](Self::waiting).
+    waiting: usize,
+}
+
+/// A document that the client has open.
+#[derive(Debug, Default)]
+struct Open {
+    exchange: Exchange,
+    /// What of it is in [`Session::waiting`].
+    waiting: usize,
+    /// Whether it asked for what was not here, and was not answered yet.
+    asks: bool,
+    /// Whether the document and the client cannot agree; then nothing more is said about it.
+    given_up: bool,
+}
+
+impl Session {
+    /// A connection on which nothing was said; `me` is what the client is told to talk to.
+    pub fn new(me: &str) -> Self {
+        Session { me: me.to_owned(), storage: None, peer: None, docs: BTreeMap::new(), waiting: 0 }
+    }
+
+    /// Sets the storage id that the client is told when it joins. The client then reports the heads in each sync message as saved
+    /// in that storage, so the caller must send these messages only once that is true.
+    ///
+    /// ```
+    /// # use crdt::automerge::repo::{Event, Session};
+    /// let mut session = Session::new("daemon").with_storage_id("disk-1");
+    /// let Event::Joined { reply, .. } = session.receive(b"\xa2\x64type\x64join\x68senderId\x63ann")? else { panic!() };
+    /// assert!(reply.ends_with(b"disk-1"));
+    /// # Ok::<(), crdt::automerge::repo::Fault>(())
+    /// ```
+    #[must_use]
+    pub fn with_storage_id(self, id: &str) -> Self {
+        Session { storage: Some(id.to_owned()), ..self }
+    }
+
+    /// Takes the storage id back, because something cannot be saved. Returns the message that tells the client, if it had one.
+    ///
+    /// ```
+    /// # use crdt::automerge::repo::Session;
+    /// let mut session = Session::new("daemon").with_storage_id("disk-1");
+    /// assert!(session.withdraw_storage_id().is_some());
+    /// assert!(session.withdraw_storage_id().is_none());
+    /// ```
+    pub fn withdraw_storage_id(&mut self) -> Option<Vec<u8>> {
+        self.storage.take().map(|_| self.greeting())
+    }
+
+    /// The answer to a join. A client replaces the metadata that it has of this peer with each such message.
+    fn greeting(&self) -> Vec<u8> {
+        Frame { kind: "peer", speaks: Some(true), storage: self.storage.as_deref(), ..self.frame() }.encode()
+    }
+
+    /// Takes a message of the client.
+    ///
+    /// # Errors
+    /// [`Fault`]: the connection is to be closed.
+    ///
+    /// ```
+    /// # use crdt::automerge::repo::{Event, Session};
+    /// // {"type": "leave", "senderId": "ann"}
+    /// let leave = b"\xa2\x64type\x65leave\x68senderId\x63ann";
+    /// assert!(Session::new("daemon").receive(leave).is_err()); // it never came
+    /// ```
+    pub fn receive(&mut self, message: &[u8]) -> Result<Event, Fault> {
+        let frame = Frame::decode(message)?;
+        let fault = |why: &str| Err(Fault(why.to_owned()));
+        let sender = frame.sender.unwrap_or_default();
+        if sender.is_empty() || sender.len() > MAX_NAME {
+            return fault("a message without a senderId");
+        } else if frame.kind == "join" {
+            if !frame.speaks.unwrap_or(true) {
+                return fault("unsupported protocol version: this is 1");
+            }
+            self.peer = Some(sender.to_owned());
+            return Ok(Event::Joined { peer: sender.to_owned(), reply: self.greeting() });
+        }
+        let Some(peer) = &self.peer else { return fault("the first message is to be a join") };
+        if frame.kind != "ephemeral" && sender != peer {
+            return fault("a message in the name of another");
+        }
+        if let Some(reason) = self.exceeded_limit(&frame) {
+            let unavailable = Frame { kind: "doc-unavailable", doc: frame.doc, ..self.frame() };
+            return Ok(Event::OverLimit {
+                reason,
+                reply: (frame.kind == "request").then(|| unavailable.encode()),
+            });
+        }
+        match frame.kind {
+            "request" | "sync" => {
+                let (doc, data) = frame.about()?;
+                let open = self.docs.entry(doc.clone()).or_default();
+                open.asks = frame.kind == "request";
+                if open.given_up {
+                    return Ok(Event::Sync { doc }); // who asks is told; what it says is not kept
+                }
+                match open.exchange.hear(data) {
+                    Ok(true) => Ok(Event::Sync { doc }),
+                    Ok(false) => Ok(Event::Other),
+                    Err(error @ ApplyError::Invalid(DecodeError::Limit { .. })) => {
+                        let reply = self.unavailable(&doc);
+                        self.give_up(&doc);
+                        Ok(Event::OverLimit { reason: format!("{doc}: {error}"), reply })
+                    }
+                    Err(error) => Err(Fault(format!("{doc}: {error}"))),
+                }
+            }
+            "ephemeral" => Ephemeral::of(&frame).map(Event::Ephemeral),
+            "leave" => Ok(Event::Left),
+            _ => Ok(Event::Other),
+        }
+    }
+
+    /// The limit that a message exceeds, in words.
+    fn exceeded_limit(&self, frame: &Frame<'_>) -> Option<String> {
+        let (bytes, most) = (frame.doc?.len(), DocId::MAX_BYTES - SCHEME.len());
+        match frame.kind {
+            _ if bytes > most => Some(format!("a document id has {bytes} bytes; the limit is {most}")),
+            "ephemeral" => frame.data.filter(|data| data.len() > MAX_EPHEMERAL).map(too_long),
+            "request" | "sync" if self.docs.len() >= MAX_OPEN => {
+                let is_one_more = frame.about().is_ok_and(|(doc, _)| !self.docs.contains_key(&doc));
+                is_one_more.then(|| format!("a connection can have at most {MAX_OPEN} documents open"))
+            }
+            _ => None,
+        }
+    }
+
+    /// What the client has sent that a document lacks. It is to be [applied](crate::Replicated::apply) before the reply.
+    ///
+    /// # Errors
+    /// See [`ApplyError`]: what came cannot be taken, now or later. See [`give_up`](Self::give_up).
+    ///
+    /// ```
+    /// # use crdt::automerge::{AutomergeDoc, repo::Session};
+    /// # use crdt::ReplicaId;
+    /// let doc = AutomergeDoc::new(ReplicaId::from_u128(1));
+    /// assert_eq!(Session::new("daemon").news(&"automerge:x".parse()?, &doc)?, None); // it said nothing
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn news(&mut self, id: &DocId, doc: &AutomergeDoc) -> Result<Option<Delta>, ApplyError> {
+        let Some(open) = self.docs.get_mut(id).filter(|open| !open.given_up) else { return Ok(None) };
+        let news = open.exchange.news(doc);
+        self.count(id);
+        if self.waiting > MAX_TRANSFER {
+            return Err(ApplyError::Refused("too much to keep of what a client said"));
+        }
+        news
+    }
+
+    /// Counts anew what is kept of a document.
+    fn count(&mut self, id: &DocId) {
+        let Some(open) = self.docs.get_mut(id) else { return };
+        let before = std::mem::replace(&mut open.waiting, open.exchange.waiting());
+        self.waiting = self.waiting - before + open.waiting;
+    }
+
+    /// How many bytes are kept for the client: changes that cannot be taken yet, as they build on others that it has not sent,
+    /// and what it says that it has, where that is long.
+    ///
+    /// ```
+    /// # use crdt::automerge::repo::Session;
+    /// assert_eq!(Session::new("daemon").waiting(), 0);
+    /// ```
+    pub fn waiting(&self) -> usize {
+        self.waiting
+    }
+
+    /// What the client is to be told of a document now, if anything: after what it said, and when the document has changed.
+    /// It counts as told: if it cannot be sent, the connection has to end.
+    ///
+    /// # Errors
+    /// [`ApplyError::Engine`]: automerge failed, and the connection has to end.
+    ///
+    /// ```
+    /// # use automerge::{ROOT, transaction::Transactable};
+    /// # use crdt::automerge::{AutomergeDoc, repo::Session};
+    /// # use crdt::ReplicaId;
+    /// let (mut session, id) = (Session::new("daemon"), "automerge:x".parse()?);
+    /// let mut doc = AutomergeDoc::new(ReplicaId::from_u128(1));
+    /// doc.edit(|doc| doc.put(ROOT, "title", "hello")).unwrap();
+    /// assert!(session.reply(&id, &mut doc)?.is_some());
+    /// assert!(session.reply(&id, &mut doc)?.is_none()); // it was told all
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn reply(&mut self, id: &DocId, doc: &mut AutomergeDoc) -> Result<Option<Vec<u8>>, ApplyError> {
+        let open = self.docs.entry(id.clone()).or_default();
+        // Who asked for what is not here is answered when it has come, or when nobody seems to have it.
+        if open.given_up || open.asks && doc.version().is_empty() {
+            open.exchange.put_off();
+            self.count(id);
+            return Ok(None);
+        }
+        open.asks = false;
+        let data = open.exchange.reply(doc);
+        self.count(id);
+        let frame =
+            |data: Vec<u8>| Frame { kind: "sync", doc: name(id), data: Some(&data), ..self.frame() }.encode();
+        Ok(data?.map(frame))
+    }
+
+    /// Takes nothing of what the client writes in a document, and tells it so; it goes on being told of others' edits.
+    ///
+    /// ```
+    /// # use crdt::automerge::repo::Session;
+    /// Session::new("daemon").only_tell(&"automerge:x".parse()?);
+    /// # Ok::<(), crdt::sync::BadDocId>(())
+    /// ```
+    pub fn only_tell(&mut self, id: &DocId) {
+        self.docs.entry(id.clone()).or_default().exchange.only_tell();
+    }
+
+    /// What the client is to be told of news about a document, if anything. As with a [`reply`](Self::reply), it counts as told.
+    ///
+    /// # Errors
+    /// [`Behind`]: the client may lack more, and a reply is to be made.
+    ///
+    /// ```
+    /// # use crdt::automerge::{AutomergeDoc, repo::{News, Session}};
+    /// # use crdt::{ReplicaId, VersionVector};
+    /// let news = News::of(&mut AutomergeDoc::new(ReplicaId::from_u128(1)), &VersionVector::new());
+    /// assert_eq!(Session::new("daemon").tell(&"automerge:x".parse()?, &news), Ok(None)); // it does not have it open
+    /// # Ok::<(), crdt::sync::BadDocId>(())
+    /// ```
+    pub fn tell(&mut self, id: &DocId, news: &News) -> Result<Option<Vec<u8>>, Behind> {
+        let Some(open) = self.docs.get_mut(id).filter(|open| !open.given_up) else { return Ok(None) };
+        if open.asks {
+            return Err(Behind);
+        }
+        let data = open.exchange.tell(news)?;
+        Ok(data.map(|data| Frame { kind: "sync", doc: name(id), data: Some(data), ..self.frame() }.encode()))
+    }
+
+    /// Whether the client asked for a document that was not here, and waits for an answer.
+    ///
+    /// ```
+    /// # use crdt::automerge::repo::Session;
+    /// assert!(!Session::new("daemon").asks(&"automerge:x".parse().unwrap()));
+    /// ```
+    pub fn asks(&self, id: &DocId) -> bool {
+        self.docs.get(id).is_some_and(|open| open.asks)
+    }
+
+    /// The answer that a document is not here, for who [asks](Self::asks). Should it come, it is sent all the same.
+    ///
+    /// ```
+    /// # use crdt::automerge::repo::Session;
+    /// assert_eq!(Session::new("daemon").unavailable(&"automerge:x".parse().unwrap()), None);
+    /// ```
+    pub fn unavailable(&mut self, id: &DocId) -> Option<Vec<u8>> {
+        let open = self.docs.get_mut(id).filter(|open| open.asks)?;
+        open.asks = false;
+        Some(Frame { kind: "doc-unavailable", doc: name(id), ..self.frame() }.encode())
+    }
+
+    /// Says nothing more about a document: what the client has of it and what is here cannot be one.
+    ///
+    /// ```
+    /// # use crdt::automerge::{AutomergeDoc, repo::Session};
+    /// # use crdt::ReplicaId;
+    /// let (mut session, id) = (Session::new("daemon"), "automerge:x".parse()?);
+    /// session.give_up(&id);
+    /// assert_eq!(session.reply(&id, &mut AutomergeDoc::new(ReplicaId::from_u128(1)))?, None);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn give_up(&mut self, id: &DocId) {
+        let before = self.docs.insert(id.clone(), Open { given_up: true, ..Open::default() });
+        self.waiting -= before.map_or(0, |open| open.waiting);
+    }
+
+    /// What another said, for this client; `None` when it said it itself, or does not have the document open.
+    ///
+    /// ```
+    /// # use crdt::automerge::repo::{Ephemeral, Session};
+    /// let said = Ephemeral { doc: "automerge:x".parse()?, author: "ann".into(), session: "s".into(), count: 1, data: vec![0xf6] };
+    /// assert_eq!(Session::new("daemon").pass_on(&said), None); // nobody is there
+    /// # Ok::<(), crdt::sync::BadDocId>(())
+    /// ```
+    pub fn pass_on(&self, said: &Ephemeral) -> Option<Vec<u8>> {
+        let is_for = self.docs.contains_key(&said.doc) && self.peer.as_ref() != Some(&said.author);
+        let frame = Frame { target: self.peer.as_deref(), ..said.frame() };
+        is_for.then(|| frame.encode())
+    }
+
+    /// From here to the client.
+    fn frame(&self) -> Frame<'_> {
+        Frame { sender: Some(&self.me), target: self.peer.as_deref(), ..Frame::default() }
+    }
+}
+
+fn too_long(ephemeral: &[u8]) -> String {
+    format!("an ephemeral message has {} bytes; the limit is {MAX_EPHEMERAL}", ephemeral.len())
+}
+
+/// A document as the protocol names it.
+fn name(id: &DocId) -> Option<&str> {
+    id.as_str().strip_prefix(SCHEME)
+}
+
+impl<'a> Frame<'a> {
+    /// The document that it is about, and what it says.
+    fn about(&self) -> Result<(DocId, &'a [u8]), Fault> {
+        let doc = format!("{SCHEME}{}", self.doc.unwrap_or_default());
+        let doc = doc.parse().map_err(|error| Fault(format!("{doc:?}: {error}")))?;
+        match self.data {
+            Some(data) if !data.is_empty() => Ok((doc, data)),
+            _ => Err(Fault(format!("{doc}: a message without data"))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use automerge::sync::{ChunkList, Message, State, SyncDoc};
+    use automerge::transaction::Transactable;
+    use automerge::{ActorId, AutoCommit, ChangeHash, ROOT, TextEncoding};
+
+    use super::*;
+    use crate::ReplicaId;
+
+    /// A document that nobody had.
+    const UNKNOWN: &str = "2j9knpCseyhnK8izDmLpGP5WMdZQ";
+
+    /// What was recorded: who, whether it went to the server, and the message.
+    fn recorded() -> Vec<(&'static str, bool, Vec<u8>)> {
+        let lines = include_str!("../../../tests/golden-automerge-repo.txt").lines();
+        let parts =
+            lines.filter(|line| !line.starts_with('#')).map(|line| line.split(' ').collect::<Vec<_>>());
+        let byte = |hex: &[u8]| u8::from_str_radix(std::str::from_utf8(hex).unwrap(), 16).unwrap();
+        parts
+            .map(|parts| {
+                let message = parts[2].as_bytes().chunks(2).map(byte).collect();
+                (parts[0], parts[1] == ">", message)
+            })
+            .collect()
+    }
+
+    /// What a frame says of a document: the heads, what is asked for, and whether there are changes.
+    fn said(frame: &Frame<'_>) -> Option<(Vec<ChangeHash>, Vec<ChangeHash>, bool)> {
+        let message = Message::decode(frame.data.filter(|_| frame.kind == "sync")?).unwrap();
+        Some((message.heads, message.need, message.changes.is_empty()))
+    }
+
+    /// Clients are told what automerge-repo's own server told them; of a small document that sends all, and here what is new goes. They do without what it says of others' heads, an
+    /// acknowledgement of an acknowledgement, and an empty document before they hear that there is none.
+    #[test]
+    fn a_recorded_session_goes_as_it_went() {
+        let mut sessions = BTreeMap::from(["alice", "bob"].map(|name| (name, Session::new("server-1"))));
+        let mut docs: BTreeMap<DocId, AutomergeDoc> = BTreeMap::new();
+        let mut sent: Vec<(&str, Vec<u8>)> = Vec::new();
+        let (mut heard, mut last) = (0, ("", Vec::<u8>::new()));
+        for (who, to_server, message) in recorded() {
+            if !to_server {
+                let theirs = Frame::decode(&message).unwrap();
+                let needless = theirs.kind == "sync" && last.0 == who && theirs.data == Some(&last.1[..]);
+                if needless || theirs.kind == "remote-heads-changed" || theirs.doc == Some(UNKNOWN) {
+                    continue;
+                }
+                let at = sent.iter().position(|(to, _)| *to == who);
+                let at = at.unwrap_or_else(|| panic!("{who} is not told {theirs:?}"));
+                let ours = sent.remove(at).1;
+                let ours = Frame::decode(&ours).unwrap();
+                assert_eq!(said(&ours), said(&theirs));
+                assert_eq!(Frame { data: theirs.data, ..ours }, theirs);
+                heard += 1;
+                continue;
+            }
+            last = (who, Frame::decode(&message).unwrap().data.unwrap_or_default().to_vec());
+            match sessions.get_mut(who).unwrap().receive(&message).unwrap() {
+                Event::Joined { peer, reply } => {
+                    assert_eq!(peer, who);
+                    sent.push((who, reply));
+                }
+                Event::Sync { doc: id } => {
+                    let doc = docs.entry(id.clone()).or_insert_with(|| AutomergeDoc::new(ReplicaId::MIN));
+                    let session = sessions.get_mut(who).unwrap();
+                    let news = session.news(&id, doc).unwrap();
+                    news.iter().for_each(|news| drop(doc.apply(news).unwrap()));
+                    sent.extend(session.reply(&id, doc).unwrap().map(|reply| (who, reply)));
+                    for (other, session) in
+                        sessions.iter_mut().filter(|(other, _)| news.is_some() && **other != who)
+                    {
+                        if session.docs.contains_key(&id) {
+                            sent.extend(session.reply(&id, doc).unwrap().map(|reply| (*other, reply)));
+                        }
+                    }
+                }
+                Event::Ephemeral(said) => {
+                    for (other, session) in sessions.iter().filter(|(other, _)| **other != who) {
+                        sent.extend(session.pass_on(&said).map(|message| (*other, message)));
+                    }
+                }
+                event => assert_eq!(event, Event::Other),
+            }
+        }
+        assert_eq!((heard, sent), (8, vec![]));
+        let shown: BTreeSet<String> = docs.values().map(|doc| doc.value().to_string()).collect();
+        assert_eq!(shown, [r#"{"title":"yo"}"#, "{}"].map(str::to_owned).into());
+        let unknown = format!("{SCHEME}{UNKNOWN}").parse().unwrap();
+        let bob = sessions.get_mut("bob").unwrap();
+        let answer = bob.unavailable(&unknown).unwrap();
+        assert_eq!(Frame::decode(&answer).unwrap(), Frame::decode(&recorded().last().unwrap().2).unwrap());
+        assert_eq!(bob.unavailable(&unknown), None);
+    }
+
+    /// Apps announce all their documents, and say more of each whatever they are told: what they said was kept for ever.
+    #[test]
+    fn what_is_said_of_a_document_that_was_given_up_is_not_looked_at() {
+        let (mut session, id) = (Session::new("daemon"), format!("{SCHEME}{UNKNOWN}").parse().unwrap());
+        let ann = Frame { sender: Some("ann"), doc: Some(UNKNOWN), data: Some(&[0xff]), ..Frame::default() };
+        session.receive(&Frame { kind: "join", ..ann }.encode()).unwrap();
+        assert!(session.receive(&Frame { kind: "request", ..ann }.encode()).is_err());
+        session.give_up(&id);
+        let event = session.receive(&Frame { kind: "request", ..ann }.encode());
+        assert_eq!(event, Ok(Event::Sync { doc: id.clone() }));
+        assert!(session.unavailable(&id).is_some(), "who asks is told");
+    }
+
+    /// One document too many, or one long broadcast, closed the connection.
+    #[test]
+    fn a_message_over_a_limit_is_dropped_and_the_session_continues() {
+        let mut session = Session::new("daemon");
+        let data = AutoCommit::new().sync().generate_sync_message(&mut State::new()).unwrap().encode();
+        let ann = Frame { kind: "request", sender: Some("ann"), data: Some(&data), ..Frame::default() };
+        session.receive(&Frame { kind: "join", ..ann }.encode()).unwrap();
+        let mut request = |id: &str| session.receive(&Frame { doc: Some(id), ..ann }.encode()).unwrap();
+        (0..MAX_OPEN).for_each(|n| assert!(matches!(request(&n.to_string()), Event::Sync { .. })));
+        for id in ["one more", &"x".repeat(DocId::MAX_BYTES)] {
+            let Event::OverLimit { reply: Some(reply), .. } = request(id) else { panic!("{id}") };
+            let reply = Frame::decode(&reply).unwrap();
+            assert_eq!((reply.kind, reply.doc), ("doc-unavailable", Some(id)));
+        }
+        assert!(matches!(request("0"), Event::Sync { .. }));
+        let long =
+            Frame { kind: "ephemeral", doc: Some("0"), data: Some(&vec![0; MAX_EPHEMERAL + 1]), ..ann }
+                .encode();
+        assert!(matches!(session.receive(&long), Ok(Event::OverLimit { reply: None, .. })));
+    }
+
+    /// A client sends of two documents the second change alone, and of one then the first.
+    #[test]
+    fn what_waits_is_counted_until_it_is_taken_or_given_up() {
+        let actor = ActorId::from(ReplicaId::from_u128(2).as_bytes());
+        let mut client = AutoCommit::new_with_encoding(TextEncoding::UnicodeCodePoint).with_actor(actor);
+        let changes = [1, 2].map(|n| {
+            client.put(ROOT, "n", n).unwrap();
+            client.commit();
+            client.get_last_local_change().unwrap().raw_bytes().to_vec()
+        });
+        let doc = AutomergeDoc::new(ReplicaId::from_u128(1));
+        let mut session = Session::new("daemon");
+        let ann = Frame { sender: Some("ann"), ..Frame::default() };
+        session.receive(&Frame { kind: "join", ..ann }.encode()).unwrap();
+        let mut say = |session: &mut Session, id: &DocId, change: &Vec<u8>| {
+            let mut message = client.sync().generate_sync_message(&mut State::new()).unwrap();
+            message.changes = ChunkList::from(vec![change.clone()]);
+            let data = message.encode();
+            let frame = Frame { kind: "sync", doc: name(id), data: Some(&data), ..ann };
+            session.receive(&frame.encode()).map(drop)
+        };
+        let mut send = |session: &mut Session, id: &DocId, change: &Vec<u8>| {
+            say(session, id, change).unwrap();
+            session.news(id, &doc).unwrap()
+        };
+        let [a, b] =
+            ["4NMNnkMhL8jXrdJ9jamS58PAVdXu", UNKNOWN].map(|id| format!("{SCHEME}{id}").parse().unwrap());
+        assert_eq!(send(&mut session, &a, &changes[1]), None);
+        assert_eq!(session.waiting(), changes[1].len());
+        assert_eq!(send(&mut session, &b, &changes[1]), None);
+        assert_eq!(session.waiting(), 2 * changes[1].len());
+        session.give_up(&b);
+        assert_eq!(session.waiting(), changes[1].len());
+        let both = send(&mut session, &a, &changes[0]).unwrap();
+        assert_eq!(both.spans.iter().map(|span| span.to - span.after).sum::<u64>(), 2);
+        assert_eq!(session.waiting(), 0);
+        let mut damaged = changes[0].clone();
+        damaged[4] ^= 1; // its checksum
+        assert!(say(&mut session, &a, &damaged).is_err());
+    }
+
+    /// What a client says that it has was kept for each document, up to 64 MiB, and never counted.
+    #[test]
+    fn what_a_client_says_it_has_counts_until_it_is_answered() {
+        let (mut session, id) = (Session::new("daemon"), format!("{SCHEME}{UNKNOWN}").parse().unwrap());
+        let ann = Frame { sender: Some("ann"), doc: Some(UNKNOWN), ..Frame::default() };
+        session.receive(&Frame { kind: "join", ..ann }.encode()).unwrap();
+        let mut doc = AutomergeDoc::new(ReplicaId::from_u128(1));
+        let mut say = |session: &mut Session, needs: usize| {
+            let mut message = AutoCommit::new().sync().generate_sync_message(&mut State::new()).unwrap();
+            message.need = vec![ChangeHash([7; 32]); needs];
+            let data = message.encode();
+            session.receive(&Frame { kind: "request", data: Some(&data), ..ann }.encode()).unwrap();
+            assert_eq!(session.news(&id, &doc).unwrap(), None);
+            assert_eq!(session.reply(&id, &mut doc).unwrap(), None);
+        };
+        say(&mut session, 40_000);
+        assert!(session.waiting() >= 1 << 20);
+        say(&mut session, 0);
+        assert_eq!(session.waiting(), 0);
+        say(&mut session, 40_000);
+        let id = format!("{SCHEME}{UNKNOWN}").parse().unwrap();
+        assert!(session.unavailable(&id).is_some());
+        session.reply(&id, &mut AutomergeDoc::new(ReplicaId::from_u128(1))).unwrap();
+        assert_eq!(session.waiting(), 0);
+        say(&mut session, 40_000);
+        assert!(session.waiting() >= 1 << 20);
+        session.give_up(&id);
+        assert_eq!(session.waiting(), 0);
+    }
+}

@@ -1,0 +1,448 @@
+//! Documents of [Yjs](https://yjs.dev), replicated as every other, and what its clients speak.
+//!
+//! [`YjsDoc`] takes the updates that Yjs makes and gives such updates. It needs no Yjs for that: what a client wrote is kept as
+//! it came, item by item. Each unit of an item is one event of its client, so clients may come to any replica, and what they
+//! bring twice is known. Yjs has no events for what it deletes: each stretch that was deleted is an event of the replica that
+//! first heard of it.
+//!
+//! So one Yjs transaction has events of two authors, and nothing records which events belong together. Editors delete what looks
+//! invalid in half a transaction, so a document must only ever move between states that writers had: apply updates with
+//! [`YjsDoc::take_whole`], and send a client or another replica everything that it lacks at once.
+//!
+//! [`Message`] is what the provider `y-websocket` sends over a WebSocket.
+//!
+//! ```
+//! use crdt::yjs::{Message, YjsDoc};
+//! use crdt::{ReplicaId, Replicated, VersionVector};
+//!
+//! // What Yjs makes of `doc.getText('t').insert(0, 'A')`.
+//! let update = [1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 0];
+//! let mut a = YjsDoc::new(ReplicaId::from_u128(1));
+//! let mut b = YjsDoc::new(ReplicaId::from_u128(2));
+//! assert!(a.take(&update)?);
+//! b.apply(&a.delta_since(b.version()))?;
+//! assert_eq!(b.value().to_string(), r#"{"t":"A"}"#);
+//!
+//! // A client says that it has nothing; this is the answer.
+//! let [Message::Ask(version)] = &Message::read(&[0, 0, 1, 0])?[..] else { panic!() };
+//! assert_eq!(b.update_since(version), update);
+//! # Ok::<(), crdt::ApplyError>(())
+//! ```
+
+mod block;
+mod message;
+mod redact;
+mod update;
+mod view;
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use crate::clock::context::DotRanges;
+use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::clock::version::VersionVector;
+use crate::codec::{DecodeError, Reader};
+use crate::delta::{Applied, ApplyError, Delta, Replicated};
+use crate::doc::{Lineage, Scalar, Value};
+use crate::sync::MAX_CLIENTS;
+
+use block::{Block, Names};
+pub use message::{Awareness, Hocuspocus, Message};
+use update::{Blocks, Update};
+
+const FORMAT: u8 = 1;
+
+/// A document of Yjs.
+///
+/// | A | B, concurrently | both |
+/// |---|---|---|
+/// | insert in a text or an array | insert at that place | both |
+/// | put a key | put that key | one wins, the same everywhere |
+/// | delete a key or an element | edit below it | it is gone |
+///
+/// Taking an update costs what is in it, `O(log n)` for each item; a difference costs what is in that, and a look at the items of
+/// the clients that have news. Deleted content is kept. Source: the rules are those of Yjs 13 (Nicolaescu, Jahns, Derntl, Klamma,
+/// "Near Real-Time Peer-to-Peer Shared Editing on Extensible Data Types", 2016).
+///
+/// ```
+/// use crdt::yjs::YjsDoc;
+/// use crdt::{ReplicaId, Replicated};
+/// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+/// doc.take(&[1, 1, 11, 0, 4, 1, 1, b't', 2, b'h', b'i', 0])?;
+/// assert_eq!(doc.version().total(), 2); // each character is an event
+/// # Ok::<(), crdt::ApplyError>(())
+/// ```
+#[derive(Clone, Debug)]
+pub struct YjsDoc {
+    author: ReplicaId,
+    version: VersionVector,
+    /// What each client wrote, without gaps.
+    written: BTreeMap<ReplicaId, Vec<Block>>,
+    /// What was deleted, by who heard of it first: one event each.
+    heard: BTreeMap<ReplicaId, Vec<Span>>,
+    deleted: DotRanges,
+    pub(crate) lineage: Lineage,
+}
+
+impl YjsDoc {
+    /// An empty document; what is deleted becomes an event of `author`. No other replica may be it, ever.
+    pub fn new(author: ReplicaId) -> Self {
+        YjsDoc {
+            author,
+            version: VersionVector::new(),
+            written: BTreeMap::new(),
+            heard: BTreeMap::new(),
+            deleted: DotRanges::new(),
+            lineage: Lineage::default(),
+        }
+    }
+
+    /// Makes another replica the author of what is deleted from now on; see [`YjsDoc::new`].
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, Replicated, yjs::YjsDoc};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// doc.set_author(ReplicaId::from_u128(2));
+    /// doc.take(&[1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 1, 11, 1, 0, 1])?; // written, and deleted again
+    /// assert_eq!(doc.version().get(ReplicaId::from_u128(2)), 1);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn set_author(&mut self, author: ReplicaId) {
+        self.author = author;
+    }
+
+    /// Takes an update as Yjs makes them (version 1). Whether all of it could be taken: if not, something that comes before has
+    /// not come yet, and the client is to be [asked](Message::Ask) for what is missing here.
+    ///
+    /// # Errors
+    /// [`ApplyError::Invalid`] for what is no such update, [`ApplyError::Refused`] when more clients wrote than a document may
+    /// have; nothing has changed then.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, yjs::YjsDoc};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// let (a, b) = ([1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 0], [1, 1, 11, 1, 0x84, 11, 0, 1, b'B', 0]);
+    /// assert!(!doc.take(&b)?); // B stands behind A
+    /// assert!(doc.take(&a)? && doc.take(&b)?);
+    /// assert_eq!(doc.value().to_string(), r#"{"t":"AB"}"#);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn take(&mut self, update: &[u8]) -> Result<bool, ApplyError> {
+        self.integrate(Update::read(update)?)
+    }
+
+    /// Applies all of an update, or nothing: `false` if it builds on or deletes something that is not here yet. Unlike
+    /// [`take`](Self::take), this never leaves a part of a transaction in the document.
+    ///
+    /// # Errors
+    /// As for [`take`](Self::take).
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, Replicated, yjs::YjsDoc};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// let a = [1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 0];
+    /// let b_for_a = [1, 1, 12, 0, 0x84, 11, 0, 1, b'B', 1, 11, 1, 0, 1]; // another client replaces A with B
+    /// assert!(!doc.take_whole(&b_for_a)? && doc.version().is_empty());
+    /// assert!(doc.take_whole(&a)? && doc.take_whole(&b_for_a)?);
+    /// assert_eq!(doc.value().to_string(), r#"{"t":"B"}"#);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn take_whole(&mut self, update: &[u8]) -> Result<bool, ApplyError> {
+        self.take_reaching(update, &VersionVector::new())
+    }
+
+    /// As [`take_whole`](Self::take_whole), but only if the document then has everything in `version`, such as the state vector of
+    /// the client that sent the update.
+    ///
+    /// # Errors
+    /// As for [`take`](Self::take).
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, Replicated, yjs::YjsDoc};
+    /// let [mut client, mut server] = [1, 2].map(|n| YjsDoc::new(ReplicaId::from_u128(n)));
+    /// let (a, b) = ([1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 0], [1, 1, 11, 1, 0x84, 11, 0, 1, b'B', 0]);
+    /// assert!(client.take(&a)? && client.take(&b)?);
+    /// assert!(!server.take_reaching(&a, client.version())?); // B would be missing
+    /// assert!(server.take_reaching(&client.update_since(server.version()), client.version())?);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn take_reaching(&mut self, update: &[u8], version: &VersionVector) -> Result<bool, ApplyError> {
+        let update = Update::read(update)?;
+        if update.leads(&self.version, version) { self.integrate(update) } else { Ok(false) }
+    }
+
+    /// Applies as much of an update as follows what is here, and returns whether that was all of it.
+    fn integrate(&mut self, Update { written, deleted }: Update) -> Result<bool, ApplyError> {
+        let new = written.iter().filter(|(client, _)| self.version.get(*client) == 0).count();
+        if new > 0 && self.version.len() + new > MAX_CLIENTS {
+            return Err(ApplyError::Refused("more clients than one document may have"));
+        }
+        let mut whole = true;
+        for (client, blocks) in written {
+            whole &= blocks.into_iter().all(|block| self.write(client, block));
+        }
+        let known = deleted.meet(&self.deleted);
+        let mut known = known.iter_ranges().peekable();
+        let mut news = Vec::new();
+        for span in deleted.iter_ranges() {
+            let (mut at, end) = (span.after, span.to.min(self.version.get(span.replica)));
+            whole &= end == span.to;
+            while let Some(known) =
+                known.next_if(|known| (known.replica, known.to) <= (span.replica, span.to))
+            {
+                news.push(Span { after: at, to: known.after, ..span });
+                at = known.to;
+            }
+            news.push(Span { after: at, to: end, ..span });
+        }
+        news.retain(|span| span.after < span.to);
+        let (author, last) = (self.author, self.version.get(self.author));
+        self.delete((last + 1..).map(|seq| Dot::new(author, seq)).zip(news));
+        Ok(whole)
+    }
+
+    /// Whether all that is in an update is here already.
+    ///
+    /// # Errors
+    /// [`ApplyError::Invalid`] for what is no such update.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, yjs::YjsDoc};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// let update = [1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 0];
+    /// assert!(!doc.has(&update)?);
+    /// doc.take(&update)?;
+    /// assert!(doc.has(&update)?);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn has(&self, update: &[u8]) -> Result<bool, ApplyError> {
+        let Update { written, deleted } = Update::read(update)?;
+        let mut ends = written.iter().filter_map(|(client, blocks)| Some((*client, blocks.last()?.to)));
+        Ok(ends.all(|(client, to)| to <= self.version.get(client))
+            && deleted.iter_ranges().all(|span| self.deleted.contains_span(span)))
+    }
+
+    /// What one at `since` lacks, as an update of Yjs. It includes deleted content, which clients with `gc: false` need for
+    /// snapshots; for all others use [`live_update_since`](Self::live_update_since).
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, Replicated, yjs::YjsDoc};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// doc.take(&[1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 0])?;
+    /// assert_eq!(doc.update_since(doc.version()), [0, 0]); // nothing
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn update_since(&self, since: &VersionVector) -> Vec<u8> {
+        self.update_between(since, &self.version)
+    }
+
+    /// What one at `since` lacks, as an update of Yjs with only the lengths of deleted content. Yjs itself sends the same after
+    /// its garbage collection.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, VersionVector, yjs::YjsDoc};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// doc.take(&[&[1, 1, 11, 0, 4, 1, 1, b't', 6][..], b"secret", &[1, 11, 1, 0, 6]].concat())?; // typed and deleted
+    /// assert_eq!(doc.live_update_since(&VersionVector::new()), [1, 1, 11, 0, 1, 1, 1, b't', 6, 1, 11, 1, 0, 6]);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn live_update_since(&self, since: &VersionVector) -> Vec<u8> {
+        let (blocks, deleted) = self.between(since, &self.version);
+        Update::write(&redact::redact(blocks, &self.deleted), deleted.iter_ranges())
+    }
+
+    /// What one at `since` lacks of what there was at `until`, as an update of Yjs. Unless the document once had the version
+    /// `until`, the update may end in the middle of a transaction, and must not be sent to an editor.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, Replicated, VersionVector, yjs::YjsDoc};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// let nothing = VersionVector::new();
+    /// doc.take(&[1, 1, 11, 0, 4, 1, 1, b't', 2, b'h', b'i', 0])?;
+    /// let first = doc.step(&nothing, 1);
+    /// assert_eq!(doc.update_between(&nothing, &first), [1, 1, 11, 0, 4, 1, 1, b't', 1, b'h', 0]);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn update_between(&self, since: &VersionVector, until: &VersionVector) -> Vec<u8> {
+        let (blocks, deleted) = self.between(since, &until.meet(&self.version));
+        Update::write(&blocks, deleted.iter_ranges())
+    }
+
+    /// What was written and what was deleted between two versions, of which the second is here.
+    fn between(&self, since: &VersionVector, until: &VersionVector) -> (Blocks<'_>, DotRanges) {
+        let (mut written, mut deleted) = (Blocks::new(), Vec::new());
+        for span in until.since(since) {
+            if block::client(span.replica).is_some() {
+                written.insert(span.replica, self.blocks(span).collect());
+            } else {
+                deleted.extend_from_slice(self.heard(span));
+            }
+        }
+        (written, deleted.into_iter().collect())
+    }
+
+    /// The content as plain data. Updates do not record the class of a root type: it is shown as a map if it has only keys, a text if it
+    /// has characters, XML if it has elements, and otherwise a list.
+    ///
+    /// Each type is shown as `toJSON` of Yjs 13 shows it: XML as a string with its marks as tags, and a `Y.Text` as its characters,
+    /// without marks and embeds. Where that would omit attributes or children, as with Lexical, Slate and Yjs 14, the type is shown as
+    /// `{"name", "attrs", "children"}`. Types are shown to a depth of 512.
+    ///
+    /// Costs all that was ever written, and the square of how many wrote at one place at once. Where that is more than a second or so, it shows
+    /// nothing, which is null: clients of Yjs cannot open such a document either.
+    pub fn value(&self) -> Value {
+        view::View::of(self).map_or_else(|| Scalar::Null.into(), |view| view.value())
+    }
+
+    /// What a client wrote in these events.
+    fn blocks(&self, span: Span) -> impl Iterator<Item = Cow<'_, Block>> {
+        let all = self.written.get(&span.replica).map_or(&[][..], Vec::as_slice);
+        let from = all.partition_point(|block| block.to <= span.after);
+        let within = all[from..].iter().take_while(move |block| block.after < span.to);
+        within.map(move |block| block.part(span.replica, span.after, span.to))
+    }
+
+    /// What was deleted by these events.
+    fn heard(&self, span: Span) -> &[Span] {
+        let all = self.heard.get(&span.replica).map_or(&[][..], Vec::as_slice);
+        all.get(span.after as usize..span.to as usize).unwrap_or_default()
+    }
+
+    /// Notes what a client wrote, as far as it is new; whether all before it is here.
+    fn write(&mut self, client: ReplicaId, block: Block) -> bool {
+        let has = self.version.get(client);
+        if block.after > has {
+            return false;
+        }
+        if block.to > has {
+            let new = if block.after == has { block } else { block.part(client, has, block.to).into_owned() };
+            self.version.advance(client, new.to);
+            Block::push(self.written.entry(client).or_default(), client, new);
+        }
+        true
+    }
+
+    /// Notes what was deleted by which events.
+    fn delete(&mut self, news: impl Iterator<Item = (Dot, Span)>) {
+        let note = |(event, span): (Dot, Span)| {
+            self.version.advance(event.replica, event.seq);
+            self.heard.entry(event.replica).or_default().push(span);
+            span
+        };
+        let deleted: DotRanges = news.map(note).collect();
+        self.deleted.extend(&deleted);
+    }
+}
+
+impl Replicated for YjsDoc {
+    fn version(&self) -> &VersionVector {
+        &self.version
+    }
+
+    fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta {
+        let until = until.meet(&self.version);
+        let spans: Vec<Span> = until.since(since).collect();
+        let mut w = Delta::writer(&spans);
+        w.u8(FORMAT);
+        for span in &spans {
+            if block::client(span.replica).is_some() {
+                self.blocks(*span).for_each(|block| block.write(&mut w, Names::Table));
+            } else {
+                for deleted in self.heard(*span) {
+                    w.replica(deleted.replica);
+                    w.u64(deleted.after);
+                    w.u64(deleted.len());
+                }
+            }
+        }
+        Delta::from_writer(spans, w)
+    }
+
+    /// First what was written, then what was deleted of it. Steps cut through transactions; a `sync::Node` uses them only for a
+    /// difference that an older peer cannot take at once.
+    fn step(&self, since: &VersionVector, events: u64) -> VersionVector {
+        let (mut until, mut left) = (since.meet(&self.version), events.max(1));
+        let spans: Vec<Span> = self.version.since(since).collect();
+        let (written, heard): (Vec<Span>, Vec<Span>) =
+            spans.into_iter().partition(|span| block::client(span.replica).is_some());
+        for span in written {
+            for block in self.blocks(span) {
+                until.advance(span.replica, block.after + block.whole(left));
+                left = left.saturating_sub(block.cost());
+                if left == 0 {
+                    return until;
+                }
+            }
+        }
+        for span in heard {
+            until.advance(span.replica, span.to.min(span.after + left));
+            left = left.saturating_sub(span.len());
+            if left == 0 {
+                break;
+            }
+        }
+        until
+    }
+
+    fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
+        if delta.is_known_to(&self.version) {
+            return Ok(Applied::default());
+        }
+        let (written, deleted) = decode(delta)?;
+        let mut after = self.version.clone();
+        for span in &delta.spans {
+            if span.after > self.version.get(span.replica) {
+                return Err(ApplyError::Missing);
+            }
+            after.advance(span.replica, span.to);
+        }
+        if deleted.iter().any(|(_, span)| after.get(span.replica) < span.to) {
+            return Err(ApplyError::Missing);
+        }
+        let before = self.version.clone();
+        for (client, blocks) in written {
+            for block in blocks {
+                self.write(client, block);
+            }
+        }
+        self.delete(deleted.into_iter().filter(|(event, _)| !before.contains(*event)));
+        Ok(Applied { novel: self.version.since(&before).collect() })
+    }
+}
+
+type Parts = (Vec<(ReplicaId, Vec<Block>)>, Vec<(Dot, Span)>);
+
+/// What clients wrote, and what was deleted by which events.
+fn decode(delta: &Delta) -> Result<Parts, DecodeError> {
+    let table = delta.table();
+    let mut r = Reader::new(&delta.body, &table);
+    match r.u8()? {
+        FORMAT => {}
+        found => return Err(DecodeError::Version { found: found.into(), known: FORMAT.into() }),
+    }
+    let (mut written, mut deleted) = (Vec::new(), Vec::new());
+    for span in &delta.spans {
+        let (mut at, mut blocks) = (span.after, Vec::new());
+        while at < span.to {
+            if block::client(span.replica).is_some() {
+                let block = Block::read(&mut r, at, Names::Table)?;
+                let block = block.filter(|block| block.to <= span.to);
+                let block =
+                    block.ok_or_else(|| r.invalid("items that are not those of the delta's events"))?;
+                at = block.to;
+                Block::push_mended(&mut blocks, span.replica, block);
+            } else {
+                let (replica, after, len) =
+                    (r.replica()?, block::read_clock(&mut r)?, block::read_clock(&mut r)?);
+                if block::client(replica).is_none() || len == 0 {
+                    return Err(r.invalid("deleted is what no client of Yjs wrote"));
+                }
+                at += 1;
+                deleted.push((Dot::new(span.replica, at), Span { replica, after, to: after + len }));
+            }
+        }
+        written.push((span.replica, blocks));
+    }
+    r.end()?;
+    Ok((written, deleted))
+}

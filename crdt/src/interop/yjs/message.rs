@@ -1,0 +1,235 @@
+//! [`Message`]: what the provider y-websocket sends and wants to hear; [`Hocuspocus`]: the same about many documents.
+
+use std::borrow::Cow;
+
+use crate::clock::id::ReplicaId;
+use crate::clock::version::VersionVector;
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::sync::MAX_CLIENTS;
+
+use super::block;
+
+/// How many messages a frame may have, and clients that they name, all together: the state of the largest document, and as many
+/// again. Each takes some bytes here, and may take one there.
+const MAX_PARTS: usize = 2 * MAX_CLIENTS;
+
+/// What one client says of itself to all others, such as where its cursor is. It is not kept.
+///
+/// ```
+/// use crdt::yjs::{Awareness, Message};
+/// let here = Awareness { client: 11, clock: 1, state: Some(r#"{"user":"Ann"}"#.into()) };
+/// let message = Message::Awareness(vec![here]);
+/// assert_eq!(Message::read(&message.to_bytes())?, [message]);
+/// # Ok::<(), crdt::codec::DecodeError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Awareness {
+    /// The client.
+    pub client: u64,
+    /// Grows with all that it says.
+    pub clock: u64,
+    /// What it says, in JSON; `None` when it has gone.
+    pub state: Option<String>,
+}
+
+impl Awareness {
+    /// The client as a replica: as that it also writes.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, Replicated, yjs::{Awareness, YjsDoc}};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// doc.take(&[1, 1, 11, 0, 4, 1, 1, b't', 1, b'x', 0])?; // client 11 types an x
+    /// let here = Awareness { client: 11, clock: 1, state: Some("{}".into()) };
+    /// assert_eq!(doc.version().get(here.replica()), 1);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn replica(&self) -> ReplicaId {
+        block::replica(self.client)
+    }
+}
+
+/// A message of the provider y-websocket, as it has the protocols `y-sync` and `y-awareness`.
+///
+/// ```
+/// use crdt::yjs::Message;
+/// assert_eq!(Message::AskAwareness.to_bytes(), [3]);
+/// assert_eq!(Message::read(&[3])?, [Message::AskAwareness]);
+/// # Ok::<(), crdt::codec::DecodeError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Message<'a> {
+    /// The sender has so much of the document, and wants the rest (step 1).
+    Ask(VersionVector),
+    /// The answer: an update with all that the other lacks (step 2). A client counts as synced with its first.
+    Answer(Cow<'a, [u8]>),
+    /// An update.
+    Update(Cow<'a, [u8]>),
+    /// What clients say of themselves.
+    Awareness(Vec<Awareness>),
+    /// The sender wants to hear what clients say of themselves.
+    AskAwareness,
+}
+
+impl<'a> Message<'a> {
+    /// Reads the messages in a frame, mostly one. What comes after one of an unknown kind is passed by.
+    ///
+    /// # Errors
+    /// For what is no such message.
+    ///
+    /// ```
+    /// # use crdt::yjs::Message;
+    /// assert_eq!(Message::read(&[0, 2, 2, 0, 0])?, [Message::Update([0, 0][..].into())]); // an empty one
+    /// assert!(Message::read(&[0, 2, 200]).is_err());
+    /// # Ok::<(), crdt::codec::DecodeError>(())
+    /// ```
+    pub fn read(frame: &'a [u8]) -> Result<Vec<Self>, DecodeError> {
+        let (mut r, mut messages) = (Reader::new(frame, &[]), Vec::new());
+        let mut room = Room(MAX_PARTS);
+        while r.remaining() > 0 {
+            room.take(1, &r)?;
+            messages.push(match r.u64()? {
+                0 => match r.u64()? {
+                    0 => Message::Ask(version(r.bytes()?, &mut room)?),
+                    1 => Message::Answer(r.bytes()?.into()),
+                    2 => Message::Update(r.bytes()?.into()),
+                    _ => break,
+                },
+                1 => Message::Awareness(awareness(r.bytes()?, &mut room)?),
+                3 => Message::AskAwareness,
+                _ => break,
+            });
+        }
+        Ok(messages)
+    }
+
+    /// The message as a frame of its own.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mut w = Writer::new();
+        match self {
+            Message::Ask(version) => {
+                let clients: Vec<(u64, u64)> =
+                    version.iter().filter_map(|(id, clock)| Some((block::client(id)?, clock))).collect();
+                let mut all = Writer::new();
+                all.u64(clients.len() as u64);
+                for (client, clock) in clients {
+                    all.u64(client);
+                    all.u64(clock);
+                }
+                w.raw(&[0, 0]);
+                w.bytes(&all.into_body());
+            }
+            Message::Answer(update) => {
+                w.raw(&[0, 1]);
+                w.bytes(update);
+            }
+            Message::Update(update) => {
+                w.raw(&[0, 2]);
+                w.bytes(update);
+            }
+            Message::Awareness(all) => {
+                let mut body = Writer::new();
+                body.u64(all.len() as u64);
+                for Awareness { client, clock, state } in all {
+                    body.u64(*client);
+                    body.u64(*clock);
+                    body.str(state.as_deref().unwrap_or("null"));
+                }
+                w.u8(1);
+                w.bytes(&body.into_body());
+            }
+            Message::AskAwareness => w.u8(3),
+        }
+        w.into_body()
+    }
+}
+
+/// A frame of the Hocuspocus provider, whose connections may be about many documents: each frame names one.
+///
+/// ```
+/// use crdt::yjs::{Hocuspocus, Message};
+/// let (name, said) = Hocuspocus::read(b"\x05notes\x03")?;
+/// assert_eq!((name, said), (&b"notes"[..], Hocuspocus::Messages(&[3])));
+/// assert_eq!(Message::read(&[3])?, [Message::AskAwareness]);
+/// # Ok::<(), crdt::codec::DecodeError>(())
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Hocuspocus<'a> {
+    /// The client wants to open the document, and shows this access token.
+    Token(&'a [u8]),
+    /// The client has closed the document.
+    Close,
+    /// Something for extensions of the server.
+    Stateless,
+    /// What [`Message::read`] reads.
+    Messages(&'a [u8]),
+}
+
+impl<'a> Hocuspocus<'a> {
+    /// Reads a frame: the name of its document, as the client wrote it, and what it says.
+    ///
+    /// # Errors
+    /// For a frame without a whole name, or a token that is cut off.
+    ///
+    /// ```
+    /// # use crdt::yjs::Hocuspocus;
+    /// assert_eq!(Hocuspocus::read(b"\x01n\x02\x00\x03key")?, (&b"n"[..], Hocuspocus::Token(b"key")));
+    /// assert!(Hocuspocus::read(b"\x01n\x02\x00\x09key").is_err());
+    /// # Ok::<(), crdt::codec::DecodeError>(())
+    /// ```
+    pub fn read(frame: &'a [u8]) -> Result<(&'a [u8], Self), DecodeError> {
+        let mut r = Reader::new(frame, &[]);
+        let name = r.bytes()?;
+        let said = r.raw(r.remaining())?;
+        let said = match said {
+            // Its kind, and that it is a token.
+            [2, rest @ ..] => {
+                let mut r = Reader::new(rest, &[]);
+                r.u64()?;
+                Hocuspocus::Token(r.bytes()?)
+            }
+            [5, ..] => Hocuspocus::Stateless,
+            [7, ..] => Hocuspocus::Close,
+            messages => Hocuspocus::Messages(messages),
+        };
+        Ok((name, said))
+    }
+}
+
+/// How many parts a frame may still have.
+struct Room(usize);
+
+impl Room {
+    fn take(&mut self, parts: usize, r: &Reader<'_>) -> Result<usize, DecodeError> {
+        self.0 = self.0.checked_sub(parts).ok_or_else(|| r.limit("messages and clients in a frame"))?;
+        Ok(parts)
+    }
+}
+
+/// What a state vector of Yjs says.
+fn version(bytes: &[u8], room: &mut Room) -> Result<VersionVector, DecodeError> {
+    let mut r = Reader::new(bytes, &[]);
+    let entry = |r: &mut Reader<'_>| Ok((block::read_client(r)?, block::read_clock(r)?));
+    let clients = room.take(r.count(2)?, &r)?;
+    let mut all = (0..clients).map(|_| entry(&mut r)).collect::<Result<Vec<_>, DecodeError>>()?;
+    r.end()?;
+    all.sort_unstable();
+    let mut version = VersionVector::new();
+    for (client, clock) in all {
+        version.advance(client, clock);
+    }
+    Ok(version)
+}
+
+fn awareness(bytes: &[u8], room: &mut Room) -> Result<Vec<Awareness>, DecodeError> {
+    let mut r = Reader::new(bytes, &[]);
+    let one = |r: &mut Reader<'_>| {
+        let (client, clock, state) = (r.u64()?, r.u64()?, r.str()?);
+        Ok(Awareness { client, clock, state: (state != "null").then(|| state.to_owned()) })
+    };
+    let clients = room.take(r.count(3)?, &r)?;
+    let all = (0..clients).map(|_| one(&mut r)).collect();
+    r.end()?;
+    all
+}

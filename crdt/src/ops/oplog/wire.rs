@@ -1,0 +1,154 @@
+//! The canonical bytes of operations, and of a [`PoLog`] in a file.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use super::{
+    Add, Append, AwSetOp, DwFlagOp, EwFlagOp, Insert, LwwMapOp, LwwSetOp, LwwWrite, MapOp, MaxWrite,
+    MinWrite, MvWrite, PoLog, PureOp, RwSetOp, TwoPhaseOp,
+};
+use crate::clock::hlc::Hlc;
+use crate::clock::id::{Dot, ReplicaId};
+use crate::clock::version::VersionVector;
+use crate::codec::{Decode, DecodeError, Encode, Reader, Writer, read_brief, seal_brief, unseal};
+use crate::ops::causal::CausalBuffer;
+
+/// For operations of one kind: what is written.
+macro_rules! of_one_kind {
+    ($([$($generic:ident)?] $type:ty;)*) => { $(
+        impl<$($generic: Encode)?> Encode for $type {
+            fn encode(&self, w: &mut Writer) {
+                self.0.encode(w);
+            }
+        }
+
+        impl<$($generic: Decode)?> Decode for $type {
+            fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+                Ok(Self(Decode::decode(r)?))
+            }
+        }
+    )* };
+}
+
+of_one_kind! {
+    [] Add;
+    [T] LwwWrite<T>;
+    [T] MvWrite<T>;
+    [T] MaxWrite<T>;
+    [T] MinWrite<T>;
+    [T] Append<T>;
+    [E] Insert<E>;
+}
+
+/// For operations of several kinds: the number of the kind, and what it is done with.
+macro_rules! of_kinds {
+    ($([$($generic:ident)*] $type:ty { $($number:literal $kind:ident($($field:tt $name:ident)*),)* })*) => { $(
+        impl<$($generic: Encode),*> Encode for $type {
+            fn encode(&self, w: &mut Writer) {
+                match self {
+                    $(Self::$kind { $($field: $name),* } => {
+                        w.u8($number);
+                        $($name.encode(w);)*
+                    })*
+                }
+            }
+        }
+
+        impl<$($generic: Decode),*> Decode for $type {
+            fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+                Ok(match r.u8()? {
+                    $($number => Self::$kind { $($field: Decode::decode(r)?),* },)*
+                    _ => return Err(r.invalid("unknown kind of operation")),
+                })
+            }
+        }
+    )* };
+}
+
+of_kinds! {
+    [E] AwSetOp<E> { 0 Insert(0 member), 1 Remove(0 member), 2 Clear(), }
+    [E] RwSetOp<E> { 0 Insert(0 member), 1 Remove(0 member), }
+    [E] TwoPhaseOp<E> { 0 Insert(0 member), 1 Remove(0 member), }
+    [E] LwwSetOp<E> { 0 Insert(0 member), 1 Remove(0 member), }
+    [] EwFlagOp { 0 Enable(), 1 Disable(), }
+    [] DwFlagOp { 0 Enable(), 1 Disable(), }
+    [K T] LwwMapOp<K, T> { 0 Put(0 key 1 value), 1 Remove(0 key), }
+    [K O] MapOp<K, O> { 0 Update(0 key 1 op), 1 Remove(0 key), }
+}
+
+const MAGIC: &[u8; 4] = b"CRDO";
+const FORMAT: u8 = 1;
+
+impl<O: PureOp> PoLog<O> {
+    /// The log as bytes for a file: a header, the state, a checksum. Without the operations that wait for others: they are sent
+    /// again by whoever may still send them.
+    ///
+    /// ```
+    /// use crdt::oplog::{AwSetOp, PoLog};
+    /// use crdt::ReplicaId;
+    /// let mut tags: PoLog<AwSetOp<String>> = PoLog::new(ReplicaId::from_u128(1), 10);
+    /// tags.apply(0, AwSetOp::Insert("tea".into()));
+    /// let copy: PoLog<AwSetOp<String>> = PoLog::load(&tags.save(), ReplicaId::from_u128(2), 10)?;
+    /// assert_eq!((copy.value(), copy.version()), (tags.value(), tags.version()));
+    /// # Ok::<(), crdt::codec::DecodeError>(())
+    /// ```
+    pub fn save(&self) -> Vec<u8>
+    where
+        O: Encode,
+    {
+        seal_brief(*MAGIC, FORMAT, &State(self))
+    }
+
+    /// Reads what [`save`](Self::save) wrote; writes from now on as `author`, which must be new unless this is the only copy, and
+    /// lets at most `limit` operations wait for others.
+    ///
+    /// # Errors
+    /// For bytes that are damaged, of something else, or of a newer format.
+    pub fn load(bytes: &[u8], author: ReplicaId, limit: usize) -> Result<Self, DecodeError>
+    where
+        O: Decode,
+    {
+        let (_, content) = unseal(MAGIC, FORMAT..=FORMAT, bytes)?;
+        read_brief(content, |r| {
+            let (version, clock) = <(VersionVector, Hlc)>::decode(r)?;
+            let mut stable = Vec::new();
+            while bool::decode(r)? {
+                stable.push(O::decode(r)?);
+            }
+            let mut ops: BTreeMap<Dot, (Hlc, O)> = BTreeMap::new();
+            for _ in 0..r.count(2)? {
+                let (dot, (stamp, op)) = <(Dot, (Hlc, O))>::decode(r)?;
+                if ops.last_key_value().is_some_and(|(last, _)| *last >= dot) {
+                    return Err(r.invalid("operations must be sorted by event"));
+                }
+                if !version.contains(dot) || stamp > clock {
+                    return Err(r.invalid("an operation that was not seen"));
+                }
+                ops.insert(dot, (stamp, op));
+            }
+            Ok(PoLog { author, clock, buffer: CausalBuffer::after(version, limit), stable, ops })
+        })
+    }
+}
+
+/// A log without its author and without what waits, as it is written.
+struct State<'a, O: PureOp>(&'a PoLog<O>);
+
+impl<O: PureOp + Encode> Encode for State<'_, O> {
+    fn encode(&self, w: &mut Writer) {
+        let PoLog { author: _, clock, buffer, stable, ops } = self.0;
+        buffer.seen().encode(w);
+        clock.encode(w);
+        for op in stable {
+            true.encode(w); // one more: an operation may have no bytes, so that their number could not be checked
+            op.encode(w);
+        }
+        false.encode(w);
+        w.u64(ops.len() as u64);
+        for (dot, (stamp, op)) in ops {
+            w.dot(*dot);
+            stamp.encode(w);
+            op.encode(w);
+        }
+    }
+}

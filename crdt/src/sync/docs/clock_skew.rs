@@ -1,0 +1,208 @@
+//! Events stamped in the future. The latest stamp wins, so one clock that runs years ahead would affect everybody's
+//! documents. Such events are held back: they stay with the peer that has them, and are requested once their time has
+//! come. Other events of the same document are requested without them.
+
+use std::collections::BTreeMap;
+
+use crate::clock::hlc::Hlc;
+use crate::clock::id::{ReplicaId, Span};
+use crate::delta::Delta;
+use crate::sync::gossip::requests::AT_ONCE;
+use crate::sync::node::Node;
+use crate::sync::{DocId, Document, LinkId, MAX_EARLY, Millis, Output};
+
+/// What is held back, and the clock that decides it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Early {
+    /// A moment, and the wall clock at that time.
+    clock: Option<(Millis, u64)>,
+    /// The latest stamp of each author in a document.
+    docs: BTreeMap<DocId, BTreeMap<ReplicaId, Hlc>>,
+    authors: usize,
+    /// The earliest stamp of all, or a lower bound.
+    first: Option<Hlc>,
+}
+
+impl Early {
+    /// The latest stamp that is accepted now, in milliseconds since 1970; any, if there is no clock.
+    pub(crate) fn latest(&self, now: Millis, drift: Millis) -> u64 {
+        let Some((at, wall)) = self.clock else { return u64::MAX };
+        wall.saturating_add(now.saturating_sub(at)).saturating_add(drift)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.docs.is_empty()
+    }
+
+    /// Whether something in a document is held back.
+    pub(crate) fn holds(&self, doc: &DocId) -> bool {
+        self.docs.contains_key(doc)
+    }
+
+    /// Whether an author's events in a document are held back.
+    pub(crate) fn holds_of(&self, doc: &DocId, author: ReplicaId) -> bool {
+        self.docs.get(doc).is_some_and(|authors| authors.contains_key(&author))
+    }
+
+    /// Whether events of any of the authors are held back.
+    pub(crate) fn holds_any_of(&self, doc: &DocId, spans: &[Span]) -> bool {
+        self.holds(doc) && spans.iter().any(|span| self.holds_of(doc, span.replica))
+    }
+
+    /// Records that an author's events are held back; returns whether that is new.
+    fn note(&mut self, doc: &DocId, author: ReplicaId, stamp: Hlc) -> bool {
+        let known = self.docs.get_mut(doc).and_then(|authors| authors.get_mut(&author));
+        if let Some(known) = known {
+            known.observe(stamp);
+            return false;
+        }
+        if self.authors < MAX_EARLY {
+            self.authors += 1;
+            self.first = Some(self.first.map_or(stamp, |first| first.min(stamp)));
+            self.docs.entry(doc.clone()).or_default().insert(author, stamp);
+        }
+        true
+    }
+
+    pub(crate) fn forget(&mut self, doc: &DocId) {
+        self.authors -= self.docs.remove(doc).map_or(0, |authors| authors.len());
+    }
+
+    fn find_first(&mut self) {
+        self.first = self.docs.values().flat_map(BTreeMap::values).min().copied();
+    }
+
+    /// The documents in which something can be accepted now, limited to as many as are requested at once.
+    fn due(&self, latest: u64) -> Vec<DocId> {
+        let any = |authors: &BTreeMap<ReplicaId, Hlc>| authors.values().any(|stamp| stamp.millis() <= latest);
+        let due = self.docs.iter().filter(|(_, authors)| any(authors));
+        due.take(AT_ONCE).map(|(doc, _)| doc.clone()).collect()
+    }
+
+    /// When the first of them can be accepted.
+    pub(crate) fn next_deadline(&self, drift: Millis) -> Option<Millis> {
+        let (at, wall) = self.clock?;
+        Some(at.saturating_add(self.first?.millis().saturating_sub(drift).saturating_sub(wall)))
+    }
+}
+
+impl<D: Document> Node<D> {
+    /// Tells the node the wall clock at `now`, in milliseconds since 1970. Repeat it from time to time, because
+    /// clocks are adjusted. From the first call on, events from links that are stamped more than
+    /// [`Config::max_drift`](crate::sync::Config::max_drift) ahead are held back ([`Output::Early`]), and accepted once
+    /// their time has come. Without this call, a node accepts all events.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, Node, Role};
+    /// # use crdt::ReplicaId;
+    /// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+    /// let start = std::time::Instant::now();
+    /// let wall = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH)?;
+    /// node.set_clock(start.elapsed().as_millis() as u64, wall.as_millis() as u64);
+    /// assert_eq!(node.early().count(), 0); // nothing is held back
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn set_clock(&mut self, now: Millis, wall_ms: u64) {
+        self.early.clock = Some((now, wall_ms));
+    }
+
+    /// What is held back because its time has not come: the document, the author, and the author's latest stamp.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, Node, Role};
+    /// # use crdt::ReplicaId;
+    /// let node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+    /// for (doc, author, stamp) in node.early() {
+    ///     println!("{doc}: {} has a clock that showed {} ms", author.short(), stamp.millis());
+    /// }
+    /// ```
+    pub fn early(&self) -> impl Iterator<Item = (&DocId, ReplicaId, Hlc)> {
+        let of = |(doc, authors)| {
+            let authors: &BTreeMap<ReplicaId, Hlc> = authors;
+            authors.iter().map(move |(author, stamp)| (doc, *author, *stamp))
+        };
+        self.early.docs.iter().flat_map(of)
+    }
+
+    /// Applies the acceptable part of a delta, and leaves the rest with the peer until its time has come.
+    pub(crate) fn hold_back(
+        &mut self,
+        now: Millis,
+        id: LinkId,
+        doc: &DocId,
+        delta: &Delta,
+        stamps: &BTreeMap<ReplicaId, Hlc>,
+    ) {
+        let latest = self.early.latest(now, self.config.max_drift);
+        let part = self.docs.get(doc).and_then(|held| held.doc()?.part_until(delta, latest));
+        if let Some(part) = part {
+            // The part was checked when it was made; if it did not fit, it would come with the rest.
+            let _ = self.take_delta(now, doc, &part, Some(id));
+        }
+        let wall = self.early.latest(now, 0);
+        for (author, stamp) in stamps {
+            if self.early.note(doc, *author, *stamp) {
+                let (doc, ahead) = (doc.clone(), stamp.millis().saturating_sub(wall));
+                self.outputs.push_back(Output::Early { link: id, doc, author: *author, ahead });
+            }
+        }
+        // Others have built on it; what arrives from them now continues from events that are not here.
+        let last = stamps.values().max().copied().unwrap_or_default();
+        for span in &delta.spans {
+            if self.docs.version(doc).get(span.replica) < span.to {
+                self.early.note(doc, span.replica, last);
+            }
+        }
+        self.settle(now, id, doc);
+    }
+
+    /// Requests again what a peer has of a document and we lack.
+    fn ask_anew(&mut self, now: Millis, id: LinkId, doc: &DocId) {
+        let Some(link) = self.links.get_mut(&id) else { return };
+        let Some(peered) = link.docs.get(doc).filter(|peered| !peered.refused) else { return };
+        link.wants.begin(doc, now, 0, &peered.theirs, self.docs.version(doc));
+    }
+
+    /// Ends all holding back for a document: events that are still too early will be noticed when they arrive.
+    pub(crate) fn release(&mut self, now: Millis, doc: &DocId) {
+        self.early.forget(doc);
+        let links: Vec<LinkId> = self.links.keys().copied().collect();
+        links.into_iter().for_each(|id| self.ask_anew(now, id, doc));
+    }
+
+    /// Requests what was held back and can be accepted now.
+    pub(crate) fn release_due(&mut self, now: Millis) {
+        let latest = self.early.latest(now, self.config.max_drift);
+        if self.early.first.is_none_or(|first| first.millis() > latest) {
+            return;
+        }
+        self.early.due(latest).iter().for_each(|doc| self.release(now, doc));
+        self.early.find_first();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sync::Input;
+    use crate::sync::limit_tests::met;
+
+    /// Regression test: all were requested at once, each with a scan of all others, which took half a minute.
+    #[test]
+    fn what_was_held_back_is_asked_for_a_few_documents_at_a_time() {
+        let (mut node, stamp) = (met(0), Hlc::new(120_000, 0));
+        node.set_clock(0, 0);
+        for n in 0..1_000 {
+            node.early.note(&n.to_string().parse().unwrap(), ReplicaId::from_u128(7), stamp);
+        }
+        let now = node.early.next_deadline(node.config.max_drift).unwrap();
+        node.handle(now, Input::Wake);
+        assert!((1..1_000).contains(&node.early().count()));
+        assert!(node.next_deadline() <= Some(now));
+        (0..10).for_each(|_| node.handle(now, Input::Wake));
+        assert_eq!(node.early().count(), 0);
+        assert_eq!(node.early.next_deadline(0), None);
+    }
+}

@@ -1,0 +1,189 @@
+//! Cached differences of a document: peers that lack the same get the same.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use crate::clock::id::Span;
+use crate::clock::version::VersionVector;
+use crate::delta::Delta;
+
+/// How many small ones are cached, and how many large ones.
+const SMALL: usize = 4;
+const LARGE: usize = 2;
+/// A difference is large above this size, or from this many events on: making it takes a millisecond or more. With
+/// debug assertions the limits are low, so that all tests of the protocol have large ones.
+const LARGE_BYTES: usize = 64 << 10;
+pub(crate) const LARGE_EVENTS: u64 = if cfg!(debug_assertions) { 12 } else { 1 << 14 };
+
+/// The latest differences of one document.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Made {
+    /// For peers that are nearly up to date: each has exactly the given spans.
+    small: VecDeque<Arc<Delta>>,
+    /// With the versions that they lead to. They take long to make, so they are used even if there are newer events.
+    large: VecDeque<(VersionVector, Arc<Delta>)>,
+}
+
+impl Made {
+    /// The small one with exactly these spans.
+    pub(crate) fn small(&self, spans: &[Span]) -> Option<Arc<Delta>> {
+        self.small.iter().find(|delta| delta.spans == spans).cloned()
+    }
+
+    /// The latest large one that a peer at `known` can apply and lacks completely, with the version that it leads to.
+    pub(crate) fn large(&self, known: &VersionVector) -> Option<&(VersionVector, Arc<Delta>)> {
+        self.large.iter().rfind(|(until, delta)| until.since(known).eq(delta.spans.iter().copied()))
+    }
+
+    /// Caches a difference; a large one only if it leads to a version, without events that the peer gets another way.
+    pub(crate) fn put(&mut self, delta: Arc<Delta>, until: impl FnOnce() -> Option<VersionVector>) {
+        if delta.body.len() > LARGE_BYTES || events(&delta.spans) >= LARGE_EVENTS {
+            let Some(until) = until() else { return };
+            self.large.retain(|(_, old)| !old.spans.iter().map(start).eq(delta.spans.iter().map(start)));
+            if self.large.len() >= LARGE {
+                // A whole document takes longest to make.
+                let is_part =
+                    |(until, part): &(VersionVector, Arc<Delta>)| events(&part.spans) < until.total();
+                self.large.remove(self.large.iter().position(is_part).unwrap_or_default());
+            }
+            self.large.push_back((until, delta));
+        } else {
+            if self.small.len() >= SMALL {
+                self.small.pop_front();
+            }
+            self.small.push_back(delta);
+        }
+    }
+}
+
+/// The number of these events.
+pub(crate) fn events(spans: &[Span]) -> u64 {
+    spans.iter().fold(0, |sum: u64, span| sum.saturating_add(span.len()))
+}
+
+fn start(span: &Span) -> (crate::ReplicaId, u64) {
+    (span.replica, span.after)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ReplicaId;
+    use crate::doc::AnyDoc;
+    use crate::sync::docs::slot::Held;
+    use crate::sync::frame::Frame;
+    use crate::sync::limit_tests::{link_up, met};
+    use crate::sync::{Config, DocId, Input, Kind, LinkId, Node, Role};
+
+    const A: ReplicaId = ReplicaId::from_u128(1);
+    const B: ReplicaId = ReplicaId::from_u128(2);
+    const C: ReplicaId = ReplicaId::from_u128(3);
+
+    fn version(entries: &[(ReplicaId, u64)]) -> VersionVector {
+        entries.iter().copied().collect()
+    }
+
+    fn large(since: &VersionVector, until: &VersionVector) -> Arc<Delta> {
+        Arc::new(Delta {
+            spans: until.since(since).collect(),
+            others: vec![],
+            body: vec![0; LARGE_BYTES + 1],
+        })
+    }
+
+    /// It fits a peer that has everything it builds on, and lacks everything it brings.
+    #[test]
+    fn a_large_one_fits_who_lacks_the_same() {
+        let mut made = Made::default();
+        let (since, until) = (version(&[(A, 5), (B, 3)]), version(&[(A, 9), (B, 3)]));
+        let delta = large(&since, &until);
+        made.put(delta.clone(), || Some(until.clone()));
+        let fits = |known: &[(ReplicaId, u64)]| made.large(&version(known)).is_some();
+        assert!(fits(&[(A, 5), (B, 3)]));
+        assert!(fits(&[(A, 5), (B, 4), (C, 1)]), "additional events do no harm");
+        assert!(!fits(&[(A, 5), (B, 2)]) && !fits(&[(A, 5)]), "it may build on missing events");
+        assert!(!fits(&[(A, 4), (B, 3)]) && !fits(&[(A, 6), (B, 3)]) && !fits(&[(A, 9), (B, 3)]));
+    }
+
+    /// If it were dropped, a peer that waits for it would have it made again, and lose it again to others.
+    #[test]
+    fn all_of_a_document_stays_whatever_else_is_made() {
+        let mut made = Made::default();
+        let at = |seq| version(&[(A, seq)]);
+        let put = |made: &mut Made, since, until| made.put(large(&at(since), &at(until)), || Some(at(until)));
+        put(&mut made, 0, 9);
+        (1..8).for_each(|since| put(&mut made, since, 9));
+        assert!(made.large(&at(0)).is_some() && made.large(&at(7)).is_some() && made.large(&at(6)).is_none());
+        put(&mut made, 0, 11);
+        assert_eq!(made.large(&at(0)).unwrap().0, at(11), "a newer one replaces an older one");
+        assert!(made.large(&at(7)).is_some() && made.large.len() == LARGE);
+        // The same by another author: the older one still fits a peer that has nothing.
+        let later = version(&[(A, 11), (B, 1)]);
+        made.put(large(&at(0), &later), || Some(later.clone()));
+        assert_eq!(made.large(&at(0)).unwrap().0, later);
+    }
+
+    /// Regression test: for a value that takes long to send, each reader had the difference made again, and kept its
+    /// own copy.
+    #[test]
+    fn what_cannot_be_divided_is_made_once() {
+        let (mut node, doc): (Node<AnyDoc>, DocId) = (met(0), "a".parse().unwrap());
+        let mut state = 1_u64;
+        let noise = std::iter::repeat_with(|| {
+            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+            (state >> 33).to_be_bytes()
+        });
+        let noise: Vec<u8> = noise.flatten().take(40 << 20).collect();
+        node.edit(0, &doc, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", noise)))
+            .unwrap();
+        let sent: Vec<Arc<Delta>> = [LinkId(1), LinkId(2)]
+            .into_iter()
+            .map(|link| {
+                link_up(&mut node, link);
+                let define = Frame::DefineDoc { kind: Kind::DOC, name: doc.clone() };
+                for frame in [define, Frame::Have { doc: 0, version: vec![], ages: vec![] }] {
+                    node.handle(0, Input::Frame { link, bytes: frame.to_bytes() });
+                }
+                while node.links.get(&link).unwrap().bulk.is_none() {
+                    node.poll_transmit(0, link).unwrap();
+                }
+                node.links.get(&link).unwrap().bulk.as_ref().unwrap().transfer.delta.clone()
+            })
+            .collect();
+        assert!(sent[0].body.len() > 16 << 20 && Arc::ptr_eq(&sent[0], &sent[1]));
+    }
+
+    /// The second peer that opens a large document gets what was encoded for the first, and what is new.
+    #[test]
+    fn a_large_document_is_written_once() {
+        let node = |id: u128| {
+            Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(id), "a node", Role::Daemon), id as u64)
+        };
+        let (mut a, doc): (_, DocId) = (node(1), "large".parse().unwrap());
+        let write = |a: &mut Node<AnyDoc>, text: &str| {
+            a.edit(0, &doc, Kind::DOC, |doc| {
+                doc.as_doc_mut().unwrap().transact(0, |tx| tx.text("t").insert(0, text));
+            })
+            .unwrap();
+        };
+        (0..20).for_each(|_| write(&mut a, &"many words ".repeat(100)));
+        let mut written: Vec<Arc<Delta>> = Vec::new();
+        for n in 0..2 {
+            let (link, mut reader) = (LinkId(n), node(2 + u128::from(n)));
+            a.handle(0, Input::LinkUp { link, dialed: true });
+            reader.handle(0, Input::LinkUp { link, dialed: false });
+            while reader.version(&doc) != a.version(&doc) {
+                let (to, from) = (a.poll_transmit(0, link), reader.poll_transmit(0, link));
+                assert!(to.is_some() || from.is_some());
+                to.into_iter().for_each(|bytes| reader.handle(0, Input::Frame { link, bytes }));
+                from.into_iter().for_each(|bytes| a.handle(0, Input::Frame { link, bytes }));
+            }
+            assert_eq!(reader.doc(&doc).unwrap().value(), a.doc(&doc).unwrap().value());
+            let live = a.docs.get_mut(&doc).and_then(Held::live).unwrap();
+            written.extend(live.large(&VersionVector::new()));
+            write(&mut a, "new");
+        }
+        assert!(Arc::ptr_eq(&written[0], &written[1]));
+        assert_eq!(a.memory, a.docs.here().map(|(_, held)| held.memory()).sum::<usize>());
+    }
+}

@@ -1,0 +1,485 @@
+//! Lending documents: long work is done elsewhere, so that other documents need not wait.
+//!
+//! While a document is lent, it is treated like one that is being loaded from disk: everything sent or owed for it
+//! waits.
+
+mod journal;
+
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
+
+use crate::clock::id::{ReplicaId, Span};
+use crate::clock::version::VersionVector;
+use crate::delta::{ApplyError, Delta};
+use crate::sync::docs::slot::{Live, News, Taken, Waiting};
+use crate::sync::node::Node;
+use crate::sync::{DocId, Document, Kind, LinkId, MAX_OUT, MAX_TRANSFER, MOST_WRITERS, Millis, Output, Role};
+
+pub(crate) use journal::Journal;
+
+/// A document that was [lent](Node::lend), and what was done to it meanwhile.
+///
+/// ```
+/// # use crdt::doc::AnyDoc;
+/// # use crdt::sync::{Config, DocId, Kind, Lent, Node, Role};
+/// # use crdt::ReplicaId;
+/// # let note: DocId = "notes/a".parse()?;
+/// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+/// node.open(&note, Kind::DOC)?;
+/// let lent: Lent<AnyDoc> = node.lend(&note).unwrap();
+/// assert_eq!(lent.id(), &note);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug)]
+pub struct Lent<D> {
+    doc: DocId,
+    loan: u64,
+    live: Box<Live<D>>,
+    task: Option<Task>,
+    edits: Vec<News>,
+    /// The id of the node.
+    author: ReplicaId,
+    /// While the document contains a refused edit: the version to go back to.
+    refused: Option<VersionVector>,
+}
+
+/// A delta that takes long to apply.
+#[derive(Clone, Debug)]
+struct Task {
+    from: LinkId,
+    delta: Delta,
+    latest: u64,
+    /// Whether the delta is to be [verified](crate::Replicated::verify) first.
+    verify: bool,
+    done: Option<Result<Taken, ApplyError>>,
+}
+
+impl<D: Document> Lent<D> {
+    /// The name of the document.
+    pub fn id(&self) -> &DocId {
+        &self.doc
+    }
+
+    /// Does the work that the node [asked for](Output::Aside), if any; see [`Node::next_aside`].
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
+    /// # use crdt::ReplicaId;
+    /// # let note: DocId = "notes/a".parse()?;
+    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+    /// # node.open(&note, Kind::DOC)?;
+    /// let mut lent = node.lend(&note).unwrap();
+    /// lent.work(); // there was nothing to do
+    /// node.give_back(0, lent);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn work(&mut self) {
+        if let Some(task) = &mut self.task {
+            let verified = if task.verify { self.live.doc.verify(&task.delta) } else { Ok(()) };
+            task.done = Some(verified.and_then(|()| self.live.take(&task.delta, task.latest)));
+        }
+    }
+
+    /// Changes the document, as [`Node::edit`] does.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
+    /// # use crdt::ReplicaId;
+    /// # let note: DocId = "notes/a".parse()?;
+    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+    /// # node.open(&note, Kind::DOC)?;
+    /// let mut lent = node.lend(&note).unwrap();
+    /// lent.edit(|doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)));
+    /// node.give_back(0, lent);
+    /// assert_eq!(node.version(&note).map(|version| version.total()), Some(1));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn edit<R>(&mut self, f: impl FnOnce(&mut D) -> R) -> R {
+        let (result, news) = self.live.edit(f);
+        self.edits.extend(news);
+        result.unwrap_or_else(|panic| resume_unwind(panic))
+    }
+
+    pub(crate) fn author(&self) -> ReplicaId {
+        self.author
+    }
+
+    /// The document, for changes that write no events.
+    pub(crate) fn doc_mut(&mut self) -> &mut D {
+        &mut self.live.doc
+    }
+
+    /// Makes sure that the document can be [rebuilt](Self::rebuild). That only takes work if it was handed to a node
+    /// without a store, or replaces a stored document of another kind.
+    pub(crate) fn prepare_rollback(&mut self, has_store: bool) {
+        if self.needs_stored() && (!has_store || self.live.doc.kind() == Kind::DELETED) {
+            self.live.journal = Journal::of(Arc::new(self.live.doc.delta_since(&VersionVector::new())));
+        }
+    }
+
+    /// Changes the document as [`edit`](Self::edit) does, if the result passes both checks. Otherwise the document
+    /// must be [rebuilt](Self::rebuild). `check_delta` also gets the version before the edit.
+    pub(crate) fn edit_if<R, E: From<ApplyError>>(
+        &mut self,
+        f: impl FnOnce(&mut D) -> R,
+        check_doc: impl FnOnce(&mut D) -> Result<(), E>,
+        check_delta: impl FnOnce(&D, &VersionVector, &Delta) -> Result<(), E>,
+    ) -> Result<std::thread::Result<R>, E> {
+        let doc = &mut self.live.doc;
+        let before = self.refused.get_or_insert_with(|| doc.version().clone());
+        let result = catch_unwind(AssertUnwindSafe(|| f(doc)));
+        check_doc(doc)?;
+        if doc.version().len() > MOST_WRITERS.max(before.len()) {
+            return Err(ApplyError::Refused("the document would have too many writers").into());
+        }
+        let novel: Vec<Span> = doc.version().since(before).collect();
+        if !novel.is_empty() {
+            let delta = doc.delta_since(before);
+            check_delta(doc, before, &delta)?;
+            self.edits.push((Arc::new(delta), novel));
+        }
+        self.refused = None;
+        Ok(result)
+    }
+
+    /// Whether rebuilding starts from the stored document, rather than from an empty one.
+    pub(crate) fn needs_stored(&self) -> bool {
+        !self.live.journal.is_complete()
+    }
+
+    /// Brings `doc` up to the version before the refused edit, and puts it in the place of the edited document.
+    /// `None` if it does not reach that version.
+    pub(crate) fn rebuild(&mut self, mut doc: D) -> Option<&mut D> {
+        let taken = self.task.iter().filter_map(|task| task.done.as_ref()?.as_ref().ok()?.1.as_ref());
+        for delta in self.live.journal.deltas().chain(taken).chain(self.edits.iter().map(|(delta, _)| delta))
+        {
+            doc.apply_stored(delta).ok()?;
+        }
+        self.refused.take_if(|before| before == doc.version())?;
+        self.live.doc = doc;
+        Some(&mut self.live.doc)
+    }
+}
+
+impl<D: Document> Node<D> {
+    /// Lends a document to be worked on elsewhere: in another thread, while this node continues with others. `None`
+    /// if it is not in memory. It must be [given back](Self::give_back).
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
+    /// # use crdt::{ReplicaId, VersionVector};
+    /// # let note: DocId = "notes/a".parse()?;
+    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+    /// node.open(&note, Kind::DOC)?;
+    /// let mut lent = node.lend(&note).unwrap();
+    /// let work = std::thread::spawn(move || {
+    ///     lent.edit(|doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.text("body").insert(0, "a long story")));
+    ///     lent
+    /// });
+    /// assert!(!node.ensure(&note)); // not available until it is given back
+    /// node.give_back(0, work.join().unwrap());
+    /// assert_eq!(node.version(&note).map(VersionVector::total), Some(12));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn lend(&mut self, id: &DocId) -> Option<Lent<D>> {
+        self.loans += 1;
+        let live = self.docs.get_mut(id)?.lend(self.loans)?;
+        let (loan, author) = (self.loans, self.config.id);
+        Some(Lent { doc: id.clone(), loan, live, task: None, edits: Vec::new(), author, refused: None })
+    }
+
+    /// The next document with long work to be done, after [`Output::Aside`]: call [`Lent::work`], and give it back.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::ReplicaId;
+    /// use crdt::sync::{Config, DocId, Input, Kind, LinkId, Node, Output, Role};
+    /// # let id = ReplicaId::from_u128;
+    /// # let note: DocId = "notes/a".parse()?;
+    /// # let mut a: Node<AnyDoc> = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
+    /// let mut b: Node<AnyDoc> = Node::new(Config { aside_bytes: 1_000, ..Config::new(id(2), "n2", Role::Daemon) }, 2);
+    /// let story = "a long story ".repeat(1_000);
+    /// a.edit(0, &note, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.text("t").insert(0, &story)))?;
+    /// # let link = LinkId(1);
+    /// # a.handle(0, Input::LinkUp { link, dialed: true });
+    /// # b.handle(0, Input::LinkUp { link, dialed: false });
+    /// # let carry = |from: &mut Node<AnyDoc>, to: &mut Node<AnyDoc>| {
+    /// #     let message = from.poll_transmit(0, link);
+    /// #     message.map(|bytes| to.handle(0, Input::Frame { link, bytes })).is_some()
+    /// # };
+    /// while carry(&mut a, &mut b) | carry(&mut b, &mut a) {}
+    /// while let Some(output) = b.poll_output() {
+    ///     if let Output::Aside { doc } = output {
+    ///         let mut lent = b.next_aside().unwrap();
+    ///         assert_eq!(lent.id(), &doc);
+    ///         lent.work(); // in another thread
+    ///         b.give_back(0, lent);
+    ///     }
+    /// }
+    /// assert_eq!(b.version(&note), a.version(&note));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn next_aside(&mut self) -> Option<Lent<D>> {
+        self.aside.pop_front()
+    }
+
+    /// Takes a document back, stores and sends what was written in it, and continues with everything that waited for
+    /// it.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
+    /// # use crdt::ReplicaId;
+    /// # let note: DocId = "notes/a".parse()?;
+    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+    /// # node.open(&note, Kind::DOC)?;
+    /// let lent = node.lend(&note).unwrap();
+    /// assert!(node.doc(&note).is_none());
+    /// node.give_back(0, lent);
+    /// assert!(node.doc(&note).is_some());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn give_back(&mut self, now: Millis, lent: Lent<D>) {
+        let Lent { doc, loan, live, task, edits, refused, .. } = lent;
+        self.out -= usize::from(task.is_some());
+        self.give_out();
+        let Some(waiting) = self.docs.get_mut(&doc).and_then(|held| held.take_back(loan, live)) else {
+            return;
+        };
+        if refused.is_some() {
+            // The rollback failed. The document is treated like one that the store cannot read.
+            self.lost.insert(doc.clone());
+            self.let_go(&doc);
+            return self.go_on(now, &doc, waiting);
+        }
+        for (delta, novel) in edits {
+            self.note_local(now, &novel);
+            self.changed(now, &doc, delta, novel, None);
+        }
+        if let Some(Task { from, delta, done, .. }) = task {
+            let done = done.unwrap_or(Err(ApplyError::Refused("it was not applied")));
+            let taken = done.map(|(applied, news)| self.took(now, &doc, &delta, applied, news, Some(from)));
+            let end = self.absorbed(now, from, &doc, delta, taken.map(drop));
+            self.conclude(now, from, &doc, end);
+        }
+        self.go_on(now, &doc, waiting);
+        self.drop_nothing(&doc);
+    }
+
+    /// Continues with what waited for a document that has arrived.
+    pub(crate) fn go_on(&mut self, now: Millis, id: &DocId, waiting: Waiting) {
+        for link in waiting.links {
+            let Some(link) = self.links.get_mut(&link) else { continue };
+            if link.warming.remove(id) {
+                link.owed.lacks(id);
+            }
+        }
+        self.pending_bytes -= waiting.pending.bytes;
+        if waiting.deleted {
+            // This drops what was sent for it. Even a document that could not be read from disk is deleted.
+            if !self.bury(id) {
+                self.outputs.push_back(Output::Deleted { doc: id.clone() });
+            }
+        } else {
+            for (link, delta) in waiting.pending.deltas {
+                self.retry(now, id, link, delta);
+            }
+        }
+        self.park_idle(now);
+        self.stirred = true;
+    }
+
+    /// Sets a delta aside that takes long to apply; returns it if it should be applied at once.
+    pub(crate) fn put_aside(&mut self, now: Millis, from: LinkId, id: &DocId, delta: Delta) -> Option<Delta> {
+        let waiting: usize =
+            self.later.iter().filter_map(|lent| lent.task.as_ref()).map(|task| task.delta.size()).sum();
+        let long = delta.body.len() >= self.config.aside_bytes && waiting <= MAX_TRANSFER;
+        let known = |node: &Self| node.version(id).is_some_and(|version| delta.is_known_to(version));
+        if !long || known(self) {
+            return Some(delta);
+        }
+        let Some(lent) = self.lend(id) else { return Some(delta) };
+        let latest = self.early.latest(now, self.config.max_drift);
+        let task = Task { from, delta, latest, verify: self.verifies(Some(from)), done: None };
+        self.later.push_back(Lent { task: Some(task), ..lent });
+        self.give_out();
+        None
+    }
+
+    /// Whether a delta from this link, or from the app, is [verified](crate::Replicated::verify). An app relies on
+    /// its daemons, so that it can show a large document at once.
+    pub(crate) fn verifies(&self, from: Option<LinkId>) -> bool {
+        from.is_none() || self.config.role == Role::Daemon
+    }
+
+    /// Lets the next few documents be worked on elsewhere.
+    fn give_out(&mut self) {
+        while self.out < MAX_OUT
+            && let Some(next) = self.later.pop_front()
+        {
+            self.out += 1;
+            self.outputs.push_back(Output::Aside { doc: next.doc.clone() });
+            self.aside.push_back(next);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::doc::AnyDoc;
+    use crate::sync::{Config, Input, Kind, Role};
+    use crate::{ReplicaId, Replicated, VersionVector};
+
+    const LINK: LinkId = LinkId(1);
+
+    fn node(n: u128, aside_bytes: usize) -> Node<AnyDoc> {
+        let config = Config { aside_bytes, ..Config::new(ReplicaId::from_u128(n), "a node", Role::Daemon) };
+        Node::new(config, n as u64)
+    }
+
+    /// Another document has replaced it meanwhile: the loan is dropped, and others can be lent as before.
+    #[test]
+    fn what_was_replaced_does_not_come_back() {
+        let [mut a, mut b] = [node(1, usize::MAX), node(2, 0)];
+        let doc: DocId = "a".parse().unwrap();
+        let write = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
+        a.edit(0, &doc, Kind::DOC, write).unwrap();
+        let delta = a.doc(&doc).unwrap().delta_since(&VersionVector::new());
+        b.open(&doc, Kind::DOC).unwrap();
+        assert!(b.put_aside(0, LINK, &doc, delta).is_none());
+        let mut lent = b.next_aside().unwrap();
+        lent.work();
+        b.replace(0, &doc, AnyDoc::create(Kind::DOC, ReplicaId::from_u128(3)).unwrap());
+        b.give_back(0, lent);
+        assert_eq!((b.out, b.version(&doc).map(VersionVector::total)), (0, Some(0)));
+    }
+
+    /// Regression test: a document that was loaded while it was being deleted came back, if what was left of it was
+    /// loaded then, too.
+    #[test]
+    fn what_was_deleted_meanwhile_does_not_come_back_from_an_earlier_loan() {
+        let (mut a, doc) = (node(1, usize::MAX), "a".parse().unwrap());
+        let write = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
+        a.edit(0, &doc, Kind::DOC, write).unwrap();
+        let first = a.lend(&doc).unwrap();
+        assert!(a.delete(0, &doc));
+        let second = a.lend(&doc).unwrap();
+        a.give_back(0, first);
+        assert!(a.doc(&doc).is_none());
+        a.give_back(0, second);
+        assert_eq!(a.doc(&doc).map(Document::kind), Some(Kind::DELETED));
+    }
+
+    /// Regression test: while two were lent, the node applied a delta for a third itself.
+    #[test]
+    fn what_takes_long_waits_for_its_turn_and_never_holds_up_others() {
+        let [mut a, mut b] = [node(1, usize::MAX), node(2, 0)];
+        let docs: Vec<DocId> = ["a", "b", "c"].iter().map(|name| name.parse().unwrap()).collect();
+        for doc in &docs {
+            let write = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
+            a.edit(0, doc, Kind::DOC, write).unwrap();
+            let delta = a.doc(doc).unwrap().delta_since(&VersionVector::new());
+            b.open(doc, Kind::DOC).unwrap();
+            assert!(b.put_aside(0, LINK, doc, delta).is_none());
+        }
+        let mut asides = || {
+            let all = std::iter::from_fn(|| b.poll_output());
+            let docs: Vec<DocId> = all
+                .filter_map(|output| if let Output::Aside { doc } = output { Some(doc) } else { None })
+                .collect();
+            let mut out: Vec<Lent<AnyDoc>> = docs.iter().filter_map(|_| b.next_aside()).collect();
+            assert!(out.iter().map(Lent::id).eq(&docs));
+            out.iter_mut().for_each(Lent::work);
+            let many = out.len();
+            out.into_iter().for_each(|lent| b.give_back(0, lent));
+            many
+        };
+        assert_eq!([asides(), asides(), asides()], [2, 1, 0]);
+        assert!(docs.iter().all(|doc| b.version(doc) == a.version(doc)));
+    }
+
+    /// All deltas are applied elsewhere and return at random times; meanwhile both sides write, and the disk
+    /// continues.
+    #[test]
+    fn whatever_is_out_however_long_all_have_the_same_in_the_end() {
+        for seed in 0..60_u64 {
+            let mut state = seed;
+            let mut up_to = |bound: u64| {
+                state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+                (state >> 33) % bound
+            };
+            let docs: Vec<DocId> = ["a", "b", "c"].iter().map(|name| name.parse().unwrap()).collect();
+            let mut nodes = [node(1, usize::MAX), node(2, 0)];
+            nodes.iter_mut().for_each(|node| node.handle(0, Input::LinkUp { link: LINK, dialed: true }));
+            let (mut out, mut now) = (Vec::new(), 0);
+            let mut steps = 200;
+            loop {
+                steps -= 1;
+                now += 100;
+                let [a, b] = &mut nodes;
+                match up_to(if steps > 0 { 8 } else { 5 }) {
+                    0 | 1 => a.poll_transmit(now, LINK).into_iter().for_each(|bytes| {
+                        b.handle(now, Input::Frame { link: LINK, bytes });
+                    }),
+                    2 | 3 => b.poll_transmit(now, LINK).into_iter().for_each(|bytes| {
+                        a.handle(now, Input::Frame { link: LINK, bytes });
+                    }),
+                    4 if !out.is_empty() => {
+                        let mut lent: Lent<AnyDoc> = out.swap_remove(up_to(out.len() as u64) as usize);
+                        lent.work();
+                        if up_to(3) == 0 && steps > 0 {
+                            lent.edit(|doc| {
+                                doc.as_doc_mut().map(|doc| doc.transact(now, |tx| tx.put("aside", 1)))
+                            });
+                        }
+                        b.give_back(now, lent);
+                    }
+                    5 => out.extend(b.lend(&docs[up_to(3) as usize])),
+                    which => {
+                        let node = if which == 6 { a } else { b };
+                        let write = |doc: &mut AnyDoc| {
+                            doc.as_doc_mut().unwrap().transact(now, |tx| tx.text("t").insert(0, "text"))
+                        };
+                        let _ = node.edit(now, &docs[up_to(3) as usize], Kind::DOC, write);
+                    }
+                }
+                for node in &mut nodes {
+                    node.handle(now, Input::Wake);
+                    while let Some(output) = node.poll_output() {
+                        match output {
+                            Output::Store { doc, .. } => {
+                                let version = node.version(&doc).unwrap().clone();
+                                node.handle(now, Input::Durable { doc, version });
+                            }
+                            Output::Aside { doc } => {
+                                let lent = node.next_aside().unwrap();
+                                assert_eq!(*lent.id(), doc);
+                                out.push(lent);
+                            }
+                            Output::Close { reason, .. } | Output::Refused { reason, .. } => {
+                                panic!("{reason}")
+                            }
+                            _ => {}
+                        }
+                    }
+                }
+                let quiet = out.is_empty() && nodes.iter().all(|node| !node.owes(LINK));
+                if steps < 0 && quiet && nodes[0].versions().eq(nodes[1].versions()) {
+                    break;
+                }
+                assert!(steps > -5_000, "seed {seed} does not terminate");
+            }
+            let [a, b] = &nodes;
+            assert_eq!((b.out, b.pending_bytes), (0, 0));
+            for doc in &docs {
+                let shows = |node: &Node<AnyDoc>| node.doc(doc).map(|doc| doc.value().to_string());
+                assert_eq!(shows(a), shows(b), "seed {seed}");
+                assert_eq!(b.durable(doc), b.version(doc), "seed {seed}");
+            }
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! [`Shares`]: who takes how much of a table. When it is full, whoever takes most gives way to those who take less, so nobody
+//! keeps others out without as many replicas as they have entries.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::clock::id::ReplicaId;
+
+/// How much each replica takes.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Shares {
+    of: BTreeMap<ReplicaId, usize>,
+    /// The same, ordered by size.
+    order: BTreeSet<(usize, ReplicaId)>,
+    all: usize,
+}
+
+impl Shares {
+    /// What all take together.
+    pub(crate) fn all(&self) -> usize {
+        self.all
+    }
+
+    pub(crate) fn of(&self, replica: ReplicaId) -> usize {
+        self.of.get(&replica).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn add(&mut self, replica: ReplicaId, more: usize) {
+        self.set(replica, self.of(replica) + more);
+    }
+
+    pub(crate) fn remove(&mut self, replica: ReplicaId, less: usize) {
+        self.set(replica, self.of(replica).saturating_sub(less));
+    }
+
+    fn set(&mut self, replica: ReplicaId, now: usize) {
+        let before = self.of.remove(&replica).unwrap_or_default();
+        self.order.remove(&(before, replica));
+        if now > 0 {
+            self.of.insert(replica, now);
+            self.order.insert((now, replica));
+        }
+        self.all = self.all - before + now;
+    }
+
+    /// Who takes most, if that is still more than what this replica would take with `more`. `but` never gives way.
+    pub(crate) fn gives_way(&self, to: ReplicaId, more: usize, but: Option<ReplicaId>) -> Option<ReplicaId> {
+        let (most, who) = self.order.iter().rev().find(|(_, who)| Some(*who) != but)?;
+        (*most > self.of(to) + more).then_some(*who)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_takes_most_gives_way_to_who_takes_less() {
+        let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
+        let mut shares = Shares::default();
+        [(a, 5), (b, 3), (c, 9), (c, 1)].into_iter().for_each(|(who, takes)| shares.add(who, takes));
+        assert_eq!(
+            (shares.all(), shares.gives_way(b, 6, None), shares.gives_way(b, 7, None)),
+            (18, Some(c), None)
+        );
+        assert_eq!((shares.gives_way(b, 1, Some(c)), shares.gives_way(b, 2, Some(c))), (Some(a), None));
+        shares.remove(c, 10);
+        assert_eq!((shares.all(), shares.gives_way(c, 1, None)), (8, Some(a)));
+    }
+}

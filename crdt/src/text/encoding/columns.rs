@@ -1,0 +1,265 @@
+//! The log of a text in the fewest bytes, for files: columns of operations by position.
+//!
+//! The operations are written in one order of all events of the document, in which each comes after those it builds
+//! on. Writing replays them (`replay`), so an insertion between two characters that are neighbours at that time is
+//! written as a position instead of their names, and a deletion as a position instead of the name of its first
+//! character. Inserted text is not part of this: the file contains the visible text, and the deleted text in the
+//! order of the text, in which reading needs it.
+
+use crate::clock::id::{Dot, ReplicaId};
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::graph::Turns;
+
+use super::replay::Replay;
+use crate::text::core::Core;
+use crate::text::oplog::What;
+use crate::text::oplog::op::Op;
+use crate::text::rope::metrics::{Extent, byte_of_char};
+use crate::text::rope::view::Pieces;
+use crate::text::sequence::Stretch;
+use crate::text::sequence::chunk::Id;
+
+const DELETE: u8 = 1;
+/// A deletion that runs backwards.
+const BACK: u8 = 2;
+/// Other events come before this operation; their number follows.
+const GAP: u8 = 4;
+/// The characters are given by name, not by position.
+const NAMED: u8 = 8;
+const NO_LEFT: u8 = 16;
+const NO_RIGHT: u8 = 32;
+
+/// The operations, column by column.
+#[derive(Debug, Default)]
+struct Columns {
+    flags: Vec<u8>,
+    gaps: Writer,
+    lens: Writer,
+    places: Writer,
+    names: Writer,
+}
+
+/// The operations of a text, and its deleted text.
+pub(in crate::text) fn encode(core: &Core, turns: &Turns, replicas: &[ReplicaId]) -> (Vec<u8>, String) {
+    let turns = turns.with(core.events());
+    let mut writer = Encoder { columns: Columns::new(replicas), replay: Replay::new(core, &turns), at: 0 };
+    let mut done = 0;
+    for (before, span) in turns {
+        for (at, op) in core.ops(span) {
+            let start = before + at.seq - span.after - 1;
+            writer.op(at, op, start - done);
+            done = start + op.len();
+        }
+    }
+    let mut deleted = String::new();
+    for stretch in core.sequence.stretches().filter(|stretch| stretch.deleted) {
+        core.log.read(stretch.first, stretch.len, &mut deleted);
+    }
+    (writer.columns.finish(), deleted)
+}
+
+impl Columns {
+    fn new(replicas: &[ReplicaId]) -> Columns {
+        Columns { names: Writer::with_table(replicas.iter().copied()).in_brief(), ..Columns::default() }
+    }
+
+    fn finish(self) -> Vec<u8> {
+        let mut w = Writer::new();
+        w.bytes(&self.flags);
+        for column in [self.gaps, self.lens, self.places, self.names] {
+            w.bytes(&column.into_body());
+        }
+        w.into_body()
+    }
+}
+
+struct Encoder<'a> {
+    columns: Columns,
+    replay: Replay<'a>,
+    /// Where the last operation ended.
+    at: usize,
+}
+
+impl Encoder<'_> {
+    fn op(&mut self, at: Dot, op: Op<'_>, gap: u64) {
+        let place = self.replay.place(&op);
+        let (kind, end) = match op {
+            Op::Insert { len, .. } => (0, place.map(|place| (place, place + len as usize))),
+            Op::Delete { back: false, .. } => (DELETE, place.map(|place| (place, place))),
+            Op::Delete { back: true, len, .. } => {
+                (DELETE | BACK, place.map(|place| (place + len as usize, place)))
+            }
+        };
+        let mut flags = kind | if gap > 0 { GAP } else { 0 };
+        if gap > 0 {
+            self.columns.gaps.u64(gap);
+        }
+        self.columns.lens.u64(op.len() - 1);
+        match end {
+            Some((start, end)) => {
+                self.columns.places.i64(start as i64 - self.at as i64);
+                self.at = end;
+            }
+            None => flags |= self.names(&op),
+        }
+        self.columns.flags.push(flags);
+        self.replay.apply(at, &op);
+    }
+
+    fn names(&mut self, op: &Op<'_>) -> u8 {
+        match op {
+            Op::Insert { left, right, .. } => {
+                left.iter().chain(right).for_each(|dot| self.columns.names.dot(*dot));
+                NAMED | if left.is_none() { NO_LEFT } else { 0 } | if right.is_none() { NO_RIGHT } else { 0 }
+            }
+            Op::Delete { target, .. } => {
+                self.columns.names.dot(*target);
+                NAMED
+            }
+        }
+    }
+}
+
+/// Reads what [`encode`] wrote: replays the operations, and then fills in the text. Names are in the brief form,
+/// except in old files.
+pub(in crate::text) fn decode(
+    bytes: &[u8],
+    names_in_brief: bool,
+    visible: &str,
+    deleted: &str,
+    turns: &Turns,
+    replicas: &[ReplicaId],
+) -> Result<Core, DecodeError> {
+    let mut r = Reader::new(bytes, replicas);
+    let flags = r.bytes()?;
+    let [gaps, lens, places, names] = [r.bytes()?, r.bytes()?, r.bytes()?, r.bytes()?];
+    r.end()?;
+    let [gaps, lens, places, names] = [gaps, lens, places, names].map(|bytes| Reader::new(bytes, replicas));
+    let names = if names_in_brief { names.in_brief() } else { names };
+    let chars = Extent::of(visible).chars() + Extent::of(deleted).chars();
+    let mut decoder =
+        Decoder { core: Core::blank(), turns, done: 0, gaps, lens, places, names, at: 0, left: chars };
+    flags.iter().try_for_each(|flags| decoder.op(*flags))?;
+    [decoder.gaps, decoder.lens, decoder.places, decoder.names].iter().try_for_each(Reader::end)?;
+    let mut core = decoder.core;
+    if decoder.left > 0 || core.sequence.total().chars() != Extent::of(visible).chars() {
+        return Err(r.invalid("a text that does not match its history"));
+    }
+    let deleted = deleted_pieces(&core, deleted);
+    core.fill(visible, deleted);
+    Ok(core)
+}
+
+struct Decoder<'a> {
+    core: Core,
+    turns: &'a Turns,
+    /// How many of all events have been passed.
+    done: u64,
+    gaps: Reader<'a>,
+    lens: Reader<'a>,
+    places: Reader<'a>,
+    names: Reader<'a>,
+    at: usize,
+    /// How many characters are not inserted yet; their text is filled in once all are in order.
+    left: usize,
+}
+
+impl Decoder<'_> {
+    fn op(&mut self, flags: u8) -> Result<(), DecodeError> {
+        let gap = if flags & GAP != 0 { self.gaps.u64()? } else { 0 };
+        let len = self.lens.u64()?.saturating_add(1);
+        let start = self.done.saturating_add(gap);
+        let at = self.turns.event(start).filter(|(_, most)| len <= *most);
+        let (at, _) = at.ok_or_else(|| self.lens.invalid("an operation past its events"))?;
+        self.done = start + len;
+        let id = self.core.id(at);
+        match flags & !GAP {
+            0 => self.insert_at(id, len),
+            DELETE => self.delete_at(id, len, false),
+            kind if kind == DELETE | BACK => self.delete_at(id, len, true),
+            kind => self.named(at, len, kind),
+        }
+    }
+
+    /// A position, relative to the end of the last operation.
+    fn place(&mut self) -> Result<usize, DecodeError> {
+        let place = i64::try_from(self.at).ok().zip(self.places.i64().ok());
+        let place = place.and_then(|(at, by)| usize::try_from(at.checked_add(by)?).ok());
+        place.ok_or_else(|| self.places.invalid("a position outside the text"))
+    }
+
+    /// Takes this many characters for an insertion.
+    fn take(&mut self, len: u64) -> Result<usize, DecodeError> {
+        let taken = usize::try_from(len).ok().filter(|len| *len <= self.left);
+        let taken =
+            taken.ok_or_else(|| self.lens.invalid("an insertion of more characters than there are"))?;
+        self.left -= taken;
+        Ok(taken)
+    }
+
+    fn insert_at(&mut self, at: Id, len: u64) -> Result<(), DecodeError> {
+        let pos = self.place()?;
+        if pos > self.core.sequence.total().chars() {
+            return Err(self.places.invalid("a position outside the text"));
+        }
+        let chars = self.take(len)?;
+        self.at = pos + chars;
+        self.core.type_blank(at, pos, chars);
+        Ok(())
+    }
+
+    fn delete_at(&mut self, at: Id, len: u64, back: bool) -> Result<(), DecodeError> {
+        let pos = self.place()?;
+        let pos =
+            if back { usize::try_from(len).ok().and_then(|len| pos.checked_sub(len)) } else { Some(pos) };
+        let found = pos.and_then(|pos| Some((pos, self.core.sequence.visible(pos)?)));
+        let found = found.and_then(|(pos, place)| Some((pos, place, self.core.sequence.id(place)?)));
+        let (pos, place, first) = found.ok_or_else(|| self.places.invalid("a position outside the text"))?;
+        let run = self.core.sequence.stretch(place).map_or(0, |run| run.len - place.spot.offset);
+        if len <= run as u64 {
+            self.core.sequence.hide(place, len as usize);
+        } else {
+            self.check_targets(first, len)?;
+            self.core.sequence.name();
+            self.core.delete_named(first, len, |_, _, _| ());
+        }
+        let target = if back { first.plus(len - 1) } else { first };
+        self.core.log.push(at, len, What::Delete { target, back: back && len > 1 }, "");
+        self.at = pos;
+        Ok(())
+    }
+
+    fn check_targets(&self, first: Id, len: u64) -> Result<(), DecodeError> {
+        let here = self.core.contains_all(first, len);
+        if here { Ok(()) } else { Err(self.lens.invalid("a deletion of a character that never existed")) }
+    }
+
+    fn named(&mut self, at: Dot, len: u64, kind: u8) -> Result<(), DecodeError> {
+        let op = match kind & !(BACK | NO_LEFT | NO_RIGHT) {
+            NAMED => {
+                let left = if kind & NO_LEFT == 0 { Some(self.names.dot()?) } else { None };
+                let right = if kind & NO_RIGHT == 0 { Some(self.names.dot()?) } else { None };
+                self.take(len)?;
+                Op::Insert { left, right, text: "", len }
+            }
+            named if named == DELETE | NAMED => {
+                Op::Delete { target: self.names.dot()?, len, back: kind & BACK != 0 }
+            }
+            _ => return Err(self.names.invalid("unknown kind of operation")),
+        };
+        self.core.sequence.name();
+        let done = self.core.apply_blank(at, op);
+        done.ok_or_else(|| self.names.invalid("an edit next to a character that never existed"))
+    }
+}
+
+/// The deleted text by character; it is stored in the order of the text.
+fn deleted_pieces<'a>(core: &Core, mut deleted: &'a str) -> Vec<(Id, &'a str)> {
+    let runs = core.sequence.stretches().filter(|stretch| stretch.deleted);
+    let cut = |stretch: Stretch| {
+        let (piece, rest) = deleted.split_at(byte_of_char(deleted, stretch.len));
+        deleted = rest;
+        (stretch.first, piece)
+    };
+    runs.map(cut).collect()
+}

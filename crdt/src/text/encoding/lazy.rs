@@ -1,0 +1,89 @@
+//! A text from a file: readable at once, with its history decoded when first needed.
+
+use std::sync::{Arc, OnceLock};
+
+use crate::clock::id::Span;
+use crate::codec::DecodeError;
+use crate::codec::compress::Packed;
+use crate::graph::Order;
+
+use super::columns;
+use crate::text::core::Core;
+use crate::text::gc::history;
+use crate::text::rope::btree::Tree;
+use crate::text::rope::flat::Blocks;
+use crate::text::rope::view::Pieces;
+
+/// A text whose history is not decoded yet.
+#[derive(Clone, Debug)]
+pub(in crate::text) struct Stored {
+    pub(in crate::text) visible: String,
+    /// The operations and what they deleted; if the document has forgotten events, the places of all characters and
+    /// the operations.
+    history: [Packed; 2],
+    /// Whether the operations name characters in the brief form, and places are given by runs.
+    short: bool,
+    order: Arc<Order>,
+    core: OnceLock<Box<Core>>,
+    /// Finds places in the text; built when first needed.
+    blocks: OnceLock<Box<Blocks>>,
+}
+
+impl Pieces for Stored {
+    fn tree(&self) -> &Tree {
+        self.blocks().tree()
+    }
+
+    fn piece(&self, number: usize) -> (&str, usize) {
+        self.blocks().block(&self.visible, number)
+    }
+}
+
+impl Stored {
+    pub(in crate::text) fn new(
+        visible: String,
+        history: [Packed; 2],
+        short: bool,
+        order: Arc<Order>,
+    ) -> Stored {
+        Stored { visible, history, short, order, core: OnceLock::new(), blocks: OnceLock::new() }
+    }
+
+    /// Whether some of these events are in the file.
+    pub(in crate::text) fn has_some_of(&self, span: &Span) -> bool {
+        let events = self.order.events();
+        let of = events.binary_search_by_key(&span.replica, |known| known.replica);
+        of.is_ok_and(|at| events[at].after.max(span.after) < events[at].to.min(span.to))
+    }
+
+    fn blocks(&self) -> &Blocks {
+        self.blocks.get_or_init(|| Box::new(Blocks::of(&self.visible)))
+    }
+
+    /// The text with its history. The file passed its check, so this is as it was written; if no correct writer wrote
+    /// it, the history and the text are empty.
+    pub(in crate::text) fn core(&self) -> &Core {
+        self.core.get_or_init(|| Box::new(self.decode().unwrap_or_default()))
+    }
+
+    /// Decodes the history now; returns whether that succeeded, and will succeed again after more edits and a save.
+    pub(in crate::text) fn is_readable(&self) -> bool {
+        self.decode().is_ok_and(|core| !self.core.get_or_init(|| Box::new(core)).has_forged_neighbours())
+    }
+
+    pub(in crate::text) fn into_core(mut self) -> Core {
+        self.core();
+        self.core.take().map_or_else(Core::default, |core| *core)
+    }
+
+    fn decode(&self) -> Result<Core, DecodeError> {
+        if self.order.is_cut() {
+            let [places, ops] = [self.history[0].unpack()?, self.history[1].unpack()?];
+            let replicas = self.order.replicas();
+            return history::decode(&places, self.short, &ops, &self.visible, self.order.events(), &replicas);
+        }
+        let (ops, deleted) = (self.history[0].unpack()?, self.history[1].unpack_text()?);
+        let (turns, replicas) = (self.order.turns(), self.order.replicas());
+        columns::decode(&ops, self.short, &self.visible, &deleted, turns, &replicas)
+    }
+}

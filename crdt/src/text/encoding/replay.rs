@@ -1,0 +1,181 @@
+//! Replays the operations of a text, using its final order.
+//!
+//! The order of characters never changes: later ones come between others, and deleted ones keep their places. So a
+//! text at any time is the final one without what was not there. It is divided into parts whose characters were
+//! inserted together and deleted together. Replaying an operation shows or hides parts, and a position is a sum over
+//! the parts before it.
+
+use crate::clock::id::Dot;
+use crate::graph::Turn;
+
+use super::runs::Sums;
+use crate::text::core::Core;
+use crate::text::oplog::op::Op;
+use crate::text::sequence::chunk::{Id, by_number};
+use crate::text::sequence::redeleted::Gone;
+
+/// See the module.
+pub(in crate::text) struct Replay<'a> {
+    core: &'a Core,
+    /// In the order of the text.
+    parts: Vec<Part>,
+    /// By replica: the first character of each of its parts, and the number of the part.
+    by_number: Vec<Vec<(u64, u32)>>,
+    /// How many characters of each part are visible.
+    shown: Sums,
+    there: Marked,
+    gone: Gone,
+}
+
+#[derive(Clone, Copy)]
+struct Part {
+    first: Id,
+    len: u64,
+    shown: bool,
+}
+
+impl<'a> Replay<'a> {
+    /// The text before the first of its operations, all of which are in these turns.
+    pub(in crate::text) fn new(core: &'a Core, turns: &[Turn]) -> Replay<'a> {
+        // By replica: where insertions begin, which is sorted already, and where deletions begin and end.
+        let mut cuts: Vec<[Vec<u64>; 2]> = vec![Default::default(); core.roster.iter().count()];
+        for (at, op) in turns.iter().flat_map(|(_, span)| core.ops(*span)) {
+            if let Some(span) = op.inserted(at).or_else(|| op.targets())
+                && let Some([begins, ends]) =
+                    core.roster.get(span.replica).and_then(|n| cuts.get_mut(n as usize))
+            {
+                match op {
+                    Op::Insert { .. } => begins.push(span.after + 1),
+                    Op::Delete { .. } => ends.extend([span.after + 1, span.to + 1]),
+                }
+            }
+        }
+        let sorted = |[mut begins, mut ends]: [Vec<u64>; 2]| {
+            ends.sort_unstable();
+            begins.append(&mut ends);
+            begins.sort(); // two runs: merged in one pass
+            begins
+        };
+        let cuts: Vec<Vec<u64>> = cuts.into_iter().map(sorted).collect();
+        let mut parts: Vec<Part> = Vec::new();
+        for run in core.sequence.stretches() {
+            let (mut first, end) = (run.first, run.first.seq + run.len as u64);
+            let cuts = &cuts[first.replica as usize];
+            let cuts = &cuts[cuts.partition_point(|cut| *cut <= first.seq)..];
+            for cut in cuts.iter().copied().take_while(|cut| *cut < end).chain([end]) {
+                if cut > first.seq {
+                    parts.push(Part { first, len: cut - first.seq, shown: false });
+                    first.seq = cut;
+                }
+            }
+        }
+        let by_number = by_number(parts.iter().map(|part| part.first).zip(0..));
+        let (shown, there) = (Sums::new(parts.len()), Marked::new(parts.len()));
+        Replay { core, parts, by_number, shown, there, gone: Gone::default() }
+    }
+
+    /// The part that contains a character, and the offset in it.
+    fn find(&self, id: Id) -> Option<(usize, u64)> {
+        let parts = self.by_number.get(id.replica as usize)?;
+        let (first, part) = parts[parts.partition_point(|(first, _)| *first <= id.seq).checked_sub(1)?];
+        let inside = id.seq - first;
+        (inside < self.parts[part as usize].len).then_some((part as usize, inside))
+    }
+
+    /// The position of a visible character, its part, and the offset in that; `None` if it is not visible.
+    fn position(&self, dot: Dot) -> Option<(usize, usize, u64)> {
+        let (part, inside) = self.find(self.core.roster.id(dot)?)?;
+        self.parts[part].shown.then(|| ((self.shown.before(part) + inside) as usize, part, inside))
+    }
+
+    /// The position that identifies the characters which an operation names, if there is one: that of the first
+    /// deleted character, or of an insertion between two neighbours.
+    pub(in crate::text) fn place(&self, op: &Op<'_>) -> Option<usize> {
+        let Op::Insert { left, right, .. } = op else {
+            let span = op.targets()?;
+            return self.position(Dot::new(span.replica, span.after + 1)).map(|(pos, ..)| pos);
+        };
+        let first_from = |part: usize| self.there.next(part).map(|part| self.parts[part].first);
+        let (pos, next) = match left {
+            None => (0, first_from(0)),
+            Some(left) => {
+                let (pos, part, inside) = self.position(*left)?;
+                let Part { first, len, .. } = self.parts[part];
+                let within = (inside + 1 < len).then(|| first.plus(inside + 1));
+                (pos + 1, within.or_else(|| first_from(part + 1)))
+            }
+        };
+        (next.map(|id| self.core.dot(id)) == *right).then_some(pos)
+    }
+
+    /// Replays an operation whose first event is `at`.
+    pub(in crate::text) fn apply(&mut self, at: Dot, op: &Op<'_>) {
+        let comes = op.inserted(at);
+        let Some(span) = comes.or_else(|| op.targets()) else { return };
+        let Some(replica) = self.core.roster.get(span.replica) else { return };
+        let mut gone = std::mem::take(&mut self.gone);
+        // What comes is not gone yet, so none of it is skipped.
+        gone.delete(Id::new(replica, span.after + 1), span.to + 1, |id| {
+            self.core.count_step();
+            let (n, _) = self.find(id)?;
+            let part = &mut self.parts[n];
+            let is_done = part.shown == comes.is_some();
+            if !is_done {
+                part.shown = comes.is_some();
+                self.shown.add(n, if part.shown { part.len } else { part.len.wrapping_neg() });
+                self.there.mark(n);
+            }
+            Some((part.len, is_done))
+        });
+        self.gone = gone;
+    }
+}
+
+/// A set of small numbers: a bit for each, a bit for each 64 bits of which any is set, and so on.
+struct Marked(Vec<Vec<u64>>);
+
+impl Marked {
+    fn new(numbers: usize) -> Marked {
+        let mut levels = vec![vec![0; numbers.div_ceil(64)]];
+        while let Some(below) = levels.last().map(Vec::len).filter(|len| *len > 1) {
+            levels.push(vec![0; below.div_ceil(64)]);
+        }
+        Marked(levels)
+    }
+
+    fn mark(&mut self, mut n: usize) {
+        for level in &mut self.0 {
+            level[n / 64] |= 1 << (n % 64);
+            n /= 64;
+        }
+    }
+
+    /// The first number from a given one on.
+    fn next(&self, mut from: usize) -> Option<usize> {
+        for (height, level) in self.0.iter().enumerate() {
+            let rest = level.get(from / 64)? & u64::MAX << (from % 64);
+            if rest != 0 {
+                let first = from / 64 * 64 + rest.trailing_zeros() as usize;
+                let below = self.0[..height].iter().rev();
+                return Some(below.fold(first, |n, level| n * 64 + level[n].trailing_zeros() as usize));
+            }
+            from = from / 64 + 1;
+        }
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn the_next_that_is_marked_is_found(numbers in prop::collection::btree_set(0usize..9_000, 0..60), from in 0usize..9_100) {
+            let mut marked = Marked::new(9_000);
+            numbers.iter().for_each(|n| marked.mark(*n));
+            prop_assert_eq!(marked.next(from), numbers.range(from..).next().copied());
+        }
+    }
+}

@@ -1,0 +1,354 @@
+//! What a text keeps of characters whose insertion it has forgotten: their places.
+//!
+//! Operations up to a version that everybody has are forgotten: who typed what between which neighbours, what deleted
+//! it, and the text of deleted characters. These keep their places until they have [expired](super::tombstones): a replica
+//! that has not forgotten may still insert next to any of them (by typing beside what was just deleted, or undoing part
+//! of a deletion), and two that do so concurrently must get the same order everywhere.
+//!
+//! One fact about the neighbours of a character is still needed: whether it was inserted right after what now
+//! precedes it. Only its predecessor among the forgotten characters matters: whoever writes from now on has seen all
+//! of those, so the new text is beside one of them.
+
+use crate::clock::context::DotRanges;
+use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::clock::version::VersionVector;
+use crate::codec::{DecodeError, Reader, Writer};
+
+use super::tombstones;
+use crate::text::core::Core;
+use crate::text::encoding::runs;
+use crate::text::fugue::ancestors::Ancestors;
+use crate::text::oplog::What;
+use crate::text::oplog::op::{self, Op};
+use crate::text::rope::metrics::{Extent, byte_of_char};
+use crate::text::sequence::Sequence;
+use crate::text::sequence::chunk::Id;
+use crate::text::sequence::redeleted::Gone;
+
+/// Which events are forgotten, and what is kept of their characters.
+#[derive(Clone, Debug, Default)]
+pub(in crate::text) struct Forgotten {
+    /// By replica.
+    lanes: Vec<Lane>,
+    /// The characters that forgotten events have ended, and that are still here.
+    pub(in crate::text) expired: DotRanges,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Lane {
+    /// The last forgotten event.
+    to: u64,
+    /// The characters that were not inserted right after their predecessor among the forgotten ones; sorted.
+    apart: Vec<u64>,
+}
+
+impl Forgotten {
+    pub(in crate::text) fn is_empty(&self) -> bool {
+        self.lanes.iter().all(|lane| lane.to == 0)
+    }
+
+    /// The last forgotten event of a replica.
+    pub(in crate::text) fn to(&self, replica: u32) -> u64 {
+        self.lanes.get(replica as usize).map_or(0, |lane| lane.to)
+    }
+
+    /// Whether an event is forgotten.
+    pub(in crate::text) fn has(&self, id: Id) -> bool {
+        id.seq <= self.to(id.replica)
+    }
+
+    /// Whether a forgotten character was inserted right after its predecessor.
+    fn follows(&self, id: Id) -> bool {
+        let lane = self.lanes.get(id.replica as usize);
+        lane.is_some_and(|lane| lane.apart.binary_search(&id.seq).is_err())
+    }
+
+    fn set(&mut self, replica: u32, to: u64) {
+        let replica = replica as usize;
+        if replica >= self.lanes.len() {
+            self.lanes.resize_with(replica + 1, Lane::default);
+        }
+        self.lanes[replica].to = to;
+    }
+
+    fn set_apart(&mut self, id: Id) {
+        if let Some(lane) = self.lanes.get_mut(id.replica as usize) {
+            lane.apart.push(id.seq);
+        }
+    }
+
+    fn sort(&mut self) {
+        self.lanes.iter_mut().for_each(|lane| lane.apart.sort_unstable());
+    }
+}
+
+impl Core {
+    /// Whether a character was inserted right after `left`. The author of a new insertion between the two must have
+    /// seen nothing between them.
+    pub(in crate::text) fn is_right_of(&self, id: Id, left: Option<Id>) -> bool {
+        match self.forgotten.has(id) {
+            true => self.forgotten.follows(id) && left.is_none_or(|left| self.forgotten.has(left)),
+            false => self.log.origins(id).0 == left,
+        }
+    }
+
+    /// The last number of the consecutive forgotten characters from a given one on; `None` if that is not forgotten.
+    pub(in crate::text) fn forgotten_until(&self, id: Id) -> Option<u64> {
+        let place = Some(id).filter(|id| self.forgotten.has(*id)).and_then(|id| self.sequence.find(id))?;
+        let run = self.sequence.stretch(place)?;
+        Some((run.first.seq + run.len as u64 - 1).min(self.forgotten.to(id.replica)))
+    }
+
+    /// Forgets the operations of the events in `cut`, which includes everything forgotten before. Costs what is there
+    /// and what is dropped.
+    pub(in crate::text) fn forget(&mut self, cut: &VersionVector) {
+        let mut forgotten = Forgotten::default();
+        for (replica, id) in self.roster.iter() {
+            forgotten.set(replica, cut.get(id));
+        }
+        let before = std::mem::take(&mut self.forgotten);
+        // The last character so far among those forgotten before, and among all that are to be forgotten.
+        let (mut last_before, mut last) = (None, None);
+        for run in self.sequence.stretches() {
+            if !forgotten.has(run.first) {
+                continue;
+            }
+            let end = |to: u64| Some(Id::new(run.first.replica, to.min(run.first.seq + run.len as u64 - 1)));
+            let follows = match before.has(run.first) {
+                true => last == last_before && before.follows(run.first),
+                false => self.log.origins(run.first).0 == last,
+            };
+            if !follows {
+                forgotten.set_apart(run.first);
+            }
+            last = end(forgotten.to(run.first.replica));
+            if before.has(run.first) {
+                last_before = end(before.to(run.first.replica));
+            }
+        }
+        forgotten.sort();
+        for (replica, id) in self.roster.iter() {
+            self.log.forget(replica, cut.get(id));
+        }
+        self.forgotten = Forgotten { expired: before.expired, ..forgotten };
+        self.ancestors = Ancestors::default();
+    }
+
+    /// Replaces all characters by these pieces; `visible` is the text of those that are not deleted.
+    pub(in crate::text) fn rebuild(&mut self, pieces: &[Piece], visible: &str) {
+        (self.sequence, self.gone) = (Sequence::default(), Gone::default());
+        self.forgotten.lanes.iter_mut().for_each(|lane| lane.apart = Vec::new());
+        let (mut rest, mut last) = (visible, None);
+        for piece in pieces {
+            let chained = match self.forgotten.has(piece.first) {
+                false => self.log.origins(piece.first).0 == Some(piece.first.before()),
+                true => piece.follows && last == Some(piece.first.before()),
+            };
+            if self.forgotten.has(piece.first) && !piece.follows {
+                self.forgotten.set_apart(piece.first);
+            }
+            let place = self.sequence.behind(last);
+            if piece.deleted {
+                self.sequence.insert_deleted(place, piece.first, chained, piece.len as usize);
+            } else {
+                let (text, after) = rest.split_at(byte_of_char(rest, piece.len as usize));
+                self.sequence.insert(place, piece.first, chained, text);
+                rest = after;
+            }
+            last = Some(piece.first.plus(piece.len - 1));
+        }
+        self.forgotten.sort();
+    }
+}
+
+/// Consecutive characters, all visible or all deleted; all but the first were inserted right after the previous one.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::text) struct Piece {
+    pub(in crate::text) first: Id,
+    pub(in crate::text) len: u64,
+    pub(in crate::text) deleted: bool,
+    /// Whether the first was inserted right after its predecessor; for forgotten ones only.
+    pub(in crate::text) follows: bool,
+}
+
+/// The longest piece: as long as a run may be.
+pub(in crate::text) const MAX_PIECE: u64 = (1 << 30) - 1;
+
+const DELETED: u8 = 1;
+const FOLLOWS: u8 = 2;
+/// The replica differs from that of the previous piece.
+const OTHER: u8 = 4;
+
+/// All characters in the longest possible pieces, so that equal texts have equal pieces.
+pub(in crate::text) fn pieces(core: &Core) -> Vec<Piece> {
+    let mut pieces: Vec<Piece> = Vec::new();
+    for run in core.sequence.stretches() {
+        let forgotten = core.forgotten.has(run.first);
+        let goes_on = |last: &&mut Piece| {
+            last.first.plus(last.len) == run.first
+                && last.deleted == run.deleted
+                && last.len + run.len as u64 <= MAX_PIECE
+                && core.is_right_of(run.first, Some(run.first.before()))
+        };
+        match pieces.last_mut().filter(goes_on) {
+            Some(last) => last.len += run.len as u64,
+            None => pieces.push(Piece {
+                first: run.first,
+                len: run.len as u64,
+                deleted: run.deleted,
+                follows: forgotten && core.forgotten.follows(run.first),
+            }),
+        }
+    }
+    pieces
+}
+
+/// Where the next piece of each replica probably starts: behind its last one.
+#[derive(Debug, Default)]
+struct Ends(Vec<u64>);
+
+impl Ends {
+    fn of(&mut self, replica: usize) -> &mut u64 {
+        if replica >= self.0.len() {
+            self.0.resize(replica + 1, 1);
+        }
+        &mut self.0[replica]
+    }
+}
+
+/// The places of the characters, and the operations of `spans`, the events that are not forgotten. `anchors` are the
+/// characters that marks name.
+pub(in crate::text) fn encode(
+    core: &Core,
+    spans: &[Span],
+    replicas: &[ReplicaId],
+    anchors: &DotRanges,
+) -> [Vec<u8>; 2] {
+    let (pieces, mut places) = (core.needed(anchors), Writer::new());
+    runs::encode(core, &pieces, replicas, &mut places);
+    tombstones::encode(core, &pieces, &mut places);
+    let mut ops = Writer::with_table(replicas.iter().copied());
+    core.encode(&remembered(spans), &mut ops);
+    [places.into_body(), ops.into_body()]
+}
+
+/// The spans that contain any event.
+fn remembered(spans: &[Span]) -> Vec<Span> {
+    spans.iter().copied().filter(|span| span.after < span.to).collect()
+}
+
+/// Reads what [`encode`] wrote; older files contain the pieces themselves and are not `in_runs`. `spans` are the
+/// events that are not forgotten, with an empty span for each replica that has none.
+pub(in crate::text) fn decode(
+    places: &[u8],
+    in_runs: bool,
+    ops: &[u8],
+    visible: &str,
+    spans: &[Span],
+    replicas: &[ReplicaId],
+) -> Result<Core, DecodeError> {
+    let mut core = Core::default();
+    for span in spans {
+        let replica = core.roster.intern(span.replica);
+        core.forgotten.set(replica, span.after);
+    }
+    let mut r = Reader::new(ops, replicas);
+    let ops = op::decode(&remembered(spans), &mut r)?;
+    r.end()?;
+    let inserted = take_ops(&mut core, &ops);
+    let mut r = Reader::new(places, &[]);
+    let pieces = if in_runs { runs::decode(spans, &mut r)? } else { decode_pieces(spans, &mut r)? };
+    check(&core, &pieces, visible, inserted).map_err(|what| r.invalid(what))?;
+    core.forgotten.expired = tombstones::decode(&core, &pieces, &mut r)?;
+    core.rebuild(&pieces, visible);
+    // Many may have deleted the same characters, which are looked up once.
+    let gone: DotRanges = ops.iter().filter_map(|(_, op)| op.targets()).collect();
+    let is_here = |span| core.here_or_coming(span, &DotRanges::new());
+    if !gone.iter_ranges().all(is_here) || !ops.iter().all(|(_, op)| core.accepts(op, &gone)) {
+        return Err(r.invalid("an edit next to a character that never existed"));
+    }
+    Ok(core)
+}
+
+/// Adds operations to the log; returns how many characters they inserted.
+fn take_ops(core: &mut Core, ops: &[(Dot, Op<'_>)]) -> u64 {
+    let mut inserted = 0;
+    for (at, op) in ops {
+        let at = core.id(*at);
+        let (what, text) = match *op {
+            Op::Insert { left, right, text, len } => {
+                inserted += len;
+                let [left, right] = [left, right].map(|dot| dot.map(|dot| core.id(dot)));
+                (What::Insert { left, right }, text)
+            }
+            Op::Delete { target, back, .. } => (What::Delete { target: core.id(target), back }, ""),
+        };
+        core.log.push(at, op.len(), what, text);
+    }
+    inserted
+}
+
+/// The pieces as in older files, in the order of the text.
+fn decode_pieces(spans: &[Span], r: &mut Reader<'_>) -> Result<Vec<Piece>, DecodeError> {
+    let flags = r.bytes()?;
+    let [names, firsts, lens] = [r.bytes()?, r.bytes()?, r.bytes()?];
+    r.end()?;
+    let [mut names, mut firsts, mut lens] = [names, firsts, lens].map(|column| Reader::new(column, &[]));
+    let (mut pieces, mut ends, mut last) = (Vec::with_capacity(flags.len()), Ends::default(), 0);
+    for bits in flags {
+        if bits & OTHER != 0 {
+            last = usize::try_from(names.u64()?).unwrap_or(usize::MAX);
+        }
+        let span = spans.get(last).ok_or_else(|| names.invalid("a replica outside the table"))?;
+        let end = ends.of(last);
+        let first = i64::try_from(*end).ok().zip(firsts.i64().ok()).and_then(|(end, by)| end.checked_add(by));
+        let first = first.and_then(|first| u64::try_from(first).ok()).filter(|first| *first > 0);
+        let first = first.ok_or_else(|| firsts.invalid("events count from 1"))?;
+        let len = lens.u64()?.checked_add(1).filter(|len| *len <= MAX_PIECE);
+        let len = len.ok_or_else(|| lens.limit("characters in a row"))?;
+        *end = first + len;
+        if *end - 1 > span.to {
+            return Err(lens.invalid("a character without an event"));
+        }
+        let (deleted, follows) = (bits & DELETED != 0, bits & FOLLOWS != 0);
+        pieces.push(Piece { first: Id::new(last as u32, first), len, deleted, follows });
+    }
+    [names, firsts, lens].iter().try_for_each(Reader::end)?;
+    Ok(pieces)
+}
+
+/// Checks that the pieces fit the text and the log, which has `inserted` characters: all of those must be there.
+fn check(core: &Core, pieces: &[Piece], visible: &str, inserted: u64) -> Result<(), &'static str> {
+    let mut by_name: Vec<&Piece> = pieces.iter().collect();
+    by_name.sort_unstable_by_key(|piece| (piece.first.replica, piece.first.seq));
+    let overlap =
+        |a: &Piece, b: &Piece| a.first.replica == b.first.replica && a.first.seq + a.len > b.first.seq;
+    if by_name.windows(2).any(|pair| matches!(pair, [a, b] if overlap(a, b))) {
+        return Err("a character in two places");
+    }
+    let shown = pieces.iter().filter(|piece| !piece.deleted).map(|piece| piece.len).sum::<u64>();
+    if shown != Extent::of(visible).chars() as u64 {
+        return Err("a text that does not match its characters");
+    }
+    let mut remembered = 0;
+    for piece in pieces {
+        let known = core.forgotten.to(piece.first.replica).saturating_sub(piece.first.seq - 1).min(piece.len);
+        if !core.inserts(piece.first.plus(known), piece.len - known) {
+            return Err("a character without an insertion");
+        }
+        remembered += piece.len - known;
+    }
+    if remembered == inserted { Ok(()) } else { Err("characters without a place") }
+}
+
+impl Core {
+    /// Whether the log inserts this many characters from a given one on.
+    fn inserts(&self, first: Id, len: u64) -> bool {
+        let mut id = first;
+        while id.seq < first.seq + len {
+            let Some(last) = self.log.inserted_until(id) else { return false };
+            id.seq = last + 1;
+        }
+        true
+    }
+}

@@ -1,0 +1,188 @@
+//! How deleted characters are dropped for good.
+//!
+//! That everybody has a deletion is not enough: its author may still undo it, and name the deleted characters as
+//! neighbours. So it takes two rounds:
+//!
+//! 1. A replica that has forgotten a deletion ends its characters with an event: they *expire*. Whoever has seen that
+//!    event inserts behind none of them, and anchors no mark at them.
+//! 2. When that event is forgotten in turn, all operations that did not know of it are here, and expired characters
+//!    are dropped.
+//!
+//! An insertion also names its right neighbour, deleted or not. So the first of adjoining expired characters stays
+//! until the character before it expires, too. Then the neighbours of every new insertion are adjacent on all replicas,
+//! whatever they have dropped, and it gets the same place everywhere. Characters that a remembered operation or a mark
+//! names stay as well.
+
+use crate::clock::context::DotRanges;
+use crate::clock::id::{Dot, Span};
+use crate::codec::{DecodeError, Reader, Writer};
+
+use super::history::{self, Piece};
+use crate::text::Text;
+use crate::text::core::Core;
+use crate::text::encoding::runs::{TurnReader, Turns};
+use crate::text::oplog::op::Op;
+use crate::text::rope::view::Pieces;
+use crate::text::sequence::Stretch;
+use crate::text::sequence::chunk::Id;
+
+impl Text {
+    /// The characters that may expire. Costs the runs and the remembered operations; a text that is still as read
+    /// from a file has none.
+    pub(crate) fn expirable(&self) -> DotRanges {
+        let core = &self.named().core;
+        core.deleted_for_good().without(&core.forgotten.expired)
+    }
+
+    /// Whether a character is still here though a forgotten event has ended it.
+    pub(crate) fn is_expired(&self, dot: Dot) -> bool {
+        self.core().forgotten.expired.contains(dot)
+    }
+
+    /// Whether there is any such character.
+    pub(crate) fn has_expired(&self) -> bool {
+        !self.core().forgotten.expired.is_empty()
+    }
+
+    /// The last character that the author of a dropped one inserted before it and that is still here: usually where
+    /// the dropped one was. Costs the runs.
+    pub(crate) fn typed_before(&self, dot: Dot) -> Option<Dot> {
+        let core = self.core();
+        let id = core.roster.id(dot).filter(|id| core.forgotten.has(*id))?;
+        let earlier =
+            core.sequence.stretches().filter(|run| run.first.replica == id.replica && run.first < id);
+        earlier.map(|run| run.first.plus(run.len as u64 - 1)).max().map(|last| core.dot(last))
+    }
+}
+
+impl Core {
+    pub(in crate::text) fn span(&self, first: Id, len: u64) -> Span {
+        Span { replica: self.dot(first).replica, after: first.seq - 1, to: first.seq - 1 + len }
+    }
+
+    fn remembered(&self) -> impl Iterator<Item = Op<'_>> {
+        let all = self.roster.iter().map(|(_, replica)| Span { replica, after: 0, to: Dot::MAX_SEQ });
+        all.flat_map(|span| self.ops(span)).map(|(_, op)| op)
+    }
+
+    /// The deleted characters whose insertion and deletions are all forgotten.
+    fn deleted_for_good(&self) -> DotRanges {
+        let forgotten = |run: Stretch| {
+            let span = self.span(run.first, run.len as u64);
+            Span { to: span.to.min(self.forgotten.to(run.first.replica)), ..span }
+        };
+        let deleted: DotRanges = self.sequence.stretches().filter(|run| run.deleted).map(forgotten).collect();
+        deleted.without(&self.remembered().filter_map(|op| op.targets()).collect())
+    }
+
+    /// The characters that remembered insertions name as their neighbours.
+    fn neighbours_in_log(&self) -> DotRanges {
+        let neighbours = |op| if let Op::Insert { left, right, .. } = op { [left, right] } else { [None; 2] };
+        self.remembered().flat_map(neighbours).flatten().collect()
+    }
+
+    /// Records which characters are among the `ended` dots, and drops what is no longer needed. Costs the text.
+    pub(in crate::text) fn expire(&mut self, ended: &DotRanges, anchors: &DotRanges) {
+        let runs = self.sequence.stretches().map(|run| self.span(run.first, run.len as u64));
+        let expired: DotRanges = runs.flat_map(|run| ended.parts(run)).collect();
+        self.forgotten.expired.extend(&expired);
+        if self.forgotten.expired.is_empty() {
+            return;
+        }
+        let (pieces, all) = (self.needed(anchors), self.sequence.stretches().map(|run| run.len as u64));
+        if pieces.iter().map(|piece| piece.len).sum::<u64>() < all.sum() {
+            let visible: String = self.sequence.pieces(0..self.sequence.total().chars()).collect();
+            self.rebuild(&pieces, &visible);
+            let here = pieces.iter().map(|piece| self.span(piece.first, piece.len));
+            self.forgotten.expired = here.flat_map(|span| self.forgotten.expired.parts(span)).collect();
+        }
+    }
+
+    /// The characters that may still be named, in order; `anchors` are those that marks name.
+    pub(in crate::text) fn needed(&self, anchors: &DotRanges) -> Vec<Piece> {
+        let all = history::pieces(self);
+        if self.forgotten.expired.is_empty() {
+            return all;
+        }
+        // Nobody will insert behind these.
+        let closed = self.deleted_for_good().meet(&self.forgotten.expired);
+        let is_closed = |id: Id| closed.contains(self.dot(id));
+
+        let mut kept: Vec<Dot> = Vec::new();
+        let mut last: Option<Id> = None;
+        for piece in &all {
+            let span = self.span(piece.first, piece.len);
+            let goes_on = |part: &Span| part.after == span.after && last.is_some_and(is_closed);
+            let starts = closed.parts(span).filter(|part| !goes_on(part));
+            kept.extend(starts.map(|part| Dot::new(part.replica, part.after + 1)));
+            // When an insertion is forgotten, it is compared with the character before it.
+            kept.extend(last.filter(|_| !self.forgotten.has(piece.first)).map(|last| self.dot(last)));
+            last = Some(piece.first.plus(piece.len - 1));
+        }
+        let kept = kept.into_iter().collect::<DotRanges>().united(self.neighbours_in_log());
+        self.pieces_without(&all, &closed.without(&kept).without(anchors))
+    }
+
+    fn pieces_without(&self, all: &[Piece], dropped: &DotRanges) -> Vec<Piece> {
+        let (mut rest, mut is_behind_gap) = (Vec::new(), false);
+        for piece in all {
+            let span = self.span(piece.first, piece.len);
+            let mut after = span.after;
+            for gap in dropped.parts(span).chain([Span { after: span.to, ..span }]) {
+                if gap.after > after {
+                    let first = Id::new(piece.first.replica, after + 1);
+                    let follows = piece.follows && !is_behind_gap;
+                    rest.push(Piece { first, len: gap.after - after, follows, ..*piece });
+                    is_behind_gap = false;
+                }
+                (after, is_behind_gap) = (gap.to, is_behind_gap || gap.to > gap.after);
+            }
+        }
+        rest
+    }
+}
+
+/// Writes which characters have expired, if any have. Usually these are the deleted ones, so it writes how many in a
+/// row are as usual, and how many are not, in turn.
+pub(in crate::text) fn encode(core: &Core, pieces: &[Piece], w: &mut Writer) {
+    if core.forgotten.expired.is_empty() {
+        return;
+    }
+    let mut turns = Turns::default();
+    for piece in pieces {
+        let span = core.span(piece.first, piece.len);
+        let mut after = span.after;
+        for part in core.forgotten.expired.parts(span) {
+            turns.add(piece.deleted, part.after - after);
+            turns.add(!piece.deleted, part.len());
+            after = part.to;
+        }
+        turns.add(piece.deleted, span.to - after);
+    }
+    w.bytes(&turns.into_bytes());
+}
+
+/// Reads what [`encode`] wrote.
+pub(in crate::text) fn decode(
+    core: &Core,
+    pieces: &[Piece],
+    r: &mut Reader<'_>,
+) -> Result<DotRanges, DecodeError> {
+    if r.end().is_ok() {
+        return Ok(DotRanges::new());
+    }
+    let mut turns = TurnReader::new(r.bytes()?);
+    r.end()?;
+    let mut expired = Vec::new();
+    for piece in pieces {
+        let mut done = 0;
+        while done < piece.len {
+            let (is_unusual, len) = turns.take(piece.len - done)?;
+            if is_unusual != piece.deleted {
+                expired.push(core.span(piece.first.plus(done), len));
+            }
+            done += len;
+        }
+    }
+    turns.end().map(|()| expired.into_iter().collect())
+}

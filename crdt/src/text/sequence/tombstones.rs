@@ -1,0 +1,141 @@
+//! Deleted characters among the visible ones: for marks, whose anchors are characters for ever.
+
+use std::cmp::Ordering;
+
+use crate::clock::context::DotRanges;
+use crate::clock::id::{Dot, Span};
+
+use super::chunk::Id;
+use super::pending_edit::Open;
+use crate::text::Text;
+
+impl Text {
+    /// Which of two characters comes first, deleted or not; `None` if one is not in this text. `O(log n)`.
+    pub(crate) fn order(&self, a: Dot, b: Dot) -> Option<Ordering> {
+        // Deleted characters come before the visible character at their position.
+        let by_position = self.place_of(a)?.cmp(&self.place_of(b)?);
+        if by_position.is_ne() {
+            return Some(by_position);
+        }
+        let core = self.core();
+        core.sequence.order(core.roster.id(a)?, core.roster.id(b)?).or(Some(Ordering::Equal))
+    }
+
+    /// Characters in order, deleted or not, each with the number of visible ones before it, and whether it is
+    /// visible; those that are not in this text are left out. `O(log n)` for each, plus sorting.
+    pub(crate) fn in_order(&self, dots: impl Iterator<Item = Dot>) -> Vec<(Dot, usize, bool)> {
+        let core = self.core();
+        let place = |dot: Dot| {
+            let (at, found) = (self.place_of(dot)?, core.sequence.find(core.roster.id(dot)?));
+            Some((at, found, dot))
+        };
+        let mut all: Vec<_> = dots.filter_map(place).collect();
+        all.sort_by(|(a, found, _), (b, other, _)| {
+            let by_place = || found.zip(*other).map(|(a, b)| core.sequence.place_order(a, b));
+            a.cmp(b).then_with(|| by_place().unwrap_or(Ordering::Equal))
+        });
+        all.into_iter().map(|((pos, visible), _, dot)| (dot, pos, visible)).collect()
+    }
+
+    /// The visible characters of a span, if all of it is here. Costs the runs, and the characters found.
+    pub(crate) fn visible_within(&self, span: Span) -> Vec<Dot> {
+        let core = self.core();
+        let here = core.here_or_coming(span, &DotRanges::new());
+        let Some(replica) = core.roster.get(span.replica).filter(|_| here) else { return Vec::new() };
+        let (mut visible, mut seq) = (Vec::new(), span.after + 1);
+        while seq <= span.to {
+            let id = Id::new(replica, seq);
+            let run = core.sequence.find(id).and_then(|place| core.sequence.stretch(place));
+            // The edit in progress is in no run yet.
+            let end = run.map_or(seq + 1, |run| (run.first.seq + run.len as u64).min(span.to + 1));
+            if run.is_none_or(|run| !run.deleted) {
+                visible.extend((seq..end).map(|seq| Dot::new(span.replica, seq)));
+            }
+            seq = end;
+        }
+        visible
+    }
+
+    /// Whether a character is in a text, or in `coming`.
+    pub(crate) fn has(text: Option<&Text>, dot: Dot, coming: Option<&DotRanges>) -> bool {
+        text.is_some_and(|text| text.place_of(dot).is_some())
+            || coming.is_some_and(|coming| coming.contains(dot))
+    }
+
+    /// Whether there are deleted characters between the visible one before `pos` and the one at it. `O(log n)`.
+    pub(crate) fn hides_before(&self, pos: usize) -> bool {
+        let core = self.core();
+        let sequence = &core.sequence;
+        let deleted = |place| sequence.stretch(sequence.settle(place)).is_some_and(|run| run.deleted);
+        let behind = |pos| sequence.settle(sequence.gap(pos).0);
+        let start = self.open().view(core).at;
+        match *self.open() {
+            Open::Insert { len, .. } if pos > start + len => deleted(behind(pos - len)),
+            Open::Insert { len, place, .. } if pos == start + len => deleted(place),
+            Open::Insert { .. } if pos > start => false,
+            // It may itself be behind deleted characters.
+            Open::Insert { place, .. } if pos == start => {
+                sequence.place_order(behind(pos), sequence.settle(place)).is_lt()
+            }
+            Open::Delete { .. } if pos == start => true,
+            Open::Delete { len, .. } if pos > start => deleted(behind(pos + len)),
+            _ => deleted(behind(pos)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{Doc, Dot, ReplicaId, Replicated, VersionVector};
+    use proptest::prelude::*;
+
+    fn id(n: u128) -> ReplicaId {
+        ReplicaId::from_u128(n)
+    }
+
+    proptest! {
+        /// The order is total, agrees with the visible order, and is the same on every replica; what is hidden before
+        /// a position is what comes between its neighbours in this order.
+        #[test]
+        fn deleted_characters_keep_their_order(
+            edits in prop::collection::vec((0..2usize, 0..4u8, any::<u8>(), 1..4usize), 1..40),
+        ) {
+            let mut docs = [Doc::new(id(1)), Doc::new(id(2))];
+            for (who, what, at, len) in edits {
+                if what == 3 {
+                    let lacks = docs[1 - who].delta_since(docs[who].version());
+                    docs[who].apply(&lacks).unwrap();
+                    continue;
+                }
+                docs[who].transact(0, |tx| {
+                    let mut text = tx.text("t");
+                    let pos = usize::from(at) % (text.len() + 1);
+                    if what == 0 { text.delete(pos..pos + len) } else { text.insert(pos, &"abc"[..len]) }
+                });
+            }
+            let lacks = docs[1].delta_since(docs[0].version());
+            docs[0].apply(&lacks).unwrap();
+            // Nothing is open in a document that applied everything as one delta.
+            let mut settled = Doc::new(id(3));
+            settled.apply(&docs[0].delta_since(&VersionVector::new())).unwrap();
+            let (Some(text), Some(other)) = (docs[0].text("t"), settled.text("t")) else { return Ok(()) };
+            let nothing = VersionVector::new();
+            let events = docs[0].version().since(&nothing);
+            let dots = events.flat_map(|s| (s.after + 1..=s.to).map(move |seq| Dot::new(s.replica, seq)));
+            let mut all: Vec<Dot> = dots.filter(|dot| text.place_of(*dot).is_some()).collect();
+            all.sort_by(|a, b| text.order(*a, *b).unwrap());
+            for (i, a) in all.iter().enumerate() {
+                for (j, b) in all.iter().enumerate() {
+                    prop_assert_eq!(text.order(*a, *b), Some(i.cmp(&j)));
+                    prop_assert_eq!(other.order(*a, *b), Some(i.cmp(&j)));
+                }
+            }
+            let shown = |dot: &Dot| text.position_of(*dot).is_some();
+            prop_assert!(text.dots().eq(all.iter().copied().filter(shown)));
+            for pos in 0..=text.len() {
+                let next = text.dot_at(pos).map_or(all.len(), |next| all.iter().position(|d| *d == next).unwrap());
+                prop_assert_eq!(text.hides_before(pos), next > 0 && !shown(&all[next - 1]), "{}", pos);
+            }
+        }
+    }
+}

@@ -1,0 +1,240 @@
+//! One daemon, one client that writes to it, and a check of what is there after a fault.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use anyhow::{bail, ensure};
+use crdt::sync::{DocId, Interest};
+use serde_json::Value;
+use sync_daemon::{Outcome, Peer, PeerConfig, WriteConcern, http};
+use tokio::process::Child;
+
+use super::Group;
+use crate::harness::cluster;
+
+/// How long a daemon may take to start without a fault.
+const START_WITHIN: Duration = Duration::from_secs(60);
+/// How long an edit may take to become durable before the client asks whether the store has failed.
+const DURABLE_WITHIN: Duration = Duration::from_secs(10);
+/// How soon a daemon must report that its disk has failed.
+const TELL_WITHIN: Duration = Duration::from_secs(3);
+
+const DOC: &str = "chaos/a";
+
+/// The result of a run with a fault.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Lived {
+    /// Whether the fault took effect: the daemon stopped, or reported that nothing becomes durable.
+    pub(super) hit: bool,
+    /// Edits that were reported durable in this run.
+    pub(super) durable: u64,
+}
+
+/// How a daemon is started.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Wrapper {
+    /// The words before the daemon's own command line.
+    pub(super) words: Vec<OsString>,
+    /// Where `strace` logs the daemon's calls.
+    pub(super) calls: Option<PathBuf>,
+}
+
+impl Wrapper {
+    /// Whether a call failed because of the injected fault.
+    fn has_harmed(&self) -> bool {
+        let calls = self.calls.as_ref().and_then(|calls| std::fs::read_to_string(calls).ok());
+        calls.is_some_and(|calls| calls.contains("(INJECTED)"))
+    }
+}
+
+/// A directory used by one daemon after another.
+#[derive(Clone, Debug)]
+pub(super) struct Subject {
+    dir: PathBuf,
+    address: SocketAddr,
+    /// The payload of an edit, in bytes.
+    padding: usize,
+    written: u64,
+    durable: BTreeSet<u64>,
+}
+
+impl Subject {
+    pub(super) fn new(dir: &Path) -> anyhow::Result<Self> {
+        let address = sync_daemon::free_address()?;
+        Ok(Subject { dir: dir.to_owned(), address, padding: 0, written: 0, durable: BTreeSet::new() })
+    }
+
+    /// Sets the payload of each edit, in bytes.
+    pub(super) fn padded(mut self, bytes: usize) -> Self {
+        self.padding = bytes;
+        self
+    }
+
+    /// Copies everything to another directory.
+    pub(super) fn copy(&self, dir: &Path) -> anyhow::Result<Self> {
+        let address = sync_daemon::free_address()?;
+        let copy = Subject { dir: dir.to_owned(), address, ..self.clone() };
+        if self.data().exists() {
+            cluster::copy_store(&self.data(), &copy.data())?;
+        }
+        Ok(copy)
+    }
+
+    pub(super) fn data(&self) -> PathBuf {
+        self.dir.join("data")
+    }
+
+    /// Runs a daemon with a fault while a client writes to it, then one without, and checks what that one has.
+    pub(super) async fn live(&mut self, wrapper: &Wrapper, edits: u64) -> anyhow::Result<Lived> {
+        let lived = self.suffer(wrapper, edits).await?;
+        self.check().await?;
+        Ok(lived)
+    }
+
+    /// Runs a daemon with a fault while a client writes to it, then stops it.
+    pub(super) async fn suffer(&mut self, wrapper: &Wrapper, edits: u64) -> anyhow::Result<Lived> {
+        let before = self.durable.len();
+        let mut daemon = self.start(wrapper)?;
+        let hit = self.write(&mut daemon.0, edits, wrapper).await;
+        daemon.end().await;
+        Ok(Lived { hit: hit?, durable: (self.durable.len() - before) as u64 })
+    }
+
+    fn start(&self, wrapper: &Wrapper) -> anyhow::Result<Group> {
+        let mut command = cluster::daemon(&wrapper.words, "subject", self.address, &self.data())?;
+        command.env("SYNC_LOG", "error").stdout(Stdio::null()).stderr(Stdio::null());
+        Group::start(command)
+    }
+
+    /// Writes until everything is durable or the fault takes effect; returns whether it did.
+    async fn write(&mut self, child: &mut Child, edits: u64, wrapper: &Wrapper) -> anyhow::Result<bool> {
+        if !self.ready(child).await? {
+            return Ok(true);
+        }
+        let daemon = format!("ws://{}", self.address);
+        let config = PeerConfig {
+            dial_backoff_max: Duration::from_millis(50),
+            ..PeerConfig::app("client", &daemon, Interest::one(DOC.parse()?))
+        };
+        let peer = Peer::start(config).await?;
+        let mut hit = false;
+        for _ in 0..edits {
+            hit = tokio::select! {
+                _ = child.wait() => true,
+                hit = self.edit(&peer) => hit?,
+            };
+            if hit {
+                break;
+            }
+        }
+        peer.shutdown().await;
+        // The writes to the tables that follow the last edit may also have failed.
+        let asked = Instant::now();
+        while !hit && wrapper.has_harmed() {
+            hit = self.says_it_failed().await || child.try_wait()?.is_some();
+            ensure!(
+                hit || asked.elapsed() < TELL_WITHIN,
+                "a disk operation failed, but the daemon does not report it"
+            );
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        Ok(hit)
+    }
+
+    async fn edit(&mut self, peer: &Peer) -> anyhow::Result<bool> {
+        let doc: DocId = DOC.parse()?;
+        self.written += 1;
+        let (n, padding) = (self.written, "x".repeat(self.padding));
+        let pair = move |doc: &mut crdt::Doc, now| {
+            doc.transact(now, |tx| {
+                if !padding.is_empty() {
+                    tx.map("padding").put(&n.to_string(), padding.as_str());
+                }
+                tx.map("left").put(&n.to_string(), true);
+                tx.map("right").put(&n.to_string(), true);
+            });
+        };
+        let written = peer.edit(&doc, pair).await?.version;
+        let asked = Instant::now();
+        loop {
+            let outcome =
+                peer.wait_for(&doc, &written, WriteConcern::Local, Duration::from_millis(200)).await?;
+            if matches!(outcome, Outcome::Acked { .. }) {
+                self.durable.insert(n);
+                return Ok(false);
+            }
+            if self.says_it_failed().await {
+                let took = asked.elapsed();
+                ensure!(took < TELL_WITHIN, "it took {took:?} to report that its store has failed");
+                return Ok(true);
+            }
+            ensure!(
+                asked.elapsed() < DURABLE_WITHIN,
+                "an edit was neither durable nor refused after {DURABLE_WITHIN:?}"
+            );
+        }
+    }
+
+    async fn says_it_failed(&self) -> bool {
+        let answer = http::get(&self.address.to_string(), "/readyz", Duration::from_secs(1)).await;
+        answer.is_ok_and(|(status, _)| status.as_u16() == 503)
+    }
+
+    /// Waits until it accepts connections; `false` if it stops instead.
+    async fn ready(&self, child: &mut Child) -> anyhow::Result<bool> {
+        let started = Instant::now();
+        while started.elapsed() < START_WITHIN {
+            if http::get(&self.address.to_string(), "/healthz", Duration::from_secs(2)).await.is_ok() {
+                return Ok(true);
+            }
+            if child.try_wait()?.is_some() {
+                return Ok(false);
+            }
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        bail!("it did not accept connections within {START_WITHIN:?}")
+    }
+
+    /// Checks what a daemon without a fault finds in the directory.
+    pub(super) async fn check(&self) -> anyhow::Result<()> {
+        self.wait_until_gone().await?;
+        let mut daemon = self.start(&Wrapper::default())?;
+        let found = self.read(&mut daemon.0).await;
+        daemon.end().await;
+        let doc = found?;
+        let keys = |side: &str| -> BTreeSet<u64> {
+            let entries = doc[side].as_object().into_iter().flatten();
+            entries.filter_map(|(key, _)| key.parse().ok()).collect()
+        };
+        let (left, right) = (keys("left"), keys("right"));
+        let lost: Vec<&u64> = self.durable.difference(&left).collect();
+        ensure!(lost.is_empty(), "lost {lost:?}, of {} edits reported durable", self.durable.len());
+        ensure!(left == right, "half of a transaction is missing");
+        ensure!(left.last().is_none_or(|last| *last <= self.written), "there are edits that nobody made");
+        Ok(())
+    }
+
+    /// Waits until the address is free: then the killed process is gone, and its locks with it.
+    async fn wait_until_gone(&self) -> anyhow::Result<()> {
+        let started = Instant::now();
+        while let Err(error) = std::net::TcpListener::bind(self.address) {
+            ensure!(started.elapsed() < START_WITHIN, "the killed daemon still listens: {error}");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        Ok(())
+    }
+
+    async fn read(&self, child: &mut Child) -> anyhow::Result<Value> {
+        ensure!(self.ready(child).await?, "it did not restart");
+        let host = self.address.to_string();
+        let (status, ready) = http::get(&host, "/readyz", START_WITHIN).await?;
+        ensure!(status.is_success() && !ready.contains("quarantine"), "it restarted, but: {}", ready.trim());
+        let path = format!("/v1/doc/{}", http::encode_percent(DOC));
+        let (status, body) = http::get(&host, &path, START_WITHIN).await?;
+        Ok(if status.is_success() { serde_json::from_str(&body)? } else { Value::Null })
+    }
+}

@@ -1,0 +1,160 @@
+//! Documents are spread over lanes, so that cores work in parallel and a busy document delays only its own lane.
+//!
+//! A lane is a complete [`Node`](crdt::sync::Node) in its own task, with its own documents, links, trees and timers. Lanes share
+//! the sockets, the disk and the replica id, and hold shared locks only briefly. A document's name determines its lane in the
+//! same way everywhere, so each lane of a peer talks only to the same lane of other peers. A WebSocket message has frames of one
+//! lane, and the lane's number in its last byte.
+//!
+//! The side that dialed starts to use a lane once it has something to say there: a client that wants one document opens that
+//! document's lane, and lane 0, in which peers introduce themselves.
+
+pub(crate) mod driver;
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use crdt::sync::{DocId, Interest, Lane, LinkId};
+use tokio::sync::{Semaphore, mpsc};
+
+use crate::lane::driver::Command;
+
+/// The number of lanes. It is part of the protocol: all peers of a network must agree on it.
+pub(crate) const LANES: usize = 8;
+/// How many bytes of messages a lane may hold, from all connections together, from reading them until their content is with the
+/// store. All lanes together hold at most 64 MiB, however many connections there are and however slow the disk is.
+pub(crate) const IN_HAND: usize = 8 << 20;
+
+/// How many bytes of messages from one connection may wait for a lane; a larger single message may wait too. Requests from others
+/// then wait only for these, and not for everything that one connection sends.
+const AHEAD: usize = 32 << 10;
+
+/// Deltas of at least this many bytes are applied outside their lane, as that may take milliseconds, or even seconds.
+pub(crate) const ASIDE_BYTES: usize = 128 << 10;
+
+/// The lane of a document: the last byte of each message about it.
+///
+/// Only a program that implements the protocol itself needs this; a [`Peer`](crate::Peer) handles lanes on its own. It is
+/// [`Lane::of`] with eight lanes.
+///
+/// ```
+/// let lane = sync_daemon::lane(&"notes/shopping".parse()?);
+/// assert!(lane < 8);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+pub fn lane(doc: &DocId) -> u8 {
+    Lane::of(doc, LANES as u8)
+}
+
+/// The part of an interest that concerns one lane.
+pub(crate) fn part(interest: &Interest, number: usize) -> Interest {
+    let names = interest.names.iter().filter(|name| usize::from(lane(name)) == number);
+    Interest { prefixes: interest.prefixes.clone(), names: names.cloned().collect() }
+}
+
+/// Handles to all lanes of a peer.
+#[derive(Clone, Debug)]
+pub(crate) struct Lanes(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    senders: Vec<mpsc::Sender<Command>>,
+    /// For each lane, how many more bytes it can hold.
+    room: Vec<Arc<Semaphore>>,
+    next_link: AtomicU64,
+}
+
+/// Limits how much of one connection waits for a lane.
+#[derive(Debug)]
+pub(crate) struct Queue(Arc<Semaphore>);
+
+impl Default for Queue {
+    fn default() -> Self {
+        Queue(Arc::new(Semaphore::new(AHEAD)))
+    }
+}
+
+/// Handles to lanes that may have stopped.
+#[derive(Clone, Debug)]
+pub(crate) struct WeakLanes(Weak<Inner>);
+
+impl Lanes {
+    pub(crate) fn new(senders: Vec<mpsc::Sender<Command>>) -> Self {
+        let room = senders.iter().map(|_| Arc::new(Semaphore::new(IN_HAND))).collect();
+        Lanes(Arc::new(Inner { senders, room, next_link: AtomicU64::new(1) }))
+    }
+
+    /// Passes a message to a lane; `false` if the lane is gone. Waits while the lane holds too much, with connections taking
+    /// turns, or while too much of this connection waits. The wait always ends, as a lane itself waits only for the disk, never
+    /// for a connection or another lane.
+    pub(crate) async fn bring(&self, number: usize, link: LinkId, bytes: Bytes, queue: &Queue) -> bool {
+        let (Some(lane), Some(room)) = (self.get(number), self.0.room.get(number)) else { return false };
+        let [ahead, size] = [AHEAD, IN_HAND].map(|most| bytes.len().min(most) as u32);
+        let Ok(turn) = Arc::clone(&queue.0).acquire_many_owned(ahead).await else { return false };
+        let Ok(room) = Arc::clone(room).acquire_many_owned(size).await else { return false };
+        lane.send(Command::Message { link, bytes, room, turn }).await.is_ok()
+    }
+
+    /// How many more bytes a lane can hold.
+    #[cfg(test)]
+    pub(crate) fn room(&self, number: usize) -> usize {
+        self.0.room.get(number).map_or(0, |room| room.available_permits())
+    }
+
+    pub(crate) fn of(&self, doc: &DocId) -> Option<&mpsc::Sender<Command>> {
+        self.get(usize::from(lane(doc)))
+    }
+
+    pub(crate) fn get(&self, number: usize) -> Option<&mpsc::Sender<Command>> {
+        self.0.senders.get(number)
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &mpsc::Sender<Command>> {
+        self.0.senders.iter()
+    }
+
+    /// An id for a new connection, the same in all lanes.
+    pub(crate) fn new_link(&self) -> LinkId {
+        LinkId(self.0.next_link.fetch_add(1, Ordering::Relaxed))
+    }
+
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.all().all(mpsc::Sender::is_closed)
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakLanes {
+        WeakLanes(Arc::downgrade(&self.0))
+    }
+}
+
+impl WeakLanes {
+    pub(crate) fn upgrade(&self) -> Option<Lanes> {
+        self.0.upgrade().map(Lanes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Other implementations of the protocol must get the same numbers.
+    #[test]
+    fn the_lane_of_a_name_stays_and_all_lanes_are_used() {
+        let of = |name: &str| lane(&name.parse().unwrap());
+        assert_eq!(["a", "doc", "notes/shopping", "ü"].map(of), [0, 5, 2, 5]);
+        let mut used = [0; LANES];
+        (0..800).for_each(|n| used[usize::from(of(&format!("notes/{n}")))] += 1);
+        assert!(used.iter().all(|n| (70..130).contains(n)), "{used:?}");
+    }
+
+    #[test]
+    fn names_go_to_their_lane_and_prefixes_to_all() {
+        let names: Vec<DocId> = ["a", "b", "c"].map(|name| name.parse().unwrap()).to_vec();
+        let interest = Interest { prefixes: vec!["notes/".into()], names: names.clone() };
+        let parts: Vec<Interest> = (0..LANES).map(|number| part(&interest, number)).collect();
+        assert!(parts.iter().all(|part| part.prefixes == ["notes/"]));
+        let mut all: Vec<DocId> = parts.into_iter().flat_map(|part| part.names).collect();
+        all.sort_by(|a, b| a.as_str().cmp(b.as_str()));
+        assert_eq!(all, names);
+    }
+}

@@ -1,0 +1,189 @@
+//! Work on documents outside their lane, so that long operations do not delay the lane.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+
+use crdt::doc::{AnyDoc, Rollback};
+use crdt::sync::{DocId, Kind, Lent, Millis, OpenError};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::{Command, Driver};
+use crate::error::PeerError;
+use crate::platform;
+
+/// If an operation on a document took at least this long, the next one runs outside the lane.
+const SLOW: Duration = Duration::from_millis(1);
+/// How many slow documents are remembered.
+const MAX_SLOW: usize = 4096;
+
+/// What to do after work on a document.
+enum After {
+    /// Give the document back, then call this.
+    Call(Box<dyn FnOnce() + Send>),
+    /// Roll back a refused edit, then do what the function makes of the error.
+    RollBack(Rollback, Refuse),
+}
+
+type Refuse = Box<dyn FnOnce(PeerError) -> After + Send>;
+
+impl After {
+    fn answer<R: Send + 'static>(answer: oneshot::Sender<R>, result: R) -> After {
+        After::Call(Box::new(move || drop(answer.send(result))))
+    }
+}
+
+/// A document that comes back from work outside the lane.
+pub(crate) struct Worked {
+    lent: Lent<AnyDoc>,
+    took: Duration,
+    /// `None` when the work panicked.
+    after: Option<After>,
+}
+
+impl Worked {
+    fn on(mut lent: Lent<AnyDoc>, work: impl FnOnce(&mut Lent<AnyDoc>) -> After) -> Worked {
+        let started = Instant::now();
+        let after = catch_unwind(AssertUnwindSafe(|| work(&mut lent))).ok();
+        if after.is_none() {
+            tracing::error!(doc = %lent.id(), "an operation on a document panicked");
+        }
+        Worked { lent, took: started.elapsed(), after }
+    }
+}
+
+impl Driver {
+    /// Edits a document as [`Lent::try_edit`] does, and answers when the edit is visible to all, or was rolled back.
+    pub(crate) fn edit<R: Send + 'static>(
+        &mut self,
+        now: Millis,
+        id: &DocId,
+        kind: Kind,
+        edit: impl FnOnce(&mut AnyDoc) -> R + Send + 'static,
+        answer: oneshot::Sender<Result<R, PeerError>>,
+    ) -> Result<(), OpenError> {
+        self.node.edit(now, id, kind, |_| ())?; // checks whether editing is allowed
+        let (lent, has_store) = (self.node.lend(id).ok_or(OpenError::Parked)?, self.store.is_some());
+        let work = move |lent: &mut Lent<AnyDoc>| match catch_unwind(AssertUnwindSafe(|| {
+            lent.try_edit(has_store, edit)
+        })) {
+            Ok(Ok(value)) => After::answer(answer, Ok(value)),
+            Ok(Err(rollback)) => {
+                After::RollBack(rollback, Box::new(|error| After::answer(answer, Err(error))))
+            }
+            Err(_) => {
+                tracing::error!("an app's edit panicked");
+                After::answer(answer, Err(PeerError::Panicked))
+            }
+        };
+        self.work_with(now, lent, false, work);
+        Ok(())
+    }
+
+    /// Does work on a document in memory, and answers when the document is back. The work runs outside the lane if it takes
+    /// `long`, or if the last operation was slow.
+    pub(crate) fn work_in<R: Send + 'static>(
+        &mut self,
+        now: Millis,
+        id: &DocId,
+        long: bool,
+        work: impl FnOnce(&mut Lent<AnyDoc>) -> R + Send + 'static,
+        answer: oneshot::Sender<R>,
+    ) {
+        let Some(lent) = self.node.lend(id) else { return };
+        self.work_with(now, lent, long, move |lent| After::answer(answer, work(lent)));
+    }
+
+    fn work_with(
+        &mut self,
+        now: Millis,
+        lent: Lent<AnyDoc>,
+        long: bool,
+        work: impl FnOnce(&mut Lent<AnyDoc>) -> After + Send + 'static,
+    ) {
+        if long || self.slow.contains(lent.id()) {
+            self.aside(lent, work);
+        } else {
+            self.take_back(now, Worked::on(lent, work));
+        }
+    }
+
+    /// Runs what the node wants to have done outside the lane.
+    pub(super) fn carry_out_aside(&mut self) {
+        if let Some(lent) = self.node.next_aside() {
+            self.aside(lent, |lent| {
+                lent.work();
+                After::Call(Box::new(|| ()))
+            });
+        }
+    }
+
+    fn aside(&self, lent: Lent<AnyDoc>, work: impl FnOnce(&mut Lent<AnyDoc>) -> After + Send + 'static) {
+        self.aside_once_ready(lent, std::future::ready(work));
+    }
+
+    /// Runs work outside the lane, after waiting for what it needs.
+    fn aside_once_ready<W: FnOnce(&mut Lent<AnyDoc>) -> After + Send + 'static>(
+        &self,
+        lent: Lent<AnyDoc>,
+        work: impl Future<Output = W> + Send + 'static,
+    ) {
+        let commands = self.commands.clone();
+        tokio::spawn(async move {
+            let work = work.await;
+            let worked = platform::beside(move || Box::new(Worked::on(lent, work))).await;
+            // A lane that has stopped does not take the document back.
+            if let (Some(worked), Some(commands)) = (worked, commands.upgrade()) {
+                let _ = commands.send(Command::Back(worked)).await;
+            }
+        });
+    }
+
+    /// Rebuilds a document as it was before a refused edit. It stays lent meanwhile, so nobody sees the edit.
+    fn roll_back(&self, lent: Lent<AnyDoc>, rollback: Rollback, refuse: Refuse) {
+        let store = self.store.as_ref().filter(|_| rollback.needs_stored());
+        let read = store.map(|store| store.read(lent.id().clone()));
+        self.aside_once_ready(lent, async move {
+            let stored = match read {
+                Some(read) => read.await.ok().flatten().map(|(doc, _)| *doc),
+                None => None,
+            };
+            move |lent: &mut Lent<AnyDoc>| match rollback.finish(lent, stored) {
+                Some(error) => refuse(error.into()),
+                None => {
+                    tracing::error!(doc = %lent.id(), "cannot read a document back after refusing an edit");
+                    refuse(OpenError::Lost.into())
+                }
+            }
+        });
+    }
+
+    /// Takes a document back, and does the work that waited for it.
+    pub(super) fn take_back(&mut self, now: Millis, worked: Worked) {
+        let Worked { lent, took, after } = worked;
+        let after = match after {
+            Some(After::RollBack(rollback, refuse)) => return self.roll_back(lent, rollback, refuse),
+            Some(After::Call(after)) => Some(after),
+            None => None,
+        };
+        let id = lent.id().clone();
+        self.took(&id, took);
+        self.node.give_back(now, lent);
+        if let Some(after) = after {
+            after();
+        }
+        self.go_on(now, id);
+    }
+
+    /// Remembers whether the last operation on a document was slow.
+    fn took(&mut self, id: &DocId, took: Duration) {
+        if took < SLOW {
+            self.slow.remove(id);
+        } else {
+            if self.slow.len() >= MAX_SLOW {
+                self.slow.clear();
+            }
+            self.slow.insert(id.clone());
+        }
+    }
+}

@@ -1,0 +1,9 @@
+//! The network: accepting and dialing connections, TLS, and the limits that connections share.
+
+pub(crate) mod admission;
+pub(crate) mod budget;
+pub(crate) mod conn;
+pub(crate) mod dial;
+pub(crate) mod listener;
+pub(crate) mod tls;
+mod upgrade;

@@ -1,0 +1,375 @@
+//! The outgoing half of a connection. Lanes write into the socket themselves as long as it accepts data; the rest waits here.
+
+use std::future::poll_fn;
+use std::hash::{BuildHasher, RandomState};
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use crdt::sync::{Access, LinkId};
+use tokio::io::AsyncWrite;
+use tokio::time::Instant;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+
+use super::{LOOK_EVERY, SILENT_AT_MOST};
+use crate::auth::Granted;
+use crate::lane::Lanes;
+use crate::lane::driver::Command;
+use crate::net::admission::{Arrivals, Arriving};
+
+/// A peer that reads less than [`LEAST_TAKEN`] bytes of its backlog in this time is dead, or makes others pay for the memory.
+const STUCK_AFTER: Duration = Duration::from_secs(45);
+const LEAST_TAKEN: usize = 16 << 10;
+/// The capacity that an empty buffer for waiting messages may keep.
+const KEPT_ROOM: usize = 1 << 10;
+
+/// The first byte of WebSocket frames: FIN and the opcode.
+pub(super) const BINARY: u8 = 0x82;
+pub(super) const CLOSE: u8 = 0x88;
+const PING: u8 = 0x89;
+
+/// The sink for outgoing bytes.
+pub(crate) type Writer = Box<dyn AsyncWrite + Send + Unpin>;
+
+/// The outgoing half of a connection.
+pub(super) struct Out {
+    pub(super) sink: Writer,
+    /// Bytes that the socket has not accepted yet, from `at` on; only the first frame may be incomplete.
+    pub(super) waiting: Vec<u8>,
+    pub(super) at: usize,
+    /// Whether the sink has accepted bytes but not sent them, as TLS may do.
+    holds: bool,
+    /// The lanes with a waiting message, and those to notify once it is sent; one bit per lane.
+    busy: u8,
+    wanted: u8,
+    /// If something waits: when the socket last accepted [`LEAST_TAKEN`] bytes, and how many since.
+    stuck: Option<Instant>,
+    taken: usize,
+    /// Nothing is sent after a close frame, or after the socket has failed.
+    ends: bool,
+    failed: Option<std::io::ErrorKind>,
+    /// The task that writes the backlog.
+    flusher: Option<Waker>,
+}
+
+impl Out {
+    /// Writes these frames after the backlog, at once if there is none.
+    pub(super) fn put(&mut self, frames: &[u8]) {
+        if self.ends || self.failed.is_some() {
+            return;
+        }
+        let mut rest = frames;
+        if self.waiting.is_empty() && !self.holds {
+            // This attempt wakes nobody: the flusher waits for the socket, and looks again.
+            let mut cx = Context::from_waker(Waker::noop());
+            while let Poll::Ready(result) = Pin::new(&mut self.sink).poll_write(&mut cx, rest) {
+                match result {
+                    Ok(taken @ 1..) => rest = rest.get(taken..).unwrap_or_default(),
+                    Ok(0) => self.failed = Some(std::io::ErrorKind::WriteZero),
+                    Err(error) => self.failed = Some(error.kind()),
+                }
+                if rest.is_empty() || self.failed.is_some() {
+                    break;
+                }
+            }
+            self.send_on(&mut cx);
+            if rest.is_empty() && self.failed.is_none() && !self.holds {
+                return;
+            }
+        }
+        if self.stuck.is_none() {
+            (self.stuck, self.taken) = (Some(Instant::now()), 0);
+        }
+        self.waiting.extend_from_slice(rest);
+        if let Some(flusher) = self.flusher.take() {
+            flusher.wake();
+        }
+    }
+
+    /// Makes the sink send what it holds.
+    fn send_on(&mut self, cx: &mut Context<'_>) {
+        let sent = Pin::new(&mut self.sink).poll_flush(cx);
+        self.holds = sent.is_pending();
+        if let Poll::Ready(Err(error)) = sent {
+            self.failed.get_or_insert(error.kind());
+        }
+    }
+
+    /// Writes the backlog.
+    pub(super) fn flush(&mut self, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        while self.failed.is_none() && self.at < self.waiting.len() {
+            let rest = self.waiting.get(self.at..).unwrap_or_default();
+            let Poll::Ready(result) = Pin::new(&mut self.sink).poll_write(cx, rest) else {
+                return Poll::Pending;
+            };
+            match result {
+                Ok(taken @ 1..) => {
+                    self.at += taken;
+                    self.taken += taken;
+                    if self.taken >= LEAST_TAKEN {
+                        (self.stuck, self.taken) = (Some(Instant::now()), 0);
+                    }
+                }
+                Ok(0) => self.failed = Some(std::io::ErrorKind::WriteZero),
+                Err(error) => self.failed = Some(error.kind()),
+            }
+        }
+        self.waiting.clear();
+        self.waiting.shrink_to(KEPT_ROOM);
+        self.at = 0;
+        self.send_on(cx);
+        if self.holds && self.failed.is_none() {
+            return Poll::Pending;
+        }
+        self.stuck = None;
+        Poll::Ready(self.failed.map_or(Ok(()), |kind| Err(kind.into())))
+    }
+}
+
+/// A connection as its lanes see it.
+pub(crate) struct Wire {
+    out: Mutex<Out>,
+    /// For the side that must mask what it sends: a key, and the number of masks derived from it.
+    masks: Option<(RandomState, AtomicU64)>,
+    /// What the peer may do.
+    pub(super) granted: Granted,
+    known: AtomicBool,
+    gone: AtomicBool,
+    /// Its place among the arriving connections, if it is a client of another library.
+    arriving: Mutex<Option<Arriving>>,
+}
+
+impl std::fmt::Debug for Wire {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Wire").field("known", &self.known).field("gone", &self.gone).finish_non_exhaustive()
+    }
+}
+
+impl Wire {
+    /// The outgoing half of a dialed connection: this side must mask what it sends.
+    pub(crate) fn dialed(sink: Writer) -> Arc<Self> {
+        Self::new(sink, Some(Default::default()), Granted::everything())
+    }
+
+    /// The outgoing half of an accepted connection.
+    pub(crate) fn taken(sink: Writer, granted: Granted) -> Arc<Self> {
+        Self::new(sink, None, granted)
+    }
+
+    fn new(sink: Writer, masks: Option<(RandomState, AtomicU64)>, granted: Granted) -> Arc<Self> {
+        let out = Out {
+            sink,
+            waiting: Vec::new(),
+            at: 0,
+            holds: false,
+            busy: 0,
+            wanted: 0,
+            stuck: None,
+            taken: 0,
+            ends: false,
+            failed: None,
+            flusher: None,
+        };
+        Arc::new(Wire {
+            out: Mutex::new(out),
+            masks,
+            granted,
+            known: AtomicBool::new(false),
+            gone: AtomicBool::new(false),
+            arriving: Mutex::default(),
+        })
+    }
+
+    /// Waits for a place among the arriving connections. Keeps it until it [has arrived](Self::has_arrived) or was silent for too
+    /// long.
+    pub(crate) async fn arrive(&self, arrivals: &Arrivals) {
+        let place = arrivals.wait().await.map(|arrival| arrival.for_at_most(SILENT_AT_MOST));
+        *self.arriving.lock().unwrap_or_else(PoisonError::into_inner) = place;
+    }
+
+    /// Releases the place: the client has received what it first asked for.
+    pub(crate) fn has_arrived(&self) {
+        self.arriving.lock().unwrap_or_else(PoisonError::into_inner).take();
+    }
+
+    pub(super) fn out(&self) -> MutexGuard<'_, Out> {
+        self.out.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the connection can take a message of a lane now. If not, the lane is notified when it can.
+    pub(crate) fn has_room(&self, lane: usize) -> bool {
+        let mut out = self.out();
+        let bit = 1 << lane;
+        if out.busy & bit != 0 {
+            out.wanted |= bit;
+        }
+        out.busy & bit == 0
+    }
+
+    /// Sends frames of a lane for which there is room. `scratch` is a buffer that callers reuse.
+    pub(crate) fn send(&self, lane: usize, message: &[u8], scratch: &mut Vec<u8>) {
+        scratch.clear();
+        self.frame(BINARY, &[message, &[lane as u8]], scratch);
+        let mut out = self.out();
+        out.put(scratch);
+        if !out.waiting.is_empty() {
+            out.busy |= 1 << lane;
+        }
+    }
+
+    /// Sends a message that belongs to no lane, and waits until the socket has accepted it and everything before it.
+    pub(crate) async fn send_whole(&self, message: &[u8]) -> Result<(), String> {
+        self.send_each(&[], &[message]).await
+    }
+
+    /// The same for several messages, each prefixed with `front`.
+    pub(crate) async fn send_each(&self, front: &[u8], messages: &[impl AsRef<[u8]>]) -> Result<(), String> {
+        let mut frames = Vec::new();
+        messages.iter().for_each(|message| self.frame(BINARY, &[front, message.as_ref()], &mut frames));
+        self.out().put(&frames);
+        drop(frames);
+        self.drain().await
+    }
+
+    /// Waits until the socket has accepted the backlog. For connections without lanes.
+    pub(crate) async fn drain(&self) -> Result<(), String> {
+        loop {
+            match tokio::time::timeout(LOOK_EVERY, poll_fn(|cx| self.out().flush(cx))).await {
+                Ok(sent) => return sent.map_err(|error| error.to_string()),
+                Err(_) if self.is_stuck() => return Err("the peer read nothing for too long".to_owned()),
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Sends a close frame after the backlog, unless one was sent already.
+    pub(crate) fn close(&self, code: CloseCode, reason: &str) {
+        // The reason in a close frame has at most 123 bytes.
+        let end = (0..=reason.len().min(120)).rev().find(|end| reason.is_char_boundary(*end)).unwrap_or(0);
+        let reason = reason.get(..end).unwrap_or_default();
+        let mut frame = Vec::new();
+        self.frame(CLOSE, &[&u16::from(code).to_be_bytes(), reason.as_bytes()], &mut frame);
+        let mut out = self.out();
+        out.put(&frame);
+        out.ends = true;
+        if let Some(flusher) = out.flusher.take() {
+            flusher.wake();
+        }
+    }
+
+    /// Whether a close frame was sent, or waits to be sent.
+    pub(super) fn is_closed(&self) -> bool {
+        self.out().ends
+    }
+
+    pub(super) fn is_dialed(&self) -> bool {
+        self.masks.is_some()
+    }
+
+    /// The size of a ping or pong frame from the peer.
+    pub(super) fn control_size(&self, payload: &[u8]) -> u64 {
+        let mask = if self.is_dialed() { 0 } else { 4 }; // the dialing side masks
+        2 + mask + payload.len() as u64
+    }
+
+    pub(super) fn ping(&self) {
+        let mut frame = Vec::new();
+        self.frame(PING, &[], &mut frame);
+        self.out().put(&frame);
+    }
+
+    /// Appends a whole WebSocket frame with these parts as its payload (RFC 6455, section 5.2).
+    fn frame(&self, first: u8, parts: &[&[u8]], frame: &mut Vec<u8>) {
+        let len: usize = parts.iter().map(|part| part.len()).sum();
+        let masked = if self.masks.is_some() { 0x80 } else { 0 };
+        frame.reserve(len + 14);
+        frame.push(first);
+        match len {
+            0..126 => frame.push(masked | len as u8),
+            126..0x1_0000 => {
+                frame.push(masked | 126);
+                frame.extend_from_slice(&(len as u16).to_be_bytes());
+            }
+            _ => {
+                frame.push(masked | 127);
+                frame.extend_from_slice(&(len as u64).to_be_bytes());
+            }
+        }
+        // The mask must be unpredictable for whoever chose the content.
+        let mask = self.masks.as_ref().map(|(key, made)| {
+            let number = made.fetch_add(1, Ordering::Relaxed);
+            (key.hash_one(number) as u32).to_be_bytes()
+        });
+        frame.extend(mask.iter().flatten());
+        let start = frame.len();
+        parts.iter().for_each(|part| frame.extend_from_slice(part));
+        if let (Some(mask), Some(content)) = (mask, frame.get_mut(start..)) {
+            content.iter_mut().zip(mask.iter().cycle()).for_each(|(byte, mask)| *byte ^= mask);
+        }
+    }
+
+    /// Writes what lanes could not write, until the connection ends; returns the reason.
+    pub(super) async fn flush(&self, link: LinkId, lanes: &Lanes) -> String {
+        loop {
+            let sent = poll_fn(|cx| {
+                let mut out = self.out();
+                // The reading side may have written the backlog when it answered a ping. The lanes are notified all the same.
+                let nothing = out.waiting.is_empty()
+                    && !out.holds
+                    && out.busy == 0
+                    && out.failed.is_none()
+                    && !out.ends;
+                if nothing || out.flush(cx).is_pending() {
+                    out.flusher = Some(cx.waker().clone());
+                    return Poll::Pending;
+                }
+                let told = std::mem::take(&mut out.wanted) & std::mem::take(&mut out.busy);
+                Poll::Ready(match out.failed {
+                    Some(kind) => Err(std::io::Error::from(kind).to_string()),
+                    None if out.ends => Err("closed".to_owned()),
+                    None => Ok(told),
+                })
+            });
+            let told = match sent.await {
+                Ok(told) => told,
+                Err(reason) => return reason,
+            };
+            for (number, lane) in lanes.all().enumerate().filter(|(number, _)| told & (1 << number) != 0) {
+                if lane.send(Command::Free { link }).await.is_err() {
+                    return format!("lane {number} has stopped");
+                }
+            }
+        }
+    }
+
+    /// What the peer may read and write.
+    pub(crate) fn access(&self) -> &Access {
+        &self.granted.access
+    }
+
+    /// Whether the socket has accepted next to nothing for too long.
+    pub(super) fn is_stuck(&self) -> bool {
+        self.out().stuck.is_some_and(|since| since.elapsed() > STUCK_AFTER)
+    }
+
+    /// Notes that the peer has identified itself, which it does in each lane; returns whether that was the first time.
+    pub(crate) fn meet(&self) -> bool {
+        !self.known.swap(true, Ordering::AcqRel)
+    }
+
+    /// Notes that the connection is over; returns whether that is new.
+    pub(crate) fn part(&self) -> bool {
+        !self.gone.swap(true, Ordering::AcqRel)
+    }
+
+    pub(super) fn is_known(&self) -> bool {
+        self.known.load(Ordering::Acquire)
+    }
+
+    /// Whether the peer has no rights yet.
+    pub(crate) fn is_stranger(&self) -> bool {
+        !self.is_known() && self.granted.access == Access::default()
+    }
+}

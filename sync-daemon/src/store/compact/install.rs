@@ -1,0 +1,235 @@
+//! Replaces many deltas with one, a part in each transaction, so that nobody waits long for the tables.
+//!
+//! The new delta is written in pieces, beside the old ones. The last transaction of these also writes a row that makes it valid.
+//! After that, the old deltas are removed, again a part at a time. After a power cut, exactly one of the two is valid and
+//! complete; the next start removes the other. Small replacements take a single transaction.
+
+use redb::Database;
+
+use super::Joined;
+use crate::store::recovery::quarantine::SET_ASIDE;
+use crate::store::tables::checksum::{Verified, Writable};
+use crate::store::tables::{self, COMPACTING, DELETED, DELTAS, INDEX, META, PIECES, Row, WHOLE};
+use crate::store::{Error, reading};
+
+/// How many bytes to write and remove in one transaction.
+pub(in crate::store) const STEP_BYTES: usize = 1 << 20;
+/// The maximum size of a piece: fits into 64 KiB with its key.
+const PIECE_BYTES: usize = (64 << 10) - 256;
+/// The minimum cost of removing a row, in bytes.
+const ROW_BYTES: usize = 256;
+
+/// A joined delta that is replacing others.
+#[derive(Debug)]
+pub(in crate::store) struct Replacement {
+    /// The document's number in the tables.
+    number: u64,
+    joined: Option<Joined>,
+    /// How many pieces and bytes of it have been written.
+    pieces: u64,
+    written: usize,
+    /// Whether it is valid, so that only the old rows remain to be removed.
+    counts: bool,
+}
+
+impl Replacement {
+    pub(in crate::store) fn new(joined: Joined) -> Self {
+        Replacement { number: joined.number, joined: Some(joined), pieces: 0, written: 0, counts: false }
+    }
+
+    /// A replacement that was interrupted, or a deleted document: only unused rows remain to be removed.
+    pub(in crate::store) fn interrupted(number: u64) -> Self {
+        Replacement { number, joined: None, pieces: 0, written: 0, counts: true }
+    }
+
+    /// The document's number in the tables.
+    pub(in crate::store) fn number(&self) -> u64 {
+        self.number
+    }
+
+    /// The joined delta.
+    pub(in crate::store) fn done(self) -> Option<Joined> {
+        self.joined
+    }
+
+    /// Runs one transaction of about this many bytes. Returns whether it was the last one.
+    pub(in crate::store) fn step(&mut self, db: &Database, bytes: usize) -> Result<bool, Error> {
+        if self.joined.is_none()
+            && let Err(error) = reading(|| tables::look(db, self.number, bytes))
+        {
+            // An error within a transaction would make the store fail, at every start.
+            tracing::error!(%error, "cannot remove the old data of a document; it stays in the file");
+            return Ok(true);
+        }
+        let tx = tables::begin(db)?;
+        let done = {
+            let (mut whole, mut pieces) = (WHOLE.write(&tx)?, PIECES.write(&tx)?);
+            let (mut index, mut deltas) = (INDEX.write(&tx)?, DELTAS.write(&tx)?);
+            let (mut meta, aside) = (META.write(&tx)?, SET_ASIDE.write(&tx)?);
+            let mut counts = whole.get(self.number)?.map(|row| row.value());
+            if let Some(joined) = self.joined.as_ref().filter(|_| !self.counts) {
+                // The document may have been deleted or quarantined since its deltas were joined.
+                let is_this = |row: Verified<'_, tables::Value<'static>>| row.value().0 == self.number;
+                if aside.get(joined.doc.as_str())?.is_some_and(is_this) {
+                    return Ok(true); // its old deltas stay as they are
+                }
+                let here = index.get(joined.doc.as_str())?.is_some_and(is_this);
+                counts = if here { counts } else { Some(DELETED) };
+            }
+            let is_deleted = counts == Some(DELETED);
+            self.counts |= is_deleted;
+            let (mut turn, _, mut last) = counts.unwrap_or_default();
+            let (mut left, mut replaced) = (bytes.max(1), counts.is_some());
+            if let Some(joined) = self.joined.as_ref().filter(|_| !self.counts) {
+                while left > 0 && self.written < joined.bytes.len() {
+                    let end = joined.bytes.len().min(self.written + PIECE_BYTES.min(left));
+                    let piece = joined.bytes.get(self.written..end).unwrap_or_default();
+                    pieces.insert((self.number, turn + 1, self.pieces), piece)?;
+                    left -= piece.len();
+                    (self.written, self.pieces) = (end, self.pieces + 1);
+                }
+                if self.written == joined.bytes.len() {
+                    (turn, last, replaced) = (turn + 1, joined.last, true);
+                    whole.insert(self.number, (turn, self.pieces, last))?;
+                    let row =
+                        index.get(joined.doc.as_str())?.map(|value| Row::read(value.value())).transpose()?;
+                    let mut row = row.ok_or("a compacted document is not in the index")?;
+                    row.join(joined.deltas, joined.before, joined.bytes.len());
+                    index.insert(joined.doc.as_str(), row.value(&row.version_bytes()))?;
+                    self.counts = true;
+                }
+            }
+            if self.counts {
+                let (first, end) = ((self.number, 0, 0), (self.number, u64::MAX, u64::MAX));
+                remove(&mut pieces, first..(self.number, turn, 0), &mut left)?;
+                remove(&mut pieces, (self.number, turn + 1, 0)..end, &mut left)?;
+                if replaced {
+                    remove(&mut deltas, (self.number, 0)..(self.number, last.saturating_add(1)), &mut left)?;
+                }
+            }
+            let done = self.counts && left > 0;
+            if done && is_deleted {
+                whole.remove(self.number)?;
+            }
+            if done {
+                meta.remove(COMPACTING)?;
+            } else {
+                meta.insert(COMPACTING, self.number)?;
+            }
+            done
+        };
+        tx.commit()?;
+        Ok(done)
+    }
+}
+
+/// Removes the rows in a range, as far as the transaction's budget allows.
+fn remove<K: redb::Key + Copy + for<'a> redb::Value<SelfType<'a> = K> + 'static>(
+    table: &mut Writable<'_, K, &'static [u8]>,
+    range: std::ops::Range<K>,
+    left: &mut usize,
+) -> Result<(), Error> {
+    let mut last = None;
+    for entry in table.range(range.clone())? {
+        if *left == 0 {
+            break;
+        }
+        let (key, value) = entry?;
+        *left = left.saturating_sub(value.value().len().max(ROW_BYTES));
+        last = Some(key.value());
+    }
+    if let Some(last) = last {
+        table.remove_range(range.start..=last)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use crdt::sync::Kind;
+    use crdt::{Doc, Replicated};
+
+    use super::*;
+    use crate::store::files::TABLES;
+    use crate::store::testing::sim_disk::Disk;
+    use crate::store::wal::Generations;
+    use crate::store::{Record, compact, tables};
+
+    /// A document of 31 MB replaced its deltas in one transaction, and commits waited half a second for that.
+    #[test]
+    fn a_large_document_is_replaced_in_small_transactions() {
+        const STEP: usize = 32 << 10;
+        let disk = Disk::default();
+        let db = Database::builder().create_with_backend(disk.open(TABLES).unwrap()).unwrap();
+        tables::prepare(&db).unwrap();
+        let mut doc = Doc::new(crdt::ReplicaId::from_u128(1));
+        let mut write = |bytes: usize| {
+            let before = doc.version().clone();
+            // Incompressible.
+            let text: String = std::iter::repeat_with(fastrand::alphanumeric).take(bytes).collect();
+            doc.transact(0, |tx| tx.text("t").insert(0, &text));
+            let delta = Arc::new(doc.delta_since(&before));
+            let record = Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta };
+            tables::put(&db, [&record].into_iter(), Generations::unused()).unwrap();
+            doc.version().clone()
+        };
+        for _ in 0..20 {
+            write(25_000);
+        }
+        for _ in 0..2 {
+            let mut version = write(1);
+            let joined = compact::join(&db, "d".parse().unwrap()).unwrap();
+            let (mut replacement, mut steps) = (Replacement::new(joined), 1);
+            disk.largest_sync();
+            while !replacement.step(&db, STEP).unwrap() {
+                steps += 1;
+                if steps % 10 == 0 {
+                    // New deltas stay, and readers always find everything.
+                    version = write(1);
+                    let row = tables::row(&db, "d").unwrap().unwrap();
+                    assert_eq!(*tables::parts(&db, &row).unwrap().doc.version(), version);
+                }
+            }
+            let largest = disk.largest_sync();
+            assert!(largest < 4 * STEP, "{largest} bytes in one transaction");
+            assert!(steps > 20, "{steps}");
+            let row = tables::row(&db, "d").unwrap().unwrap();
+            let parts = tables::parts(&db, &row).unwrap();
+            assert_eq!((parts.deltas, parts.doc.version()), (row.deltas, &version));
+            assert!(row.deltas < 12 && tables::strays(&db).unwrap() == 0, "{row:?}");
+        }
+    }
+
+    /// The unfinished replacement of one document stayed forever if the power was cut again while a deleted document was being
+    /// removed.
+    #[test]
+    fn what_was_interrupted_is_removed_however_often_the_power_goes() {
+        const STEP: usize = 1_000;
+        let disk = Disk::default();
+        let db = Database::builder().create_with_backend(disk.open(TABLES).unwrap()).unwrap();
+        tables::prepare(&db).unwrap();
+        let write = |name: &str, kind| {
+            let mut doc = Doc::new(crdt::ReplicaId::from_u128(1));
+            doc.transact(0, |tx| tx.text("t").insert(0, &"all but empty ".repeat(1_000)));
+            let delta = Arc::new(doc.delta_since(&crdt::VersionVector::new()));
+            let record = Record { doc: name.parse().unwrap(), kind, delta };
+            tables::put(&db, [&record].into_iter(), Generations::unused()).unwrap();
+        };
+        write("deleted", Kind::DOC);
+        write("compacted", Kind::DOC);
+        write("deleted", Kind::DELETED);
+        let mut joined = compact::join(&db, "compacted".parse().unwrap()).unwrap();
+        // Incompressible, so that it takes several transactions; it never becomes valid.
+        joined.bytes = vec![0; 10 * STEP];
+        assert!(!Replacement::new(joined).step(&db, STEP).unwrap());
+        // Each start has time for one transaction.
+        for _ in 0..100 {
+            if let Some(number) = tables::interrupted(&db).unwrap().first() {
+                Replacement::interrupted(*number).step(&db, STEP).unwrap();
+            }
+        }
+        assert_eq!(tables::strays(&db).unwrap(), 0);
+    }
+}
