@@ -46,6 +46,7 @@ mod gateway;
 mod lane;
 mod net;
 mod platform;
+#[cfg(any(feature = "cli", test))]
 #[doc(hidden)] // for the program, tests and benchmarks
 pub use api::client as http;
 mod options;
