@@ -59,9 +59,10 @@ const MAX_RUNS: usize = small(48, 3);
 /// So is a chunk of several runs with more bytes of text than this.
 pub(in crate::text) const MAX_BYTES: usize = small(1536, 24);
 
-/// A limit, and its value in debug builds, so that the small texts of tests have many chunks.
-pub(in crate::text) const fn small(limit: usize, debug: usize) -> usize {
-    if cfg!(debug_assertions) { debug } else { limit }
+/// Chooses a size limit: `limit` normally, and `in_tests` with the `small-blocks` feature. Tests enable that
+/// feature so that their short texts still span many chunks.
+pub(in crate::text) const fn small(limit: usize, in_tests: usize) -> usize {
+    if cfg!(feature = "small-blocks") { in_tests } else { limit }
 }
 
 /// Characters of one replica, consecutive both in number and in place; all but the first were inserted right after
