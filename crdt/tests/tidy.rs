@@ -26,7 +26,7 @@ fn files_named_in_the_architecture_exist() {
 /// The table of what broke in neighbours names tests that exist.
 #[test]
 fn tests_named_beside_what_broke_elsewhere_exist() {
-    let table = std::fs::read_to_string(top().join("crdt/tests/neighbours.rs")).unwrap();
+    let table = std::fs::read_to_string(top().join("crdt/tests/documents/known_bugs.rs")).unwrap();
     let mut all = String::new();
     for dir in ["crdt/src", "crdt/tests", "crdt/kit/tests", "sync-daemon/tests"] {
         each_source(&top().join(dir), &mut |_, text| all += text);

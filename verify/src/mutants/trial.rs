@@ -37,24 +37,7 @@ fn programs(scratch: &Path, args: &[&str]) -> Result<Vec<String>, String> {
 }
 
 /// The tests of the library that a mistake is put before, those first that take the least time.
-const TESTS: [&str; 16] = [
-    "answers",
-    "clocks",
-    "removals",
-    "ops",
-    "golden",
-    "laws",
-    "derive",
-    "doc",
-    "undo",
-    "scopes",
-    "text",
-    "tree",
-    "forget",
-    "lease",
-    "sync",
-    "sync_docs",
-];
+const TESTS: [&str; 5] = ["golden", "undo", "types", "documents", "sync"];
 
 /// A program with its arguments, and how many seconds of the processor it may take.
 type Run = (Vec<String>, u64);

@@ -1,0 +1,20 @@
+//! Tests of `Doc`: merging, text, events, history, garbage collection and files.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
+
+mod clock_skew;
+mod conflicts;
+mod containers;
+mod convergence;
+mod exhaustive;
+mod forged_edits;
+mod garbage_collection;
+mod history;
+mod incremental;
+mod known_bugs;
+mod patches;
+mod rich_text;
+mod schema;
+mod text;
+mod text_model;
+mod tombstones;
+mod trees;

@@ -1,0 +1,12 @@
+//! Tests of the sync protocol on simulated networks, and of Yjs and automerge documents.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
+
+mod automerge;
+mod documents;
+mod graphs;
+mod net;
+mod protocol;
+mod toy;
+mod transactions;
+mod yjs;
+mod yjs_view;

@@ -1,0 +1,101 @@
+//! Documents that somebody deletes while others have them, write in them, or are away.
+
+use crdt::Replicated;
+use crdt::sync::{Interest, Kind, Output, Role};
+
+use crate::net::Net;
+
+/// Somebody deletes a document while others write in it, one of whom is away, and one has hardly anything in memory.
+#[test]
+fn what_is_deleted_is_deleted_everywhere() {
+    for cache in [usize::MAX, 1] {
+        let mut net = Net { cache, ..Net::new() }.with_daemons(4, &[(0, 1), (1, 2), (2, 3)]);
+        (0..4).for_each(|p| net.edit(p, "doc", b"x"));
+        net.run(2_000);
+        net.cut(2);
+        assert!(net.delete(0, "doc") && !net.delete(0, "doc"));
+        net.edit(3, "doc", b"unheard");
+        net.edit(2, "doc", b"at the same time");
+        net.run(2_000);
+        assert!(!net.try_edit(1, "doc", b"x"), "it is deleted");
+        net.heal(2);
+        net.run(2_000);
+        net.assert_converged(&["doc"]);
+        assert!(!net.try_edit(3, "doc", b"x"));
+        // All events count, so that none comes back, and the deletion is one of them.
+        assert_eq!(net.version(3, "doc").total(), 4 + 2 + 1);
+        let told = |output: &Output| matches!(output, Output::Deleted { .. });
+        (0..4).for_each(|p| assert_eq!(net.peers[p].outputs.iter().filter(|output| told(output)).count(), 1));
+        // Neither a start from the disk nor an app that was away brings it back.
+        (0..4).for_each(|p| net.crash(p, 0));
+        let app = net.add(Role::Client, Interest::one("doc".parse().unwrap()));
+        net.edit(app, "doc", b"offline");
+        net.connect(app, 1, 5);
+        net.run(2_000);
+        net.assert_converged(&["doc"]);
+        assert!(!net.try_edit(app, "doc", b"x"));
+        let before = net.deltas();
+        net.run(60_000);
+        assert_eq!(net.deltas(), before, "all is said");
+    }
+}
+
+/// Who hears of a deletion and has not got the document yet may get it from others first: he had been told, so he was not told again, and
+/// kept it for ever.
+#[test]
+fn who_gets_a_document_after_he_heard_that_it_was_deleted_hears_it_again() {
+    for moment in 0..40 {
+        let mut net = Net::daemons(3, &[(0, 1), (0, 2)]);
+        (0..2).for_each(|w| net.cut(w));
+        (1..3).for_each(|p| net.edit(p, "doc", b"x"));
+        net.heal(0);
+        net.run(moment);
+        assert!(net.delete(1, "doc"));
+        net.run(20);
+        net.heal(1);
+        net.run(10_000);
+        net.assert_converged(&["doc"]);
+        assert!(!net.try_edit(0, "doc", b"x"), "deleted after {moment} ms");
+    }
+}
+
+/// An app wrote offline and was started again before it heard that the document had been deleted: what it had written was gone. Now it
+/// comes from the disk first, if that has it still.
+#[test]
+fn an_app_gets_what_it_wrote_before_its_last_start() {
+    for readable in [true, false] {
+        let mut net = Net::daemons(1, &[]);
+        let doc = "doc".parse().unwrap();
+        let app = net.add(Role::Client, Interest::one(doc));
+        let wire = net.connect(app, 0, 5);
+        net.edit(0, "doc", b"x");
+        net.run(2_000);
+        net.cut(wire);
+        net.edit(app, "doc", b"offline");
+        assert!(net.delete(0, "doc"));
+        net.cache = 1;
+        net.crash(app, 0);
+        net.heal(wire);
+        for _ in 0..1_000 {
+            if net.loading.is_empty() {
+                net.run(1);
+            }
+        }
+        let doc = "doc".parse().unwrap();
+        if !readable {
+            net.loading.clear();
+            net.give_up(app, &doc);
+        }
+        net.run(5_000);
+        let told = |output: &Output| matches!(output, Output::Deleted { .. });
+        assert_eq!(net.peers[app].outputs.iter().filter(|output| told(output)).count(), 1);
+        let last = net.peers[app].node.take_deleted(&doc);
+        assert_eq!(last.map(|last| last.version().total()), readable.then_some(2));
+        // It has the deletion itself, and all is said.
+        assert_eq!(net.peers[app].node.kind(&doc), Some(Kind::DELETED));
+        assert_eq!(net.version(app, "doc"), net.version(0, "doc"));
+        let before = net.controls();
+        net.run(60_000);
+        assert!(net.controls() - before < 20, "they go on talking of it");
+    }
+}

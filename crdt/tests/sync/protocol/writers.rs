@@ -1,0 +1,93 @@
+//! One document that cannot be synced, as it has too many writers, is too large or unknown, costs the others nothing.
+
+use crdt::codec::Encode;
+use crdt::doc::AnyDoc;
+use crdt::sync::{Config, DocId, Input, Kind, LinkId, MAX_VERSION_ENTRIES, Node, OpenError, Output, Role};
+use crdt::{ApplyError, Delta, ReplicaId, Span};
+
+use crate::net::{Net, config, id};
+use crate::toy::Toy;
+
+/// An event of each of so many replicas.
+fn events(first: u128, count: usize) -> Delta {
+    let span = |n| Span { replica: ReplicaId::from_u128((1 << 100) + first + n as u128), after: 0, to: 1 };
+    let spans: Vec<Span> = (0..count).map(span).collect();
+    let mut w = Delta::writer(&spans);
+    for _ in &spans {
+        w.u8(0);
+        vec![1_u8].encode(&mut w);
+    }
+    Delta::from_writer(spans, w)
+}
+
+/// One more than a link can name ended each link on which the document was spoken of, and the store.
+#[test]
+fn a_document_with_all_the_writers_it_may_have_goes_on() {
+    let mut net = Net::daemons(2, &[(0, 1)]);
+    let doc: DocId = "crowded".parse().unwrap();
+    let most = MAX_VERSION_ENTRIES - 1024;
+    net.edit(1, "crowded", b"x");
+    net.run(1_000);
+    let now = net.now;
+    let mut apply = |delta| net.peers[0].node.apply(now, &doc, Kind(7), &delta);
+    assert_eq!(apply(events(0, most - 1)).map(|applied| applied.novel.len()), Ok(most - 1));
+    assert!(matches!(apply(events(most as u128, 1_000)), Err(ApplyError::Refused(_))));
+    // Who has written goes on, and nobody else.
+    let write = |net: &mut Net, p: usize| net.peers[p].node.edit(now, &doc, Kind(7), |toy| toy.write(b"y"));
+    assert_eq!(write(&mut net, 0), Err(OpenError::TooManyWriters));
+    net.drain(0);
+    net.run(3_000);
+    assert_eq!(write(&mut net, 1), Ok(()));
+    net.drain(1);
+    net.edit(0, "another", b"x");
+    net.run(3_000);
+    net.assert_converged(&["crowded", "another"]);
+    assert_eq!(net.version(0, "crowded").len(), most);
+    // There is room for those who delete it.
+    assert!(net.peers[0].node.delete(net.now, &doc));
+    net.drain(0);
+    net.run(3_000);
+    net.assert_converged(&["crowded", "another"]);
+    assert_eq!(net.peers[1].node.kind(&doc), Some(Kind::DELETED));
+}
+
+/// Regression test: a delta that is too large for a peer without large transfers ended the link, again and again.
+#[test]
+fn an_edit_that_no_link_takes_stays_where_it_is() {
+    let mut net = Net { legacy: true, ..Net::new() }.with_daemons(2, &[(0, 1)]);
+    net.edit(0, "large", b"x");
+    net.run(1_000);
+    net.edit(0, "large", &vec![7; 65 << 20]);
+    net.edit(0, "small", b"x");
+    net.run(3_000);
+    net.assert_converged(&["small"]);
+    assert_eq!(net.version(1, "large").total(), 1);
+    let refused = |output: &&Output| matches!(output, Output::Refused { .. });
+    assert_eq!(net.peers[0].outputs.iter().filter(refused).count(), 1);
+}
+
+/// It was asked for, and came, every few seconds.
+#[test]
+fn a_document_of_an_unknown_kind_comes_once() {
+    let (link, mut now) = (LinkId(1), 0);
+    let mut new: Node<AnyDoc> =
+        Node::new(Config { have_interval: 250, ..Config::new(id(0, 0), "new", Role::Daemon) }, 1);
+    let mut old: Node<Toy> = Node::new(config(id(1, 0), Role::Daemon, crdt::sync::Interest::everything()), 2);
+    let doc: DocId = "doc".parse().unwrap();
+    let write = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
+    new.edit(0, &doc, Kind::DOC, write).unwrap();
+    new.handle(0, Input::LinkUp { link, dialed: true });
+    old.handle(0, Input::LinkUp { link, dialed: false });
+    while now < 60_000 {
+        while let Some(bytes) = new.poll_transmit(now, link) {
+            old.handle(now, Input::Frame { link, bytes });
+        }
+        while let Some(bytes) = old.poll_transmit(now, link) {
+            new.handle(now, Input::Frame { link, bytes });
+        }
+        now += 50;
+        new.handle(now, Input::Wake);
+        old.handle(now, Input::Wake);
+    }
+    assert!((1..=2).contains(&new.traffic(Role::Daemon).deltas_out), "{:?}", new.traffic(Role::Daemon));
+}

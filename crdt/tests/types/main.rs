@@ -1,0 +1,13 @@
+//! Tests of the clocks and of the state-based and op-based types.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
+
+mod clocks;
+mod derive;
+mod errors;
+mod expire;
+mod laws;
+mod lease;
+mod ops;
+mod queries;
+mod removals;
+mod tree;

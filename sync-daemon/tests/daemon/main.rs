@@ -1,0 +1,24 @@
+//! Tests of real peers and daemons, over sockets on loopback.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
+
+mod access;
+mod apps;
+mod automerge_repo;
+mod automerge_sync;
+mod cli;
+mod common;
+mod damage;
+mod demo;
+mod edits;
+mod eviction;
+mod keys;
+mod kill;
+mod limits;
+mod namespaces;
+mod network;
+mod refusals;
+mod released_store;
+mod reporting;
+mod sockets;
+mod write_concern;
+mod yjs;
