@@ -1,0 +1,29 @@
+//! Makes doc tests of the Rust examples in the README and in `docs/`.
+
+/// Declares an item for each page, with the page as its documentation.
+macro_rules! pages {
+    ($($name:ident: $path:literal,)*) => {
+        $(
+            #[cfg(doctest)]
+            #[doc = include_str!(concat!("../../", $path))]
+            mod $name {}
+        )*
+
+        #[test]
+        fn every_page_is_listed() -> std::io::Result<()> {
+            for entry in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs"))? {
+                let page = format!("docs/{}", entry?.file_name().to_string_lossy());
+                assert!(!page.ends_with(".md") || [$($path),*].contains(&page.as_str()), "{page} is not listed");
+            }
+            Ok(())
+        }
+    };
+}
+
+pages! {
+    readme: "README.md",
+    clients: "docs/clients.md",
+    guarantees: "docs/guarantees.md",
+    monitoring: "docs/monitoring.md",
+    security: "docs/security.md",
+}
