@@ -1,10 +1,9 @@
 # shellcheck shell=bash
-# The settings and functions that .ci/run and .ci/full share.
+# The settings and functions that the scripts in this folder share.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export CARGO_TERM_COLOR=never
 export CARGO_INCREMENTAL=0 # nothing is built twice here
-export CARGO_PROFILE_DEV_DEBUG=none # a quarter of the time to build; panics say where they are all the same
 
 # Programs are run from here, because `cargo run` would rebuild the library with the features of a single package.
 built=$(realpath -m "${CARGO_TARGET_DIR:-target}")/debug
@@ -32,6 +31,13 @@ need() {
     fi
     DEBIAN_FRONTEND=noninteractive last 1 apt-get install -y -q --no-install-recommends "$package"
     command -v "$1" >/dev/null || fail "$1 is not on PATH after installing $package"
+}
+
+# need_targets TARGET...: installs the standard library for each target.
+need_targets() {
+    for target in "$@"; do
+        rustup target list --installed | grep -qx "$target" || rustup target add "$target"
+    done
 }
 
 # last LINES COMMAND...: prints the last lines of the output. If the command fails, prints all of it and fails the run.

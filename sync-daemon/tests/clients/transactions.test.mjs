@@ -115,7 +115,8 @@ for (const [provider, connect] of PROVIDERS) {
   })
 }
 
-test('an edit made during an aborted handshake does not overtake offline edits', async t => {
+/** A disconnected writer that has appended 'new' to 'old', and a reader that must never see the text empty. */
+async function writerWithOfflineEdit(t) {
   const daemon = await Daemon.start(t)
   const [{ doc, provider }, reader] = await Promise.all([1, 2].map(() => synced(yWebsocket(t, daemon, 'doc'))))
   const text = doc.getText('text')
@@ -124,6 +125,11 @@ test('an edit made during an aborted handshake does not overtake offline edits',
   const faults = watchReader(reader, seen => seen.getText('text').length === 0 && 'saw the deletion without the earlier insertion')
   provider.disconnect()
   text.insert(3, 'new')
+  return { doc, provider, text, reader, faults }
+}
+
+test('an edit made during an aborted handshake does not overtake offline edits', async t => {
+  const { doc, provider, text, reader, faults } = await writerWithOfflineEdit(t)
   provider.connect()
   const socket = provider.ws
   await once(socket, 'open') // the provider has sent its state vector, and has not read the daemon's yet
@@ -136,14 +142,7 @@ test('an edit made during an aborted handshake does not overtake offline edits',
 })
 
 test('an edit made when the provider reports that it is connected does not overtake offline edits', async t => {
-  const daemon = await Daemon.start(t)
-  const [{ doc, provider }, reader] = await Promise.all([1, 2].map(() => synced(yWebsocket(t, daemon, 'doc'))))
-  const text = doc.getText('text')
-  text.insert(0, 'old')
-  await caughtUp([reader], doc)
-  const faults = watchReader(reader, seen => seen.getText('text').length === 0 && 'saw the deletion without the earlier insertion')
-  provider.disconnect()
-  text.insert(3, 'new')
+  const { provider, text, reader, faults } = await writerWithOfflineEdit(t)
   provider.connect()
   provider.once('status', () => text.delete(0, 3)) // before the provider sends its state vector
   await until('the reader has both edits', () => reader.doc.getText('text').toString() === 'new')

@@ -25,6 +25,8 @@ process.on('exit', () => {
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1))
 
 export class Daemon {
+  /** The program that `start` and `command` run. */
+  binary = BINARY
   /** The port of the running process. It changes with every start; `url` does not. */
   port
   /** Everything that the daemon has printed. */
@@ -60,7 +62,7 @@ export class Daemon {
   /** Starts the process, by default with the arguments of its last start. */
   async start(args = this.#args) {
     this.#args = args
-    const child = spawn(BINARY, ['run', '--listen', '127.0.0.1:0', '--data-dir', this.#dataDir, ...args], { env })
+    const child = spawn(this.binary, ['run', '--listen', '127.0.0.1:0', '--data-dir', this.#dataDir, ...args], { env })
     await once(child, 'spawn')
     this.#child = child
     running.add(child)
@@ -100,7 +102,7 @@ export class Daemon {
   /** Runs a command of the command line against this daemon, and returns its output. */
   async command(name, ...args) {
     const words = [name, '--to', `127.0.0.1:${this.port}`, ...args]
-    const { stdout } = await promisify(execFile)(BINARY, words, { env, maxBuffer: Infinity })
+    const { stdout } = await promisify(execFile)(this.binary, words, { env, maxBuffer: Infinity })
     return stdout
   }
 

@@ -1,0 +1,64 @@
+// A released daemon and the current one sync in both directions. `.ci/compatibility` builds the released one and runs this file.
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
+import { connectRepo, openDocument } from './support/automerge.mjs'
+import { Daemon } from './support/daemon.mjs'
+import { until } from './support/wait.mjs'
+import { synced, yWebsocket } from './support/yjs.mjs'
+
+const RELEASED = process.env.RELEASED_DAEMON
+assert.ok(RELEASED, 'set RELEASED_DAEMON to the path of a released daemon')
+
+async function startReleased(t, ...args) {
+  const daemon = await Daemon.create(t)
+  daemon.binary = RELEASED
+  await daemon.start(args)
+  return daemon
+}
+
+const shows = (daemons, name, value) => Promise.all(daemons.map(daemon =>
+  until(`${daemon.binary} shows ${name}`, async () => isDeepStrictEqual(await daemon.read(name), value))))
+
+for (const [who, listen, dial] of [['current', startReleased, Daemon.start], ['released', Daemon.start, startReleased]]) {
+  test(`documents of every kind sync both ways when the ${who} daemon dials`, async t => {
+    const [first, second] = [await listen(t), await dial(t)]
+    const both = [first, second]
+    await first.command('put', 'notes/a', 'first=1')
+    await second.command('put', 'notes/a', 'second=2')
+    await second.stop('SIGTERM')
+    await second.start(['--peer', first.url])
+    await shows(both, 'notes/a', { first: 1, second: 2 })
+
+    for (const [writer, text] of [[first, 'one '], [second, 'two']]) {
+      await writer.command('edit', '--disks', '2', 'notes/text', 'body', '--append', text)
+    }
+    await shows(both, 'notes/text', { body: 'one two' })
+
+    const texts = (await Promise.all(both.map(daemon => synced(yWebsocket(t, daemon, 'room'))))).map(({ doc }) => doc.getText('t'))
+    texts[0].insert(0, 'hello world')
+    await until('the second Yjs client has the text', () => texts[1].length > 0)
+    texts[1].delete(0, 6)
+    await until('the first Yjs client has the deletion', () => texts[0].toString() === 'world')
+
+    const created = (await connectRepo(t, first)).repo.create({ first: 1 })
+    const opened = await openDocument(t, second, created.url)
+    opened.change(doc => { doc.second = 2 })
+    await until('the first repo has the change', () => created.doc().second === 2)
+
+    await first.command('delete', 'notes/a')
+    await second.command('delete', 'notes/text')
+    for (const name of ['notes/a', 'notes/text']) await shows(both, name, undefined)
+  })
+}
+
+test('the current daemon opens the data directory of the released one', async t => {
+  const daemon = await Daemon.create(t)
+  const current = daemon.binary
+  daemon.binary = RELEASED
+  await daemon.start()
+  await daemon.command('put', 'notes/a', 'title=kept')
+  daemon.binary = current
+  await daemon.restart('SIGKILL')
+  assert.deepEqual(await daemon.get('notes/a'), { title: 'kept' })
+})
