@@ -1,33 +1,51 @@
-//! Documents: named roots of every type, edited in transactions, replicated by difference.
+//! Documents: JSON-like trees of CRDTs that are edited in transactions and replicated by deltas.
 //!
-//! A [`Doc`] is an [`EventGraph`] and what its events built: a tree of causal types (maps, sets, counters, flags,
-//! registers, logs) and texts. Every edit adds events of the document's author, so a version vector says exactly what
-//! a replica has, and a delta is the events that another lacks. A transaction, [`Tx`], is the map of the roots: all
-//! methods of [`MapMut`] work on it, too.
+//! A [`Doc`] holds nested containers (maps, lists, trees, sets, counters, flags, registers and logs) and
+//! texts, together with an [`EventGraph`] that records the causal order of their edits. Every edit adds
+//! events under the id of the document's author. A version vector therefore says exactly which edits a
+//! replica has, and a delta carries the events that another replica lacks.
 //!
-//! | root | made by | concurrent edits |
+//! A transaction, [`Tx`], acts as the document's root map, so it has all methods of [`MapMut`]:
+//!
+//! | container | created by | result of concurrent edits |
 //! |---|---|---|
-//! | text | [`Tx::text`] | both insertions stay, never interleaved |
-//! | marks on a text | [`TextMut::mark`] | both stay; where two of one key overlap, the later stamp wins |
-//! | list | [`MapMut::list`] | both insertions stay; an element moved twice appears once |
-//! | tree | [`MapMut::tree`] | a node moved twice appears once; never a cycle |
-//! | map | [`MapMut::map`] | both keys stay; a nested edit survives a concurrent removal |
-//! | set | [`MapMut::set`] | adding beats concurrent removing |
+//! | text | [`Tx::text`] | both insertions are kept, and do not interleave |
+//! | marks on a text | [`TextMut::mark`] | both are kept; where marks of one key overlap, the later wins |
+//! | list | [`MapMut::list`] | both insertions are kept; an element moved twice appears once |
+//! | tree | [`MapMut::tree`] | a node moved twice appears once; cycles cannot form |
+//! | map | [`MapMut::map`] | both keys are kept; a nested edit survives a concurrent removal |
+//! | add-wins set | [`MapMut::set`] | adding wins over removing |
+//! | remove-wins set | [`MapMut::rw_set`] | removing wins over adding |
 //! | counter | [`MapMut::counter`] | all additions count |
-//! | flag | [`MapMut::flag`] | enabling beats concurrent disabling |
-//! | register | [`MapMut::put`] | the later stamp wins |
-//! | several values | [`MapMut::offer`] | all are kept until the next write |
-//! | greatest, least number | [`MapMut::max`], [`MapMut::min`] | the greatest, the least |
-//! | flag where disabling wins | [`MapMut::dw_flag`] | disabling beats concurrent enabling |
-//! | set where removing wins | [`MapMut::rw_set`] | removing beats concurrent adding |
-//! | log | [`MapMut::log`] | both entries stay, ordered by time |
+//! | enable-wins flag | [`MapMut::flag`] | enabling wins over disabling |
+//! | disable-wins flag | [`MapMut::dw_flag`] | disabling wins over enabling |
+//! | last-writer-wins register | [`MapMut::put`] | the later timestamp wins |
+//! | multi-value register | [`MapMut::offer`] | all values are kept until the next write |
+//! | max or min register | [`MapMut::max`], [`MapMut::min`] | the greatest or least number wins |
+//! | log | [`MapMut::log`] | both entries are kept, ordered by timestamp |
 //!
-//! There is no bounded counter: the rights of a [`BoundedCounter`](crate::counter::BoundedCounter) belong to a
-//! replica id, and programs that edit documents usually take a new id at each start, so the rights of the previous
-//! one would be lost to everybody. Nor could it be removed, as everything else in a document can. Keep one in a
-//! [`Replica`](crate::replica::Replica) whose id lasts.
+//! Containers are addressed by string keys. With [`schema`] you can declare them as a struct instead, and
+//! have the compiler check their names and types.
 //!
-//! Places have names; [`schema`] declares them as a struct, checked by the compiler.
+//! Documents have no bounded counter. The rights of a [`BoundedCounter`](crate::counter::BoundedCounter)
+//! belong to a replica id, and programs that edit documents usually take a new id at each start, which would
+//! strand the rights of the previous one. A bounded counter also cannot be removed, as every container can.
+//! Keep it in a [`Replica`](crate::replica::Replica) with a permanent id.
+
+// Where things are:
+//
+// state/      the replicated state: containers, lists, trees, marks, texts
+// edit/       transactions and the handles that edit each container type
+// read/       reading by JSON pointer, typed references, cursors, rich-text spans
+// merge/      computing, validating and applying deltas
+// encoding/   the bytes of deltas, snapshots, files and incremental saves
+// events/     observers, and the patches that they receive
+// conflicts/  reports of concurrent edits
+// history/    past versions, garbage collection, rebasing
+// undo/       the undo manager and inverse edits
+// schema/     typed access through derived structs
+// checked/    edits that are rolled back if peers would refuse them
+// path.rs, value.rs, any.rs: paths, plain values, and the document type that a sync node hosts
 
 #[cfg(feature = "sync")]
 mod any;
@@ -46,59 +64,65 @@ mod state;
 mod undo;
 mod value;
 
-use std::borrow::Cow;
-use std::cell::OnceCell;
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
-use smallvec::SmallVec;
-
-use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::clock::id::{Dot, ReplicaId};
 use crate::clock::version::VersionVector;
 use crate::codec::Reader;
 use crate::delta::{Applied, ApplyError, Delta, Replicated};
-use crate::dots::{Changes, DotStore, RemovalLog};
-use crate::graph::{Ancestry, EventGraph, GraphError};
-use crate::text::{Ops, Text};
+use crate::dots::RemovalLog;
+use crate::graph::{Ancestry, EventGraph};
 
 #[cfg(feature = "sync")]
 pub use any::AnyDoc;
 #[cfg(feature = "sync")]
 pub use checked::{EditError, Rollback};
 pub use edit::{
-    CounterMut, ExtremeMut, FlagMut, ListMut, LogMut, MapMut, RichTextError, SetMut, TextMut, Tx,
+    CounterMut, ExtremeMut, FlagMut, ListMut, LogMut, MapMut, RichTextError, SetMut, TextMut, TreeMut, Tx,
 };
 pub use encoding::incremental::Loaded;
-pub use events::{Candidate, Change, Conflict, MarkedRange, Origin, Patch, Rule, Subscription};
-pub use history::rebase::{Rescue, Rescued, RescuedEdit};
+pub use events::{Candidate, Change, Conflict, MarkedRange, Origin, Patch, Rule, Subscription, TreePatch};
+pub use history::rebase::{
+    Rescue, Rescue as Rebase, Rescued, Rescued as RebasedChange, RescuedEdit, RescuedEdit as RebasedEdit,
+};
 pub use history::{HistoryError, Past};
 pub use read::cursor::Cursor;
 pub use read::refs::{Ref, Segment};
 pub use read::spans::{Attributes, Spans, TextSpan};
+pub use read::tree::TreeView;
 pub use state::marks::Expand;
-pub use state::tree::{TreeMut, TreePatch, TreeView};
 pub use undo::{UndoManager, UndoOptions};
 pub use value::{Scalar, Value};
 
 #[cfg(feature = "sync")]
 pub(crate) use checked::lineage::Lineage;
-use encoding::delta::{Tree, deletes, in_order};
-use events::Subscribers;
-use events::backlog::Backlog;
-use events::recorder::Record;
+use events::observers::Observers;
+use events::recorder::Recorder;
 use history::History;
-use merge::validate::{NEVER_WAS, Source};
-use path::{Key, Path, Shape};
-use state::container::{Node, Places};
-use state::list::List;
-use state::marks::{Indexes, Marks, News};
+use merge::validate::Source;
+use state::container::Children;
+use state::marks::Indexes;
 use state::texts::Texts;
-use state::tree::Outline;
-use undo::{Inverses, UndoLog};
+use undo::Inverses;
 
-/// A document.
+/// One replica of a collaborative document.
+///
+/// Each replica is edited on its own, and exchanges deltas with others through the [`Replicated`] trait.
+/// Replicas that have received the same edits have the same content, whatever the order of delivery.
+///
+/// | to | use |
+/// |---|---|
+/// | edit | [`transact`](Self::transact) |
+/// | read | [`get`](Self::get), [`value`](Self::value), [`text`](Self::text), [`read_as`](Self::read_as) |
+/// | sync | [`delta_since`](Replicated::delta_since), [`apply`](Replicated::apply) |
+/// | observe changes | [`subscribe`](Self::subscribe), [`conflicts`](Self::conflicts) |
+/// | save and load | [`save`](Self::save), [`load`](Self::load), [`save_incremental`](Self::save_incremental) |
+/// | read past versions | [`keep_history`](Self::keep_history), [`at`](Self::at), [`diff`](Self::diff) |
+/// | limit growth | [`collect_garbage`](Self::collect_garbage), [`rebase`](Self::rebase) |
+///
+/// A clone has the same author as the original, so only one of the two may be edited. Use
+/// [`fork`](Self::fork) for a copy that can be edited independently.
 ///
 /// ```
 /// use crdt::{Doc, ReplicaId, Replicated};
@@ -120,56 +144,46 @@ use undo::{Inverses, UndoLog};
 pub struct Doc {
     author: ReplicaId,
     graph: EventGraph,
-    /// What the authors of recent deltas are known to have seen.
+    /// Caches which events the authors of recent deltas had seen, for the causality check.
     ancestry: Ancestry,
-    tree: Places,
+    /// The root map, and through it all containers except texts.
+    root: Children,
+    /// Records which event removed which values, so that deltas can carry removals.
     removals: RemovalLog,
-    /// The next transaction ends what removals up to this version left in the tree.
+    /// The next transaction expires the tombstones of removals up to this version.
     expiring: VersionVector,
-    /// The texts, and the orders of the lists.
+    /// The texts, and the placeholder texts that give lists their order.
     texts: Texts,
-    /// For each text that has marks, its marks in the order of the text. Derived from the tree and the texts.
+    /// An index of the marks of each rich text, derived from `root` and `texts`.
     marks: Indexes,
-    patches: Option<Backlog<Patch>>,
-    subscribers: Subscribers,
-    /// All dots that concurrent events may have ended, while somebody listens for conflicts.
-    met: Option<DotRanges>,
-    /// What the open transaction or merge has done so far, if anybody wants to know.
-    record: Option<Box<Record>>,
-    /// An empty record for the next transaction, so that a keystroke allocates none.
-    spare: Option<Box<Record>>,
-    /// What the undo manager has not taken in yet, if there is one.
-    undo_log: Option<Box<UndoLog>>,
+    observers: Observers,
+    /// The deltas applied since [`keep_history`](Self::keep_history) was called, if it was.
     history: Option<Box<History>>,
     #[cfg(feature = "sync")]
     lineage: Lineage,
 }
 
 impl Doc {
-    /// An empty document that writes as `author`. No other replica may ever write as `author`.
+    /// Creates an empty document whose edits are made under the id `author`. No other replica may ever use
+    /// that id, or replicas can diverge.
     pub fn new(author: ReplicaId) -> Self {
         Doc {
             author,
             graph: EventGraph::new(),
             ancestry: Ancestry::default(),
-            tree: Places::default(),
+            root: Children::default(),
             removals: RemovalLog::default(),
             expiring: VersionVector::new(),
             texts: Texts::default(),
             marks: Indexes::new(),
-            patches: None,
-            subscribers: Subscribers::default(),
-            met: None,
-            record: None,
-            spare: None,
-            undo_log: None,
+            observers: Observers::default(),
             history: None,
             #[cfg(feature = "sync")]
             lineage: Lineage::default(),
         }
     }
 
-    /// The replica as which this document writes.
+    /// The replica id under which this document makes its edits.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -182,14 +196,13 @@ impl Doc {
         self.author
     }
 
-    /// Whether it holds more than its events tell: listeners, patches, undo steps, history.
+    /// Whether the document has local state that reloading it would lose: observers or history.
     #[cfg(feature = "sync")]
     fn is_watched(&self) -> bool {
-        let kept = self.patches.is_some() || self.undo_log.is_some() || self.history.is_some();
-        kept || !self.subscribers.is_empty()
+        self.history.is_some() || !self.observers.is_empty()
     }
 
-    /// The document's events, and what each of them had seen.
+    /// The event graph, which records the causal order of the document's edits.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -201,8 +214,12 @@ impl Doc {
         &self.graph
     }
 
-    /// Edits the document. `now_ms` is the wall clock, in milliseconds since 1970. It only decides between concurrent
-    /// edits: which write or move wins, and where an entry of a log goes.
+    /// Runs `edit` as one transaction, and returns its result.
+    ///
+    /// `now_ms` is the wall clock time in milliseconds since the Unix epoch. It decides which of two
+    /// concurrent writes or moves wins, and orders log entries. Convergence does not depend on it.
+    ///
+    /// Edits take effect at once. If `edit` panics, those that it has already made are kept.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -217,8 +234,9 @@ impl Doc {
         self.transact_with_origin("", now_ms, edit)
     }
 
-    /// Edits the document and names the source of the edit: subscribers see it as [`Origin::Local`], and an
-    /// [`UndoManager`] can use it to choose what to track.
+    /// Runs a transaction like [`transact`](Self::transact), and labels it with an origin. Subscribers
+    /// receive the label in [`Origin::Local`], and an [`UndoManager`] can use it to choose which transactions
+    /// to track.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, doc::Origin};
@@ -238,53 +256,47 @@ impl Doc {
         now_ms: u64,
         edit: impl FnOnce(&mut Tx<'_>) -> R,
     ) -> R {
-        let watched = !self.subscribers.is_empty();
-        let inverses = self.undo_log.as_mut().and_then(|log| log.open(origin, now_ms));
-        self.record = None;
-        if watched || inverses.is_some() {
-            let mut record = self.spare.take().unwrap_or_default();
-            *record = Record::new(watched, inverses);
-            self.record = Some(record);
-        }
+        self.observers.begin_transaction(origin, now_ms);
         let result = self.run(now_ms, edit);
-        if let Some(mut record) = self.record.take() {
-            if let Some((log, inverses)) = self.undo_log.as_mut().zip(record.take_inverses()) {
-                log.close(now_ms, inverses);
-            }
-            self.notify(Origin::Local(origin.into()), &record);
-            *record = Record::default();
-            self.spare = Some(record);
+        if let Some(recorder) = self.observers.end_transaction(now_ms) {
+            self.notify(Origin::Local(origin.into()), &recorder);
+            self.observers.recycle(recorder);
         }
         result.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
-    /// Runs an undo or a redo; returns what reverts it in turn.
-    fn transact_undo(&mut self, now_ms: u64, origin: Origin, edit: impl FnOnce(&mut Tx<'_>)) -> Inverses {
-        let record = Record::new(!self.subscribers.is_empty(), Some(Inverses::default()));
-        self.record = Some(Box::new(record));
+    /// Runs a transaction that bypasses the undo log, such as an undo or a redo. Returns its inverse.
+    fn transact_with_inverses(
+        &mut self,
+        now_ms: u64,
+        origin: Origin,
+        edit: impl FnOnce(&mut Tx<'_>),
+    ) -> Inverses {
+        self.observers.begin_undo();
         let result = self.run(now_ms, edit);
-        let mut record = self.record.take().unwrap_or_default();
-        self.notify(origin, &record);
+        let mut recorder = self.observers.take_recorder().unwrap_or_default();
+        self.notify(origin, &recorder);
         result.unwrap_or_else(|panic| resume_unwind(panic));
-        record.take_inverses().unwrap_or_default()
+        recorder.take_inverses().unwrap_or_default()
     }
 
-    /// Edits made before a panic stay, so subscribers have to hear of them.
+    /// Runs the closure of a transaction. A panic is caught if there is a recorder or a history, because the
+    /// edits made before it are kept and must be reported.
     fn run<R>(&mut self, now_ms: u64, edit: impl FnOnce(&mut Tx<'_>) -> R) -> std::thread::Result<R> {
         let before = self.history.is_some().then(|| self.version().clone());
         let last = (!self.expiring.is_empty()).then(|| self.next_event(0));
-        let followed = self.record.is_some() || before.is_some();
+        let followed = self.observers.recorder().is_some() || before.is_some();
         let mut tx = Tx::new(self, Hlc::new(now_ms, 0));
         let result =
             if followed { catch_unwind(AssertUnwindSafe(|| edit(&mut tx))) } else { Ok(edit(&mut tx)) };
         if last.is_some_and(|last| last != self.next_event(0)) {
-            self.end_leftovers();
+            self.write_expiry();
         }
         self.add_to_history(before);
         result
     }
 
-    /// Adds the events since a version to the history, if that is kept.
+    /// Appends the events after `since` to the history, if one is kept.
     fn add_to_history(&mut self, since: Option<VersionVector>) {
         if let Some(since) = since.filter(|since| since != self.version()) {
             let delta = self.delta_since(&since);
@@ -294,8 +306,8 @@ impl Doc {
         }
     }
 
-    /// Calls `listener` after every transaction and every merge that changed something visible, as long as the
-    /// [`Subscription`] is kept. A copy of the document has no subscribers.
+    /// Calls `listener` after each transaction or merge that changes the visible content or creates a
+    /// conflict, until the returned [`Subscription`] is dropped. A clone of the document has no subscribers.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -308,50 +320,33 @@ impl Doc {
     /// drop(subscription); // ends it
     /// ```
     pub fn subscribe(&mut self, listener: impl FnMut(&Change) + Send + 'static) -> Subscription {
-        self.subscribers.add(Box::new(listener))
+        self.observers.subscribe(Box::new(listener))
     }
 
-    fn notify(&mut self, origin: Origin, record: &Record) {
-        if self.subscribers.is_empty() && (self.patches.is_none() || origin != Origin::Remote) {
+    /// Reports a finished transaction or merge to the observers.
+    fn notify(&mut self, origin: Origin, recorder: &Recorder) {
+        if !self.observers.wants_change(&origin) {
             return;
         }
-        let patches = record.patches(self);
-        let touched = record.touched().filter_map(|path| Some((path, self.node(path.keys())?)));
-        let conflicts = touched.flat_map(|(path, node)| self.leaf_conflicts(path, node, Some(&record.news)));
-        let moved =
-            record.moved.iter().filter_map(|(path, moved)| Some((path, self.node(path.keys())?, moved)));
-        let of_moves = moved.flat_map(|(path, node, moved)| self.move_conflicts(path, node, Some(moved)));
-        let of_marks = record.new_marks().flat_map(|(path, news)| self.new_mark_conflicts(path, news));
-        let twice = self.met_by(record);
-        let (of_removals, unsettled) = self.removal_conflicts(&twice);
-        let of_nodes = self.new_lost_conflicts(record);
-        let conflicts = conflicts.chain(of_moves).chain(of_marks).chain(of_removals).chain(of_nodes);
-        let mut conflicts: Vec<Conflict> = conflicts.collect();
-        conflicts::by_path(&mut conflicts);
+        let patches = recorder.patches(self);
+        let contested = self.contested_in(recorder);
+        let (conflicts, unsettled) = self.new_conflicts(recorder, &contested);
+        self.observers.settle_contested(&contested, unsettled);
         let mut authors: Vec<ReplicaId> = match origin {
-            Origin::Remote => record.news.iter_ranges().map(|span| span.replica).collect(),
+            Origin::Remote => recorder.new_events.iter_ranges().map(|span| span.replica).collect(),
             _ => vec![self.author],
         };
         authors.dedup();
-        let change = Change { origin, authors, patches, conflicts };
-        if let Some(met) = self.met.as_mut().filter(|_| !twice.is_empty()) {
-            *met = met.without(&twice).united(unsettled);
-        }
-        if !change.patches.is_empty() || !change.conflicts.is_empty() {
-            self.subscribers.notify(&change);
-        }
-        if let Some(patches) = self.patches.as_mut().filter(|_| change.origin == Origin::Remote) {
-            patches.recent().extend(change.patches);
-        }
+        self.observers.publish(Change { origin, authors, patches, conflicts });
     }
 
-    /// The `n`-th event that the next edits here will take.
+    /// The id of the `n`-th next local event. For 0, it is the id of the latest one.
     fn next_event(&self, n: u64) -> Dot {
         Dot::new(self.author, self.version().get(self.author) + n)
     }
 
-    /// Starts recording the [`Patch`]es of what [`apply`](Replicated::apply) changes, for
-    /// [`take_patches`](Self::take_patches).
+    /// Starts buffering a [`Patch`] for each change that [`apply`](Replicated::apply) makes. Collect them
+    /// with [`take_patches`](Self::take_patches).
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -365,11 +360,11 @@ impl Doc {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn record_patches(&mut self) {
-        self.patches.get_or_insert_default();
+        self.observers.record_patches();
     }
 
-    /// The patches since the last call, in order. Empty unless [`record_patches`](Self::record_patches)
-    /// was called.
+    /// Removes and returns the buffered patches, oldest first. There are none unless
+    /// [`record_patches`](Self::record_patches) was called.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated, doc::Patch};
@@ -383,10 +378,10 @@ impl Doc {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn take_patches(&mut self) -> Vec<Patch> {
-        self.patches.as_mut().map(Backlog::take).unwrap_or_default()
+        self.observers.take_patches()
     }
 
-    /// Writes as another replica from now on; see [`Doc::new`].
+    /// Makes all further edits under the id `author`. As for [`Doc::new`], no other replica may use that id.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -404,197 +399,8 @@ impl Doc {
         self.author = author;
     }
 
-    /// How deeply places may nest.
+    /// The maximum nesting depth of containers.
     pub const MAX_DEPTH: usize = Reader::MAX_DEPTH;
-
-    /// The events between two versions and what they did. `until` must not go beyond what is here.
-    fn plain_delta(&self, since: &VersionVector, until: &VersionVector) -> Delta {
-        let spans: Vec<Span> = until.since(since).collect();
-        let tree = self.tree_between(&spans, until, since);
-        let texts: Vec<_> = self.texts.iter().filter(|(_, text)| text.touches(&spans)).collect();
-        let parents = self.graph.parents_in(&spans);
-        encoding::delta::encode(spans, &parents, &tree, &texts)
-    }
-
-    /// Notes what is in lists before a delta changes their order.
-    fn note_lists(&mut self, ordered: &[Span], texts: &[(Path, Ops<'_>)]) {
-        let Some(record) = &mut self.record else { return };
-        for (path, ops) in texts.iter().filter(|(path, _)| path.is_list()) {
-            let come = in_order(ordered, ops).filter_map(|(at, op)| op.inserted(at)).flat_map(Span::dots);
-            let gone = deletes(ops, self.graph.version());
-            let order = self.texts.get(path).into_iter();
-            let go =
-                order.flat_map(|order| gone.iter_ranges().flat_map(move |span| order.visible_within(span)));
-            record.list(path, &self.tree, &self.texts, come.chain(go));
-        }
-    }
-
-    /// What events did to the tree, for a replica that has seen `since`.
-    fn tree_between(&self, spans: &[Span], until: &VersionVector, since: &VersionVector) -> Tree {
-        if self.tree.is_bottom() && self.removals.is_empty() {
-            return Tree::default();
-        }
-        let wanted: DotRanges = spans.iter().copied().collect();
-        Tree {
-            needed: self.needed(&wanted, until, since),
-            removals: self.removals.part(&wanted),
-            fragment: self.tree.part(&wanted),
-        }
-    }
-
-    /// The events after both versions that ended some of the wanted ones, which must not be shown without them.
-    fn needed(&self, wanted: &DotRanges, until: &VersionVector, since: &VersionVector) -> Vec<Dot> {
-        if until == self.version() {
-            return Vec::new(); // as for nearly every difference
-        }
-        let later: DotRanges = self.version().since(&until.clone().merged(since)).collect();
-        // Characters that have expired are sent all the same.
-        let typed = OnceCell::new();
-        let is_typed = |ended: &DotRanges| {
-            ended.meet(wanted).without(typed.get_or_init(|| self.texts.inserted_by(wanted))).is_empty()
-        };
-        let ends_wanted = |(by, ended): (Dot, &DotRanges)| {
-            (ended.intersects(wanted) && !(ended.contains(by) && is_typed(ended))).then_some(by)
-        };
-        self.removals.part(&later).iter().filter_map(ends_wanted).collect()
-    }
-
-    /// Joins what a delta did to the tree. Returns the marks that this added and ended, for each text.
-    fn join_tree(&mut self, spans: &[Span], tree: &Tree, has_marks: bool) -> BTreeMap<Path, News> {
-        let mut theirs: CausalContext = spans.iter().copied().collect();
-        tree.removals.removed().iter_ranges().for_each(|span| theirs.insert_span(span));
-        let ended: DotRanges = theirs.iter_ranges().collect();
-        let ours = CausalContext::from(self.graph.version().clone());
-        let (mut news, mut record) = (BTreeMap::new(), self.record.take());
-        if record.is_some() || !self.marks.is_empty() || has_marks {
-            self.each_change(&tree.fragment, &ended, |path, key, here, there| {
-                if key.shape == Shape::Marks {
-                    let [here, there] = [here, there].map(|node| node.and_then(Node::marks));
-                    let found = Marks::news(here, &ours, there, &ended);
-                    news.insert(path.beside(Shape::Text), found);
-                }
-                if let Some(record) = &mut record {
-                    self.note_change(path, key, [here, there], &ended, record);
-                    if key.shape.nests() {
-                        record.moves(path, here, there);
-                    }
-                }
-            });
-            if let Some(record) = &mut record {
-                let known = self.met.take().unwrap_or_else(|| self.ended_by_several());
-                record.twice = self.removals.ended_twice(&known, &tree.removals);
-                self.met = Some(known);
-            }
-        }
-        if record.is_none() {
-            self.met = None;
-        }
-        self.record = record;
-        self.tree.join(&ours, &tree.fragment, &theirs, &mut Changes::default());
-        self.removals.merge_after(&tree.removals, self.graph.forgotten());
-        news
-    }
-
-    /// Updates the marks in the order of their texts after a join of marks and texts.
-    fn settle_marks(&mut self, news: BTreeMap<Path, News>) {
-        let nothing = Text::default(); // marks may arrive before any text
-        for (path, news) in news.into_iter().filter(|(_, news)| !news.is_empty()) {
-            let text = self.texts.get(&path).unwrap_or(&nothing);
-            if read::marks_at(&self.tree, &path).is_none() {
-                self.marks.remove(&path);
-            } else if let Some(index) = self.marks.entry(path.clone()).or_default().get_mut() {
-                news.added.iter().for_each(|made| index.insert(made.clone(), text));
-                news.removed.iter().for_each(|made| index.remove(made, text));
-            }
-            if let Some(record) = &mut self.record {
-                record.marks(&path, news);
-            }
-        }
-    }
-
-    /// Calls `f` with each place that a join will touch, because something there is new or was ended, and with what
-    /// both sides have there.
-    fn each_change(
-        &self,
-        fragment: &Places,
-        ended: &DotRanges,
-        mut f: impl FnMut(&Path, &Key, Option<&Node>, Option<&Node>),
-    ) {
-        let nothing = Places::default();
-        let mut open = vec![(Path::default(), Some(&self.tree), Some(fragment))];
-        while let Some((path, here, there)) = open.pop() {
-            let (here, there) = (here.unwrap_or(&nothing), there.unwrap_or(&nothing));
-            let mut keys = here.keys_within(ended);
-            keys.extend(there.iter().map(|(key, _)| key.clone()));
-            for key in keys {
-                let below = path.child(key.clone());
-                let nodes = [here, there].map(|places| places.get(&key));
-                f(&below, &key, nodes[0], nodes[1]);
-                if key.shape.nests() {
-                    let [here, there] = nodes.map(|node| node.and_then(Node::places));
-                    open.push((below, here, there));
-                }
-            }
-        }
-    }
-
-    /// Notes that a join will touch a place.
-    fn note_change(
-        &self,
-        path: &Path,
-        key: &Key,
-        nodes: [Option<&Node>; 2],
-        ended: &DotRanges,
-        record: &mut Record,
-    ) {
-        if key.shape == Shape::List {
-            let nothing = List::default();
-            let [here, there] = nodes.map(|node| node.and_then(Node::list).unwrap_or(&nothing));
-            record.list(path, &self.tree, &self.texts, here.slots_changed_by(there, ended));
-        }
-        if key.shape == Shape::Tree {
-            let nothing = Outline::default();
-            let [here, there] = nodes.map(|node| node.and_then(Node::tree).unwrap_or(&nothing));
-            record.tree(path, &self.tree, here.nodes().put_by(there.nodes(), ended).into_iter());
-        }
-        if key.shape == Shape::Log {
-            let [here, there] = nodes.map(|node| node.and_then(Node::log));
-            let written = [here, there].into_iter().flatten().flat_map(|log| log.written_by(ended));
-            record.log(path, &self.tree, written);
-        }
-        if !key.shape.nests() {
-            record.touch(path, record.before(path, &self.tree));
-        }
-    }
-
-    /// Applies text operations, in an order in which each comes after those it builds on. Only a delta of one
-    /// operation in one piece can fail here, and then nothing has changed.
-    fn join_texts(&mut self, ordered: &[Span], texts: &[(Path, Ops<'_>)]) -> Result<(), ApplyError> {
-        for (path, ops) in texts {
-            let (_, text) = self.texts.edit(path);
-            let mut record = self.record.as_mut().filter(|_| !path.is_list());
-            let (mut patches, mut inserted) = (Vec::new(), Vec::new());
-            let is_marked = record.is_some() && self.marks.contains_key(path);
-            in_order(ordered, ops).try_for_each(|(at, part)| {
-                let wanted = record.is_some().then_some(&mut patches);
-                if is_marked {
-                    inserted.extend(part.inserted(at));
-                }
-                text.apply(at, part, wanted).ok_or(NEVER_WAS)
-            })?;
-            if let Some(record) = &mut record {
-                patches.into_iter().for_each(|patch| record.text(path, patch));
-                record.inserted(path, inserted);
-            }
-            if path.is_list()
-                && let Some(list) = read::list_mut(&mut self.tree, path)
-            {
-                let gone: DotRanges = ops.iter().filter_map(|(_, op)| op.targets()).collect();
-                gone.iter_ranges().for_each(|span| list.deleted(span));
-            }
-        }
-        Ok(())
-    }
 }
 
 impl Replicated for Doc {
@@ -603,12 +409,7 @@ impl Replicated for Doc {
     }
 
     fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta {
-        let until = if std::ptr::eq(until, self.version()) {
-            Cow::Borrowed(until)
-        } else {
-            Cow::Owned(until.meet(self.version()))
-        };
-        if self.goes_whole(since, &until) { self.whole() } else { self.plain_delta(since, &until) }
+        self.delta_or_snapshot(since, until)
     }
 
     fn is_behind(&self, since: &VersionVector) -> bool {
@@ -616,11 +417,11 @@ impl Replicated for Doc {
     }
 
     fn step(&self, since: &VersionVector, events: u64) -> VersionVector {
-        self.cut(since, events, false)
+        self.split_point(since, events, false)
     }
 
     fn whole_step(&self, since: &VersionVector, events: u64) -> VersionVector {
-        self.cut(since, events, true)
+        self.split_point(since, events, true)
     }
 
     fn verify(&self, delta: &Delta) -> Result<(), ApplyError> {
@@ -636,74 +437,10 @@ impl Replicated for Doc {
     }
 
     fn part_until(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {
-        self.part_in_time(delta, latest_ms)
+        self.without_future_events(delta, latest_ms)
     }
 
     fn apply_until(&mut self, delta: &Delta, latest_ms: u64) -> Result<Applied, ApplyError> {
         self.apply_from(delta, latest_ms, Source::Peer)
-    }
-}
-
-impl Doc {
-    fn apply_from(&mut self, delta: &Delta, latest_ms: u64, source: Source) -> Result<Applied, ApplyError> {
-        if encoding::snapshot::is_whole(delta) {
-            self.admit_spans(&delta.spans)?;
-            return self.apply_whole(delta, latest_ms, source);
-        }
-        if delta.is_known_to(self.version()) {
-            return Ok(Applied::default());
-        }
-        self.admit_spans(&delta.spans)?;
-        let table: SmallVec<[ReplicaId; 4]> = delta.replicas().collect();
-        let body = encoding::delta::decode(delta, &table)?;
-        let ordered = self.graph.order(&delta.spans, &body.parents).map_err(|error| match error {
-            GraphError::Missing => ApplyError::Missing,
-            GraphError::Circle => ApplyError::Refused("events that form a cycle"),
-            GraphError::Late => ApplyError::Late,
-        })?;
-        let seen = self.graph.admit(&ordered, &body.parents).map_err(|_| ApplyError::Late)?;
-        let marks = if body.is_text_only() { Vec::new() } else { body.tree.marks() };
-        self.admit(delta, &ordered, &body, &marks)?;
-        self.admit_stamps(delta, &body.tree.fragment, latest_ms)?;
-        if source == Source::Peer {
-            merge::causality::check(&self.graph, &mut self.ancestry, &ordered, &body.parents, &body.texts)
-                .inspect_err(|_| self.ancestry = Ancestry::default())?;
-        }
-        let watched = self.patches.is_some() || !self.subscribers.is_empty();
-        self.record = watched.then(|| Box::new(Record::new(true, None)));
-        // What is in a list is noted before either of its halves changes.
-        self.note_lists(&ordered, &body.texts);
-        let mark_news = if body.is_text_only() {
-            BTreeMap::new()
-        } else {
-            self.join_tree(&delta.spans, &body.tree, !marks.is_empty())
-        };
-        if let Err(refused) = self.join_texts(&ordered, &body.texts) {
-            (self.record, self.ancestry) = (None, Ancestry::default());
-            return Err(refused);
-        }
-        if !mark_news.is_empty() {
-            self.settle_marks(mark_news);
-        }
-        let version = self.graph.version();
-        let unseen_part = |span: &Span| {
-            let after = version.get(span.replica).max(span.after);
-            (after < span.to).then_some(Span { after, ..*span })
-        };
-        if let Some(record) = &mut self.record {
-            record.news = delta.spans.iter().filter_map(unseen_part).collect();
-        }
-        let new_events = match (delta.spans.as_slice(), ordered.as_slice()) {
-            ([_], [_]) => None,
-            (spans, _) => Some(spans.iter().filter_map(unseen_part).collect()),
-        };
-        self.graph.extend(&ordered, &body.parents, seen);
-        if let Some(history) = &mut self.history {
-            history.add(delta);
-        }
-        if let Some(record) = self.record.take() {
-            self.notify(Origin::Remote, &record);
-        }
-        Ok(Applied { novel: new_events.unwrap_or(ordered) })
     }
 }

@@ -1,8 +1,13 @@
-//! The event graph: which events exist, and what each had seen.
+//! The event graph: the events of a document and their causal order.
 //!
-//! An event has seen the previous event of its replica. If its author had received others in the meantime, these are
-//! listed as its parents. Most events have none, so the graph is small: one entry for each time that an author wrote
-//! after receiving something.
+//! Every event implicitly depends on the previous event of its replica. If its author had received other
+//! events since then, the latest of those are recorded as its parents. Most events have no parents, so the
+//! graph is small: it has one entry for each time that an author wrote after receiving something.
+
+// ancestry.rs      cached happened-before queries
+// horizon.rs       the boundary of garbage collection
+// linear_order.rs  the order of events in files
+// draw.rs          Graphviz and Mermaid output
 
 mod ancestry;
 mod draw;
@@ -24,43 +29,43 @@ use crate::util::sorted_map::SortedMap;
 pub(crate) use ancestry::Ancestry;
 pub(crate) use horizon::Horizon;
 use horizon::Sightings;
-pub(crate) use linear_order::{Turn, Turns};
+pub(crate) use linear_order::{LinearOrder, Turn};
 
-/// Events of a document that build on others than the previous one of their replica, with those others.
+/// The parents of each event that has any, not counting the previous event of its own replica.
 #[derive(Clone, Default, PartialEq, Debug)]
-pub(crate) struct Parents(SortedMap<Dot, Named>);
+pub(crate) struct Parents(SortedMap<Dot, ParentList>);
 
-/// Usually one, because what an author has received is usually one line of edits.
-type Named = SmallVec<[Dot; 1]>;
+/// The parents of one event. There is usually only one.
+type ParentList = SmallVec<[Dot; 1]>;
 
-/// All events of a document as stored in a file; what each had seen is decoded when first needed.
+/// The event graph as stored in a file. The parents are decoded when first needed.
 #[derive(Debug)]
-pub(crate) struct Order {
+pub(crate) struct StoredGraph {
     /// All events that are not forgotten, by replica; an empty span for a replica that has none.
     all: Vec<Span>,
     stored: Packed,
     parents: OnceLock<Parents>,
-    turns: OnceLock<Turns>,
+    linear_order: OnceLock<LinearOrder>,
 }
 
-impl Order {
+impl StoredGraph {
     /// The order of these events; `stored` contains their [`Parents`].
-    pub(crate) fn new(all: Vec<Span>, stored: Packed) -> Order {
-        Order { all, stored, parents: OnceLock::new(), turns: OnceLock::new() }
+    pub(crate) fn new(all: Vec<Span>, stored: Packed) -> StoredGraph {
+        StoredGraph { all, stored, parents: OnceLock::new(), linear_order: OnceLock::new() }
     }
 
     /// All events in an order in which each comes after those it builds on. It depends only on the events; files
     /// contain operations in this order.
-    pub(crate) fn of(all: &[Span], parents: &Parents) -> Turns {
+    pub(crate) fn of(all: &[Span], parents: &Parents) -> LinearOrder {
         // The events of one document always fit together.
-        Turns::new(EventGraph::new().order(all, parents).unwrap_or_default())
+        LinearOrder::new(EventGraph::new().order(all, parents).unwrap_or_default())
     }
 
     pub(crate) fn replicas(&self) -> Vec<ReplicaId> {
         self.all.iter().map(|span| span.replica).collect()
     }
 
-    /// Whether events before these are forgotten.
+    /// Whether earlier events have been garbage-collected.
     pub(crate) fn is_cut(&self) -> bool {
         self.all.iter().any(|span| span.after > 0)
     }
@@ -90,12 +95,12 @@ impl Order {
     }
 
     /// The events in [the order](Self::of) used by files.
-    pub(crate) fn turns(&self) -> &Turns {
-        self.turns.get_or_init(|| Self::of(&self.all, self.parents()))
+    pub(crate) fn linear_order(&self) -> &LinearOrder {
+        self.linear_order.get_or_init(|| Self::of(&self.all, self.parents()))
     }
 }
 
-/// Which events a document has, and what each had seen.
+/// The events of a document, and which events each of them depends on.
 ///
 /// ```
 /// use crdt::{Doc, ReplicaId, Replicated, Dot};
@@ -113,19 +118,19 @@ pub struct EventGraph {
     version: VersionVector,
     /// The events that no other builds on; sorted.
     heads: Vec<Dot>,
-    /// Empty while they are stored.
+    /// Empty while `stored` is set.
     parents: Parents,
-    /// The events as read from a file, until there are more.
-    stored: Option<Arc<Order>>,
+    /// The graph as loaded from a file, until its parents have to change.
+    stored: Option<Arc<StoredGraph>>,
     horizon: Horizon,
-    /// Which events have seen how much of what is forgotten; `None` until this is needed.
+    /// Which heads of the horizon each event has seen; computed when first needed.
     sightings: Option<Sightings>,
 }
 
 impl PartialEq for EventGraph {
     fn eq(&self, other: &Self) -> bool {
         let state = |graph: &Self| (graph.version.clone(), graph.heads.clone(), graph.horizon.clone());
-        state(self) == state(other) && self.named() == other.named()
+        state(self) == state(other) && self.all_parents() == other.all_parents()
     }
 }
 
@@ -137,15 +142,15 @@ pub(crate) enum GraphError {
     /// They build on events that are not here.
     Missing,
     /// They form a cycle.
-    Circle,
-    /// Their author had not seen everything that is forgotten here.
+    Cycle,
+    /// They are concurrent with events that were garbage-collected here.
     Late,
 }
 
 messages! { GraphError {
-    Self::Missing => "the events that these build on are missing",
-    Self::Circle => "events that form a cycle",
-    Self::Late => "events written without having seen everything that is forgotten here",
+    Self::Missing => "the events depend on others that have not arrived",
+    Self::Cycle => "the dependencies of the events form a cycle",
+    Self::Late => "the events are concurrent with history that was garbage-collected here",
 } }
 
 impl EventGraph {
@@ -165,13 +170,13 @@ impl EventGraph {
     pub(crate) fn restored(
         version: VersionVector,
         heads: Vec<Dot>,
-        stored: Arc<Order>,
+        stored: Arc<StoredGraph>,
         horizon: Horizon,
     ) -> Self {
         EventGraph { version, heads, stored: Some(stored), horizon, ..EventGraph::new() }
     }
 
-    /// The events that are forgotten: what they built on is no longer known.
+    /// The garbage collection horizon: the version up to which the parents of events have been dropped.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -183,6 +188,7 @@ impl EventGraph {
     /// doc.forget(&seen_by_all);
     /// assert_eq!(doc.graph().forgotten(), &seen_by_all);
     /// ```
+    #[doc(alias = "gc_horizon")]
     pub fn forgotten(&self) -> &VersionVector {
         self.horizon.cut()
     }
@@ -191,16 +197,16 @@ impl EventGraph {
         &self.horizon
     }
 
-    /// The events that are not forgotten, by replica; an empty span for a replica that has none.
+    /// For each replica, the span of its events above the horizon, which may be empty.
     pub(crate) fn remembered(&self) -> Vec<Span> {
         let span = |(replica, to)| Span { replica, after: self.horizon.cut().get(replica), to };
         self.version.iter().map(span).collect()
     }
 
-    /// Forgets what the events of a version built on, for those that are here together with everything they build on.
-    /// Returns all forgotten events. Costs the events that are not forgotten.
+    /// Moves the horizon to the largest causally closed part of `version` that is here, and drops the parents
+    /// below it. Returns the new horizon. Takes time proportional to the events above the old one.
     pub(crate) fn forget(&mut self, version: &VersionVector) -> VersionVector {
-        self.own_parents();
+        self.parents_mut();
         let cut = self.closed(version.meet(&self.version)).merged(self.horizon.cut());
         self.horizon = self.horizon.moved(cut.clone(), &self.parents);
         self.parents.0.retain(|event, _| !cut.contains(*event));
@@ -223,16 +229,20 @@ impl EventGraph {
 
     /// Which heads of the forgotten events the events here have seen.
     fn sightings(&self) -> Sightings {
-        let (spans, parents) = (self.remembered(), self.named());
+        let (spans, parents) = (self.remembered(), self.all_parents());
         let spans: Vec<Span> = spans.into_iter().filter(|span| span.after < span.to).collect();
         let behind = EventGraph { version: self.horizon.cut().clone(), ..EventGraph::new() };
         let ordered = behind.order(&spans, parents).unwrap_or_default();
         self.horizon.sight(&ordered, parents, &Sightings::new(), false).unwrap_or_default()
     }
 
-    /// Checks that the authors of events that passed [`order`](Self::order) had seen everything that is forgotten
-    /// here. Returns the new sightings, for [`extend`](Self::extend).
-    pub(crate) fn admit(&mut self, ordered: &[Span], parents: &Parents) -> Result<Sightings, GraphError> {
+    /// Checks that new events, sorted by [`order`](Self::order), depend on everything below the horizon.
+    /// Returns their sightings, for [`extend`](Self::extend).
+    pub(crate) fn check_horizon(
+        &mut self,
+        ordered: &[Span],
+        parents: &Parents,
+    ) -> Result<Sightings, GraphError> {
         if self.horizon.is_none() {
             return Ok(Sightings::new());
         }
@@ -244,35 +254,35 @@ impl EventGraph {
         self.horizon.sight(&ordered, parents, known, true).ok_or(GraphError::Late)
     }
 
-    fn named(&self) -> &Parents {
+    fn all_parents(&self) -> &Parents {
         self.stored.as_ref().map_or(&self.parents, |stored| stored.parents())
     }
 
-    /// What events build on, for changes.
-    fn own_parents(&mut self) -> &mut SortedMap<Dot, Named> {
+    /// The parents, for changing them. Decodes them first if they are still stored.
+    fn parents_mut(&mut self) -> &mut SortedMap<Dot, ParentList> {
         if let Some(stored) = self.stored.take() {
             self.parents = stored.parents().clone();
         }
         &mut self.parents.0
     }
 
-    /// The events that are here.
+    /// The version vector of all events in the graph.
     pub fn version(&self) -> &VersionVector {
         &self.version
     }
 
-    /// The events that no other builds on: a new event here would have seen these directly.
+    /// The heads, or frontier: the events on which no other event depends yet.
     pub fn heads(&self) -> &[Dot] {
         &self.heads
     }
 
-    /// The events that an event builds on, besides the previous one of the same replica.
+    /// The direct dependencies of an event, other than the previous event of its replica.
     pub fn parents(&self, event: Dot) -> &[Dot] {
-        self.named().0.get(&event).map_or(&[], SmallVec::as_slice)
+        self.all_parents().0.get(&event).map_or(&[], SmallVec::as_slice)
     }
 
-    /// Whether the author of an event had seen another one; for a forgotten event, whether the author has seen it by
-    /// now, which is always true. Costs at most the number of times that authors wrote after receiving something.
+    /// Whether `other` happened before `event`. An event below the horizon counts as seen by all others.
+    /// Visits each entry of the graph at most once.
     pub(crate) fn saw(&self, event: Dot, other: Dot) -> bool {
         if self.horizon.cut().contains(other) {
             return event != other;
@@ -285,7 +295,7 @@ impl EventGraph {
             let before = reached.get(at.replica);
             if before < at.seq {
                 reached.advance(at.replica, at.seq);
-                let named = self.named().0.range(Dot::new(at.replica, before + 1)..=at);
+                let named = self.all_parents().0.range(Dot::new(at.replica, before + 1)..=at);
                 open.extend(named.flat_map(|(_, parents)| parents));
             }
         }
@@ -302,14 +312,14 @@ impl EventGraph {
             let before = seen.get(at.replica);
             if before < at.seq {
                 seen.advance(at.replica, at.seq);
-                let named = self.named().0.range(Dot::new(at.replica, before + 1)..=at);
+                let named = self.all_parents().0.range(Dot::new(at.replica, before + 1)..=at);
                 open.extend(named.flat_map(|(_, parents)| parents));
             }
         }
         Some(self.version.since(&seen).collect())
     }
 
-    /// The first of these events, up to the last one whose author had not seen `of`.
+    /// The prefix of `span` whose events do not depend on `of`.
     pub(crate) fn unaware(&self, span: Span, of: Dot) -> Span {
         let (mut unaware, mut aware) = (span.after, span.to + 1);
         while unaware + 1 < aware {
@@ -331,9 +341,10 @@ impl EventGraph {
             // Usually the same author continues without having received anything.
             [head] if head.replica == author => head.seq = last + count,
             heads => {
-                let others: Named = heads.iter().filter(|head| head.replica != author).copied().collect();
+                let others: ParentList =
+                    heads.iter().filter(|head| head.replica != author).copied().collect();
                 if !others.is_empty() {
-                    self.own_parents().insert(Dot::new(author, last + 1), others);
+                    self.parents_mut().insert(Dot::new(author, last + 1), others);
                 }
                 self.heads = vec![Dot::new(author, last + count)];
             }
@@ -341,7 +352,7 @@ impl EventGraph {
         last + 1
     }
 
-    /// The events of `spans` that are not here yet, as runs, in an order in which each comes after those it builds
+    /// Sorts the new events of `spans` topologically, as runs: each comes after the events that it depends
     /// on.
     pub(crate) fn order(&self, spans: &[Span], parents: &Parents) -> Result<Vec<Span>, GraphError> {
         if let ([span], true) = (spans, parents.0.is_empty()) {
@@ -349,7 +360,7 @@ impl EventGraph {
             let novel = Span { after: seen.max(span.after), ..*span };
             return if span.after <= seen { Ok(vec![novel]) } else { Err(GraphError::Missing) };
         }
-        let mut sorting = Sorting::new(self, spans, parents)?;
+        let mut sorting = TopologicalSort::new(self, spans, parents)?;
         sorting.run()?;
         Ok(sorting.out)
     }
@@ -409,7 +420,7 @@ impl EventGraph {
         (end.heads == self.heads || !start.version.is_empty()).then_some((start, ordered, parents))
     }
 
-    /// Adds events that have passed [`order`](Self::order) and [`admit`](Self::admit).
+    /// Adds events that have passed [`order`](Self::order) and [`check_horizon`](Self::check_horizon).
     pub(crate) fn extend(&mut self, ordered: &[Span], parents: &Parents, seen: Sightings) {
         if let Some(sightings) = &mut self.sightings {
             sightings.extend(seen.clone());
@@ -422,8 +433,8 @@ impl EventGraph {
         let new = parents.0.iter().filter(|(event, _)| !self.version.contains(**event));
         let mut new = new.map(|(event, named)| (*event, named.clone())).peekable();
         if new.peek().is_some() {
-            let new: SmallVec<[(Dot, Named); 1]> = new.collect();
-            self.own_parents().extend_sorted(new);
+            let new: SmallVec<[(Dot, ParentList); 1]> = new.collect();
+            self.parents_mut().extend_sorted(new);
         }
         if let [span] = ordered {
             self.version.advance(span.replica, span.to);
@@ -450,7 +461,7 @@ impl EventGraph {
 
     /// Replaces the events that a span builds on by its last event. There is at most one head for each replica, so
     /// they stay sorted if only a number grows.
-    fn replace_heads(&mut self, span: &Span, named: Option<&Named>) {
+    fn replace_heads(&mut self, span: &Span, named: Option<&ParentList>) {
         let before = Dot::new(span.replica, span.after);
         if let (Ok(head), None) = (self.heads.binary_search(&before), named) {
             self.heads[head].seq = span.to;
@@ -472,7 +483,10 @@ impl EventGraph {
         let some = spans.iter().filter(|span| span.after < span.to);
         let in_span = |span: &Span| {
             let first = Dot::new(span.replica, span.after.saturating_add(1));
-            self.named().0.range(first..=Dot::new(span.replica, span.to)).map(|(dot, p)| (*dot, p.clone()))
+            self.all_parents()
+                .0
+                .range(first..=Dot::new(span.replica, span.to))
+                .map(|(dot, p)| (*dot, p.clone()))
         };
         Parents(some.flat_map(in_span).collect())
     }
@@ -480,11 +494,11 @@ impl EventGraph {
 
 /// The algorithm of [`EventGraph::order`]: adds each span as far as the events it builds on are there, and continues
 /// it when the missing ones have been added. `O(spans + parents)`, plus a search for each parent.
-struct Sorting<'a> {
+struct TopologicalSort<'a> {
     graph: &'a EventGraph,
     spans: &'a [Span],
     /// The events with parents, by replica and number.
-    named: SmallVec<[(Dot, &'a Named); 2]>,
+    named: SmallVec<[(Dot, &'a ParentList); 2]>,
     /// For each span: its last event that is here or in `out`, the first entry of `named` after it, and how many of
     /// the parents there have been checked.
     next: SmallVec<[(u64, usize, usize); 2]>,
@@ -495,7 +509,7 @@ struct Sorting<'a> {
     looked_for: usize,
 }
 
-impl<'a> Sorting<'a> {
+impl<'a> TopologicalSort<'a> {
     /// The spans are sorted.
     fn new(graph: &'a EventGraph, spans: &'a [Span], parents: &'a Parents) -> Result<Self, GraphError> {
         let named: SmallVec<_> = parents.0.iter().map(|(event, named)| (*event, named)).collect();
@@ -509,7 +523,7 @@ impl<'a> Sorting<'a> {
             at += named[at..].iter().take_while(|(event, _): &&(Dot, _)| *event <= last).count();
             next.push((last.seq, at, 0));
         }
-        Ok(Sorting {
+        Ok(TopologicalSort {
             graph,
             spans,
             named,
@@ -534,7 +548,7 @@ impl<'a> Sorting<'a> {
             }
         }
         let all_done = self.spans.iter().zip(&self.next).all(|(span, next)| next.0 >= span.to);
-        if all_done { Ok(()) } else { Err(GraphError::Circle) }
+        if all_done { Ok(()) } else { Err(GraphError::Cycle) }
     }
 
     /// Continues one span until it is done or has to wait.
@@ -620,7 +634,7 @@ impl Parents {
             for _ in 0..r.count(4)? {
                 let step = r.u64()?;
                 let event = at.checked_add(step).filter(|event| step > 0 && *event <= span.to);
-                at = event.ok_or_else(|| r.invalid("an event outside its span"))?;
+                at = event.ok_or_else(|| r.invalid("an event with parents lies outside its span"))?;
                 all.push((Dot::new(span.replica, at), decode_parents(span.replica, r)?));
             }
         }
@@ -628,9 +642,9 @@ impl Parents {
     }
 }
 
-fn decode_parents(of: ReplicaId, r: &mut Reader<'_>) -> Result<Named, DecodeError> {
+fn decode_parents(of: ReplicaId, r: &mut Reader<'_>) -> Result<ParentList, DecodeError> {
     let n = r.count(2)?;
-    let mut parents = Named::with_capacity(n);
+    let mut parents = ParentList::with_capacity(n);
     for _ in 0..n {
         let parent = r.dot()?;
         let sorted = parents.last().is_none_or(|last| last.replica < parent.replica);
@@ -639,7 +653,7 @@ fn decode_parents(of: ReplicaId, r: &mut Reader<'_>) -> Result<Named, DecodeErro
         }
         parents.push(parent);
     }
-    if parents.is_empty() { Err(r.invalid("an event without parents")) } else { Ok(parents) }
+    if parents.is_empty() { Err(r.invalid("empty list of parents")) } else { Ok(parents) }
 }
 
 #[cfg(test)]
@@ -658,7 +672,7 @@ mod tests {
         let spans: Vec<Span> = (0..=MANY).map(|replica| Span::from(first(replica + 1))).collect();
         let joined = (first(1), (1..=MANY).map(|replica| first(replica + 1)).collect());
         let (graph, parents) = (EventGraph::new(), Parents(std::iter::once(joined).collect()));
-        let mut sorting = Sorting::new(&graph, &spans, &parents).unwrap();
+        let mut sorting = TopologicalSort::new(&graph, &spans, &parents).unwrap();
         sorting.run().unwrap();
         assert_eq!(sorting.out.last(), spans.first());
         assert!(sorting.looked_for <= 2 * MANY as usize, "{}", sorting.looked_for);

@@ -1,22 +1,23 @@
 //! Collaborative text.
 //!
-//! [`Text`] orders characters by FugueMax (Weidner, Kleppmann, "The Art of the Fugue", 2023), which is maximally
-//! non-interleaving: what two people type concurrently at one place stays in two pieces. Every inserted and every
-//! deleted character is one event of the document that contains the text.
+//! [`Text`] orders its characters with FugueMax (Weidner, Kleppmann, "The Art of the Fugue", 2023), which
+//! minimizes interleaving: passages that two people type concurrently at the same position each stay in one
+//! piece. Every inserted or deleted character is one event of the document that contains the text.
 //!
-//! | part | what |
-//! |---|---|
-//! | `sequence` | all characters in order, including deleted ones: `chunk`s of runs, a `tree` of counts over them, an `index` from events to chunks |
-//! | `order` | where concurrent insertions go; `crowds`: among very many, by binary search; `ancestors`: which characters they depend on |
-//! | `log` | what each replica did, for replicas that lack it; `op`: one operation in transit; `pile`: a list that grows without being moved |
-//! | `beside` | deleted characters among the visible ones |
-//! | `open` | the edit in progress: logged at once, but merged into the characters only when the next edit is elsewhere |
-//! | `draft` | a text whose characters have not needed names yet: a `rope` and the `steps` that made it |
-//! | `view` | reading text in pieces, including an edit that is not merged into them yet |
-//! | `extent`, `patch` | the length of text, in every unit; what changed, in those units |
-//! | `history`, `stored` | the log in a file, and a text that has not decoded its history yet; `blocks`: places in that; `replay`: where everything was at any time |
-//! | `forgotten` | what is kept of characters whose insertion everybody has seen; `runs`: their places in a file; `expired`: how deleted ones are dropped |
-//! | `gone` | characters that were deleted more than once, so that one more deletion passes them at once |
+//! Read a text with [`Doc::text`](crate::Doc::text), and edit it with [`TextMut`](crate::doc::TextMut).
+
+// A text has one of three representations: a `draft` while it has one author and is not shared, a lazily
+// decoded one after loading, and otherwise the full CRDT in `core`.
+//
+// core.rs     the CRDT: a sequence and an operation log
+// sequence/   all characters in order, including tombstones
+// oplog/      the operations of each replica, from which deltas are built
+// fugue/      the order of concurrent insertions
+// draft/      a text without character ids
+// rope/       plain text in pieces, and the B-tree and metrics that all representations use
+// encoding/   the history in files, and lazy loading
+// gc/         garbage collection of operations and tombstones
+// cursor.rs, patch.rs: stable positions, and changes as editors see them
 
 mod core;
 mod cursor;
@@ -41,18 +42,18 @@ use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::compress::Packed;
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::graph::{Order, Turns};
+use crate::graph::{LinearOrder, StoredGraph};
 
 use self::core::Core;
 pub use cursor::{Cursor, Side};
 use draft::Draft;
-use encoding::lazy::Stored;
+use encoding::lazy::LazyText;
 pub(crate) use oplog::op::{Op, Ops};
 pub use patch::TextPatch;
 pub use rope::metrics::Extent;
 use rope::metrics::Unit;
 use rope::view::Pieces;
-use sequence::pending_edit::Open;
+use sequence::pending_edit::PendingEdit;
 
 /// A text of a [`Doc`](crate::Doc), for reading. Positions count characters (Unicode scalar values).
 ///
@@ -68,36 +69,41 @@ use sequence::pending_edit::Open;
 /// ```
 #[derive(Clone, Default)]
 pub struct Text {
-    /// Set once characters have names: when others have written, or after somebody has asked for names and then
-    /// written. Most texts are only read or only drafted, and take no space for this.
-    named: Option<Box<Named>>,
-    /// The text as read from a file; until the first edit, if any.
-    stored: Option<Box<Stored>>,
-    /// The text as one author wrote it; until names are needed, if ever.
+    /// The full CRDT. It is built by the first edit that a draft or a lazily loaded text cannot take. At most
+    /// one of these three fields is set.
+    materialized: Option<Box<Materialized>>,
+    /// The text as loaded from a file, until its first edit.
+    stored: Option<Box<LazyText>>,
+    /// The text while it has a single author and has not been edited since its characters first needed ids.
     draft: Option<Box<Draft>>,
 }
 
-/// The characters with their names, and the edit in progress.
+/// The characters with their ids, and the pending edit.
 #[derive(Clone, Default)]
-struct Named {
+struct Materialized {
     core: Core,
-    open: Open,
+    pending: PendingEdit,
 }
 
-impl Named {
+impl Materialized {
     /// The number of characters.
     fn len(&self) -> usize {
-        self.open.shown(self.core.sequence.total().chars())
+        self.pending.shown(self.core.sequence.total().chars())
     }
 }
 
 /// The contents of a text in which nothing was ever written.
-static NOTHING: LazyLock<Named> = LazyLock::new(Named::default);
+static EMPTY: LazyLock<Materialized> = LazyLock::new(Materialized::default);
 
 impl Text {
     /// A text read from a file; its history is decoded when first needed.
-    pub(crate) fn stored(visible: String, history: [Packed; 2], short: bool, order: Arc<Order>) -> Text {
-        Text { stored: Some(Box::new(Stored::new(visible, history, short, order))), ..Text::default() }
+    pub(crate) fn stored(
+        visible: String,
+        history: [Packed; 2],
+        short: bool,
+        order: Arc<StoredGraph>,
+    ) -> Text {
+        Text { stored: Some(Box::new(LazyText::new(visible, history, short, order))), ..Text::default() }
     }
 
     /// Whether the history of a text read from a file can be decoded.
@@ -110,30 +116,30 @@ impl Text {
         self.stored.is_some()
             || self.draft.is_some()
             || self.core().sequence.has_runs()
-            || !self.open().is_none()
+            || !self.pending().is_none()
     }
 
-    fn named(&self) -> &Named {
-        self.named.as_ref().map_or(&*NOTHING, |named| named)
+    fn materialized(&self) -> &Materialized {
+        self.materialized.as_ref().map_or(&*EMPTY, |materialized| materialized)
     }
 
     fn core(&self) -> &Core {
         match (&self.stored, &self.draft) {
             (Some(stored), _) => stored.core(),
             (_, Some(draft)) => draft.core(),
-            _ => &self.named().core,
+            _ => &self.materialized().core,
         }
     }
 
-    fn open(&self) -> &Open {
-        &self.named().open
+    fn pending(&self) -> &PendingEdit {
+        &self.materialized().pending
     }
 
-    /// The characters and the log, with the open edit merged into them.
+    /// The characters and the operation log, with the pending edit merged in.
     fn settled(&self) -> Cow<'_, Core> {
         let mut core = Cow::Borrowed(self.core());
-        if !self.open().is_none() {
-            self.open().clone().settle(core.to_mut());
+        if !self.pending().is_none() {
+            self.pending().clone().settle(core.to_mut());
         }
         core
     }
@@ -141,25 +147,25 @@ impl Text {
     /// The draft of `author`; a new one if nothing was written yet.
     #[inline]
     fn draft_of(&mut self, author: ReplicaId) -> Option<&mut Draft> {
-        if self.draft.is_none() && self.stored.is_none() && self.named.is_none() {
+        if self.draft.is_none() && self.stored.is_none() && self.materialized.is_none() {
             self.draft = Some(Box::new(Draft::new(author)));
         }
         self.draft.as_deref_mut().filter(|draft| draft.is_of(author))
     }
 
     #[inline]
-    fn edit(&mut self) -> (&mut Core, &mut Open) {
-        let Text { named, stored, draft } = self;
-        let named = named.get_or_insert_with(|| {
+    fn edit(&mut self) -> (&mut Core, &mut PendingEdit) {
+        let Text { materialized, stored, draft } = self;
+        let materialized = materialized.get_or_insert_with(|| {
             let stored = stored.take().map(|stored| stored.into_core());
             let core = stored.or_else(|| draft.take().map(|draft| draft.into_core()));
-            Box::new(Named { core: core.unwrap_or_default(), open: Open::None })
+            Box::new(Materialized { core: core.unwrap_or_default(), pending: PendingEdit::None })
         });
-        (&mut named.core, &mut named.open)
+        (&mut materialized.core, &mut materialized.pending)
     }
 
     /// The whole text, if it is still as read from a file.
-    fn whole(&self) -> Option<&str> {
+    fn stored_text(&self) -> Option<&str> {
         self.stored.as_ref().map(|stored| stored.visible.as_str())
     }
 
@@ -169,7 +175,7 @@ impl Text {
         match (&self.stored, &self.draft) {
             (Some(stored), _) => stored.total().chars(),
             (_, Some(draft)) => draft.len(),
-            _ => self.named.as_ref().map_or(0, |named| named.len()),
+            _ => self.materialized.as_ref().map_or(0, |materialized| materialized.len()),
         }
     }
 
@@ -183,7 +189,7 @@ impl Text {
     /// assert!(!note.is_empty());
     /// ```
     pub fn is_empty(&self) -> bool {
-        self.whole().map_or_else(|| self.len() == 0, str::is_empty)
+        self.stored_text().map_or_else(|| self.len() == 0, str::is_empty)
     }
 
     /// How many bytes the text has in UTF-8.
@@ -258,7 +264,7 @@ impl Text {
         match (&self.stored, &self.draft) {
             (Some(stored), _) => stored.extent_to(within),
             (_, Some(draft)) => draft.view().extent_to(draft.rope(), within),
-            _ => self.open().view(self.core()).extent_to(&self.core().sequence, within),
+            _ => self.pending().view(self.core()).extent_to(&self.core().sequence, within),
         }
     }
 
@@ -272,7 +278,7 @@ impl Text {
         match (&self.stored, &self.draft) {
             (Some(stored), _) => stored.chars_in(unit, n),
             (_, Some(draft)) => draft.view().find(draft.rope(), unit, n),
-            _ => self.open().view(self.core()).find(&self.core().sequence, unit, n),
+            _ => self.pending().view(self.core()).find(&self.core().sequence, unit, n),
         }
     }
 
@@ -288,7 +294,7 @@ impl Text {
     pub fn chunks(&self) -> impl Iterator<Item = &str> {
         // An unedited text from a file is one piece, so no place needs to be found.
         let end = if self.stored.is_some() { 0 } else { self.len() };
-        self.whole().into_iter().chain(self.chunks_in(0..end)).filter(|piece| !piece.is_empty())
+        self.stored_text().into_iter().chain(self.chunks_in(0..end)).filter(|piece| !piece.is_empty())
     }
 
     /// The characters in a range that exist, in pieces, without copying.
@@ -306,11 +312,11 @@ impl Text {
         let stored = self.stored.iter().filter(move |_| start < end);
         let stored = stored.flat_map(move |stored| stored.pieces(cut(stored.total().chars())));
         let draft = self.draft.iter().flat_map(move |d| d.view().pieces(d.rope(), cut(d.len())));
-        let named = self.named.iter().flat_map(move |named| {
-            let Named { core, open } = &**named;
-            open.view(core).pieces(&core.sequence, cut(named.len()))
+        let materialized = self.materialized.iter().flat_map(move |materialized| {
+            let Materialized { core, pending } = &**materialized;
+            pending.view(core).pieces(&core.sequence, cut(materialized.len()))
         });
-        stored.chain(draft).chain(named).filter(|piece| !piece.is_empty())
+        stored.chain(draft).chain(materialized).filter(|piece| !piece.is_empty())
     }
 
     /// The characters, one by one.
@@ -414,7 +420,8 @@ impl Text {
         self.chunks_in(range).collect()
     }
 
-    /// The event that inserted each visible character, in order. It names the character for ever.
+    /// The id of each visible character, in order. The id is the event that inserted the character, and never
+    /// changes.
     ///
     /// ```
     /// use crdt::{Doc, Dot, ReplicaId};
@@ -429,13 +436,13 @@ impl Text {
     /// ```
     pub fn dots(&self) -> impl Iterator<Item = Dot> + '_ {
         let core = self.core();
-        self.open().ids(core).inspect(|_| core.count_step()).map(|id| core.dot(id))
+        self.pending().ids(core).inspect(|_| core.count_step()).map(|id| core.dot(id))
     }
 
     /// The event that inserted the character at `pos`; `None` past the end. `O(log n)`.
     pub fn dot_at(&self, pos: usize) -> Option<Dot> {
         let core = self.core();
-        self.open().id_at(core, pos).map(|id| core.dot(id))
+        self.pending().id_at(core, pos).map(|id| core.dot(id))
     }
 
     /// The position of the character that an event inserted; `None` if it was deleted, or is not in this text. `O(log
@@ -448,7 +455,7 @@ impl Text {
     pub(crate) fn place_of(&self, dot: Dot) -> Option<(usize, bool)> {
         let core = self.core();
         core.count_step();
-        self.open().place_of(core, core.roster.id(dot)?)
+        self.pending().place_of(core, core.replicas.id(dot)?)
     }
 
     /// The visible characters of a range as runs without anything in between, not even deleted characters.
@@ -456,9 +463,9 @@ impl Text {
         let core = self.core();
         let mut runs: SmallVec<[Span; 2]> = SmallVec::new();
         let mut last = None;
-        for id in range.map_while(|pos| self.open().id_at(core, pos)) {
+        for id in range.map_while(|pos| self.pending().id_at(core, pos)) {
             let dot = core.dot(id);
-            match runs.last_mut().filter(|_| last.is_some_and(|last| self.open().adjoin(core, last, id))) {
+            match runs.last_mut().filter(|_| last.is_some_and(|last| self.pending().adjoin(core, last, id))) {
                 Some(run) => run.to = dot.seq,
                 None => runs.push(Span { replica: dot.replica, after: dot.seq - 1, to: dot.seq }),
             }
@@ -477,8 +484,8 @@ impl Text {
     /// first.
     pub(crate) fn adjoin(&self, left: Dot, right: Dot) -> bool {
         let core = self.core();
-        let ids = core.roster.id(left).zip(core.roster.id(right));
-        ids.is_some_and(|(left, right)| self.open().adjoin(core, left, right))
+        let ids = core.replicas.id(left).zip(core.replicas.id(right));
+        ids.is_some_and(|(left, right)| self.pending().adjoin(core, left, right))
     }
 
     /// The number of runs in which the text and its deleted characters are kept: a measure of its memory.
@@ -491,7 +498,7 @@ impl Text {
     /// assert_eq!(note.runs(), 1); // typed in one go
     /// ```
     pub fn runs(&self) -> usize {
-        self.core().sequence.runs() + usize::from(!self.open().is_none())
+        self.core().sequence.runs() + usize::from(!self.pending().is_none())
     }
 
     /// Inserts for `author` before the character at `pos`; the new characters are the events from `first` on.
@@ -500,14 +507,14 @@ impl Text {
         if let Some(draft) = self.draft_of(author) {
             return draft.insert(first, pos, text, len);
         }
-        let (core, open) = self.edit();
-        open.insert(core, Dot::new(author, first), pos, text, len);
+        let (core, pending) = self.edit();
+        pending.insert(core, Dot::new(author, first), pos, text, len);
     }
 
     /// Like [`insert`](Self::insert), but right after a character that is here, visible or not. Returns the position.
     pub(crate) fn insert_after(&mut self, author: ReplicaId, first: u64, left: Dot, text: &str) -> usize {
-        let (core, open) = self.edit();
-        open.settle(core);
+        let (core, pending) = self.edit();
+        pending.settle(core);
         core.insert_after(Dot::new(author, first), left, text)
     }
 
@@ -516,11 +523,11 @@ impl Text {
         if let Some(draft) = self.draft_of(author) {
             return draft.delete(first, pos, len);
         }
-        let (core, open) = self.edit();
-        open.delete(core, Dot::new(author, first), pos, len);
+        let (core, pending) = self.edit();
+        pending.delete(core, Dot::new(author, first), pos, len);
     }
 
-    /// Whether each of these characters is in the text or in `coming`.
+    /// Whether every character in `span` exists in `text` or is in `coming`.
     pub(crate) fn here_or_coming(text: Option<&Text>, span: Span, coming: &DotRanges) -> bool {
         match text {
             Some(text) => text.core().here_or_coming(span, coming),
@@ -528,18 +535,18 @@ impl Text {
         }
     }
 
-    /// Applies another replica's operation. Returns `None` and leaves the text unchanged if it names characters that
-    /// are not here; to check this before applying many, use [`here_or_coming`](Self::here_or_coming).
+    /// Applies another replica's operation. Returns `None` and changes nothing if it refers to unknown
+    /// characters. To check a batch beforehand, use [`here_or_coming`](Self::here_or_coming).
     pub(crate) fn apply(&mut self, at: Dot, op: Op<'_>, patches: Option<&mut Vec<TextPatch>>) -> Option<()> {
-        let (core, open) = self.edit();
-        open.take(core, at, op, patches)
+        let (core, pending) = self.edit();
+        pending.take(core, at, op, patches)
     }
 
-    /// Whether it is known to be the result of at most this many operations.
+    /// Whether the text is known to have been written in at most `most` operations.
     pub(crate) fn is_of_operations(&self, most: usize) -> bool {
         match (&self.stored, &self.draft) {
             (Some(_), _) => false,
-            (_, Some(draft)) => draft.is_of_steps(most),
+            (_, Some(draft)) => draft.has_at_most_edits(most),
             _ => self.core().log.is_of(most),
         }
     }
@@ -547,7 +554,7 @@ impl Text {
     /// Whether this text has operations among these events.
     pub(crate) fn touches(&self, spans: &[Span]) -> bool {
         // A text from a file contains no later events; an edit would have changed it into another kind.
-        let reaches = |stored: &Stored| spans.iter().any(|span| stored.has_some_of(span));
+        let reaches = |stored: &LazyText| spans.iter().any(|span| stored.has_some_of(span));
         self.stored.as_deref().is_none_or(reaches) && spans.iter().any(|span| self.core().touches(*span))
     }
 
@@ -567,24 +574,24 @@ impl Text {
         self.core().encode(spans, w);
     }
 
-    /// All operations and what they deleted, for a file; `turns` is [`Order::of`] all events of the document, and
-    /// `replicas` are their authors.
-    pub(crate) fn history(&self, turns: &Turns, replicas: &[ReplicaId]) -> [Packed; 2] {
-        let (ops, deleted) = encoding::columns::encode(&self.settled(), turns, replicas);
+    /// Encodes all operations and the deleted text, for a file. `linear_order` is [`StoredGraph::of`] all
+    /// events of the document, and `replicas` are their authors.
+    pub(crate) fn history(&self, linear_order: &LinearOrder, replicas: &[ReplicaId]) -> [Packed; 2] {
+        let (ops, deleted) = encoding::columns::encode(&self.settled(), linear_order, replicas);
         [Packed::numbers(ops), Packed::new(deleted.into_bytes())]
     }
 
-    /// Forgets the operations of these events, which include everything forgotten before, and drops the characters
-    /// that they have `ended`, except for the `anchors` of marks.
+    /// Garbage-collects the operations up to `cut`, which must include the previous horizon. Also drops the
+    /// tombstones that those events have expired (`ended`), except for the `anchors` of marks.
     pub(crate) fn forget(&mut self, cut: &VersionVector, ended: &DotRanges, anchors: &DotRanges) {
-        let (core, open) = self.edit();
-        open.settle(core);
+        let (core, pending) = self.edit();
+        pending.settle(core);
         core.forget(cut);
         core.expire(ended, anchors);
     }
 
-    /// The places of the characters and the operations of `spans`, for a file; all other operations must be
-    /// forgotten.
+    /// Encodes the order of the characters and the operations in `spans`, for a shallow file. All other
+    /// operations must have been garbage-collected.
     pub(crate) fn shallow(&self, spans: &[Span], replicas: &[ReplicaId], anchors: &DotRanges) -> [Packed; 2] {
         let [places, ops] = gc::history::encode(&self.settled(), spans, replicas, anchors);
         [Packed::numbers(places), Packed::new(ops)]

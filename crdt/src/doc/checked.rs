@@ -1,13 +1,11 @@
 //! Checked edits: an edit that could not be synced is refused, and the document is rolled back.
 //!
-//! Nothing is copied beforehand. A refused edit is undone by rebuilding the document from the store and from the
-//! deltas that the store does not have yet.
+//! Nothing is copied beforehand. A refused edit is undone by rebuilding the document from the store and from
+//! the deltas that the store does not have yet. `checked/savepoint.rs` preserves the local state that deltas
+//! do not carry, and `checked/lineage.rs` detects an edit that replaces the whole document.
 
-#[cfg(feature = "sync")]
-pub(super) mod watchers;
-
-#[cfg(feature = "sync")]
 pub(super) mod lineage;
+mod savepoint;
 
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -18,7 +16,7 @@ use crate::delta::{ApplyError, Delta, Replicated};
 use crate::sync::{Document, Kind, Lent, MAX_TRANSFER};
 
 use super::{AnyDoc, Doc, Lineage};
-use watchers::Watchers;
+use savepoint::Savepoint;
 
 /// Why an edit was refused. The document is unchanged.
 ///
@@ -41,7 +39,7 @@ pub enum EditError {
 }
 
 messages! { EditError from ApplyError as Unacceptable {
-    Self::TooLarge { bytes } => "a part of the edit that cannot be divided takes {bytes} bytes, over the limit of {} MiB: \
+    Self::TooLarge { bytes } => "an indivisible part of the edit takes {bytes} bytes, over the limit of {} MiB: \
         split it into smaller values or edits; the document is unchanged" with MAX_TRANSFER >> 20,
     Self::Replaced => "the edit replaced the document, which peers cannot follow: to go back to a backup, write its values \
         in a transaction; the document is unchanged",
@@ -80,7 +78,7 @@ struct Before {
     author: ReplicaId,
     is_empty: bool,
     lineage: Option<Lineage>,
-    watchers: Option<Watchers>,
+    savepoint: Option<Savepoint>,
 }
 
 impl Lent<AnyDoc> {
@@ -113,8 +111,8 @@ impl Lent<AnyDoc> {
                 return Err(Rollback { error, needs_stored: self.needs_stored(), before: Box::new(before) });
             }
         };
-        if let (Some(watchers), Some(doc)) = (before.watchers, self.doc_mut().as_doc_mut()) {
-            watchers.commit(doc);
+        if let (Some(savepoint), Some(doc)) = (before.savepoint, self.doc_mut().as_doc_mut()) {
+            savepoint.commit(doc);
         }
         Ok(result.unwrap_or_else(|panic| resume_unwind(panic)))
     }
@@ -130,14 +128,14 @@ impl Rollback {
     /// loading it. `None` if `stored` is needed but missing or incomplete: the node then treats the document as one
     /// that [could not be read](crate::sync::Node::loaded).
     pub fn finish(self, lent: &mut Lent<AnyDoc>, stored: Option<AnyDoc>) -> Option<EditError> {
-        let Before { kind, author, watchers, .. } = *self.before;
+        let Before { kind, author, savepoint, .. } = *self.before;
         let stored = stored.filter(|doc| doc.kind() == kind);
         let mut doc = if self.needs_stored { stored } else { AnyDoc::create(kind, author) }?;
         // A document does not accept events of its own author.
         doc.set_author(ReplicaId::MIN);
         lent.rebuild(doc)?.set_author(author);
-        if let (Some(watchers), Some(doc)) = (watchers, lent.doc_mut().as_doc_mut()) {
-            watchers.restore(doc);
+        if let (Some(savepoint), Some(doc)) = (savepoint, lent.doc_mut().as_doc_mut()) {
+            savepoint.restore(doc);
         }
         Some(self.error)
     }
@@ -150,7 +148,7 @@ impl Before {
             author: doc.as_doc().map_or(node, Doc::author),
             is_empty: doc.version().is_empty(),
             lineage: lineage(doc).map(Lineage::renew),
-            watchers: doc.as_doc_mut().map(Watchers::before_edit),
+            savepoint: doc.as_doc_mut().map(Savepoint::before_edit),
         }
     }
 
@@ -190,7 +188,7 @@ fn check_delta(doc: &AnyDoc, before: &VersionVector, delta: &Delta) -> Result<()
         check_steps(doc, imported.map_or(before, Doc::forgotten))?;
     }
     match doc {
-        AnyDoc::Doc(_) => Doc::admit_authors(&delta.spans)?,
+        AnyDoc::Doc(_) => Doc::validate_authors(&delta.spans)?,
         #[cfg(feature = "automerge")]
         AnyDoc::Automerge(_) => crate::interop::automerge::check_limits(delta).map_err(ApplyError::from)?,
         _ => {}

@@ -1,10 +1,12 @@
-//! Which concurrent edits met, which won, and by what rule: what [`Doc::conflicts`] and [`Change::conflicts`] report
-//! about registers, moves, and edits of what another replica removed. (For marks see `marks/conflict.rs`, for removed
-//! nodes of a tree `lost.rs`.)
+//! Finds the conflicts that [`Doc::conflicts`] and [`Change::conflicts`] report.
 //!
-//! All of it is derived from the state, so replicas report the same whatever the order of their merges. A removal
-//! leaves only its entry in the removal log: an edit survived a removal if both ended the value that was there
-//! before.
+//! This file covers registers, moves, and edits that survive a concurrent removal. `conflicts/marks.rs`
+//! covers rich text, and `conflicts/removed_parent.rs` covers edits inside removed tree nodes and list
+//! elements.
+//!
+//! Conflicts are derived from the state, so all replicas report the same ones, whatever the order of their
+//! merges. A removal leaves only an entry in the removal log. An edit is known to have survived a removal if
+//! both removed the same earlier value. A dot that several events removed is called *contested*.
 //!
 //! [`Change::conflicts`]: super::Change::conflicts
 
@@ -22,15 +24,16 @@ use crate::types::flag::DwFlag;
 use crate::types::register::LwwRegister;
 use crate::types::tree::Parent;
 
-use super::events::recorder::Record;
+use super::events::recorder::Recorder;
 use super::events::{Candidate, Conflict, Rule};
 use super::path::Path;
-use super::state::container::Node;
+use super::state::container::Container;
 use super::state::list::List;
-use super::state::tree::Outline;
+use super::state::tree::TreeState;
 use super::{Doc, Scalar};
 
-/// What a merge moved at one place, and which nodes of a tree had given way before it.
+/// The elements or nodes that a merge moved in one list or tree, and the nodes whose moves were ignored
+/// before it because they formed a cycle.
 #[derive(Clone, Default, Debug)]
 pub(super) struct Moved {
     pub(super) placed: BTreeSet<Dot>,
@@ -38,20 +41,54 @@ pub(super) struct Moved {
 }
 
 impl Doc {
-    /// The conflicts of plain values at a place. With `news`, only those conflicts of adding and removing that these
-    /// events caused. The next write of a register settles its conflicts.
-    pub(super) fn leaf_conflicts(&self, path: &Path, node: &Node, news: Option<&DotRanges>) -> Vec<Conflict> {
-        match node {
-            Node::Register(register) => {
+    /// The conflicts that a recorded transaction or merge created, sorted by path, and those of the `contested`
+    /// dots that may lead to more reports later.
+    pub(super) fn new_conflicts(
+        &self,
+        recorder: &Recorder,
+        contested: &DotRanges,
+    ) -> (Vec<Conflict>, DotRanges) {
+        let mut conflicts = Vec::new();
+        for path in recorder.touched() {
+            if let Some(container) = self.container(path.keys()) {
+                conflicts.extend(self.leaf_conflicts(path, container, Some(&recorder.new_events)));
+            }
+        }
+        for (path, moved) in &recorder.moved {
+            if let Some(container) = self.container(path.keys()) {
+                conflicts.extend(self.move_conflicts(path, container, Some(moved)));
+            }
+        }
+        for (path, changes) in recorder.new_marks() {
+            conflicts.extend(self.new_mark_conflicts(path, changes));
+        }
+        let (of_removals, unsettled) = self.removal_conflicts(contested);
+        conflicts.extend(of_removals);
+        conflicts.extend(self.new_removed_parent_conflicts(recorder));
+        sort_by_path(&mut conflicts);
+        (conflicts, unsettled)
+    }
+
+    /// The conflicts in a register, disable-wins flag or remove-wins set. With `new_events`, conflicts
+    /// between adding and removing are only reported if they involve one of those events.
+    pub(super) fn leaf_conflicts(
+        &self,
+        path: &Path,
+        container: &Container,
+        new_events: Option<&DotRanges>,
+    ) -> Vec<Conflict> {
+        match container {
+            Container::Register(register) => {
                 self.later(path, None, candidates(register, Scalar::clone)).into_iter().collect()
             }
-            Node::DwFlag(flag) => {
-                self.removed(path, &flag.0, [true, false].map(Scalar::from), news).into_iter().collect()
+            Container::DwFlag(flag) => {
+                self.removed(path, &flag.0, [true, false].map(Scalar::from), new_events).into_iter().collect()
             }
-            Node::RwSet(set) => {
+            Container::RwSet(set) => {
                 let values = |member: &Scalar| [member.clone(), Scalar::Null];
-                let met =
-                    |(member, is_in): (&Scalar, &DwFlag)| self.removed(path, &is_in.0, values(member), news);
+                let met = |(member, is_in): (&Scalar, &DwFlag)| {
+                    self.removed(path, &is_in.0, values(member), new_events)
+                };
                 set.0.iter().filter_map(met).collect()
             }
             _ => Vec::new(),
@@ -64,10 +101,10 @@ impl Doc {
         path: &Path,
         (added, removed): &(DotSet, DotSet),
         [of_added, of_removed]: [Scalar; 2],
-        news: Option<&DotRanges>,
+        new_events: Option<&DotRanges>,
     ) -> Option<Conflict> {
         let all = || added.iter().chain(removed.iter()).map(|(dot, ())| dot);
-        if news.is_some_and(|news| !all().any(|dot| news.contains(dot))) {
+        if new_events.is_some_and(|new_events| !all().any(|dot| new_events.contains(dot))) {
             return None;
         }
         let of =
@@ -79,14 +116,19 @@ impl Doc {
     }
 
     /// The conflicts of moves in the list or tree at a place; with `moved`, only the new ones.
-    pub(super) fn move_conflicts(&self, path: &Path, node: &Node, moved: Option<&Moved>) -> Vec<Conflict> {
-        match node {
-            Node::List(list) => {
+    pub(super) fn move_conflicts(
+        &self,
+        path: &Path,
+        container: &Container,
+        moved: Option<&Moved>,
+    ) -> Vec<Conflict> {
+        match container {
+            Container::List(list) => {
                 let all = || list.moved().collect();
                 let elements = moved.map_or_else(all, |moved| moved.placed.clone());
                 elements.into_iter().filter_map(|element| self.list_conflict(path, list, element)).collect()
             }
-            Node::Tree(tree) => {
+            Container::Tree(tree) => {
                 let all = || tree.placed().collect();
                 let placed = moved.map_or_else(all, |moved| moved.placed.clone());
                 let met = placed.iter().filter_map(|node| self.tree_conflict(path, tree, *node));
@@ -108,13 +150,13 @@ impl Doc {
         self.later(path, Some(element), candidates(moves, index))
     }
 
-    fn tree_conflict(&self, path: &Path, tree: &Outline, node: Dot) -> Option<Conflict> {
+    fn tree_conflict(&self, path: &Path, tree: &TreeState, node: Dot) -> Option<Conflict> {
         let moves = tree.moves(node).filter(|moves| moves.len() > 1)?;
         self.later(path, Some(node), moves.into_iter().map(|(dot, at, parent)| moved(dot, at, parent)))
     }
 
     /// The move that gave way because it would have closed a cycle.
-    fn circle(&self, path: &Path, tree: &Outline, node: Dot) -> Option<Conflict> {
+    fn circle(&self, path: &Path, tree: &TreeState, node: Dot) -> Option<Conflict> {
         let (dot, stamp, wanted) = tree.moves(node)?.into_iter().next()?;
         let above = match wanted {
             Parent::Node(parent) => tree.way_up(parent).take_while(|above| *above != node).collect(),
@@ -147,35 +189,31 @@ impl Doc {
         Some(Conflict { path: self.pointer(path)?, mark: None, item, rule: Rule::Later, winner, losers })
     }
 
-    /// All dots that several events ended. Costs the removal log.
-    pub(super) fn ended_by_several(&self) -> DotRanges {
-        RemovalLog::default().ended_twice(&DotRanges::new(), &self.removals)
-    }
-
-    /// The dots that several events ended and about which a merge brought news. A value that had lost may be shown
-    /// now, after it met a removal.
-    pub(super) fn met_by(&self, record: &Record) -> DotRanges {
-        let mut twice = record.twice.clone();
-        if let Some(met) = self.met.as_ref().filter(|met| !met.is_empty()) {
-            for node in record.touched().filter_map(|path| self.node(path.keys())) {
-                for (dot, _) in shown_by(node) {
-                    twice.extend(&self.removals.of(dot).map(|ended| ended.meet(met)).unwrap_or_default());
+    /// The contested dots that a merge may have affected. Besides the newly contested ones, these include
+    /// dots removed by a write that was hidden before and is visible now.
+    pub(super) fn contested_in(&self, recorder: &Recorder) -> DotRanges {
+        let mut contested = recorder.contested.clone();
+        if let Some(known) = self.observers.contested().filter(|known| !known.is_empty()) {
+            for container in recorder.touched().filter_map(|path| self.container(path.keys())) {
+                for (dot, _) in shown_by(container) {
+                    contested
+                        .extend(&self.removals.of(dot).map(|ended| ended.meet(known)).unwrap_or_default());
                 }
             }
             // If an edit meets one more removal, all of its removals are reported.
-            for (edit, _) in self.edits_and_removals(&twice, &mut DotRanges::new()).into_keys() {
-                twice.extend(&self.removals.of(edit).map(|ended| ended.meet(met)).unwrap_or_default());
+            for (edit, _) in self.edits_and_removals(&contested, &mut DotRanges::new()).into_keys() {
+                contested.extend(&self.removals.of(edit).map(|ended| ended.meet(known)).unwrap_or_default());
             }
         }
-        twice
+        contested
     }
 
-    /// The edits that survive concurrent removals of what they changed, and the dots about which more may be
-    /// reported; `twice` are the dots that several events ended. Costs the removal log, if there are any.
-    pub(super) fn removal_conflicts(&self, twice: &DotRanges) -> (Vec<Conflict>, DotRanges) {
+    /// Finds the edits that survived a concurrent removal. Also returns the `contested` dots that may lead to
+    /// more reports. Scans the removal log unless `contested` is empty.
+    pub(super) fn removal_conflicts(&self, contested: &DotRanges) -> (Vec<Conflict>, DotRanges) {
         let mut unsettled = DotRanges::new();
         let mut found: BTreeMap<Dot, Vec<Dot>> = BTreeMap::new();
-        for ((edit, removal), both) in self.edits_and_removals(twice, &mut unsettled) {
+        for ((edit, removal), both) in self.edits_and_removals(contested, &mut unsettled) {
             unsettled.extend(&both);
             found.entry(edit).or_default().push(removal);
         }
@@ -195,19 +233,19 @@ impl Doc {
         (told.collect(), unsettled)
     }
 
-    /// Pairs of an event whose effect is here and a concurrent one that only removed, with the dots that both ended.
-    /// Dots that two effects ended are `unsettled`: one of the two may still be removed.
+    /// Pairs each edit whose value still exists with the concurrent pure removals that removed the same dots.
+    /// Dots that two edits removed are added to `unsettled`, because one of those edits may yet be removed.
     fn edits_and_removals(
         &self,
-        twice: &DotRanges,
+        contested: &DotRanges,
         unsettled: &mut DotRanges,
     ) -> BTreeMap<(Dot, Dot), DotRanges> {
-        if twice.is_empty() {
+        if contested.is_empty() {
             return BTreeMap::new();
         }
         let mut all: Vec<(Span, Dot)> = Vec::new();
         for (by, ended) in self.removals.iter() {
-            all.extend(ended.meet(twice).iter_ranges().map(|span| (span, by)));
+            all.extend(ended.meet(contested).iter_ranges().map(|span| (span, by)));
         }
         all.sort_unstable_by_key(|(span, by)| (span.replica, span.after, *by));
         let mut pairs: BTreeMap<(Dot, Dot), DotRanges> = BTreeMap::new();
@@ -231,17 +269,17 @@ impl Doc {
         pairs
     }
 
-    /// The innermost place where the effect of an event is.
-    pub(super) fn leaf_of(&self, event: Dot) -> Option<(Path, &Node)> {
+    /// The innermost container that holds the value written by an event.
+    pub(super) fn leaf_of(&self, event: Dot) -> Option<(Path, &Container)> {
         let events: DotRanges = core::iter::once(Span::from(event)).collect();
-        let (mut path, mut places) = (Path::default(), &self.tree);
+        let (mut path, mut children) = (Path::default(), &self.root);
         loop {
-            let key = places.keys_within(&events).into_iter().next()?;
-            let node = places.get(&key)?;
+            let key = children.keys_within(&events).into_iter().next()?;
+            let container = children.get(&key)?;
             path.push(key);
-            match node.places() {
-                Some(below) => places = below,
-                None => return Some((path, node)),
+            match container.children() {
+                Some(below) => children = below,
+                None => return Some((path, container)),
             }
         }
     }
@@ -253,20 +291,20 @@ impl Doc {
 
     /// What an event wrote, as far as it is shown.
     fn shown_of(&self, event: Dot) -> Option<(Path, Scalar)> {
-        let (path, node) = self.leaf_of(event)?;
-        let value = match node {
-            Node::Flag(flag) => Scalar::from(flag.is_enabled()),
-            Node::Set(set) => set.member_of(event)?.clone(),
-            Node::Counter(counter) => Scalar::from(counter.get()),
-            Node::Values(register) => register.candidates().find(|(dot, _)| *dot == event)?.1.clone(),
-            node => shown_by(node).into_iter().find(|(dot, _)| *dot == event)?.1,
+        let (path, container) = self.leaf_of(event)?;
+        let value = match container {
+            Container::Flag(flag) => Scalar::from(flag.is_enabled()),
+            Container::Set(set) => set.member_of(event)?.clone(),
+            Container::Counter(counter) => Scalar::from(counter.get()),
+            Container::Values(register) => register.candidates().find(|(dot, _)| *dot == event)?.1.clone(),
+            container => shown_by(container).into_iter().find(|(dot, _)| *dot == event)?.1,
         };
         Some((path, value))
     }
 }
 
-/// The events whose effects are shown, and those effects, for types in which something else can hide them.
-fn shown_by(node: &Node) -> Vec<(Dot, Scalar)> {
+/// The visible values of a container with their events, for types in which one value can hide another.
+fn shown_by(container: &Container) -> Vec<(Dot, Scalar)> {
     let best = |all: &mut dyn Iterator<Item = (Dot, &i64)>, best: Option<&i64>| {
         all.filter(|(_, n)| Some(*n) == best).map(|(dot, n)| (dot, Scalar::from(*n))).collect()
     };
@@ -274,14 +312,14 @@ fn shown_by(node: &Node) -> Vec<(Dot, Scalar)> {
         let dots = added.iter().filter(|_| removed.is_bottom());
         dots.map(|(dot, ())| (dot, value.clone())).collect::<Vec<_>>()
     };
-    match node {
-        Node::Register(register) => {
+    match container {
+        Container::Register(register) => {
             register.latest().map(|(dot, _, value)| (dot, value.clone())).into_iter().collect()
         }
-        Node::Max(register) => best(&mut register.candidates(), register.get()),
-        Node::Min(register) => best(&mut register.candidates(), register.get()),
-        Node::DwFlag(flag) => added(&flag.0, &true.into()),
-        Node::RwSet(set) => set.0.iter().flat_map(|(member, is_in)| added(&is_in.0, member)).collect(),
+        Container::Max(register) => best(&mut register.candidates(), register.get()),
+        Container::Min(register) => best(&mut register.candidates(), register.get()),
+        Container::DwFlag(flag) => added(&flag.0, &true.into()),
+        Container::RwSet(set) => set.0.iter().flat_map(|(member, is_in)| added(&is_in.0, member)).collect(),
         _ => Vec::new(),
     }
 }
@@ -308,7 +346,12 @@ fn moved(dot: Dot, stamp: Hlc, parent: Parent) -> Candidate {
     Candidate { value, author: dot.replica, stamp: Some(stamp) }
 }
 
+/// All dots that more than one event has removed. Scans the removal log.
+pub(super) fn contested_dots(removals: &RemovalLog) -> DotRanges {
+    RemovalLog::default().ended_twice(&DotRanges::new(), removals)
+}
+
 /// Sorts by place; the order at one place is kept.
-pub(super) fn by_path(conflicts: &mut [Conflict]) {
+pub(super) fn sort_by_path(conflicts: &mut [Conflict]) {
     conflicts.sort_by(|a, b| a.path.cmp(&b.path));
 }

@@ -1,9 +1,22 @@
-//! The open transaction, [`Tx`], and the handles through which it edits.
+//! Transactions: [`Tx`], and the plumbing that the editing handles share.
+//!
+//! Each handle wraps a [`Place`], which is a path in a mutably borrowed document. Every change to a container
+//! goes through [`Place::mutate`], which adds its events to the graph, logs its removals and informs the
+//! recorder.
+//!
+//! | file | handles |
+//! |---|---|
+//! | `map.rs` | `MapMut`, and those of counters, sets, flags, max and min registers and logs |
+//! | `list.rs` | `ListMut` |
+//! | `tree.rs` | `TreeMut` |
+//! | `text.rs` | `TextMut` |
+//! | `marks.rs` | the rich-text methods of `TextMut` |
 
 mod list;
 mod map;
 mod marks;
 mod text;
+mod tree;
 
 use std::ops::{Deref, DerefMut};
 
@@ -14,9 +27,9 @@ use crate::dots::{Changes, Cx, DotStore, RemovalLog};
 use crate::graph::EventGraph;
 use crate::text::Text;
 
-use super::events::recorder::Record;
-use super::path::{Key, Path, Shape};
-use super::state::container::{Node, Places};
+use super::events::recorder::Recorder;
+use super::path::{ContainerType, Key, Path};
+use super::state::container::{Children, Container};
 use super::state::marks::Index;
 use super::undo::Inverse;
 use super::{Doc, Scalar, read};
@@ -26,6 +39,7 @@ pub(super) use list::Spot;
 pub use map::{CounterMut, ExtremeMut, FlagMut, LogMut, MapMut, SetMut};
 pub use marks::RichTextError;
 pub use text::TextMut;
+pub use tree::TreeMut;
 
 /// An open transaction of a [`Doc`]; see [`Doc::transact`]. It is the map of the document's roots: it has all methods
 /// of [`MapMut`], and can be passed wherever a `&mut MapMut` is expected.
@@ -95,7 +109,7 @@ impl DerefMut for Tx<'_> {
     }
 }
 
-/// A place in the tree of a document under edit.
+/// A path in a document that is being edited, with the timestamp of the transaction.
 #[derive(Debug)]
 pub(super) struct Place<'a> {
     doc: &'a mut Doc,
@@ -115,15 +129,16 @@ impl<'a> Place<'a> {
         Place { doc: self.doc, stamp: self.stamp, path: self.path.child(key) }
     }
 
-    /// The place `key` below this one, for a value that replaces whatever is shown under that name.
+    /// Like [`child`](Self::child), but first clears the containers of the same name that would hide the new
+    /// value.
     fn in_place_of_all(&mut self, key: Key) -> Place<'_> {
-        let (shape, mut place) = (key.shape, self.child(key));
+        let (ty, mut place) = (key.ty, self.child(key));
         if place.doc.has_in_front(&place.path) {
-            for front in shape.in_front() {
+            for front in ty.in_front() {
                 place.path = place.path.beside(*front);
                 place.clear();
             }
-            place.path = place.path.beside(shape);
+            place.path = place.path.beside(ty);
         }
         place
     }
@@ -136,70 +151,71 @@ impl<'a> Place<'a> {
         &self.path
     }
 
-    pub(super) fn node(&self) -> Option<&Node> {
-        self.doc.node(self.path.keys())
+    pub(super) fn container(&self) -> Option<&Container> {
+        self.doc.container(self.path.keys())
     }
 
-    /// Runs a mutator on the node at this place; its dots become events, and its removals are recorded.
-    pub(super) fn mutate(&mut self, mutate: impl FnOnce(&mut Node, &mut Cx)) {
+    /// Runs `mutate` on the container at this path, creating it if necessary. See [`Edit::mutate`].
+    pub(super) fn mutate(&mut self, mutate: impl FnOnce(&mut Container, &mut Cx)) {
         self.touch_moved();
-        let Doc { author, graph, tree, removals, record, .. } = &mut *self.doc;
-        let record = record.as_deref_mut();
-        let mut edit = Edit { author: *author, stamp: self.stamp, graph, tree, removals, record };
+        let Doc { author, graph, root, removals, observers, .. } = &mut *self.doc;
+        let recorder = observers.recorder_mut();
+        let mut edit = Edit { author: *author, stamp: self.stamp, graph, root, removals, recorder };
         edit.mutate(&self.path, mutate);
     }
 
-    /// Records where the moved elements are that this place is within. One that was removed meanwhile is only there as long
-    /// as it holds something, so an edit within it may change its list.
+    /// Records the positions of the moved list elements that contain this path. If such an element was
+    /// removed concurrently, it exists only while it has content, so an edit inside it can change its list.
     fn touch_moved(&mut self) {
-        let Doc { record: Some(record), tree, texts, .. } = &mut *self.doc else { return };
+        let Doc { observers, root, texts, .. } = &mut *self.doc;
+        let Some(recorder) = observers.recorder_mut() else { return };
         let keys = self.path.keys();
         for (depth, key) in keys.iter().enumerate() {
             if let Some(element) = key.item_name()
-                && let Some(list) = read::node(tree, &keys[..depth]).and_then(Node::list)
+                && let Some(list) = read::container(root, &keys[..depth]).and_then(Container::list)
                 && list.moves(element).is_some()
             {
-                record.list(&Path::from(&keys[..depth]), tree, texts, [list.slot(element)].into_iter());
+                recorder.list(&Path::from(&keys[..depth]), root, texts, [list.slot(element)].into_iter());
             }
         }
     }
 
-    /// Records how to undo what is about to be done; costs nothing if nobody can undo.
+    /// Records the inverse of the edit that is about to be made. `inverse` is only called if undo is tracked.
     pub(super) fn undoable(&mut self, inverse: impl FnOnce(&Self) -> Option<Inverse>) {
-        if self.doc.record.as_deref().is_some_and(Record::wants_inverses)
+        if self.doc.observers.recorder().is_some_and(Recorder::wants_inverses)
             && let Some(inverse) = inverse(self)
-            && let Some(record) = &mut self.doc.record
+            && let Some(recorder) = self.doc.observers.recorder_mut()
         {
-            record.inverse(inverse);
+            recorder.inverse(inverse);
         }
     }
 
     /// Removes everything visible at this place and below it.
     pub(super) fn clear(&mut self) {
-        if self.node().is_none() && self.doc.texts_below(&self.path).next().is_none() {
+        if self.container().is_none() && self.doc.texts_below(&self.path).next().is_none() {
             return;
         }
         self.undoable(|place| Inverse::restore(place.doc, &place.path));
         self.touch_moved(); // the marks of a text may be all that such an element holds
         let path = self.path.clone();
         self.clear_texts(&path);
-        let tree = self.node().and_then(Node::tree);
+        let tree = self.container().and_then(Container::tree);
         let nodes = tree.map_or_else(Vec::new, |tree| tree.nodes().placed().collect());
         self.note_nodes(nodes);
         self.touch_log();
-        self.mutate(|node, cx| node.clear(cx));
+        self.mutate(|container, cx| container.clear(cx));
     }
 
-    /// Deletes all texts at a path and below it, and ends their marks. Empties the lists there.
+    /// Deletes the texts, their marks and the list placeholders at a path and below it.
     pub(super) fn clear_texts(&mut self, path: &Path) {
         let below: Vec<Path> = self.doc.texts_below(path).cloned().collect();
         for path in below {
-            let Doc { record, tree, texts, .. } = &mut *self.doc;
+            let Doc { observers, root, texts, .. } = &mut *self.doc;
             let text = texts.get(&path).filter(|text| !text.is_empty());
             let len = text.map_or(0, Text::len);
-            match (record, text) {
-                (Some(record), _) if path.is_list() => record.whole_list(&path, tree, texts),
-                (Some(record), Some(text)) => record.text(&path, text.deletion(0..len)),
+            match (observers.recorder_mut(), text) {
+                (Some(recorder), _) if path.is_list() => recorder.whole_list(&path, root, texts),
+                (Some(recorder), Some(text)) => recorder.text(&path, text.deletion(0..len)),
                 _ => {}
             }
             let mut text = Place { doc: self.doc, stamp: self.stamp, path }.into_text();
@@ -213,75 +229,92 @@ impl<'a> Place<'a> {
     }
 }
 
-/// What an edit changes in a document besides its texts.
+/// The parts of a document that an edit changes, other than texts. They are borrowed separately so that a
+/// `TextMut` can hold its text as well.
 #[derive(Debug)]
 struct Edit<'a> {
     author: ReplicaId,
     stamp: Hlc,
     graph: &'a mut EventGraph,
-    tree: &'a mut Places,
+    root: &'a mut Children,
     removals: &'a mut RemovalLog,
-    /// What the transaction has done so far, if anybody wants to know.
-    record: Option<&'a mut Record>,
+    /// The recorder of the transaction, if it is observed.
+    recorder: Option<&'a mut Recorder>,
 }
 
 impl Edit<'_> {
-    /// Runs a mutator on the node at a path; its dots become events, and its removals are recorded.
-    fn mutate(&mut self, path: &Path, mutate: impl FnOnce(&mut Node, &mut Cx)) {
+    /// Runs `mutate` on the container at a path. The dots that it uses become events in the graph, and the
+    /// dots that it removes go into the removal log.
+    fn mutate(&mut self, path: &Path, mutate: impl FnOnce(&mut Container, &mut Cx)) {
         let Some((above, key)) = path.parent() else { return };
-        let before = self.record.as_ref().and_then(|record| record.before(path, self.tree));
+        let before = self.recorder.as_ref().and_then(|recorder| recorder.before(path, self.root));
         let last = self.graph.version().get(self.author);
-        if key.shape == Shape::Log
-            && let Some(record) = &mut self.record
+        if key.ty == ContainerType::Log
+            && let Some(recorder) = &mut self.recorder
         {
             // One event appends one entry.
-            record.log(path, self.tree, core::iter::once(Dot::new(self.author, last + 1)));
+            recorder.log(path, self.root, core::iter::once(Dot::new(self.author, last + 1)));
         }
         let mut cx = Cx::new(self.author, last, self.stamp);
-        at(self.tree, above, key, &mut cx, mutate);
+        at(self.root, above, key, &mut cx, mutate);
         let (used, removed) = (cx.used(), cx.removed());
         if let Some(span) = cx.span() {
             self.graph.append(self.author, used);
             self.removals.record_after(Dot::new(self.author, span.to), removed, self.graph.forgotten());
-            if let Some(record) = &mut self.record {
-                record.touch(path, before);
+            if let Some(recorder) = &mut self.recorder {
+                recorder.touch(path, before);
             }
         }
     }
 
     /// The marks of the text at a path, in the order of the text.
     fn index(&self, path: &Path, text: &Text) -> Index {
-        Index::new(read::marks_at(self.tree, path), text)
+        Index::new(read::marks_at(self.root, path), text)
     }
 }
 
-/// Runs a mutator on the node at a path, creating what is missing on the way.
-fn at(places: &mut Places, above: &[Key], key: &Key, cx: &mut Cx, mutate: impl FnOnce(&mut Node, &mut Cx)) {
+/// Runs `mutate` on the container at the path `above` + `key`, creating any missing containers on the way.
+fn at(
+    children: &mut Children,
+    above: &[Key],
+    key: &Key,
+    cx: &mut Cx,
+    mutate: impl FnOnce(&mut Container, &mut Cx),
+) {
     let Some((first, rest)) = above.split_first() else {
-        return places.update(key.clone(), cx, |node, cx| mutate(node.shaped(key.shape), cx));
+        return children.update(key.clone(), cx, |container, cx| mutate(container.or_init(key.ty), cx));
     };
-    places.update(first.clone(), cx, |node, cx| below(node.shaped(first.shape), rest, key, cx, mutate));
+    children
+        .update(first.clone(), cx, |container, cx| below(container.or_init(first.ty), rest, key, cx, mutate));
 }
 
-fn below(node: &mut Node, above: &[Key], key: &Key, cx: &mut Cx, mutate: impl FnOnce(&mut Node, &mut Cx)) {
-    match (node, above.split_first()) {
-        (Node::Map(places), _) => at(places, above, key, cx, mutate),
-        (Node::List(list), None) => {
-            list.update(key.clone(), cx, |node, cx| mutate(node.shaped(key.shape), cx));
+fn below(
+    container: &mut Container,
+    above: &[Key],
+    key: &Key,
+    cx: &mut Cx,
+    mutate: impl FnOnce(&mut Container, &mut Cx),
+) {
+    match (container, above.split_first()) {
+        (Container::Map(children), _) => at(children, above, key, cx, mutate),
+        (Container::List(list), None) => {
+            list.update(key.clone(), cx, |container, cx| mutate(container.or_init(key.ty), cx));
         }
-        (Node::List(list), Some((first, rest))) => {
-            list.update(first.clone(), cx, |node, cx| below(node.shaped(first.shape), rest, key, cx, mutate));
+        (Container::List(list), Some((first, rest))) => {
+            list.update(first.clone(), cx, |container, cx| {
+                below(container.or_init(first.ty), rest, key, cx, mutate)
+            });
         }
-        (Node::Tree(tree), _) => at(tree.items_mut(), above, key, cx, mutate),
+        (Container::Tree(tree), _) => at(tree.items_mut(), above, key, cx, mutate),
         _ => {}
     }
 }
 
 impl Place<'_> {
-    /// Restores a greatest or least number to what it was before a removal.
+    /// Writes a max or min register on behalf of an undo or a rebase.
     fn put_extreme(&mut self, value: Scalar) {
         let retraction = self.retraction();
-        let before = self.node().and_then(|node| Inverse::rewrite(node, &self.path));
+        let before = self.container().and_then(|container| Inverse::rewrite(container, &self.path));
         let last = self.doc.next_event(0);
         self.put_unrecorded(value);
         // Nothing was written if the current number is better.
@@ -290,15 +323,14 @@ impl Place<'_> {
         }
     }
 
-    /// Writes a register in which the later stamp wins. A greatest or least number is restored to what it was before
-    /// a removal.
+    /// Writes a last-writer-wins register. Undo and rebase also use it for max and min registers.
     pub(super) fn put(&mut self, value: Scalar) {
         if !self.path.is_register() {
             return self.put_extreme(value);
         }
         self.undoable(|place| {
-            let before = match place.node() {
-                Some(Node::Register(register)) => register.get().cloned(),
+            let before = match place.container() {
+                Some(Container::Register(register)) => register.get().cloned(),
                 _ => None,
             };
             Some(Inverse::Put { path: place.path.clone(), value: before })
@@ -309,14 +341,14 @@ impl Place<'_> {
     /// Writes a register that keeps concurrent values.
     pub(super) fn offer(&mut self, value: Scalar) {
         self.undoable(|place| {
-            let before = match place.node() {
-                Some(Node::Values(register)) => register.iter().next().cloned(),
+            let before = match place.container() {
+                Some(Container::Values(register)) => register.iter().next().cloned(),
                 _ => None,
             };
             Some(Inverse::Offer { path: place.path.clone(), value: before })
         });
-        self.mutate(|node, cx| {
-            if let Node::Values(register) = node {
+        self.mutate(|container, cx| {
+            if let Container::Values(register) = container {
                 register.set(value, cx);
             }
         });
@@ -324,8 +356,8 @@ impl Place<'_> {
 
     pub(super) fn add(&mut self, n: i64) {
         self.undoable(|place| Some(Inverse::Add { path: place.path.clone(), n: n.checked_neg()? }));
-        self.mutate(|node, cx| {
-            if let Node::Counter(counter) = node {
+        self.mutate(|container, cx| {
+            if let Container::Counter(counter) = container {
                 counter.add(n, cx);
             }
         });
@@ -333,87 +365,88 @@ impl Place<'_> {
 
     pub(super) fn member(&mut self, member: Scalar, put_in: bool) {
         self.undoable(|place| {
-            let was_in = match place.node() {
-                Some(Node::Set(set)) => set.contains(&member),
-                Some(Node::RwSet(set)) => set.contains(&member),
+            let was_in = match place.container() {
+                Some(Container::Set(set)) => set.contains(&member),
+                Some(Container::RwSet(set)) => set.contains(&member),
                 _ => false,
             };
             let (path, member) = (place.path.clone(), member.clone());
             (was_in != put_in).then_some(Inverse::Member { path, member, put_in: was_in })
         });
-        self.mutate(|node, cx| match node {
-            Node::Set(set) if put_in => set.insert(member, cx),
-            Node::Set(set) => drop(set.remove(&member, cx)),
-            Node::RwSet(set) if put_in => set.insert(member, cx),
-            Node::RwSet(set) => drop(set.remove(&member, cx)),
+        self.mutate(|container, cx| match container {
+            Container::Set(set) if put_in => set.insert(member, cx),
+            Container::Set(set) => drop(set.remove(&member, cx)),
+            Container::RwSet(set) if put_in => set.insert(member, cx),
+            Container::RwSet(set) => drop(set.remove(&member, cx)),
             _ => {}
         });
     }
 
     pub(super) fn flag(&mut self, enable: bool) {
         self.undoable(|place| {
-            let was = match place.node() {
-                Some(Node::Flag(flag)) => flag.is_enabled(),
-                Some(Node::DwFlag(flag)) => flag.is_enabled(),
+            let was = match place.container() {
+                Some(Container::Flag(flag)) => flag.is_enabled(),
+                Some(Container::DwFlag(flag)) => flag.is_enabled(),
                 _ => false,
             };
             (was != enable).then_some(Inverse::Flag { path: place.path.clone(), enable: was })
         });
-        self.mutate(|node, cx| match node {
-            Node::Flag(flag) if enable => flag.enable(cx),
-            Node::Flag(flag) => flag.disable(cx),
-            Node::DwFlag(flag) if enable => flag.enable(cx),
-            Node::DwFlag(flag) => flag.disable(cx),
+        self.mutate(|container, cx| match container {
+            Container::Flag(flag) if enable => flag.enable(cx),
+            Container::Flag(flag) => flag.disable(cx),
+            Container::DwFlag(flag) if enable => flag.enable(cx),
+            Container::DwFlag(flag) => flag.disable(cx),
             _ => {}
         });
     }
 
-    /// Whether another replica removed this member, or lowered the flag here (for `None`), where removing wins.
+    /// Whether another replica has removed this member of a remove-wins set or, for `None`, disabled this
+    /// disable-wins flag. Undo must not override that.
     pub(super) fn is_held_back(&self, member: Option<&Scalar>) -> bool {
-        let removed = match (self.node(), member) {
-            (Some(Node::RwSet(set)), Some(member)) => set.0.get(member).map(|is_in| &is_in.0.1),
-            (Some(Node::DwFlag(flag)), None) => Some(&flag.0.1),
+        let removed = match (self.container(), member) {
+            (Some(Container::RwSet(set)), Some(member)) => set.0.get(member).map(|is_in| &is_in.0.1),
+            (Some(Container::DwFlag(flag)), None) => Some(&flag.0.1),
             _ => None,
         };
         removed.is_some_and(|removed| removed.iter().any(|(dot, ())| dot.replica != self.doc.author))
     }
 
     pub(super) fn append(&mut self, entry: Scalar) {
-        self.mutate(|node, cx| {
-            if let Node::Log(log) = node {
+        self.mutate(|container, cx| {
+            if let Container::Log(log) = container {
                 log.append(entry, cx);
             }
         });
     }
 
-    /// Appends an entry that was here before, or comes from elsewhere.
+    /// Appends a log entry with its original timestamp, for an undo or a rebase.
     pub(super) fn append_at(&mut self, stamp: Hlc, entry: Scalar) {
         self.undoable(|place| Some(place.retraction()));
-        self.mutate(|node, cx| {
-            if let Node::Log(log) = node {
+        self.mutate(|container, cx| {
+            if let Container::Log(log) = container {
                 log.append_at(stamp, entry, cx);
             }
         });
     }
 
-    /// What reverts what the next event writes here.
+    /// The inverse of whatever the next event writes here.
     fn retraction(&self) -> Inverse {
         Inverse::Retract { path: self.path.clone(), event: self.doc.next_event(1) }
     }
 
-    /// Ends what an event wrote here, if it is still there.
+    /// Removes the value that `event` wrote here, if it still exists.
     pub(super) fn retract(&mut self, event: Dot) {
         let only = Span { replica: event.replica, after: event.seq - 1, to: event.seq };
-        let written = self.node().map(|node| node.part(&[only].into_iter().collect()));
+        let written = self.container().map(|container| container.part(&[only].into_iter().collect()));
         let Some(written) = written.filter(|written| !written.is_bottom()) else { return };
         self.undoable(|place| Inverse::rewrite(&written, &place.path));
-        let Doc { record, tree, .. } = &mut *self.doc;
-        if let (Some(record), Node::Log(_)) = (record, &written) {
-            record.log(&self.path, tree, core::iter::once(event));
+        let Doc { observers, root, .. } = &mut *self.doc;
+        if let (Some(recorder), Container::Log(_)) = (observers.recorder_mut(), &written) {
+            recorder.log(&self.path, root, core::iter::once(event));
         }
-        self.mutate(|node, cx| {
+        self.mutate(|container, cx| {
             let seen = [only].into_iter().collect();
-            node.join(&CausalContext::default(), &Node::Empty, &seen, &mut Changes::default());
+            container.join(&CausalContext::default(), &Container::Empty, &seen, &mut Changes::default());
             cx.remove(event);
             cx.event();
         });
@@ -422,37 +455,39 @@ impl Place<'_> {
 
 impl Place<'_> {
     pub(super) fn put_unrecorded(&mut self, value: Scalar) {
-        self.mutate(|node, cx| match (node, value) {
-            (Node::Register(register), value) => register.set(value, cx),
-            (Node::Max(register), Scalar::Int(n)) => register.set(n, cx),
-            (Node::Min(register), Scalar::Int(n)) => register.set(n, cx),
+        self.mutate(|container, cx| match (container, value) {
+            (Container::Register(register), value) => register.set(value, cx),
+            (Container::Max(register), Scalar::Int(n)) => register.set(n, cx),
+            (Container::Min(register), Scalar::Int(n)) => register.set(n, cx),
             _ => {}
         });
     }
 
     /// Records where nodes of this tree are before they are moved.
     pub(super) fn note_nodes(&mut self, nodes: impl IntoIterator<Item = Dot>) {
-        let Doc { record, tree, .. } = &mut *self.doc;
-        if let Some(record) = record
+        let Doc { observers, root, .. } = &mut *self.doc;
+        if let Some(recorder) = observers.recorder_mut()
             && self.path.is_tree()
         {
-            record.tree(&self.path, tree, nodes.into_iter());
+            recorder.tree(&self.path, root, nodes.into_iter());
         }
     }
 
     /// Records all entries of this log, if there is one, before they are removed.
     fn touch_log(&mut self) {
-        let Doc { record, tree, .. } = &mut *self.doc;
-        if let (Some(record), Some(log)) = (record, read::node(tree, self.path.keys()).and_then(Node::log)) {
-            record.log(&self.path, tree, log.stamped().map(|(_, entry, _)| entry));
+        let Doc { observers, root, .. } = &mut *self.doc;
+        if let (Some(recorder), Some(log)) =
+            (observers.recorder_mut(), read::container(root, self.path.keys()).and_then(Container::log))
+        {
+            recorder.log(&self.path, root, log.stamped().map(|(_, entry, _)| entry));
         }
     }
 
-    /// Records what is at placeholders of this list before that changes.
+    /// Records the elements at these placeholders of this list, before they change.
     fn touch_list(&mut self, placeholders: impl Iterator<Item = Dot>) {
-        let Doc { record, tree, texts, .. } = &mut *self.doc;
-        if let Some(record) = record {
-            record.list(&self.path, tree, texts, placeholders);
+        let Doc { observers, root, texts, .. } = &mut *self.doc;
+        if let Some(recorder) = observers.recorder_mut() {
+            recorder.list(&self.path, root, texts, placeholders);
         }
     }
 }

@@ -1,4 +1,11 @@
-//! The binary formats of a document: deltas, snapshots, files and incremental saves.
+//! The binary formats of a document. `crdt/docs/format.md` specifies them.
+//!
+//! | file | format |
+//! |---|---|
+//! | `delta.rs` | the body of a delta: some events and their effects |
+//! | `file.rs` | a saved document: its content first, then its history |
+//! | `snapshot.rs` | the same sections inside a delta, for a replica that is new or far behind |
+//! | `incremental.rs` | an append-only file of deltas |
 
 pub(super) mod delta;
 pub(super) mod file;

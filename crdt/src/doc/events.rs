@@ -1,8 +1,16 @@
-//! What changed, for programs that show the document: [`Change`] with its [`Patch`]es and [`Conflict`]s.
+//! Change notifications: the [`Change`]s, [`Patch`]es and [`Conflict`]s that an app receives.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `observers.rs` | owns the subscribers, patch buffer and undo log of a document |
+//! | `recorder.rs` | records what a transaction or merge touches, and turns that into patches |
+//! | `list_diff.rs`, `tree_diff.rs`, `marks_diff.rs` | compute the patches of lists and logs, trees, and marks |
+//! | `backlog.rs` | a buffer that can be checkpointed without copying |
 
 pub(super) mod backlog;
 pub(super) mod list_diff;
 pub(super) mod marks_diff;
+pub(super) mod observers;
 pub(super) mod recorder;
 pub(super) mod tree_diff;
 
@@ -15,8 +23,9 @@ use smol_str::SmolStr;
 use crate::clock::hlc::Hlc;
 use crate::clock::id::{Dot, ReplicaId};
 use crate::text::{Extent, TextPatch};
+use crate::types::tree::NodeId;
 
-use super::{Scalar, TreePatch, Value};
+use super::{Scalar, Value};
 
 /// One visible change of a document. Paths are JSON pointers (RFC 6901), as in [`Doc::get`](super::Doc::get). Patches
 /// apply one after the other, and turn what was shown before into what is shown now.
@@ -128,6 +137,53 @@ impl Patch {
     }
 }
 
+/// What happened to a node of a tree. Patches apply one after the other.
+///
+/// ```
+/// use crdt::doc::{Patch, TreePatch};
+/// use crdt::tree::Position;
+/// # use crdt::{Doc, ReplicaId, Replicated};
+/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
+/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
+/// bob.record_patches();
+/// let top = alice.transact(0, |tx| tx.tree("outline").create(None, Position::Last));
+/// bob.apply(&alice.delta_since(bob.version()))?;
+/// assert!(matches!(
+///     bob.take_patches()[..],
+///     [Patch::Tree { patch: TreePatch::Create { node, parent: None, index: 0, .. }, .. }] if node == top
+/// ));
+/// # Ok::<(), crdt::ApplyError>(())
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum TreePatch {
+    /// A node was created.
+    Create {
+        /// The node.
+        node: NodeId,
+        /// Its parent; `None` for the top.
+        parent: Option<NodeId>,
+        /// Its index among the children there.
+        index: usize,
+        /// Its content, as a map.
+        data: Value,
+    },
+    /// A node moved, with everything below it.
+    Move {
+        /// The node.
+        node: NodeId,
+        /// Its new parent; `None` for the top.
+        parent: Option<NodeId>,
+        /// Its index among the other children there.
+        index: usize,
+    },
+    /// A node was removed, with everything below it.
+    Remove {
+        /// The node.
+        node: NodeId,
+    },
+}
+
 /// What kind of edit made a change.
 ///
 /// ```
@@ -178,8 +234,9 @@ pub struct Change {
     pub authors: Vec<ReplicaId>,
     /// What changed, in order.
     pub patches: Vec<Patch>,
-    /// Where concurrent edits met in this change, and which won. Costs what changed. If something was removed while
-    /// another replica edited it, it also costs the removal log; so does the first change after subscribing.
+    /// The conflicts that this change created. Finding them takes time proportional to the change. The
+    /// removal log is also scanned if an edit met a concurrent removal, and for the first merge after
+    /// subscribing.
     pub conflicts: Vec<Conflict>,
 }
 
@@ -262,15 +319,19 @@ pub struct Conflict {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[non_exhaustive]
 pub enum Rule {
-    /// The later stamp wins; for equal stamps, the greater replica id.
+    /// Last writer wins: the later timestamp, or for equal timestamps the greater replica id.
+    #[doc(alias = "LastWriterWins")]
     Later,
-    /// Of several moves that would form a cycle, the last is ignored. It is the loser, and [`item`](Conflict::item)
-    /// is its node; the winner says where the node is, and who made the move that counts.
+    /// Concurrent moves would have formed a cycle, so the last one is ignored. That move is the loser, and
+    /// [`item`](Conflict::item) is its node. The winner gives the node's actual parent, and the author of the
+    /// move that took effect.
+    #[doc(alias = "Cycle")]
     Circle,
-    /// What is written stays, although what was there before is removed concurrently.
+    /// Add wins: a write survives the concurrent removal of the value that it replaced.
+    #[doc(alias = "AddWins")]
     EditStays,
-    /// What is removed stays removed, although it is added concurrently: in types where removing wins, and for nodes
-    /// of a tree and elements of a list that were edited.
+    /// Remove wins: a removal overrides a concurrent addition in a remove-wins set or disable-wins flag, or a
+    /// concurrent edit inside a tree node or list element.
     RemovalWins,
 }
 
@@ -366,16 +427,17 @@ type Listener = Box<dyn FnMut(&Change) + Send>;
 
 /// The listeners of a document. A copy of the document starts with none.
 #[derive(Default)]
-pub(super) struct Subscribers {
+struct Subscribers {
     all: Vec<Weak<Mutex<Listener>>>,
 }
 
 impl Subscribers {
-    pub(super) fn is_empty(&self) -> bool {
+    #[inline]
+    fn is_empty(&self) -> bool {
         self.all.iter().all(|listener| listener.strong_count() == 0)
     }
 
-    pub(super) fn add(&mut self, listener: Listener) -> Subscription {
+    fn add(&mut self, listener: Listener) -> Subscription {
         let listener = Arc::new(Mutex::new(listener));
         self.all.retain(|listener| listener.strong_count() > 0);
         self.all.push(Arc::downgrade(&listener));
@@ -383,7 +445,7 @@ impl Subscribers {
     }
 
     #[cfg(feature = "sync")]
-    pub(super) fn contains(&self, subscription: &Subscription) -> bool {
+    fn contains(&self, subscription: &Subscription) -> bool {
         self.all
             .iter()
             .any(|listener| std::ptr::addr_eq(listener.as_ptr(), Arc::as_ptr(&subscription._listener)))
@@ -391,11 +453,11 @@ impl Subscribers {
 
     /// Adds the listeners of `earlier` in front of these.
     #[cfg(feature = "sync")]
-    pub(super) fn prepend(&mut self, earlier: &Subscribers) {
+    fn prepend(&mut self, earlier: &Subscribers) {
         self.all.splice(..0, earlier.all.iter().filter(|listener| listener.strong_count() > 0).cloned());
     }
 
-    pub(super) fn notify(&self, change: &Change) {
+    fn notify(&self, change: &Change) {
         for listener in self.all.iter().filter_map(Weak::upgrade) {
             (listener.lock().unwrap_or_else(PoisonError::into_inner))(change);
         }

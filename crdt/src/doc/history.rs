@@ -1,7 +1,10 @@
-//! The past of a document: [`Doc::at`], [`Doc::diff`], for documents that keep it.
+//! Past versions of a document: [`Doc::at`], [`Doc::diff`] and [`Doc::fork`].
 //!
-//! A document does not contain what a register held before its last write. It keeps its past only on request: the
-//! deltas from which it was built, as they were made or applied.
+//! The state of a document does not include overwritten values. After [`Doc::keep_history`], the document
+//! keeps a copy of itself and every later delta, and rebuilds a past version by replaying them.
+//!
+//! `history/gc.rs` garbage-collects old events, and `history/rebase.rs` recovers the edits of a replica that
+//! fell behind such a collection.
 
 pub(super) mod gc;
 pub(super) mod rebase;
@@ -16,7 +19,7 @@ use crate::delta::{Delta, Replicated};
 use super::events::backlog::Backlog;
 use super::{Doc, Patch};
 
-/// How a document was built, since it began to keep this.
+/// The document when it began to keep its history, and all deltas since then.
 #[derive(Clone, Debug)]
 pub(super) struct History {
     start: Arc<Doc>,
@@ -28,7 +31,7 @@ impl History {
         self.deltas.recent().push(delta.clone());
     }
 
-    /// The history so far, which shares its content with this one.
+    /// A checkpoint of the history so far, which shares its deltas instead of copying them.
     #[cfg(feature = "sync")]
     pub(super) fn checkpoint(&mut self) -> History {
         History { start: Arc::clone(&self.start), deltas: self.deltas.checkpoint(Vec::push) }
@@ -66,9 +69,9 @@ impl History {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum HistoryError {
-    /// The document does not keep its history, or began to keep it later; see [`Doc::keep_history`].
+    /// [`Doc::keep_history`] was not called, or was called after that version.
     NotKept,
-    /// The version lies inside a delta that arrived as one.
+    /// The version is in the middle of a transaction or of a delta.
     TooCoarse,
     /// The document was never at this version.
     NeverWas,
@@ -77,13 +80,13 @@ pub enum HistoryError {
 }
 
 messages! { HistoryError {
-    Self::NotKept => "the document did not keep its history at that time; it is unchanged",
-    Self::TooCoarse => "the version lies inside changes that arrived as one; the document is unchanged",
+    Self::NotKept => "no history was kept for that version: call keep_history before editing; the document is unchanged",
+    Self::TooCoarse => "the version is in the middle of a transaction or delta; the document is unchanged",
     Self::NeverWas => "the document was never at this version; it is unchanged",
-    Self::NotBefore => "the first version is not before the second; the document is unchanged",
+    Self::NotBefore => "the start version must precede the end version; the document is unchanged",
 } }
 
-/// A document [as it was](Doc::at), for reading: an edit in the past would reach nobody. A [fork](Doc::fork) of it can be edited.
+/// A read-only [past version](Doc::at) of a document. To edit it, [fork](Doc::fork) it.
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -113,8 +116,9 @@ impl Deref for Past {
 }
 
 impl Doc {
-    /// Keeps from now on what [`at`](Self::at) and [`diff`](Self::diff) need: a copy of the current document, and
-    /// every delta. The history has one step for each local transaction and each delta from others.
+    /// Starts keeping the history that [`at`](Self::at) and [`diff`](Self::diff) need: a copy of the current
+    /// document, and every later delta. Each local transaction and each applied delta is one step of the
+    /// history.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -129,13 +133,13 @@ impl Doc {
     /// ```
     pub fn keep_history(&mut self) {
         if self.history.is_none() {
-            let start = Arc::new(self.plain_copy());
+            let start = Arc::new(self.clone_content());
             self.history = Some(Box::new(History { start, deltas: Backlog::default() }));
         }
     }
 
-    /// The document as it was at a version, for reading; to continue from there, [`fork`](Self::fork) it. Costs the
-    /// changes up to that version.
+    /// Rebuilds the document as it was at `version`, by replaying the history up to it. The result is
+    /// read-only; [`fork`](Self::fork) it to continue from there.
     ///
     /// # Errors
     /// See [`HistoryError`].
@@ -169,7 +173,8 @@ impl Doc {
         Ok(doc.take_patches())
     }
 
-    /// A copy that writes as `author`, which must be a new id. It can be edited separately and merged again.
+    /// Returns a copy that makes its edits under `author`, which must be a new id. The copy can be edited
+    /// independently and merged back. It has no subscribers, undo log or kept history.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -183,14 +188,14 @@ impl Doc {
     /// ```
     #[must_use]
     pub fn fork(&self, author: ReplicaId) -> Doc {
-        Doc { author, ..self.plain_copy() }
+        Doc { author, ..self.clone_content() }
     }
 
-    /// The document without its listeners and its history.
-    fn plain_copy(&self) -> Doc {
+    /// Copies the replicated state, without observers or history.
+    fn clone_content(&self) -> Doc {
         Doc {
             graph: self.graph.clone(),
-            tree: self.tree.clone(),
+            root: self.root.clone(),
             removals: self.removals.clone(),
             expiring: self.expiring.clone(),
             texts: self.texts.clone(),

@@ -1,4 +1,4 @@
-//! Where something is in a document: [`Path`], made of a [`Key`] for each level.
+//! [`Path`]: the address of a container in a document, with one [`Key`] for each level.
 
 use smallvec::SmallVec;
 use smol_str::SmolStr;
@@ -6,24 +6,24 @@ use smol_str::SmolStr;
 use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 
-/// Declares the types with their numbers, which are part of the format: new ones go last.
-macro_rules! shapes {
-    ($($(#[$doc:meta])* $shape:ident)*) => {
-        /// The type of a place. It is part of the identity of the place: if two replicas concurrently use one name
-        /// for different types, there are two places, and no edit is lost. The order of the types decides which is
+/// Declares [`ContainerType`]. The position of a variant is its number in the encoding, so new ones go last.
+macro_rules! container_types {
+    ($($(#[$doc:meta])* $variant:ident)*) => {
+        /// The type of a container, which is part of its key. If two replicas concurrently use one name for
+        /// different types, both containers exist and no edit is lost. The one whose type comes first is
         /// shown.
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-        pub(super) enum Shape {
-            $($(#[$doc])* $shape,)*
+        pub(super) enum ContainerType {
+            $($(#[$doc])* $variant,)*
         }
 
-        impl Shape {
-            const ALL: &[Shape] = &[$(Shape::$shape),*];
+        impl ContainerType {
+            const ALL: &[ContainerType] = &[$(ContainerType::$variant),*];
         }
     };
 }
 
-shapes! {
+container_types! {
     Text
     List
     Map
@@ -44,32 +44,34 @@ shapes! {
     Log
 }
 
-impl Shape {
+impl ContainerType {
     /// The first type in order.
-    pub(super) const FIRST: Shape = Shape::Text;
+    pub(super) const FIRST: ContainerType = ContainerType::Text;
 
-    /// The container with this number.
-    pub(super) fn container(number: u64) -> Option<Shape> {
-        [Shape::Text, Shape::List, Shape::Map].into_iter().find(|shape| *shape as u64 == number)
+    /// The type with this number, if a list element can be created with it.
+    pub(super) fn container(number: u64) -> Option<ContainerType> {
+        [ContainerType::Text, ContainerType::List, ContainerType::Map]
+            .into_iter()
+            .find(|ty| *ty as u64 == number)
     }
 
-    /// The types that an element of a list can hold; the others need names, and are not searched for there.
-    fn in_elements() -> &'static [Shape] {
-        Shape::ALL.split_at(Shape::Marks as usize + 1).0
+    /// The types that a list element can hold. The others exist only under string keys.
+    fn in_elements() -> &'static [ContainerType] {
+        ContainerType::ALL.split_at(ContainerType::Marks as usize + 1).0
     }
 
-    /// The types that are shown instead of this one if they have the same name.
-    pub(super) fn in_front(self) -> &'static [Shape] {
-        Shape::ALL.split_at(self as usize).0
+    /// The types that take precedence over this one when they have the same name.
+    pub(super) fn in_front(self) -> &'static [ContainerType] {
+        ContainerType::ALL.split_at(self as usize).0
     }
 
-    /// Whether other places can stand below one of this type.
+    /// Whether a container of this type has children.
     pub(super) fn nests(self) -> bool {
-        matches!(self, Shape::Map | Shape::List | Shape::Tree)
+        matches!(self, ContainerType::Map | ContainerType::List | ContainerType::Tree)
     }
 }
 
-/// The name of a place within the one above it.
+/// The name of a container within its parent.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Name {
     /// A key of a map.
@@ -84,29 +86,29 @@ impl From<&str> for Name {
     }
 }
 
-/// The name and type of a place.
+/// The name and type of a container.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Key {
     pub(super) name: Name,
-    pub(super) shape: Shape,
+    pub(super) ty: ContainerType,
 }
 
 impl Key {
-    pub(super) fn new(name: impl Into<Name>, shape: Shape) -> Self {
-        Key { name: name.into(), shape }
+    pub(super) fn new(name: impl Into<Name>, ty: ContainerType) -> Self {
+        Key { name: name.into(), ty }
     }
 
-    pub(super) fn item(element: Dot, shape: Shape) -> Self {
-        Key { name: Name::Item(element), shape }
+    pub(super) fn item(element: Dot, ty: ContainerType) -> Self {
+        Key { name: Name::Item(element), ty }
     }
 
-    /// The keys of all places with this name, in the order in which they are preferred.
+    /// The keys of all types with this name, in order of precedence.
     pub(super) fn all_named(name: &Name) -> impl Iterator<Item = Key> + '_ {
-        let shapes = match name {
-            Name::Str(_) => Shape::ALL,
-            Name::Item(_) => Shape::in_elements(),
+        let types = match name {
+            Name::Str(_) => ContainerType::ALL,
+            Name::Item(_) => ContainerType::in_elements(),
         };
-        shapes.iter().map(move |shape| Key { name: name.clone(), shape: *shape })
+        types.iter().map(move |ty| Key { name: name.clone(), ty: *ty })
     }
 
     /// The element or node that it names, if it names one.
@@ -118,17 +120,17 @@ impl Key {
     }
 
     pub(super) fn is_text(&self) -> bool {
-        self.shape == Shape::Text
+        self.ty == ContainerType::Text
     }
 
-    /// Whether it can be below a place of this type: elements below a list, the maps of nodes below a tree, names
-    /// below anything else.
-    pub(super) fn fits(&self, above: Option<Shape>) -> bool {
+    /// Whether this key is valid in a parent of type `above`. Lists hold elements, trees hold the maps of
+    /// their nodes, and maps hold string keys.
+    pub(super) fn fits(&self, above: Option<ContainerType>) -> bool {
         let item = matches!(self.name, Name::Item(_));
         match above {
-            Some(Shape::List) => item && Shape::in_elements().contains(&self.shape),
-            Some(Shape::Tree) => item && self.shape == Shape::Map,
-            _ => !item && self.shape != Shape::Present,
+            Some(ContainerType::List) => item && ContainerType::in_elements().contains(&self.ty),
+            Some(ContainerType::Tree) => item && self.ty == ContainerType::Map,
+            _ => !item && self.ty != ContainerType::Present,
         }
     }
 }
@@ -140,11 +142,11 @@ impl Encode for Key {
     fn encode(&self, w: &mut Writer) {
         match &self.name {
             Name::Str(name) => {
-                w.u8(self.shape as u8);
+                w.u8(self.ty as u8);
                 w.string(name);
             }
             Name::Item(element) => {
-                w.u8(self.shape as u8 | ITEM);
+                w.u8(self.ty as u8 | ITEM);
                 w.dot(*element);
             }
         }
@@ -154,11 +156,11 @@ impl Encode for Key {
 impl Decode for Key {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let kind = r.u8()?;
-        let (number, known) = (kind & !ITEM, Shape::ALL.len() as u64 - 1);
+        let (number, known) = (kind & !ITEM, ContainerType::ALL.len() as u64 - 1);
         let later = DecodeError::Version { found: number.into(), known };
-        let shape = Shape::ALL.get(usize::from(number)).copied().ok_or(later)?;
+        let ty = ContainerType::ALL.get(usize::from(number)).copied().ok_or(later)?;
         let name = if kind & ITEM == 0 { r.string(|name| name.into())? } else { Name::Item(r.dot()?) };
-        Ok(Key { name, shape })
+        Ok(Key { name, ty })
     }
 }
 
@@ -169,16 +171,16 @@ pub(super) struct Path(SmallVec<[Key; 2]>);
 impl Path {
     /// The text at a root.
     pub(super) fn root_text(name: &str) -> Path {
-        Path::from(Key::new(name, Shape::Text))
+        Path::from(Key::new(name, ContainerType::Text))
     }
 
     /// Whether it leads to the text at a root.
     #[inline]
     pub(super) fn is_root_text(&self, root: &str) -> bool {
-        matches!(self.keys(), [Key { name: Name::Str(name), shape: Shape::Text }] if name == root)
+        matches!(self.keys(), [Key { name: Name::Str(name), ty: ContainerType::Text }] if name == root)
     }
 
-    /// The place `key` below this one.
+    /// The path of the child `key`.
     pub(super) fn child(&self, key: Key) -> Path {
         let mut keys = self.0.clone();
         keys.push(key);
@@ -193,7 +195,7 @@ impl Path {
         &self.0
     }
 
-    /// The place above and the key below it; `None` for the whole document.
+    /// The keys of the parent, and the last key; `None` for the root.
     pub(super) fn parent(&self) -> Option<(&[Key], &Key)> {
         self.0.split_last().map(|(last, above)| (above, last))
     }
@@ -203,39 +205,47 @@ impl Path {
         self.0.iter().filter_map(Key::item_name)
     }
 
-    /// The place of the same name and another type.
-    pub(super) fn beside(&self, shape: Shape) -> Path {
+    /// The path with the same name and another type.
+    pub(super) fn beside(&self, ty: ContainerType) -> Path {
         let mut path = self.clone();
         if let Some(key) = path.0.last_mut() {
-            key.shape = shape;
+            key.ty = ty;
         }
         path
     }
 
     /// Whether it leads to a list.
     pub(super) fn is_list(&self) -> bool {
-        self.0.last().is_some_and(|key| key.shape == Shape::List)
+        self.0.last().is_some_and(|key| key.ty == ContainerType::List)
     }
 
     /// Whether it leads to a flag.
     pub(super) fn is_flag(&self) -> bool {
-        self.0.last().is_some_and(|key| matches!(key.shape, Shape::Flag | Shape::DwFlag))
+        self.0.last().is_some_and(|key| matches!(key.ty, ContainerType::Flag | ContainerType::DwFlag))
     }
 
     /// Whether it leads to a register in which the later stamp wins.
     pub(super) fn is_register(&self) -> bool {
-        self.0.last().is_some_and(|key| key.shape == Shape::Register)
+        self.0.last().is_some_and(|key| key.ty == ContainerType::Register)
     }
 
     /// Whether it leads to a tree.
     pub(super) fn is_tree(&self) -> bool {
-        self.0.last().is_some_and(|key| key.shape == Shape::Tree)
+        self.0.last().is_some_and(|key| key.ty == ContainerType::Tree)
     }
 
-    /// Whether no patch reports the value there: it is never shown by itself, or has patches of its own.
+    /// Whether changes here produce no `Patch::Value`, because the container is internal or has its own kind
+    /// of patch.
     pub(super) fn is_hidden(&self) -> bool {
         self.0.last().is_none_or(|key| {
-            matches!(key.shape, Shape::Present | Shape::List | Shape::Tree | Shape::Marks | Shape::Log)
+            matches!(
+                key.ty,
+                ContainerType::Present
+                    | ContainerType::List
+                    | ContainerType::Tree
+                    | ContainerType::Marks
+                    | ContainerType::Log
+            )
         })
     }
 
@@ -266,7 +276,7 @@ const LAST_IS_ITEM: u64 = 2;
 impl Encode for Path {
     fn encode(&self, w: &mut Writer) {
         let Some((above, last)) = self.parent() else { return };
-        let list = if last.shape == Shape::List { TO_LIST } else { 0 };
+        let list = if last.ty == ContainerType::List { TO_LIST } else { 0 };
         let item = if matches!(last.name, Name::Item(_)) { LAST_IS_ITEM } else { 0 };
         w.u64((above.len() as u64) << 2 | list | item);
         above.iter().for_each(|key| key.encode(w));
@@ -281,20 +291,23 @@ impl Decode for Path {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let head = r.u64()?;
         if head >> 2 >= Reader::MAX_DEPTH as u64 {
-            return Err(r.limit("depth of a place"));
+            return Err(r.limit("nesting depth of a path"));
         }
         let mut path = Path::default();
         for _ in 0..head >> 2 {
             path.push(Key::decode(r)?);
         }
         let name = if head & LAST_IS_ITEM == 0 { Name::Str(r.str()?.into()) } else { Name::Item(r.dot()?) };
-        path.push(Key { name, shape: if head & TO_LIST == 0 { Shape::Text } else { Shape::List } });
+        path.push(Key {
+            name,
+            ty: if head & TO_LIST == 0 { ContainerType::Text } else { ContainerType::List },
+        });
         let mut above = None;
         for key in path.keys() {
-            if above.is_some_and(|shape: Shape| !shape.nests()) || !key.fits(above) {
-                return Err(r.invalid("not the path of a text or list"));
+            if above.is_some_and(|ty: ContainerType| !ty.nests()) || !key.fits(above) {
+                return Err(r.invalid("the path does not lead to a text or list"));
             }
-            above = Some(key.shape);
+            above = Some(key.ty);
         }
         Ok(path)
     }

@@ -1,9 +1,18 @@
-//! Reading a document: as plain data, by path, by JSON pointer.
+//! Reads a document as plain data, and translates between JSON pointers and internal paths.
+//!
+//! | file | reads |
+//! |---|---|
+//! | `refs.rs` | a path step by step, with typed results |
+//! | `tree.rs` | a movable tree |
+//! | `spans.rs` | rich text, as runs with equal attributes |
+//! | `cursor.rs` | positions in texts and lists that survive edits |
+//! | `display.rs` | the whole document, formatted for people |
 
 pub(super) mod cursor;
 pub(super) mod display;
 pub(super) mod refs;
 pub(super) mod spans;
+pub(super) mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -12,44 +21,50 @@ use crate::clock::id::Dot;
 use crate::text::Text;
 use crate::types::log::Log;
 
+use super::conflicts::{contested_dots, sort_by_path};
 use super::events::Conflict;
-use super::path::{Key, Name, Path, Shape, point, segments};
-use super::state::container::{Node, Places};
+use super::path::{ContainerType, Key, Name, Path, point, segments};
+use super::state::container::{Children, Container};
 use super::state::list::List;
-use super::state::marks::{self, Index, Marks, News, Placed};
+use super::state::marks::{self, Index, MarkChanges, Marks, Placed};
 use super::{Doc, Scalar, Value};
 
-/// The node at a path.
-pub(super) fn node<'a>(tree: &'a Places, path: &[Key]) -> Option<&'a Node> {
+/// The container at a path.
+pub(super) fn container<'a>(root: &'a Children, path: &[Key]) -> Option<&'a Container> {
     let (first, rest) = path.split_first()?;
-    rest.iter().try_fold(tree.get(first)?, |node, key| node.places()?.get(key))
+    rest.iter().try_fold(root.get(first)?, |container, key| container.children()?.get(key))
 }
 
 /// The list at a path.
-pub(super) fn list<'a>(tree: &'a Places, path: &Path) -> Option<&'a List> {
-    node(tree, path.keys())?.list()
+pub(super) fn list<'a>(root: &'a Children, path: &Path) -> Option<&'a List> {
+    container(root, path.keys())?.list()
 }
 
-/// The list at a path, to change what is not among its dots.
-pub(super) fn list_mut<'a>(tree: &'a mut Places, path: &Path) -> Option<&'a mut List> {
+/// The list at a path, for changes that add and remove no dots.
+pub(super) fn list_mut<'a>(root: &'a mut Children, path: &Path) -> Option<&'a mut List> {
     let (first, rest) = path.keys().split_first()?;
-    match rest.iter().try_fold(tree.get_mut(first)?, |node, key| node.places_mut()?.get_mut(key))? {
-        Node::List(list) => Some(list),
+    match rest
+        .iter()
+        .try_fold(root.get_mut(first)?, |container, key| container.children_mut()?.get_mut(key))?
+    {
+        Container::List(list) => Some(list),
         _ => None,
     }
 }
 
 /// The marks of the text at a path.
-pub(super) fn marks_at<'a>(tree: &'a Places, text: &Path) -> Option<&'a Marks> {
-    node(tree, text.beside(Shape::Marks).keys())?.marks()
+pub(super) fn marks_at<'a>(root: &'a Children, text: &Path) -> Option<&'a Marks> {
+    container(root, text.beside(ContainerType::Marks).keys())?.marks()
 }
 
 impl Doc {
-    /// The whole document as plain data. Texts are shown as strings, trees as their rows
-    /// ([`TreeView`](super::TreeView)). If places of several types share one name, only the first is shown, in this
-    /// order: text, list, map, set, counter, flag, several values, register, tree, greatest number, least number,
-    /// [`dw_flag`](super::MapMut::dw_flag), [`rw_set`](super::MapMut::rw_set), log. Containers without visible
-    /// content are left out, except as elements of a list.
+    /// Returns the whole document as plain data. Texts become strings, and trees become lists of rows (see
+    /// [`TreeView`](super::TreeView)). Containers without visible content are left out, unless they are list
+    /// elements.
+    ///
+    /// If containers of several types share a name, only the first in this order is shown: text, list, map,
+    /// set, counter, flag, multi-value register, register, tree, max register, min register,
+    /// [`dw_flag`](super::MapMut::dw_flag), [`rw_set`](super::MapMut::rw_set), log.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -61,11 +76,11 @@ impl Doc {
     /// assert_eq!(doc.value().to_string(), r#"{"form":{"name":"Ada"},"note":"hi"}"#);
     /// ```
     pub fn value(&self) -> Value {
-        Value::Map(self.entries(&Path::default(), Some(&self.tree)))
+        Value::Map(self.entries(&Path::default(), Some(&self.root)))
     }
 
-    /// The value at a JSON pointer (RFC 6901) such as `/form/name`, or in the root of that name. The empty pointer
-    /// means the whole document.
+    /// Returns the value at a JSON pointer (RFC 6901) such as `/form/name`. A string without a leading slash
+    /// is a key of the root map, and the empty string selects the whole document.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -89,7 +104,7 @@ impl Doc {
         }
     }
 
-    /// The text at a JSON pointer, or in the root of that name. `None` if nothing was ever written there.
+    /// Returns the text at a JSON pointer or root key; `None` if no text was ever written there.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -101,8 +116,8 @@ impl Doc {
         self.texts.get(&self.text_path(pointer)?).filter(|text| text.is_written())
     }
 
-    /// The log at a JSON pointer, or in the root of that name. `None` if there is none, or if something else is shown
-    /// there.
+    /// Returns the log at a JSON pointer or root key; `None` if there is none, or if a container of another
+    /// type hides it.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -113,7 +128,7 @@ impl Doc {
     /// ```
     pub fn log(&self, pointer: &str) -> Option<&Log<Scalar>> {
         let Found::At(path) = self.resolve(pointer)? else { return None };
-        self.node(path.keys())?.log()
+        self.container(path.keys())?.log()
     }
 
     /// The path of a tree at a JSON pointer.
@@ -136,17 +151,20 @@ impl Doc {
             Found::Below(_) => return None,
         };
         let name = self.name_below(&above, &segments(&format!("/{name}"))?.next()?)?;
-        Some(above.child(Key { name, shape: Shape::Text }))
+        Some(above.child(Key { name, ty: ContainerType::Text }))
     }
 
     /// The marks of the text at a path, in the order of the text.
     pub(super) fn marks_of(&self, path: &Path) -> Option<&Index> {
         let text = self.texts.get(path)?;
-        Some(self.marks.get(path)?.get_or_init(|| Index::new(marks_at(&self.tree, path), text)))
+        Some(self.marks.get(path)?.get_or_init(|| Index::new(marks_at(&self.root, path), text)))
     }
 
-    /// Where concurrent edits met and no later edit has settled the matter; [`Conflict`] says what is reported. Costs
-    /// the document without its texts, the removal log, and for each removed node of a tree the event graph.
+    /// Lists the conflicts between concurrent edits that no later edit has resolved. [`Conflict`] describes
+    /// which are reported.
+    ///
+    /// This scans all containers and the removal log, and searches the event graph once for each removed tree
+    /// node.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -164,16 +182,16 @@ impl Doc {
     /// ```
     pub fn conflicts(&self) -> Vec<Conflict> {
         let mut found = Vec::new();
-        let mut open = vec![(Path::default(), &self.tree)];
-        while let Some((path, places)) = open.pop() {
-            for (key, node) in places.iter() {
+        let mut open = vec![(Path::default(), &self.root)];
+        while let Some((path, children)) = open.pop() {
+            for (key, container) in children.iter() {
                 let path = path.child(key.clone());
-                found.extend(self.move_conflicts(&path, node, None));
-                found.extend(self.lost_conflicts(&path, node));
-                if let Some(places) = node.places() {
-                    open.push((path, places));
+                found.extend(self.move_conflicts(&path, container, None));
+                found.extend(self.removed_node_conflicts(&path, container));
+                if let Some(children) = container.children() {
+                    open.push((path, children));
                 } else {
-                    found.extend(self.leaf_conflicts(&path, node, None));
+                    found.extend(self.leaf_conflicts(&path, container, None));
                 }
             }
         }
@@ -181,9 +199,9 @@ impl Doc {
             let len = self.texts.get(path).map_or(0, Text::len);
             found.extend(self.mark_conflicts(path, 0..len).into_iter().map(|(conflict, _)| conflict));
         }
-        found.extend(self.removal_conflicts(&self.ended_by_several()).0);
-        found.extend(self.lost_in_lists());
-        super::conflicts::by_path(&mut found);
+        found.extend(self.removal_conflicts(&contested_dots(&self.removals)).0);
+        found.extend(self.removed_element_conflicts());
+        sort_by_path(&mut found);
         found
     }
 
@@ -194,9 +212,10 @@ impl Doc {
     }
 
     /// The conflicts that new marks of the text at a path have with others.
-    pub(super) fn new_mark_conflicts(&self, path: &Path, news: &News) -> Vec<Conflict> {
+    pub(super) fn new_mark_conflicts(&self, path: &Path, changes: &MarkChanges) -> Vec<Conflict> {
         let Some(text) = self.texts.get(path) else { return Vec::new() };
-        let placed: Vec<Placed<'_>> = news.added.iter().filter_map(|made| Placed::new(made, text)).collect();
+        let placed: Vec<Placed<'_>> =
+            changes.added.iter().filter_map(|made| Placed::new(made, text)).collect();
         let from = placed.iter().map(|placed| placed.start.pos).min().unwrap_or_default();
         let to = placed.iter().map(|placed| placed.end.pos).max().unwrap_or_default();
         let is_new = |dots: &BTreeSet<Dot>| placed.iter().any(|placed| dots.contains(&placed.dot));
@@ -204,17 +223,17 @@ impl Doc {
         found.filter(|(_, dots)| is_new(dots)).map(|(conflict, _)| conflict).collect()
     }
 
-    /// The places right below a place, or below the root.
-    pub(super) fn places(&self, path: &Path) -> Option<&Places> {
-        if path.depth() == 0 { Some(&self.tree) } else { self.node(path.keys())?.places() }
+    /// The children of the container at a path, or of the root for the empty path.
+    pub(super) fn children(&self, path: &Path) -> Option<&Children> {
+        if path.depth() == 0 { Some(&self.root) } else { self.container(path.keys())?.children() }
     }
 
-    pub(super) fn node(&self, path: &[Key]) -> Option<&Node> {
-        node(&self.tree, path)
+    pub(super) fn container(&self, path: &[Key]) -> Option<&Container> {
+        container(&self.root, path)
     }
 
     pub(super) fn list(&self, path: &Path) -> Option<&List> {
-        list(&self.tree, path)
+        list(&self.root, path)
     }
 
     /// The elements of the list at a path, in order.
@@ -276,10 +295,10 @@ impl Doc {
         from.take_while(|text| text.keys().starts_with(path.keys()))
     }
 
-    /// The keys right below a place, including texts, and lists of which only the order is here.
-    pub(super) fn keys_below(&self, path: &Path, places: Option<&Places>) -> Vec<Key> {
+    /// The keys of the children at a path, including texts and lists that have only placeholders.
+    pub(super) fn keys_below(&self, path: &Path, children: Option<&Children>) -> Vec<Key> {
         let mut keys: Vec<Key> =
-            places.into_iter().flat_map(|places| places.iter().map(|(key, _)| key.clone())).collect();
+            children.into_iter().flat_map(|children| children.iter().map(|(key, _)| key.clone())).collect();
         let depth = path.depth();
         for key in self.texts_below(path).filter_map(|text| text.keys().get(depth)) {
             if keys.last() != Some(key) {
@@ -292,12 +311,13 @@ impl Doc {
     }
 
     /// The visible entries of a map.
-    fn entries(&self, path: &Path, places: Option<&Places>) -> BTreeMap<String, Value> {
+    fn entries(&self, path: &Path, children: Option<&Children>) -> BTreeMap<String, Value> {
         let mut entries = BTreeMap::new();
-        for key in self.keys_below(path, places) {
+        for key in self.keys_below(path, children) {
             let Name::Str(name) = &key.name else { continue };
             if !entries.contains_key(name.as_str())
-                && let Some(value) = self.visible(&path.child(key.clone()), places.and_then(|p| p.get(&key)))
+                && let Some(value) =
+                    self.visible(&path.child(key.clone()), children.and_then(|p| p.get(&key)))
             {
                 entries.insert(name.to_string(), value);
             }
@@ -305,55 +325,58 @@ impl Doc {
         entries
     }
 
-    /// The value of a place with this node; `None` if nothing is visible there.
-    fn visible(&self, path: &Path, node: Option<&Node>) -> Option<Value> {
+    /// The value of the container at a path; `None` if it has no visible content.
+    fn visible(&self, path: &Path, container: Option<&Container>) -> Option<Value> {
         let (_, key) = path.parent()?;
-        match key.shape {
-            Shape::Text => {
+        match key.ty {
+            ContainerType::Text => {
                 self.texts.get(path).filter(|text| !text.is_empty()).map(|text| text.to_string().into())
             }
-            Shape::List => {
+            ContainerType::List => {
                 let elements = self.elements(path);
                 // All types that are there, in order: trying each type would cost a search for every one.
-                let places = node.and_then(Node::places);
-                let keys = self.keys_below(path, places);
+                let children = container.and_then(Container::children);
+                let keys = self.keys_below(path, children);
                 let value = |element: &Dot| {
                     let name = Name::Item(*element);
                     let held = &keys[keys.partition_point(|key| key.name < name)..];
                     let shown = held.iter().take_while(|key| key.name == name).find_map(|key| {
-                        self.visible(&path.child(key.clone()), places.and_then(|places| places.get(key)))
+                        self.visible(
+                            &path.child(key.clone()),
+                            children.and_then(|children| children.get(key)),
+                        )
                     });
                     shown.unwrap_or_else(|| self.empty_value(path, *element))
                 };
                 (!elements.is_empty()).then(|| Value::List(elements.iter().map(value).collect()))
             }
-            Shape::Map => {
-                let entries = self.entries(path, node.and_then(Node::places));
+            ContainerType::Map => {
+                let entries = self.entries(path, container.and_then(Container::children));
                 (!entries.is_empty()).then_some(Value::Map(entries))
             }
-            Shape::Tree => self.rows(path, node?),
-            _ => node?.leaf(),
+            ContainerType::Tree => self.rows(path, container?),
+            _ => container?.leaf(),
         }
     }
 
     pub(super) fn is_visible(&self, path: &Path) -> bool {
         let Some((_, key)) = path.parent() else { return true };
-        let node = self.node(path.keys());
-        match key.shape {
-            Shape::Text => self.texts.get(path).is_some_and(|text| !text.is_empty()),
-            Shape::List => self.list_len(path) > 0,
-            Shape::Map => {
-                let below = self.keys_below(path, node.and_then(Node::places));
+        let container = self.container(path.keys());
+        match key.ty {
+            ContainerType::Text => self.texts.get(path).is_some_and(|text| !text.is_empty()),
+            ContainerType::List => self.list_len(path) > 0,
+            ContainerType::Map => {
+                let below = self.keys_below(path, container.and_then(Container::children));
                 below.into_iter().any(|key| self.is_visible(&path.child(key)))
             }
-            Shape::Tree => matches!(node, Some(Node::Tree(tree)) if !tree.is_empty()),
-            Shape::Present | Shape::Marks => false,
-            _ => node.is_some_and(Node::shows),
+            ContainerType::Tree => matches!(container, Some(Container::Tree(tree)) if !tree.is_empty()),
+            ContainerType::Present | ContainerType::Marks => false,
+            _ => container.is_some_and(Container::shows),
         }
     }
 
     pub(super) fn value_of(&self, path: &Path) -> Option<Value> {
-        self.visible(path, self.node(path.keys()))
+        self.visible(path, self.container(path.keys()))
     }
 
     /// The content of an element of a list; an empty container if nothing is visible in it.
@@ -366,22 +389,22 @@ impl Doc {
     /// What an element without visible content shows.
     fn empty_value(&self, list: &Path, element: Dot) -> Value {
         match self.container_kind(list, element) {
-            Some(Shape::Text) => "".into(),
-            Some(Shape::List) => Value::List(Vec::new()),
-            Some(Shape::Map) => Value::Map(BTreeMap::new()),
+            Some(ContainerType::Text) => "".into(),
+            Some(ContainerType::List) => Value::List(Vec::new()),
+            Some(ContainerType::Map) => Value::Map(BTreeMap::new()),
             _ => Scalar::Null.into(),
         }
     }
 
     /// The kind of container that an element of a list was created with.
-    pub(super) fn container_kind(&self, list: &Path, element: Dot) -> Option<Shape> {
-        match self.node(list.child(Key::item(element, Shape::Present)).keys())? {
-            Node::Present(kind) => Shape::container(*kind.get()?),
+    pub(super) fn container_kind(&self, list: &Path, element: Dot) -> Option<ContainerType> {
+        match self.container(list.child(Key::item(element, ContainerType::Present)).keys())? {
+            Container::Present(kind) => ContainerType::container(*kind.get()?),
             _ => None,
         }
     }
 
-    /// The place that a JSON pointer or the name of a root refers to, or the part of a plain value.
+    /// Resolves a JSON pointer or root key to a container, or to a part of a plain value.
     fn resolve(&self, pointer: &str) -> Option<Found> {
         if !pointer.is_empty() && !pointer.starts_with('/') {
             return self
@@ -395,7 +418,7 @@ impl Doc {
                 // A row: its content is below `data`.
                 let node = self.row(&path, &segment)?;
                 match rest.next() {
-                    Some(part) if part == "data" => path.push(Key::item(node, Shape::Map)),
+                    Some(part) if part == "data" => path.push(Key::item(node, ContainerType::Map)),
                     part => {
                         let row = self.row_value(&path, node)?;
                         return row.pointer_by(part.into_iter().chain(rest)).cloned().map(Found::Below);
@@ -406,7 +429,7 @@ impl Doc {
             let name = self.name_below(&path, &segment)?;
             let key = self.shown(&path, &name)?;
             path.push(key.clone());
-            if !key.shape.nests() {
+            if !key.ty.nests() {
                 let value = rest.next().map(|key| (key, self.value_of(&path)));
                 let Some((key, value)) = value else { break };
                 return value?.pointer_by(std::iter::once(key).chain(rest)).cloned().map(Found::Below);
@@ -418,7 +441,7 @@ impl Doc {
     /// The name that a segment of a JSON pointer refers to at a place.
     fn name_below(&self, path: &Path, segment: &str) -> Option<Name> {
         match path.parent() {
-            Some((_, key)) if key.shape == Shape::List => {
+            Some((_, key)) if key.ty == ContainerType::List => {
                 self.element(path, segment.parse().ok()?).map(Name::Item)
             }
             _ => Some(Name::from(segment)),
@@ -428,7 +451,7 @@ impl Doc {
     /// The key that is shown for a name: the first one with visible content.
     pub(super) fn shown(&self, path: &Path, name: &Name) -> Option<Key> {
         let visible = |key: &Key| self.is_visible(&path.child(key.clone()));
-        let mut keys = Key::all_named(name).filter(|key| key.shape != Shape::Present);
+        let mut keys = Key::all_named(name).filter(|key| key.ty != ContainerType::Present);
         match name {
             Name::Str(_) => keys.find(visible),
             // An empty container in a list is there, too.
@@ -438,25 +461,29 @@ impl Doc {
         }
     }
 
-    /// Whether a place of another type with the same name is shown instead. One search.
+    /// Whether a container with the same name and a type of higher precedence exists. Takes one search.
     pub(super) fn has_in_front(&self, path: &Path) -> bool {
         let Some((above, key)) = path.parent() else { return false };
-        let Some(last) = key.shape.in_front().last() else { return false };
+        let Some(last) = key.ty.in_front().last() else { return false };
         let last = path.beside(*last);
-        let places =
-            if above.is_empty() { Some(&self.tree) } else { self.node(above).and_then(Node::places) };
-        let node = places.zip(last.keys().last()).and_then(|(places, last)| places.last_up_to(last));
+        let children = if above.is_empty() {
+            Some(&self.root)
+        } else {
+            self.container(above).and_then(Container::children)
+        };
+        let container =
+            children.zip(last.keys().last()).and_then(|(children, last)| children.last_up_to(last));
         // For a text or list, there may be only the order.
         let text = self.texts.last_up_to(&last).filter(|text| text.keys().starts_with(above));
         let text = text.and_then(|text| text.keys().get(above.len()));
-        [node, text].into_iter().flatten().any(|other| other.name == key.name)
+        [container, text].into_iter().flatten().any(|other| other.name == key.name)
     }
 
-    /// Whether nothing on the path is hidden by a place of another type with the same name.
+    /// Whether no container on the path is hidden by one of another type with the same name.
     pub(super) fn is_in_view(&self, path: &Path) -> bool {
         let mut above = Path::default();
         path.keys().iter().all(|key| {
-            let mut in_front = Key::all_named(&key.name).take_while(|other| other.shape < key.shape);
+            let mut in_front = Key::all_named(&key.name).take_while(|other| other.ty < key.ty);
             let hidden = in_front.any(|other| self.is_visible(&above.child(other)));
             above.push(key.clone());
             !hidden

@@ -140,17 +140,17 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use super::edit::{Place, Tx};
-use super::path::{Key, Name, Path, Shape};
-use super::state::container::Node;
+use super::path::{ContainerType, Key, Name, Path};
+use super::state::container;
 use super::{Doc, Scalar, Value};
 
 /// A field that is read by [`FieldRef`] and edited by [`FieldMut`].
 macro_rules! field {
-    ([$($generics:tt)*] $type:ty: $shape:ident) => {
+    ([$($generics:tt)*] $type:ty: $variant:ident) => {
         impl<$($generics)*> Field for $type {
             type Ref<'a> = FieldRef<'a, Self>;
             type Mut<'a> = FieldMut<'a, Self>;
-            const KIND: Kind = Kind(Shape::$shape);
+            const KIND: Kind = Kind(ContainerType::$variant);
 
             fn read(at: FieldRef<'_, Self>) -> FieldRef<'_, Self> {
                 at
@@ -259,17 +259,17 @@ pub trait Container: Element {}
 /// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is neither a struct that derives `Schema` nor a `Map`",
-    label = "not a map by name or key"
+    label = "not a struct or map"
 )]
 pub trait Schema: Container {}
 
 /// The kind of a place.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
-pub struct Kind(Shape);
+pub struct Kind(ContainerType);
 
 impl Kind {
-    pub const MAP: Kind = Kind(Shape::Map);
+    pub const MAP: Kind = Kind(ContainerType::Map);
 }
 
 /// The greatest of some numbers.
@@ -305,8 +305,8 @@ impl<'a, F> FieldRef<'a, F> {
         FieldRef { doc, path, field: PhantomData }
     }
 
-    fn node(&self) -> Option<&'a Node> {
-        self.doc.node(self.path.keys())
+    fn container(&self) -> Option<&'a container::Container> {
+        self.doc.container(self.path.keys())
     }
 
     fn child<T: Field>(&self, key: Key) -> T::Ref<'a> {
@@ -448,11 +448,13 @@ impl<'a, F> FieldMut<'a, F> {
     pub fn clear(&mut self) {
         match self.place.path().parent() {
             // Without any value, the element would disappear when it is moved.
-            Some((_, Key { name: Name::Item(_), shape: Shape::Register })) => self.place.put(Scalar::Null),
+            Some((_, Key { name: Name::Item(_), ty: ContainerType::Register })) => {
+                self.place.put(Scalar::Null)
+            }
             Some(_) => self.place.clear(),
             None => {
                 let doc = self.place.doc();
-                for key in doc.keys_below(&Path::default(), doc.places(&Path::default())) {
+                for key in doc.keys_below(&Path::default(), doc.children(&Path::default())) {
                     self.place.child(key).clear();
                 }
             }

@@ -1,4 +1,7 @@
-//! Undo: [`Inverse`], which reverts one edit, and [`UndoManager`], which keeps inverses on stacks.
+//! Undo and redo: [`UndoManager`] keeps stacks of inverse edits, and runs them as new transactions.
+//!
+//! While a transaction runs, each edit records its [`Inverse`] (`undo/inverse.rs`). Content that an undo
+//! restores gets new ids, so [`Renamed`] maps the ids in older inverses to the current ones.
 
 mod inverse;
 
@@ -8,11 +11,11 @@ use crate::clock::id::{Dot, Span};
 use crate::text::Cursor;
 
 use super::Doc;
-use super::edit::{ListMut, Place, Spot, Tx};
+use super::edit::{ListMut, Place, Spot, TreeMut, Tx};
 use super::events::Origin;
 use super::events::backlog::Backlog;
 use super::path::{Key, Name, Path};
-use super::state::tree::{Spot as NodeSpot, TreeMut};
+use super::state::tree::Spot as NodeSpot;
 
 pub(super) use inverse::{Holds, Inverse, Inverses};
 
@@ -115,7 +118,7 @@ impl UndoOptions {
     }
 }
 
-/// The steps that an [`UndoManager`] has not taken in yet.
+/// The steps that a document has recorded and its [`UndoManager`] has not collected yet.
 #[derive(Clone, Debug)]
 pub(super) struct UndoLog {
     options: UndoOptions,
@@ -123,7 +126,7 @@ pub(super) struct UndoLog {
 }
 
 impl UndoLog {
-    /// Where a new transaction records how to revert it; `None` if it is not tracked.
+    /// Returns the inverses to which a new transaction adds its own; `None` if its origin is not tracked.
     pub(super) fn open(&mut self, origin: &str, now_ms: u64) -> Option<Inverses> {
         let tracked = self.options.tracked_origins.as_ref();
         if tracked.is_some_and(|names| names.iter().all(|name| name != origin)) {
@@ -133,7 +136,7 @@ impl UndoLog {
         Some(last.map(|last| std::mem::take(&mut last.inverses)).unwrap_or_default())
     }
 
-    /// Takes back from the transaction what [`open`](Self::open) gave it.
+    /// Takes back the inverses that [`open`](Self::open) returned, when the transaction has ended.
     pub(super) fn close(&mut self, now_ms: u64, inverses: Inverses) {
         let grown = inverses.grown;
         let inverses = Inverses { grown: false, ..inverses };
@@ -169,7 +172,7 @@ impl UndoLog {
 impl UndoManager {
     /// A manager for a document; edits from now on can be undone.
     pub fn new(doc: &mut Doc, options: UndoOptions) -> Self {
-        doc.undo_log = Some(Box::new(UndoLog { options: options.clone(), steps: Backlog::default() }));
+        doc.observers.set_undo_log(UndoLog { options: options.clone(), steps: Backlog::default() });
         UndoManager {
             options,
             done: Vec::new(),
@@ -293,7 +296,7 @@ impl UndoManager {
 
     /// Collects what was edited since the last call.
     fn collect(&mut self, doc: &mut Doc) {
-        let log = doc.undo_log.as_mut();
+        let log = doc.observers.undo_log_mut();
         for step in log.map(|log| log.steps.take()).unwrap_or_default() {
             self.undone.clear();
             let options = &self.options;
@@ -311,25 +314,25 @@ impl UndoManager {
     /// Runs the inverses of a step, the last first; returns what reverts them.
     fn run(&mut self, doc: &mut Doc, now_ms: u64, step: Step) -> Step {
         let renamed = &mut self.renamed;
-        let inverses = doc.transact_undo(now_ms, Origin::Undo, |tx| {
+        let inverses = doc.transact_with_inverses(now_ms, Origin::Undo, |tx| {
             step.inverses.all.into_iter().rev().for_each(|inverse| run(tx, inverse, renamed));
         });
         Step { inverses, first_ms: now_ms, last_ms: now_ms }
     }
 }
 
-/// The new names of restored content.
+/// Maps the ids of deleted content to the ids that it got when it was restored.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Renamed {
     /// Characters, and the placeholders of elements.
     characters: Names,
     elements: Names,
-    /// Whether edits are made again, not undone: then they also prevail over removals by others.
+    /// Whether this is a rebase instead of an undo. Rebased edits also override removals by other replicas.
     anew: bool,
 }
 
 impl Renamed {
-    /// For edits that are made again.
+    /// An empty mapping for a rebase.
     pub(super) fn anew() -> Self {
         Renamed { anew: true, ..Renamed::default() }
     }
@@ -341,7 +344,7 @@ impl Renamed {
                 Name::Item(element) => Name::Item(self.elements.now(*element)),
                 name => name.clone(),
             };
-            now.push(Key { name, shape: key.shape });
+            now.push(Key { name, ty: key.ty });
         }
         now
     }
@@ -362,7 +365,7 @@ impl Renamed {
     }
 }
 
-/// New names of events.
+/// Maps old event ids to new ones.
 #[derive(Clone, Debug, Default)]
 struct Names {
     /// From the first event of a run to the length of the run and its new first event.
@@ -394,6 +397,7 @@ impl Names {
     }
 }
 
+/// Makes the edit that an inverse describes.
 pub(super) fn run(tx: &mut Tx<'_>, inverse: Inverse, renamed: &mut Renamed) {
     match inverse {
         Inverse::All(all) => all.into_iter().for_each(|inverse| run(tx, inverse, renamed)),

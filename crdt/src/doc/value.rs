@@ -162,13 +162,13 @@ impl Decode for Scalar {
                 bits.copy_from_slice(r.raw(8)?);
                 let f = f64::from_le_bytes(bits);
                 if f.to_bits() != canonical(f).to_bits() {
-                    return Err(r.invalid("a NaN other than the canonical one"));
+                    return Err(r.invalid("non-canonical NaN"));
                 }
                 Scalar::Float(f)
             }
             4 => Scalar::Str(String::decode(r)?),
             5 => Scalar::Bytes(Vec::decode(r)?),
-            _ => return Err(r.invalid("unknown kind of plain value")),
+            _ => return Err(r.invalid("unknown scalar type")),
         })
     }
 }

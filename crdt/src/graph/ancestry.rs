@@ -1,10 +1,10 @@
-//! [`Ancestry`]: answers whether one event had seen another, for many events in a row.
+//! [`Ancestry`]: answers many happened-before queries in a row, by caching searches through the graph.
 //!
-//! The answer takes a search backwards through the graph. An author's later events have seen everything that its
-//! earlier ones had, so each author's search is kept and resumed, and a new author takes over the search of an author
-//! that it builds on. A long session therefore follows each parent about once for each concurrent author.
+//! An author's later events have seen everything that its earlier ones had. Each author's backward search is
+//! therefore kept and resumed, and a new author takes over the search of an author that it depends on. A long
+//! session follows each parent about once for each concurrent author.
 //!
-//! Most questions need no search: the previous answer covers them, or a recent parent is an event of the right author.
+//! Most queries need no search, because the previous answer or a recent parent settles them.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -67,7 +67,7 @@ impl Ancestry {
             // Many authors may start from the same event, and share its search.
             graph.only_parent(new, event).filter(|parent| self.can_resume(*parent)).unwrap_or(event)
         };
-        // `EventGraph::admit` checks that new events have seen everything that is forgotten.
+        // `EventGraph::check_horizon` checks that new events have seen everything that is forgotten.
         if graph.forgotten().contains(other) {
             return Some(other);
         }
@@ -184,7 +184,7 @@ impl EventGraph {
     /// The parents of some events, which may be in the graph or `new`.
     fn parents_within<'a>(&'a self, new: &'a Parents, span: Span) -> impl Iterator<Item = Dot> + 'a {
         let here = self.version.get(span.replica);
-        let old = (span.after < here).then(|| (self.named(), span.after, span.to.min(here)));
+        let old = (span.after < here).then(|| (self.all_parents(), span.after, span.to.min(here)));
         let new = (here < span.to).then(|| (new, span.after.max(here), span.to));
         let within = move |(parents, after, to): (&'a Parents, u64, u64)| {
             parents.0.range(Dot::new(span.replica, after + 1)..=Dot::new(span.replica, to))
@@ -200,13 +200,13 @@ impl EventGraph {
             (covers(event, *at) && at.seq > after).then_some(named.as_slice())
         };
         // What a delta claims about events that are here already does not count.
-        latest(new, here).or_else(|| latest(self.named(), 0))
+        latest(new, here).or_else(|| latest(self.all_parents(), 0))
     }
 
     /// The last few lists of parents that an author named up to an event, newest first.
     fn recent_parents<'a>(&'a self, new: &'a Parents, event: Dot) -> impl Iterator<Item = &'a [Dot]> {
         let here = self.version.get(event.replica);
-        let lists = [(new, here, event.seq), (self.named(), 0, here.min(event.seq))];
+        let lists = [(new, here, event.seq), (self.all_parents(), 0, here.min(event.seq))];
         let lists =
             lists.into_iter().filter(|(_, after, to)| after < to).flat_map(move |(parents, after, to)| {
                 parents.0.range(Dot::new(event.replica, after + 1)..=Dot::new(event.replica, to)).rev()

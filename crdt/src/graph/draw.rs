@@ -1,4 +1,4 @@
-//! Pictures of an event graph: [`EventGraph::to_dot`] for Graphviz, [`EventGraph::to_mermaid`] for Markdown.
+//! Draws an event graph: [`EventGraph::to_dot`] for Graphviz, and [`EventGraph::to_mermaid`] for Markdown.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;

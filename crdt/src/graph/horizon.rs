@@ -1,4 +1,4 @@
-//! Where the memory of an [`EventGraph`](super::EventGraph) starts.
+//! [`Horizon`]: the version up to which an event graph has been garbage-collected, and the check that new events depend on all of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use crate::clock::version::VersionVector;
 
 use super::Parents;
 
-/// The version up to which events are forgotten, and what determines whether an event has seen all of it.
+/// The garbage-collected version, and its heads.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub(crate) struct Horizon {
     cut: VersionVector,
@@ -15,7 +15,8 @@ pub(crate) struct Horizon {
     heads: Vec<Dot>,
 }
 
-/// Which heads the events of a replica have seen, with an entry for each event from which on they have seen more.
+/// The heads of the horizon that events have seen. There is an entry for each event that has seen more of
+/// them than the previous event of its replica.
 pub(super) type Sightings = BTreeMap<Dot, Vec<Dot>>;
 
 impl Horizon {
@@ -68,8 +69,8 @@ impl Horizon {
         }
     }
 
-    /// What these events have newly seen of the heads; each event comes after those it builds on. `None` if one that
-    /// must have seen all heads has not.
+    /// Computes the sightings of causally ordered events. With `all`, returns `None` if an event has not seen
+    /// every head.
     pub(super) fn sight(
         &self,
         ordered: &[Span],

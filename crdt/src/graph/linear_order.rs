@@ -1,24 +1,24 @@
-//! [`Turns`]: all events of a document in sequence, as its replicas took turns.
+//! [`LinearOrder`]: all events of a document in one causal order, in which files store text operations.
 
 use std::collections::BTreeMap;
 
 use crate::clock::id::{Dot, ReplicaId, Span};
 
-/// The number of events before a run, and the run, which belongs to one replica.
+/// A run of one replica's events, preceded by the number of events before it in the order.
 pub(crate) type Turn = (u64, Span);
 
 /// Events in an order in which each comes after those it builds on, with lookups by position and by replica: so a
 /// text in a document with many others costs only its own events.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Turns {
+pub(crate) struct LinearOrder {
     all: Vec<Turn>,
     /// The turns of each replica, as indices into `all`.
     of: BTreeMap<ReplicaId, Vec<u32>>,
 }
 
-impl Turns {
+impl LinearOrder {
     /// The spans of each replica ascend.
-    pub(super) fn new(order: Vec<Span>) -> Turns {
+    pub(super) fn new(order: Vec<Span>) -> LinearOrder {
         let mut of: BTreeMap<ReplicaId, Vec<u32>> = BTreeMap::new();
         let mut before = 0;
         let turn = |(n, span): (u32, Span)| {
@@ -27,7 +27,7 @@ impl Turns {
             (before - span.len(), span)
         };
         let all = (0..).zip(order).map(turn).collect();
-        Turns { all, of }
+        LinearOrder { all, of }
     }
 
     /// The event at a position, and how many events of its turn are left from there on.
@@ -62,11 +62,11 @@ mod tests {
         let [a, b] = [1, 2].map(ReplicaId::from_u128);
         let span = |replica, after, to| Span { replica, after, to };
         let order = vec![span(a, 0, 3), span(b, 0, 2), span(a, 3, 6), span(b, 2, 9)];
-        let turns = Turns::new(order.clone());
-        let events: Vec<Dot> = (0..).map_while(|n| Some(turns.event(n)?.0)).collect();
+        let linear_order = LinearOrder::new(order.clone());
+        let events: Vec<Dot> = (0..).map_while(|n| Some(linear_order.event(n)?.0)).collect();
         assert!(events.into_iter().eq(order.iter().copied().flat_map(Span::dots)));
-        assert_eq!(turns.event(6), Some((Dot::new(a, 5), 2)));
-        let with = |events: &[Span]| turns.with(events.iter().copied());
+        assert_eq!(linear_order.event(6), Some((Dot::new(a, 5), 2)));
+        let with = |events: &[Span]| linear_order.with(events.iter().copied());
         assert_eq!(with(&[span(a, 0, 3)]), [(0, order[0])]);
         assert_eq!(
             with(&[span(b, 4, 5), span(a, 2, 4), span(a, 4, 5)]),

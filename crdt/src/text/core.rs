@@ -1,4 +1,4 @@
-//! A text's characters and its log, with a shared roster of replicas.
+//! [`Core`]: the text CRDT itself, which combines the character sequence with the operation log.
 
 use std::cmp::Ordering;
 
@@ -10,20 +10,22 @@ use super::TextPatch;
 use super::fugue::ancestors::Ancestors;
 use super::gc::history::Forgotten;
 use super::oplog::op::{self, Op};
-use super::oplog::replica_table::Roster;
-use super::oplog::{Entry, Log, What};
+use super::oplog::replica_table::ReplicaTable;
+use super::oplog::{Entry, OpKind, OpLog};
 use super::rope::metrics::byte_of_char;
 use super::sequence::chunk::{Id, by_number};
-use super::sequence::redeleted::Gone;
+use super::sequence::redeleted::Redeleted;
 use super::sequence::{Place, Sequence};
 
+/// A text whose characters have ids. Local and remote edits update `sequence` and `log` together.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Core {
-    pub(super) roster: Roster,
+    pub(super) replicas: ReplicaTable,
     pub(super) sequence: Sequence,
-    pub(super) log: Log,
+    pub(super) log: OpLog,
+    /// What remains of garbage-collected operations.
     pub(super) forgotten: Forgotten,
-    pub(super) gone: Gone,
+    pub(super) redeleted: Redeleted,
     pub(super) ancestors: Ancestors,
     /// How much was visited to find places.
     #[cfg(test)]
@@ -31,9 +33,10 @@ pub(super) struct Core {
 }
 
 impl Core {
-    /// An empty text whose operations are applied first, and whose characters are [filled in](Self::fill) later.
+    /// An empty text for replaying operations without their content, which is [filled in](Self::fill)
+    /// afterwards.
     pub(super) fn blank() -> Core {
-        Core { sequence: Sequence::unnamed(), ..Core::default() }
+        Core { sequence: Sequence::unindexed(), ..Core::default() }
     }
 
     /// Counts a step of finding a place, for tests of the cost.
@@ -43,11 +46,11 @@ impl Core {
     }
 
     pub(super) fn dot(&self, id: Id) -> Dot {
-        self.roster.dot(id)
+        self.replicas.dot(id)
     }
 
     pub(super) fn id(&mut self, dot: Dot) -> Id {
-        Id::new(self.roster.intern(dot.replica), dot.seq)
+        Id::new(self.replicas.intern(dot.replica), dot.seq)
     }
 
     /// Inserts right after a character, visible or not; returns the position.
@@ -57,7 +60,7 @@ impl Core {
         let right = self.sequence.id(self.sequence.settle(place));
         let pos = self.sequence.position(place);
         self.sequence.insert(place, at, left == at.before(), text);
-        self.log.push(at, text.chars().count() as u64, What::Insert { left: Some(left), right }, text);
+        self.log.push(at, text.chars().count() as u64, OpKind::Insert { left: Some(left), right }, text);
         pos
     }
 
@@ -71,7 +74,7 @@ impl Core {
             };
             let n = len.min(run.len - place.spot.offset);
             self.sequence.hide(place, n);
-            self.log.push(at, n as u64, What::Delete { target, back: false }, "");
+            self.log.push(at, n as u64, OpKind::Delete { target, back: false }, "");
             gone(target, n);
             at = at.plus(n as u64);
             len -= n;
@@ -79,14 +82,14 @@ impl Core {
     }
 
     /// Deletes characters of one replica; calls `before` with the place and length of each visible stretch.
-    pub(super) fn delete_named(
+    pub(super) fn delete_by_id(
         &mut self,
         first: Id,
         len: u64,
         mut before: impl FnMut(&Sequence, Place, usize),
     ) {
-        let (mut gone, end) = (std::mem::take(&mut self.gone), first.seq + len);
-        gone.delete(first, end, |id| {
+        let (mut redeleted, end) = (std::mem::take(&mut self.redeleted), first.seq + len);
+        redeleted.delete(first, end, |id| {
             self.count_step();
             let place = self.sequence.find(id)?;
             let run = self.sequence.stretch(place)?;
@@ -97,7 +100,7 @@ impl Core {
             }
             Some((len as u64, run.deleted))
         });
-        self.gone = gone;
+        self.redeleted = redeleted;
     }
 
     /// Fills in all blank text: the visible text as a whole, and deleted text by its characters.
@@ -121,16 +124,16 @@ impl Core {
         to.is_some_and(|to| self.here_or_coming(Span { replica, after: seq - 1, to }, &DotRanges::new()))
     }
 
-    /// Whether every one of these characters is here or in `coming`. Costs operations, not characters; those that were
-    /// deleted more than once are passed at once.
+    /// Whether every character in `span` exists here or is in `coming`. Takes one step for each operation,
+    /// not each character, and skips ranges that were deleted more than once.
     pub(super) fn here_or_coming(&self, span: Span, coming: &DotRanges) -> bool {
-        let replica = self.roster.get(span.replica);
+        let replica = self.replicas.get(span.replica);
         let mut seq = span.after + 1;
         while seq <= span.to {
             self.count_step();
             let id = replica.map(|replica| Id::new(replica, seq));
             let here = |id| {
-                let gone = self.gone.until(id);
+                let gone = self.redeleted.until(id);
                 gone.or_else(|| self.log.inserted_until(id)).or_else(|| self.forgotten_until(id))
             };
             let end = coming.run_from(Dot::new(span.replica, seq)).or_else(|| id.and_then(here));
@@ -142,7 +145,7 @@ impl Core {
 
     /// Whether every character that `op` names is here or in `coming`.
     pub(super) fn accepts(&self, op: &Op<'_>, coming: &DotRanges) -> bool {
-        op.names(|span| self.here_or_coming(span, coming))
+        op.all_references(|span| self.here_or_coming(span, coming))
     }
 
     /// Applies another replica's operation. Returns `None` and changes nothing if it names characters that are not
@@ -163,7 +166,7 @@ impl Core {
         is_blank: bool,
         mut patches: Option<&mut Vec<TextPatch>>,
     ) -> Option<()> {
-        let (what, logged) = match op {
+        let (kind, logged) = match op {
             Op::Insert { left, right, text, len } => {
                 let (first, place, [left, right]) = self.place(at, left, right, is_blank)?;
                 if let Some(patches) = patches {
@@ -175,21 +178,21 @@ impl Core {
                     true => self.sequence.insert_blank(place, first, chained, len as usize),
                     false => self.sequence.insert(place, first, chained, text),
                 }
-                (What::Insert { left, right }, text)
+                (OpKind::Insert { left, right }, text)
             }
             Op::Delete { target, len, back } => {
                 let first = self.targets(&op)?;
-                self.delete_named(first, len, |sequence, place, len| {
+                self.delete_by_id(first, len, |sequence, place, len| {
                     if let Some(patches) = &mut patches {
                         let (pos, len) = (sequence.extent_before(place), sequence.extent_behind(place, len));
                         patches.push(TextPatch::Delete { pos, len });
                     }
                 });
-                (What::Delete { target: self.id(target), back }, "")
+                (OpKind::Delete { target: self.id(target), back }, "")
             }
         };
         let at = self.id(at);
-        self.log.push(at, op.len(), what, logged);
+        self.log.push(at, op.len(), kind, logged);
         Some(())
     }
 
@@ -203,10 +206,10 @@ impl Core {
         is_from_file: bool,
     ) -> Option<(Id, Place, [Option<Id>; 2])> {
         // Usually an author continues behind its own characters.
-        let author = self.roster.get(at.replica);
+        let author = self.replicas.get(at.replica);
         let known = |dot: Option<Dot>| match dot {
             Some(dot) if dot.replica == at.replica => Some(Some(Id::new(author?, dot.seq))),
-            Some(dot) => self.roster.id(dot).map(Some),
+            Some(dot) => self.replicas.id(dot).map(Some),
             None => Some(None),
         };
         let (left, right) = (known(left)?, known(right)?);
@@ -236,7 +239,7 @@ impl Core {
     /// The first character that a deletion names; `None` if one of them is not here.
     pub(super) fn targets(&self, op: &Op<'_>) -> Option<Id> {
         let span = op.targets()?;
-        let first = self.roster.id(Dot::new(span.replica, span.after + 1))?;
+        let first = self.replicas.id(Dot::new(span.replica, span.after + 1))?;
         let here = match span.len() {
             1 => self.sequence.find(first).is_some(),
             _ => self.here_or_coming(span, &DotRanges::new()),
@@ -245,12 +248,12 @@ impl Core {
     }
 
     pub(super) fn touches(&self, span: Span) -> bool {
-        self.roster.get(span.replica).is_some_and(|replica| self.log.touches(replica, span.after, span.to))
+        self.replicas.get(span.replica).is_some_and(|replica| self.log.touches(replica, span.after, span.to))
     }
 
     /// The operations among these events, by number, cut to the span.
     pub(super) fn ops(&self, span: Span) -> impl Iterator<Item = (Dot, Op<'_>)> + Clone {
-        let entries = self.log.entries(self.roster.get(span.replica), span.after, span.to);
+        let entries = self.log.entries(self.replicas.get(span.replica), span.after, span.to);
         entries.map(move |(entry, text)| {
             let skip = (span.after + 1).saturating_sub(entry.first);
             let take = (span.to + 1 - entry.first).min(entry.len) - skip;
@@ -265,7 +268,7 @@ impl Core {
             let entries = self.log.entries(Some(n), 0, u64::MAX);
             entries.map(move |(entry, _)| Span { replica, after: entry.first - 1, to: entry.last() })
         };
-        self.roster.iter().flat_map(of)
+        self.replicas.iter().flat_map(of)
     }
 
     /// Writes the operations among these events, by replica and number.
@@ -284,11 +287,11 @@ impl Core {
     /// An operation in the form for transfer.
     fn op<'a>(&self, entry: &Entry, text: &'a str) -> Op<'a> {
         let dot = |id: Option<Id>| id.map(|id| self.dot(id));
-        match entry.what {
-            What::Insert { left, right } => {
+        match entry.kind {
+            OpKind::Insert { left, right } => {
                 Op::Insert { left: dot(left), right: dot(right), text, len: entry.len }
             }
-            What::Delete { target, back } => Op::Delete { target: self.dot(target), len: entry.len, back },
+            OpKind::Delete { target, back } => Op::Delete { target: self.dot(target), len: entry.len, back },
         }
     }
 }

@@ -1,4 +1,4 @@
-//! [`Cursor`]: a place in a text that moves with the character beside it.
+//! [`Cursor`]: a position in a text that follows the character next to it.
 
 use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};

@@ -1,8 +1,8 @@
-//! A text that one author has written, and whose characters have not needed names yet.
+//! [`Draft`]: the fast representation of a text that has a single author and has not been shared yet.
 //!
-//! It consists of plain text and the edits that made it, as positions. Characters get their names, by replaying the
-//! edits, when something needs them: a difference for others, edits by others, a cursor. So writing before anything
-//! is shared costs as much as in a plain rope, in time and in memory.
+//! A draft is a plain rope and a list of edits by position (`draft/edits.rs`). Its characters get ids only
+//! when something needs them, such as a delta, a remote edit or a cursor; the edits are then replayed. Until
+//! that happens, editing takes about as much time and memory as in a plain rope.
 
 pub(super) mod edits;
 
@@ -11,12 +11,12 @@ use std::sync::OnceLock;
 use crate::clock::id::{Dot, ReplicaId};
 
 use super::core::Core;
-use super::oplog::What;
+use super::oplog::OpKind;
 use super::rope::Rope;
 use super::rope::metrics::byte_of_char;
 use super::rope::view::{Pieces, View};
 use super::sequence::chunk::Id;
-use edits::{Kind, Step, Steps};
+use edits::{Edit, EditKind, Edits};
 
 /// How many typed bytes are buffered before they go into the rope. Longer text goes there directly.
 const TYPED: usize = 1 << 10;
@@ -24,26 +24,26 @@ const TYPED: usize = 1 << 10;
 /// How many bytes are buffered when typing backwards.
 const TYPED_BACK: usize = 1 << 8;
 
-/// See the module.
+/// A text without character ids.
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
     author: ReplicaId,
     /// The text without the open edit.
     rope: Rope,
     /// All edits, including the open one.
-    steps: Steps,
-    open: Open,
+    edits: Edits,
+    pending: PendingEdit,
     /// The text being typed.
     typed: String,
     /// The deleted text, each deletion in the order of the text.
     deleted: String,
-    /// The text with names, once they were needed.
+    /// The text with ids, once they have been needed.
     core: OnceLock<Box<Core>>,
 }
 
-/// An edit that is not in the rope yet: the last step.
+/// The latest edit, which has not been applied to the rope yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Open {
+enum PendingEdit {
     None,
     /// The typed text goes before position `at` of the rope.
     Insert {
@@ -62,8 +62,8 @@ impl Draft {
         Draft {
             author,
             rope: Rope::default(),
-            steps: Steps::default(),
-            open: Open::None,
+            edits: Edits::default(),
+            pending: PendingEdit::None,
             typed: String::new(),
             deleted: String::new(),
             core: OnceLock::new(),
@@ -71,11 +71,11 @@ impl Draft {
     }
 
     /// Whether it was written in at most this many steps.
-    pub(super) fn is_of_steps(&self, most: usize) -> bool {
-        self.steps.iter().take(most + 1).count() <= most
+    pub(super) fn has_at_most_edits(&self, most: usize) -> bool {
+        self.edits.iter().take(most + 1).count() <= most
     }
 
-    /// Whether `author` can continue here: nobody else has written, and no character has a name yet.
+    /// Whether `author` can continue the draft: it is theirs, and no ids have been assigned.
     pub(super) fn is_of(&self, author: ReplicaId) -> bool {
         self.author == author && self.core.get().is_none()
     }
@@ -86,37 +86,39 @@ impl Draft {
 
     /// The rope with the open edit.
     pub(super) fn view(&self) -> View<'_> {
-        match self.open {
-            Open::None => View::default(),
-            Open::Insert { at, len } => View { at, removed: 0, added: &self.typed, len },
-            Open::Delete { at, len } => View { at, removed: len, added: "", len: 0 },
+        match self.pending {
+            PendingEdit::None => View::default(),
+            PendingEdit::Insert { at, len } => View { at, removed: 0, added: &self.typed, len },
+            PendingEdit::Delete { at, len } => View { at, removed: len, added: "", len: 0 },
         }
     }
 
     pub(super) fn len(&self) -> usize {
         let chars = self.rope.total().chars();
-        match self.open {
-            Open::None => chars,
-            Open::Insert { len, .. } => chars + len,
-            Open::Delete { len, .. } => chars - len,
+        match self.pending {
+            PendingEdit::None => chars,
+            PendingEdit::Insert { len, .. } => chars + len,
+            PendingEdit::Delete { len, .. } => chars - len,
         }
     }
 
     pub(super) fn insert(&mut self, first: u64, pos: usize, text: &str, chars: usize) {
-        match &mut self.open {
-            Open::Insert { at, len } if *at + *len == pos && self.typed.len() + text.len() <= TYPED => {
+        match &mut self.pending {
+            PendingEdit::Insert { at, len }
+                if *at + *len == pos && self.typed.len() + text.len() <= TYPED =>
+            {
                 *len += chars;
                 self.typed.push_str(text);
             }
             // Typed before what was typed last: only a limited amount may be moved.
-            Open::Insert { at, len } if *at == pos && self.typed.len() + text.len() <= TYPED_BACK => {
+            PendingEdit::Insert { at, len } if *at == pos && self.typed.len() + text.len() <= TYPED_BACK => {
                 *len += chars;
                 self.typed.insert_str(0, text);
             }
             _ => {
                 self.settle();
                 if text.len() <= TYPED {
-                    self.open = Open::Insert { at: pos, len: chars };
+                    self.pending = PendingEdit::Insert { at: pos, len: chars };
                     self.typed.push_str(text);
                 } else {
                     // Pasted text is copied only once.
@@ -124,33 +126,33 @@ impl Draft {
                 }
             }
         }
-        if !self.steps.type_more(first, pos, chars as u64) {
-            self.steps.push(first, Step { kind: Kind::Insert, pos, len: chars as u64 });
+        if !self.edits.type_more(first, pos, chars as u64) {
+            self.edits.push(first, Edit { kind: EditKind::Insert, pos, len: chars as u64 });
         }
     }
 
     pub(super) fn delete(&mut self, first: u64, pos: usize, chars: usize) {
-        match &mut self.open {
-            Open::Delete { at, len } if self.steps.delete_more(first, pos, chars as u64) => {
+        match &mut self.pending {
+            PendingEdit::Delete { at, len } if self.edits.delete_more(first, pos, chars as u64) => {
                 (*at, *len) = (pos, *len + chars);
             }
             _ => {
                 self.settle();
-                self.steps.push(first, Step { kind: Kind::Delete, pos, len: chars as u64 });
-                self.open = Open::Delete { at: pos, len: chars };
+                self.edits.push(first, Edit { kind: EditKind::Delete, pos, len: chars as u64 });
+                self.pending = PendingEdit::Delete { at: pos, len: chars };
             }
         }
     }
 
     /// Applies the open edit to the rope.
     fn settle(&mut self) {
-        match std::mem::replace(&mut self.open, Open::None) {
-            Open::None => {}
-            Open::Insert { at, .. } => {
+        match std::mem::replace(&mut self.pending, PendingEdit::None) {
+            PendingEdit::None => {}
+            PendingEdit::Insert { at, .. } => {
                 self.rope.insert(at, &self.typed);
                 self.typed.clear();
             }
-            Open::Delete { at, len } => {
+            PendingEdit::Delete { at, len } => {
                 // Grows by an eighth, not by doubling: most of what is written is never deleted.
                 if self.deleted.capacity() - self.deleted.len() < len {
                     self.deleted.reserve_exact(len + self.deleted.len() / 8);
@@ -160,12 +162,12 @@ impl Draft {
         }
     }
 
-    /// The text with names. The first call costs all edits.
+    /// The text with ids. The first call replays all edits.
     pub(super) fn core(&self) -> &Core {
         self.core.get_or_init(|| {
             let mut draft = self.clone();
             draft.settle();
-            Box::new(draft.named())
+            Box::new(draft.assign_ids())
         })
     }
 
@@ -174,29 +176,29 @@ impl Draft {
             Some(core) => *core,
             None => {
                 self.settle();
-                self.named()
+                self.assign_ids()
             }
         }
     }
 
     /// Replays all edits without their text, and then fills it in.
-    fn named(&self) -> Core {
+    fn assign_ids(&self) -> Core {
         let mut core = Core::blank();
         let mut gone: Vec<(Id, usize)> = Vec::new();
-        for (first, step) in self.steps.iter() {
+        for (first, edit) in self.edits.iter() {
             let mut at = core.id(Dot::new(self.author, first));
-            let len = step.len as usize;
-            match step.kind {
-                Kind::Insert => core.type_blank(at, step.pos, len),
-                Kind::InsertBack => {
-                    (0..step.len).for_each(|i| core.type_blank(at.plus(i), step.pos, 1));
+            let len = edit.len as usize;
+            match edit.kind {
+                EditKind::Insert => core.type_blank(at, edit.pos, len),
+                EditKind::InsertBack => {
+                    (0..edit.len).for_each(|i| core.type_blank(at.plus(i), edit.pos, 1));
                 }
-                Kind::Delete => core.delete(at, step.pos, len, |first, len| gone.push((first, len))),
-                Kind::DeleteBack => {
+                EditKind::Delete => core.delete(at, edit.pos, len, |first, len| gone.push((first, len))),
+                EditKind::DeleteBack => {
                     let from = gone.len();
-                    let mut end = step.pos + len;
-                    while end > step.pos {
-                        let Some((first, n)) = core.delete_back(at, end, end - step.pos) else { break };
+                    let mut end = edit.pos + len;
+                    while end > edit.pos {
+                        let Some((first, n)) = core.delete_back(at, end, end - edit.pos) else { break };
                         gone.push((first, n));
                         at = at.plus(n as u64);
                         end -= n;
@@ -224,7 +226,7 @@ impl Core {
     pub(super) fn type_blank(&mut self, at: Id, pos: usize, len: usize) {
         let (place, left, right) = self.sequence.gap(pos);
         self.sequence.insert_blank(place, at, left == Some(at.before()), len);
-        self.log.push(at, len as u64, What::Insert { left, right }, "");
+        self.log.push(at, len as u64, OpKind::Insert { left, right }, "");
     }
 
     /// Deletes up to `most` characters that end before position `end`, backwards, as far as one run goes. Returns the
@@ -236,7 +238,7 @@ impl Core {
         let place = self.sequence.visible(end - n)?;
         let first = self.sequence.id(place)?;
         self.sequence.hide(place, n);
-        self.log.push(at, n as u64, What::Delete { target, back: n > 1 }, "");
+        self.log.push(at, n as u64, OpKind::Delete { target, back: n > 1 }, "");
         Some((first, n))
     }
 }

@@ -1,8 +1,11 @@
-//! Where an insertion goes among concurrent ones at the same place: FugueMax.
+//! FugueMax: decides the order of concurrent insertions at the same position.
 //!
-//! Each character has the left and right neighbours that its author saw. These form a tree (Weidner, Kleppmann, "The
-//! Art of the Fugue", section 4): a character whose right neighbour has the same left neighbour as itself is a left
-//! child of its right neighbour, and otherwise a right child of its left one.
+//! Each character records the left and right neighbours that its author saw. These define a tree (Weidner,
+//! Kleppmann, "The Art of the Fugue", section 4). A character is a left child of its right neighbour if both
+//! have the same left neighbour, and otherwise a right child of its left neighbour.
+//!
+//! This file scans the siblings one by one. `fugue/sibling_search.rs` takes over with a binary search when
+//! there are many, using `fugue/ancestors.rs`. `fugue/adjacency.rs` repairs forged neighbours.
 
 pub(super) mod adjacency;
 pub(super) mod ancestors;

@@ -1,4 +1,5 @@
-//! Garbage collection in a text: old operations are dropped first, and tombstones a round later.
+//! Garbage collection in a text. `gc/history.rs` drops old operations, and `gc/tombstones.rs` drops deleted
+//! characters one round later.
 
 pub(super) mod history;
 pub(super) mod tombstones;

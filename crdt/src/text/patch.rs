@@ -1,4 +1,4 @@
-//! [`TextPatch`]: what changed in a text, for programs that show it.
+//! [`TextPatch`]: an insertion or deletion, as reported to an editor.
 
 use super::rope::metrics::Extent;
 

@@ -1,4 +1,13 @@
-//! Plain text in pieces, found by a [`Tree`]. An edit costs `O(log n)` and moves at most one piece.
+//! [`Rope`]: plain text in pieces, indexed by a [`BTree`]. An edit takes `O(log n)` and moves at most one piece.
+//!
+//! The other representations of a text share the files below:
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `btree.rs` | a counted B-tree that finds the piece at a position |
+//! | `metrics.rs` | lengths in characters, UTF-8, UTF-16 and lines |
+//! | `view.rs` | reads any text that is stored in pieces, including a pending edit |
+//! | `flat.rs` | indexes a text that is a single string |
 
 pub(super) mod btree;
 pub(super) mod flat;
@@ -6,7 +15,7 @@ pub(super) mod metrics;
 pub(super) mod view;
 
 use super::sequence::chunk::small;
-use btree::{Tree, push};
+use btree::{BTree, push};
 use metrics::{Extent, Unit, boundary};
 use view::{Pieces, byte_in};
 
@@ -31,17 +40,17 @@ impl Piece {
 pub(super) struct Rope {
     /// By number; their order is the tree's.
     pieces: Vec<Piece>,
-    tree: Tree,
+    tree: BTree,
 }
 
 impl Default for Rope {
     fn default() -> Self {
-        Rope { pieces: vec![Piece::default()], tree: Tree::default() }
+        Rope { pieces: vec![Piece::default()], tree: BTree::default() }
     }
 }
 
 impl Pieces for Rope {
-    fn tree(&self) -> &Tree {
+    fn tree(&self) -> &BTree {
         &self.tree
     }
 

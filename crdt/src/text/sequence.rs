@@ -1,8 +1,16 @@
-//! All characters of a text in order, including deleted ones.
+//! [`Sequence`]: all characters of a text in order, including tombstones.
 //!
-//! Chunks contain runs of characters and their visible text; a [`Tree`] over the chunks finds positions, and an
-//! [`Index`] for each replica finds characters. So local edits, remote edits and deletions cost `O(log n)` plus a
-//! scan within one chunk, whatever was concurrent.
+//! The characters are stored as runs in chunks. A [`BTree`] over the chunks finds a character by position,
+//! and an [`IdIndex`] for each replica finds it by id. Local and remote edits take `O(log n)` plus a scan of
+//! one chunk.
+//!
+//! | file | purpose |
+//! |---|---|
+//! | `chunk.rs` | character ids, runs and chunks |
+//! | `id_index.rs` | maps ids to chunks |
+//! | `pending_edit.rs` | buffers consecutive keystrokes before they enter the sequence |
+//! | `tombstones.rs` | queries that include deleted characters |
+//! | `redeleted.rs` | skips ranges that were deleted more than once |
 
 pub(super) mod chunk;
 pub(super) mod id_index;
@@ -14,13 +22,13 @@ use std::cmp::Ordering;
 
 use smallvec::SmallVec;
 
-use super::rope::btree::{Tree, push};
+use super::rope::btree::{BTree, push};
 use super::rope::metrics::{Extent, Unit, boundary, byte_of_char};
 use super::rope::view::Pieces;
 use chunk::{Chunk, Id, MAX_BYTES, MAX_RUN, Run, Spot, by_number};
-use id_index::Index;
+use id_index::IdIndex;
 
-/// A place between characters, or that of the character behind it.
+/// A position in the sequence. It also identifies the character that follows it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
     pub(super) chunk: usize,
@@ -41,26 +49,26 @@ pub(super) struct Stretch {
 pub(super) struct Sequence {
     /// By number; their order is the tree's.
     chunks: Vec<Chunk>,
-    tree: Tree,
+    tree: BTree,
     /// By replica.
-    index: Vec<Index>,
-    /// Whether the index is built later, all at once: nobody needs characters by name yet.
-    is_unnamed: bool,
+    index: Vec<IdIndex>,
+    /// Whether `index` has not been built yet. While a history is replayed by position, it is not needed.
+    is_unindexed: bool,
 }
 
 impl Default for Sequence {
     fn default() -> Self {
         Sequence {
             chunks: vec![Chunk::default()],
-            tree: Tree::default(),
+            tree: BTree::default(),
             index: Vec::new(),
-            is_unnamed: false,
+            is_unindexed: false,
         }
     }
 }
 
 impl Pieces for Sequence {
-    fn tree(&self) -> &Tree {
+    fn tree(&self) -> &BTree {
         &self.tree
     }
 
@@ -247,14 +255,14 @@ impl Sequence {
 
     // ---- changes ----
 
-    /// An empty sequence that is filled without an [index](Self::name).
-    pub(super) fn unnamed() -> Sequence {
-        Sequence { is_unnamed: true, ..Sequence::default() }
+    /// An empty sequence that is filled without an [index](Self::build_index).
+    pub(super) fn unindexed() -> Sequence {
+        Sequence { is_unindexed: true, ..Sequence::default() }
     }
 
-    /// Builds the index if there is none: from now on characters are found by name.
-    pub(super) fn name(&mut self) {
-        if !std::mem::take(&mut self.is_unnamed) {
+    /// Builds the id index, unless it exists already.
+    pub(super) fn build_index(&mut self) {
+        if !std::mem::take(&mut self.is_unindexed) {
             return;
         }
         let runs = self.chunks.iter().zip(0_u32..).flat_map(|(chunk, number)| {
@@ -270,11 +278,11 @@ impl Sequence {
     /// Records that the characters from a given one up to number `last` are in a chunk.
     fn note(&mut self, first: Id, last: u64, chunk: usize) {
         let replica = first.replica as usize;
-        if self.is_unnamed {
+        if self.is_unindexed {
             return;
         }
         if replica >= self.index.len() {
-            self.index.resize_with(replica + 1, Index::default);
+            self.index.resize_with(replica + 1, IdIndex::default);
         }
         self.index[replica].set(first.seq, last, chunk);
     }
@@ -350,7 +358,7 @@ impl Sequence {
 
     /// Fills in all visible text.
     pub(super) fn fill(&mut self, mut visible: &str) {
-        self.name();
+        self.build_index();
         let order: Vec<usize> = self.tree.from(Some(0)).collect();
         for chunk in order {
             let (text, rest) = visible.split_at(byte_of_char(visible, self.chunks[chunk].chars));
@@ -391,7 +399,7 @@ impl Sequence {
     fn put_behind(&mut self, chunk: usize, rest: Chunk) -> usize {
         let new = self.tree.split(chunk, rest.extent());
         // Runs with consecutive numbers are recorded as one, whatever was inserted between them.
-        let runs = rest.runs.iter().filter(|_| !self.is_unnamed);
+        let runs = rest.runs.iter().filter(|_| !self.is_unindexed);
         let runs = runs.map(|run| (run.first().replica, run.first().seq, run.end()));
         let mut moved: SmallVec<[(u32, u64, u64); 32]> = runs.collect();
         moved.sort_unstable();

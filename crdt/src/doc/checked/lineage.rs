@@ -1,4 +1,4 @@
-//! [`Lineage`]: tells a document from another one that was put in its place.
+//! [`Lineage`]: detects that an edit has replaced a document by a different one.
 
 use std::sync::Arc;
 

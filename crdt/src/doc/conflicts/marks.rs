@@ -1,4 +1,4 @@
-//! Where concurrent marks of one key give the same characters different values.
+//! Finds the ranges in which concurrent marks of one key give the same characters different values.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -15,7 +15,7 @@ use crate::doc::state::marks::sweep::Sweep;
 const MAX_AUTHORS: usize = 16;
 
 /// One place with the marks that met there, the winner first.
-struct Met<'a> {
+struct Overlap<'a> {
     key: &'a str,
     range: Range<usize>,
     marks: Vec<Placed<'a>>,
@@ -31,21 +31,21 @@ pub(in crate::doc) fn conflicts(
     let (from, to) = (Rank::before(range.start), Rank::behind(range.end));
     let mut sweep = Sweep::new(index.between(from, to, text), range);
     let mut seen = BTreeMap::new();
-    let mut found: Vec<Met<'_>> = Vec::new();
+    let mut found: Vec<Overlap<'_>> = Vec::new();
     while !sweep.is_done() {
         let from = sweep.at();
         let here: Vec<(&str, Vec<Placed<'_>>)> =
             sweep.marks().map(|(key, marks)| (key, contenders(marks, graph, &mut seen))).collect();
         sweep.step();
         for (key, marks) in here.into_iter().filter(|(_, marks)| marks.len() > 1) {
-            let goes_on = |met: &&mut Met<'_>| {
+            let goes_on = |met: &&mut Overlap<'_>| {
                 met.key == key
                     && met.range.end == from
                     && met.marks.iter().map(|placed| placed.dot).eq(marks.iter().map(|placed| placed.dot))
             };
             match found.iter_mut().rev().find(goes_on) {
                 Some(met) => met.range.end = sweep.at(),
-                None => found.push(Met { key, range: from..sweep.at(), marks }),
+                None => found.push(Overlap { key, range: from..sweep.at(), marks }),
             }
         }
     }
@@ -74,7 +74,7 @@ fn contenders<'a>(
     out
 }
 
-impl Met<'_> {
+impl Overlap<'_> {
     fn into_conflict(self, path: &str) -> Option<(Conflict, BTreeSet<Dot>)> {
         let dots = self.marks.iter().map(|placed| placed.dot).collect();
         let mut all = self.marks.iter().map(|placed| Candidate {

@@ -1,6 +1,8 @@
-//! Edits in a node of a tree, or an element of a list, that another replica removed concurrently: they are gone too,
-//! and their author should learn of it. Unlike under a removed key, what was written is still here: a node in the
-//! trash keeps everything it held, and an element keeps what its removal had not seen.
+//! Finds edits inside a tree node or list element that another replica removed concurrently.
+//!
+//! Such edits disappear with their parent, so their authors should be told. The edits are still stored: a
+//! node in the trash keeps all its content, and a removed element keeps the content that its removal had not
+//! seen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,36 +13,36 @@ use crate::types::tree::{NodeId, Parent};
 use crate::util::sorted_map::few;
 
 use super::Moved;
-use crate::doc::events::recorder::Record;
+use crate::doc::events::recorder::Recorder;
 use crate::doc::events::{Candidate, Conflict, Rule};
 use crate::doc::path::{Key, Name, Path};
-use crate::doc::state::container::Node;
-use crate::doc::state::tree::{Outline, id_of};
+use crate::doc::state::container::Container;
+use crate::doc::state::tree::{TreeState, id_of};
 use crate::doc::{Doc, Scalar};
 
 impl Doc {
-    /// The edits in the trash of the tree at a place that the removals had not seen.
-    pub(in crate::doc) fn lost_conflicts(&self, path: &Path, node: &Node) -> Vec<Conflict> {
-        let Node::Tree(tree) = node else { return Vec::new() };
+    /// The edits inside the removed nodes of a tree that were concurrent with the removals.
+    pub(in crate::doc) fn removed_node_conflicts(&self, path: &Path, container: &Container) -> Vec<Conflict> {
+        let Container::Tree(tree) = container else { return Vec::new() };
         tree.trash().filter_map(|node| Some(self.lost_with(path, tree, node)?.0)).collect()
     }
 
-    /// The new ones of all trees and lists after a merge.
-    pub(in crate::doc) fn new_lost_conflicts(&self, record: &Record) -> Vec<Conflict> {
-        let is_new = |dot: &Dot| record.news.contains(*dot);
-        let in_lists = self.lost_elements(self.changed_elements(record)).into_iter();
+    /// The conflicts of this kind that a merge created, in all trees and lists.
+    pub(in crate::doc) fn new_removed_parent_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
+        let is_new = |dot: &Dot| recorder.new_events.contains(*dot);
+        let in_lists = self.lost_elements(self.changed_elements(recorder)).into_iter();
         let mut found: Vec<Conflict> =
             in_lists.filter(|(_, events)| events.iter().any(is_new)).map(|(conflict, _)| conflict).collect();
-        for path in record.trees_with_news() {
-            let Some(Node::Tree(tree)) = self.node(path.keys()) else { continue };
+        for path in recorder.changed_trees() {
+            let Some(Container::Tree(tree)) = self.container(path.keys()) else { continue };
             if tree.trash().next().is_none() {
                 continue;
             }
             // Something below a removed node changed, or on the way there.
-            let moved = moved_in(record, &path, tree);
-            let part = tree.part(&record.news);
+            let moved = moved_in(recorder, &path, tree);
+            let part = tree.part(&recorder.new_events);
             let written = part.items().iter().filter_map(|(key, _)| key.item_name());
-            let typed = record.texts().filter_map(|text| node_below(&path, text));
+            let typed = recorder.texts().filter_map(|text| node_below(&path, text));
             let changed = moved.iter().copied().chain(written).chain(typed);
             let removed: BTreeSet<NodeId> = changed.filter_map(|node| removed_with(tree, node)).collect();
             for node in removed {
@@ -55,7 +57,7 @@ impl Doc {
     }
 
     /// What the removal of a node removed without having seen it, and the events that wrote it.
-    fn lost_with(&self, path: &Path, tree: &Outline, node: NodeId) -> Option<(Conflict, Vec<Dot>)> {
+    fn lost_with(&self, path: &Path, tree: &TreeState, node: NodeId) -> Option<(Conflict, Vec<Dot>)> {
         let removal = tree.moves(node)?.into_iter().next().filter(|(_, _, to)| *to == Parent::Trash)?.0;
         let all = self.graph.unseen_by(removal)?;
         let unseen: Vec<Span> = all.into_iter().map(|span| self.graph.unaware(span, removal)).collect();
@@ -108,16 +110,16 @@ impl Doc {
     }
 
     /// The edits in removed elements of lists that the removals had not seen.
-    pub(in crate::doc) fn lost_in_lists(&self) -> impl Iterator<Item = Conflict> {
+    pub(in crate::doc) fn removed_element_conflicts(&self) -> impl Iterator<Item = Conflict> {
         let mut elements = BTreeSet::new();
-        let mut open = vec![(Path::default(), &self.tree)];
-        while let Some((path, places)) = open.pop() {
-            for (key, node) in places.iter() {
+        let mut open = vec![(Path::default(), &self.root)];
+        while let Some((path, children)) = open.pop() {
+            for (key, container) in children.iter() {
                 if path.is_list() {
                     let gone = key.item_name().filter(|element| self.is_gone(&path, *element));
                     elements.extend(gone.map(|element| (path.clone(), element)));
                 }
-                open.extend(node.places().map(|places| (path.child(key.clone()), places)));
+                open.extend(container.children().map(|children| (path.child(key.clone()), children)));
             }
         }
         let typed = self.texts.paths().flat_map(elements_above);
@@ -131,12 +133,12 @@ impl Doc {
     }
 
     /// The removed elements in which a merge changed something, or that it removed.
-    fn changed_elements(&self, record: &Record) -> BTreeSet<(Path, Dot)> {
-        if record.news.is_empty() {
+    fn changed_elements(&self, recorder: &Recorder) -> BTreeSet<(Path, Dot)> {
+        if recorder.new_events.is_empty() {
             return BTreeSet::new();
         }
-        let changed = record.touched().chain(record.texts()).flat_map(elements_above);
-        few(changed.chain(record.elements()).filter(|(list, element)| self.is_gone(list, *element)))
+        let changed = recorder.touched().chain(recorder.texts()).flat_map(elements_above);
+        few(changed.chain(recorder.elements()).filter(|(list, element)| self.is_gone(list, *element)))
     }
 
     /// What was lost with removed elements, each with its events. Costs the removal log, if there is anything.
@@ -158,8 +160,9 @@ impl Doc {
         let mut left = Vec::new();
         for key in Key::all_named(&Name::Item(element)) {
             let place = list.child(key);
-            if let Some(node) = self.node(place.keys()) {
-                node.for_each_dot(&mut |dot| left.extend(self.written_by(dot).map(|value| (dot, value))));
+            if let Some(container) = self.container(place.keys()) {
+                container
+                    .for_each_dot(&mut |dot| left.extend(self.written_by(dot).map(|value| (dot, value))));
             }
             for text in self.texts_below(&place).filter(|text| !text.is_list()) {
                 let Some(text) = self.texts.get(text).filter(|text| !text.is_empty()) else { continue };
@@ -211,14 +214,14 @@ fn elements_above(path: &Path) -> impl Iterator<Item = (Path, Dot)> + '_ {
 }
 
 /// The nodes that a merge moved, or that are elsewhere because others were moved.
-fn moved_in(record: &Record, path: &Path, tree: &Outline) -> BTreeSet<NodeId> {
-    let Some(Moved { placed, gave_way }) = record.moved.get(path) else { return BTreeSet::new() };
+fn moved_in(recorder: &Recorder, path: &Path, tree: &TreeState) -> BTreeSet<NodeId> {
+    let Some(Moved { placed, gave_way }) = recorder.moved.get(path) else { return BTreeSet::new() };
     let now: BTreeSet<NodeId> = tree.gave_way().collect();
     placed.iter().chain(now.symmetric_difference(gave_way)).copied().collect()
 }
 
 /// The removed node that is this node or one above it.
-fn removed_with(tree: &Outline, node: NodeId) -> Option<NodeId> {
+fn removed_with(tree: &TreeState, node: NodeId) -> Option<NodeId> {
     let top = tree.way_up(node).last()?;
     (tree.parent_of(top)? == Parent::Trash).then_some(top)
 }

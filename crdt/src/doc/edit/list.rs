@@ -1,11 +1,11 @@
-//! [`ListMut`]: a list under edit.
+//! [`ListMut`]: inserts, moves and removes the elements of a list in a transaction.
 
 use std::iter::once;
 
 use super::{MapMut, Place, TextMut};
 use crate::clock::id::{Dot, Span};
-use crate::doc::path::{Key, Name, Shape};
-use crate::doc::state::container::Node;
+use crate::doc::path::{ContainerType, Key, Name};
+use crate::doc::state::container::Container;
 use crate::doc::state::list::List;
 use crate::doc::undo::{Holds, Inverse};
 use crate::doc::{Scalar, read};
@@ -112,8 +112,8 @@ impl ListMut<'_> {
     /// assert_eq!(doc.get("/todo/0/what"), Some("milk".into()));
     /// ```
     pub fn insert_map(&mut self, index: usize) -> MapMut<'_> {
-        let element = self.insert_container(index, Shape::Map);
-        MapMut(self.item(element, Shape::Map))
+        let element = self.insert_container(index, ContainerType::Map);
+        MapMut(self.item(element, ContainerType::Map))
     }
 
     /// Appends an empty map.
@@ -142,8 +142,8 @@ impl ListMut<'_> {
     /// assert_eq!(doc.text("/blocks/0").unwrap().len(), 9);
     /// ```
     pub fn insert_text(&mut self, index: usize) -> TextMut<'_> {
-        let element = self.insert_container(index, Shape::Text);
-        self.item(element, Shape::Text).into_text()
+        let element = self.insert_container(index, ContainerType::Text);
+        self.item(element, ContainerType::Text).into_text()
     }
 
     /// Appends an empty text.
@@ -170,8 +170,8 @@ impl ListMut<'_> {
     /// assert_eq!(doc.get("/rows/0/0"), Some(1.into()));
     /// ```
     pub fn insert_list(&mut self, index: usize) -> ListMut<'_> {
-        let element = self.insert_container(index, Shape::List);
-        ListMut(self.item(element, Shape::List))
+        let element = self.insert_container(index, ContainerType::List);
+        ListMut(self.item(element, ContainerType::List))
     }
 
     /// Appends an empty list.
@@ -204,7 +204,7 @@ impl ListMut<'_> {
     pub fn put(&mut self, index: usize, value: impl Into<Scalar>) -> bool {
         let element = self.element(index);
         if let Some(element) = element {
-            self.0.in_place_of_all(Key::item(element, Shape::Register)).put(value.into());
+            self.0.in_place_of_all(Key::item(element, ContainerType::Register)).put(value.into());
         }
         element.is_some()
     }
@@ -222,7 +222,7 @@ impl ListMut<'_> {
     /// ```
     pub fn map(&mut self, index: usize) -> Option<MapMut<'_>> {
         let element = self.element(index)?;
-        Some(MapMut(self.item(element, Shape::Map)))
+        Some(MapMut(self.item(element, ContainerType::Map)))
     }
 
     /// The text that the element at `index` holds; `None` if there is no such element.
@@ -238,7 +238,7 @@ impl ListMut<'_> {
     /// ```
     pub fn text(&mut self, index: usize) -> Option<TextMut<'_>> {
         let element = self.element(index)?;
-        Some(self.item(element, Shape::Text).into_text())
+        Some(self.item(element, ContainerType::Text).into_text())
     }
 
     /// The list that the element at `index` holds; `None` if there is no such element.
@@ -254,7 +254,7 @@ impl ListMut<'_> {
     /// ```
     pub fn list(&mut self, index: usize) -> Option<ListMut<'_>> {
         let element = self.element(index)?;
-        Some(ListMut(self.item(element, Shape::List)))
+        Some(ListMut(self.item(element, ContainerType::List)))
     }
 
     /// Removes the element at `index`, with everything below it. Returns whether there was one.
@@ -303,7 +303,7 @@ impl ListMut<'_> {
 
     fn view<R>(&self, read: impl FnOnce(&List, &Text) -> R) -> R {
         let (nothing, no_text) = (List::default(), Text::default());
-        let list = self.0.node().and_then(Node::list).unwrap_or(&nothing);
+        let list = self.0.container().and_then(Container::list).unwrap_or(&nothing);
         read(list, self.0.doc.texts.get(&self.0.path).unwrap_or(&no_text))
     }
 
@@ -315,34 +315,34 @@ impl ListMut<'_> {
         self.view(|list, order| list.element(order.dot_at(list.position(order, index))?))
     }
 
-    fn item(&mut self, element: Dot, shape: Shape) -> Place<'_> {
-        self.0.child(Key::item(element, shape))
+    fn item(&mut self, element: Dot, ty: ContainerType) -> Place<'_> {
+        self.0.child(Key::item(element, ty))
     }
 
     fn order(&mut self) -> TextMut<'_> {
         self.0.here().into_text()
     }
 
-    /// Inserts an element at a position of the order. Its first event writes what it holds, the second its
-    /// placeholder, so that no difference shows an element without content, wherever it is cut.
+    /// Inserts an element. The first event writes its content and the second its placeholder, so that a delta
+    /// never shows an element without content, wherever it is split.
     pub(in crate::doc) fn insert_at(&mut self, spot: Spot, holds: Holds) -> Dot {
         let element = self.0.doc.next_event(2);
         match holds {
-            Holds::Plain(value) => self.item(element, Shape::Register).put_unrecorded(value),
-            Holds::Container(kind) => self.item(element, Shape::Present).mutate(|node, cx| {
-                if let Node::Present(present) = node {
+            Holds::Plain(value) => self.item(element, ContainerType::Register).put_unrecorded(value),
+            Holds::Container(kind) => self.item(element, ContainerType::Present).mutate(|container, cx| {
+                if let Container::Present(present) = container {
                     present.set(kind as u64, cx);
                 }
             }),
         }
         self.0.touch_list(once(element));
         let at = self.order().put_placeholder(spot);
-        debug_assert_eq!(at, element, "an element is named by the event that places it");
+        debug_assert_eq!(at, element, "the id of an element is the event that inserts its placeholder");
         self.0.undoable(|place| Some(Inverse::RemoveElement { list: place.path.clone(), element }));
         element
     }
 
-    pub(in crate::doc) fn insert_container(&mut self, index: usize, kind: Shape) -> Dot {
+    pub(in crate::doc) fn insert_container(&mut self, index: usize, kind: ContainerType) -> Dot {
         self.insert_at(Spot::At(self.position(index)), Holds::Container(kind))
     }
 
@@ -358,12 +358,12 @@ impl ListMut<'_> {
         for slot in slots {
             self.delete_placeholder(slot);
         }
-        for key in Key::all_named(&Name::Item(element)).filter(|key| key.shape.nests() || key.is_text()) {
+        for key in Key::all_named(&Name::Item(element)).filter(|key| key.ty.nests() || key.is_text()) {
             let below = self.0.path.child(key);
             self.0.clear_texts(&below);
         }
-        self.0.here().mutate(|node, cx| {
-            if let Node::List(list) = node {
+        self.0.here().mutate(|container, cx| {
+            if let Container::List(list) = container {
                 list.clear_element(element, cx);
             }
         });
@@ -379,8 +379,8 @@ impl ListMut<'_> {
         });
         let slot = self.order().put_placeholder(spot);
         slots.into_iter().for_each(|old| self.delete_placeholder(old));
-        self.0.here().mutate(|node, cx| {
-            if let Node::List(list) = node {
+        self.0.here().mutate(|container, cx| {
+            if let Container::List(list) = container {
                 list.set_slot(element, slot, cx);
             }
         });
@@ -391,7 +391,7 @@ impl ListMut<'_> {
         if let Some((pos, true)) = order.text.place_of(slot) {
             order.delete_unrecorded(pos..pos + 1);
             let span = Span::from(slot);
-            read::list_mut(&mut self.0.doc.tree, &self.0.path)
+            read::list_mut(&mut self.0.doc.root, &self.0.path)
                 .into_iter()
                 .for_each(|list| list.deleted(span));
         }

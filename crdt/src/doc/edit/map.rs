@@ -1,9 +1,8 @@
-//! [`MapMut`], and the handles of plain values.
+//! [`MapMut`]: edits a map in a transaction. The handles of counters, sets, flags, max and min registers and logs are here too.
 
-use super::{ListMut, Place, TextMut};
+use super::{ListMut, Place, TextMut, TreeMut};
 use crate::doc::Scalar;
-use crate::doc::path::{Key, Name, Shape};
-use crate::doc::state::tree::TreeMut;
+use crate::doc::path::{ContainerType, Key, Name};
 
 /// A map under edit, with values of any type. Concurrent edits of the keys merge as in [`OrMap`](crate::map::OrMap),
 /// those of a value as its type says.
@@ -38,8 +37,8 @@ use crate::doc::state::tree::TreeMut;
 pub struct MapMut<'a>(pub(in crate::doc) Place<'a>);
 
 impl MapMut<'_> {
-    fn key(&mut self, key: &str, shape: Shape) -> Place<'_> {
-        self.0.child(Key::new(key, shape))
+    fn key(&mut self, key: &str, ty: ContainerType) -> Place<'_> {
+        self.0.child(Key::new(key, ty))
     }
 
     /// Writes a register; of concurrent writes the one with the later stamp wins. Replaces whatever else was shown
@@ -56,7 +55,7 @@ impl MapMut<'_> {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn put(&mut self, key: &str, value: impl Into<Scalar>) {
-        self.0.in_place_of_all(Key::new(key, Shape::Register)).put(value.into());
+        self.0.in_place_of_all(Key::new(key, ContainerType::Register)).put(value.into());
     }
 
     /// Writes a register that keeps all concurrent values until the next write. Replaces whatever else was shown
@@ -75,7 +74,7 @@ impl MapMut<'_> {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn offer(&mut self, key: &str, value: impl Into<Scalar>) {
-        self.0.in_place_of_all(Key::new(key, Shape::Values)).offer(value.into());
+        self.0.in_place_of_all(Key::new(key, ContainerType::Values)).offer(value.into());
     }
 
     /// Removes everything visible under a key, whatever its type. Concurrent edits of it stay.
@@ -107,7 +106,7 @@ impl MapMut<'_> {
     /// assert_eq!(doc.text("/page/body").unwrap().len(), 5);
     /// ```
     pub fn text(&mut self, key: &str) -> TextMut<'_> {
-        self.key(key, Shape::Text).into_text()
+        self.key(key, ContainerType::Text).into_text()
     }
 
     /// The list under a key.
@@ -119,7 +118,7 @@ impl MapMut<'_> {
     /// assert_eq!(doc.get("/week/days/0"), Some("Monday".into()));
     /// ```
     pub fn list(&mut self, key: &str) -> ListMut<'_> {
-        ListMut(self.key(key, Shape::List))
+        ListMut(self.key(key, ContainerType::List))
     }
 
     /// The tree under a key.
@@ -132,7 +131,7 @@ impl MapMut<'_> {
     /// assert_eq!(doc.tree("/book/chapters").unwrap().walk().count(), 1);
     /// ```
     pub fn tree(&mut self, key: &str) -> TreeMut<'_> {
-        TreeMut(self.key(key, Shape::Tree))
+        TreeMut(self.key(key, ContainerType::Tree))
     }
 
     /// The map under a key.
@@ -144,7 +143,7 @@ impl MapMut<'_> {
     /// assert_eq!(doc.get("/people/ada/born"), Some(1815.into()));
     /// ```
     pub fn map(&mut self, key: &str) -> MapMut<'_> {
-        MapMut(self.key(key, Shape::Map))
+        MapMut(self.key(key, ContainerType::Map))
     }
 
     /// The counter under a key.
@@ -156,7 +155,7 @@ impl MapMut<'_> {
     /// assert_eq!(doc.get("/page/visits"), Some(1.into()));
     /// ```
     pub fn counter(&mut self, key: &str) -> CounterMut<'_> {
-        CounterMut(self.key(key, Shape::Counter))
+        CounterMut(self.key(key, ContainerType::Counter))
     }
 
     /// The set under a key.
@@ -168,7 +167,7 @@ impl MapMut<'_> {
     /// assert_eq!(doc.get("/page/tags").unwrap().to_string(), r#"["new"]"#);
     /// ```
     pub fn set(&mut self, key: &str) -> SetMut<'_> {
-        SetMut(self.key(key, Shape::Set))
+        SetMut(self.key(key, ContainerType::Set))
     }
 
     /// The flag under a key.
@@ -180,7 +179,7 @@ impl MapMut<'_> {
     /// assert_eq!(doc.get("/page/hidden"), Some(true.into()));
     /// ```
     pub fn flag(&mut self, key: &str) -> FlagMut<'_> {
-        FlagMut(self.key(key, Shape::Flag))
+        FlagMut(self.key(key, ContainerType::Flag))
     }
 
     /// The flag under a key, where disabling wins over concurrent enabling: for consent, or a feature that can be
@@ -199,7 +198,7 @@ impl MapMut<'_> {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn dw_flag(&mut self, key: &str) -> FlagMut<'_> {
-        FlagMut(self.key(key, Shape::DwFlag))
+        FlagMut(self.key(key, ContainerType::DwFlag))
     }
 
     /// The set under a key, where removing wins over concurrent adding: for access rights, or moderation.
@@ -217,7 +216,7 @@ impl MapMut<'_> {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn rw_set(&mut self, key: &str) -> SetMut<'_> {
-        SetMut(self.key(key, Shape::RwSet))
+        SetMut(self.key(key, ContainerType::RwSet))
     }
 
     /// The greatest number ever set under a key, such as a high score or a last-seen time.
@@ -233,7 +232,7 @@ impl MapMut<'_> {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn max(&mut self, key: &str) -> ExtremeMut<'_> {
-        ExtremeMut(self.key(key, Shape::Max))
+        ExtremeMut(self.key(key, ContainerType::Max))
     }
 
     /// The least number ever set under a key, such as a first-seen time or a lowest offer.
@@ -246,7 +245,7 @@ impl MapMut<'_> {
     /// assert_eq!(doc.get("/offer"), Some(7.into()));
     /// ```
     pub fn min(&mut self, key: &str) -> ExtremeMut<'_> {
-        ExtremeMut(self.key(key, Shape::Min))
+        ExtremeMut(self.key(key, ContainerType::Min))
     }
 
     /// The log under a key.
@@ -258,7 +257,7 @@ impl MapMut<'_> {
     /// assert_eq!(doc.get("/room/chat/0"), Some("hello".into()));
     /// ```
     pub fn log(&mut self, key: &str) -> LogMut<'_> {
-        LogMut(self.key(key, Shape::Log))
+        LogMut(self.key(key, ContainerType::Log))
     }
 }
 

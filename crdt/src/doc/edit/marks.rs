@@ -1,4 +1,4 @@
-//! Marking a text: [`TextMut::mark`], and Quill deltas.
+//! Formats a text in a transaction: [`TextMut::mark`], and Quill deltas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -8,10 +8,10 @@ use smol_str::SmolStr;
 
 use crate::clock::id::Dot;
 use crate::doc::history::gc::is_expired;
-use crate::doc::path::Shape;
+use crate::doc::path::ContainerType;
 use crate::doc::read::spans::{Attributes, attributes_at, attributes_of};
-use crate::doc::state::container::Node;
-use crate::doc::state::marks::{Expand, Index, Made, Mark, Marks, News, Placed, Rank};
+use crate::doc::state::container::Container;
+use crate::doc::state::marks::{Expand, Index, Mark, MarkChanges, MarkEntry, Marks, Placed, Rank};
 use crate::doc::undo::Inverse;
 use crate::doc::{Scalar, Value};
 use crate::dots::DotStore;
@@ -44,10 +44,10 @@ pub enum RichTextError {
 }
 
 messages! { RichTextError {
-    Self::Shape => "not a list of insertions, retentions and deletions; the text is unchanged",
-    Self::Embed => "only text can be inserted; the text is unchanged",
-    Self::Type => "a length or attributes have the wrong type; the text is unchanged",
-    Self::PastEnd => "past the end of the text, which is unchanged",
+    Self::Shape => "a rich-text delta must be a list of insert, retain and delete operations; the text is unchanged",
+    Self::Embed => "embeds are not supported, only strings can be inserted; the text is unchanged",
+    Self::Type => "lengths must be positive integers, and attributes a map of scalars; the text is unchanged",
+    Self::PastEnd => "the delta retains or deletes past the end of the text; the text is unchanged",
 } }
 
 impl TextMut<'_> {
@@ -180,17 +180,17 @@ impl TextMut<'_> {
         if nothing || from.cmp(&to, self.text).is_ge() {
             return;
         }
-        if self.edit.record.as_deref().is_some_and(|record| record.wants_inverses()) {
+        if self.edit.recorder.as_deref().is_some_and(|recorder| recorder.wants_inverses()) {
             let before = pieces(&met, (start, from), (end, to), self.text);
             let before = before.into_iter().map(|(start, end, value)| (key.clone(), value, start, end));
             let at = Dot::new(self.edit.author, self.edit.graph.version().get(self.edit.author) + 1);
             let inverse = Inverse::Marks { path: self.path.clone(), at, marks: before.collect() };
-            if let Some(record) = &mut self.edit.record {
-                record.inverse(inverse);
+            if let Some(recorder) = &mut self.edit.recorder {
+                recorder.inverse(inverse);
             }
         }
         let within = met.iter().filter(|placed| placed.is_within(&from, &to, self.text));
-        let ended: Vec<Made> = within.map(|placed| (placed.dot, Arc::clone(placed.mark))).collect();
+        let ended: Vec<MarkEntry> = within.map(|placed| (placed.dot, Arc::clone(placed.mark))).collect();
         let mut stamp = self.edit.stamp;
         if index.last() >= stamp {
             stamp.observe(index.last());
@@ -198,16 +198,16 @@ impl TextMut<'_> {
         }
         let mark = Arc::new(Mark { key, value, start, end, stamp });
         let mut made = None;
-        self.edit.mutate(&self.path.beside(Shape::Marks), |node, cx| {
-            if let Node::Marks(marks) = node {
+        self.edit.mutate(&self.path.beside(ContainerType::Marks), |container, cx| {
+            if let Container::Marks(marks) = container {
                 made = Some(marks.add(Arc::clone(&mark), &ended, cx));
             }
         });
         let Some(made) = made.map(|dot: Dot| (dot, mark)) else { return };
         index.insert(made.clone(), self.text);
         ended.iter().for_each(|gone| index.remove(gone, self.text));
-        if let Some(record) = &mut self.edit.record {
-            record.marks(self.path, News { added: vec![made], removed: ended });
+        if let Some(recorder) = &mut self.edit.recorder {
+            recorder.marks(self.path, MarkChanges { added: vec![made], removed: ended });
         }
     }
 
@@ -216,13 +216,13 @@ impl TextMut<'_> {
         if self.marks.remove(self.path).is_none() {
             return;
         }
-        let (mut removed, marks) = (Vec::new(), self.path.beside(Shape::Marks));
-        self.edit.mutate(&marks, |node, cx| {
-            removed.extend(node.marks().into_iter().flat_map(Marks::all));
-            node.clear(cx);
+        let (mut removed, marks) = (Vec::new(), self.path.beside(ContainerType::Marks));
+        self.edit.mutate(&marks, |container, cx| {
+            removed.extend(container.marks().into_iter().flat_map(Marks::all));
+            container.clear(cx);
         });
-        if let Some(record) = &mut self.edit.record {
-            record.marks(self.path, News { added: Vec::new(), removed });
+        if let Some(recorder) = &mut self.edit.recorder {
+            recorder.marks(self.path, MarkChanges { added: Vec::new(), removed });
         }
     }
 

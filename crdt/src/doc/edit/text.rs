@@ -1,11 +1,11 @@
-//! [`TextMut`]: a text under edit.
+//! [`TextMut`]: inserts and deletes text in a transaction.
 
 use std::ops::{Deref, Range};
 
 use crate::clock::hlc::Hlc;
 use crate::clock::id::{Dot, Span};
 use crate::doc::Doc;
-use crate::doc::history::gc::{can_name, is_expired};
+use crate::doc::history::gc::{can_reference, is_expired};
 use crate::doc::path::Path;
 use crate::doc::state::list::PLACEHOLDER;
 use crate::doc::state::marks::Indexes;
@@ -80,9 +80,9 @@ impl<'a> TextMut<'a> {
         stamp: Hlc,
         find: impl FnOnce(&'a mut Texts) -> (&'a Path, &'a mut Text),
     ) -> Self {
-        let Doc { author, graph, tree, removals, texts, marks, record, .. } = doc;
-        let record = record.as_deref_mut();
-        let edit = Edit { author: *author, stamp, graph, tree, removals, record };
+        let Doc { author, graph, root, removals, texts, marks, observers, .. } = doc;
+        let recorder = observers.recorder_mut();
+        let edit = Edit { author: *author, stamp, graph, root, removals, recorder };
         let (path, text) = find(texts);
         TextMut { edit, path, text, marks }
     }
@@ -151,8 +151,8 @@ impl<'a> TextMut<'a> {
     /// The character behind which something goes back; `None` for the start. It is the deleted one itself. If that has
     /// expired, or the text was created again, it is its former left neighbour, or else the nearest visible one.
     fn anchor(&self, deleted: Dot, left: Option<Dot>) -> Option<Dot> {
-        let can_name = |dot: &Dot| can_name(self.edit.removals, self.text, *dot);
-        [Some(deleted), left].into_iter().flatten().find(can_name).or_else(|| {
+        let can_reference = |dot: &Dot| can_reference(self.edit.removals, self.text, *dot);
+        [Some(deleted), left].into_iter().flatten().find(can_reference).or_else(|| {
             let place_of = |dot| self.text.place_of(dot);
             let left = left?;
             let near = place_of(deleted).or_else(|| place_of(left));
@@ -164,17 +164,17 @@ impl<'a> TextMut<'a> {
     #[inline]
     fn note_insertion(&mut self, pos: usize, first: Dot, s: &str) {
         let path = self.path;
-        if let Some(record) = &mut self.edit.record {
+        if let Some(recorder) = &mut self.edit.recorder {
             let len = s.chars().count() as u64;
-            if record.wants_patches() {
+            if recorder.wants_patches() {
                 let patch = TextPatch::Insert { pos: self.text.extent_to(pos), text: s.to_owned() };
-                record.text(path, patch);
+                recorder.text(path, patch);
                 if !self.marks.is_empty() && self.marks.contains_key(path) {
                     let span = Span { replica: first.replica, after: first.seq - 1, to: first.seq + len - 1 };
-                    record.inserted(path, [span]);
+                    recorder.inserted(path, [span]);
                 }
             }
-            record.inverse(Inverse::Delete { path: path.clone(), first, len });
+            recorder.inverse(Inverse::Delete { path: path.clone(), first, len });
         }
     }
 
@@ -195,14 +195,14 @@ impl<'a> TextMut<'a> {
         if range.is_empty() {
             return;
         }
-        if let Some(record) = self.edit.record.take() {
-            if record.wants_patches() {
-                record.text(self.path, self.text.deletion(range.clone()));
+        if let Some(recorder) = self.edit.recorder.take() {
+            if recorder.wants_patches() {
+                recorder.text(self.path, self.text.deletion(range.clone()));
             }
-            if let Some(inverses) = record.inverses() {
+            if let Some(inverses) = recorder.inverses() {
                 inverses.note_deletion(self.text, self.marks(), self.path, range.clone());
             }
-            self.edit.record = Some(record);
+            self.edit.recorder = Some(recorder);
         }
         self.delete_unrecorded(range);
     }

@@ -1,13 +1,16 @@
-//! The body of a document's delta: which events, what they did to the tree, what they typed.
+//! Encodes and decodes the body of a document's delta: the parents of its events, their effects on the
+//! containers, and their text operations.
 //!
 //! ```text
-//! body  = flags (bit 0: tree, bit 1: texts)  parents  [tree]  [texts]
-//! tree  = needed: count dot*   removals   fragment: places     (in the short form, if so much is there: bits 4 to 7)
+//! body  = flags (bit 0: state, bit 1: texts)  parents  [state]  [texts]
+//! state = needed: count dot*   removals   fragment: children
 //! texts = count { path  operations }*
 //! ```
 //!
-//! `needed` names events outside the delta that ended what some event inside it had written: without them
-//! the receiver would see a state that never was, so it waits for them.
+//! In the compact encoding of `state`, bits 4 to 7 of the flags say which of its parts are present.
+//!
+//! `needed` lists events outside the delta that removed a value written inside it. Without them the receiver
+//! would show a state that never existed, so it waits for them.
 
 use smallvec::SmallVec;
 
@@ -20,60 +23,62 @@ use crate::dots::{DotStore, Entries, Gathered, RemovalLog};
 use crate::graph::Parents;
 use crate::text::{Op, Ops, Text};
 
-use crate::doc::path::{Path, Shape};
-use crate::doc::state::container::{Node, Places, decode_places};
+use crate::doc::path::{ContainerType, Path};
+use crate::doc::state::container::{Children, Container, decode_children};
 use crate::doc::state::marks::Marks;
 
-const TREE: u8 = 1;
+const STATE: u8 = 1;
 const TEXTS: u8 = 2;
-/// The body is a whole document, as a file has it.
-pub(in crate::doc) const WHOLE: u8 = 4;
-/// It has forgotten.
+/// The body is a snapshot. The next four flags describe it.
+pub(in crate::doc) const SNAPSHOT: u8 = 4;
+/// Part of the snapshot's history has been garbage-collected.
 pub(in crate::doc) const SHALLOW: u8 = 8;
-/// Its state, or of events the tree, is in the brief form; that of events with short times.
+/// The state uses the compact encoding. A delta sets this flag too, and then also has short timestamps.
 pub(in crate::doc) const BRIEF: u8 = 16;
-/// The names in the histories of its texts are, and places of characters are those of runs.
+/// Text histories use the compact encoding for ids, and store the character order as runs.
 pub(in crate::doc) const SHORT: u8 = 32;
-/// Characters of its texts have expired.
+/// The snapshot's texts hold expired tombstones.
 pub(in crate::doc) const EXPIRED: u8 = 64;
-/// In which form the removals of such a tree are.
+/// In a delta with compact state: which encoding the removals use.
 const ENTRIES: u8 = 32 | 64;
-/// Events are needed for such a tree.
+/// In a delta with compact state: the `needed` list is present.
 const NEEDED: u8 = 128;
 
-/// A decoded body; valid in itself, not yet against any document.
+/// A decoded delta body. It is well formed, but has not been validated against a document.
 #[derive(Debug, Default)]
 pub(in crate::doc) struct Body<'a> {
     pub(in crate::doc) parents: Parents,
-    pub(in crate::doc) tree: Tree,
+    pub(in crate::doc) state: StateDelta,
     /// For each text, by path, its operations.
     pub(in crate::doc) texts: Texts<'a>,
-    /// The events that are seen to have done something; `None` when all are the operations of one text.
+    /// The events whose effects the delta carries; `None` if all events are operations on one text.
     done: Option<DotRanges>,
 }
 
 /// Texts by path, each with its operations.
 type Texts<'a> = SmallVec<[(Path, Ops<'a>); 1]>;
 
-/// What events did to the tree.
+/// The effects of a delta's events on the containers.
 #[derive(Debug, Default)]
-pub(in crate::doc) struct Tree {
+pub(in crate::doc) struct StateDelta {
+    /// Events outside the delta that the receiver must have; see the module comment.
     pub(in crate::doc) needed: Vec<Dot>,
     pub(in crate::doc) removals: RemovalLog,
-    pub(in crate::doc) fragment: Places,
+    /// The values that the events wrote and that still exist, at their paths.
+    pub(in crate::doc) fragment: Children,
 }
 
-impl Tree {
-    /// The events that placed the elements of lists whose contents are here, and that made the nodes of trees.
+impl StateDelta {
+    /// The ids of the list elements, list slots and tree nodes that the fragment refers to.
     pub(in crate::doc) fn placeholders(&self) -> Vec<Dot> {
         let (mut found, mut open) = (Vec::new(), vec![&self.fragment]);
-        while let Some(places) = open.pop() {
-            for (_, node) in places.iter() {
-                open.extend(node.places());
-                if let Node::List(list) = node {
+        while let Some(children) = open.pop() {
+            for (_, container) in children.iter() {
+                open.extend(container.children());
+                if let Container::List(list) = container {
                     found.extend(list.placeholders());
                 }
-                if let Node::Tree(tree) = node {
+                if let Container::Tree(tree) = container {
                     found.extend(tree.named());
                 }
             }
@@ -81,15 +86,15 @@ impl Tree {
         found
     }
 
-    /// The marks of texts, by the paths of those.
+    /// The marks in the fragment, with the paths of their texts.
     pub(in crate::doc) fn marks(&self) -> Vec<(Path, &Marks)> {
         let (mut found, mut open) = (Vec::new(), vec![(Path::default(), &self.fragment)]);
-        while let Some((path, places)) = open.pop() {
-            for (key, node) in places.iter() {
-                if let Some(marks) = node.marks() {
-                    found.push((path.child(key.clone()).beside(Shape::Text), marks));
+        while let Some((path, children)) = open.pop() {
+            for (key, container) in children.iter() {
+                if let Some(marks) = container.marks() {
+                    found.push((path.child(key.clone()).beside(ContainerType::Text), marks));
                 }
-                open.extend(node.places().map(|places| (path.child(key.clone()), places)));
+                open.extend(container.children().map(|children| (path.child(key.clone()), children)));
             }
         }
         found
@@ -99,7 +104,7 @@ impl Tree {
         self.needed.is_empty() && self.removals.is_empty() && self.fragment.is_bottom()
     }
 
-    /// The events that it names as its own; an error if one is not of these, or has two effects.
+    /// The events that wrote or removed something here. Fails if one is outside `spans` or wrote two values.
     pub(in crate::doc) fn effects(&self, spans: &[Span]) -> Result<DotRanges, &'static str> {
         let claimed: DotRanges = spans.iter().copied().collect();
         let (mut dots, mut outside) = (Gathered::new(), false);
@@ -108,23 +113,22 @@ impl Tree {
             dots.push(dot, ());
         });
         let done = dots.into_ranges().filter(|_| !outside);
-        let mut done =
-            done.ok_or("a value written by an event outside the delta, or by the event of another")?;
+        let mut done = done.ok_or("a value's event is outside the delta or belongs to another value too")?;
         if self.removals.iter().any(|(by, _)| !claimed.contains(by)) {
-            return Err("a removal by an event outside the delta");
+            return Err("a removal's event is outside the delta");
         }
         done.extend(&self.removals.iter().map(|(by, _)| by).collect());
         Ok(done)
     }
 
-    /// What the flags say of it in the short form.
+    /// The flags that describe the compact encoding of this state.
     fn flags(&self, spans: &[Span]) -> u8 {
         let needed = if self.needed.is_empty() { 0 } else { NEEDED };
         let entries = self.removals.shortest(last(spans)).number();
-        TREE | BRIEF | needed | entries << ENTRIES.trailing_zeros()
+        STATE | BRIEF | needed | entries << ENTRIES.trailing_zeros()
     }
 
-    /// In the short form.
+    /// Writes the compact encoding.
     fn encode(&self, spans: &[Span], w: Writer) -> Writer {
         let mut w = w.in_short(firsts(spans));
         if !self.needed.is_empty() {
@@ -135,18 +139,18 @@ impl Tree {
         w.in_plain()
     }
 
-    /// In the short form, of which the flags say what there is.
-    fn decode(flags: u8, spans: &[Span], r: &mut Reader<'_>) -> Result<Tree, DecodeError> {
+    /// Reads the compact encoding; `flags` say which parts are present.
+    fn decode(flags: u8, spans: &[Span], r: &mut Reader<'_>) -> Result<StateDelta, DecodeError> {
         let needed = if flags & NEEDED == 0 { Vec::new() } else { decode_dots(r)? };
         let number = (flags & ENTRIES) >> ENTRIES.trailing_zeros();
         let entries = Entries::numbered(number, last(spans));
-        let entries = entries.ok_or_else(|| r.invalid("unknown form of removals"))?;
+        let entries = entries.ok_or_else(|| r.invalid("unknown encoding of the removal log"))?;
         let removals = RemovalLog::decode_as(entries, last(spans), r)?;
-        let tree = Tree { needed, removals, fragment: decode_places(None, r)? };
-        if tree.is_empty() || tree.needed.is_empty() != (flags & NEEDED == 0) {
-            Err(r.invalid("an empty part of a delta"))
+        let state = StateDelta { needed, removals, fragment: decode_children(None, r)? };
+        if state.is_empty() || state.needed.is_empty() != (flags & NEEDED == 0) {
+            Err(r.invalid("a section of the delta is present but empty"))
         } else {
-            Ok(tree)
+            Ok(state)
         }
     }
 }
@@ -156,38 +160,43 @@ fn firsts(spans: &[Span]) -> impl Iterator<Item = u64> {
     spans.iter().map(|span| span.after.saturating_add(1))
 }
 
-/// The last event of the only span.
+/// The last event, if there is exactly one span.
 fn last(spans: &[Span]) -> Option<Dot> {
     let [span] = spans else { return None };
     Some(Dot::new(span.replica, span.to))
 }
 
-/// Events, sorted.
+/// Writes a sorted list of events.
 pub(in crate::doc) fn encode_dots(dots: &[Dot], w: &mut Writer) {
     w.u64(dots.len() as u64);
     dots.iter().for_each(|dot| w.dot(*dot));
 }
 
-pub(in crate::doc) fn encode_tree(needed: &[Dot], removals: &RemovalLog, fragment: &Places, w: &mut Writer) {
+pub(in crate::doc) fn encode_state(
+    needed: &[Dot],
+    removals: &RemovalLog,
+    fragment: &Children,
+    w: &mut Writer,
+) {
     encode_dots(needed, w);
     removals.encode(w);
     fragment.encode(w);
 }
 
-/// Puts a delta together.
+/// Encodes a delta.
 pub(in crate::doc) fn encode(
     spans: Vec<Span>,
     parents: &Parents,
-    tree: &Tree,
+    state: &StateDelta,
     texts: &[(&Path, &Text)],
 ) -> Delta {
     let mut w = Delta::writer(&spans);
     let flags =
-        if tree.is_empty() { 0 } else { tree.flags(&spans) } | if texts.is_empty() { 0 } else { TEXTS };
+        if state.is_empty() { 0 } else { state.flags(&spans) } | if texts.is_empty() { 0 } else { TEXTS };
     w.u8(flags);
     parents.encode(&spans, &mut w);
-    if flags & TREE != 0 {
-        w = tree.encode(&spans, w);
+    if flags & STATE != 0 {
+        w = state.encode(&spans, w);
     }
     if flags & TEXTS != 0 {
         w.u64(texts.len() as u64);
@@ -199,28 +208,29 @@ pub(in crate::doc) fn encode(
     Delta::from_writer(spans, w)
 }
 
-/// Takes a delta apart; refuses one whose content is not that of its events. `table` is the delta's.
+/// Decodes the body of a delta, and checks that its content belongs to its events. `table` lists the delta's
+/// replicas.
 pub(in crate::doc) fn decode<'a>(delta: &'a Delta, table: &'a [ReplicaId]) -> Result<Body<'a>, DecodeError> {
     let mut r = Reader::new(&delta.body, table);
     let flags = r.u8()?;
-    let known = if flags & TREE != 0 && flags & BRIEF != 0 { BRIEF | ENTRIES | NEEDED } else { 0 };
-    if flags & !(TREE | TEXTS | known) != 0 {
-        return Err(r.invalid("unknown part of a delta"));
+    let known = if flags & STATE != 0 && flags & BRIEF != 0 { BRIEF | ENTRIES | NEEDED } else { 0 };
+    if flags & !(STATE | TEXTS | known) != 0 {
+        return Err(r.invalid("unknown flags in the delta"));
     }
     let parents = Parents::decode(&delta.spans, &mut r)?;
-    let tree = match flags & (TREE | BRIEF) {
-        0 => Tree::default(),
-        TREE => r.looking(Twice::Part, decode_tree)?,
+    let state = match flags & (STATE | BRIEF) {
+        0 => StateDelta::default(),
+        STATE => r.looking(Twice::Part, decode_state)?,
         _ => {
             r = r.in_short(firsts(&delta.spans));
-            let tree = r.looking(Twice::Part, |r| Tree::decode(flags, &delta.spans, r))?;
+            let state = r.looking(Twice::Part, |r| StateDelta::decode(flags, &delta.spans, r))?;
             r = r.in_plain();
-            tree
+            state
         }
     };
     let texts = if flags & TEXTS != 0 { decode_texts(&delta.spans, &mut r)? } else { Texts::new() };
     r.end()?;
-    let mut body = Body { parents, tree, texts, done: None };
+    let mut body = Body { parents, state, texts, done: None };
     if !body.is_one_text(&delta.spans) {
         body.done = Some(body.effects(&delta.spans).map_err(|what| r.invalid(what))?);
     }
@@ -236,10 +246,10 @@ pub(in crate::doc) fn decode_dots(r: &mut Reader<'_>) -> Result<Vec<Dot>, Decode
     }
 }
 
-pub(in crate::doc) fn decode_tree(r: &mut Reader<'_>) -> Result<Tree, DecodeError> {
+pub(in crate::doc) fn decode_state(r: &mut Reader<'_>) -> Result<StateDelta, DecodeError> {
     let needed = decode_dots(r)?;
-    let tree = Tree { needed, removals: RemovalLog::decode(r)?, fragment: decode_places(None, r)? };
-    if tree.is_empty() { Err(r.invalid("an empty part of a delta")) } else { Ok(tree) }
+    let state = StateDelta { needed, removals: RemovalLog::decode(r)?, fragment: decode_children(None, r)? };
+    if state.is_empty() { Err(r.invalid("a section of the delta is present but empty")) } else { Ok(state) }
 }
 
 fn decode_texts<'a>(spans: &[Span], r: &mut Reader<'a>) -> Result<Texts<'a>, DecodeError> {
@@ -247,25 +257,25 @@ fn decode_texts<'a>(spans: &[Span], r: &mut Reader<'a>) -> Result<Texts<'a>, Dec
     for _ in 0..r.count(3)? {
         let path = Path::decode(r)?;
         if texts.last().is_some_and(|(last, _)| *last >= path) {
-            return Err(r.invalid("texts must be sorted"));
+            return Err(r.invalid("texts must be sorted by path"));
         }
         let ops = Text::decode(spans, r)?;
         if ops.is_empty() {
-            return Err(r.invalid("a text without operations"));
+            return Err(r.invalid("a text in the delta has no operations"));
         }
         texts.push((path, ops));
     }
-    if texts.is_empty() { Err(r.invalid("an empty part of a delta")) } else { Ok(texts) }
+    if texts.is_empty() { Err(r.invalid("a section of the delta is present but empty")) } else { Ok(texts) }
 }
 
 impl Body<'_> {
-    /// Whether every event is an operation on the same text; so most deltas are, and need no more checks of
-    /// what did what.
+    /// Whether every event is an operation on the same text. Most deltas are like this, and need fewer
+    /// checks.
     pub(in crate::doc) fn is_text_only(&self) -> bool {
         self.done.is_none()
     }
 
-    /// Whether it is one operation on one text and nothing else: a keystroke.
+    /// Whether the delta is a single text operation, such as a keystroke.
     pub(in crate::doc) fn is_one_op(&self) -> bool {
         self.is_text_only() && self.texts.iter().map(|(_, ops)| ops.len()).sum::<usize>() == 1
     }
@@ -274,15 +284,16 @@ impl Body<'_> {
         // Operations on one text lie within the spans, and share no event.
         let [(_, ops)] = self.texts.as_slice() else { return false };
         let events = |sum: u64, n: u64| sum.saturating_add(n);
-        self.tree.is_empty()
+        self.state.is_empty()
             && ops.iter().map(|(_, op)| op.len()).fold(0, events)
                 == spans.iter().map(Span::len).fold(0, events)
     }
 
-    /// Whether every event of the spans did something, seen here or ended since by an event of `ended`.
-    /// So nobody claims another's events by mistake. A forger can still say that they were written and ended:
-    /// an honest replica that wrote one place again and again says just that. Only binding writers to their
-    /// links, or signatures, stops a member that lies.
+    /// Whether every event in `spans` has an effect in this delta or is among the `ended` dots.
+    ///
+    /// This stops a replica from claiming another's events by mistake. A malicious one can still claim that
+    /// they were written and then overwritten, because that is what an honest replica reports after writing
+    /// one key many times. Only signatures, or binding authors to their links, would prevent that.
     pub(in crate::doc) fn accounts_for(&self, spans: &[Span], ended: &DotRanges) -> bool {
         let Some(all) = &self.done else { return true };
         spans.iter().all(|span| {
@@ -295,23 +306,23 @@ impl Body<'_> {
         })
     }
 
-    /// The events that the content names as its own; an error if one is not the delta's or has two effects.
+    /// The events that the body accounts for. Fails if one is outside `spans` or has two effects.
     fn effects(&self, spans: &[Span]) -> Result<DotRanges, &'static str> {
-        let mut done = self.tree.effects(spans)?;
+        let mut done = self.state.effects(spans)?;
         if !self.texts.is_empty() {
             let typed = self.texts.iter().flat_map(|(_, ops)| ops).map(|(at, op)| op.events(*at));
             let mut all: Vec<Span> = done.iter_ranges().chain(typed).collect();
             all.sort_unstable();
             if all.windows(2).any(|w| matches!(w, [a, b] if a.replica == b.replica && b.after < a.to)) {
-                return Err("one event with two effects");
+                return Err("one event is used for two edits");
             }
             done = all.into_iter().collect();
         }
-        done.extend(self.tree.removals.removed());
+        done.extend(self.state.removals.removed());
         Ok(done)
     }
 
-    /// The characters that the delta's insertions bring, for what names them.
+    /// The characters that one of `ops` may refer to because another one inserts them.
     pub(in crate::doc) fn characters(ops: &[(Dot, Op<'_>)]) -> DotRanges {
         if ops.len() == 1 {
             return DotRanges::new();
@@ -319,7 +330,8 @@ impl Body<'_> {
         inserts(ops)
     }
 
-    /// The characters that come, by text, in order of path, for marks that name them.
+    /// The characters that the delta inserts into each text, sorted by path. Its marks may be anchored to
+    /// them.
     pub(in crate::doc) fn inserted(&self) -> Vec<(&Path, DotRanges)> {
         self.texts.iter().map(|(path, ops)| (path, inserts(ops))).collect()
     }
@@ -330,7 +342,7 @@ fn inserts(ops: &[(Dot, Op<'_>)]) -> DotRanges {
     ops.iter().filter_map(|(at, op)| op.inserted(*at)).collect()
 }
 
-/// The characters at `version` that operations beyond it delete. Many may delete the same ones.
+/// The characters known at `version` that operations after `version` delete.
 pub(in crate::doc) fn deletes(ops: &[(Dot, Op<'_>)], version: &VersionVector) -> DotRanges {
     let there = |span: Span| Span { to: span.to.min(version.get(span.replica)), ..span };
     let new_targets = |(at, op): &(Dot, Op<'_>)| {
@@ -341,8 +353,8 @@ pub(in crate::doc) fn deletes(ops: &[(Dot, Op<'_>)], version: &VersionVector) ->
     ops.iter().filter_map(new_targets).map(there).collect()
 }
 
-/// The operations of a text in the order in which they are done. Only what is in each span: an operation joined to one
-/// before it may build on more.
+/// Yields the operations on a text in the causal order given by `ordered`. Operations are cut at the ends of
+/// spans, because the rest of a merged operation may have more dependencies.
 pub(in crate::doc) fn in_order<'a>(
     ordered: &[Span],
     ops: &[(Dot, Op<'a>)],

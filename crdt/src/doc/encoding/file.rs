@@ -1,16 +1,20 @@
-//! A document in a file: what it shows first, so that reading it does not take its history in.
+//! Saves and loads a document. The content comes first in the file, so loading does not decode the history.
 //!
 //! ```text
-//! file    = "CRDT" format  version: count { replica id, last event, [last forgotten event] }*  content  checksum
+//! file    = "CRDT" format  version  content  checksum
+//! version = count { replica id, last event, [last garbage-collected event] }*
 //! content = state  graph  history*
-//! state   = heads: count dot*   flag [tree]   texts: count { path  visible text: string }*
-//! graph   = what events build on
-//! history = for each text its operations, and the text that they deleted
+//! state   = heads: count dot*   flag [containers]   texts: count { path  visible text: string }*
+//! graph   = the parents of events
+//! history = for each text, its operations and its deleted text
 //! ```
 //!
-//! `state`, `graph` and both parts of `history` are each packed (`pack.rs`) where that makes them shorter. Replica ids
-//! are named by their index in `version`. A document that has forgotten is of a format of its own: its graph begins
-//! with the heads of what is forgotten, and the history of a text is the places of its characters, and operations.
+//! `state`, `graph` and both parts of `history` are compressed separately (`codec/compress.rs`) if that makes
+//! them shorter. Replicas are referred to by their index in `version`.
+//!
+//! A *shallow* document is one whose history has been partly garbage-collected. It has its own format
+//! numbers: its graph starts with the heads of the horizon, and the history of a text consists of the order
+//! of its characters and the remaining operations.
 
 use std::sync::{Arc, OnceLock};
 
@@ -20,45 +24,47 @@ use crate::codec::compress::Packed;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Twice, Writer, seal, unseal};
 use crate::delta::{ApplyError, Replicated};
 use crate::dots::DotStore;
-use crate::graph::{EventGraph, Horizon, Order, Turns};
+use crate::graph::{EventGraph, Horizon, LinearOrder, StoredGraph};
 use crate::text::Text;
 use crate::util::sorted_map::few;
 
-use super::delta::{Tree, decode_dots, decode_tree, encode_dots, encode_tree};
+use super::delta::{StateDelta, decode_dots, decode_state, encode_dots, encode_state};
 use crate::doc::Doc;
 use crate::doc::history::gc::anchors;
 use crate::doc::path::Path;
 
 const MAGIC: &[u8; 4] = b"CRDT";
-/// The formats in which the state is not in the brief form; they are still read.
+/// Older formats, still read, whose state does not use the compact encoding.
 const PLAIN: u8 = 2;
 const PLAIN_SHALLOW: u8 = 3;
-/// The format in which the names in histories are not; it is still read.
+/// An older format, still read, whose text histories do not use the compact encoding for ids.
 const PLAIN_NAMES: u8 = 4;
-/// Of a document that has forgotten, with the places of its texts in pieces; it is still read.
+/// An older shallow format, still read, which lists the characters of a text in text order instead of as
+/// runs.
 const PIECES: u8 = 5;
 const FORMAT: u8 = 6;
-/// Of a document that has forgotten.
+/// The format of a shallow document.
 const SHALLOW: u8 = 7;
-/// Of such a document in which characters have expired.
+/// The format of a shallow document with expired tombstones.
 const EXPIRED: u8 = 8;
-/// So much, without its history, is better read at once than small, unless packing halves it.
+/// A shallow document's state of at least this many bytes favours load time over size: it is compressed only
+/// if that halves it.
 const LONG: usize = 32 * 1024;
 
-/// How a document is written.
+/// The encoding options that a format number or a snapshot's flags select.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::doc) struct Form {
-    /// It has forgotten.
+    /// Part of the history has been garbage-collected.
     pub(in crate::doc) shallow: bool,
-    /// Its state is in the brief form of values.
+    /// The state uses the compact encoding.
     pub(in crate::doc) brief: bool,
-    /// The names in histories of texts are, too, and places of characters are those of runs.
+    /// Text histories use the compact encoding for ids, and store the character order as runs.
     pub(in crate::doc) short: bool,
 }
 
 impl Doc {
-    /// The document with all its history, as far as it is not [forgotten](Self::forget), as bytes. Equal
-    /// documents that have forgotten the same give equal bytes.
+    /// Serializes the document with all history that has not been [garbage-collected](Self::forget). Equal
+    /// documents with the same horizon give equal bytes.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -92,10 +98,13 @@ impl Doc {
         seal(MAGIC, format, &w.into_body())
     }
 
-    /// The document without its history, as bytes: what it shows, compressed, and the names of its characters. What
-    /// [loads](Self::load) from them has [forgotten](Self::forget) everything up to this version: it merges with
-    /// replicas that have seen all that, and no others. Deleted characters keep their places in it unless they have
-    /// [expired](Self::expire); then a text that people typed takes 1.2 to 1.9 times as much as the text alone, compressed.
+    /// Serializes the document without its history: only the compressed content and the ids of its
+    /// characters.
+    ///
+    /// A document [loaded](Self::load) from these bytes is [garbage-collected](Self::forget) up to the
+    /// current version, so it merges only with replicas that have reached that version. Tombstones are
+    /// included unless they have [expired](Self::expire). Once they have, a text that people typed takes 1.2
+    /// to 1.9 times the size of the compressed text alone.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -114,7 +123,7 @@ impl Doc {
         copy.save()
     }
 
-    /// What stands behind the version; `pack` packs what is shown.
+    /// Encodes the sections that follow the version. `pack` compresses the state.
     pub(in crate::doc) fn parts(&self, events: &[Span], pack: impl Fn(Vec<u8>) -> Packed) -> Vec<Packed> {
         let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
         let mut parts = vec![pack(self.state(&replicas))];
@@ -126,11 +135,11 @@ impl Doc {
         }
         parents.encode(events, &mut graph);
         parts.push(Packed::numbers(graph.into_body()));
-        let turns = if shallow { Turns::default() } else { Order::of(events, &parents) };
+        let linear_order = if shallow { LinearOrder::default() } else { StoredGraph::of(events, &parents) };
         for (path, text) in self.written_texts() {
             parts.extend(match shallow {
-                true => text.shallow(events, &replicas, &anchors(&self.tree, path)),
-                false => text.history(&turns, &replicas),
+                true => text.shallow(events, &replicas, &anchors(&self.root, path)),
+                false => text.history(&linear_order, &replicas),
             });
         }
         parts
@@ -140,14 +149,14 @@ impl Doc {
         self.texts.iter().filter(|(_, text)| text.is_written())
     }
 
-    /// What the document shows, and all of the tree.
+    /// Encodes the heads, the containers and the visible text.
     fn state(&self, replicas: &[ReplicaId]) -> Vec<u8> {
         let mut w = Writer::with_table(replicas.iter().copied()).in_brief();
         encode_dots(self.graph.heads(), &mut w);
-        let is_empty = self.removals.is_empty() && self.tree.is_bottom();
+        let is_empty = self.removals.is_empty() && self.root.is_bottom();
         w.u8(u8::from(!is_empty));
         if !is_empty {
-            encode_tree(&[], &self.removals, &self.tree, &mut w);
+            encode_state(&[], &self.removals, &self.root, &mut w);
         }
         w.u64(self.written_texts().count() as u64);
         for (path, text) in self.written_texts() {
@@ -158,14 +167,15 @@ impl Doc {
         w.into_body()
     }
 
-    /// Reads what [`save`](Self::save) wrote; writes from now on as `author`, which must be new unless this
-    /// is the only copy. Costs what the document shows; the history is taken in when it is first needed.
+    /// Loads a document from the bytes that [`save`](Self::save) returned. It makes further edits under the
+    /// id `author`, which must be new unless this is the only copy.
     ///
-    /// The first edit of a text needs its history. So that the first keystroke does not wait for it, an app can call
-    /// `doc.text("note").map(|note| note.dot_at(0))` after it has shown the document.
+    /// Loading takes time proportional to the content. The history of a text is decoded when it is first
+    /// needed, for example by the first edit. To keep that delay away from the first keystroke, call
+    /// `doc.text("note").map(|note| note.dot_at(0))` after displaying the document.
     ///
     /// # Errors
-    /// [`ApplyError::Invalid`] for bytes that are damaged, of something else, or of a newer format.
+    /// [`ApplyError::Invalid`] if the bytes are damaged, are not a saved document, or have a newer format.
     pub fn load(bytes: &[u8], author: ReplicaId) -> Result<Doc, ApplyError> {
         let mut doc = Doc::new(author);
         let (format, content) = unseal(MAGIC, PLAIN..=EXPIRED, bytes)?;
@@ -198,19 +208,19 @@ impl Doc {
         } else {
             Horizon::default()
         };
-        let order = Arc::new(Order::new(events, graph));
+        let order = Arc::new(StoredGraph::new(events, graph));
         let s = Reader::new(&state, &replicas);
         let mut s = if form.brief { s.in_brief() } else { s };
         let heads = decode_dots(&mut s)?;
-        let tree = match s.u8()? {
-            0 => Tree::default(),
-            1 => s.looking(Twice::Whole, decode_tree)?,
-            _ => return Err(s.invalid("unknown part of a document").into()),
+        let delta = match s.u8()? {
+            0 => StateDelta::default(),
+            1 => s.looking(Twice::Whole, decode_state)?,
+            _ => return Err(s.invalid("unknown flag in the document state").into()),
         };
         for _ in 0..s.count(2)? {
             let (path, visible) = (Path::decode(&mut s)?, s.str()?);
             if self.texts.last_path().is_some_and(|last| *last >= path) {
-                return Err(s.invalid("texts must be sorted").into());
+                return Err(s.invalid("texts must be sorted by path").into());
             }
             let history = [Packed::decode(r)?, Packed::decode(r)?];
             let text = Text::stored(visible.to_owned(), history, form.short, Arc::clone(&order));
@@ -218,36 +228,36 @@ impl Doc {
         }
         s.end()?;
         r.end()?;
-        self.check(&version, horizon.cut(), &heads, &all, &tree)?;
-        self.marks = few(tree.marks().into_iter().map(|(path, _)| (path, OnceLock::new())));
-        (self.tree, self.removals) = (tree.fragment, tree.removals);
+        self.check(&version, horizon.cut(), &heads, &all, &delta)?;
+        self.marks = few(delta.marks().into_iter().map(|(path, _)| (path, OnceLock::new())));
+        (self.root, self.removals) = (delta.fragment, delta.removals);
         self.graph = EventGraph::restored(version, heads, order, horizon);
         Ok(())
     }
 
-    /// That nothing in a file is of events that the file does not have.
+    /// Checks that a file refers only to events that it contains.
     fn check(
         &self,
         version: &VersionVector,
         cut: &VersionVector,
         heads: &[Dot],
         all: &[Span],
-        tree: &Tree,
+        delta: &StateDelta,
     ) -> Result<(), ApplyError> {
         if !heads.iter().all(|head| version.get(head.replica) == head.seq) {
-            return Err(ApplyError::Refused("a last event that is not the last"));
+            return Err(ApplyError::Refused("a head is not the latest event of its replica"));
         }
-        if !tree.needed.is_empty() || !tree.removals.removed().within(version) {
-            return Err(ApplyError::Refused("removal of what was never written"));
+        if !delta.needed.is_empty() || !delta.removals.removed().within(version) {
+            return Err(ApplyError::Refused("a removal refers to an unknown event"));
         }
-        if tree.removals.iter().any(|(by, _)| cut.contains(by)) {
-            return Err(ApplyError::Refused("a removal that is forgotten"));
+        if delta.removals.iter().any(|(by, _)| cut.contains(by)) {
+            return Err(ApplyError::Refused("the removal log has an entry for a garbage-collected event"));
         }
-        tree.effects(all).map(drop).map_err(ApplyError::Refused)
+        delta.effects(all).map(drop).map_err(ApplyError::Refused)
     }
 }
 
-/// For each replica its id and its last event; of a document that has forgotten, from where on.
+/// Reads each replica's id and the span of its events that are not garbage-collected.
 fn read_version(r: &mut Reader<'_>, shallow: bool) -> Result<Vec<Span>, DecodeError> {
     let n = r.count(17)?;
     let mut all: Vec<Span> = Vec::with_capacity(n);
@@ -256,7 +266,7 @@ fn read_version(r: &mut Reader<'_>, shallow: bool) -> Result<Vec<Span>, DecodeEr
         let to = r.u64()?;
         let mut span = crate::delta::span(r, all.last(), replica, 0, to)?;
         if replica == ReplicaId::MIN {
-            return Err(r.invalid("events of the nil id, which never writes"));
+            return Err(r.invalid("the nil replica id cannot be the author of events"));
         }
         if shallow {
             span.after = read_forgotten(r, &span)?;
@@ -267,13 +277,17 @@ fn read_version(r: &mut Reader<'_>, shallow: bool) -> Result<Vec<Span>, DecodeEr
     Ok(all)
 }
 
-/// The last forgotten event of a replica.
+/// Reads a replica's last garbage-collected event.
 pub(in crate::doc) fn read_forgotten(r: &mut Reader<'_>, span: &Span) -> Result<u64, DecodeError> {
     let after = r.u64()?;
-    if after > span.to { Err(r.invalid("more events forgotten than there are")) } else { Ok(after) }
+    if after > span.to {
+        Err(r.invalid("the garbage collection horizon is ahead of the document's version"))
+    } else {
+        Ok(after)
+    }
 }
 
-/// That a document says it has forgotten if it has.
+/// Checks that a document is marked as shallow exactly if some event is garbage-collected.
 pub(in crate::doc) fn check_forgotten(
     events: &[Span],
     r: &Reader<'_>,
@@ -283,18 +297,18 @@ pub(in crate::doc) fn check_forgotten(
     if forgets == shallow {
         Ok(())
     } else {
-        Err(r.invalid("a document that forgets nothing, in the form of one that does"))
+        Err(r.invalid("the document is marked as garbage-collected, but its horizon is empty"))
     }
 }
 
-/// What is forgotten, and its heads.
+/// Reads the garbage collection horizon and its heads.
 fn read_horizon(events: &[Span], graph: &[u8], replicas: &[ReplicaId]) -> Result<Horizon, DecodeError> {
     let cut: VersionVector =
         events.iter().filter(|span| span.after > 0).map(|span| (span.replica, span.after)).collect();
     let mut r = Reader::new(graph, replicas);
     let heads = decode_dots(&mut r)?;
     if heads.is_empty() || heads.iter().any(|head| cut.get(head.replica) != head.seq) {
-        return Err(r.invalid("heads of what is forgotten"));
+        return Err(r.invalid("the heads of the garbage collection horizon do not match its version"));
     }
     Ok(Horizon::new(cut, heads))
 }
@@ -365,8 +379,8 @@ mod tests {
     proptest! {
         #[test]
         fn forged_whole_documents_are_refused_or_harmless(shallowly: bool, at: prop::sample::Index, byte: u8) {
-            let whole = if shallowly { shallow().whole() } else { doc().whole() };
-            let mut bytes = whole.to_bytes();
+            let snapshot = if shallowly { shallow().whole() } else { doc().whole() };
+            let mut bytes = snapshot.to_bytes();
             let at = at.index(bytes.len());
             bytes[at] = byte;
             let Ok(delta) = crate::Delta::from_bytes(&bytes) else { return Ok(()) };

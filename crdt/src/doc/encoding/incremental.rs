@@ -1,8 +1,9 @@
-//! A document in a file that grows piece by piece: each has what is new since the previous one.
+//! Incremental saves: an append-only file in which each record, or piece, holds the changes since the one
+//! before.
 //!
 //! ```text
 //! file  = piece*
-//! piece = "CRDP" format  length u64  delta  checksum of all before it in the piece (4 bytes, little endian)
+//! piece = "CRDP" format  length u64  delta  checksum of the piece so far (4 bytes, little endian)
 //! ```
 
 use crate::clock::id::ReplicaId;
@@ -14,11 +15,11 @@ use crate::doc::Doc;
 
 const MAGIC: &[u8; 4] = b"CRDP";
 const FORMAT: u8 = 1;
-/// Magic and format.
+/// The length of the magic bytes and the format number.
 const HEAD: usize = 5;
 const CHECKSUM: usize = 4;
 
-/// What [`Doc::load_pieces`] found.
+/// The result of [loading a file of incremental saves](Doc::load_incremental).
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId};
@@ -36,22 +37,28 @@ const CHECKSUM: usize = 4;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Loaded {
-    /// The document, from all complete pieces.
+    /// The document, with all intact saves applied.
     pub doc: Doc,
-    /// The number of complete pieces.
+    /// The number of intact incremental saves.
+    #[doc(alias = "increments")]
     pub pieces: usize,
-    /// Their length in bytes: truncate the file to this length before appending to it.
+    /// The total length of the intact saves, in bytes. Truncate the file to this length before appending to
+    /// it.
     pub len: usize,
-    /// The number of bytes after them that are not a complete piece: an interrupted write, or damage.
+    /// The number of bytes after the intact saves. These come from an interrupted write or from damage, and
+    /// were ignored.
     pub torn: usize,
 }
 
 impl Doc {
-    /// What is new since a version, as a piece to append to a file; empty if nothing is. For the empty version, it is
-    /// the first piece of a file. Costs what is new.
+    /// Saves incrementally: returns the changes since a version, as bytes to append to a file. Also available
+    /// as [`save_incremental`](Self::save_incremental).
     ///
-    /// Appending pieces is cheap, but a file of many pieces is slow to read. Then write a new file with a single
-    /// piece, and replace the old one with it.
+    /// Pass an empty version to start a new file. The result is empty if nothing has changed, and the time
+    /// taken is proportional to the changes.
+    ///
+    /// A file that consists of many saves is slow to load. To compact it, save the whole document to a new
+    /// file and replace the old one.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
@@ -83,17 +90,23 @@ impl Doc {
         seal(MAGIC, FORMAT, &w.into_body())
     }
 
-    /// Reads pieces that [`save_since`](Self::save_since) wrote, one after the other. The document writes as `author`
-    /// from now on, which must be new unless this is the only copy. An incomplete piece at the end is left out and
-    /// reported, but is not an error; if it is the first one, the document is empty.
+    /// Loads a file of incremental saves, written by [`save_since`](Self::save_since). Also available as
+    /// [`load_incremental`](Self::load_incremental).
+    ///
+    /// The document makes further edits under the id `author`, which must be new unless this is the only
+    /// copy.
+    ///
+    /// Loading stops at the first save that is incomplete or damaged, and reports the remaining bytes in
+    /// [`Loaded::torn`]. If the very first save is incomplete, the document is empty.
     ///
     /// # Errors
-    /// [`ApplyError::Invalid`] if the first piece is complete but damaged, or if the bytes are something else or in a
-    /// newer format; the errors of [`apply`](Replicated::apply) if the pieces do not belong together.
+    /// [`ApplyError::Invalid`] if the first save is complete but damaged, if the bytes are not an incremental
+    /// save, or if a save has a newer format. Any error of [`apply`](Replicated::apply) if the saves do not
+    /// belong together.
     pub fn load_pieces(bytes: &[u8], author: ReplicaId) -> Result<Loaded, ApplyError> {
         let mut loaded = Loaded { doc: Doc::new(ReplicaId::MIN), pieces: 0, len: 0, torn: 0 };
         while let Some(rest) = bytes.get(loaded.len..).filter(|rest| !rest.is_empty()) {
-            match read_piece(rest) {
+            match read_increment(rest) {
                 Ok(Some((delta, len))) => {
                     loaded.doc.apply_stored(&delta)?;
                     loaded.pieces += 1;
@@ -109,18 +122,46 @@ impl Doc {
         loaded.doc.set_author(author);
         Ok(loaded)
     }
+
+    /// Saves the changes since a version, to be appended to a file. This is another name for
+    /// [`save_since`](Self::save_since).
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.put("title", "draft"));
+    /// let mut file = doc.save_incremental(&VersionVector::new());
+    /// let saved = doc.version().clone();
+    /// doc.transact(1, |tx| tx.put("title", "final"));
+    /// file.extend(doc.save_incremental(&saved));
+    ///
+    /// let loaded = Doc::load_incremental(&file, ReplicaId::from_u128(2))?;
+    /// assert_eq!(loaded.doc.get("/title"), Some("final".into()));
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn save_incremental(&self, since: &VersionVector) -> Vec<u8> {
+        self.save_since(since)
+    }
+
+    /// Loads a file of incremental saves. This is another name for [`load_pieces`](Self::load_pieces).
+    ///
+    /// # Errors
+    /// The same as for [`load_pieces`](Self::load_pieces).
+    pub fn load_incremental(bytes: &[u8], author: ReplicaId) -> Result<Loaded, ApplyError> {
+        Doc::load_pieces(bytes, author)
+    }
 }
 
-/// The first piece and its length; `None` if it is incomplete.
-fn read_piece(bytes: &[u8]) -> Result<Option<(Delta, usize)>, DecodeError> {
+/// Decodes the save at the start of `bytes`, and returns its length too. `None` if it is incomplete.
+fn read_increment(bytes: &[u8]) -> Result<Option<(Delta, usize)>, DecodeError> {
     let mut r = Reader::new(bytes, &[]);
     let head = MAGIC.iter().zip(bytes);
     if head.clone().any(|(a, b)| a != b) {
-        return Err(r.invalid("not a piece of a document"));
+        return Err(r.invalid("not an incremental save of a document"));
     }
     let Ok(&[.., format]) = r.raw(HEAD) else { return Ok(None) };
     if format == 0 {
-        return Err(r.invalid("a piece without a format")); // the disk lost what was behind its first bytes
+        return Err(r.invalid("the incremental save has format number 0")); // the disk lost what was behind its first bytes
     } else if format != FORMAT {
         return Err(DecodeError::Version { found: format.into(), known: FORMAT.into() });
     }

@@ -1,8 +1,8 @@
-//! [`ListBefore`]: what was where in a list before a change, and what changed; [`LogBefore`]: the same for a log.
+//! [`ListDiff`] and [`LogDiff`]: compute what a transaction or merge changed in a list or a log.
 //!
-//! Placeholders never change their order, nor do entries of a log. So it is enough to record which elements were at
-//! the placeholders that an edit or a merge touches: compared with those there afterwards, that gives all changes, at
-//! the cost of what was touched, not of the list.
+//! Placeholders and log entries never change their relative order. It is therefore enough to record which
+//! elements were at the placeholders that a change touches, and to compare them with the elements there
+//! afterwards. The cost does not depend on the length of the list.
 
 use std::collections::BTreeMap;
 
@@ -14,16 +14,16 @@ use crate::types::log::Log;
 use crate::doc::Scalar;
 use crate::doc::state::list::List;
 
-/// See the module.
+/// The state of the touched part of a list before a change.
 #[derive(Clone, Debug)]
-pub(in crate::doc) struct ListBefore {
+pub(in crate::doc) struct ListDiff {
     /// Whether there was any element.
     pub(in crate::doc) was_shown: bool,
     /// For each placeholder that was touched: the element there.
     at: BTreeMap<Dot, Option<Dot>>,
 }
 
-/// Elements that were removed, and those that replaced them.
+/// A splice: adjacent elements that were removed (`gone`), and those inserted in their place (`come`).
 #[derive(Debug)]
 pub(in crate::doc) struct Shift {
     /// How many elements precede it now.
@@ -54,11 +54,11 @@ fn element(list: Option<&List>, placeholder: Dot) -> Option<Dot> {
     list.map_or(Some(placeholder), |list| list.element(placeholder))
 }
 
-impl ListBefore {
+impl ListDiff {
     /// The state before a change of the list with this order, if there is one.
     pub(in crate::doc) fn new(list: Option<&List>, order: Option<&Text>) -> Self {
         let len = order.map_or(0, |order| list.map_or(order.len(), |list| list.len(order)));
-        ListBefore { was_shown: len > 0, at: BTreeMap::new() }
+        ListDiff { was_shown: len > 0, at: BTreeMap::new() }
     }
 
     /// Records which elements are at placeholders before that may change; the first record of each counts.
@@ -97,16 +97,16 @@ impl ListBefore {
 
 /// What was in a log before it changed.
 #[derive(Clone, Debug)]
-pub(in crate::doc) struct LogBefore {
+pub(in crate::doc) struct LogDiff {
     /// Whether there was any entry.
     pub(in crate::doc) was_shown: bool,
     /// For each entry that was touched: its stamp, if it was there.
     at: BTreeMap<Dot, Option<Hlc>>,
 }
 
-impl LogBefore {
+impl LogDiff {
     pub(in crate::doc) fn new(log: Option<&Log<Scalar>>) -> Self {
-        LogBefore { was_shown: log.is_some_and(|log| !log.is_empty()), at: BTreeMap::new() }
+        LogDiff { was_shown: log.is_some_and(|log| !log.is_empty()), at: BTreeMap::new() }
     }
 
     /// Records entries before they are added or removed; the first record of each counts.

@@ -1,4 +1,4 @@
-//! What a change did to the attributes of a text, as [`Patch`]es.
+//! Computes the [`Patch`]es that describe how a transaction or merge changed the attributes of a text.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -10,12 +10,12 @@ use crate::util::sorted_map::few;
 
 use crate::doc::state::marks::index::{Index, Placed, Rank};
 use crate::doc::state::marks::sweep::{Sweep, runs};
-use crate::doc::state::marks::{Made, News};
+use crate::doc::state::marks::{MarkChanges, MarkEntry};
 
 /// For each key, the ranges where its value changed, with the new value.
 type Found<'a> = BTreeMap<&'a str, Vec<(Range<usize>, Option<&'a Scalar>)>>;
 
-/// The attribute patches of the text at a pointer, after the marks in `news` were added and removed, and the spans in
+/// The attribute patches of the text at a pointer, after the marks in `changes` were added and removed, and the spans in
 /// `inserted` were written. Each span was inserted in one place, and anything within it later. Inserted text has no
 /// attributes at first.
 ///
@@ -24,7 +24,7 @@ pub(in crate::doc) fn patches(
     pointer: &str,
     text: &Text,
     index: &Index,
-    news: &News,
+    changes: &MarkChanges,
     inserted: &[Span],
 ) -> Vec<Patch> {
     let new = inserted.iter().filter_map(|span| {
@@ -38,14 +38,14 @@ pub(in crate::doc) fn patches(
         note_all(text, index, range.clone(), &mut found);
     }
     let mut changed: BTreeMap<&str, Vec<Range<usize>>> = BTreeMap::new();
-    for made in news.added.iter().chain(&news.removed) {
+    for made in changes.added.iter().chain(&changes.removed) {
         if let Some(Placed { start, end, .. }) = Placed::new(made, text) {
             changed.entry(&made.1.key).or_default().push(start.pos..end.pos.max(start.pos));
         }
     }
     for (key, ranges) in changed {
         for range in without(&union(ranges), &new) {
-            note_key(text, index, news, (key, range), &mut found);
+            note_key(text, index, changes, (key, range), &mut found);
         }
     }
     into_patches(pointer, text, found)
@@ -68,14 +68,14 @@ fn note_all<'a>(text: &'a Text, index: &'a Index, range: Range<usize>, found: &m
 fn note_key<'a>(
     text: &'a Text,
     index: &'a Index,
-    news: &'a News,
+    changes: &'a MarkChanges,
     (key, range): (&'a str, Range<usize>),
     found: &mut Found<'a>,
 ) {
     let (from, to) = (Rank::before(range.start), Rank::behind(range.end));
-    let added: BTreeSet<Dot> = news.added.iter().map(|(dot, _)| *dot).collect();
+    let added: BTreeSet<Dot> = changes.added.iter().map(|(dot, _)| *dot).collect();
     let kept = index.between(from, to, text).filter(|placed| !added.contains(&placed.dot));
-    let gone = news.removed.iter().filter_map(|made: &Made| Placed::new(made, text));
+    let gone = changes.removed.iter().filter_map(|made: &MarkEntry| Placed::new(made, text));
     let before = runs(kept.chain(gone), range.clone(), key);
     let now = runs(index.between(from, to, text), range.clone(), key);
     let ends = before.iter().chain(&now).flat_map(|(range, _)| [range.start, range.end]);

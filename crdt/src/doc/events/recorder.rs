@@ -1,4 +1,7 @@
-//! [`Record`]: what one transaction or merge did, recorded on the way, for patches and for undo.
+//! [`Recorder`]: records what one transaction or merge changes, for patches, conflict reports and undo.
+//!
+//! Before a container first changes, the recorder saves the old state of the affected part. Afterwards,
+//! [`Recorder::patches`] compares that with the document, so the cost depends only on the size of the change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,49 +12,50 @@ use crate::types::log::Log;
 use crate::util::sorted_map::few;
 
 use super::Patch;
-use super::list_diff::{ListBefore, LogBefore, Shift};
-use super::tree_diff::TreeBefore;
+use super::list_diff::{ListDiff, LogDiff, Shift};
+use super::tree_diff::TreeDiff;
 use crate::doc::conflicts::Moved;
 use crate::doc::conflicts::removed_parent::trees_above;
-use crate::doc::path::{Key, Path};
-use crate::doc::state::container::{Node, Places};
-use crate::doc::state::marks::{self, Index, News};
+use crate::doc::path::{ContainerType, Key, Path};
+use crate::doc::state::container::{Children, Container};
+use crate::doc::state::list::List;
+use crate::doc::state::marks::{self, Index, MarkChanges};
 use crate::doc::state::texts::Texts;
-use crate::doc::state::tree::Outline;
+use crate::doc::state::tree::TreeState;
 use crate::doc::undo::{Inverse, Inverses};
 use crate::doc::{Doc, Value, read};
 
-/// What has happened so far in an open transaction or merge.
+/// The changes made so far by the running transaction or merge.
 #[derive(Clone, Debug, Default)]
-pub(in crate::doc) struct Record {
+pub(in crate::doc) struct Recorder {
     /// Whether there is a listener, so that patches are needed.
     watched: bool,
-    /// The places in the tree that changed, with their values before.
+    /// The containers that changed, with their old values.
     touched: BTreeMap<Path, Option<Value>>,
     /// The lists that changed, with the elements they had.
-    lists: BTreeMap<Path, ListBefore>,
+    lists: BTreeMap<Path, ListDiff>,
     /// The logs that changed, with the entries they had.
-    logs: BTreeMap<Path, LogBefore>,
+    logs: BTreeMap<Path, LogDiff>,
     /// The trees that changed, with where their nodes were.
-    trees: BTreeMap<Path, TreeBefore>,
+    trees: BTreeMap<Path, TreeDiff>,
     texts: Vec<(Path, TextPatch)>,
     /// For texts that had marks before: the spans that were inserted, each in one place.
     inserted: BTreeMap<Path, Vec<Span>>,
     /// The marks that were added and removed, by the paths of their texts.
-    marks: BTreeMap<Path, News>,
+    marks: BTreeMap<Path, MarkChanges>,
     /// How to undo it, if that is wanted.
     inverses: Option<Inverses>,
     /// What a merge moved, at each list and tree.
     pub(in crate::doc) moved: BTreeMap<Path, Moved>,
-    /// The dots that a merge ended and something else ended too.
-    pub(in crate::doc) twice: DotRanges,
-    /// The events that a merge brought.
-    pub(in crate::doc) news: DotRanges,
+    /// The dots that a merge removed and that another event had removed too.
+    pub(in crate::doc) contested: DotRanges,
+    /// The events that a merge added.
+    pub(in crate::doc) new_events: DotRanges,
 }
 
-impl Record {
+impl Recorder {
     pub(in crate::doc) fn new(watched: bool, inverses: Option<Inverses>) -> Self {
-        Record { watched, inverses, ..Record::default() }
+        Recorder { watched, inverses, ..Recorder::default() }
     }
 
     pub(in crate::doc) fn wants_patches(&self) -> bool {
@@ -62,21 +66,21 @@ impl Record {
         self.inverses.is_some()
     }
 
-    /// Records a place that changed; `before` is its old value, which [`before`](Self::before) read.
+    /// Records that a container changed. `before` is its old value, from [`before`](Self::before).
     pub(in crate::doc) fn touch(&mut self, path: &Path, before: Option<Value>) {
         if !self.touched.contains_key(path) {
             self.touched.insert(path.clone(), before);
         }
     }
 
-    /// The value of a place that may now change for the first time, if anybody wants to know. For a map, it only says
-    /// that there is one: its entries have places of their own.
-    pub(in crate::doc) fn before(&self, path: &Path, tree: &Places) -> Option<Value> {
+    /// Reads the old value of a container that is about to change, unless patches are not needed or it has
+    /// changed already. A map is returned empty, because its entries are recorded separately.
+    pub(in crate::doc) fn before(&self, path: &Path, root: &Children) -> Option<Value> {
         let wanted = self.watched && !self.touched.contains_key(path);
-        match read::node(tree, path.keys()).filter(|_| wanted)? {
-            node @ Node::Map(_) => node.shows().then(|| Value::Map(BTreeMap::new())),
-            Node::Log(_) => None, // recorded by its entries
-            node => node.leaf(),
+        match read::container(root, path.keys()).filter(|_| wanted)? {
+            container @ Container::Map(_) => container.shows().then(|| Value::Map(BTreeMap::new())),
+            Container::Log(_) => None, // recorded by its entries
+            container => container.leaf(),
         }
     }
 
@@ -84,45 +88,45 @@ impl Record {
     pub(in crate::doc) fn list(
         &mut self,
         path: &Path,
-        tree: &Places,
+        root: &Children,
         texts: &Texts,
         placeholders: impl Iterator<Item = Dot>,
     ) {
         if self.watched {
-            let (list, order) = (read::list(tree, path), texts.get(path));
+            let (list, order) = (read::list(root, path), texts.get(path));
             let before = match self.lists.get_mut(path) {
                 Some(before) => before,
-                None => self.lists.entry(path.clone()).or_insert_with(|| ListBefore::new(list, order)),
+                None => self.lists.entry(path.clone()).or_insert_with(|| ListDiff::new(list, order)),
             };
             before.note(list, order, placeholders);
         }
     }
 
     /// Records what is at all placeholders of a list.
-    pub(in crate::doc) fn whole_list(&mut self, path: &Path, tree: &Places, texts: &Texts) {
+    pub(in crate::doc) fn whole_list(&mut self, path: &Path, root: &Children, texts: &Texts) {
         let order = texts.get(path).into_iter();
-        self.list(path, tree, texts, order.flat_map(Text::dots));
+        self.list(path, root, texts, order.flat_map(Text::dots));
     }
 
     /// Records entries of a log before they are added or removed.
-    pub(in crate::doc) fn log(&mut self, path: &Path, tree: &Places, entries: impl Iterator<Item = Dot>) {
+    pub(in crate::doc) fn log(&mut self, path: &Path, root: &Children, entries: impl Iterator<Item = Dot>) {
         if self.watched {
-            let log = read::node(tree, path.keys()).and_then(Node::log);
+            let log = read::container(root, path.keys()).and_then(Container::log);
             let logged = match self.logs.get_mut(path) {
                 Some(logged) => logged,
-                None => self.logs.entry(path.clone()).or_insert_with(|| LogBefore::new(log)),
+                None => self.logs.entry(path.clone()).or_insert_with(|| LogDiff::new(log)),
             };
             logged.note(log, entries);
         }
     }
 
     /// Records where nodes of a tree are before they are created, moved or removed.
-    pub(in crate::doc) fn tree(&mut self, path: &Path, tree: &Places, nodes: impl Iterator<Item = Dot>) {
+    pub(in crate::doc) fn tree(&mut self, path: &Path, root: &Children, nodes: impl Iterator<Item = Dot>) {
         if self.watched {
-            let tree = read::node(tree, path.keys()).and_then(Node::tree).map(Outline::nodes);
+            let tree = read::container(root, path.keys()).and_then(Container::tree).map(TreeState::nodes);
             let before = match self.trees.get_mut(path) {
                 Some(before) => before,
-                None => self.trees.entry(path.clone()).or_insert_with(|| TreeBefore::new(tree)),
+                None => self.trees.entry(path.clone()).or_insert_with(|| TreeDiff::new(tree)),
             };
             before.note(tree, nodes);
         }
@@ -145,25 +149,25 @@ impl Record {
     }
 
     /// Records which marks of a text were added and removed.
-    pub(in crate::doc) fn marks(&mut self, path: &Path, news: News) {
-        self.marks.entry(path.clone()).or_default().extend(news);
+    pub(in crate::doc) fn marks(&mut self, path: &Path, changes: MarkChanges) {
+        self.marks.entry(path.clone()).or_default().extend(changes);
     }
 
     /// The marks that were added and removed, by the paths of their texts.
-    pub(in crate::doc) fn new_marks(&self) -> impl Iterator<Item = (&Path, &News)> {
+    pub(in crate::doc) fn new_marks(&self) -> impl Iterator<Item = (&Path, &MarkChanges)> {
         self.marks.iter()
     }
 
     /// The patches of the attributes of texts.
     fn mark_patches(&self, doc: &Doc, shown: impl Fn(&Path) -> Option<String>, patches: &mut Vec<Patch>) {
-        let (nothing, none) = (News::default(), Index::default());
+        let (nothing, none) = (MarkChanges::default(), Index::default());
         let paths: BTreeSet<Path> = few(self.inserted.keys().chain(self.marks.keys()).cloned());
         for path in &paths {
             if let (Some(pointer), Some(text)) = (shown(path), doc.texts.get(path)) {
                 let index = doc.marks_of(path).unwrap_or(&none);
-                let news = self.marks.get(path).unwrap_or(&nothing);
+                let changes = self.marks.get(path).unwrap_or(&nothing);
                 let inserted = self.inserted.get(path).map_or(&[][..], Vec::as_slice);
-                patches.extend(marks::patches(&pointer, text, index, news, inserted));
+                patches.extend(marks::patches(&pointer, text, index, changes, inserted));
             }
         }
     }
@@ -182,27 +186,60 @@ impl Record {
         self.inverses.take()
     }
 
+    /// Records the state of the container at `path` before a join touches it. `containers` are the local and the
+    /// incoming one, and `ended` are the dots that the incoming side has seen.
+    pub(in crate::doc) fn before_join(
+        &mut self,
+        path: &Path,
+        key: &Key,
+        containers: [Option<&Container>; 2],
+        ended: &DotRanges,
+        root: &Children,
+        texts: &Texts,
+    ) {
+        match key.ty {
+            ContainerType::List => {
+                let empty = List::default();
+                let [here, there] = containers.map(|side| side.and_then(Container::list).unwrap_or(&empty));
+                self.list(path, root, texts, here.slots_changed_by(there, ended));
+            }
+            ContainerType::Tree => {
+                let empty = TreeState::default();
+                let [here, there] = containers.map(|side| side.and_then(Container::tree).unwrap_or(&empty));
+                self.tree(path, root, here.nodes().put_by(there.nodes(), ended).into_iter());
+            }
+            ContainerType::Log => {
+                let logs = containers.into_iter().flatten().filter_map(Container::log);
+                self.log(path, root, logs.flat_map(|log| log.written_by(ended)));
+            }
+            _ => {}
+        }
+        if !key.ty.nests() {
+            self.touch(path, self.before(path, root));
+        }
+    }
+
     /// Records what a merge of `there` into `here` will move in the list or tree at a path.
-    pub(in crate::doc) fn moves(&mut self, path: &Path, here: Option<&Node>, there: Option<&Node>) {
+    pub(in crate::doc) fn moves(&mut self, path: &Path, here: Option<&Container>, there: Option<&Container>) {
         let placed = match there {
-            Some(Node::List(list)) => list.moved().collect(),
-            Some(Node::Tree(tree)) => tree.placed().collect(),
+            Some(Container::List(list)) => list.moved().collect(),
+            Some(Container::Tree(tree)) => tree.placed().collect(),
             _ => BTreeSet::new(),
         };
         let gave_way = match here {
-            Some(Node::Tree(tree)) => tree.gave_way().collect(),
+            Some(Container::Tree(tree)) => tree.gave_way().collect(),
             _ => BTreeSet::new(),
         };
         self.moved.insert(path.clone(), Moved { placed, gave_way });
     }
 
     /// The trees in which a merge may have changed something.
-    pub(in crate::doc) fn trees_with_news(&self) -> BTreeSet<Path> {
+    pub(in crate::doc) fn changed_trees(&self) -> BTreeSet<Path> {
         let changed = self.texts().chain(self.touched()).flat_map(trees_above);
         few(changed.chain(self.moved.keys().filter(|path| path.is_tree()).cloned()))
     }
 
-    /// The elements of lists that were where something changed, with their lists.
+    /// The list elements that were at a touched placeholder, each with the path of its list.
     pub(in crate::doc) fn elements(&self) -> impl Iterator<Item = (Path, Dot)> + '_ {
         self.lists.iter().flat_map(|(path, before)| before.elements().map(|element| (path.clone(), element)))
     }
@@ -212,13 +249,14 @@ impl Record {
         self.texts.iter().map(|(path, _)| path)
     }
 
-    /// The places whose registers may now have conflicts.
+    /// The paths of the containers that changed.
     pub(in crate::doc) fn touched(&self) -> impl Iterator<Item = &Path> {
         self.touched.keys()
     }
 
-    /// The patches: lists and trees from the outside in, then texts, then their attributes, then values. Paths are
-    /// those of the current document. What was inserted in a list contains everything below it.
+    /// Builds the patches, in this order: lists and trees from the outside in, texts, their attributes, and
+    /// other values. Paths refer to the current document. The patch that inserts a list element includes all
+    /// of its content.
     pub(in crate::doc) fn patches(&self, doc: &Doc) -> Vec<Patch> {
         let mut patches = Vec::new();
         let mut came = BTreeSet::new();
@@ -244,7 +282,7 @@ impl Record {
         let nothing = Log::default();
         for (path, logged) in self.logs.iter().filter(|(path, _)| !whole.contains(*path)) {
             let Some(pointer) = shown(path, &came) else { continue };
-            let log = doc.node(path.keys()).and_then(Node::log).unwrap_or(&nothing);
+            let log = doc.container(path.keys()).and_then(Container::log).unwrap_or(&nothing);
             let value = |entry| log.get(entry).cloned().unwrap_or_default().into();
             for Shift { index, gone, come } in logged.shifts(log) {
                 list_patches((&pointer, index), (&gone, &come), &value, &mut came, &mut patches);
@@ -252,8 +290,8 @@ impl Record {
         }
         for (path, before) in &self.trees {
             if let Some(pointer) = shown(path, &came) {
-                let nothing = Outline::default();
-                let after = doc.node(path.keys()).and_then(Node::tree).unwrap_or(&nothing);
+                let nothing = TreeState::default();
+                let after = doc.container(path.keys()).and_then(Container::tree).unwrap_or(&nothing);
                 for patch in before.patches(after.nodes(), &mut came, |node| doc.node_data(path, node)) {
                     patches.push(Patch::Tree { path: pointer.clone(), patch });
                 }
@@ -294,8 +332,8 @@ impl Record {
         lists.chain(self.logs.iter().map(|(path, logged)| (path, logged.was_shown)))
     }
 
-    /// Whether something else was shown under the name of a list, so that its own insertions and removals do not
-    /// describe the change: something with precedence, or, if the list was empty, something behind it.
+    /// Whether a container of another type was shown under the name of a list. Insertions and removals then
+    /// cannot describe the change, and the whole value is reported instead.
     fn was_other(&self, doc: &Doc, path: &Path, list_was_shown: bool) -> bool {
         let Some((above, list)) = path.parent() else { return false };
         let was_shown = |path: &Path| {
@@ -305,14 +343,14 @@ impl Record {
                 || self.texts.iter().any(|(text, _)| text == path)
         };
         let (above, is_new) = (Path::from(above), !list_was_shown && doc.is_visible(path));
-        let others = Key::all_named(&list.name).filter(|other| other.shape < list.shape || is_new);
-        others.filter(|other| other.shape != list.shape).any(|other| {
-            let (is_behind, path) = (other.shape > list.shape, above.child(other));
+        let others = Key::all_named(&list.name).filter(|other| other.ty < list.ty || is_new);
+        others.filter(|other| other.ty != list.ty).any(|other| {
+            let (is_behind, path) = (other.ty > list.ty, above.child(other));
             was_shown(&path) || is_behind && doc.is_visible(&path)
         })
     }
 
-    /// The places that became visible because another one with the same name and precedence is now empty.
+    /// The containers that became visible because the one of the same name that hid them is now empty.
     fn uncovered(&self, doc: &Doc) -> BTreeSet<Path> {
         let lists = self.sequences().filter(|(_, was_shown)| *was_shown).map(|(path, _)| path);
         let trees = self.trees.iter().filter(|(_, before)| before.was_shown).map(|(path, _)| path);
@@ -329,8 +367,7 @@ impl Record {
                 let behind = doc.shown(&above, &key.name).filter(|shown| {
                     // An element with no content left shows the container it was made to hold, even if that has
                     // precedence.
-                    shown.shape > key.shape
-                        || shown.shape != key.shape && !doc.is_visible(&above.child(shown.clone()))
+                    shown.ty > key.ty || shown.ty != key.ty && !doc.is_visible(&above.child(shown.clone()))
                 });
                 uncovered.extend(behind.map(|key| above.child(key)));
                 if key.item_name().is_some() {

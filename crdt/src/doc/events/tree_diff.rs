@@ -1,8 +1,8 @@
-//! [`TreeBefore`]: where the nodes of a tree were before a change, and what changed.
+//! [`TreeDiff`]: computes what a transaction or merge changed in a tree.
 //!
-//! Siblings are ordered by their keys, and a node keeps its place and key until it is moved. So it is enough to
-//! record the places of the nodes that an edit or a merge touches, as [`ListBefore`](super::list_diff::ListBefore)
-//! does for lists.
+//! Siblings are sorted by order keys, and a node keeps its parent and key until it is moved. It is therefore
+//! enough to record the old positions of the touched nodes, as [`ListDiff`](super::list_diff::ListDiff) does
+//! for lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,9 +14,9 @@ use super::list_diff::Shift;
 use super::recorder::common;
 use crate::doc::{TreePatch, Value};
 
-/// See the module.
+/// The positions of the touched nodes of a tree before a change.
 #[derive(Clone, Debug)]
-pub(in crate::doc) struct TreeBefore {
+pub(in crate::doc) struct TreeDiff {
     /// Whether any node was shown.
     pub(in crate::doc) was_shown: bool,
     /// The old place of each touched node, if it existed. Nodes whose last move was ignored are here from the start,
@@ -24,11 +24,11 @@ pub(in crate::doc) struct TreeBefore {
     at: BTreeMap<NodeId, Option<(Parent, OrderKey)>>,
 }
 
-impl TreeBefore {
+impl TreeDiff {
     /// The state before a change of a tree, if there is one.
     pub(in crate::doc) fn new(tree: Option<&Tree<()>>) -> Self {
         let gave_way = |tree: &Tree<()>| few(tree.gave_way().map(|node| (node, tree.standing(node))));
-        TreeBefore {
+        TreeDiff {
             was_shown: tree.is_some_and(|tree| tree.child_count(None) > 0),
             at: tree.map(gave_way).unwrap_or_default(),
         }

@@ -1,4 +1,9 @@
-//! Forgetting: dropping what only replicas behind a version would need, once everybody has that version.
+//! Garbage collection for documents.
+//!
+//! It takes two rounds. [`Doc::forget`] drops the history up to a causally stable version, called the
+//! horizon, but keeps tombstones. [`Doc::expire`] then writes an event after which no edit may refer to those
+//! tombstones. When the horizon passes that event too, the tombstones are dropped. `text/gc/tombstones.rs`
+//! explains why one round is not enough.
 
 use crate::clock::context::DotRanges;
 use crate::clock::hlc::Hlc;
@@ -9,30 +14,32 @@ use crate::dots::{Cx, DotStore, RemovalLog};
 use crate::text::Text;
 
 use crate::doc::path::Path;
-use crate::doc::state::container::Places;
+use crate::doc::state::container::Children;
 use crate::doc::{Doc, read};
 
 impl Doc {
-    /// Drops what only a replica behind `stable` would still need: which event ended what, the operations of texts
-    /// and lists, deleted text, and what events build on. The document shows the same as before, and merges the same
-    /// with every replica that has seen what is [forgotten](Self::forgotten), whether or not that replica has
-    /// forgotten it too.
+    /// Garbage-collects the history up to the version `stable`. Also available as
+    /// [`collect_garbage`](Self::collect_garbage).
     ///
-    /// `stable` must be **causally stable**: every replica that may still write has seen it, and everything that they
-    /// wrote before seeing it is here. [`Leases::stable`](crate::lease::Leases::stable) computes it from what
-    /// replicas report, and says which ones not to wait for any longer; if the members never change,
-    /// [`MatrixClock::stable`](crate::matrix::MatrixClock::stable) does. Events of `stable` that are not here are
-    /// ignored.
+    /// This drops what only a replica behind `stable` would need: entries of the removal log, text and list
+    /// operations, deleted text, and the parents of events. The content of the document does not change. It
+    /// still merges with every replica that has reached the [horizon](Self::gc_horizon), whether or not that
+    /// replica has collected garbage itself.
     ///
-    /// A replica that returns after the others stopped waiting for it has its edits rejected with
-    /// [`ApplyError::Late`](crate::ApplyError::Late), and receives the whole document instead of a difference. If it
-    /// has edits that nobody has seen, [`rescue`](Self::rescue) makes them again. The history that
-    /// [`keep_history`](Self::keep_history) keeps is not forgotten.
+    /// `stable` must be **causally stable**: every replica that may still write has seen it, and this
+    /// document has everything that they wrote before they saw it.
+    /// [`MatrixClock::stable`](crate::matrix::MatrixClock::stable) computes such a version for a fixed group
+    /// of replicas. [`Leases::stable`](crate::lease::Leases::stable) does so for a changing group, and stops
+    /// waiting for replicas that stay away too long. Events in `stable` that this document lacks are ignored.
     ///
-    /// The places of deleted characters and elements take a second round, and so do the records of removals that win:
-    /// the next transaction here lets them [expire](Self::expire).
+    /// A replica that is behind the horizon is sent a snapshot instead of a delta, and its own edits are
+    /// rejected with [`ApplyError::Late`](crate::ApplyError::Late). It can replay them on the snapshot with
+    /// [`rebase`](Self::rebase).
     ///
-    /// Costs what is dropped, and the runs of all texts.
+    /// Tombstones are dropped by a later collection, after they have [expired](Self::expire). The history
+    /// kept by [`keep_history`](Self::keep_history) is not collected.
+    ///
+    /// The time taken is proportional to the amount dropped plus the number of character runs in all texts.
     ///
     /// ```
     /// # use crdt::matrix::MatrixClock;
@@ -64,26 +71,46 @@ impl Doc {
         }
         let events: DotRanges = cut.since(&VersionVector::new()).collect();
         let forgotten = self.removals.part(&events);
-        self.texts.each(|path, text| text.forget(&cut, forgotten.removed(), &anchors(&self.tree, path)));
+        self.texts.each(|path, text| text.forget(&cut, forgotten.removed(), &anchors(&self.root, path)));
         if self.removals.forget_events(&cut) || !self.texts.is_empty() {
             self.expiring.merge(&stable.meet(self.version()));
         }
     }
 
-    /// Ends what [forgotten](Self::forget) removals have left, with one event, if there is anything. The first
-    /// transaction after forgetting does this by itself; a replica that only reads, or is about to save, can call it.
-    /// Nothing that is shown or reported changes.
+    /// Garbage-collects the history up to a causally stable version. This is another name for
+    /// [`forget`](Self::forget), which describes the requirements.
     ///
-    /// - **Deleted characters and elements** keep their places at first, since their deletion may still be undone
-    ///   there. Replicas that have seen this event no longer insert among them, and every replica that forgets it
-    ///   drops them. Of adjoining ones the first stays, and so do those at which a mark starts or ends. So a text or
-    ///   list takes space for what it shows, however much was deleted.
-    /// - **Removals that win**, in a [`dw_flag`](crate::doc::MapMut::dw_flag) or an [`rw_set`](crate::doc::MapMut::rw_set), leave
-    ///   a record, which is dropped at once.
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.put("title", "draft"));
+    /// let stable = doc.version().clone(); // with a single replica, every version is stable
+    /// doc.collect_garbage(&stable);
+    /// assert_eq!(doc.gc_horizon(), &stable);
+    /// ```
+    pub fn collect_garbage(&mut self, stable: &VersionVector) {
+        self.forget(stable);
+    }
+
+    /// Expires the tombstones of deletions that have been [garbage-collected](Self::forget), so that a later
+    /// collection can drop them. Also available as [`expire_tombstones`](Self::expire_tombstones).
     ///
-    /// A [cursor](Self::cursor) beside a dropped character has no position. Undo puts expired text back behind its
-    /// former left neighbour; if that is dropped too, behind what its author had typed before. To keep both exact for
-    /// longer, forget an older version.
+    /// The first transaction that edits the document after a collection does this automatically. Call it
+    /// yourself on a replica that only reads, or before saving. It writes one event if there is anything to
+    /// expire, and changes neither the content nor the reported conflicts.
+    ///
+    /// - **Deleted characters and list elements** leave tombstones, because an undo may restore them in
+    ///   place. A replica that has seen the expiry event no longer inserts between them, and drops them when
+    ///   it garbage-collects that event. It keeps the first of each run of adjacent tombstones, and those at
+    ///   which a mark starts or ends. The size of a text or list then depends on its content, not on how much
+    ///   was deleted.
+    /// - **Removals from a [`dw_flag`](crate::doc::MapMut::dw_flag) or an
+    ///   [`rw_set`](crate::doc::MapMut::rw_set)** also leave tombstones. These are dropped at once.
+    ///
+    /// A [cursor](Self::cursor) that is anchored to a dropped character has no position. Undo restores
+    /// expired text after its former left neighbour or, if that was dropped too, after the character that the
+    /// neighbour's author had typed before it. To keep cursors and undo exact for longer, collect only up to
+    /// an older version.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -100,18 +127,34 @@ impl Doc {
     /// ```
     pub fn expire(&mut self) {
         let before = self.history.is_some().then(|| self.version().clone());
-        self.end_leftovers();
+        self.write_expiry();
         self.add_to_history(before);
     }
 
+    /// Marks old tombstones for removal by the next garbage collection. This is another name for
+    /// [`expire`](Self::expire).
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.text("note").insert(0, "a long draft"));
+    /// doc.transact(1, |tx| tx.text("note").delete(2..7));
+    /// doc.collect_garbage(&doc.version().clone());
+    /// doc.expire_tombstones();
+    /// assert_eq!(doc.version().total(), doc.gc_horizon().total() + 1); // expiry takes one event
+    /// ```
+    pub fn expire_tombstones(&mut self) {
+        self.expire();
+    }
+
     /// Writes the event of [`expire`](Self::expire).
-    pub(in crate::doc) fn end_leftovers(&mut self) {
+    pub(in crate::doc) fn write_expiry(&mut self) {
         let stable = std::mem::take(&mut self.expiring);
         let mut cx = Cx::new(self.author, self.version().get(self.author), Hlc::ZERO);
-        self.tree.expire(&VersionVector::new(), &stable, &mut cx);
+        self.root.expire(&VersionVector::new(), &stable, &mut cx);
         let mut expired = cx.removed();
         let deleted =
-            self.texts.iter().map(|(path, text)| text.expirable().without(&anchors(&self.tree, path)));
+            self.texts.iter().map(|(path, text)| text.expirable().without(&anchors(&self.root, path)));
         let deleted: DotRanges = deleted.flat_map(|dots| dots.iter_ranges().collect::<Vec<_>>()).collect();
         expired.extend(&deleted.without(self.removals.removed()));
         if !expired.is_empty() {
@@ -120,29 +163,37 @@ impl Doc {
         }
     }
 
-    /// The events that this document has forgotten. Replicas that have not seen them all cannot merge with it.
+    /// The garbage collection horizon: the version up to which history has been [collected](Self::forget). A
+    /// replica that has not reached this version cannot merge its edits into the document. Also available as
+    /// [`gc_horizon`](Self::gc_horizon).
     pub fn forgotten(&self) -> &VersionVector {
         self.graph.forgotten()
     }
 
-    /// Whether a text still has characters that a forgotten event has ended.
+    /// The version up to which history has been garbage-collected. This is another name for
+    /// [`forgotten`](Self::forgotten).
+    pub fn gc_horizon(&self) -> &VersionVector {
+        self.forgotten()
+    }
+
+    /// Whether any text still holds tombstones whose expiry event has been garbage-collected.
     pub(in crate::doc) fn has_expired(&self) -> bool {
         !self.forgotten().is_empty() && self.texts.iter().any(|(_, text)| text.has_expired())
     }
 }
 
-/// The characters at which the marks of a text start and end.
-pub(in crate::doc) fn anchors(tree: &Places, text: &Path) -> DotRanges {
-    read::marks_at(tree, text).into_iter().flat_map(|marks| marks.anchors()).collect()
+/// The characters to which the marks of a text are anchored. Their tombstones must be kept.
+pub(in crate::doc) fn anchors(root: &Children, text: &Path) -> DotRanges {
+    read::marks_at(root, text).into_iter().flat_map(|marks| marks.anchors()).collect()
 }
 
-/// Whether a character has expired, as far as a replica knows. Then it must not be named in an edit.
+/// Whether this replica knows that a tombstone has expired. New edits must not refer to it.
 pub(in crate::doc) fn is_expired(removals: &RemovalLog, text: &Text, dot: Dot) -> bool {
     removals.removed().contains(dot) || text.is_expired(dot)
 }
 
-/// Whether an edit may name a character: it is here, and has not expired.
-pub(in crate::doc) fn can_name(removals: &RemovalLog, text: &Text, dot: Dot) -> bool {
+/// Whether a new edit may refer to a character: it exists here and has not expired.
+pub(in crate::doc) fn can_reference(removals: &RemovalLog, text: &Text, dot: Dot) -> bool {
     text.place_of(dot).is_some() && !is_expired(removals, text, dot)
 }
 

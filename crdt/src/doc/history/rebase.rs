@@ -1,4 +1,8 @@
-//! [`Rescue`]: edits that nobody else has seen, of a replica that is too far behind to merge, to be made again.
+//! Rebasing: replays the unsent edits of a replica that has fallen behind the garbage collection horizon.
+//!
+//! Such edits cannot be merged, because the history that they depend on is gone. [`Finder`] compares the two
+//! documents and turns each unsent edit into an [`Inverse`], the form in which undo stores edits.
+//! [`Rescue::apply`] then runs the approved ones as a new transaction.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -11,15 +15,16 @@ use crate::delta::Replicated;
 use crate::dots::DotStore;
 use crate::text::{Cursor, Side, Text};
 
-use super::gc::can_name;
-use crate::doc::path::{Key, Path, Shape};
-use crate::doc::state::container::{Node, Places};
-use crate::doc::state::marks::{Index, Made, Mark, Placed};
-use crate::doc::state::tree::{Outline, Spot};
+use super::gc::can_reference;
+use crate::doc::path::{ContainerType, Key, Path};
+use crate::doc::state::container::{Children, Container};
+use crate::doc::state::marks::{Index, Mark, MarkEntry, Placed};
+use crate::doc::state::tree::{Spot, TreeState};
 use crate::doc::undo::{Inverse, Renamed, run};
 use crate::doc::{Doc, Origin, Scalar, Value};
 
-/// An edit that is to be made again, with the current value in the document that will get it.
+/// Describes what a [rebased](Doc::rebase) edit does, so that a user can review it. Also exported as
+/// [`RebasedChange`](crate::doc::RebasedChange).
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -45,47 +50,47 @@ use crate::doc::{Doc, Origin, Scalar, Value};
 #[derive(Clone, PartialEq, Debug)]
 #[non_exhaustive]
 pub enum Rescued {
-    /// Text was typed.
+    /// Inserts this text.
     Inserted(String),
-    /// Text that is still there was deleted.
+    /// Deletes this text, which the target document still has.
     Deleted(String),
-    /// Text was marked.
+    /// Sets or removes an attribute on a range of text.
     Marked {
-        /// The characters.
+        /// The text in the range.
         text: String,
         /// The attribute.
         key: String,
         /// Its value; `None` if it was removed.
         value: Option<Scalar>,
     },
-    /// A value was written.
+    /// Writes a register.
     Put {
-        /// The value.
+        /// The value to write.
         value: Value,
-        /// The value there now.
+        /// The value that the target document has now.
         now: Option<Value>,
     },
-    /// A value that is still there was removed.
+    /// Removes this value, which the target document still has.
     Removed(Value),
-    /// A member was added to a set.
+    /// Adds this member to a set.
     Added(Value),
-    /// A member that is still there was removed from a set.
+    /// Removes this member from a set.
     Taken(Value),
-    /// This much was added to a counter.
+    /// Adds this amount to a counter.
     Counted(i64),
-    /// A flag was raised or lowered.
+    /// Enables (`true`) or disables a flag.
     Flagged(bool),
-    /// An entry was appended to a log.
+    /// Appends this entry to a log.
     Appended(Value),
-    /// An element was added to a list, or a node to a tree, with everything it holds.
+    /// Creates a list element or a tree node with this content.
     Made(Value),
-    /// An element of a list or a node of a tree was moved.
+    /// Moves the list element or tree node that has this content.
     Moved(Value),
-    /// An element of a list or a node of a tree that is still there was removed.
+    /// Removes the list element or tree node that has this content.
     Dropped(Value),
 }
 
-/// One edit that can be made again; see [`Doc::rescue`].
+/// One unsent edit that [`Doc::rebase`] found. Also exported as [`RebasedEdit`](crate::doc::RebasedEdit).
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -113,7 +118,7 @@ pub struct RescuedEdit {
 }
 
 impl RescuedEdit {
-    /// The JSON pointer of the text, list, tree or value in the document that was behind.
+    /// The JSON pointer of the edited text, list, tree or value, in the document that fell behind.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -134,7 +139,7 @@ impl RescuedEdit {
         &self.pointer
     }
 
-    /// What the edit did.
+    /// Describes the edit.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -157,8 +162,8 @@ impl RescuedEdit {
         &self.what
     }
 
-    /// Whether the list element or tree node that contains it still exists. If not, the edit can be shown but not
-    /// made again: that would bring back what others deleted.
+    /// Whether the edit can be replayed. It cannot if it lies inside a list element or tree node that others
+    /// have removed, because replaying it would bring that back.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -175,6 +180,7 @@ impl RescuedEdit {
     /// assert!(rescue.edits()[0].has_place()); // a key of a map always has a place
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
+    #[doc(alias = "is_applicable")]
     pub fn has_place(&self) -> bool {
         self.has_place
     }
@@ -204,7 +210,8 @@ impl fmt::Display for RescuedEdit {
     }
 }
 
-/// The document as the others have it, and the edits to make again on it; see [`Doc::rescue`].
+/// A prepared rebase: the target document, and the edits to replay on it. [`Doc::rebase`] returns it. Also
+/// exported as [`Rebase`](crate::doc::Rebase).
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -231,7 +238,7 @@ pub struct Rescue {
 }
 
 impl Rescue {
-    /// The edits that nobody else has seen, for review.
+    /// The edits that the target document lacks, for review.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -252,7 +259,7 @@ impl Rescue {
         &self.edits
     }
 
-    /// The document as the others have it.
+    /// The target document, without the edits.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -273,8 +280,9 @@ impl Rescue {
         &self.onto
     }
 
-    /// Makes the edits that `approve` accepts and that still have a place again, in one transaction of the document's
-    /// author. Returns the resulting document, and the edits that were not made.
+    /// Replays the edits that [can be replayed](RescuedEdit::has_place) and that `approve` accepts, as one
+    /// transaction by the author of the target document. Returns the resulting document and the skipped
+    /// edits.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -301,7 +309,7 @@ impl Rescue {
         let (made, left): (Vec<_>, Vec<_>) =
             self.edits.into_iter().partition(|edit| edit.has_place && approve(edit));
         let mut renamed = Renamed::anew();
-        doc.transact_undo(now_ms, Origin::Local("rescue".into()), |tx| {
+        doc.transact_with_inverses(now_ms, Origin::Local("rescue".into()), |tx| {
             made.into_iter().for_each(|edit| run(tx, edit.redo, &mut renamed));
         });
         (doc, left)
@@ -309,18 +317,22 @@ impl Rescue {
 }
 
 impl Doc {
-    /// Finds the edits that exist only in this document, to make them again on the document as the others have it.
-    /// This is for a replica that was away so long that the others have [forgotten](Self::forget) what it lacks, so
-    /// that the two cannot be merged ([`ApplyError::Behind`](crate::ApplyError::Behind),
-    /// [`Late`](crate::ApplyError::Late)). Nothing is lost silently: every edit can be shown and approved. Nothing
-    /// that others deleted comes back: only new content is written again.
+    /// Prepares a rebase: finds the edits that this document has and `onto` lacks, so that they can be
+    /// replayed on `onto`. Also available as [`rebase`](Self::rebase).
     ///
-    /// `onto` is the others' document: a new one with a new author, to which their data was applied. Text goes
-    /// between the same neighbours as before; values go to the same keys, and replace what was written there
-    /// meanwhile. A counter that others removed gets everything that was ever added here, as in a merge. This
-    /// document is unchanged: drop it once the result of the rescue is saved.
+    /// Use this when a replica was offline for so long that its peers have [garbage-collected](Self::forget)
+    /// history that it lacks. Merging then fails with [`ApplyError::Behind`](crate::ApplyError::Behind) or
+    /// [`ApplyError::Late`](crate::ApplyError::Late). Every edit can be reviewed before it is replayed. Only
+    /// new content is written, so nothing that others deleted comes back.
     ///
-    /// Costs the visible content and the edits.
+    /// To get `onto`, create a document with a new author id and apply a peer's snapshot to it. This document
+    /// is not changed; discard it once the result of [`Rescue::apply`] is saved.
+    ///
+    /// Text is inserted between the same neighbours as before. Values are written to the same keys, and
+    /// overwrite what others wrote there in the meantime. If others removed a counter, it receives everything
+    /// that this replica ever added, as it would in a merge.
+    ///
+    /// The time taken is proportional to the visible content plus the edits.
     ///
     /// ```
     /// # use crdt::{ApplyError, Doc, ReplicaId, Replicated};
@@ -354,10 +366,32 @@ impl Doc {
         let edits = finder.edits;
         Rescue { onto, edits }
     }
+
+    /// Prepares to replay this document's unsent edits on `onto`. This is another name for
+    /// [`rescue`](Self::rescue), which has the details.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated, doc::Rebase};
+    /// let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
+    /// let (mut server, mut offline) = (Doc::new(a), Doc::new(b));
+    /// offline.transact(1, |tx| tx.put("author", "Ada"));
+    /// server.transact(2, |tx| tx.put("title", "Notes"));
+    /// server.collect_garbage(&server.version().clone());
+    ///
+    /// let rebase: Rebase = offline.rebase(Doc::load(&server.save(), c)?);
+    /// let (doc, skipped) = rebase.apply(3, |_| true);
+    /// assert!(skipped.is_empty());
+    /// assert_eq!(doc.value().to_string(), r#"{"author":"Ada","title":"Notes"}"#);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn rebase(&self, onto: Doc) -> Rescue {
+        self.rescue(onto)
+    }
 }
 
 /// Finds the edits of one document that another lacks.
 struct Finder<'a> {
+    /// The document that fell behind.
     late: &'a Doc,
     onto: &'a Doc,
     edits: Vec<RescuedEdit>,
@@ -367,10 +401,10 @@ impl Finder<'_> {
     fn all(&mut self, spans: &[Span]) {
         let unsent: DotRanges = spans.iter().copied().collect();
         let (late, onto) = (self.late, self.onto);
-        let written = late.tree.part(&unsent);
+        let written = late.root.part(&unsent);
         self.values(&Path::default(), &written);
         let ended = late.removals.part(&unsent);
-        self.removals(&Path::default(), &onto.tree.part(ended.removed()));
+        self.removals(&Path::default(), &onto.root.part(ended.removed()));
         for (path, text) in late.texts.iter() {
             if self.is_made(path) {
                 continue;
@@ -386,7 +420,7 @@ impl Finder<'_> {
         }
     }
 
-    /// The marks that were made, in order of priority.
+    /// Finds the unsent marks, lowest priority first.
     fn marks(&mut self, path: &Path, text: &Text, unsent: &DotRanges) {
         let onto = self.onto;
         // Text that was typed and deleted again no longer exists; nor may that which others deleted.
@@ -402,7 +436,7 @@ impl Finder<'_> {
             _ => end,
         };
         let all = self.late.marks_of(path).into_iter().flat_map(Index::iter);
-        let mut made: Vec<&Made> = all.filter(|(dot, _)| unsent.contains(*dot)).collect();
+        let mut made: Vec<&MarkEntry> = all.filter(|(dot, _)| unsent.contains(*dot)).collect();
         made.sort_unstable_by_key(|(dot, mark)| (mark.stamp, *dot));
         for placed in made.into_iter().filter_map(|made| Placed::new(made, text)) {
             let Mark { key, value, start, end, .. } = &**placed.mark;
@@ -420,7 +454,8 @@ impl Finder<'_> {
         self.onto.version()
     }
 
-    /// Whether a path leads through something that is itself among the edits, and so includes it.
+    /// Whether a path lies inside an unsent list element or tree node. The edit that creates that item
+    /// includes its content.
     fn is_made(&self, path: &Path) -> bool {
         path.items().any(|item| !self.knows().contains(item))
     }
@@ -431,24 +466,24 @@ impl Finder<'_> {
         self.edits.push(RescuedEdit { pointer, what, has_place, redo });
     }
 
-    /// What was written at a place and below it.
-    fn values(&mut self, path: &Path, written: &Places) {
-        for (key, node) in written.iter() {
+    /// Finds the unsent writes in the container at `path` and its descendants.
+    fn values(&mut self, path: &Path, written: &Children) {
+        for (key, container) in written.iter() {
             let below = path.child(key.clone());
             if self.is_made(&below) {
                 continue;
             }
-            if let Node::Tree(outline) = node {
-                self.nodes(&below, outline);
+            if let Container::Tree(tree_state) = container {
+                self.nodes(&below, tree_state);
             }
-            match node.places() {
-                Some(places) => self.values(&below, places),
-                None => self.value(&below, node),
+            match container.children() {
+                Some(children) => self.values(&below, children),
+                None => self.value(&below, container),
             }
         }
     }
 
-    fn value(&mut self, path: &Path, written: &Node) {
+    fn value(&mut self, path: &Path, written: &Container) {
         let own = || path.clone();
         let mut now = self.onto.value_of(path);
         if self.began_anew(path)
@@ -457,45 +492,45 @@ impl Finder<'_> {
             self.note(path, Rescued::Removed(gone), Inverse::Put { path: own(), value: None });
         }
         match written {
-            Node::Register(register) => {
+            Container::Register(register) => {
                 if let Some(value) = register.get().cloned() {
                     let what = Rescued::Put { value: Value::Scalar(value.clone()), now };
                     self.note(path, what, Inverse::Put { path: own(), value: Some(value) });
                 }
             }
-            Node::Values(register) => {
+            Container::Values(register) => {
                 for value in register.iter().cloned().collect::<Vec<_>>() {
                     let what = Rescued::Put { value: Value::Scalar(value.clone()), now: now.clone() };
                     self.note(path, what, Inverse::Offer { path: own(), value: Some(value) });
                 }
             }
-            Node::Set(set) => {
+            Container::Set(set) => {
                 for member in set.iter().cloned().collect::<Vec<_>>() {
                     self.member(path, member, true);
                 }
             }
-            Node::Counter(counter) => {
-                let n = match self.onto.node(path.keys()) {
-                    Some(Node::Counter(now)) => counter.more_than(now),
+            Container::Counter(counter) => {
+                let n = match self.onto.container(path.keys()) {
+                    Some(Container::Counter(now)) => counter.more_than(now),
                     _ => counter.get(),
                 };
                 if n != 0 {
                     self.note(path, Rescued::Counted(n), Inverse::Add { path: own(), n });
                 }
             }
-            Node::Flag(flag) => {
+            Container::Flag(flag) => {
                 let enable = flag.is_enabled();
                 self.note(path, Rescued::Flagged(enable), Inverse::Flag { path: own(), enable });
             }
-            Node::DwFlag(_) => {
-                let enabled = |doc: &Doc| matches!(doc.node(path.keys()), Some(Node::DwFlag(flag)) if flag.is_enabled());
+            Container::DwFlag(_) => {
+                let enabled = |doc: &Doc| matches!(doc.container(path.keys()), Some(Container::DwFlag(flag)) if flag.is_enabled());
                 let enable = enabled(self.late);
                 if enable || enabled(self.onto) {
                     self.note(path, Rescued::Flagged(enable), Inverse::Flag { path: own(), enable });
                 }
             }
-            Node::RwSet(written) => {
-                let has = |doc: &Doc, member: &Scalar| matches!(doc.node(path.keys()), Some(Node::RwSet(set)) if set.contains(member));
+            Container::RwSet(written) => {
+                let has = |doc: &Doc, member: &Scalar| matches!(doc.container(path.keys()), Some(Container::RwSet(set)) if set.contains(member));
                 for (member, _) in written.0.iter() {
                     let put_in = has(self.late, member);
                     if put_in || has(self.onto, member) {
@@ -503,42 +538,42 @@ impl Finder<'_> {
                     }
                 }
             }
-            Node::Max(register) => self.number(path, register.get(), now, i64::gt),
-            Node::Min(register) => self.number(path, register.get(), now, i64::lt),
-            Node::Log(log) => {
+            Container::Max(register) => self.number(path, register.get(), now, i64::gt),
+            Container::Min(register) => self.number(path, register.get(), now, i64::lt),
+            Container::Log(log) => {
                 for (stamp, _, entry) in log.stamped() {
                     let what = Rescued::Appended(entry.clone().into());
                     self.note(path, what, Inverse::Append { path: own(), stamp, entry: entry.clone() });
                 }
             }
-            Node::Empty
-            | Node::List(_)
-            | Node::Map(_)
-            | Node::Present(_)
-            | Node::Tree(_)
-            | Node::Marks(_) => {}
+            Container::Empty
+            | Container::List(_)
+            | Container::Map(_)
+            | Container::Present(_)
+            | Container::Tree(_)
+            | Container::Marks(_) => {}
         }
     }
 
-    /// Whether the key of a log, or of a greatest or least number, was removed and written again: then what the
-    /// others still show had been seen, but is not among the entries, or not beaten by the number.
+    /// Whether a log, max register or min register was removed and then written again. If so, `onto` still
+    /// has content that this replica had seen and discarded.
     fn began_anew(&self, path: &Path) -> bool {
         let seen = |dot: Dot| self.late.version().contains(dot);
-        match (self.late.node(path.keys()), self.onto.node(path.keys())) {
-            (Some(Node::Log(here)), Some(Node::Log(still))) => {
+        match (self.late.container(path.keys()), self.onto.container(path.keys())) {
+            (Some(Container::Log(here)), Some(Container::Log(still))) => {
                 still.stamped().any(|(_, dot, _)| seen(dot) && here.get(dot).is_none())
             }
-            (Some(Node::Max(here)), Some(Node::Max(still))) => {
+            (Some(Container::Max(here)), Some(Container::Max(still))) => {
                 still.candidates().any(|(dot, n)| seen(dot) && here.get().is_some_and(|here| here < n))
             }
-            (Some(Node::Min(here)), Some(Node::Min(still))) => {
+            (Some(Container::Min(here)), Some(Container::Min(still))) => {
                 still.candidates().any(|(dot, n)| seen(dot) && here.get().is_some_and(|here| here > n))
             }
             _ => false,
         }
     }
 
-    /// A greatest or least number that beats the current one.
+    /// Adds an edit for a max or min register, if its number beats the one in `onto`.
     fn number(&mut self, path: &Path, n: Option<&i64>, now: Option<Value>, beyond: fn(&i64, &i64) -> bool) {
         let best = now.as_ref().and_then(Value::as_i64);
         if let Some(n) = n.filter(|n| best.is_none_or(|best| beyond(n, &best))) {
@@ -553,28 +588,28 @@ impl Finder<'_> {
         self.note(path, what, Inverse::Member { path: path.clone(), member, put_in });
     }
 
-    /// What was removed at a place and below it, but is still there in the others' document.
-    fn removals(&mut self, path: &Path, still: &Places) {
-        for (key, node) in still.iter() {
+    /// Finds the unsent removals below `path`. `still` is the removed content that `onto` still has.
+    fn removals(&mut self, path: &Path, still: &Children) {
+        for (key, container) in still.iter() {
             let below = path.child(key.clone());
-            if matches!(key.shape, Shape::Present | Shape::Marks) {
+            if matches!(key.ty, ContainerType::Present | ContainerType::Marks) {
                 continue; // removed with its element or its text
             }
-            match node.places() {
-                Some(places) => self.removals(&below, places),
-                None if node.shows() => self.removal(&below, node),
+            match container.children() {
+                Some(children) => self.removals(&below, children),
+                None if container.shows() => self.removal(&below, container),
                 None => {} // removed earlier; only the record of that is gone
             }
         }
     }
 
-    fn removal(&mut self, path: &Path, still: &Node) {
-        let here = self.late.node(path.keys());
-        if let Node::Set(set) = still {
-            let here = |member: &Scalar| matches!(here, Some(Node::Set(set)) if set.contains(member));
+    fn removal(&mut self, path: &Path, still: &Container) {
+        let here = self.late.container(path.keys());
+        if let Container::Set(set) = still {
+            let here = |member: &Scalar| matches!(here, Some(Container::Set(set)) if set.contains(member));
             let gone: Vec<Scalar> = set.iter().filter(|member| !here(member)).cloned().collect();
             gone.into_iter().for_each(|member| self.member(path, member, false));
-        } else if let (Node::RwSet(set), Some(Node::RwSet(here))) = (still, here) {
+        } else if let (Container::RwSet(set), Some(Container::RwSet(here))) = (still, here) {
             // Members that were removed by name are found by that; these were removed with the key.
             let gone = set.iter().filter(|member| here.0.get(member).is_none());
             gone.for_each(|member| self.member(path, member.clone(), false));
@@ -598,7 +633,7 @@ impl Finder<'_> {
         }
     }
 
-    /// Typed text, the last first: all of it at one place is inserted behind the same character.
+    /// Finds the unsent insertions, last first, because several may be replayed after the same character.
     fn insertions(&mut self, path: &Path, text: &Text) {
         let mut typed: Vec<(Range<usize>, Option<Dot>)> = Vec::new();
         for (pos, _) in text.dots().enumerate().filter(|(_, dot)| !self.knows().contains(*dot)) {
@@ -621,7 +656,7 @@ impl Finder<'_> {
         }
     }
 
-    /// Elements that were created, moved or removed; those created or moved in reverse order.
+    /// Finds the list elements that were created, moved or removed. Created and moved ones come last first.
     fn elements(&mut self, path: &Path, order: &Text, gone: &[Span]) {
         let (late, onto) = (self.late, self.onto);
         let slot = |doc: &Doc, element| doc.list(path).map_or(element, |list| list.slot(element));
@@ -663,12 +698,12 @@ impl Finder<'_> {
         }
     }
 
-    /// Nodes that were created, moved or removed; those created at one place in reverse order.
-    fn nodes(&mut self, path: &Path, written: &Outline) {
+    /// Finds the tree nodes that were created, moved or removed. Created siblings come last first.
+    fn nodes(&mut self, path: &Path, written: &TreeState) {
         let (late, onto) = (self.late, self.onto);
-        let Some(Node::Tree(tree)) = late.node(path.keys()) else { return };
-        let nothing = Outline::default();
-        let now = onto.node(path.keys()).and_then(Node::tree).unwrap_or(&nothing);
+        let Some(Container::Tree(tree)) = late.container(path.keys()) else { return };
+        let nothing = TreeState::default();
+        let now = onto.container(path.keys()).and_then(Container::tree).unwrap_or(&nothing);
         let known = |node: Dot| onto.version().contains(node);
         let placed: BTreeSet<Dot> = written.placed().collect();
         let walk: Vec<Dot> = tree.walk().map(|(_, node)| node).filter(|node| placed.contains(node)).collect();
@@ -698,21 +733,21 @@ impl Finder<'_> {
     }
 }
 
-/// Whether an edit of a text or list in a document may name a character or placeholder.
+/// Whether an edit of the text or list at `path` may refer to a character or placeholder.
 fn has_place(doc: &Doc, path: &Path, dot: Dot) -> bool {
-    doc.texts.get(path).is_some_and(|text| can_name(&doc.removals, text, dot))
+    doc.texts.get(path).is_some_and(|text| can_reference(&doc.removals, text, dot))
 }
 
-/// Creates a node with everything it holds, and what was created below it.
+/// Appends the edits that create a node, its content and its new descendants.
 fn make_node(
-    (late, path, tree): (&Doc, &Path, &Outline),
+    (late, path, tree): (&Doc, &Path, &TreeState),
     known: &impl Fn(Dot) -> bool,
     node: Dot,
     at: Spot,
     redo: &mut Vec<Inverse>,
 ) {
     redo.push(Inverse::RestoreNode { tree: path.clone(), node, at });
-    redo.extend(Inverse::restore(late, &path.child(Key::item(node, Shape::Map))));
+    redo.extend(Inverse::restore(late, &path.child(Key::item(node, ContainerType::Map))));
     let mut left = None;
     // Older nodes that were moved below it are moved by edits of their own.
     for child in tree.children(node).filter(|child| !known(*child)) {

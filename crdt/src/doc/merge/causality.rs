@@ -1,7 +1,7 @@
-//! Checks that text edits only name characters that their author had seen.
+//! Checks that text edits refer only to characters that their author had seen.
 //!
-//! A file stores operations in a causal order. An edit that names a character without depending on it could be
-//! stored before that character, and the history of the text could not be read back.
+//! A file stores operations in a causal order. An edit that refers to a character without depending on it
+//! could be stored before that character, and the history of the text could then not be loaded.
 
 use crate::clock::id::{Dot, Span};
 use crate::delta::{ApplyError, Delta, Replicated};
@@ -10,12 +10,12 @@ use crate::text::{Op, Ops};
 
 use crate::doc::Doc;
 use crate::doc::encoding::delta::in_order;
-use crate::doc::encoding::snapshot::is_whole;
+use crate::doc::encoding::snapshot::is_snapshot;
 use crate::doc::path::Path;
 
 const HIDDEN_DEPENDENCY: ApplyError =
-    ApplyError::Refused("a text edit next to a character that its author claims not to have seen");
-const UNREADABLE_HISTORY: ApplyError = ApplyError::Refused("a snapshot whose history cannot be read");
+    ApplyError::Refused("a text edit refers to a character that its author claims not to have seen");
+const UNREADABLE_HISTORY: ApplyError = ApplyError::Refused("the history in the snapshot cannot be decoded");
 
 /// Checks the operations of the `ordered` runs of new events, whose parents are `parents`.
 pub(in crate::doc) fn check(
@@ -32,7 +32,7 @@ pub(in crate::doc) fn check(
     let mut saw = |event: Dot, named: Dot| ancestry.saw(graph, parents, event, named);
     let all_seen = if let [(_, ops)] = texts {
         let mut saw_names = |at: Dot, op: &Op<'_>| {
-            let [first, second] = foreign_names(at, op);
+            let [first, second] = foreign_references(at, op);
             first.is_none_or(|named| saw(at, named)) && second.is_none_or(|named| saw(at, named))
         };
         if is_one_run(ordered, ops) {
@@ -42,8 +42,9 @@ pub(in crate::doc) fn check(
         }
     } else {
         let ops = texts.iter().flat_map(|(_, ops)| in_order(ordered, ops));
-        let names = ops
-            .flat_map(|(at, op)| foreign_names(at, &op).into_iter().flatten().map(move |named| (at, named)));
+        let names = ops.flat_map(|(at, op)| {
+            foreign_references(at, &op).into_iter().flatten().map(move |named| (at, named))
+        });
         let mut names: Vec<(Dot, Dot)> = names.collect();
         names.sort_unstable();
         let of_run = |run: &Span| {
@@ -61,10 +62,10 @@ fn is_one_run(ordered: &[Span], ops: &[(Dot, Op<'_>)]) -> bool {
     first.replica == run.replica && last.replica == run.replica && first.seq > run.after
 }
 
-/// The characters of other replicas that an operation names; `at` is its first event. The last character of a deleted
-/// range stands for all of it.
+/// The characters of other replicas that an operation refers to; `at` is its first event. The last character
+/// of a deleted range stands for the whole range.
 #[inline]
-fn foreign_names(at: Dot, op: &Op<'_>) -> [Option<Dot>; 2] {
+fn foreign_references(at: Dot, op: &Op<'_>) -> [Option<Dot>; 2] {
     let [first, second] = match *op {
         Op::Insert { left, right, .. } => [left, right],
         Op::Delete { .. } => [op.targets().map(|span| Dot::new(span.replica, span.to)), None],
@@ -76,10 +77,10 @@ fn foreign_names(at: Dot, op: &Op<'_>) -> [Option<Dot>; 2] {
 impl Doc {
     /// [`verify`](Replicated::verify): decodes and checks the history in a snapshot, which applying it leaves packed.
     pub(in crate::doc) fn verify_snapshot(&self, delta: &Delta) -> Result<(), ApplyError> {
-        if !is_whole(delta) || delta.is_known_to(self.version()) {
+        if !is_snapshot(delta) || delta.is_known_to(self.version()) {
             return Ok(());
         }
-        let snapshot = Doc::read_whole(delta)?;
+        let snapshot = Doc::decode_snapshot(delta)?;
         let (start, ordered, parents) = snapshot.graph.replay().ok_or(UNREADABLE_HISTORY)?;
         if !snapshot.texts.iter().all(|(_, text)| text.has_readable_history()) {
             return Err(UNREADABLE_HISTORY);

@@ -1,4 +1,5 @@
-//! Events with stamps in the future: [`Doc::apply_until`](crate::Replicated::apply_until) rejects them.
+//! Handles clock skew: [`apply_until`](crate::Replicated::apply_until) rejects events whose timestamps are
+//! too far in the future, and [`part_until`](crate::Replicated::part_until) extracts the rest of their delta.
 
 use std::collections::BTreeMap;
 
@@ -8,58 +9,60 @@ use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::delta::{ApplyError, Delta, Replicated};
 
 use crate::doc::Doc;
-use crate::doc::state::container::{Node, Places};
+use crate::doc::events::observers::Observers;
+use crate::doc::state::container::{Children, Container};
 
-/// Each event that overwrites something is stamped at least one step after it, so a difference may be ahead of
-/// everything here by as many steps as it has events. It is capped, because a forger can claim any number of events.
-const MOST_STEPS: u64 = 1 << 16;
+/// An overwrite is stamped at least one tick after the value that it replaces, so a delta may run ahead of
+/// the document by one tick for each of its events. This caps that allowance, because a delta can claim any
+/// number of events.
+const MAX_TICKS: u64 = 1 << 16;
 
-/// How many times the acceptable part of a difference is reduced until it shows only states that really existed.
-const MOST_ROUNDS: usize = 64;
+/// How often the acceptable part of a delta is shrunk in search of a consistent state before giving up.
+const MAX_ROUNDS: usize = 64;
 
 impl Doc {
-    /// Checks that no new event of a delta that wrote something in `places` is stamped later than allowed.
-    pub(in crate::doc) fn admit_stamps(
+    /// Checks that no new event in `children`, the fragment of `delta`, is stamped later than allowed.
+    pub(in crate::doc) fn validate_timestamps(
         &self,
         delta: &Delta,
-        places: &Places,
+        children: &Children,
         latest_ms: u64,
     ) -> Result<(), ApplyError> {
-        let early = self.early(delta.events(), places, latest_ms);
-        if early.is_empty() {
+        let future = self.future_events(delta.events(), children, latest_ms);
+        if future.is_empty() {
             return Ok(());
         }
         let mut stamps: BTreeMap<ReplicaId, Hlc> = BTreeMap::new();
-        early.into_iter().for_each(|(dot, stamp)| stamps.entry(dot.replica).or_default().observe(stamp));
+        future.into_iter().for_each(|(dot, stamp)| stamps.entry(dot.replica).or_default().observe(stamp));
         Err(ApplyError::Early(stamps))
     }
 
-    /// The new events that are stamped later than allowed, in a delta of so many events.
-    fn early(&self, events: u64, places: &Places, latest_ms: u64) -> Vec<(Dot, Hlc)> {
-        let mut early = Vec::new();
+    /// The new events in `children` that are stamped later than allowed, for a delta with `events` events.
+    fn future_events(&self, events: u64, children: &Children, latest_ms: u64) -> Vec<(Dot, Hlc)> {
+        let mut future = Vec::new();
         if latest_ms < u64::MAX {
-            each_stamp(places, &mut |dot, stamp| {
+            each_stamp(children, &mut |dot, stamp| {
                 if stamp.millis() > latest_ms && !self.graph.version().contains(dot) {
-                    early.push((dot, stamp));
+                    future.push((dot, stamp));
                 }
             });
         }
-        if !early.is_empty() {
+        if !future.is_empty() {
             let mut here = Hlc::ZERO;
-            each_stamp(&self.tree, &mut |_, stamp| here.observe(stamp));
-            let follows = Hlc::from_bits(here.to_bits().saturating_add(events.min(MOST_STEPS)));
-            early.retain(|(_, stamp)| here.millis() <= latest_ms || *stamp > follows);
+            each_stamp(&self.root, &mut |_, stamp| here.observe(stamp));
+            let follows = Hlc::from_bits(here.to_bits().saturating_add(events.min(MAX_TICKS)));
+            future.retain(|(_, stamp)| here.millis() <= latest_ms || *stamp > follows);
         }
-        early
+        future
     }
 
-    /// A delta without the events that are early, and without those written together with them or after seeing them.
-    /// An author's events are left out in whole stretches, so that no transaction is applied in part.
-    pub(in crate::doc) fn part_in_time(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {
+    /// Returns the delta without its future events and the events that depend on them. Events are left out in
+    /// whole runs, so that no transaction is applied in part.
+    pub(in crate::doc) fn without_future_events(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {
         if delta.events() < 2 {
             return None;
         }
-        let mut all = Doc { history: None, undo_log: None, patches: None, ..self.clone() };
+        let mut all = Doc { history: None, observers: Observers::default(), ..self.clone() };
         all.apply(delta).ok()?;
         let here = self.version();
         if all.is_behind(here) {
@@ -68,21 +71,21 @@ impl Doc {
         let spans: Vec<Span> = all.version().since(here).collect();
         let parents = all.graph.parents_in(&spans);
         let ordered = self.graph.order(&spans, &parents).ok()?;
-        let early = self.early(delta.events(), &all.tree, latest_ms);
-        let mut out: DotRanges = early.into_iter().map(|(dot, _)| Span::from(dot)).collect();
-        for _ in 0..MOST_ROUNDS {
+        let future = self.future_events(delta.events(), &all.root, latest_ms);
+        let mut out: DotRanges = future.into_iter().map(|(dot, _)| Span::from(dot)).collect();
+        for _ in 0..MAX_ROUNDS {
             let until = parents.without(here, &ordered, &out);
             let spans: Vec<Span> = until.since(here).collect();
-            let tree = all.tree_between(&spans, &until, here);
-            if spans.is_empty() || !tree.placeholders().iter().all(|dot| until.contains(*dot)) {
+            let state = all.state_delta(&spans, &until, here);
+            if spans.is_empty() || !state.placeholders().iter().all(|dot| until.contains(*dot)) {
                 return None;
             }
-            if tree.needed.is_empty() {
-                return Some(all.plain_delta(here, &until));
+            if state.needed.is_empty() {
+                return Some(all.encode_delta(here, &until));
             }
             // What a left-out event removed must not be shown without that event.
             let wanted: DotRanges = spans.into_iter().collect();
-            for by in tree.needed {
+            for by in state.needed {
                 out.extend(&all.removals.of(by)?.meet(&wanted));
             }
         }
@@ -90,30 +93,30 @@ impl Doc {
     }
 }
 
-/// Calls `f` with each stamped event whose effect is shown, or lost to another.
-fn each_stamp(places: &Places, f: &mut dyn FnMut(Dot, Hlc)) {
-    let mut open = vec![places];
-    while let Some(places) = open.pop() {
-        for (_, node) in places.iter() {
-            open.extend(node.places());
-            match node {
-                Node::Register(register) => register.each_stamp(f),
-                Node::Present(register) => register.each_stamp(f),
-                Node::List(list) => list.each_stamp(f),
-                Node::Tree(tree) => tree.each_stamp(f),
-                Node::Marks(marks) => marks.iter().for_each(|(dot, mark)| f(dot, mark.stamp)),
-                Node::Log(log) => log.stamped().for_each(|(stamp, dot, _)| f(dot, stamp)),
+/// Calls `f` with the event and timestamp of each stored write, including those that lost a conflict.
+fn each_stamp(children: &Children, f: &mut dyn FnMut(Dot, Hlc)) {
+    let mut open = vec![children];
+    while let Some(children) = open.pop() {
+        for (_, container) in children.iter() {
+            open.extend(container.children());
+            match container {
+                Container::Register(register) => register.each_stamp(f),
+                Container::Present(register) => register.each_stamp(f),
+                Container::List(list) => list.each_stamp(f),
+                Container::Tree(tree) => tree.each_stamp(f),
+                Container::Marks(marks) => marks.iter().for_each(|(dot, mark)| f(dot, mark.stamp)),
+                Container::Log(log) => log.stamped().for_each(|(stamp, dot, _)| f(dot, stamp)),
                 // Time decides nothing for these.
-                Node::Empty
-                | Node::Map(_)
-                | Node::Set(_)
-                | Node::Counter(_)
-                | Node::Flag(_)
-                | Node::Values(_)
-                | Node::Max(_)
-                | Node::Min(_)
-                | Node::DwFlag(_)
-                | Node::RwSet(_) => {}
+                Container::Empty
+                | Container::Map(_)
+                | Container::Set(_)
+                | Container::Counter(_)
+                | Container::Flag(_)
+                | Container::Values(_)
+                | Container::Max(_)
+                | Container::Min(_)
+                | Container::DwFlag(_)
+                | Container::RwSet(_) => {}
             }
         }
     }

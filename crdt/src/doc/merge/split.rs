@@ -1,4 +1,5 @@
-//! Where a difference may be cut, so that each piece can be applied and shows no operation half done.
+//! Finds the versions at which a large delta may be split, so that each part can be applied and shows no
+//! operation half done.
 
 use std::collections::BTreeSet;
 
@@ -9,9 +10,15 @@ use crate::delta::Replicated;
 use crate::doc::Doc;
 
 impl Doc {
-    /// [`step`](Replicated::step): the version after the next `events`, or slightly more. With `whole_runs`, it is
-    /// [`whole_step`](Replicated::whole_step): transactions are not recorded, but none continues past the end of a run.
-    pub(in crate::doc) fn cut(&self, since: &VersionVector, events: u64, whole_runs: bool) -> VersionVector {
+    /// Implements [`step`](Replicated::step): the version after the next `events` events, or slightly more.
+    /// With `whole_runs` it implements [`whole_step`](Replicated::whole_step). Transaction boundaries are not
+    /// recorded, but no transaction continues past the end of a run of events.
+    pub(in crate::doc) fn split_point(
+        &self,
+        since: &VersionVector,
+        events: u64,
+        whole_runs: bool,
+    ) -> VersionVector {
         // A replica that lacks forgotten events can only take the whole document.
         if self.is_behind(since) {
             return self.version().clone();
@@ -22,9 +29,9 @@ impl Doc {
             let spans: Vec<Span> = until.since(since).collect();
             // A step that depends on a later one would wait for ever; so would the content of an element without the
             // element, which is placed by the event after it.
-            let tree = self.tree_between(&spans, &until, since);
+            let delta = self.state_delta(&spans, &until, since);
             let is_later = |dot: &Dot| !until.contains(*dot) && !since.contains(*dot);
-            let needed = tree.needed.iter().copied().chain(tree.placeholders()).filter(is_later);
+            let needed = delta.needed.iter().copied().chain(delta.placeholders()).filter(is_later);
             let moves = spans.iter().filter_map(|span| self.end_of_move(Dot::new(span.replica, span.to)));
             let before = with.len();
             with.extend(needed.chain(moves));

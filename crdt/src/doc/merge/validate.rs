@@ -1,4 +1,4 @@
-//! What a delta must satisfy before anything of it is joined, so that joining cannot fail.
+//! Validates a delta against a document before anything is joined, so that the join cannot fail halfway.
 
 use std::cell::{Cell, OnceCell};
 
@@ -12,8 +12,8 @@ use crate::doc::encoding::delta::{Body, deletes, in_order};
 use crate::doc::path::Path;
 use crate::doc::state::marks::Marks;
 
-pub(in crate::doc) const NEVER_WAS: ApplyError =
-    ApplyError::Refused("an edit next to a character that never existed");
+pub(in crate::doc) const UNKNOWN_ANCHOR: ApplyError =
+    ApplyError::Refused("a text edit refers to an unknown character");
 
 /// Where a delta comes from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -24,28 +24,32 @@ pub(in crate::doc) enum Source {
 }
 
 impl Doc {
-    /// Checks that these events can come from other replicas: new events of this one cannot.
-    pub(in crate::doc) fn admit_spans(&self, spans: &[Span]) -> Result<(), ApplyError> {
-        Doc::admit_authors(spans)?;
+    /// Checks that these events can have come from another replica. Unknown events under the local id cannot.
+    pub(in crate::doc) fn validate_spans(&self, spans: &[Span]) -> Result<(), ApplyError> {
+        Doc::validate_authors(spans)?;
         if spans.iter().any(|span| span.replica == self.author && span.to > self.version().get(self.author)) {
-            return Err(ApplyError::Refused("events of this replica that it never wrote"));
+            return Err(ApplyError::Refused(
+                "the delta has events under this replica's id that it did not write",
+            ));
         }
         Ok(())
     }
 
-    /// Checks that some replica can have written these events.
-    pub(in crate::doc) fn admit_authors(spans: &[Span]) -> Result<(), ApplyError> {
+    /// Checks that the spans are not empty, are in range, and have valid authors.
+    pub(in crate::doc) fn validate_authors(spans: &[Span]) -> Result<(), ApplyError> {
         if spans.iter().any(|span| span.after >= span.to || span.to > Dot::MAX_SEQ) {
-            return Err(ApplyError::Refused("an empty range of events, or one beyond the last number"));
+            return Err(ApplyError::Refused(
+                "a span of events is empty or exceeds the maximum sequence number",
+            ));
         }
         if spans.iter().any(|span| span.replica == ReplicaId::MIN) {
-            return Err(ApplyError::Refused("events of the nil id, which never writes"));
+            return Err(ApplyError::Refused("the nil replica id cannot be the author of events"));
         }
         Ok(())
     }
 
     /// Checks that a decoded delta fits this document, so that applying it cannot fail.
-    pub(in crate::doc) fn admit(
+    pub(in crate::doc) fn validate(
         &self,
         delta: &Delta,
         ordered: &[Span],
@@ -53,7 +57,7 @@ impl Doc {
         marks: &[(Path, &Marks)],
     ) -> Result<(), ApplyError> {
         if !body.is_text_only() {
-            self.admit_tree(delta, ordered, body, marks)?;
+            self.validate_state(delta, ordered, body, marks)?;
         }
         // For events that are here already, an operation no longer says what it was, so its new part is checked on
         // its own.
@@ -67,24 +71,24 @@ impl Doc {
             // Many may have deleted the same characters, which are looked up once.
             let gone = deletes(ops, self.version());
             if !gone.iter_ranges().all(|span| Text::here_or_coming(text, span, &DotRanges::new())) {
-                return Err(NEVER_WAS);
+                return Err(UNKNOWN_ANCHOR);
             }
-            if delta.spans.iter().all(is_new) && names_what_is_known(ops, text, &gone) {
+            if delta.spans.iter().all(is_new) && references_are_known(ops, text, &gone) {
                 continue;
             }
             let mut come = gone;
             in_order(ordered, ops).try_for_each(|(at, op)| {
-                let is_known = op.names(|span| Text::here_or_coming(text, span, &come));
+                let is_known = op.all_references(|span| Text::here_or_coming(text, span, &come));
                 if let Some(span) = op.inserted(at) {
                     come.insert_span(span);
                 }
-                is_known.then_some(()).ok_or(NEVER_WAS)
+                is_known.then_some(()).ok_or(UNKNOWN_ANCHOR)
             })?;
         }
         Ok(())
     }
 
-    fn admit_tree(
+    fn validate_state(
         &self,
         delta: &Delta,
         ordered: &[Span],
@@ -94,8 +98,8 @@ impl Doc {
         let coming = |dot: &Dot| delta.spans.iter().any(|s| s.replica == dot.replica && dot.seq <= s.to);
         let here = |dot: &Dot| self.version().contains(*dot) || coming(dot);
         // What an element holds is written just before the element is placed; the two are applied together.
-        if !body.tree.needed.iter().all(here)
-            || !body.tree.placeholders().iter().all(here)
+        if !body.state.needed.iter().all(here)
+            || !body.state.placeholders().iter().all(here)
             || !marks.iter().flat_map(|(_, marks)| marks.anchors()).all(|dot| here(&dot))
         {
             return Err(ApplyError::Missing);
@@ -110,32 +114,33 @@ impl Doc {
                 .all(|dot| Text::has(self.texts.get(path), dot, come(path)))
         };
         if !marks.iter().all(|(path, marks)| is_placed(path, marks)) {
-            return Err(ApplyError::Refused("a mark beside a character that never existed"));
+            return Err(ApplyError::Refused("a mark is anchored to an unknown character"));
         }
         let known = delta.spans.iter().fold(self.version().clone(), |mut version, span| {
             version.advance(span.replica, span.to);
             version
         });
-        if !body.tree.removals.removed().within(&known) {
-            return Err(ApplyError::Refused("removal of what was never written"));
+        if !body.state.removals.removed().within(&known) {
+            return Err(ApplyError::Refused("a removal refers to an unknown event"));
         }
         // For events that are here already, it may be forgotten that they were ended.
         if !body.accounts_for(ordered, self.removals.removed()) {
-            return Err(ApplyError::Refused("events without any effect"));
+            return Err(ApplyError::Refused("the delta lists events that have no effect"));
         }
         Ok(())
     }
 }
 
-/// Whether each operation names only what is here or what its author wrote before it. That is the usual case, and
-/// then the order of the operations does not matter. The characters in `gone` are here.
-fn names_what_is_known(ops: &[(Dot, Op<'_>)], text: Option<&Text>, gone: &DotRanges) -> bool {
+/// Whether each operation refers only to existing characters or to its author's earlier insertions. This is
+/// the usual case, and can be checked without sorting the operations. The characters in `gone` are known to
+/// exist.
+fn references_are_known(ops: &[(Dot, Op<'_>)], text: Option<&Text>, gone: &DotRanges) -> bool {
     let (own, named_last) = (OnceCell::new(), Cell::new(None));
     (0..).zip(ops).all(|(i, (at, op)): (usize, _)| {
         let before = i.checked_sub(1).and_then(|before| ops.get(before));
         let just_written = before.filter(|(before, _)| before.replica == at.replica);
         let just_written = just_written.and_then(|(at, op)| op.inserted(*at));
-        op.names(|span| {
+        op.all_references(|span| {
             // Typing backwards names the same neighbours, and the characters typed last, again and again.
             if just_written.is_some_and(|written| written.includes(&span)) || named_last.get() == Some(span) {
                 return true;

@@ -1,4 +1,4 @@
-//! [`Cursor`]: a place in a text or list that stays where it is while others edit around it.
+//! [`Cursor`]: a position in a text or list that follows its neighbour through local and remote edits.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! A document for people: [`Display`](fmt::Display).
+//! Formats a document for people: as JSON, or with `{:#}` as an outline that shows who wrote each value.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Formatter};
@@ -7,8 +7,8 @@ use crate::clock::id::{Dot, ReplicaId};
 use crate::dots::{DotSet, DotStore};
 use crate::types::register::LwwRegister;
 
-use crate::doc::path::{Key, Name, Path, Shape};
-use crate::doc::state::container::Node;
+use crate::doc::path::{ContainerType, Key, Name, Path};
+use crate::doc::state::container::Container;
 use crate::doc::{Doc, Scalar, Value};
 
 /// As JSON; in the long form (`{:#}`), one line for each place, with who wrote it.
@@ -59,36 +59,36 @@ impl Lines<'_> {
 
     /// Everything below a map, or the root.
     fn below(&mut self, f: &mut Formatter<'_>, path: &Path, depth: usize) -> fmt::Result {
-        let places = self.doc.places(path);
-        for key in self.doc.keys_below(path, places) {
+        let children = self.doc.children(path);
+        for key in self.doc.keys_below(path, children) {
             let Name::Str(name) = &key.name else { continue };
             let place = path.child(key.clone());
             if self.doc.is_visible(&place) {
                 self.line(f, depth, name)?;
-                self.place(f, &place, key.shape, depth)?;
+                self.place(f, &place, key.ty, depth)?;
             }
         }
         Ok(())
     }
 
     /// What is at a place, after its name.
-    fn place(&mut self, f: &mut Formatter<'_>, path: &Path, shape: Shape, depth: usize) -> fmt::Result {
-        match (shape, self.doc.node(path.keys())) {
-            (Shape::Text, _) => text(f, self.doc, path),
-            (Shape::Map, _) => self.below(f, path, depth + 1),
-            (Shape::List, _) => {
+    fn place(&mut self, f: &mut Formatter<'_>, path: &Path, ty: ContainerType, depth: usize) -> fmt::Result {
+        match (ty, self.doc.container(path.keys())) {
+            (ContainerType::Text, _) => text(f, self.doc, path),
+            (ContainerType::Map, _) => self.below(f, path, depth + 1),
+            (ContainerType::List, _) => {
                 let mut elements = self.doc.elements(path).into_iter().enumerate();
                 elements.try_for_each(|(i, element)| self.element(f, path, i, element, depth + 1))
             }
-            (_, Some(Node::Tree(tree))) => {
+            (_, Some(Container::Tree(tree))) => {
                 for (row, (level, node)) in tree.walk().enumerate() {
                     self.line(f, depth + 1 + level, &row.to_string())?;
                     write!(f, " (made by {})", node.replica.short())?;
-                    self.below(f, &path.child(Key::item(node, Shape::Map)), depth + 2 + level)?;
+                    self.below(f, &path.child(Key::item(node, ContainerType::Map)), depth + 2 + level)?;
                 }
                 Ok(())
             }
-            (_, Some(node)) => leaf(f, node),
+            (_, Some(container)) => leaf(f, container),
             (_, None) => Ok(()),
         }
     }
@@ -104,9 +104,9 @@ impl Lines<'_> {
         self.line(f, depth, &index.to_string())?;
         let name = Name::Item(element);
         let shown = Key::all_named(&name)
-            .find(|key| key.shape != Shape::Present && self.doc.is_visible(&list.child(key.clone())));
+            .find(|key| key.ty != ContainerType::Present && self.doc.is_visible(&list.child(key.clone())));
         match shown {
-            Some(key) => self.place(f, &list.child(key.clone()), key.shape, depth),
+            Some(key) => self.place(f, &list.child(key.clone()), key.ty, depth),
             None => write!(f, " {}", self.doc.element_value(list, element)),
         }
     }
@@ -122,28 +122,28 @@ fn text(f: &mut Formatter<'_>, doc: &Doc, path: &Path) -> fmt::Result {
 }
 
 /// A value that has nothing below it, with its writers.
-fn leaf(f: &mut Formatter<'_>, node: &Node) -> fmt::Result {
-    match node {
-        Node::Register(register) => latest(f, register),
-        Node::Counter(counter) => {
+fn leaf(f: &mut Formatter<'_>, container: &Container) -> fmt::Result {
+    match container {
+        Container::Register(register) => latest(f, register),
+        Container::Counter(counter) => {
             write!(f, " {}", counter.get())?;
             shares(f, counter.by_replica())
         }
-        Node::Set(set) => {
+        Container::Set(set) => {
             let member = |member| (member, set.writers(member).map(|dot| dot.replica).collect());
             several(f, set.iter().map(member))
         }
-        Node::Values(register) => {
+        Container::Values(register) => {
             several(f, register.candidates().map(|(dot, value)| (value, vec![dot.replica])))
         }
-        Node::Max(register) => ranked(f, register.candidates().map(|(dot, n)| (*n, dot)), false),
-        Node::Min(register) => ranked(f, register.candidates().map(|(dot, n)| (*n, dot)), true),
-        Node::RwSet(set) => {
+        Container::Max(register) => ranked(f, register.candidates().map(|(dot, n)| (*n, dot)), false),
+        Container::Min(register) => ranked(f, register.candidates().map(|(dot, n)| (*n, dot)), true),
+        Container::RwSet(set) => {
             let writers = |dots: &DotSet| dots.iter().map(|(dot, ())| dot.replica).collect();
             let members = set.0.iter().filter(|(member, _)| set.contains(member));
             several(f, members.map(|(member, is_in)| (member, writers(&is_in.0.0))))
         }
-        Node::Log(log) => {
+        Container::Log(log) => {
             for (i, (stamp, dot, entry)) in log.stamped().enumerate() {
                 let next = if i > 0 { "," } else { "" };
                 write!(f, "{next} {entry}{} at {} ms", By(&[dot.replica]), stamp.millis())?;
@@ -152,8 +152,8 @@ fn leaf(f: &mut Formatter<'_>, node: &Node) -> fmt::Result {
         }
         _ => {
             let mut writers = Vec::new();
-            node.for_each_dot(&mut |dot| writers.push(dot.replica));
-            node.leaf().map_or(Ok(()), |value| write!(f, " {value}{}", By(&writers)))
+            container.for_each_dot(&mut |dot| writers.push(dot.replica));
+            container.leaf().map_or(Ok(()), |value| write!(f, " {value}{}", By(&writers)))
         }
     }
 }

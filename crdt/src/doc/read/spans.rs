@@ -1,4 +1,4 @@
-//! Reading rich text: [`Spans`], a text in pieces with uniform [`Attributes`].
+//! Reads rich text: [`Spans`] divides a text into runs of characters with equal [`Attributes`].
 
 use std::collections::BTreeMap;
 use std::fmt;

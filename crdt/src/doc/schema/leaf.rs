@@ -1,14 +1,14 @@
-//! Fields that hold plain values, and texts.
+//! The schema field types that have no nested fields: registers, sets, counters, flags, logs and texts.
 
 use std::fmt;
 use std::marker::PhantomData;
 
-use super::{Container, Element, Field, FieldMut, FieldRef, Kind, Plain};
+use super::{Element, Field, FieldMut, FieldRef, Kind, Plain};
 use crate::clock::hlc::Hlc;
 use crate::clock::id::Dot;
 use crate::doc::TextMut;
-use crate::doc::path::Shape;
-use crate::doc::state::container::Node;
+use crate::doc::path::ContainerType;
+use crate::doc::state::container::Container;
 use crate::text;
 
 /// A plain value; of concurrent writes the one with the later stamp wins, and
@@ -230,8 +230,8 @@ impl<T: Plain> Element for Register<T> {}
 impl<T: Plain> FieldRef<'_, Register<T>> {
     /// The value; `None` if none was written, or one that is not a `T`.
     pub fn get(&self) -> Option<T> {
-        match self.node()? {
-            Node::Register(register) => T::from_scalar(register.get()?),
+        match self.container()? {
+            Container::Register(register) => T::from_scalar(register.get()?),
             _ => None,
         }
     }
@@ -255,8 +255,8 @@ impl<T: Plain> FieldMut<'_, Register<T>> {
 impl<'a, T: Plain> FieldRef<'a, Values<T>> {
     /// The values, in the same order on every replica.
     pub fn iter(&self) -> impl Iterator<Item = T> + use<'a, T> {
-        let values = match self.node() {
-            Some(Node::Values(values)) => Some(values.iter()),
+        let values = match self.container() {
+            Some(Container::Values(values)) => Some(values.iter()),
             _ => None,
         };
         values.into_iter().flatten().filter_map(T::from_scalar)
@@ -281,8 +281,8 @@ impl<T: Plain> FieldMut<'_, Values<T>> {
 impl<'a, T: Plain> FieldRef<'a, Set<T>> {
     /// The members, in their order.
     pub fn iter(&self) -> impl Iterator<Item = T> + use<'a, T> {
-        let members = match self.node() {
-            Some(Node::Set(set)) => Some(set.iter()),
+        let members = match self.container() {
+            Some(Container::Set(set)) => Some(set.iter()),
             _ => None,
         };
         members.into_iter().flatten().filter_map(T::from_scalar)
@@ -299,7 +299,7 @@ impl<'a, T: Plain> FieldRef<'a, Set<T>> {
     /// assert!(tags.contains("new") && !tags.contains("old"));
     /// ```
     pub fn contains(&self, member: impl Into<T>) -> bool {
-        let Some(Node::Set(set)) = self.node() else { return false };
+        let Some(Container::Set(set)) = self.container() else { return false };
         let member = member.into().into_scalar();
         set.contains(&member) || member.as_whole().is_some_and(|whole| set.contains(&whole))
     }
@@ -343,8 +343,8 @@ impl<T: Plain> FieldMut<'_, Set<T>> {
 impl FieldRef<'_, Counter> {
     /// The sum; 0 if nothing was added.
     pub fn get(&self) -> i64 {
-        match self.node() {
-            Some(Node::Counter(counter)) => counter.get(),
+        match self.container() {
+            Some(Container::Counter(counter)) => counter.get(),
             _ => 0,
         }
     }
@@ -368,7 +368,7 @@ impl FieldMut<'_, Counter> {
 impl FieldRef<'_, Flag> {
     /// Whether it is raised.
     pub fn get(&self) -> bool {
-        matches!(self.node(), Some(Node::Flag(flag)) if flag.is_enabled())
+        matches!(self.container(), Some(Container::Flag(flag)) if flag.is_enabled())
     }
 }
 
@@ -406,7 +406,7 @@ impl FieldMut<'_, Flag> {
 impl FieldRef<'_, DwFlag> {
     /// Whether it is raised.
     pub fn get(&self) -> bool {
-        matches!(self.node(), Some(Node::DwFlag(flag)) if flag.is_enabled())
+        matches!(self.container(), Some(Container::DwFlag(flag)) if flag.is_enabled())
     }
 }
 
@@ -442,8 +442,8 @@ impl FieldMut<'_, DwFlag> {
 impl<'a, T: Plain> FieldRef<'a, RwSet<T>> {
     /// The members, in their order.
     pub fn iter(&self) -> impl Iterator<Item = T> + use<'a, T> {
-        let members = match self.node() {
-            Some(Node::RwSet(set)) => Some(set.iter()),
+        let members = match self.container() {
+            Some(Container::RwSet(set)) => Some(set.iter()),
             _ => None,
         };
         members.into_iter().flatten().filter_map(T::from_scalar)
@@ -459,7 +459,7 @@ impl<'a, T: Plain> FieldRef<'a, RwSet<T>> {
     /// assert!(doc.read_as::<Map<RwSet<String>>>().get("in").unwrap().contains("ada"));
     /// ```
     pub fn contains(&self, member: impl Into<T>) -> bool {
-        let Some(Node::RwSet(set)) = self.node() else { return false };
+        let Some(Container::RwSet(set)) = self.container() else { return false };
         let member = member.into().into_scalar();
         set.contains(&member) || member.as_whole().is_some_and(|whole| set.contains(&whole))
     }
@@ -503,8 +503,8 @@ impl<T: Plain> FieldMut<'_, RwSet<T>> {
 impl FieldRef<'_, Max> {
     /// The number; `None` if none was set.
     pub fn get(&self) -> Option<i64> {
-        match self.node()? {
-            Node::Max(register) => register.get().copied(),
+        match self.container()? {
+            Container::Max(register) => register.get().copied(),
             _ => None,
         }
     }
@@ -513,8 +513,8 @@ impl FieldRef<'_, Max> {
 impl FieldRef<'_, Min> {
     /// The number; `None` if none was set.
     pub fn get(&self) -> Option<i64> {
-        match self.node()? {
-            Node::Min(register) => register.get().copied(),
+        match self.container()? {
+            Container::Min(register) => register.get().copied(),
             _ => None,
         }
     }
@@ -567,7 +567,7 @@ impl<'a, T: Plain> FieldRef<'a, Log<T>> {
     /// assert!(sizes.stamped().all(|(at, _, size)| (at.millis(), size) == (5, 7)));
     /// ```
     pub fn stamped(&self) -> impl Iterator<Item = (Hlc, Dot, T)> + use<'a, T> {
-        let entries = self.node().and_then(Node::log).map(|log| log.stamped());
+        let entries = self.container().and_then(Container::log).map(|log| log.stamped());
         entries.into_iter().flatten().filter_map(|(at, by, entry)| Some((at, by, T::from_scalar(entry)?)))
     }
 }
@@ -590,7 +590,7 @@ impl<T: Plain> FieldMut<'_, Log<T>> {
 impl Field for Text {
     type Ref<'a> = FieldRef<'a, Self>;
     type Mut<'a> = TextMut<'a>;
-    const KIND: Kind = Kind(Shape::Text);
+    const KIND: Kind = Kind(ContainerType::Text);
 
     fn read(at: FieldRef<'_, Self>) -> FieldRef<'_, Self> {
         at
@@ -602,7 +602,7 @@ impl Field for Text {
 }
 
 impl Element for Text {}
-impl Container for Text {}
+impl super::Container for Text {}
 
 impl<'a> FieldRef<'a, Text> {
     /// The text; `None` if nothing was ever written.

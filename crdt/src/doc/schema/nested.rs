@@ -1,10 +1,9 @@
-//! Fields that hold other fields: lists, maps, trees.
+//! The schema field types that contain other fields: lists, maps and trees.
 
 use std::marker::PhantomData;
 
 use super::{Container, Element, Field, FieldMut, FieldRef, Kind, Plain, Register, Schema};
-use crate::doc::path::{Key, Name, Shape};
-use crate::doc::state::container::Node;
+use crate::doc::path::{ContainerType, Key, Name};
 use crate::doc::{Doc, ListMut, TreeMut, TreeView};
 use crate::types::tree::{NodeId, Position};
 
@@ -260,9 +259,9 @@ impl<'a, T: Field> FieldRef<'a, Map<T>> {
     /// The keys, in order.
     pub fn keys(&self) -> impl Iterator<Item = String> + use<'a, T> {
         let map = self.clone();
-        let keys = map.doc.keys_below(&map.path, map.doc.places(&map.path)).into_iter();
+        let keys = map.doc.keys_below(&map.path, map.doc.children(&map.path)).into_iter();
         keys.filter_map(move |key| match &key.name {
-            Name::Str(name) if key.shape == T::KIND.0 => {
+            Name::Str(name) if key.ty == T::KIND.0 => {
                 let name = name.to_string();
                 map.doc.is_visible(&map.path.child(key)).then_some(name)
             }
@@ -426,7 +425,8 @@ impl<T: Schema> FieldMut<'_, Tree<T>> {
     /// assert_eq!(doc.get("/book/0/data/pages"), Some(12.into()));
     /// ```
     pub fn get(&mut self, node: NodeId) -> Option<T::Mut<'_>> {
-        let known = matches!(self.place.node(), Some(Node::Tree(tree)) if tree.has(node));
+        let known =
+            self.place.container().and_then(|container| container.tree()).is_some_and(|tree| tree.has(node));
         if known { self.found::<T>(Key::item(node, T::KIND.0)) } else { None }
     }
 

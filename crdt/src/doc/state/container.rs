@@ -1,4 +1,7 @@
-//! What is at a place of a document: [`Node`], a value of one of the nesting types.
+//! [`Container`]: the CRDT stored at one path of a document.
+//!
+//! To add a container type, append it to `container_types!` in `doc/path.rs` and to `containers!` below. The
+//! compiler then reports the matches that need a new arm.
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::Dot;
@@ -14,62 +17,64 @@ use crate::types::set::{AwSet, RwSet};
 
 use super::list::{self, List};
 use super::marks::Marks;
-use super::tree::Outline;
-use crate::doc::path::{Key, Shape};
+use super::tree::TreeState;
+use crate::doc::path::{ContainerType, Key};
 use crate::doc::{Scalar, Value};
 
-/// The children of a map; a document's root is one, too.
-pub(in crate::doc) type Places = OrMap<Key, Node>;
+/// The containers directly inside a map, list or tree, or at the root of a document.
+pub(in crate::doc) type Children = OrMap<Key, Container>;
 
-/// Declares the types of nodes, one a line, and how to read those that do not use their [`Decode`].
-macro_rules! nodes {
-    ($($(#[$doc:meta])* $shape:ident($store:ty) $(= $read:expr)?;)*) => {
-        /// What is at a place. Its key says which variant; `Empty` is only where nothing is.
+/// Declares [`Container`] and forwards its traits to each variant. A variant may give a function that
+/// replaces its [`Decode`] implementation.
+macro_rules! containers {
+    ($($(#[$doc:meta])* $variant:ident($store:ty) $(= $read:expr)?;)*) => {
+        /// The CRDT at one path. The key decides the variant; `Empty` stands for a container that does not
+        /// exist.
         #[derive(Clone, PartialEq, Debug, Default)]
-        pub(in crate::doc) enum Node {
+        pub(in crate::doc) enum Container {
             #[default]
             Empty,
-            $($(#[$doc])* $shape($store),)*
+            $($(#[$doc])* $variant($store),)*
         }
 
-        impl Shape {
-            /// An empty node of this type. Texts have none: they are stored beside the tree.
-            fn empty(self) -> Node {
+        impl ContainerType {
+            /// An empty container of this type. Texts are stored separately and have none.
+            fn empty(self) -> Container {
                 match self {
-                    Shape::Text => Node::Empty,
-                    $(Shape::$shape => Node::$shape(Default::default()),)*
+                    ContainerType::Text => Container::Empty,
+                    $(ContainerType::$variant => Container::$variant(Default::default()),)*
                 }
             }
         }
 
-        impl Node {
-            fn shape(&self) -> Option<Shape> {
+        impl Container {
+            fn ty(&self) -> Option<ContainerType> {
                 match self {
-                    Node::Empty => None,
-                    $(Node::$shape(_) => Some(Shape::$shape),)*
+                    Container::Empty => None,
+                    $(Container::$variant(_) => Some(ContainerType::$variant),)*
                 }
             }
 
-            fn decode(shape: Shape, r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-                match shape {
-                    Shape::Text => Err(r.invalid("a text within the tree")),
-                    $(Shape::$shape => nodes!(@read r $($read)?).map(Node::$shape),)*
+            fn decode(ty: ContainerType, r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+                match ty {
+                    ContainerType::Text => Err(r.invalid("a text is encoded as a container")),
+                    $(ContainerType::$variant => containers!(@read r $($read)?).map(Container::$variant),)*
                 }
             }
         }
 
-        impl DotStore for Node {
+        impl DotStore for Container {
             fn is_bottom(&self) -> bool {
                 match self {
-                    Node::Empty => true,
-                    $(Node::$shape(s) => s.is_bottom(),)*
+                    Container::Empty => true,
+                    $(Container::$variant(s) => s.is_bottom(),)*
                 }
             }
 
             fn for_each_dot(&self, f: &mut dyn FnMut(Dot)) {
                 match self {
-                    Node::Empty => {}
-                    $(Node::$shape(s) => s.for_each_dot(f),)*
+                    Container::Empty => {}
+                    $(Container::$variant(s) => s.for_each_dot(f),)*
                 }
             }
 
@@ -80,44 +85,44 @@ macro_rules! nodes {
                 theirs: &CausalContext,
                 changes: &mut Changes,
             ) {
-                if let Some(shape) = other.shape() {
-                    self.shaped(shape);
+                if let Some(ty) = other.ty() {
+                    self.or_init(ty);
                 }
                 match (self, other) {
-                    (Node::Empty, _) => {}
-                    $((Node::$shape(a), Node::$shape(b)) => a.join(ours, b, theirs, changes),)*
+                    (Container::Empty, _) => {}
+                    $((Container::$variant(a), Container::$variant(b)) => a.join(ours, b, theirs, changes),)*
                     // The other side shows nothing here: a key names its type, so two types never meet.
-                    $((Node::$shape(a), _) => a.join(ours, &Default::default(), theirs, changes),)*
+                    $((Container::$variant(a), _) => a.join(ours, &Default::default(), theirs, changes),)*
                 }
             }
 
             fn part(&self, wanted: &DotRanges) -> Self {
                 match self {
-                    Node::Empty => Node::Empty,
-                    $(Node::$shape(s) => Node::$shape(s.part(wanted).into()),)*
+                    Container::Empty => Container::Empty,
+                    $(Container::$variant(s) => Container::$variant(s.part(wanted).into()),)*
                 }
             }
 
             fn end(&mut self, cx: &mut Cx) -> bool {
                 match self {
-                    Node::Empty => false,
-                    $(Node::$shape(s) => s.end(cx),)*
+                    Container::Empty => false,
+                    $(Container::$variant(s) => s.end(cx),)*
                 }
             }
 
             fn expire(&mut self, since: &VersionVector, stable: &VersionVector, cx: &mut Cx) {
                 match self {
-                    Node::Empty => {}
-                    $(Node::$shape(s) => s.expire(since, stable, cx),)*
+                    Container::Empty => {}
+                    $(Container::$variant(s) => s.expire(since, stable, cx),)*
                 }
             }
         }
 
-        impl Encode for Node {
+        impl Encode for Container {
             fn encode(&self, w: &mut Writer) {
                 match self {
-                    Node::Empty => {}
-                    $(Node::$shape(s) => s.encode(w),)*
+                    Container::Empty => {}
+                    $(Container::$variant(s) => s.encode(w),)*
                 }
             }
         }
@@ -126,17 +131,18 @@ macro_rules! nodes {
     (@read $r:ident $read:expr) => { $read($r) };
 }
 
-nodes! {
+containers! {
     List(Box<List>) = |r: &mut Reader<'_>| r.nested(List::decode).map(Box::new);
-    Map(Places) = |r: &mut Reader<'_>| r.nested(|r| decode_places(Some(Shape::Map), r));
+    Map(Children) = |r: &mut Reader<'_>| r.nested(|r| decode_children(Some(ContainerType::Map), r));
     Set(AwSet<Scalar>);
     Counter(PnCounter);
     Flag(EwFlag);
     Values(MvRegister<Scalar>);
     Register(LwwRegister<Scalar>);
-    /// The kind of container that an element holds, by the number of its shape.
+    /// The [`ContainerType`] that a list element was created with, as a number. It lets an empty one be
+    /// shown.
     Present(LwwRegister<u64>);
-    Tree(Box<Outline>) = |r: &mut Reader<'_>| r.nested(Outline::decode).map(Box::new);
+    Tree(Box<TreeState>) = |r: &mut Reader<'_>| r.nested(TreeState::decode).map(Box::new);
     Marks(Marks);
     Max(MaxRegister<i64>);
     Min(MinRegister<i64>);
@@ -146,112 +152,115 @@ nodes! {
 }
 
 // A map has a node for each key, so anything larger than a register is boxed.
-const _: () = assert!(size_of::<Node>() <= 80);
+const _: () = assert!(size_of::<Container>() <= 80);
 
-impl Node {
-    /// The node itself; an empty one first becomes one of this shape.
-    pub(in crate::doc) fn shaped(&mut self, shape: Shape) -> &mut Self {
-        if matches!(self, Node::Empty) {
-            *self = shape.empty();
+impl Container {
+    /// Returns the container, after initializing it as a `ty` if it is `Empty`.
+    pub(in crate::doc) fn or_init(&mut self, ty: ContainerType) -> &mut Self {
+        if matches!(self, Container::Empty) {
+            *self = ty.empty();
         }
         self
     }
 
-    /// The places below it, if it has any.
-    pub(in crate::doc) fn places(&self) -> Option<&Places> {
+    /// The nested containers, if this is a map, list or tree.
+    pub(in crate::doc) fn children(&self) -> Option<&Children> {
         match self {
-            Node::Map(places) => Some(places),
-            Node::List(list) => Some(list.items()),
-            Node::Tree(tree) => Some(tree.items()),
+            Container::Map(children) => Some(children),
+            Container::List(list) => Some(list.items()),
+            Container::Tree(tree) => Some(tree.items()),
             _ => None,
         }
     }
 
-    /// The places below it, if it has any, to change what is not among their dots.
-    pub(in crate::doc) fn places_mut(&mut self) -> Option<&mut Places> {
+    /// The nested containers, for changes that add and remove no dots.
+    pub(in crate::doc) fn children_mut(&mut self) -> Option<&mut Children> {
         match self {
-            Node::Map(places) => Some(places),
-            Node::List(list) => Some(list.items_mut()),
-            Node::Tree(tree) => Some(tree.items_mut()),
+            Container::Map(children) => Some(children),
+            Container::List(list) => Some(list.items_mut()),
+            Container::Tree(tree) => Some(tree.items_mut()),
             _ => None,
         }
     }
 
-    /// Whether it shows something, apart from texts, which are stored beside the tree. A removal may leave a record
-    /// in a node that shows nothing.
+    /// Whether the container has visible content, not counting texts. One that holds only tombstones has
+    /// none.
     pub(in crate::doc) fn shows(&self) -> bool {
         match self {
-            Node::Map(places) => places.iter().any(|(_, node)| node.shows()),
-            Node::DwFlag(flag) => flag.is_enabled(),
-            Node::RwSet(set) => !set.is_empty(),
-            node => !node.is_bottom(),
+            Container::Map(children) => children.iter().any(|(_, container)| container.shows()),
+            Container::DwFlag(flag) => flag.is_enabled(),
+            Container::RwSet(set) => !set.is_empty(),
+            container => !container.is_bottom(),
         }
     }
 
-    /// The list that it is, if it is one.
+    /// The container as a list, if it is one.
     pub(in crate::doc) fn list(&self) -> Option<&List> {
         match self {
-            Node::List(list) => Some(list),
+            Container::List(list) => Some(list),
             _ => None,
         }
     }
 
-    /// The tree that it is, if it is one.
-    pub(in crate::doc) fn tree(&self) -> Option<&Outline> {
+    /// The container as a tree, if it is one.
+    pub(in crate::doc) fn tree(&self) -> Option<&TreeState> {
         match self {
-            Node::Tree(tree) => Some(tree),
+            Container::Tree(tree) => Some(tree),
             _ => None,
         }
     }
 
-    /// The log that it is, if it is one.
+    /// The container as a log, if it is one.
     pub(in crate::doc) fn log(&self) -> Option<&Log<Scalar>> {
         match self {
-            Node::Log(log) => Some(log),
+            Container::Log(log) => Some(log),
             _ => None,
         }
     }
 
-    /// The marks that it is, if it is marks.
+    /// The container as the marks of a text, if it is that.
     pub(in crate::doc) fn marks(&self) -> Option<&Marks> {
         match self {
-            Node::Marks(marks) => Some(marks),
+            Container::Marks(marks) => Some(marks),
             _ => None,
         }
     }
 
-    /// As plain data; `None` if nothing is visible, or if it has places below it.
+    /// The content as plain data; `None` if nothing is visible or the container has children.
     pub(in crate::doc) fn leaf(&self) -> Option<Value> {
         let plain = |scalar: &Scalar| Value::Scalar(scalar.clone());
         match self {
-            Node::Empty
-            | Node::List(_)
-            | Node::Map(_)
-            | Node::Present(_)
-            | Node::Tree(_)
-            | Node::Marks(_) => None,
+            Container::Empty
+            | Container::List(_)
+            | Container::Map(_)
+            | Container::Present(_)
+            | Container::Tree(_)
+            | Container::Marks(_) => None,
             _ if !self.shows() => None,
-            Node::Set(set) => Some(Value::List(set.iter().map(plain).collect())),
-            Node::Counter(counter) => Some(Value::from(counter.get())),
-            Node::Flag(flag) => Some(Value::from(flag.is_enabled())),
-            Node::Values(register) => Some(Value::List(register.iter().map(plain).collect())),
-            Node::Register(register) => register.get().map(plain),
-            Node::Max(register) => register.get().copied().map(Value::from),
-            Node::Min(register) => register.get().copied().map(Value::from),
-            Node::DwFlag(flag) => Some(Value::from(flag.is_enabled())),
-            Node::RwSet(set) => Some(Value::List(set.iter().map(plain).collect())),
-            Node::Log(log) => Some(Value::List(log.iter().map(plain).collect())),
+            Container::Set(set) => Some(Value::List(set.iter().map(plain).collect())),
+            Container::Counter(counter) => Some(Value::from(counter.get())),
+            Container::Flag(flag) => Some(Value::from(flag.is_enabled())),
+            Container::Values(register) => Some(Value::List(register.iter().map(plain).collect())),
+            Container::Register(register) => register.get().map(plain),
+            Container::Max(register) => register.get().copied().map(Value::from),
+            Container::Min(register) => register.get().copied().map(Value::from),
+            Container::DwFlag(flag) => Some(Value::from(flag.is_enabled())),
+            Container::RwSet(set) => Some(Value::List(set.iter().map(plain).collect())),
+            Container::Log(log) => Some(Value::List(log.iter().map(plain).collect())),
         }
     }
 }
 
-/// Reads what is below a place of type `above`; each key says its type.
-pub(in crate::doc) fn decode_places(above: Option<Shape>, r: &mut Reader<'_>) -> Result<Places, DecodeError> {
-    let home = (above == Some(Shape::List)).then_some(list::home as fn(Dot) -> Key);
-    Places::decode_with(home, r, |key: &Key, r| {
+/// Decodes the children of a container of type `above`, or of the root for `None`.
+pub(in crate::doc) fn decode_children(
+    above: Option<ContainerType>,
+    r: &mut Reader<'_>,
+) -> Result<Children, DecodeError> {
+    let implicit_key = (above == Some(ContainerType::List)).then_some(list::implicit_key as fn(Dot) -> Key);
+    Children::decode_with(implicit_key, r, |key: &Key, r| {
         if !key.fits(above) {
-            return Err(r.invalid("a name that is not valid in such a place"));
+            return Err(r.invalid("the key is not valid in its parent container"));
         }
-        Node::decode(key.shape, r)
+        Container::decode(key.ty, r)
     })
 }

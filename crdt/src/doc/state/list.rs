@@ -1,9 +1,11 @@
-//! [`List`]: what the elements of a list hold, and where moved elements are.
+//! [`List`]: the elements of a list, and the positions of those that were moved.
 //!
-//! The order of a list is a [`Text`] of placeholders, one for each element, so lists and texts share their core. An
-//! element is named for ever by the event of its first placeholder. Moving it (Kleppmann, "Moving elements in list
-//! CRDTs", 2020) inserts a new placeholder at its destination, deletes the old one, and records the new one as the
-//! element's *slot*. Of concurrent moves the later stamp wins, so the element never appears twice.
+//! The order of a list is a [`Text`] with one placeholder character for each element, so lists and texts
+//! share one sequence CRDT. The permanent id of an element is the event that inserted its first placeholder.
+//!
+//! A move (Kleppmann, "Moving elements in list CRDTs", 2020) inserts a new placeholder at the destination,
+//! deletes the old one, and writes the new one to a register, the element's *slot*. Of concurrent moves the
+//! later timestamp wins, so an element never appears twice.
 
 pub(in crate::doc) mod move_index;
 
@@ -21,34 +23,34 @@ use crate::text::Text;
 use crate::types::map::OrMap;
 use crate::types::register::LwwRegister;
 
-use super::container::{Node, Places, decode_places};
-use crate::doc::path::{Key, Name, Shape};
-use move_index::Occupants;
+use super::container::{Children, Container, decode_children};
+use crate::doc::path::{ContainerType, Key, Name};
+use move_index::MoveIndex;
 
-/// What stands for each element in the text of the order.
+/// The character that stands for an element in the text that orders a list.
 pub(in crate::doc) const PLACEHOLDER: &str = "-";
 
 /// The contents of a list's elements, and the slots of those that were moved.
 #[derive(Clone, Debug)]
 pub(in crate::doc) struct List {
-    items: Places,
+    items: Children,
     /// For each element that was ever moved: its slot.
     slots: OrMap<Dot, LwwRegister<Dot>>,
-    /// Which moved element is at which placeholder. An element without content was removed while another replica
-    /// moved it, and is nowhere. Derived from the two fields above.
-    occupants: Occupants,
+    /// Maps placeholders to moved elements; derived from the two fields above. An element without content was
+    /// removed while another replica moved it, and is at no placeholder.
+    index: MoveIndex,
 }
 
-/// The first name of what an event wrote into a new element, which is named by the next event. So the index of
-/// elements only needs what was written later.
-pub(in crate::doc) fn home(event: Dot) -> Key {
-    Key::item(Dot::new(event.replica, event.seq + 1), Shape::FIRST)
+/// The lowest key that `event` can have written when it created an element, whose id is the next event. The
+/// dot index needs no entry for a dot that is stored under its implicit key.
+pub(in crate::doc) fn implicit_key(event: Dot) -> Key {
+    Key::item(Dot::new(event.replica, event.seq + 1), ContainerType::FIRST)
 }
 
 impl Default for List {
     fn default() -> Self {
-        let (slots, occupants) = (OrMap::default(), Occupants::default());
-        List { items: Places::at_home(home), slots, occupants }
+        let (slots, index) = (OrMap::default(), MoveIndex::default());
+        List { items: Children::at_home(implicit_key), slots, index }
     }
 }
 
@@ -58,23 +60,23 @@ impl PartialEq for List {
     }
 }
 
-/// The placeholders of a moved element, and whether it is there.
+/// The placeholders of a moved element, each with whether the element is at it.
 type Slots = SmallVec<[(Dot, bool); 1]>;
 
 impl List {
     /// What the elements hold.
-    pub(in crate::doc) fn items(&self) -> &Places {
+    pub(in crate::doc) fn items(&self) -> &Children {
         &self.items
     }
 
-    /// What the elements hold, to change what is not among their dots.
-    pub(in crate::doc) fn items_mut(&mut self) -> &mut Places {
+    /// The contents of the elements, for changes that add and remove no dots.
+    pub(in crate::doc) fn items_mut(&mut self) -> &mut Children {
         &mut self.items
     }
 
     /// The element at a placeholder, if there is one.
     pub(in crate::doc) fn element(&self, placeholder: Dot) -> Option<Dot> {
-        self.occupants.at(placeholder)
+        self.index.at(placeholder)
     }
 
     /// The placeholder where an element is.
@@ -90,13 +92,13 @@ impl List {
 
     /// The number of elements.
     pub(in crate::doc) fn len(&self, order: &Text) -> usize {
-        self.occupants.len(order)
+        self.index.len(order)
     }
 
     /// The position in `order` of the element at `index`; past the end, the end. `O(log n · log g)` with `g`
     /// placeholders without an element.
     pub(in crate::doc) fn position(&self, order: &Text, index: usize) -> usize {
-        self.occupants.position(order, index)
+        self.index.position(order, index)
     }
 
     /// How many elements precede an element, and whether it is there itself; `None` if it never was. Costs the same
@@ -105,12 +107,12 @@ impl List {
         let slot = self.slot(element);
         let (pos, visible) = order.place_of(slot)?;
         let here = visible && self.element(slot) == Some(element);
-        Some((self.occupants.before(order, pos), here))
+        Some((self.index.before(order, pos), here))
     }
 
     /// How many elements precede a position in `order`.
     pub(in crate::doc) fn before(&self, order: &Text, pos: usize) -> usize {
-        self.occupants.before(order, pos)
+        self.index.before(order, pos)
     }
 
     /// The elements in order.
@@ -120,10 +122,10 @@ impl List {
 
     /// Records that placeholders were deleted in the order.
     pub(in crate::doc) fn deleted(&mut self, span: Span) {
-        self.occupants.deleted(span);
+        self.index.deleted(span);
     }
 
-    /// Every event that must have placed something for this list to be valid: elements and slots.
+    /// The ids of all elements and slots that the list refers to. The document must have these events.
     pub(in crate::doc) fn placeholders(&self) -> impl Iterator<Item = Dot> + '_ {
         let elements = self.items.iter().filter_map(|(key, _)| match key.name {
             Name::Item(element) => Some(element),
@@ -140,7 +142,7 @@ impl List {
         &mut self,
         key: Key,
         cx: &mut Cx,
-        edit: impl FnOnce(&mut Node, &mut Cx) -> R,
+        edit: impl FnOnce(&mut Container, &mut Cx) -> R,
     ) -> R {
         match key.item_name() {
             Some(element) => self.settled_after(element, |list| list.items.update(key, cx, edit)),
@@ -160,7 +162,7 @@ impl List {
         self.settled_after(element, |list| {
             let mut any = false;
             for key in Key::all_named(&Name::Item(element)) {
-                any |= list.items.get(&key).is_some() && list.items.update(key, cx, Node::end);
+                any |= list.items.get(&key).is_some() && list.items.update(key, cx, Container::end);
             }
             any |= list.slots.get(&element).is_some() && list.slots.update(element, cx, LwwRegister::end);
             if any {
@@ -189,7 +191,7 @@ impl List {
         Some(self.before(order, order.place_of(slot)?.0))
     }
 
-    /// The elements that may be elsewhere after a join with another list that has seen that these events ended.
+    /// The elements whose position may change in a join with `other`, which has seen the `ended` dots.
     fn unsettled_by(&self, other: &List, ended: &DotRanges) -> BTreeSet<Dot> {
         if self.slots.is_empty() && other.slots.is_empty() {
             return BTreeSet::new();
@@ -212,7 +214,7 @@ impl List {
         unsettled.flat_map(move |element| [self, other].map(|list| list.all_slots(element))).flatten()
     }
 
-    /// Changes what an element holds or where it is, and then updates the occupants.
+    /// Changes the content or slot of an element, and then updates the move index.
     fn settled_after<R>(&mut self, element: Dot, change: impl FnOnce(&mut Self) -> R) -> R {
         let before = self.stands(element);
         let result = change(self);
@@ -229,12 +231,12 @@ impl List {
         lost.chain(register.get().map(|slot| (*slot, holds_something()))).collect()
     }
 
-    /// Updates the occupants to where an element is now.
+    /// Updates the move index for an element whose placeholders were `before`.
     fn settle(&mut self, element: Dot, before: Slots) {
         let now = self.stands(element);
         if now != before {
-            before.into_iter().for_each(|(slot, _)| self.occupants.set(slot, element, None));
-            now.into_iter().for_each(|(slot, stands)| self.occupants.set(slot, element, Some(stands)));
+            before.into_iter().for_each(|(slot, _)| self.index.set(slot, element, None));
+            now.into_iter().for_each(|(slot, stands)| self.index.set(slot, element, Some(stands)));
         }
     }
 
@@ -270,7 +272,7 @@ impl DotStore for List {
     }
 
     fn end(&mut self, cx: &mut Cx) -> bool {
-        self.occupants = Occupants::default();
+        self.index = MoveIndex::default();
         self.items.end(cx) | self.slots.end(cx)
     }
 
@@ -290,7 +292,7 @@ impl Encode for List {
 
 impl Decode for List {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let items = decode_places(Some(Shape::List), r)?;
+        let items = decode_children(Some(ContainerType::List), r)?;
         let slots = OrMap::decode(r)?;
         Ok(List { items, slots, ..List::default() }.settled())
     }

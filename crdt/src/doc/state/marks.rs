@@ -1,16 +1,20 @@
-//! Rich text: [`Mark`]s over ranges of a text, and [`Marks`], all marks of one text.
+//! Rich text: a [`Mark`] formats a range of a text, and [`Marks`] holds all marks of one text.
 //!
-//! A mark is an event of the document, stored beside the text, at the same path. It gives the characters between two
-//! anchors an attribute (a key with a value), or removes it. An anchor is one side of a character, deleted or not, or
-//! an end of the text, so a mark covers the same characters for ever, on every replica, whatever is inserted or
-//! deleted around and among them. Of the marks of one key over a character the greatest stamp wins, and for equal
-//! stamps the greater event. A mark is stamped later than all marks that its author had seen on this text.
+//! A mark sets or removes an attribute (a key with a value) between two anchors. An anchor is one side of a
+//! character, which may be deleted, or an end of the text. A mark therefore covers the same characters on
+//! every replica, whatever is inserted or deleted later. Where marks of one key overlap, the greatest
+//! timestamp wins, and then the greatest event id. A new mark is stamped later than all marks that its author
+//! has seen on the text.
 //!
-//! A mark that lies wholly within a newer mark of its key can never win again: the newer one ends it, and nothing is
-//! kept of it. A mark that several others hide together is kept; so is one whose characters are all deleted, because
-//! others may still be inserting among them.
+//! A mark that lies entirely within a newer mark of its key can never win again, so the newer one removes it.
+//! A mark that is only hidden by several others together is kept. So is one whose characters are all deleted,
+//! because other replicas may still insert between them.
 //!
-//! Source: Litt, Lim, Kleppmann, van Hardenberg, "Peritext: A CRDT for collaborative rich text editing", 2022.
+//! `marks/index.rs` finds the marks at a position, and `marks/sweep.rs` resolves them into runs of
+//! attributes.
+//!
+//! Source: Litt, Lim, Kleppmann, van Hardenberg, "Peritext: A CRDT for collaborative rich text editing",
+//! 2022.
 
 pub(in crate::doc) mod index;
 pub(in crate::doc) mod sweep;
@@ -123,14 +127,14 @@ impl Decode for Mark {
         let (key, value) = (r.str()?.into(), Scalar::decode(r)?);
         let (stamp, start, end) = (Hlc::decode(r)?, Cursor::decode(r)?, Cursor::decode(r)?);
         if start == Cursor::new(None, Side::Before) || end == Cursor::new(None, Side::After) {
-            return Err(r.invalid("a mark that starts at the end or ends at the start"));
+            return Err(r.invalid("a mark starts at the end of the text or ends at its start"));
         }
         Ok(Mark { key, value, start, end, stamp })
     }
 }
 
 /// A mark with the event that made it.
-pub(in crate::doc) type Made = (Dot, Arc<Mark>);
+pub(in crate::doc) type MarkEntry = (Dot, Arc<Mark>);
 
 /// The marks of one text, except those that a newer one has ended.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -147,12 +151,12 @@ impl Marks {
     }
 
     /// The marks, as shared values.
-    pub(in crate::doc) fn all(&self) -> impl Iterator<Item = Made> + '_ {
+    pub(in crate::doc) fn all(&self) -> impl Iterator<Item = MarkEntry> + '_ {
         self.iter().map(|(dot, mark)| (dot, Arc::clone(mark)))
     }
 
     /// Adds a mark and ends those that it makes useless; returns its event.
-    pub(in crate::doc) fn add(&mut self, mark: Arc<Mark>, ended: &[Made], cx: &mut Cx) -> Dot {
+    pub(in crate::doc) fn add(&mut self, mark: Arc<Mark>, ended: &[MarkEntry], cx: &mut Cx) -> Dot {
         for (dot, _) in ended {
             self.0.remove(dot);
             cx.remove(*dot);
@@ -162,38 +166,39 @@ impl Marks {
         dot
     }
 
-    /// The marks that a join with `other` will add and end, for a replica that has seen `ours`.
-    pub(in crate::doc) fn news(
+    /// The marks that joining `other` into `here` will add and remove. `ours` and `ended` are the dots that
+    /// the two sides have seen.
+    pub(in crate::doc) fn changes(
         here: Option<&Marks>,
         ours: &CausalContext,
         other: Option<&Marks>,
         ended: &DotRanges,
-    ) -> News {
+    ) -> MarkChanges {
         let nothing = Marks::default();
         let (here, other) = (here.unwrap_or(&nothing), other.unwrap_or(&nothing));
         let added = other.all().filter(|(dot, _)| !ours.contains(*dot)).collect();
         let gone = within(&here.0, ended.iter_ranges()).filter(|(dot, _)| !other.0.contains_key(dot));
-        News { added, removed: gone.map(|(dot, mark)| (*dot, Arc::clone(mark))).collect() }
+        MarkChanges { added, removed: gone.map(|(dot, mark)| (*dot, Arc::clone(mark))).collect() }
     }
 }
 
 /// The indexes of all texts that have marks, by path; each is built when first needed.
 pub(in crate::doc) type Indexes = BTreeMap<Path, OnceLock<Index>>;
 
-/// The marks of a text that were added and removed.
+/// The marks that a transaction or merge added to and removed from one text.
 #[derive(Clone, Debug, Default)]
-pub(in crate::doc) struct News {
-    pub(in crate::doc) added: Vec<Made>,
-    pub(in crate::doc) removed: Vec<Made>,
+pub(in crate::doc) struct MarkChanges {
+    pub(in crate::doc) added: Vec<MarkEntry>,
+    pub(in crate::doc) removed: Vec<MarkEntry>,
 }
 
-impl News {
+impl MarkChanges {
     pub(in crate::doc) fn is_empty(&self) -> bool {
         self.added.is_empty() && self.removed.is_empty()
     }
 
     /// Adds later changes; marks that were added and removed again are dropped.
-    pub(in crate::doc) fn extend(&mut self, later: News) {
+    pub(in crate::doc) fn extend(&mut self, later: MarkChanges) {
         for gone in later.removed {
             match self.added.iter().rposition(|(dot, _)| *dot == gone.0) {
                 Some(at) => drop(self.added.swap_remove(at)),
@@ -215,7 +220,7 @@ impl DotStore for Marks {
 
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
         let seen: DotRanges = theirs.iter_ranges().collect();
-        let News { added, removed } = Marks::news(Some(self), ours, Some(other), &seen);
+        let MarkChanges { added, removed } = Marks::changes(Some(self), ours, Some(other), &seen);
         for (dot, _) in removed {
             self.0.remove(&dot);
             changes.remove(dot);

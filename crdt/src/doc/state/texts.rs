@@ -1,4 +1,4 @@
-//! The texts of a document, and the orders of its lists, by path.
+//! [`Texts`]: the texts of a document by path, including the placeholder texts that order its lists.
 
 use crate::clock::context::DotRanges;
 use crate::text::Text;

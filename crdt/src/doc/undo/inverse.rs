@@ -1,4 +1,4 @@
-//! [`Inverse`]: what reverts one edit, and [`Inverses`], those of a transaction.
+//! [`Inverse`]: an edit that reverts another one. [`Inverses`] collects those of a transaction.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -7,8 +7,8 @@ use smol_str::SmolStr;
 
 use crate::clock::hlc::Hlc;
 use crate::clock::id::{Dot, Span};
-use crate::doc::path::{Key, Name, Path, Shape};
-use crate::doc::state::container::Node;
+use crate::doc::path::{ContainerType, Key, Name, Path};
+use crate::doc::state::container::Container;
 use crate::doc::state::marks::{Index, Mark, Marks, Rank};
 use crate::doc::state::tree::Spot as NodeSpot;
 use crate::doc::{Doc, Scalar, read};
@@ -86,7 +86,7 @@ fn cut(runs: impl IntoIterator<Item = Span>, at: Vec<usize>) -> Vec<Span> {
 #[derive(Clone, PartialEq, Debug)]
 pub(in crate::doc) enum Holds {
     Plain(Scalar),
-    Container(Shape),
+    Container(ContainerType),
 }
 
 impl Inverse {
@@ -119,7 +119,7 @@ impl Inverse {
     }
 
     /// What writes the current value of a leaf again.
-    pub(in crate::doc) fn rewrite(leaf: &Node, path: &Path) -> Option<Inverse> {
+    pub(in crate::doc) fn rewrite(leaf: &Container, path: &Path) -> Option<Inverse> {
         let mut all = Vec::new();
         restore_leaf(leaf, path, &mut all);
         (!all.is_empty()).then_some(Inverse::All(all))
@@ -144,33 +144,33 @@ impl Inverse {
 
 fn restore_into(doc: &Doc, path: &Path, all: &mut Vec<Inverse>) {
     let Some((_, key)) = path.parent() else { return };
-    match (key.shape, doc.node(path.keys())) {
-        (Shape::Text, _) => {
+    match (key.ty, doc.container(path.keys())) {
+        (ContainerType::Text, _) => {
             if let Some(text) = doc.texts.get(path) {
                 all.extend(Inverse::reinsert(text, doc.marks_of(path), path, 0..text.len()));
             }
-            all.extend(read::marks_at(&doc.tree, path).map(|marks| mark_again(doc, path, marks)));
+            all.extend(read::marks_at(&doc.root, path).map(|marks| mark_again(doc, path, marks)));
         }
-        (Shape::List, _) => {
+        (ContainerType::List, _) => {
             let elements = doc.elements(path);
             elements.into_iter().for_each(|element| restore_element_into(doc, path, element, all));
         }
-        (Shape::Map, node) => {
-            for key in doc.keys_below(path, node.and_then(Node::places)) {
+        (ContainerType::Map, container) => {
+            for key in doc.keys_below(path, container.and_then(Container::children)) {
                 restore_into(doc, &path.child(key), all);
             }
         }
-        (Shape::Tree, Some(Node::Tree(tree))) => {
+        (ContainerType::Tree, Some(Container::Tree(tree))) => {
             // The trash, too: an earlier step may restore it.
             for node in tree.all() {
                 let at = tree.spot(node);
                 all.push(Inverse::RestoreNode { tree: path.clone(), node, at });
-                restore_into(doc, &path.child(Key::item(node, Shape::Map)), all);
+                restore_into(doc, &path.child(Key::item(node, ContainerType::Map)), all);
             }
             let removed = tree.trash().map(|node| Inverse::Stand { tree: path.clone(), node, at: None });
             all.extend(removed);
         }
-        (_, Some(node)) => restore_leaf(node, path, all),
+        (_, Some(container)) => restore_leaf(container, path, all),
         (_, None) => {}
     }
 }
@@ -191,36 +191,38 @@ fn mark_again(doc: &Doc, path: &Path, marks: &Marks) -> Inverse {
     Inverse::Marks { path: path.clone(), at: doc.next_event(1), marks }
 }
 
-fn restore_leaf(node: &Node, path: &Path, all: &mut Vec<Inverse>) {
+fn restore_leaf(container: &Container, path: &Path, all: &mut Vec<Inverse>) {
     let path = || path.clone();
     let member = |member: &Scalar| Inverse::Member { path: path(), member: member.clone(), put_in: true };
     let put = |value: Scalar| Inverse::Put { path: path(), value: Some(value) };
-    match node {
-        Node::Set(set) => all.extend(set.iter().map(member)),
-        Node::RwSet(set) => all.extend(set.iter().map(member)),
-        Node::Counter(counter) => all.push(Inverse::Add { path: path(), n: counter.get() }),
-        Node::Flag(flag) => all.push(Inverse::Flag { path: path(), enable: flag.is_enabled() }),
-        Node::Values(register) => {
+    match container {
+        Container::Set(set) => all.extend(set.iter().map(member)),
+        Container::RwSet(set) => all.extend(set.iter().map(member)),
+        Container::Counter(counter) => all.push(Inverse::Add { path: path(), n: counter.get() }),
+        Container::Flag(flag) => all.push(Inverse::Flag { path: path(), enable: flag.is_enabled() }),
+        Container::Values(register) => {
             all.extend(
                 register.iter().next().map(|v| Inverse::Offer { path: path(), value: Some(v.clone()) }),
             );
         }
-        Node::Register(register) => all.extend(register.get().cloned().map(put)),
-        Node::DwFlag(flag) if flag.is_enabled() => all.push(Inverse::Flag { path: path(), enable: true }),
-        Node::Max(register) => all.extend(register.get().map(|n| put((*n).into()))),
-        Node::Min(register) => all.extend(register.get().map(|n| put((*n).into()))),
-        Node::Log(log) => all.extend(log.stamped().map(|(stamp, _, entry)| Inverse::Append {
+        Container::Register(register) => all.extend(register.get().cloned().map(put)),
+        Container::DwFlag(flag) if flag.is_enabled() => {
+            all.push(Inverse::Flag { path: path(), enable: true })
+        }
+        Container::Max(register) => all.extend(register.get().map(|n| put((*n).into()))),
+        Container::Min(register) => all.extend(register.get().map(|n| put((*n).into()))),
+        Container::Log(log) => all.extend(log.stamped().map(|(stamp, _, entry)| Inverse::Append {
             path: path(),
             stamp,
             entry: entry.clone(),
         })),
-        Node::Empty
-        | Node::List(_)
-        | Node::Map(_)
-        | Node::Present(_)
-        | Node::Tree(_)
-        | Node::Marks(_)
-        | Node::DwFlag(_) => {}
+        Container::Empty
+        | Container::List(_)
+        | Container::Map(_)
+        | Container::Present(_)
+        | Container::Tree(_)
+        | Container::Marks(_)
+        | Container::DwFlag(_) => {}
     }
 }
 
@@ -230,7 +232,7 @@ fn restore_element_into(doc: &Doc, list: &Path, element: Dot, all: &mut Vec<Inve
     let (left, holds) = (doc.left_of(list, slot), held(doc, list, element));
     let plain = matches!(holds, Holds::Plain(_));
     all.push(Inverse::RestoreElement { list: list.clone(), element, slot, left, holds });
-    for key in Key::all_named(&name).filter(|key| !plain || key.shape != Shape::Register) {
+    for key in Key::all_named(&name).filter(|key| !plain || key.ty != ContainerType::Register) {
         restore_into(doc, &list.child(key), all);
     }
 }
@@ -239,8 +241,8 @@ fn held(doc: &Doc, list: &Path, element: Dot) -> Holds {
     if let Some(kind) = doc.container_kind(list, element) {
         return Holds::Container(kind);
     }
-    match doc.node(list.child(Key::item(element, Shape::Register)).keys()) {
-        Some(Node::Register(register)) => Holds::Plain(register.get().cloned().unwrap_or_default()),
+    match doc.container(list.child(Key::item(element, ContainerType::Register)).keys()) {
+        Some(Container::Register(register)) => Holds::Plain(register.get().cloned().unwrap_or_default()),
         _ => Holds::Plain(Scalar::Null),
     }
 }

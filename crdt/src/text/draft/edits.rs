@@ -1,8 +1,8 @@
-//! The edits of one author by position, in a few bytes each.
+//! [`Edits`]: the edits of a draft, stored by position in a few bytes each.
 
 /// What a step does at its position.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::text) enum Kind {
+pub(in crate::text) enum EditKind {
     /// Inserts characters.
     Insert,
     /// Inserts characters one by one, each before the previous one.
@@ -13,22 +13,23 @@ pub(in crate::text) enum Kind {
     DeleteBack,
 }
 
-impl Kind {
-    const ALL: [Kind; 4] = [Kind::Insert, Kind::InsertBack, Kind::Delete, Kind::DeleteBack];
+impl EditKind {
+    const ALL: [EditKind; 4] =
+        [EditKind::Insert, EditKind::InsertBack, EditKind::Delete, EditKind::DeleteBack];
 }
 
 /// Consecutive edits in one place; each character is one event.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in crate::text) struct Step {
-    pub(in crate::text) kind: Kind,
+pub(in crate::text) struct Edit {
+    pub(in crate::text) kind: EditKind,
     pub(in crate::text) pos: usize,
     pub(in crate::text) len: u64,
 }
 
-impl Step {
+impl Edit {
     /// The position of the author after it.
     fn end(&self) -> usize {
-        if self.kind == Kind::Insert { self.pos + self.len as usize } else { self.pos }
+        if self.kind == EditKind::Insert { self.pos + self.len as usize } else { self.pos }
     }
 }
 
@@ -39,26 +40,26 @@ const BITS: u32 = 3;
 /// All steps but the last are encoded: the head, the number of other events before it, and the distance from the end
 /// of the previous step.
 #[derive(Clone, Debug, Default)]
-pub(in crate::text) struct Steps {
+pub(in crate::text) struct Edits {
     bytes: Vec<u8>,
-    last: Option<Step>,
+    last: Option<Edit>,
     /// The first event of the last step.
     first: u64,
     /// Where the step before the last ended, and the event after it.
     before: (usize, u64),
 }
 
-impl Steps {
+impl Edits {
     /// The event after the last step.
     pub(in crate::text) fn next(&self) -> u64 {
-        self.first + self.last.map_or(0, |step| step.len)
+        self.first + self.last.map_or(0, |edit| edit.len)
     }
 
     /// Extends the last step, an insertion, if one at `pos` continues it.
     pub(in crate::text) fn type_more(&mut self, first: u64, pos: usize, len: u64) -> bool {
         let next = self.next();
         let Some(last) = &mut self.last else { return false };
-        let goes_on = next == first && last.kind == Kind::Insert && last.end() == pos;
+        let goes_on = next == first && last.kind == EditKind::Insert && last.end() == pos;
         last.len += if goes_on { len } else { 0 };
         goes_on
     }
@@ -69,27 +70,27 @@ impl Steps {
             return false;
         }
         let Some(last) = &mut self.last else { return false };
-        let back = len == 1 && pos + 1 == last.pos && (last.len == 1 || last.kind == Kind::DeleteBack);
-        let goes_on = back || pos == last.pos && last.kind == Kind::Delete;
+        let back = len == 1 && pos + 1 == last.pos && (last.len == 1 || last.kind == EditKind::DeleteBack);
+        let goes_on = back || pos == last.pos && last.kind == EditKind::Delete;
         if goes_on {
-            let kind = if back { Kind::DeleteBack } else { Kind::Delete };
-            *last = Step { kind, pos, len: last.len + len };
+            let kind = if back { EditKind::DeleteBack } else { EditKind::Delete };
+            *last = Edit { kind, pos, len: last.len + len };
         }
         goes_on
     }
 
     /// Appends a step whose first event is `first`.
-    pub(in crate::text) fn push(&mut self, first: u64, step: Step) {
+    pub(in crate::text) fn push(&mut self, first: u64, edit: Edit) {
         if let Some(last) = &mut self.last {
-            let types_back = step.kind == Kind::Insert
-                && (last.kind == Kind::InsertBack || last.kind == step.kind && last.len == 1);
-            if types_back && step.len == 1 && step.pos == last.pos && first == self.first + last.len {
-                last.kind = Kind::InsertBack;
+            let types_back = edit.kind == EditKind::Insert
+                && (last.kind == EditKind::InsertBack || last.kind == edit.kind && last.len == 1);
+            if types_back && edit.len == 1 && edit.pos == last.pos && first == self.first + last.len {
+                last.kind = EditKind::InsertBack;
                 last.len += 1;
                 return;
             }
         }
-        if let Some(last) = self.last.replace(step) {
+        if let Some(last) = self.last.replace(edit) {
             let (place, next) = self.before;
             let gap = self.first - next;
             put(&mut self.bytes, last.len << BITS | if gap > 0 { GAP } else { 0 } | last.kind as u64);
@@ -104,7 +105,7 @@ impl Steps {
     }
 
     /// All steps, each with its first event.
-    pub(in crate::text) fn iter(&self) -> impl Iterator<Item = (u64, Step)> + '_ {
+    pub(in crate::text) fn iter(&self) -> impl Iterator<Item = (u64, Edit)> + '_ {
         let mut bytes = self.bytes.as_slice();
         let (mut place, mut next) = (0_usize, 0);
         let closed = std::iter::from_fn(move || {
@@ -112,11 +113,11 @@ impl Steps {
             let gap = if head & GAP != 0 { take(&mut bytes)? } else { 0 };
             let by = take(&mut bytes)?;
             let by = (by >> 1) as i64 ^ -((by & 1) as i64);
-            let kind = Kind::ALL[(head & (GAP - 1)) as usize];
-            let step = Step { kind, pos: (place as i64 + by) as usize, len: head >> BITS };
+            let kind = EditKind::ALL[(head & (GAP - 1)) as usize];
+            let edit = Edit { kind, pos: (place as i64 + by) as usize, len: head >> BITS };
             let first = next + gap;
-            (place, next) = (step.end(), first + step.len);
-            Some((first, step))
+            (place, next) = (edit.end(), first + edit.len);
+            Some((first, edit))
         });
         closed.chain(self.last.map(|last| (self.first, last)))
     }

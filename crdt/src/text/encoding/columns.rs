@@ -1,18 +1,17 @@
-//! The log of a text in the fewest bytes, for files: columns of operations by position.
+//! The columnar encoding of a text's operation log, for files.
 //!
-//! The operations are written in one order of all events of the document, in which each comes after those it builds
-//! on. Writing replays them (`replay`), so an insertion between two characters that are neighbours at that time is
-//! written as a position instead of their names, and a deletion as a position instead of the name of its first
-//! character. Inserted text is not part of this: the file contains the visible text, and the deleted text in the
-//! order of the text, in which reading needs it.
+//! Operations are written in a causal order of all events of the document. The encoder replays them
+//! (`replay.rs`), so that it can write a position instead of character ids: for a deletion, and for an
+//! insertion whose neighbours are adjacent at that time. The columns contain no text. The file stores the
+//! visible text and the deleted text separately, both in text order.
 
 use crate::clock::id::{Dot, ReplicaId};
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::graph::Turns;
+use crate::graph::LinearOrder;
 
 use super::replay::Replay;
 use crate::text::core::Core;
-use crate::text::oplog::What;
+use crate::text::oplog::OpKind;
 use crate::text::oplog::op::Op;
 use crate::text::rope::metrics::{Extent, byte_of_char};
 use crate::text::rope::view::Pieces;
@@ -25,7 +24,7 @@ const BACK: u8 = 2;
 /// Other events come before this operation; their number follows.
 const GAP: u8 = 4;
 /// The characters are given by name, not by position.
-const NAMED: u8 = 8;
+const BY_ID: u8 = 8;
 const NO_LEFT: u8 = 16;
 const NO_RIGHT: u8 = 32;
 
@@ -36,15 +35,20 @@ struct Columns {
     gaps: Writer,
     lens: Writer,
     places: Writer,
-    names: Writer,
+    ids: Writer,
 }
 
 /// The operations of a text, and its deleted text.
-pub(in crate::text) fn encode(core: &Core, turns: &Turns, replicas: &[ReplicaId]) -> (Vec<u8>, String) {
-    let turns = turns.with(core.events());
-    let mut writer = Encoder { columns: Columns::new(replicas), replay: Replay::new(core, &turns), at: 0 };
+pub(in crate::text) fn encode(
+    core: &Core,
+    linear_order: &LinearOrder,
+    replicas: &[ReplicaId],
+) -> (Vec<u8>, String) {
+    let linear_order = linear_order.with(core.events());
+    let mut writer =
+        Encoder { columns: Columns::new(replicas), replay: Replay::new(core, &linear_order), at: 0 };
     let mut done = 0;
-    for (before, span) in turns {
+    for (before, span) in linear_order {
         for (at, op) in core.ops(span) {
             let start = before + at.seq - span.after - 1;
             writer.op(at, op, start - done);
@@ -60,13 +64,13 @@ pub(in crate::text) fn encode(core: &Core, turns: &Turns, replicas: &[ReplicaId]
 
 impl Columns {
     fn new(replicas: &[ReplicaId]) -> Columns {
-        Columns { names: Writer::with_table(replicas.iter().copied()).in_brief(), ..Columns::default() }
+        Columns { ids: Writer::with_table(replicas.iter().copied()).in_brief(), ..Columns::default() }
     }
 
     fn finish(self) -> Vec<u8> {
         let mut w = Writer::new();
         w.bytes(&self.flags);
-        for column in [self.gaps, self.lens, self.places, self.names] {
+        for column in [self.gaps, self.lens, self.places, self.ids] {
             w.bytes(&column.into_body());
         }
         w.into_body()
@@ -100,21 +104,21 @@ impl Encoder<'_> {
                 self.columns.places.i64(start as i64 - self.at as i64);
                 self.at = end;
             }
-            None => flags |= self.names(&op),
+            None => flags |= self.ids(&op),
         }
         self.columns.flags.push(flags);
         self.replay.apply(at, &op);
     }
 
-    fn names(&mut self, op: &Op<'_>) -> u8 {
+    fn ids(&mut self, op: &Op<'_>) -> u8 {
         match op {
             Op::Insert { left, right, .. } => {
-                left.iter().chain(right).for_each(|dot| self.columns.names.dot(*dot));
-                NAMED | if left.is_none() { NO_LEFT } else { 0 } | if right.is_none() { NO_RIGHT } else { 0 }
+                left.iter().chain(right).for_each(|dot| self.columns.ids.dot(*dot));
+                BY_ID | if left.is_none() { NO_LEFT } else { 0 } | if right.is_none() { NO_RIGHT } else { 0 }
             }
             Op::Delete { target, .. } => {
-                self.columns.names.dot(*target);
-                NAMED
+                self.columns.ids.dot(*target);
+                BY_ID
             }
         }
     }
@@ -124,26 +128,26 @@ impl Encoder<'_> {
 /// except in old files.
 pub(in crate::text) fn decode(
     bytes: &[u8],
-    names_in_brief: bool,
+    compact_ids: bool,
     visible: &str,
     deleted: &str,
-    turns: &Turns,
+    linear_order: &LinearOrder,
     replicas: &[ReplicaId],
 ) -> Result<Core, DecodeError> {
     let mut r = Reader::new(bytes, replicas);
     let flags = r.bytes()?;
-    let [gaps, lens, places, names] = [r.bytes()?, r.bytes()?, r.bytes()?, r.bytes()?];
+    let [gaps, lens, places, ids] = [r.bytes()?, r.bytes()?, r.bytes()?, r.bytes()?];
     r.end()?;
-    let [gaps, lens, places, names] = [gaps, lens, places, names].map(|bytes| Reader::new(bytes, replicas));
-    let names = if names_in_brief { names.in_brief() } else { names };
+    let [gaps, lens, places, ids] = [gaps, lens, places, ids].map(|bytes| Reader::new(bytes, replicas));
+    let ids = if compact_ids { ids.in_brief() } else { ids };
     let chars = Extent::of(visible).chars() + Extent::of(deleted).chars();
     let mut decoder =
-        Decoder { core: Core::blank(), turns, done: 0, gaps, lens, places, names, at: 0, left: chars };
+        Decoder { core: Core::blank(), linear_order, done: 0, gaps, lens, places, ids, at: 0, left: chars };
     flags.iter().try_for_each(|flags| decoder.op(*flags))?;
-    [decoder.gaps, decoder.lens, decoder.places, decoder.names].iter().try_for_each(Reader::end)?;
+    [decoder.gaps, decoder.lens, decoder.places, decoder.ids].iter().try_for_each(Reader::end)?;
     let mut core = decoder.core;
     if decoder.left > 0 || core.sequence.total().chars() != Extent::of(visible).chars() {
-        return Err(r.invalid("a text that does not match its history"));
+        return Err(r.invalid("the text does not match its history"));
     }
     let deleted = deleted_pieces(&core, deleted);
     core.fill(visible, deleted);
@@ -152,13 +156,13 @@ pub(in crate::text) fn decode(
 
 struct Decoder<'a> {
     core: Core,
-    turns: &'a Turns,
+    linear_order: &'a LinearOrder,
     /// How many of all events have been passed.
     done: u64,
     gaps: Reader<'a>,
     lens: Reader<'a>,
     places: Reader<'a>,
-    names: Reader<'a>,
+    ids: Reader<'a>,
     at: usize,
     /// How many characters are not inserted yet; their text is filled in once all are in order.
     left: usize,
@@ -169,15 +173,15 @@ impl Decoder<'_> {
         let gap = if flags & GAP != 0 { self.gaps.u64()? } else { 0 };
         let len = self.lens.u64()?.saturating_add(1);
         let start = self.done.saturating_add(gap);
-        let at = self.turns.event(start).filter(|(_, most)| len <= *most);
-        let (at, _) = at.ok_or_else(|| self.lens.invalid("an operation past its events"))?;
+        let at = self.linear_order.event(start).filter(|(_, most)| len <= *most);
+        let (at, _) = at.ok_or_else(|| self.lens.invalid("an operation extends past its run of events"))?;
         self.done = start + len;
         let id = self.core.id(at);
         match flags & !GAP {
             0 => self.insert_at(id, len),
             DELETE => self.delete_at(id, len, false),
             kind if kind == DELETE | BACK => self.delete_at(id, len, true),
-            kind => self.named(at, len, kind),
+            kind => self.by_id(at, len, kind),
         }
     }
 
@@ -185,14 +189,14 @@ impl Decoder<'_> {
     fn place(&mut self) -> Result<usize, DecodeError> {
         let place = i64::try_from(self.at).ok().zip(self.places.i64().ok());
         let place = place.and_then(|(at, by)| usize::try_from(at.checked_add(by)?).ok());
-        place.ok_or_else(|| self.places.invalid("a position outside the text"))
+        place.ok_or_else(|| self.places.invalid("text position out of range"))
     }
 
     /// Takes this many characters for an insertion.
     fn take(&mut self, len: u64) -> Result<usize, DecodeError> {
         let taken = usize::try_from(len).ok().filter(|len| *len <= self.left);
         let taken =
-            taken.ok_or_else(|| self.lens.invalid("an insertion of more characters than there are"))?;
+            taken.ok_or_else(|| self.lens.invalid("the history inserts more characters than are stored"))?;
         self.left -= taken;
         Ok(taken)
     }
@@ -200,7 +204,7 @@ impl Decoder<'_> {
     fn insert_at(&mut self, at: Id, len: u64) -> Result<(), DecodeError> {
         let pos = self.place()?;
         if pos > self.core.sequence.total().chars() {
-            return Err(self.places.invalid("a position outside the text"));
+            return Err(self.places.invalid("text position out of range"));
         }
         let chars = self.take(len)?;
         self.at = pos + chars;
@@ -214,42 +218,42 @@ impl Decoder<'_> {
             if back { usize::try_from(len).ok().and_then(|len| pos.checked_sub(len)) } else { Some(pos) };
         let found = pos.and_then(|pos| Some((pos, self.core.sequence.visible(pos)?)));
         let found = found.and_then(|(pos, place)| Some((pos, place, self.core.sequence.id(place)?)));
-        let (pos, place, first) = found.ok_or_else(|| self.places.invalid("a position outside the text"))?;
+        let (pos, place, first) = found.ok_or_else(|| self.places.invalid("text position out of range"))?;
         let run = self.core.sequence.stretch(place).map_or(0, |run| run.len - place.spot.offset);
         if len <= run as u64 {
             self.core.sequence.hide(place, len as usize);
         } else {
             self.check_targets(first, len)?;
-            self.core.sequence.name();
-            self.core.delete_named(first, len, |_, _, _| ());
+            self.core.sequence.build_index();
+            self.core.delete_by_id(first, len, |_, _, _| ());
         }
         let target = if back { first.plus(len - 1) } else { first };
-        self.core.log.push(at, len, What::Delete { target, back: back && len > 1 }, "");
+        self.core.log.push(at, len, OpKind::Delete { target, back: back && len > 1 }, "");
         self.at = pos;
         Ok(())
     }
 
     fn check_targets(&self, first: Id, len: u64) -> Result<(), DecodeError> {
         let here = self.core.contains_all(first, len);
-        if here { Ok(()) } else { Err(self.lens.invalid("a deletion of a character that never existed")) }
+        if here { Ok(()) } else { Err(self.lens.invalid("a deletion refers to an unknown character")) }
     }
 
-    fn named(&mut self, at: Dot, len: u64, kind: u8) -> Result<(), DecodeError> {
+    fn by_id(&mut self, at: Dot, len: u64, kind: u8) -> Result<(), DecodeError> {
         let op = match kind & !(BACK | NO_LEFT | NO_RIGHT) {
-            NAMED => {
-                let left = if kind & NO_LEFT == 0 { Some(self.names.dot()?) } else { None };
-                let right = if kind & NO_RIGHT == 0 { Some(self.names.dot()?) } else { None };
+            BY_ID => {
+                let left = if kind & NO_LEFT == 0 { Some(self.ids.dot()?) } else { None };
+                let right = if kind & NO_RIGHT == 0 { Some(self.ids.dot()?) } else { None };
                 self.take(len)?;
                 Op::Insert { left, right, text: "", len }
             }
-            named if named == DELETE | NAMED => {
-                Op::Delete { target: self.names.dot()?, len, back: kind & BACK != 0 }
+            by_id if by_id == DELETE | BY_ID => {
+                Op::Delete { target: self.ids.dot()?, len, back: kind & BACK != 0 }
             }
-            _ => return Err(self.names.invalid("unknown kind of operation")),
+            _ => return Err(self.ids.invalid("unknown kind of operation")),
         };
-        self.core.sequence.name();
+        self.core.sequence.build_index();
         let done = self.core.apply_blank(at, op);
-        done.ok_or_else(|| self.names.invalid("an edit next to a character that never existed"))
+        done.ok_or_else(|| self.ids.invalid("a text edit refers to an unknown character"))
     }
 }
 

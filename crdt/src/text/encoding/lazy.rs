@@ -1,36 +1,36 @@
-//! A text from a file: readable at once, with its history decoded when first needed.
+//! [`LazyText`]: a text loaded from a file. It can be read at once, and decodes its history when first needed.
 
 use std::sync::{Arc, OnceLock};
 
 use crate::clock::id::Span;
 use crate::codec::DecodeError;
 use crate::codec::compress::Packed;
-use crate::graph::Order;
+use crate::graph::StoredGraph;
 
 use super::columns;
 use crate::text::core::Core;
 use crate::text::gc::history;
-use crate::text::rope::btree::Tree;
-use crate::text::rope::flat::Blocks;
+use crate::text::rope::btree::BTree;
+use crate::text::rope::flat::FlatIndex;
 use crate::text::rope::view::Pieces;
 
 /// A text whose history is not decoded yet.
 #[derive(Clone, Debug)]
-pub(in crate::text) struct Stored {
+pub(in crate::text) struct LazyText {
     pub(in crate::text) visible: String,
     /// The operations and what they deleted; if the document has forgotten events, the places of all characters and
     /// the operations.
     history: [Packed; 2],
     /// Whether the operations name characters in the brief form, and places are given by runs.
     short: bool,
-    order: Arc<Order>,
+    order: Arc<StoredGraph>,
     core: OnceLock<Box<Core>>,
     /// Finds places in the text; built when first needed.
-    blocks: OnceLock<Box<Blocks>>,
+    blocks: OnceLock<Box<FlatIndex>>,
 }
 
-impl Pieces for Stored {
-    fn tree(&self) -> &Tree {
+impl Pieces for LazyText {
+    fn tree(&self) -> &BTree {
         self.blocks().tree()
     }
 
@@ -39,14 +39,14 @@ impl Pieces for Stored {
     }
 }
 
-impl Stored {
+impl LazyText {
     pub(in crate::text) fn new(
         visible: String,
         history: [Packed; 2],
         short: bool,
-        order: Arc<Order>,
-    ) -> Stored {
-        Stored { visible, history, short, order, core: OnceLock::new(), blocks: OnceLock::new() }
+        order: Arc<StoredGraph>,
+    ) -> LazyText {
+        LazyText { visible, history, short, order, core: OnceLock::new(), blocks: OnceLock::new() }
     }
 
     /// Whether some of these events are in the file.
@@ -56,12 +56,12 @@ impl Stored {
         of.is_ok_and(|at| events[at].after.max(span.after) < events[at].to.min(span.to))
     }
 
-    fn blocks(&self) -> &Blocks {
-        self.blocks.get_or_init(|| Box::new(Blocks::of(&self.visible)))
+    fn blocks(&self) -> &FlatIndex {
+        self.blocks.get_or_init(|| Box::new(FlatIndex::of(&self.visible)))
     }
 
-    /// The text with its history. The file passed its check, so this is as it was written; if no correct writer wrote
-    /// it, the history and the text are empty.
+    /// The text with its history, decoded on the first call. If the history is malformed despite the file's
+    /// checksum, the result is empty.
     pub(in crate::text) fn core(&self) -> &Core {
         self.core.get_or_init(|| Box::new(self.decode().unwrap_or_default()))
     }
@@ -83,7 +83,7 @@ impl Stored {
             return history::decode(&places, self.short, &ops, &self.visible, self.order.events(), &replicas);
         }
         let (ops, deleted) = (self.history[0].unpack()?, self.history[1].unpack_text()?);
-        let (turns, replicas) = (self.order.turns(), self.order.replicas());
-        columns::decode(&ops, self.short, &self.visible, &deleted, turns, &replicas)
+        let (linear_order, replicas) = (self.order.linear_order(), self.order.replicas());
+        columns::decode(&ops, self.short, &self.visible, &deleted, linear_order, &replicas)
     }
 }

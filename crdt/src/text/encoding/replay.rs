@@ -1,20 +1,20 @@
-//! Replays the operations of a text, using its final order.
+//! [`Replay`]: computes the position that each operation had when it was applied, for the columnar encoding.
 //!
-//! The order of characters never changes: later ones come between others, and deleted ones keep their places. So a
-//! text at any time is the final one without what was not there. It is divided into parts whose characters were
-//! inserted together and deleted together. Replaying an operation shows or hides parts, and a position is a sum over
-//! the parts before it.
+//! Characters never change their relative order, so the text at any earlier time is the final sequence with
+//! some characters hidden. The sequence is divided into parts whose characters were inserted together and
+//! deleted together. Replaying an operation shows or hides parts, and a position is a prefix sum over the
+//! parts.
 
 use crate::clock::id::Dot;
 use crate::graph::Turn;
 
-use super::runs::Sums;
+use super::runs::FenwickTree;
 use crate::text::core::Core;
 use crate::text::oplog::op::Op;
 use crate::text::sequence::chunk::{Id, by_number};
-use crate::text::sequence::redeleted::Gone;
+use crate::text::sequence::redeleted::Redeleted;
 
-/// See the module.
+/// A text at some point in its history.
 pub(in crate::text) struct Replay<'a> {
     core: &'a Core,
     /// In the order of the text.
@@ -22,9 +22,9 @@ pub(in crate::text) struct Replay<'a> {
     /// By replica: the first character of each of its parts, and the number of the part.
     by_number: Vec<Vec<(u64, u32)>>,
     /// How many characters of each part are visible.
-    shown: Sums,
-    there: Marked,
-    gone: Gone,
+    shown: FenwickTree,
+    there: BitSet,
+    redeleted: Redeleted,
 }
 
 #[derive(Clone, Copy)]
@@ -36,13 +36,13 @@ struct Part {
 
 impl<'a> Replay<'a> {
     /// The text before the first of its operations, all of which are in these turns.
-    pub(in crate::text) fn new(core: &'a Core, turns: &[Turn]) -> Replay<'a> {
+    pub(in crate::text) fn new(core: &'a Core, linear_order: &[Turn]) -> Replay<'a> {
         // By replica: where insertions begin, which is sorted already, and where deletions begin and end.
-        let mut cuts: Vec<[Vec<u64>; 2]> = vec![Default::default(); core.roster.iter().count()];
-        for (at, op) in turns.iter().flat_map(|(_, span)| core.ops(*span)) {
+        let mut cuts: Vec<[Vec<u64>; 2]> = vec![Default::default(); core.replicas.iter().count()];
+        for (at, op) in linear_order.iter().flat_map(|(_, span)| core.ops(*span)) {
             if let Some(span) = op.inserted(at).or_else(|| op.targets())
                 && let Some([begins, ends]) =
-                    core.roster.get(span.replica).and_then(|n| cuts.get_mut(n as usize))
+                    core.replicas.get(span.replica).and_then(|n| cuts.get_mut(n as usize))
             {
                 match op {
                     Op::Insert { .. } => begins.push(span.after + 1),
@@ -70,8 +70,8 @@ impl<'a> Replay<'a> {
             }
         }
         let by_number = by_number(parts.iter().map(|part| part.first).zip(0..));
-        let (shown, there) = (Sums::new(parts.len()), Marked::new(parts.len()));
-        Replay { core, parts, by_number, shown, there, gone: Gone::default() }
+        let (shown, there) = (FenwickTree::new(parts.len()), BitSet::new(parts.len()));
+        Replay { core, parts, by_number, shown, there, redeleted: Redeleted::default() }
     }
 
     /// The part that contains a character, and the offset in it.
@@ -84,7 +84,7 @@ impl<'a> Replay<'a> {
 
     /// The position of a visible character, its part, and the offset in that; `None` if it is not visible.
     fn position(&self, dot: Dot) -> Option<(usize, usize, u64)> {
-        let (part, inside) = self.find(self.core.roster.id(dot)?)?;
+        let (part, inside) = self.find(self.core.replicas.id(dot)?)?;
         self.parts[part].shown.then(|| ((self.shown.before(part) + inside) as usize, part, inside))
     }
 
@@ -112,10 +112,10 @@ impl<'a> Replay<'a> {
     pub(in crate::text) fn apply(&mut self, at: Dot, op: &Op<'_>) {
         let comes = op.inserted(at);
         let Some(span) = comes.or_else(|| op.targets()) else { return };
-        let Some(replica) = self.core.roster.get(span.replica) else { return };
-        let mut gone = std::mem::take(&mut self.gone);
+        let Some(replica) = self.core.replicas.get(span.replica) else { return };
+        let mut redeleted = std::mem::take(&mut self.redeleted);
         // What comes is not gone yet, so none of it is skipped.
-        gone.delete(Id::new(replica, span.after + 1), span.to + 1, |id| {
+        redeleted.delete(Id::new(replica, span.after + 1), span.to + 1, |id| {
             self.core.count_step();
             let (n, _) = self.find(id)?;
             let part = &mut self.parts[n];
@@ -127,20 +127,20 @@ impl<'a> Replay<'a> {
             }
             Some((part.len, is_done))
         });
-        self.gone = gone;
+        self.redeleted = redeleted;
     }
 }
 
 /// A set of small numbers: a bit for each, a bit for each 64 bits of which any is set, and so on.
-struct Marked(Vec<Vec<u64>>);
+struct BitSet(Vec<Vec<u64>>);
 
-impl Marked {
-    fn new(numbers: usize) -> Marked {
+impl BitSet {
+    fn new(numbers: usize) -> BitSet {
         let mut levels = vec![vec![0; numbers.div_ceil(64)]];
         while let Some(below) = levels.last().map(Vec::len).filter(|len| *len > 1) {
             levels.push(vec![0; below.div_ceil(64)]);
         }
-        Marked(levels)
+        BitSet(levels)
     }
 
     fn mark(&mut self, mut n: usize) {
@@ -173,7 +173,7 @@ mod tests {
     proptest! {
         #[test]
         fn the_next_that_is_marked_is_found(numbers in prop::collection::btree_set(0usize..9_000, 0..60), from in 0usize..9_100) {
-            let mut marked = Marked::new(9_000);
+            let mut marked = BitSet::new(9_000);
             numbers.iter().for_each(|n| marked.mark(*n));
             prop_assert_eq!(marked.next(from), numbers.range(from..).next().copied());
         }

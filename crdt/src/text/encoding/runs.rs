@@ -1,16 +1,16 @@
-//! The places of all characters in few bytes, for files without history: runs in the order of their numbers.
+//! Encodes the order of a text's characters without their operations, for shallow files.
 //!
-//! An author usually continues near the last edit, so the place of a run is given by its distance from the end of the
-//! previous run, among the runs so far. That takes less space than naming its neighbours. Reading inserts the runs in
-//! the same order, which splits those into which others were inserted. Which characters are deleted is stored in the
-//! order of the text.
+//! Runs of characters are written in the order of their ids. An author usually continues near the previous
+//! edit, so the position of a run is given as its distance from the end of the previous run, which is shorter
+//! than the ids of its neighbours. The decoder inserts the runs in the same order, splitting earlier ones as
+//! needed. Which characters are deleted is stored separately, in text order.
 
 use crate::clock::id::{ReplicaId, Span};
 use crate::codec::{DecodeError, Reader, Writer};
 
 use crate::text::core::Core;
 use crate::text::gc::history::{MAX_PIECE, Piece};
-use crate::text::rope::btree::Tree;
+use crate::text::rope::btree::BTree;
 use crate::text::rope::metrics::{Extent, Unit};
 use crate::text::sequence::chunk::Id;
 
@@ -27,7 +27,7 @@ struct Run {
 struct Placed {
     /// By number; their order is the tree's.
     chunks: Vec<Vec<Part>>,
-    tree: Tree,
+    tree: BTree,
 }
 
 /// A run, or a part of one.
@@ -43,7 +43,7 @@ const MOST: usize = 64;
 
 impl Placed {
     fn new() -> Self {
-        Placed { chunks: vec![Vec::new()], tree: Tree::default() }
+        Placed { chunks: vec![Vec::new()], tree: BTree::default() }
     }
 
     fn len(&self) -> usize {
@@ -110,7 +110,7 @@ pub(in crate::text) fn encode(core: &Core, pieces: &[Piece], replicas: &[Replica
     by_number.sort_unstable();
 
     let [mut counts, mut heads, mut lens, mut ways] = [(); 4].map(|()| Writer::new());
-    let mut there = Sums::new(pieces.len());
+    let mut there = FenwickTree::new(pieces.len());
     let mut here = 0;
     let mut rest = by_number.into_iter().peekable();
     for replica in 0..replicas.len() {
@@ -121,7 +121,7 @@ pub(in crate::text) fn encode(core: &Core, pieces: &[Piece], replicas: &[Replica
             there.add(n, first.len);
             let mut len = first.len;
             // The pieces that continue where this one ends, before others were inserted in between.
-            let goes_on = |there: &Sums, len: u64, more: usize| {
+            let goes_on = |there: &FenwickTree, len: u64, more: usize| {
                 pieces[more].first == first.first.plus(len)
                     && can_be_rest[more]
                     && len + pieces[more].len <= MAX_PIECE
@@ -139,7 +139,7 @@ pub(in crate::text) fn encode(core: &Core, pieces: &[Piece], replicas: &[Replica
         counts.u64(count);
     }
     [counts, heads, lens, ways].into_iter().for_each(|column| w.bytes(&column.into_body()));
-    let mut shown = Turns::default();
+    let mut shown = BitRuns::default();
     pieces.iter().for_each(|piece| shown.add(piece.deleted, piece.len));
     w.bytes(&shown.into_bytes());
 }
@@ -148,7 +148,7 @@ pub(in crate::text) fn encode(core: &Core, pieces: &[Piece], replicas: &[Replica
 pub(in crate::text) fn decode(spans: &[Span], r: &mut Reader<'_>) -> Result<Vec<Piece>, DecodeError> {
     let columns = [r.bytes()?, r.bytes()?, r.bytes()?, r.bytes()?];
     let [mut counts, mut heads, mut lens, mut ways] = columns.map(|column| Reader::new(column, &[]));
-    let mut shown = TurnReader::new(r.bytes()?);
+    let mut shown = BitRunReader::new(r.bytes()?);
     let mut placed = Placed::new();
     let mut here = 0_usize;
     for (replica, span) in (0..).zip(spans) {
@@ -156,21 +156,23 @@ pub(in crate::text) fn decode(spans: &[Span], r: &mut Reader<'_>) -> Result<Vec<
         for _ in 0..counts.u64()? {
             let head = heads.u64()?;
             let len = lens.u64()?.checked_add(1).filter(|len| *len <= MAX_PIECE);
-            let len = len.ok_or_else(|| lens.limit("characters in a row"))?;
+            let len = len.ok_or_else(|| lens.limit("length of a run of characters"))?;
             let first = end.saturating_add(head >> 1);
             end = first.saturating_add(len);
             if end > span.to + 1 {
-                return Err(lens.invalid("a character without an event"));
+                return Err(lens.invalid("a character's id is beyond the document's version"));
             }
             let follows = head & 1 == 1;
             if follows && first > span.after {
-                return Err(heads.invalid("a neighbour of a character that is not forgotten"));
+                return Err(
+                    heads.invalid("a neighbour flag is set on a character that was not garbage-collected")
+                );
             }
             let way = isize::try_from(ways.i64()?).ok();
             let at = way.and_then(|way| here.checked_add_signed(way)).filter(|at| *at <= placed.len());
-            let at = at.ok_or_else(|| ways.invalid("a place outside the text"))?;
+            let at = at.ok_or_else(|| ways.invalid("text position out of range"))?;
             let after = usize::try_from(len).ok().and_then(|len| placed.len().checked_add(len));
-            after.ok_or_else(|| lens.limit("the length of a text"))?;
+            after.ok_or_else(|| lens.limit("length of a text"))?;
             placed.insert(at, Run { first: Id::new(replica, first), len, follows });
             here = at + len as usize;
         }
@@ -198,11 +200,11 @@ pub(in crate::text) fn decode(spans: &[Span], r: &mut Reader<'_>) -> Result<Vec<
     shown.end().map(|()| pieces)
 }
 
-/// A bit for each character, as the lengths of stretches in which it is off and on, in turn.
+/// A run-length encoded sequence of bits: the lengths of alternating runs, starting with zeros.
 #[derive(Debug, Default)]
-pub(in crate::text) struct Turns(Vec<u64>);
+pub(in crate::text) struct BitRuns(Vec<u64>);
 
-impl Turns {
+impl BitRuns {
     pub(in crate::text) fn add(&mut self, bit: bool, len: u64) {
         let last_bit = self.0.len().is_multiple_of(2);
         match self.0.last_mut() {
@@ -220,16 +222,16 @@ impl Turns {
     }
 }
 
-/// Reads [`Turns`].
-pub(in crate::text) struct TurnReader<'a> {
+/// Reads [`BitRuns`].
+pub(in crate::text) struct BitRunReader<'a> {
     r: Reader<'a>,
     bit: bool,
     left: u64,
 }
 
-impl<'a> TurnReader<'a> {
+impl<'a> BitRunReader<'a> {
     pub(in crate::text) fn new(bytes: &'a [u8]) -> Self {
-        TurnReader { r: Reader::new(bytes, &[]), bit: true, left: 0 }
+        BitRunReader { r: Reader::new(bytes, &[]), bit: true, left: 0 }
     }
 
     /// The next bit, and for how many characters it holds, up to `most`.
@@ -243,16 +245,20 @@ impl<'a> TurnReader<'a> {
     }
 
     pub(in crate::text) fn end(self) -> Result<(), DecodeError> {
-        if self.left > 0 { Err(self.r.invalid("more characters than there are")) } else { self.r.end() }
+        if self.left > 0 {
+            Err(self.r.invalid("the run lengths exceed the length of the text"))
+        } else {
+            self.r.end()
+        }
     }
 }
 
 /// Prefix sums that can be updated. Source: P. Fenwick, "A new data structure for cumulative frequency tables", 1994.
-pub(in crate::text) struct Sums(Vec<u64>);
+pub(in crate::text) struct FenwickTree(Vec<u64>);
 
-impl Sums {
+impl FenwickTree {
     pub(in crate::text) fn new(places: usize) -> Self {
-        Sums(vec![0; places + 1])
+        FenwickTree(vec![0; places + 1])
     }
 
     /// Adds to a place; to subtract, add the complement.

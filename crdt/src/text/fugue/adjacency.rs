@@ -11,7 +11,7 @@
 use std::cmp::Ordering;
 
 use crate::text::core::Core;
-use crate::text::oplog::What;
+use crate::text::oplog::OpKind;
 use crate::text::sequence::chunk::Id;
 
 impl Core {
@@ -34,10 +34,10 @@ impl Core {
 
     /// Whether the log contains an insertion with forged neighbours. Only a log that was read from a file can.
     pub(in crate::text) fn has_forged_neighbours(&self) -> bool {
-        let mut entries = self.roster.iter().flat_map(|(n, _)| self.log.entries(Some(n), 0, u64::MAX));
-        entries.any(|(entry, _)| match entry.what {
-            What::Insert { left, right } => !self.can_be_adjacent(left, right),
-            What::Delete { .. } => false,
+        let mut entries = self.replicas.iter().flat_map(|(n, _)| self.log.entries(Some(n), 0, u64::MAX));
+        entries.any(|(entry, _)| match entry.kind {
+            OpKind::Insert { left, right } => !self.can_be_adjacent(left, right),
+            OpKind::Delete { .. } => false,
         })
     }
 }

@@ -1,12 +1,12 @@
-//! Finds which of its neighbours' descendants a character is below, at any depth, without visiting every ancestor.
+//! [`Ancestors`]: answers level-ancestor queries in the Fugue tree, for the binary search among siblings.
 //!
-//! The order of characters follows from a tree (see `order`): for a character somewhere below two neighbours, we need
-//! the child of theirs that it is below. The tree consists of insertions: the characters of one insertion are each
-//! the child of the previous one, so only the first has a parent to look up. Each insertion that was asked for knows
-//! its depth, its parent, and one ancestor further up, chosen so that every way up takes `O(log depth)` steps.
-//! Source: E. Myers, "An applicative random-access stack", 1983.
-//! It contains only insertions that were asked for, and their ancestors, so it is usually empty. Parents never
-//! change, so neither do its entries, until operations are forgotten.
+//! The search needs to know through which child of a neighbour some character descends from it. The nodes
+//! here are whole insertions, because each character of an insertion is the child of the previous one. Each
+//! node stores its depth, its parent and one jump pointer, which lets any ancestor be reached in
+//! `O(log depth)` steps (E. Myers, "An applicative random-access stack", 1983).
+//!
+//! Only insertions that were queried, and their ancestors, are stored, so the structure is usually empty.
+//! Parents never change, so entries stay valid until the next garbage collection.
 
 use smallvec::SmallVec;
 

@@ -1,16 +1,16 @@
-//! Where an insertion goes among very many concurrent ones at the same place.
+//! Finds the position of an insertion among many concurrent ones by binary search.
 //!
-//! The tree alone decides which of two characters comes first, so a place between the neighbours of the new one is
-//! found by binary search. For the character in the middle, we look up the child of the neighbour that it is below
-//! ([`Ancestors`]), and whether that comes before the new one. So a place costs `O(log² n)`, whatever is between: one
-//! insertion with a thousand others below it, a thousand beside each other, or a chain of a thousand.
+//! The Fugue tree alone decides which of two characters comes first. For the character in the middle of the
+//! range, the search finds the sibling of the new character that it descends from ([`Ancestors`]), and
+//! compares the two siblings. This takes `O(log² n)` for any shape of tree: one large subtree, many siblings,
+//! or a long chain.
 
 use super::ancestors::Ancestors;
 use crate::text::core::Core;
 use crate::text::sequence::Place;
 use crate::text::sequence::chunk::{Id, small};
 
-/// After passing this many runs, the search for a place becomes binary: it costs about as much.
+/// The linear scan switches to a binary search after this many runs, where both cost about the same.
 pub(in crate::text) const MANY: usize = small(32, 1);
 
 impl Core {

@@ -1,13 +1,13 @@
-//! What a text keeps of characters whose insertion it has forgotten: their places.
+//! Garbage-collects the operations of a text, and encodes what remains.
 //!
-//! Operations up to a version that everybody has are forgotten: who typed what between which neighbours, what deleted
-//! it, and the text of deleted characters. These keep their places until they have [expired](super::tombstones): a replica
-//! that has not forgotten may still insert next to any of them (by typing beside what was just deleted, or undoing part
-//! of a deletion), and two that do so concurrently must get the same order everywhere.
+//! Collection drops the operations up to a causally stable version: the neighbours of each insertion, the
+//! deletions, and the deleted text. Tombstones stay until they have [expired](super::tombstones), because a
+//! replica may still insert next to them, by typing beside a deletion or undoing part of it. Two such
+//! concurrent insertions must get the same order everywhere.
 //!
-//! One fact about the neighbours of a character is still needed: whether it was inserted right after what now
-//! precedes it. Only its predecessor among the forgotten characters matters: whoever writes from now on has seen all
-//! of those, so the new text is beside one of them.
+//! FugueMax still needs one bit for each collected character: whether it was inserted directly after the
+//! collected character that now precedes it. That is enough, because every future author has seen all
+//! collected characters.
 
 use crate::clock::context::DotRanges;
 use crate::clock::id::{Dot, ReplicaId, Span};
@@ -18,24 +18,24 @@ use super::tombstones;
 use crate::text::core::Core;
 use crate::text::encoding::runs;
 use crate::text::fugue::ancestors::Ancestors;
-use crate::text::oplog::What;
+use crate::text::oplog::OpKind;
 use crate::text::oplog::op::{self, Op};
 use crate::text::rope::metrics::{Extent, byte_of_char};
 use crate::text::sequence::Sequence;
 use crate::text::sequence::chunk::Id;
-use crate::text::sequence::redeleted::Gone;
+use crate::text::sequence::redeleted::Redeleted;
 
-/// Which events are forgotten, and what is kept of their characters.
+/// The garbage collection horizon of a text, and what is kept about the characters below it.
 #[derive(Clone, Debug, Default)]
 pub(in crate::text) struct Forgotten {
     /// By replica.
-    lanes: Vec<Lane>,
+    by_replica: Vec<ReplicaHorizon>,
     /// The characters that forgotten events have ended, and that are still here.
     pub(in crate::text) expired: DotRanges,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Lane {
+struct ReplicaHorizon {
     /// The last forgotten event.
     to: u64,
     /// The characters that were not inserted right after their predecessor among the forgotten ones; sorted.
@@ -44,12 +44,12 @@ struct Lane {
 
 impl Forgotten {
     pub(in crate::text) fn is_empty(&self) -> bool {
-        self.lanes.iter().all(|lane| lane.to == 0)
+        self.by_replica.iter().all(|horizon| horizon.to == 0)
     }
 
     /// The last forgotten event of a replica.
     pub(in crate::text) fn to(&self, replica: u32) -> u64 {
-        self.lanes.get(replica as usize).map_or(0, |lane| lane.to)
+        self.by_replica.get(replica as usize).map_or(0, |horizon| horizon.to)
     }
 
     /// Whether an event is forgotten.
@@ -59,26 +59,26 @@ impl Forgotten {
 
     /// Whether a forgotten character was inserted right after its predecessor.
     fn follows(&self, id: Id) -> bool {
-        let lane = self.lanes.get(id.replica as usize);
-        lane.is_some_and(|lane| lane.apart.binary_search(&id.seq).is_err())
+        let horizon = self.by_replica.get(id.replica as usize);
+        horizon.is_some_and(|horizon| horizon.apart.binary_search(&id.seq).is_err())
     }
 
     fn set(&mut self, replica: u32, to: u64) {
         let replica = replica as usize;
-        if replica >= self.lanes.len() {
-            self.lanes.resize_with(replica + 1, Lane::default);
+        if replica >= self.by_replica.len() {
+            self.by_replica.resize_with(replica + 1, ReplicaHorizon::default);
         }
-        self.lanes[replica].to = to;
+        self.by_replica[replica].to = to;
     }
 
     fn set_apart(&mut self, id: Id) {
-        if let Some(lane) = self.lanes.get_mut(id.replica as usize) {
-            lane.apart.push(id.seq);
+        if let Some(horizon) = self.by_replica.get_mut(id.replica as usize) {
+            horizon.apart.push(id.seq);
         }
     }
 
     fn sort(&mut self) {
-        self.lanes.iter_mut().for_each(|lane| lane.apart.sort_unstable());
+        self.by_replica.iter_mut().for_each(|horizon| horizon.apart.sort_unstable());
     }
 }
 
@@ -103,7 +103,7 @@ impl Core {
     /// and what is dropped.
     pub(in crate::text) fn forget(&mut self, cut: &VersionVector) {
         let mut forgotten = Forgotten::default();
-        for (replica, id) in self.roster.iter() {
+        for (replica, id) in self.replicas.iter() {
             forgotten.set(replica, cut.get(id));
         }
         let before = std::mem::take(&mut self.forgotten);
@@ -127,7 +127,7 @@ impl Core {
             }
         }
         forgotten.sort();
-        for (replica, id) in self.roster.iter() {
+        for (replica, id) in self.replicas.iter() {
             self.log.forget(replica, cut.get(id));
         }
         self.forgotten = Forgotten { expired: before.expired, ..forgotten };
@@ -136,8 +136,8 @@ impl Core {
 
     /// Replaces all characters by these pieces; `visible` is the text of those that are not deleted.
     pub(in crate::text) fn rebuild(&mut self, pieces: &[Piece], visible: &str) {
-        (self.sequence, self.gone) = (Sequence::default(), Gone::default());
-        self.forgotten.lanes.iter_mut().for_each(|lane| lane.apart = Vec::new());
+        (self.sequence, self.redeleted) = (Sequence::default(), Redeleted::default());
+        self.forgotten.by_replica.iter_mut().for_each(|horizon| horizon.apart = Vec::new());
         let (mut rest, mut last) = (visible, None);
         for piece in pieces {
             let chained = match self.forgotten.has(piece.first) {
@@ -249,7 +249,7 @@ pub(in crate::text) fn decode(
 ) -> Result<Core, DecodeError> {
     let mut core = Core::default();
     for span in spans {
-        let replica = core.roster.intern(span.replica);
+        let replica = core.replicas.intern(span.replica);
         core.forgotten.set(replica, span.after);
     }
     let mut r = Reader::new(ops, replicas);
@@ -265,7 +265,7 @@ pub(in crate::text) fn decode(
     let gone: DotRanges = ops.iter().filter_map(|(_, op)| op.targets()).collect();
     let is_here = |span| core.here_or_coming(span, &DotRanges::new());
     if !gone.iter_ranges().all(is_here) || !ops.iter().all(|(_, op)| core.accepts(op, &gone)) {
-        return Err(r.invalid("an edit next to a character that never existed"));
+        return Err(r.invalid("a text edit refers to an unknown character"));
     }
     Ok(core)
 }
@@ -279,9 +279,9 @@ fn take_ops(core: &mut Core, ops: &[(Dot, Op<'_>)]) -> u64 {
             Op::Insert { left, right, text, len } => {
                 inserted += len;
                 let [left, right] = [left, right].map(|dot| dot.map(|dot| core.id(dot)));
-                (What::Insert { left, right }, text)
+                (OpKind::Insert { left, right }, text)
             }
-            Op::Delete { target, back, .. } => (What::Delete { target: core.id(target), back }, ""),
+            Op::Delete { target, back, .. } => (OpKind::Delete { target: core.id(target), back }, ""),
         };
         core.log.push(at, op.len(), what, text);
     }
@@ -299,16 +299,16 @@ fn decode_pieces(spans: &[Span], r: &mut Reader<'_>) -> Result<Vec<Piece>, Decod
         if bits & OTHER != 0 {
             last = usize::try_from(names.u64()?).unwrap_or(usize::MAX);
         }
-        let span = spans.get(last).ok_or_else(|| names.invalid("a replica outside the table"))?;
+        let span = spans.get(last).ok_or_else(|| names.invalid("replica index out of range"))?;
         let end = ends.of(last);
         let first = i64::try_from(*end).ok().zip(firsts.i64().ok()).and_then(|(end, by)| end.checked_add(by));
         let first = first.and_then(|first| u64::try_from(first).ok()).filter(|first| *first > 0);
-        let first = first.ok_or_else(|| firsts.invalid("events count from 1"))?;
+        let first = first.ok_or_else(|| firsts.invalid("sequence numbers must start at 1"))?;
         let len = lens.u64()?.checked_add(1).filter(|len| *len <= MAX_PIECE);
-        let len = len.ok_or_else(|| lens.limit("characters in a row"))?;
+        let len = len.ok_or_else(|| lens.limit("length of a run of characters"))?;
         *end = first + len;
         if *end - 1 > span.to {
-            return Err(lens.invalid("a character without an event"));
+            return Err(lens.invalid("a character's id is beyond the document's version"));
         }
         let (deleted, follows) = (bits & DELETED != 0, bits & FOLLOWS != 0);
         pieces.push(Piece { first: Id::new(last as u32, first), len, deleted, follows });
@@ -324,21 +324,21 @@ fn check(core: &Core, pieces: &[Piece], visible: &str, inserted: u64) -> Result<
     let overlap =
         |a: &Piece, b: &Piece| a.first.replica == b.first.replica && a.first.seq + a.len > b.first.seq;
     if by_name.windows(2).any(|pair| matches!(pair, [a, b] if overlap(a, b))) {
-        return Err("a character in two places");
+        return Err("a character appears twice in the text");
     }
     let shown = pieces.iter().filter(|piece| !piece.deleted).map(|piece| piece.len).sum::<u64>();
     if shown != Extent::of(visible).chars() as u64 {
-        return Err("a text that does not match its characters");
+        return Err("the length of the text does not match its character ids");
     }
     let mut remembered = 0;
     for piece in pieces {
         let known = core.forgotten.to(piece.first.replica).saturating_sub(piece.first.seq - 1).min(piece.len);
         if !core.inserts(piece.first.plus(known), piece.len - known) {
-            return Err("a character without an insertion");
+            return Err("a character has no insertion in the operation log");
         }
         remembered += piece.len - known;
     }
-    if remembered == inserted { Ok(()) } else { Err("characters without a place") }
+    if remembered == inserted { Ok(()) } else { Err("inserted characters are missing from the text") }
 }
 
 impl Core {

@@ -1,17 +1,17 @@
-//! How deleted characters are dropped for good.
+//! Drops tombstones, the deleted characters that a text keeps as anchors.
 //!
-//! That everybody has a deletion is not enough: its author may still undo it, and name the deleted characters as
-//! neighbours. So it takes two rounds:
+//! It is not enough that every replica has a deletion: its author may still undo it, and use the tombstones
+//! as neighbours. Dropping them takes two rounds:
 //!
-//! 1. A replica that has forgotten a deletion ends its characters with an event: they *expire*. Whoever has seen that
-//!    event inserts behind none of them, and anchors no mark at them.
-//! 2. When that event is forgotten in turn, all operations that did not know of it are here, and expired characters
-//!    are dropped.
+//! 1. A replica that has garbage-collected a deletion writes an event that *expires* its tombstones. A
+//!    replica that has seen this event does not insert after them or anchor marks to them.
+//! 2. When that event is garbage-collected too, all operations concurrent with it have arrived, and the
+//!    expired tombstones are dropped.
 //!
-//! An insertion also names its right neighbour, deleted or not. So the first of adjoining expired characters stays
-//! until the character before it expires, too. Then the neighbours of every new insertion are adjacent on all replicas,
-//! whatever they have dropped, and it gets the same place everywhere. Characters that a remembered operation or a mark
-//! names stay as well.
+//! An insertion also refers to its right neighbour, which may be a tombstone. The first of each run of
+//! expired tombstones is therefore kept until the character before it expires too. The neighbours of a new
+//! insertion are then adjacent on all replicas, whatever each has dropped. Tombstones that a remaining
+//! operation or a mark refers to are kept as well.
 
 use crate::clock::context::DotRanges;
 use crate::clock::id::{Dot, Span};
@@ -20,7 +20,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 use super::history::{self, Piece};
 use crate::text::Text;
 use crate::text::core::Core;
-use crate::text::encoding::runs::{TurnReader, Turns};
+use crate::text::encoding::runs::{BitRunReader, BitRuns};
 use crate::text::oplog::op::Op;
 use crate::text::rope::view::Pieces;
 use crate::text::sequence::Stretch;
@@ -30,7 +30,7 @@ impl Text {
     /// The characters that may expire. Costs the runs and the remembered operations; a text that is still as read
     /// from a file has none.
     pub(crate) fn expirable(&self) -> DotRanges {
-        let core = &self.named().core;
+        let core = &self.materialized().core;
         core.deleted_for_good().without(&core.forgotten.expired)
     }
 
@@ -48,7 +48,7 @@ impl Text {
     /// the dropped one was. Costs the runs.
     pub(crate) fn typed_before(&self, dot: Dot) -> Option<Dot> {
         let core = self.core();
-        let id = core.roster.id(dot).filter(|id| core.forgotten.has(*id))?;
+        let id = core.replicas.id(dot).filter(|id| core.forgotten.has(*id))?;
         let earlier =
             core.sequence.stretches().filter(|run| run.first.replica == id.replica && run.first < id);
         earlier.map(|run| run.first.plus(run.len as u64 - 1)).max().map(|last| core.dot(last))
@@ -61,7 +61,7 @@ impl Core {
     }
 
     fn remembered(&self) -> impl Iterator<Item = Op<'_>> {
-        let all = self.roster.iter().map(|(_, replica)| Span { replica, after: 0, to: Dot::MAX_SEQ });
+        let all = self.replicas.iter().map(|(_, replica)| Span { replica, after: 0, to: Dot::MAX_SEQ });
         all.flat_map(|span| self.ops(span)).map(|(_, op)| op)
     }
 
@@ -148,18 +148,18 @@ pub(in crate::text) fn encode(core: &Core, pieces: &[Piece], w: &mut Writer) {
     if core.forgotten.expired.is_empty() {
         return;
     }
-    let mut turns = Turns::default();
+    let mut bits = BitRuns::default();
     for piece in pieces {
         let span = core.span(piece.first, piece.len);
         let mut after = span.after;
         for part in core.forgotten.expired.parts(span) {
-            turns.add(piece.deleted, part.after - after);
-            turns.add(!piece.deleted, part.len());
+            bits.add(piece.deleted, part.after - after);
+            bits.add(!piece.deleted, part.len());
             after = part.to;
         }
-        turns.add(piece.deleted, span.to - after);
+        bits.add(piece.deleted, span.to - after);
     }
-    w.bytes(&turns.into_bytes());
+    w.bytes(&bits.into_bytes());
 }
 
 /// Reads what [`encode`] wrote.
@@ -171,18 +171,18 @@ pub(in crate::text) fn decode(
     if r.end().is_ok() {
         return Ok(DotRanges::new());
     }
-    let mut turns = TurnReader::new(r.bytes()?);
+    let mut bits = BitRunReader::new(r.bytes()?);
     r.end()?;
     let mut expired = Vec::new();
     for piece in pieces {
         let mut done = 0;
         while done < piece.len {
-            let (is_unusual, len) = turns.take(piece.len - done)?;
+            let (is_unusual, len) = bits.take(piece.len - done)?;
             if is_unusual != piece.deleted {
                 expired.push(core.span(piece.first.plus(done), len));
             }
             done += len;
         }
     }
-    turns.end().map(|()| expired.into_iter().collect())
+    bits.end().map(|()| expired.into_iter().collect())
 }

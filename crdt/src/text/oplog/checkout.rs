@@ -1,4 +1,4 @@
-//! Past versions of a text.
+//! Reconstructs a text as it was at a past version.
 
 use crate::clock::id::{Dot, Span};
 use crate::clock::version::VersionVector;
@@ -58,7 +58,7 @@ fn gone(core: &Core, version: &VersionVector) -> Vec<(Id, u64)> {
     let seen = version.iter().map(|(replica, to)| Span { replica, after: 0, to });
     let targets = seen.flat_map(|span| core.ops(span)).filter_map(|(_, op)| op.targets());
     let ids = targets.filter_map(|span| {
-        let first = core.roster.id(Dot::new(span.replica, span.after + 1))?;
+        let first = core.replicas.id(Dot::new(span.replica, span.after + 1))?;
         Some((first, span.to + 1))
     });
     let mut all: Vec<(Id, u64)> = ids.collect();

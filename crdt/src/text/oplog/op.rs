@@ -1,11 +1,11 @@
-//! One operation in transit: with dots, and with its text borrowed from the received bytes.
+//! [`Op`]: a text operation as it is sent in a delta, and its encoding. It uses full ids, and borrows its text.
 
 use smallvec::SmallVec;
 
 use crate::clock::id::{Dot, Span};
 use crate::codec::{DecodeError, Reader, Writer};
 
-use super::MOST;
+use super::MAX_ENTRY_LEN;
 use crate::text::rope::metrics::{byte_from_end, byte_of_char};
 
 /// An operation of one replica; it takes one event for each of its characters.
@@ -47,8 +47,8 @@ impl<'a> Op<'a> {
         Some(Span { replica: target.replica, after, to })
     }
 
-    /// Whether all characters that the operation names are `known`.
-    pub(crate) fn names(&self, known: impl Fn(Span) -> bool) -> bool {
+    /// Whether `known` holds for all characters that the operation refers to.
+    pub(crate) fn all_references(&self, known: impl Fn(Span) -> bool) -> bool {
         let one = |dot: &Dot| {
             let after = dot.seq.checked_sub(1);
             after.is_some_and(|after| known(Span { replica: dot.replica, after, to: dot.seq }))
@@ -134,13 +134,13 @@ fn decode_delete<'a>(kind: u8, r: &mut Reader<'a>) -> Result<Op<'a>, DecodeError
     let one = kind & ONE != 0;
     let (len, back) = (if one { 1 } else { r.u64()? }, kind & BACK != 0);
     if len < 2 && !one || one && back {
-        return Err(r.invalid("a deletion not in its shortest form"));
+        return Err(r.invalid("non-canonical encoding of a deletion"));
     }
-    if len > MOST {
-        return Err(r.limit("characters deleted at once"));
+    if len > MAX_ENTRY_LEN {
+        return Err(r.limit("length of a deletion"));
     }
     let op = Op::Delete { target, len, back };
-    op.targets().map(|_| op).ok_or_else(|| r.invalid("a deletion past the last event"))
+    op.targets().map(|_| op).ok_or_else(|| r.invalid("a deletion's sequence numbers are out of range"))
 }
 
 fn decode_insert<'a>(at: Dot, kind: u8, r: &mut Reader<'a>) -> Result<Op<'a>, DecodeError> {
@@ -154,12 +154,12 @@ fn decode_insert<'a>(at: Dot, kind: u8, r: &mut Reader<'a>) -> Result<Op<'a>, De
         _ => Some(r.dot()?).filter(|left| *left != previous),
     };
     if left.is_none() && kind & NO_LEFT == 0 || left == Some(Dot::new(at.replica, 0)) {
-        return Err(r.invalid("a left neighbour not in its shortest form"));
+        return Err(r.invalid("non-canonical encoding of a left neighbour"));
     }
     let right = if kind & NO_RIGHT != 0 { None } else { Some(r.dot()?) };
     let text = r.str()?;
     if text.is_empty() {
-        return Err(r.invalid("an insertion without text"));
+        return Err(r.invalid("empty insertion"));
     }
     Ok(Op::Insert { left, right, text, len: text.chars().count() as u64 })
 }
@@ -172,13 +172,16 @@ pub(in crate::text) fn decode<'a>(spans: &[Span], r: &mut Reader<'a>) -> Result<
         for _ in 0..r.count(4)? {
             let gap = r.u64()?;
             let first = end.checked_add(gap).and_then(|n| n.checked_add(1)).filter(|first| *first <= span.to);
-            let at = Dot::new(span.replica, first.ok_or_else(|| r.invalid("operation outside its span"))?);
+            let at = Dot::new(
+                span.replica,
+                first.ok_or_else(|| r.invalid("an operation starts outside its span"))?,
+            );
             let op = decode_op(at, r)?;
             end = at
                 .seq
                 .checked_add(op.len() - 1)
                 .filter(|end| *end <= span.to)
-                .ok_or_else(|| r.invalid("operation reaches past its span"))?;
+                .ok_or_else(|| r.invalid("an operation ends outside its span"))?;
             ops.push((at, op));
         }
     }

@@ -1,4 +1,4 @@
-//! Small numbers for the replicas that a text knows.
+//! [`ReplicaTable`]: maps 16-byte replica ids to small indexes, which keeps the character ids of a text compact.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +8,12 @@ use crate::text::sequence::chunk::Id;
 
 /// Numbers for replicas, in the order in which they were first seen here.
 #[derive(Clone, Debug, Default)]
-pub(in crate::text) struct Roster {
+pub(in crate::text) struct ReplicaTable {
     replicas: Vec<ReplicaId>,
     numbers: BTreeMap<ReplicaId, u32>,
 }
 
-impl Roster {
+impl ReplicaTable {
     pub(in crate::text) fn get(&self, replica: ReplicaId) -> Option<u32> {
         if let Some(n) = self.replicas.iter().take(4).position(|known| *known == replica) {
             return Some(n as u32);

@@ -1,4 +1,4 @@
-//! A list that grows at its end without moving its items, so that no keystroke waits for a copy of the whole list.
+//! [`SegmentedVec`]: a vector of fixed-size blocks. Growing it never copies more than one block, so no keystroke waits for a large reallocation.
 
 use crate::text::rope::btree::push;
 use crate::text::sequence::chunk::small;
@@ -7,19 +7,19 @@ use crate::text::sequence::chunk::small;
 const BLOCK: usize = small(512, 3);
 
 #[derive(Clone, Debug)]
-pub(in crate::text) struct Pile<T> {
+pub(in crate::text) struct SegmentedVec<T> {
     full: Vec<Vec<T>>,
     /// The block that grows; it is always the last one.
     open: Vec<T>,
 }
 
-impl<T> Default for Pile<T> {
+impl<T> Default for SegmentedVec<T> {
     fn default() -> Self {
-        Pile { full: Vec::new(), open: Vec::new() }
+        SegmentedVec { full: Vec::new(), open: Vec::new() }
     }
 }
 
-impl<T> Pile<T> {
+impl<T> SegmentedVec<T> {
     pub(in crate::text) fn len(&self) -> usize {
         self.full.len() * BLOCK + self.open.len()
     }
@@ -54,7 +54,7 @@ impl<T> Pile<T> {
 
     /// Drops the first items. `O(n)`.
     pub(in crate::text) fn forget(&mut self, first: usize) {
-        let Pile { full, open } = std::mem::take(self);
+        let SegmentedVec { full, open } = std::mem::take(self);
         full.into_iter().flatten().chain(open).skip(first).for_each(|item| self.push(item));
     }
 
@@ -70,20 +70,20 @@ mod tests {
 
     #[test]
     fn it_is_as_a_list() {
-        let (mut pile, mut list) = (Pile::default(), Vec::new());
+        let (mut segmented, mut list) = (SegmentedVec::default(), Vec::new());
         for n in 0..40 {
-            pile.push(n);
+            segmented.push(n);
             list.push(n);
             if n % 13 == 12 {
-                pile.forget(n % 5);
+                segmented.forget(n % 5);
                 list.drain(..n % 5);
             }
-            pile.shrink();
-            assert_eq!((pile.len(), pile.last_mut().copied()), (list.len(), list.last().copied()));
-            assert!(pile.iter_mut().map(|n| *n).eq(list.iter().copied()));
+            segmented.shrink();
+            assert_eq!((segmented.len(), segmented.last_mut().copied()), (list.len(), list.last().copied()));
+            assert!(segmented.iter_mut().map(|n| *n).eq(list.iter().copied()));
             for at in 0..45 {
-                assert_eq!(pile.get(at), list.get(at));
-                assert_eq!(pile.get_mut(at), list.get_mut(at));
+                assert_eq!(segmented.get(at), list.get(at));
+                assert_eq!(segmented.get_mut(at), list.get_mut(at));
             }
         }
     }

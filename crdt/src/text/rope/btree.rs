@@ -1,5 +1,4 @@
-//! The order of chunks, as a tree of nodes with counts. It finds the chunk at a position, the position of a chunk,
-//! and which of two chunks comes first, each in `O(log n)`.
+//! [`BTree`]: a counted B-tree over the chunks of a text. It finds the chunk at a position, the position of a chunk, and the order of two chunks, each in `O(log n)`.
 
 use std::cmp::Ordering;
 
@@ -77,7 +76,7 @@ struct Leaf {
 
 /// Chunks in order. Chunks are numbered from 0, and keep their numbers.
 #[derive(Clone, Debug)]
-pub(in crate::text) struct Tree {
+pub(in crate::text) struct BTree {
     leaves: Vec<Leaf>,
     nodes: Vec<Node>,
     root: u32,
@@ -86,17 +85,17 @@ pub(in crate::text) struct Tree {
     total: Extent,
 }
 
-impl Default for Tree {
+impl Default for BTree {
     /// A single empty chunk.
     fn default() -> Self {
         let mut root = Node::EMPTY;
         root.insert(0, 0, Extent::default());
         let leaf = Leaf { node: 0, previous: NONE, next: NONE };
-        Tree { leaves: vec![leaf], nodes: vec![root], root: 0, height: 1, total: Extent::default() }
+        BTree { leaves: vec![leaf], nodes: vec![root], root: 0, height: 1, total: Extent::default() }
     }
 }
 
-impl Tree {
+impl BTree {
     pub(in crate::text) fn total(&self) -> &Extent {
         &self.total
     }

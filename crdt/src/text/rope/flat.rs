@@ -1,6 +1,6 @@
-//! A text in one string, with a [`Tree`] over blocks of it, so that places are found without scanning the text.
+//! [`FlatIndex`]: a [`BTree`] over blocks of a single string, which finds positions without scanning it.
 
-use super::btree::Tree;
+use super::btree::BTree;
 use super::metrics::{Extent, boundary};
 use crate::text::sequence::chunk::small;
 
@@ -9,16 +9,16 @@ const MAX_BLOCK: usize = small(4096, 24);
 
 /// Where the blocks of a text are, and their lengths.
 #[derive(Clone, Debug, Default)]
-pub(in crate::text) struct Blocks {
-    tree: Tree,
+pub(in crate::text) struct FlatIndex {
+    tree: BTree,
     /// Where each block ends, in bytes, and its length in characters.
     ends: Vec<(usize, usize)>,
 }
 
-impl Blocks {
+impl FlatIndex {
     /// Reads the text once.
-    pub(in crate::text) fn of(text: &str) -> Blocks {
-        let (mut blocks, mut last) = (Blocks::default(), 0);
+    pub(in crate::text) fn of(text: &str) -> FlatIndex {
+        let (mut blocks, mut last) = (FlatIndex::default(), 0);
         let mut rest = text;
         loop {
             let (block, behind) = rest.split_at(boundary(rest, MAX_BLOCK));
@@ -35,7 +35,7 @@ impl Blocks {
         }
     }
 
-    pub(in crate::text) fn tree(&self) -> &Tree {
+    pub(in crate::text) fn tree(&self) -> &BTree {
         &self.tree
     }
 

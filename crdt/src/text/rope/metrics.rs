@@ -1,4 +1,4 @@
-//! The length of a piece of text, in each of the common units.
+//! [`Extent`]: the length of a text in characters, UTF-8 bytes, UTF-16 code units and lines.
 
 use std::fmt;
 use std::ops::Add;

@@ -1,13 +1,13 @@
-//! Reading text that is kept in pieces under a [`Tree`], including an edit that is not in them yet.
+//! Reads text that is stored in [`Pieces`]. A [`View`] overlays a pending edit on them.
 
 use std::ops::Range;
 
-use super::btree::Tree;
+use super::btree::BTree;
 use super::metrics::{Extent, Unit, byte_of_char, byte_within};
 
 /// Text in pieces, with a tree of their numbers and lengths.
 pub(in crate::text) trait Pieces {
-    fn tree(&self) -> &Tree;
+    fn tree(&self) -> &BTree;
 
     /// A piece and its length in characters.
     fn piece(&self, number: usize) -> (&str, usize);

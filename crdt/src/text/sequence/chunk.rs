@@ -1,4 +1,4 @@
-//! A chunk of a text: a few dozen runs, and their visible characters.
+//! [`Chunk`]: a leaf of the sequence, with a few dozen [`Run`]s of characters and their visible text.
 
 use std::ops::Range;
 
@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 use crate::text::rope::metrics::Extent;
 use crate::text::rope::view::byte_in;
 
-/// A character: its replica, as a number in the text's roster, and its number there.
+/// The id of a character: its replica's index in the text's replica table, and its sequence number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(in crate::text) struct Id {
     pub(in crate::text) seq: u64,
@@ -32,16 +32,16 @@ impl Id {
 
 /// Values that belong to characters, grouped by replica and sorted by number.
 pub(in crate::text) fn by_number<T>(all: impl Iterator<Item = (Id, T)>) -> Vec<Vec<(u64, T)>> {
-    let mut lanes: Vec<Vec<(u64, T)>> = Vec::new();
+    let mut by_replica: Vec<Vec<(u64, T)>> = Vec::new();
     for (id, of) in all {
         let replica = id.replica as usize;
-        if replica >= lanes.len() {
-            lanes.resize_with(replica + 1, Vec::new);
+        if replica >= by_replica.len() {
+            by_replica.resize_with(replica + 1, Vec::new);
         }
-        lanes[replica].push((id.seq, of));
+        by_replica[replica].push((id.seq, of));
     }
-    lanes.iter_mut().for_each(|lane| lane.sort_unstable_by_key(|(seq, _)| *seq));
-    lanes
+    by_replica.iter_mut().for_each(|values| values.sort_unstable_by_key(|(seq, _)| *seq));
+    by_replica
 }
 
 /// The run is deleted.

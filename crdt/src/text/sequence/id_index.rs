@@ -1,4 +1,4 @@
-//! Finds the chunk of each character of one replica by its number.
+//! [`IdIndex`]: maps the sequence numbers of one replica's characters to the chunks that hold them.
 
 use smallvec::SmallVec;
 
@@ -18,7 +18,7 @@ struct Block {
 /// For each number of one replica's characters, the chunk that contains it. Neighbouring numbers in one chunk share
 /// an entry; numbers that are not characters may be in any. `O(log n)`, in two flat levels.
 #[derive(Clone, Debug, Default)]
-pub(in crate::text) struct Index {
+pub(in crate::text) struct IdIndex {
     /// The first start of each block.
     firsts: SmallVec<[u64; 2]>,
     blocks: Vec<Block>,
@@ -26,7 +26,7 @@ pub(in crate::text) struct Index {
     last: u64,
 }
 
-impl Index {
+impl IdIndex {
     /// The last entry that starts at `seq` or before: its block and its place there.
     fn entry(&self, seq: u64) -> Option<(usize, usize)> {
         let block = self.firsts.partition_point(|first| *first <= seq).checked_sub(1)?;
@@ -147,7 +147,7 @@ mod tests {
     proptest! {
         #[test]
         fn finds_what_was_set_last(sets in prop::collection::vec((1u64..2000, 0u64..60, 0usize..9), 1..400)) {
-            let (mut index, mut plain) = (Index::default(), vec![None; 2100]);
+            let (mut index, mut plain) = (IdIndex::default(), vec![None; 2100]);
             for (from, more, chunk) in sets {
                 index.set(from, from + more, chunk);
                 plain[from as usize..=(from + more) as usize].fill(Some(chunk));

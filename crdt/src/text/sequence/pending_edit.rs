@@ -1,8 +1,8 @@
-//! The edit in progress: what is typed or deleted in one place, before it moves any characters.
+//! [`PendingEdit`]: buffers consecutive keystrokes at one position.
 //!
-//! People type and delete in runs, sometimes backwards. Every keystroke of the open run goes into the log at once,
-//! but it is merged into the characters only when the next edit is elsewhere. Until then, reading sees the characters
-//! through it.
+//! People type and delete in runs, sometimes backwards. Each keystroke goes into the operation log at once,
+//! but the run enters the sequence only when an edit elsewhere follows. Until then, reads overlay the pending
+//! edit on the sequence.
 
 use std::ops::Range;
 
@@ -13,13 +13,13 @@ use super::chunk::{Id, MAX_BYTES, Spot, small};
 use crate::text::TextPatch;
 use crate::text::core::Core;
 use crate::text::oplog::op::Op;
-use crate::text::oplog::{Log, What};
+use crate::text::oplog::{OpKind, OpLog};
 use crate::text::rope::metrics::Extent;
 use crate::text::rope::view::{Pieces, View, byte_in};
 
 /// An edit that is not in the sequence yet. `pos` is its position in the sequence, computed when needed.
 #[derive(Clone, Debug, Default)]
-pub(in crate::text) enum Open {
+pub(in crate::text) enum PendingEdit {
     #[default]
     None,
     /// Characters from `first` on, which go to `place`; the first was inserted between `left` and `right`.
@@ -51,17 +51,17 @@ const MAX_FORWARDS: usize = small(MAX_BYTES, 256);
 /// The maximum number of open characters typed backwards: each one moves their text.
 const MAX_BACK: usize = small(256, 6);
 
-impl Open {
+impl PendingEdit {
     pub(in crate::text) fn is_none(&self) -> bool {
-        matches!(self, Open::None)
+        matches!(self, PendingEdit::None)
     }
 
     /// How many characters are visible if the sequence has this many.
     pub(in crate::text) fn shown(&self, chars: usize) -> usize {
         match self {
-            Open::None => chars,
-            Open::Insert { len, .. } => chars + len,
-            Open::Delete { len, .. } => chars - len,
+            PendingEdit::None => chars,
+            PendingEdit::Insert { len, .. } => chars + len,
+            PendingEdit::Delete { len, .. } => chars - len,
         }
     }
 
@@ -69,18 +69,18 @@ impl Open {
     pub(in crate::text) fn view<'a>(&'a self, core: &'a Core) -> View<'a> {
         let at = self.pos(core);
         match *self {
-            Open::None => View::default(),
-            Open::Insert { first, len, ref typed, .. } => {
+            PendingEdit::None => View::default(),
+            PendingEdit::Insert { first, len, ref typed, .. } => {
                 View { at, removed: 0, added: typed.text(&core.log, first), len }
             }
-            Open::Delete { len, .. } => View { at, removed: len, added: "", len: 0 },
+            PendingEdit::Delete { len, .. } => View { at, removed: len, added: "", len: 0 },
         }
     }
 
     fn pos(&self, core: &Core) -> usize {
         match self {
-            Open::None => 0,
-            Open::Insert { pos, place, .. } | Open::Delete { pos, place, .. } => {
+            PendingEdit::None => 0,
+            PendingEdit::Insert { pos, place, .. } | PendingEdit::Delete { pos, place, .. } => {
                 pos.unwrap_or_else(|| core.sequence.position(*place))
             }
         }
@@ -89,15 +89,15 @@ impl Open {
     /// The character at an offset in an open insertion.
     fn character(&self, inside: usize) -> Id {
         match self {
-            Open::Insert { first, typed: Typed::Forwards(_), .. } => first.plus(inside as u64),
-            Open::Insert { first, len, .. } => first.plus((len - 1 - inside) as u64),
+            PendingEdit::Insert { first, typed: Typed::Forwards(_), .. } => first.plus(inside as u64),
+            PendingEdit::Insert { first, len, .. } => first.plus((len - 1 - inside) as u64),
             _ => Id::new(0, 0),
         }
     }
 
     /// The offset of a character in an open insertion.
     fn inside(&self, id: Id) -> Option<usize> {
-        let Open::Insert { first, len, typed, .. } = self else { return None };
+        let PendingEdit::Insert { first, len, typed, .. } = self else { return None };
         let n = id.seq.wrapping_sub(first.seq);
         (id.replica == first.replica && n < *len as u64).then(|| match typed {
             Typed::Forwards(_) => n as usize,
@@ -147,7 +147,7 @@ impl Open {
 
     /// Whether an open insertion comes after a character.
     fn stands_behind(&self, core: &Core, of: Place) -> bool {
-        matches!(self, Open::Insert { place, .. } if core.sequence.place_order(of, *place).is_lt())
+        matches!(self, PendingEdit::Insert { place, .. } if core.sequence.place_order(of, *place).is_lt())
     }
 
     /// Whether nothing is between a character and the next visible one. Only for characters of one replica.
@@ -156,8 +156,9 @@ impl Open {
             && match (self.inside(left), self.inside(right)) {
                 (None, None) => {
                     let at = |place| core.sequence.id(core.sequence.settle(place));
-                    let open = matches!(self, Open::Insert { place, .. } if at(*place) == Some(right));
-                    at(core.sequence.behind(Some(left))) == Some(right) && !open
+                    let pending =
+                        matches!(self, PendingEdit::Insert { place, .. } if at(*place) == Some(right));
+                    at(core.sequence.behind(Some(left))) == Some(right) && !pending
                 }
                 (Some(left), Some(right)) => left < right,
                 _ => false,
@@ -168,8 +169,8 @@ impl Open {
 
     /// Inserts for one replica: continues the open run, or opens a new one.
     pub(in crate::text) fn insert(&mut self, core: &mut Core, at: Dot, pos: usize, text: &str, chars: usize) {
-        let replica = core.roster.intern(at.replica);
-        if let Open::Insert { pos: Some(start), first, len, left, typed, .. } = self
+        let replica = core.replicas.intern(at.replica);
+        if let PendingEdit::Insert { pos: Some(start), first, len, left, typed, .. } = self
             && Id::new(replica, at.seq) == first.plus(*len as u64)
         {
             if *start + *len == pos && typed.goes_on(*len) {
@@ -179,7 +180,7 @@ impl Open {
             }
             if *start == pos && chars == 1 && typed.put_before(&core.log, *first, *len, text) {
                 let at = first.plus(*len as u64);
-                core.log.push(at, 1, What::Insert { left: *left, right: Some(at.before()) }, text);
+                core.log.push(at, 1, OpKind::Insert { left: *left, right: Some(at.before()) }, text);
                 *len += 1;
                 return;
             }
@@ -190,13 +191,13 @@ impl Open {
         let pos = pos.min(core.sequence.total().chars());
         let (place, left, right) = core.sequence.gap(pos);
         let typed = Typed::Forwards(core.log.text(replica).len());
-        core.log.push(first, chars as u64, What::Insert { left, right }, text);
-        *self = Open::Insert { pos: Some(pos), place, first, len: chars, left, right, typed };
+        core.log.push(first, chars as u64, OpKind::Insert { left, right }, text);
+        *self = PendingEdit::Insert { pos: Some(pos), place, first, len: chars, left, right, typed };
     }
 
     /// Deletes for one replica: continues the open deletion, or opens a new one.
     pub(in crate::text) fn delete(&mut self, core: &mut Core, at: Dot, pos: usize, n: usize) {
-        let at = Id::new(core.roster.intern(at.replica), at.seq);
+        let at = Id::new(core.replicas.intern(at.replica), at.seq);
         if self.delete_more(core, at, pos, n) {
             return;
         }
@@ -206,16 +207,16 @@ impl Open {
         match (place, run) {
             (Some(place), Some(run)) if place.spot.offset + n <= run.len => {
                 let first = run.first.plus(place.spot.offset as u64);
-                core.log.push(at, n as u64, What::Delete { target: first, back: false }, "");
+                core.log.push(at, n as u64, OpKind::Delete { target: first, back: false }, "");
                 let run = run.first.seq..run.first.seq + run.len as u64;
-                *self = Open::Delete { pos: Some(pos), place, first, len: n, run };
+                *self = PendingEdit::Delete { pos: Some(pos), place, first, len: n, run };
             }
             _ => core.delete(at, pos, n, |_, _| ()),
         }
     }
 
     fn delete_more(&mut self, core: &mut Core, at: Id, pos: usize, n: usize) -> bool {
-        let Open::Delete { pos: Some(start), place, first, len, run } = self else { return false };
+        let PendingEdit::Delete { pos: Some(start), place, first, len, run } = self else { return false };
         let target = if pos + n == *start && run.start + n as u64 <= first.seq {
             *start = pos;
             first.seq -= n as u64;
@@ -227,7 +228,7 @@ impl Open {
             return false;
         };
         *len += n;
-        core.log.push(at, n as u64, What::Delete { target, back: false }, "");
+        core.log.push(at, n as u64, OpKind::Delete { target, back: false }, "");
         true
     }
 
@@ -253,8 +254,8 @@ impl Open {
             Op::Insert { left, right, text, len } => {
                 let (first, place, [left, right]) = core.place(at, left, right, false)?;
                 let typed = Typed::Forwards(core.log.text(first.replica).len());
-                core.log.push(first, len, What::Insert { left, right }, text);
-                Open::Insert { pos: None, place, first, len: len as usize, left, right, typed }
+                core.log.push(first, len, OpKind::Insert { left, right }, text);
+                PendingEdit::Insert { pos: None, place, first, len: len as usize, left, right, typed }
             }
             Op::Delete { target, len, back } => {
                 let first = core.targets(&op)?;
@@ -264,9 +265,9 @@ impl Open {
                     return core.apply(at, op, patches);
                 }
                 let (at, target) = (core.id(at), core.id(target));
-                core.log.push(at, len, What::Delete { target, back }, "");
+                core.log.push(at, len, OpKind::Delete { target, back }, "");
                 let run = run.first.seq..run.first.seq + run.len as u64;
-                Open::Delete { pos: None, place, first, len: len as usize, run }
+                PendingEdit::Delete { pos: None, place, first, len: len as usize, run }
             }
         };
         if let Some(patches) = &mut patches {
@@ -278,13 +279,13 @@ impl Open {
     /// The patch of an operation that continued or began the open edit, `from` characters behind its place.
     fn patch(&self, core: &Core, op: &Op<'_>, from: usize) -> Option<TextPatch> {
         match (self, op) {
-            (Open::Insert { place, first, len, typed, .. }, Op::Insert { text, .. }) => {
+            (PendingEdit::Insert { place, first, len, typed, .. }, Op::Insert { text, .. }) => {
                 let typed = typed.text(&core.log, *first);
                 let typed = Extent::of(&typed[..byte_in(typed, *len, from)]);
                 let pos = core.sequence.extent_before(*place) + typed;
                 Some(TextPatch::Insert { pos, text: (*text).to_owned() })
             }
-            (Open::Delete { place, .. }, Op::Delete { len, .. }) => {
+            (PendingEdit::Delete { place, .. }, Op::Delete { len, .. }) => {
                 let spot = Spot { offset: place.spot.offset + from, ..place.spot };
                 let len = core.sequence.extent_behind(Place { spot, ..*place }, *len as usize);
                 Some(TextPatch::Delete { pos: core.sequence.extent_before(*place), len })
@@ -297,7 +298,7 @@ impl Open {
     fn take_more(&mut self, core: &mut Core, at: Dot, op: &Op<'_>) -> Option<usize> {
         match (self, op) {
             (
-                Open::Insert { first, len, left, right, typed, .. },
+                PendingEdit::Insert { first, len, left, right, typed, .. },
                 Op::Insert { left: its_left, right: its_right, text, len: more },
             ) => {
                 let (next, last) = (first.plus(*len as u64), first.plus(*len as u64 - 1));
@@ -315,11 +316,11 @@ impl Open {
                 if !(is_before && typed.put_before(&core.log, *first, *len, text)) {
                     return None;
                 }
-                core.log.push(next, 1, What::Insert { left: *left, right: Some(last) }, text);
+                core.log.push(next, 1, OpKind::Insert { left: *left, right: Some(last) }, text);
                 *len += 1;
                 Some(0)
             }
-            (Open::Delete { pos, place, first, len, run }, Op::Delete { target, len: more, back }) => {
+            (PendingEdit::Delete { pos, place, first, len, run }, Op::Delete { target, len: more, back }) => {
                 let (span, n) = (op.targets()?, *more as usize);
                 let (ours, mut from) = (core.dot(*first), 0);
                 if span.replica != ours.replica {
@@ -337,7 +338,7 @@ impl Open {
                 *len += n;
                 let target = Id { seq: target.seq, ..*first };
                 let at = core.id(at);
-                core.log.push(at, *more, What::Delete { target, back: *back }, "");
+                core.log.push(at, *more, OpKind::Delete { target, back: *back }, "");
                 Some(from)
             }
             _ => None,
@@ -347,8 +348,8 @@ impl Open {
     /// Merges the open edit into the characters.
     pub(in crate::text) fn settle(&mut self, core: &mut Core) {
         match std::mem::take(self) {
-            Open::None => {}
-            Open::Insert { place, first, left, typed, .. } => {
+            PendingEdit::None => {}
+            PendingEdit::Insert { place, first, left, typed, .. } => {
                 let chained = left == Some(first.before());
                 match &typed {
                     Typed::Forwards(_) => {
@@ -357,7 +358,7 @@ impl Open {
                     Typed::Backwards(text) => core.sequence.insert_backwards(place, first, chained, text),
                 }
             }
-            Open::Delete { place, len, .. } => core.sequence.hide(place, len),
+            PendingEdit::Delete { place, len, .. } => core.sequence.hide(place, len),
         }
     }
 }
@@ -369,7 +370,7 @@ impl Typed {
     }
 
     /// The current text of an insertion from `first` on.
-    fn text<'a>(&'a self, log: &'a Log, first: Id) -> &'a str {
+    fn text<'a>(&'a self, log: &'a OpLog, first: Id) -> &'a str {
         match self {
             Typed::Forwards(from) => log.text(first.replica).get(*from..).unwrap_or_default(),
             Typed::Backwards(text) => text,
@@ -377,7 +378,7 @@ impl Typed {
     }
 
     /// Puts a character before the existing `len` ones, from `first` on; returns whether it continues them.
-    fn put_before(&mut self, log: &Log, first: Id, len: usize, text: &str) -> bool {
+    fn put_before(&mut self, log: &OpLog, first: Id, len: usize, text: &str) -> bool {
         match self {
             Typed::Forwards(_) if len == 1 => {
                 *self = Typed::Backwards([text, self.text(log, first)].concat());

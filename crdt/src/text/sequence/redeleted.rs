@@ -1,7 +1,8 @@
-//! Characters that were deleted more than once.
+//! [`Redeleted`]: the ranges of characters that were deleted more than once.
 //!
-//! A deletion names characters by number, and those may stand in as many runs. The first deletion hides each of them.
-//! Later ones, by others who did not know of it, would pass all of them again, only to find them deleted.
+//! A deletion refers to a range of ids, which may be scattered over many runs. The first deletion has to
+//! visit each run. Without this index, every concurrent deletion of the same range would visit them all
+//! again.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +11,12 @@ use super::chunk::Id;
 /// Deleted characters, as runs by number: each deletion that meets deleted characters adds all of its own, so the next
 /// one passes them at once.
 #[derive(Clone, Debug, Default)]
-pub(in crate::text) struct Gone {
+pub(in crate::text) struct Redeleted {
     /// By replica and last character: the first one. They neither touch nor overlap.
     runs: BTreeMap<(u32, u64), u64>,
 }
 
-impl Gone {
+impl Redeleted {
     /// The last number of the run that contains a character.
     pub(in crate::text) fn until(&self, id: Id) -> Option<u64> {
         let ((replica, last), first) = self.runs.range((id.replica, id.seq)..).next()?;
@@ -66,7 +67,7 @@ mod tests {
     proptest! {
         #[test]
         fn runs_are_those_of_a_set(all in prop::collection::vec((0u32..2, 1u64..60, 0u64..12), 0..30)) {
-            let (mut gone, mut plain) = (Gone::default(), BTreeSet::new());
+            let (mut gone, mut plain) = (Redeleted::default(), BTreeSet::new());
             for (replica, first, more) in all {
                 gone.add(Id::new(replica, first), first + more);
                 plain.extend((first..=first + more).map(|seq| (replica, seq)));

@@ -1,4 +1,5 @@
-//! Deleted characters among the visible ones: for marks, whose anchors are characters for ever.
+//! Queries that take deleted characters into account. Marks and lists need them, because they stay anchored
+//! to tombstones.
 
 use std::cmp::Ordering;
 
@@ -6,7 +7,7 @@ use crate::clock::context::DotRanges;
 use crate::clock::id::{Dot, Span};
 
 use super::chunk::Id;
-use super::pending_edit::Open;
+use super::pending_edit::PendingEdit;
 use crate::text::Text;
 
 impl Text {
@@ -18,7 +19,7 @@ impl Text {
             return Some(by_position);
         }
         let core = self.core();
-        core.sequence.order(core.roster.id(a)?, core.roster.id(b)?).or(Some(Ordering::Equal))
+        core.sequence.order(core.replicas.id(a)?, core.replicas.id(b)?).or(Some(Ordering::Equal))
     }
 
     /// Characters in order, deleted or not, each with the number of visible ones before it, and whether it is
@@ -26,7 +27,7 @@ impl Text {
     pub(crate) fn in_order(&self, dots: impl Iterator<Item = Dot>) -> Vec<(Dot, usize, bool)> {
         let core = self.core();
         let place = |dot: Dot| {
-            let (at, found) = (self.place_of(dot)?, core.sequence.find(core.roster.id(dot)?));
+            let (at, found) = (self.place_of(dot)?, core.sequence.find(core.replicas.id(dot)?));
             Some((at, found, dot))
         };
         let mut all: Vec<_> = dots.filter_map(place).collect();
@@ -41,7 +42,7 @@ impl Text {
     pub(crate) fn visible_within(&self, span: Span) -> Vec<Dot> {
         let core = self.core();
         let here = core.here_or_coming(span, &DotRanges::new());
-        let Some(replica) = core.roster.get(span.replica).filter(|_| here) else { return Vec::new() };
+        let Some(replica) = core.replicas.get(span.replica).filter(|_| here) else { return Vec::new() };
         let (mut visible, mut seq) = (Vec::new(), span.after + 1);
         while seq <= span.to {
             let id = Id::new(replica, seq);
@@ -68,17 +69,17 @@ impl Text {
         let sequence = &core.sequence;
         let deleted = |place| sequence.stretch(sequence.settle(place)).is_some_and(|run| run.deleted);
         let behind = |pos| sequence.settle(sequence.gap(pos).0);
-        let start = self.open().view(core).at;
-        match *self.open() {
-            Open::Insert { len, .. } if pos > start + len => deleted(behind(pos - len)),
-            Open::Insert { len, place, .. } if pos == start + len => deleted(place),
-            Open::Insert { .. } if pos > start => false,
+        let start = self.pending().view(core).at;
+        match *self.pending() {
+            PendingEdit::Insert { len, .. } if pos > start + len => deleted(behind(pos - len)),
+            PendingEdit::Insert { len, place, .. } if pos == start + len => deleted(place),
+            PendingEdit::Insert { .. } if pos > start => false,
             // It may itself be behind deleted characters.
-            Open::Insert { place, .. } if pos == start => {
+            PendingEdit::Insert { place, .. } if pos == start => {
                 sequence.place_order(behind(pos), sequence.settle(place)).is_lt()
             }
-            Open::Delete { .. } if pos == start => true,
-            Open::Delete { len, .. } if pos > start => deleted(behind(pos + len)),
+            PendingEdit::Delete { .. } if pos == start => true,
+            PendingEdit::Delete { len, .. } if pos > start => deleted(behind(pos + len)),
             _ => deleted(behind(pos)),
         }
     }

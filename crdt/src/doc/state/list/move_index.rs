@@ -1,8 +1,8 @@
-//! [`Occupants`]: which element is at which placeholder of a list, after moves.
+//! [`MoveIndex`]: maps the placeholders of a list to its elements after moves.
 //!
-//! Of several concurrent moves of an element only one counts. The placeholders of the others stay in the order, but
-//! no element is there: they are *ghosts*, and indexes must skip them. Placeholders never change their order, so
-//! ghosts are kept sorted by it, and counting those before a place is a binary search.
+//! Of several concurrent moves of an element only one wins. The placeholders of the others stay in the order
+//! without an element. They are called *ghosts*, and list indexes must skip them. Placeholders never change
+//! their relative order, so the ghosts are kept sorted, and a binary search counts those before a position.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -10,9 +10,9 @@ use std::sync::OnceLock;
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::text::Text;
 
-/// See the module.
+/// The placeholders that moves have touched, and the ghosts among them.
 #[derive(Clone, Debug, Default)]
-pub(in crate::doc) struct Occupants {
+pub(in crate::doc) struct MoveIndex {
     /// By placeholder and element: whether the element is there.
     all: BTreeMap<(Dot, Dot), bool>,
     /// The ghosts that are visible in the order, sorted by it; updated when needed.
@@ -23,7 +23,7 @@ pub(in crate::doc) struct Occupants {
     changed: BTreeSet<Dot>,
 }
 
-impl Occupants {
+impl MoveIndex {
     /// The element at a placeholder, if there is one: its own, if nothing was moved.
     pub(in crate::doc) fn at(&self, placeholder: Dot) -> Option<Dot> {
         let from = (placeholder, Dot::new(ReplicaId::MIN, 0));

@@ -1,4 +1,4 @@
-//! The costs of edits of long lists, in places looked up and elements passed.
+//! Checks that edits of long lists take few lookups and do not scan the elements.
 
 use crate::doc::{Tx, UndoManager, UndoOptions};
 use crate::{Doc, ReplicaId, Replicated};

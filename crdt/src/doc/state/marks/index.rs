@@ -1,7 +1,7 @@
-//! [`Index`]: the marks of a text in the order of the text, to find those over a place.
+//! [`Index`]: an interval tree that finds the marks covering a position in a text.
 //!
-//! Characters never change their order, so neither do anchors: edits of the text do not affect the index. It is
-//! derived from the marks and the text, and built when first needed.
+//! Characters never change their relative order, so neither do anchors, and text edits do not affect the
+//! index. It is derived from the marks and the text, and built when first needed.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::clock::hlc::Hlc;
 use crate::clock::id::Dot;
 use crate::text::{Cursor, Side, Text};
 
-use super::{Made, Mark, Marks};
+use super::{Mark, MarkEntry, Marks};
 
 /// The current place of an anchor.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -93,7 +93,7 @@ pub(in crate::doc) struct Placed<'a> {
 }
 
 impl<'a> Placed<'a> {
-    pub(in crate::doc) fn new((dot, mark): &'a Made, text: &Text) -> Option<Placed<'a>> {
+    pub(in crate::doc) fn new((dot, mark): &'a MarkEntry, text: &Text) -> Option<Placed<'a>> {
         let (start, end) = (Rank::of(&mark.start, text)?, Rank::of(&mark.end, text)?);
         Some(Placed { dot: *dot, mark, start, end })
     }
@@ -125,7 +125,7 @@ struct Block {
 /// Sorted by start.
 #[derive(Clone, Debug)]
 enum Holds {
-    Marks(Vec<Made>),
+    Marks(Vec<MarkEntry>),
     /// None of them is empty.
     Blocks(Vec<Block>),
 }
@@ -145,7 +145,7 @@ pub(in crate::doc) struct Index {
 
 impl Index {
     pub(in crate::doc) fn new(marks: Option<&Marks>, text: &Text) -> Index {
-        let all: Vec<Made> = marks.into_iter().flat_map(Marks::all).collect();
+        let all: Vec<MarkEntry> = marks.into_iter().flat_map(Marks::all).collect();
         let mut placed: Vec<Placed<'_>> = all.iter().filter_map(|made| Placed::new(made, text)).collect();
         placed.sort_by(|a, b| a.start.cmp(&b.start, text));
         let last = placed.iter().map(|placed| placed.mark.stamp).max().unwrap_or_default();
@@ -161,7 +161,7 @@ impl Index {
     }
 
     /// All marks, by their starts.
-    pub(in crate::doc) fn iter(&self) -> impl Iterator<Item = &Made> {
+    pub(in crate::doc) fn iter(&self) -> impl Iterator<Item = &MarkEntry> {
         self.root.iter()
     }
 
@@ -171,7 +171,7 @@ impl Index {
     }
 
     /// Adds a mark; one whose anchors are not in this text covers nothing.
-    pub(in crate::doc) fn insert(&mut self, made: Made, text: &Text) {
+    pub(in crate::doc) fn insert(&mut self, made: MarkEntry, text: &Text) {
         let Some(Placed { start, end, mark, .. }) = Placed::new(&made, text) else { return };
         self.last.observe(mark.stamp);
         if let Some(rest) = self.root.insert(made, (start, end), text) {
@@ -181,7 +181,7 @@ impl Index {
     }
 
     /// Removes a mark.
-    pub(in crate::doc) fn remove(&mut self, (dot, mark): &Made, text: &Text) {
+    pub(in crate::doc) fn remove(&mut self, (dot, mark): &MarkEntry, text: &Text) {
         if let Some(start) = Rank::of(&mark.start, text) {
             self.root.remove(*dot, &start, text);
         }
@@ -257,7 +257,7 @@ impl Block {
         }
     }
 
-    fn iter(&self) -> Box<dyn Iterator<Item = &Made> + '_> {
+    fn iter(&self) -> Box<dyn Iterator<Item = &MarkEntry> + '_> {
         match &self.holds {
             Holds::Marks(marks) => Box::new(marks.iter()),
             Holds::Blocks(blocks) => Box::new(blocks.iter().flat_map(Block::iter)),
@@ -273,7 +273,7 @@ impl Block {
     }
 
     /// Adds a mark at these places; returns the part that had to be split off, which goes behind this block.
-    fn insert(&mut self, made: Made, at: (Rank, Rank), text: &Text) -> Option<Block> {
+    fn insert(&mut self, made: MarkEntry, at: (Rank, Rank), text: &Text) -> Option<Block> {
         let (start, end) = &at;
         if Rank::of(&self.reach, text).is_none_or(|reach| reach.cmp(end, text).is_lt()) {
             self.reach = made.1.end;
@@ -346,7 +346,7 @@ impl Block {
 }
 
 /// Compares the start of a mark with a place.
-fn starts((_, mark): &Made, at: &Rank, text: &Text) -> Ordering {
+fn starts((_, mark): &MarkEntry, at: &Rank, text: &Text) -> Ordering {
     Rank::of(&mark.start, text).map_or(Ordering::Less, |start| start.cmp(at, text))
 }
 

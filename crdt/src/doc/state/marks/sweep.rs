@@ -1,4 +1,4 @@
-//! [`Sweep`]: walks over a text from mark to mark and knows which marks win.
+//! [`Sweep`]: walks along a text from one mark boundary to the next, and tracks the winning mark of each key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

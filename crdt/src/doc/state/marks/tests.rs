@@ -1,4 +1,4 @@
-//! Marks against a slow model that is obviously right, and patches against the texts they must lead to.
+//! Compares marks with a simple reference model, and checks that patches reproduce the formatted text.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -29,7 +29,7 @@ enum End {
 
 /// A mark as it was made, whatever happened to it later.
 #[derive(Clone, Debug)]
-struct Made {
+struct MarkEntry {
     dot: Dot,
     key: usize,
     value: Option<u8>,
@@ -79,7 +79,7 @@ fn edit(text: &mut TextMut<'_>, step: &Step) {
 }
 
 /// The mark that a step will make, by the paper's rules for its ends.
-fn made(doc: &Doc, now: u64, step: &Step, all: &[Made]) -> Option<Made> {
+fn made(doc: &Doc, now: u64, step: &Step, all: &[MarkEntry]) -> Option<MarkEntry> {
     let dots: Vec<Dot> = doc.text("t").map(|text| text.dots().collect()).unwrap_or_default();
     let from = usize::from(step.from) % (dots.len() + 1);
     let to = (from + usize::from(step.len)).min(dots.len());
@@ -110,13 +110,13 @@ fn made(doc: &Doc, now: u64, step: &Step, all: &[Made]) -> Option<Made> {
         stamp.tick(0);
     }
     let dot = Dot::new(doc.author(), doc.version().get(doc.author()) + 1);
-    (from < to).then_some(Made { dot, key, value, start, end, stamp })
+    (from < to).then_some(MarkEntry { dot, key, value, start, end, stamp })
 }
 
 type Attributes = BTreeMap<&'static str, i64>;
 
 /// The attributes of each visible character, found by checking every mark ever made.
-fn model(doc: &Doc, all: &[Made]) -> Vec<Attributes> {
+fn model(doc: &Doc, all: &[MarkEntry]) -> Vec<Attributes> {
     let Some(text) = doc.text("t") else { return Vec::new() };
     let nothing = VersionVector::new();
     let events = doc.version().since(&nothing);
@@ -130,10 +130,10 @@ fn model(doc: &Doc, all: &[Made]) -> Vec<Attributes> {
         End::Right(dot) => at(dot) + 1,
         End::Last => order.len(),
     };
-    let seen: Vec<&Made> = all.iter().filter(|mark| doc.version().contains(mark.dot)).collect();
+    let seen: Vec<&MarkEntry> = all.iter().filter(|mark| doc.version().contains(mark.dot)).collect();
     let attributes = |i: usize| {
         let winner = |key: usize| {
-            let over = |mark: &&&Made| mark.key == key && place(mark.start) <= i && i < place(mark.end);
+            let over = |mark: &&&MarkEntry| mark.key == key && place(mark.start) <= i && i < place(mark.end);
             seen.iter().filter(over).max_by_key(|mark| (mark.stamp, mark.dot))
         };
         let shown = (0..KEYS.len()).filter_map(|key| Some((KEYS[key], i64::from(winner(key)?.value?))));
@@ -232,7 +232,7 @@ proptest! {
     #[test]
     fn every_character_has_what_the_model_says(steps in steps(40)) {
         let mut docs = [0, 1, 2].map(|n| Doc::new(id(n)));
-        let mut all: Vec<Made> = Vec::new();
+        let mut all: Vec<MarkEntry> = Vec::new();
         for (i, step) in steps.iter().enumerate() {
             let now = [i, i / 2, 7][step.site] as u64;
             if step.what >= 10 {

@@ -1,0 +1,36 @@
+//! [`Savepoint`]: the local state of a [`Doc`] that a rollback cannot rebuild from stored deltas.
+
+use crate::clock::version::VersionVector;
+use crate::doc::Doc;
+use crate::doc::events::observers::checkpoint::Checkpoint;
+use crate::doc::history::History;
+
+/// The observers, history and garbage collection horizon of a document before an edit.
+#[derive(Debug)]
+pub(super) struct Savepoint {
+    observers: Checkpoint,
+    history: Option<Box<History>>,
+    horizon: VersionVector,
+}
+
+impl Savepoint {
+    pub(super) fn before_edit(doc: &mut Doc) -> Self {
+        Savepoint {
+            observers: doc.observers.checkpoint(),
+            history: doc.history.as_mut().map(|history| Box::new(history.checkpoint())),
+            horizon: doc.forgotten().clone(),
+        }
+    }
+
+    /// Accepts the edit, and tells the subscribers what changed.
+    pub(super) fn commit(self, doc: &mut Doc) {
+        doc.observers.commit(self.observers);
+    }
+
+    /// Moves the saved state into a document that was rebuilt as it was before the edit.
+    pub(super) fn restore(self, doc: &mut Doc) {
+        doc.forget(&self.horizon);
+        doc.observers.restore(self.observers);
+        doc.history = self.history;
+    }
+}

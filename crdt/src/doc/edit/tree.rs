@@ -1,0 +1,275 @@
+//! [`TreeMut`]: creates, moves and removes the nodes of a tree in a transaction.
+
+use crate::doc::events::recorder::Recorder;
+use crate::doc::path::{ContainerType, Key};
+use crate::doc::state::container::Container;
+use crate::doc::state::tree::Spot;
+use crate::doc::undo::Inverse;
+use crate::dots::Cx;
+use crate::types::tree::{NodeId, Position, Tree};
+
+use super::{MapMut, Place};
+
+/// A tree under edit: nodes that can be moved, each with a map.
+///
+/// | A | B, concurrently | both |
+/// |---|---|---|
+/// | move `x` below `y` | move `x` below `z` | the later move |
+/// | move `x` below `y` | move `y` below `x` | the earlier move; the later is ignored |
+/// | remove `x` | edit `x`, or below it | removed together with the edit; moving it back, or undo, restores both |
+/// | remove `x` | move `x` | the later |
+///
+/// [Conflicts](crate::Doc::conflicts) report which of two moves of one node counts, and which moves were ignored. For the
+/// order of siblings and the costs see [`Tree`].
+///
+/// ```
+/// use crdt::tree::Position;
+/// # use crdt::{Doc, ReplicaId, Replicated};
+/// let mut alice = Doc::new(ReplicaId::from_u128(1));
+/// let mut bob = Doc::new(ReplicaId::from_u128(2));
+/// let (work, mail) = alice.transact(1_000, |tx| {
+///     let mut tree = tx.tree("outline");
+///     let work = tree.create(None, Position::Last);
+///     tree.data(work).unwrap().put("title", "Work");
+///     let mail = tree.create(None, Position::Last);
+///     tree.data(mail).unwrap().put("title", "Mail");
+///     (work, mail)
+/// });
+/// bob.apply(&alice.delta_since(bob.version()))?;
+///
+/// // Each moves one below the other, which would form a cycle.
+/// alice.transact(2_000, |tx| tx.tree("outline").move_to(work, Some(mail), Position::Last));
+/// bob.transact(3_000, |tx| tx.tree("outline").move_to(mail, Some(work), Position::Last));
+/// alice.apply(&bob.delta_since(alice.version()))?;
+/// bob.apply(&alice.delta_since(bob.version()))?;
+/// assert_eq!(alice.value(), bob.value());
+/// assert_eq!(alice.tree("outline").unwrap().parent(work), Some(mail));
+/// let conflict = &alice.conflicts()[0];
+/// assert_eq!((conflict.item, conflict.winner.author), (Some(mail), alice.author()));
+/// assert!(conflict.to_string().ends_with("(it would form a cycle)"));
+/// # Ok::<(), crdt::ApplyError>(())
+/// ```
+#[derive(Debug)]
+pub struct TreeMut<'a>(pub(in crate::doc) Place<'a>);
+
+impl TreeMut<'_> {
+    /// Creates a node below another, or at the top for `None`. It is not shown if the parent does not exist.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// use crdt::tree::Position;
+    /// doc.transact(0, |tx| {
+    ///     let mut book = tx.tree("book");
+    ///     let chapter = book.create(None, Position::Last);
+    ///     let section = book.create(Some(chapter), Position::First);
+    ///     assert_eq!(book.parent(section), Some(chapter));
+    /// });
+    /// ```
+    pub fn create(&mut self, parent: Option<NodeId>, position: Position) -> NodeId {
+        let mut made = None;
+        self.note_put(None, parent, position);
+        self.change(|tree, cx| made = Some(tree.create(parent, position, cx)));
+        let node = made.unwrap_or(self.0.doc().next_event(0));
+        self.0.undoable(|place| Some(Inverse::Stand { tree: place.path().clone(), node, at: None }));
+        node
+    }
+
+    /// Moves a node, with everything below it, below another, or to the top for `None`; this also restores a removed
+    /// node. Returns whether it did: not if there is no such node or parent, or if the parent is below the node.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// use crdt::tree::Position;
+    /// doc.transact(0, |tx| {
+    ///     let mut book = tx.tree("book");
+    ///     let [a, b] = [(); 2].map(|()| book.create(None, Position::Last));
+    ///     assert!(book.move_to(b, Some(a), Position::Last));
+    ///     assert!(!book.move_to(a, Some(b), Position::Last)); // it would be below itself
+    /// });
+    /// ```
+    pub fn move_to(&mut self, node: NodeId, parent: Option<NodeId>, position: Position) -> bool {
+        let before = self.before(node);
+        let mut moved = false;
+        self.note_put(Some(node), parent, position);
+        self.change(|tree, cx| moved = tree.move_to(node, parent, position, cx));
+        if moved {
+            self.undo_to(node, before);
+        }
+        moved
+    }
+
+    /// Removes a node, with everything below it. Returns whether it was there. Moving it restores it, until
+    /// [`purge`](Self::purge).
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// use crdt::tree::Position;
+    /// let chapter = doc.transact(0, |tx| tx.tree("book").create(None, Position::Last));
+    /// doc.transact(1, |tx| tx.tree("book").remove(chapter));
+    /// assert!(!doc.tree("book").unwrap().contains(chapter));
+    /// doc.transact(2, |tx| tx.tree("book").move_to(chapter, None, Position::Last)); // restores it
+    /// assert!(doc.tree("book").unwrap().contains(chapter));
+    /// ```
+    pub fn remove(&mut self, node: NodeId) -> bool {
+        let before = self.before(node);
+        let mut removed = false;
+        self.0.note_nodes([node]);
+        self.change(|tree, cx| removed = tree.remove(node, cx));
+        if removed {
+            self.undo_to(node, before);
+        }
+        removed
+    }
+
+    /// The map of a node; `None` if there is no such node. A removed node keeps its map.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// use crdt::tree::Position;
+    /// doc.transact(0, |tx| {
+    ///     let mut book = tx.tree("book");
+    ///     let chapter = book.create(None, Position::Last);
+    ///     book.data(chapter).unwrap().put("title", "One");
+    /// });
+    /// assert_eq!(doc.get("/book/0/data/title"), Some("One".into()));
+    /// ```
+    pub fn data(&mut self, node: NodeId) -> Option<MapMut<'_>> {
+        self.tree().and_then(|tree| tree.get(node))?;
+        Some(MapMut(self.0.child(Key::item(node, ContainerType::Map))))
+    }
+
+    /// The children of a node, or the nodes at the top for `None`, in order.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// use crdt::tree::Position;
+    /// doc.transact(0, |tx| {
+    ///     let mut book = tx.tree("book");
+    ///     let [a, b] = [(); 2].map(|()| book.create(None, Position::Last));
+    ///     assert_eq!(book.children(None), [a, b]);
+    /// });
+    /// ```
+    pub fn children(&self, parent: Option<NodeId>) -> Vec<NodeId> {
+        self.tree().map(|tree| tree.children(parent).collect()).unwrap_or_default()
+    }
+
+    /// The parent of a node; `None` at the top, and for a node that is not shown.
+    pub fn parent(&self, node: NodeId) -> Option<NodeId> {
+        self.tree()?.parent(node)
+    }
+
+    /// Deletes removed nodes and their contents for good. This cannot be undone. If another replica moves such a node
+    /// back concurrently, the node returns empty.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// use crdt::tree::Position;
+    /// doc.transact(0, |tx| {
+    ///     let mut book = tx.tree("book");
+    ///     let chapter = book.create(None, Position::Last);
+    ///     book.remove(chapter);
+    ///     book.purge();
+    ///     assert!(!book.move_to(chapter, None, Position::Last)); // gone for good
+    /// });
+    /// ```
+    pub fn purge(&mut self) {
+        let gone = self.tree().map(Tree::all_trash).unwrap_or_default();
+        self.0.note_nodes(gone.iter().copied());
+        for node in &gone {
+            let mut data = self.0.child(Key::item(*node, ContainerType::Map));
+            let path = data.path().clone();
+            data.clear_texts(&path);
+        }
+        self.0.mutate(|container, cx| {
+            if let Container::Tree(tree) = container {
+                tree.purge(&gone, cx);
+            }
+        });
+    }
+
+    fn tree(&self) -> Option<&Tree<()>> {
+        Some(self.0.container()?.tree()?.nodes())
+    }
+
+    /// Records where the nodes are that will be elsewhere once a node, or a new one, is put somewhere.
+    fn note_put(&mut self, node: Option<NodeId>, parent: Option<NodeId>, position: Position) {
+        if self.0.doc().observers.recorder().is_some_and(Recorder::wants_patches) {
+            let crowd = self.tree().map_or_else(Vec::new, |tree| tree.crowd_at(parent, position, node));
+            // The new node is named by the event after those that make room for it.
+            let node = node.unwrap_or(self.0.doc().next_event(1 + crowd.len() as u64));
+            self.0.note_nodes(crowd.into_iter().chain([node]));
+        }
+    }
+
+    fn change(&mut self, change: impl FnOnce(&mut Tree<()>, &mut Cx)) {
+        self.0.mutate(|container, cx| {
+            if let Container::Tree(tree) = container {
+                change(tree.nodes_mut(), cx);
+            }
+        });
+    }
+
+    /// Where a node is, unless it is in the trash itself or nobody can undo.
+    fn before(&self, node: NodeId) -> Option<Spot> {
+        let is_wanted = self.0.doc().observers.recorder().is_some_and(Recorder::wants_inverses);
+        match self.0.container().filter(|_| is_wanted)? {
+            Container::Tree(tree) => tree.nodes().stands(node).then(|| tree.spot(node)),
+            _ => None,
+        }
+    }
+
+    fn undo_to(&mut self, node: NodeId, at: Option<Spot>) {
+        self.0.undoable(|place| Some(Inverse::Stand { tree: place.path().clone(), node, at }));
+    }
+
+    /// Puts a node somewhere, or in the trash; at the top, if the parent is gone.
+    pub(in crate::doc) fn stand(&mut self, node: NodeId, at: Option<Spot>) {
+        match at {
+            Some(at) => {
+                if !self.move_to(node, at.parent, at.position()) {
+                    self.move_to(node, None, Position::Last);
+                }
+            }
+            None => drop(Some(self.remove(node))),
+        }
+    }
+
+    pub(in crate::doc) fn create_at(&mut self, at: Spot) -> NodeId {
+        self.create(at.parent, at.position())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::clock::id::ReplicaId;
+    use crate::doc::{Doc, UndoManager, UndoOptions};
+    use crate::types::tree::PASSED;
+
+    /// Among a thousand siblings, a node is moved, removed and restored without walking over them.
+    #[test]
+    fn an_edit_costs_no_siblings() {
+        let mut doc = Doc::new(ReplicaId::from_u128(1));
+        let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
+        let nodes: Vec<NodeId> = doc.transact(0, |tx| {
+            let mut tree = tx.tree("t");
+            (0..1_000).map(|_| tree.create(None, Position::Last)).collect()
+        });
+        let before = PASSED.get();
+        doc.transact(1_000, |tx| {
+            let mut tree = tx.tree("t");
+            tree.create(None, Position::After(nodes[500]));
+            tree.move_to(nodes[900], None, Position::After(nodes[600]));
+            tree.remove(nodes[700]);
+        });
+        undo.undo(&mut doc, 2_000);
+        assert!(PASSED.get() - before < 50, "{}", PASSED.get() - before);
+        assert!(doc.tree("t").unwrap().children(None).eq(nodes));
+    }
+}

@@ -1,0 +1,162 @@
+//! [`Observers`]: the subscribers, patch buffer and undo log of a document.
+//!
+//! While a transaction or merge runs, a [`Recorder`] collects what the observers need. There is no recorder if
+//! nobody observes the document, so unobserved edits do no extra work.
+
+#[cfg(feature = "sync")]
+pub(in crate::doc) mod checkpoint;
+
+use crate::clock::context::DotRanges;
+use crate::doc::conflicts::contested_dots;
+use crate::doc::undo::{Inverses, UndoLog};
+use crate::dots::RemovalLog;
+
+use super::backlog::Backlog;
+use super::recorder::Recorder;
+use super::{Change, Listener, Origin, Patch, Subscribers, Subscription};
+
+/// Everything that follows the changes of one document. None of it is replicated or saved.
+#[derive(Clone, Debug, Default)]
+pub(in crate::doc) struct Observers {
+    subscribers: Subscribers,
+    /// The patches of merges that the app has not taken yet; `None` unless it has asked for them.
+    patches: Option<Backlog<Patch>>,
+    /// The steps that the undo manager has not collected yet; `None` without an undo manager.
+    undo_log: Option<Box<UndoLog>>,
+    /// Dots that several events have removed, and that may still lead to a conflict report. This cache saves a
+    /// scan of the removal log in each merge. It is dropped when a merge goes unobserved.
+    contested: Option<DotRanges>,
+    /// The recorder of the running transaction or merge, if that is observed.
+    recorder: Option<Box<Recorder>>,
+    /// An empty recorder for the next transaction, so that a keystroke does not allocate one.
+    scratch: Option<Box<Recorder>>,
+}
+
+impl Observers {
+    /// Whether there are no subscribers, no patch buffer and no undo log.
+    #[cfg(feature = "sync")]
+    pub(in crate::doc) fn is_empty(&self) -> bool {
+        !self.wants_merges() && self.undo_log.is_none()
+    }
+
+    pub(in crate::doc) fn subscribe(&mut self, listener: Listener) -> Subscription {
+        self.subscribers.add(listener)
+    }
+
+    /// Starts buffering the patches of merges.
+    pub(in crate::doc) fn record_patches(&mut self) {
+        self.patches.get_or_insert_default();
+    }
+
+    pub(in crate::doc) fn take_patches(&mut self) -> Vec<Patch> {
+        self.patches.as_mut().map(Backlog::take).unwrap_or_default()
+    }
+
+    pub(in crate::doc) fn set_undo_log(&mut self, log: UndoLog) {
+        self.undo_log = Some(Box::new(log));
+    }
+
+    pub(in crate::doc) fn undo_log_mut(&mut self) -> Option<&mut UndoLog> {
+        self.undo_log.as_deref_mut()
+    }
+
+    /// Starts recording a local transaction, if there is a subscriber or the undo log tracks its origin.
+    #[inline]
+    pub(in crate::doc) fn begin_transaction(&mut self, origin: &str, now_ms: u64) {
+        let wants_patches = !self.subscribers.is_empty();
+        let inverses = self.undo_log.as_mut().and_then(|log| log.open(origin, now_ms));
+        self.recorder = None;
+        if wants_patches || inverses.is_some() {
+            let mut recorder = self.scratch.take().unwrap_or_default();
+            *recorder = Recorder::new(wants_patches, inverses);
+            self.recorder = Some(recorder);
+        }
+    }
+
+    /// Stops recording a local transaction, and moves its inverses to the undo log.
+    #[inline]
+    pub(in crate::doc) fn end_transaction(&mut self, now_ms: u64) -> Option<Box<Recorder>> {
+        let mut recorder = self.recorder.take()?;
+        if let Some((log, inverses)) = self.undo_log.as_mut().zip(recorder.take_inverses()) {
+            log.close(now_ms, inverses);
+        }
+        Some(recorder)
+    }
+
+    /// Keeps a used recorder's allocation for the next transaction.
+    pub(in crate::doc) fn recycle(&mut self, mut recorder: Box<Recorder>) {
+        *recorder = Recorder::default();
+        self.scratch = Some(recorder);
+    }
+
+    /// Starts recording a transaction whose inverses go to the caller instead of the undo log.
+    pub(in crate::doc) fn begin_undo(&mut self) {
+        self.recorder =
+            Some(Box::new(Recorder::new(!self.subscribers.is_empty(), Some(Inverses::default()))));
+    }
+
+    /// Starts recording a merge, if anybody observes merges.
+    #[inline]
+    pub(in crate::doc) fn begin_merge(&mut self) {
+        self.recorder = self.wants_merges().then(|| Box::new(Recorder::new(true, None)));
+    }
+
+    /// Stops recording, and returns what was recorded.
+    #[inline]
+    pub(in crate::doc) fn take_recorder(&mut self) -> Option<Box<Recorder>> {
+        self.recorder.take()
+    }
+
+    #[inline]
+    pub(in crate::doc) fn recorder(&self) -> Option<&Recorder> {
+        self.recorder.as_deref()
+    }
+
+    #[inline]
+    pub(in crate::doc) fn recorder_mut(&mut self) -> Option<&mut Recorder> {
+        self.recorder.as_deref_mut()
+    }
+
+    /// Whether anybody observes merges.
+    #[inline]
+    pub(in crate::doc) fn wants_merges(&self) -> bool {
+        self.patches.is_some() || !self.subscribers.is_empty()
+    }
+
+    /// Whether anybody would receive a change with this origin.
+    pub(in crate::doc) fn wants_change(&self, origin: &Origin) -> bool {
+        if *origin == Origin::Remote { self.wants_merges() } else { !self.subscribers.is_empty() }
+    }
+
+    /// Passes a change to the subscribers unless it is empty, and buffers its patches if it is a merge.
+    pub(in crate::doc) fn publish(&mut self, change: Change) {
+        if !change.patches.is_empty() || !change.conflicts.is_empty() {
+            self.subscribers.notify(&change);
+        }
+        if let Some(patches) = self.patches.as_mut().filter(|_| change.origin == Origin::Remote) {
+            patches.recent().extend(change.patches);
+        }
+    }
+
+    /// Records which dots become contested when `incoming` is merged into the `local` removal log.
+    pub(in crate::doc) fn track_removals(&mut self, local: &RemovalLog, incoming: &RemovalLog) {
+        let Some(recorder) = &mut self.recorder else {
+            self.contested = None;
+            return;
+        };
+        let known = self.contested.get_or_insert_with(|| contested_dots(local));
+        recorder.contested = local.ended_twice(known, incoming);
+    }
+
+    /// The contested dots that may still lead to a conflict report, if they are being tracked.
+    pub(in crate::doc) fn contested(&self) -> Option<&DotRanges> {
+        self.contested.as_ref()
+    }
+
+    /// Stops tracking the `examined` dots, and keeps tracking the `unsettled` ones.
+    pub(in crate::doc) fn settle_contested(&mut self, examined: &DotRanges, unsettled: DotRanges) {
+        if let Some(contested) = self.contested.as_mut().filter(|_| !examined.is_empty()) {
+            *contested = contested.without(examined).united(unsettled);
+        }
+    }
+}
