@@ -413,7 +413,7 @@ impl Net {
                 let peer = &mut self.peers[wire.ends[end]];
                 while let Some(mut bytes) = peer.node.poll_transmit(self.now, wire.ids[end]) {
                     if self.legacy {
-                        super::legacy::downgrade(&mut bytes);
+                        crate::protocol::legacy::downgrade(&mut bytes);
                     }
                     assert!(bytes.len() <= crdt::sync::MAX_MESSAGE);
                     if self.lose_after == Some(0) {

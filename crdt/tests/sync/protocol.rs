@@ -4,7 +4,7 @@ mod ack_query;
 mod anti_entropy;
 mod broadcast;
 mod deletion;
-mod legacy;
+pub(crate) mod legacy;
 mod names;
 mod namespaces;
 mod plumtree;
@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 
 use crate::graphs::{mesh, ring, star, tree};
 use crate::net::{Net, config, id};
-use crate::toy::Toy;
+use crate::toy::{self, Toy};
 use crdt::sync::{Config, DocId, Fleet, Input, Interest, Kind, Lane, LinkId, Node, OpenError, Output, Role};
 use proptest::prelude::*;
 

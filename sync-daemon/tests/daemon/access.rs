@@ -95,7 +95,7 @@ async fn from_the_command_line_over_tls() {
     let _b = Process::start_with(&dir.path().join("b"), addresses[1], &linked);
     let ready = async {
         while run(&["status", "--to", &second, "--access-token", &write]).0 != 0 {
-            tokio::task::yield_now().await;
+            crate::common::pause().await;
         }
     };
     within("the daemons' start", ready).await;
@@ -117,7 +117,7 @@ async fn from_the_command_line_over_tls() {
     assert!(code == 1 && said.contains("may read everything"), "{said}");
     let there = async {
         while run(&["get", "--to", &second, "--access-token", &read, "notes/a", "/x"]).1[0] != "1\n" {
-            tokio::task::yield_now().await;
+            crate::common::pause().await;
         }
     };
     within("the edit at the other daemon", there).await;
@@ -150,7 +150,7 @@ async fn from_the_command_line_over_tls() {
         while !run(&["get", "--to", &first, "--access-token", &read, "notes/a"]).1[1]
             .contains("not signed by any")
         {
-            tokio::task::yield_now().await;
+            crate::common::pause().await;
         }
     };
     within("the end of the tokens", revoked).await;
@@ -160,14 +160,14 @@ async fn from_the_command_line_over_tls() {
     let may = || run(&["get", "--to", &first, "--access-token", &again, "notes/a"]).0 == 0;
     let admitted = async {
         while !may() {
-            tokio::task::yield_now().await
+            crate::common::pause().await;
         }
     };
     within("the new key", admitted).await;
     std::fs::write(dir.path().join("keys"), "\n").unwrap();
     let revoked = async {
         while may() {
-            tokio::task::yield_now().await
+            crate::common::pause().await;
         }
     };
     within("the end of the last token", revoked).await;

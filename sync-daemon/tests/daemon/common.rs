@@ -11,6 +11,13 @@ use sync_daemon::{Peer, PeerConfig};
 /// The maximum time for any step of a test.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
+/// The time between two checks of a condition. Polling without a pause would take the processor from the daemon.
+pub const POLL: Duration = Duration::from_millis(5);
+
+pub async fn pause() {
+    tokio::time::sleep(POLL).await;
+}
+
 pub fn note() -> DocId {
     "notes/a".parse().unwrap()
 }
@@ -86,7 +93,7 @@ impl Process {
         {
             assert!(started.elapsed() < PATIENCE, "the daemon does not start");
             assert!(self.child.try_wait().unwrap().is_none(), "the daemon ended");
-            tokio::task::yield_now().await;
+            pause().await;
         }
     }
 }

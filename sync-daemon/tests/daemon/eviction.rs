@@ -57,7 +57,11 @@ async fn write_shelf(dir: &Path, docs: usize) -> Peer {
         let edit = move |doc: &mut crdt::Doc, now| doc.transact(now, |tx| tx.put("n", n as i64));
         writer.edit(&name(n), edit).await.unwrap();
     }
-    let durable = async { while writer.status().await.unwrap().undurable > 0 {} };
+    let durable = async {
+        while writer.status().await.unwrap().undurable > 0 {
+            crate::common::pause().await;
+        }
+    };
     tokio::time::timeout(PATIENCE * 10, durable).await.unwrap();
     writer
 }
@@ -214,8 +218,9 @@ async fn who_reads_nothing_takes_no_memory() {
     let all = Interest { prefixes: vec!["shelf/".into()], names: vec![] };
     let app = Peer::start(PeerConfig { interest: all, ..client(&[url]) }).await.unwrap();
     let mut used = Vec::new();
+    let megabyte: String = std::iter::repeat_with(fastrand::alphanumeric).take(1 << 20).collect();
     for n in 0..80 {
-        let megabyte: String = std::iter::repeat_with(fastrand::alphanumeric).take(1 << 20).collect();
+        let megabyte = megabyte.clone();
         let put = move |doc: &mut crdt::Doc, now| doc.transact(now, |tx| tx.put("n", &*megabyte));
         let written = app.edit(&name(n), put).await.unwrap();
         within("durability", app.wait_durable(&name(n), &written.version)).await.unwrap();
@@ -226,6 +231,10 @@ async fn who_reads_nothing_takes_no_memory() {
         assert!(late.saturating_sub(*early) < 20 << 10, "{used:?}");
     }
     signal(&stalled, "-CONT");
-    let same = async { while status(&stalled).await.fingerprint != status(&daemon).await.fingerprint {} };
+    let same = async {
+        while status(&stalled).await.fingerprint != status(&daemon).await.fingerprint {
+            crate::common::pause().await;
+        }
+    };
     tokio::time::timeout(PATIENCE * 4, same).await.unwrap();
 }

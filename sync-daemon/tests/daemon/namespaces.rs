@@ -26,7 +26,7 @@ fn run(at: SocketAddr, args: &[&str]) -> (i32, String) {
 async fn until(at: SocketAddr, args: &[&str], code: i32, part: &str) {
     let there = async {
         while !matches!(run(at, args), (ended, said) if ended == code && said.contains(part)) {
-            tokio::task::yield_now().await;
+            crate::common::pause().await;
         }
     };
     within(&format!("{args:?} to say {part:?}"), there).await;

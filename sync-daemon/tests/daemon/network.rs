@@ -290,7 +290,7 @@ async fn connections_are_counted() {
     drop(held);
     let freed = async {
         while !talk(address, ask).await.starts_with(b"HTTP/1.1 200") {
-            tokio::task::yield_now().await;
+            crate::common::pause().await;
         }
     };
     within("room for another", freed).await;
@@ -312,7 +312,7 @@ async fn a_storm_of_returns_is_let_in_a_few_at_a_time() {
     }
     let all = async {
         while daemon.version(&note()).await.unwrap().len() < 100 {
-            tokio::task::yield_now().await;
+            crate::common::pause().await;
         }
     };
     within("everything from everyone", all).await;

@@ -70,7 +70,7 @@ fn stop(mut process: Process) {
     let started = Instant::now();
     while process.child.try_wait().unwrap().is_none() {
         assert!(started.elapsed() < PATIENCE, "the daemon does not exit");
-        std::thread::yield_now();
+        std::thread::sleep(crate::common::POLL);
     }
     assert_eq!(process.child.wait().unwrap().code(), Some(0));
 }

@@ -139,7 +139,7 @@ async fn an_app_that_starts_offline_knows_what_others_have() {
 async fn stands(app: &Peer, wanted: Progress) {
     let there = async {
         while app.progress().await.unwrap() != wanted {
-            tokio::task::yield_now().await;
+            crate::common::pause().await;
         }
     };
     if tokio::time::timeout(PATIENCE, there).await.is_err() {
