@@ -22,8 +22,17 @@ macro_rules! pages {
 
 pages! {
     readme: "README.md",
+    benchmarks: "docs/benchmarks.md",
     clients: "docs/clients.md",
+    concepts: "docs/concepts.md",
+    daemon: "docs/daemon.md",
+    documents: "docs/documents.md",
+    formats: "docs/formats.md",
     guarantees: "docs/guarantees.md",
     monitoring: "docs/monitoring.md",
     security: "docs/security.md",
+    store: "docs/store.md",
+    syncing: "docs/syncing.md",
+    testing: "docs/testing.md",
+    types: "docs/types.md",
 }
