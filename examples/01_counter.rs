@@ -5,7 +5,7 @@ use crdt::counter::PnCounter;
 use crdt::replica::Replica;
 
 fn main() {
-    // A replica is a copy of the data that can be edited. An app gives each one a random id.
+    // A replica is an editable copy of the data. A real app gives each one a random id.
     let mut phone: Replica<PnCounter> = Replica::new(ReplicaId::from_u128(1));
     let mut laptop: Replica<PnCounter> = Replica::new(ReplicaId::from_u128(2));
 

@@ -1,10 +1,11 @@
-//! One replica adds what another removes, in each kind of set: `cargo run -p crdt --example 02_set`
+//! How each kind of set resolves a concurrent insertion and removal: `cargo run -p crdt --example 02_set`
 
 use crdt::ReplicaId;
 use crdt::replica::Replica;
 use crdt::set::{AwSet, LwwSet, RwSet};
 
-/// Whether "tea" is in the set after one replica removed it while the other added it again. The remover's clock is ahead.
+/// Whether "tea" is in the set after one replica removes it while the other adds it again. The removal has
+/// the later timestamp.
 macro_rules! race {
     ($set:ident) => {{
         let [mut a, mut b] = [1, 2].map(|n| Replica::<$set<&str>>::new(ReplicaId::from_u128(n)));

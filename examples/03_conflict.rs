@@ -1,4 +1,5 @@
-//! Two people set the same field at the same time, and the app sees the conflict: `cargo run -p crdt --example 03_conflict`
+//! Two people set the same field concurrently, and the app sees the conflict:
+//! `cargo run -p crdt --example 03_conflict`
 
 use crdt::{Doc, ReplicaId, Replicated};
 
@@ -8,7 +9,7 @@ fn main() -> Result<(), crdt::ApplyError> {
     alice.transact(1_000, |tx| tx.put("title", "Launch"));
     bob.transact(2_000, |tx| tx.put("title", "Ship it"));
 
-    // Reports which concurrent writes met, which one won, and why.
+    // Each conflict says which concurrent write won, and why.
     let _subscription = alice.subscribe(|change| {
         change.conflicts.iter().for_each(|conflict| println!("conflict at {conflict}"));
     });

@@ -20,15 +20,15 @@ fn main() {
     };
     office.apply(&till.edit(1_000, add(10)));
 
-    // The office removes the shop from its books while the till still makes a sale.
+    // The office removes the shop while the till concurrently records a sale.
     let closed = office.edit(2_000, |stock, cx| stock.remove("Lund", cx));
     let sold = till.edit(2_000, add(-1));
     till.apply(&closed);
     office.apply(&sold);
 
-    // The removal applies to what the office had seen. The sale that it had not seen is kept.
+    // The removal affects only what the office had seen, so the concurrent sale survives.
     let left = till.value().get("Lund").and_then(|shop| shop.get("tea")).map(PnCounter::get);
-    println!("left in the books: {left:?}");
+    println!("remaining stock: {left:?}");
     assert_eq!(till.value(), office.value());
-    assert_eq!(left, Some(9), "a replica's count is a single value, so the sale brings all of it back");
+    assert_eq!(left, Some(9), "the till's total is one value, so its concurrent update restores all of it");
 }

@@ -1,4 +1,5 @@
-//! Two people type at the same place, and their words stay whole: `cargo run -p crdt --example 06_text`
+//! Two people type at the same position, and their words do not interleave:
+//! `cargo run -p crdt --example 06_text`
 
 use crdt::text::Side;
 use crdt::{Doc, ReplicaId, Replicated};

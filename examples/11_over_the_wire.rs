@@ -7,7 +7,7 @@ fn main() -> Result<(), ApplyError> {
     let mut bob = Doc::new(ReplicaId::from_u128(2));
     alice.transact(0, |tx| tx.text("note").insert(0, "hello"));
 
-    // Bob sends his version, and Alice answers with what is missing there.
+    // Bob sends his version, and Alice replies with the delta that he lacks.
     let question = crdt::codec::to_bytes(bob.version());
     let known = crdt::codec::from_bytes(&question)?;
     let answer: Vec<u8> = alice.delta_since(&known).to_bytes();

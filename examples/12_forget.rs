@@ -1,4 +1,4 @@
-//! Removals are forgotten once all members have seen them, and a replica that was away can still catch up:
+//! Garbage-collect removals that all members have seen. A replica that was offline can still catch up:
 //! `cargo run -p crdt --example 12_forget`
 
 use crdt::ReplicaId;
@@ -17,18 +17,18 @@ fn main() {
         b.apply(&a.edit(0, |set, cx| set.remove(&n, cx)));
     }
 
-    // The members tell each other what they have seen. Nobody waits for the replica that is away.
+    // The members report their versions. The offline replica is not a member, so nobody waits for it.
     let mut clock = MatrixClock::new([ids[0], ids[1]]);
     clock.saw(ids[0], a.seen().version());
     clock.saw(ids[1], b.seen().version());
-    println!("removals kept until all members have seen them: {}", a.removals().len());
-    a.forget(&clock.stable(a.seen().version()));
-    println!("removals left after forgetting: {}", a.removals().len());
+    println!("removals before garbage collection: {}", a.removals().len());
+    a.collect_garbage(&clock.stable(a.seen().version()));
+    println!("removals after garbage collection: {}", a.removals().len());
 
-    // Catching up takes one full exchange. Removed elements do not come back, and its own edit is not lost.
+    // One exchange catches it up. Removed elements do not come back, and its own edit is kept.
     away.apply(&a.delta_since(away.seen().version()));
     a.apply(&away.delta_since(a.seen().version()));
-    println!("the replica that was away now has {} elements, like the others", away.value().len());
+    println!("the replica that was offline now has {} elements, like the others", away.value().len());
     assert_eq!(a.value(), away.value());
     assert!(a.value().contains(&7_777) && a.value().len() == 101 && a.removals().is_empty());
 }

@@ -1,4 +1,5 @@
-//! An outline in a document, which two people rearrange at the same time, with undo: `cargo run -p crdt --example 13_outline`
+//! Two people rearrange an outline concurrently, and one undoes an edit:
+//! `cargo run -p crdt --example 13_outline`
 
 use crdt::doc::{UndoManager, UndoOptions};
 use crdt::tree::{NodeId, Position};
@@ -27,7 +28,7 @@ fn main() -> Result<(), ApplyError> {
     });
     bob.apply(&alice.delta_since(bob.version()))?;
 
-    // Offline, Alice moves both nodes under the trip. Bob removes the packing and adds a note to the tickets.
+    // Offline, Alice moves both nodes under "trip". Bob removes "packing" and adds a note to "tickets".
     let mut undo = UndoManager::new(&mut bob, UndoOptions::default());
     alice.transact(2_000, |tx| {
         let mut tree = tx.tree("outline");

@@ -31,7 +31,7 @@ fn main() -> Result<(), ApplyError> {
     });
     bob.apply(&alice.delta_since(bob.version()))?;
 
-    // Offline, both format a range, and the ranges overlap. Bob also types inside Alice's range, and right after the link.
+    // Offline, they format overlapping ranges. Bob also types inside Alice's range and right after the link.
     alice.transact(2_000, |tx| tx.text("note").mark(0..14, "bold", true, Expand::After));
     bob.transact(3_000, |tx| {
         let mut note = tx.text("note");

@@ -1,4 +1,4 @@
-//! Drop history that all members have, save without it, and bring back a replica that was away:
+//! Garbage-collect a document's history and tombstones, then rebase the edits of a replica that was offline:
 //! `cargo run -p crdt --example 15_shallow`
 
 use crdt::matrix::MatrixClock;
@@ -18,48 +18,48 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     bob.apply(&ada.delta_since(bob.version()))?;
 
-    // The members tell each other what they have seen. Nobody waits for the replica that is away.
+    // The members report their versions. The offline replica is not a member, so nobody waits for it.
     let mut seen = MatrixClock::new([ids[0], ids[1]]);
     seen.saw(ids[0], ada.version());
     seen.saw(ids[1], bob.version());
     let before = ada.save().len();
     ada.forget(&seen.stable(ada.version()));
-    println!("with history {before} bytes, without {}", ada.save().len());
+    println!("snapshot with history: {before} bytes; without: {} bytes", ada.save().len());
 
     // Bob still has the history, and the two continue to sync.
     bob.transact(3_000, |tx| tx.text("note").insert(20, " The end."));
     ada.apply(&bob.delta_since(ada.version()))?;
     assert_eq!(ada.value(), bob.value());
 
-    // The places of deleted characters go in a second round, once everybody knows that they have expired.
+    // Tombstones of deleted characters need a second round: expire them, and collect once that is stable.
     ada.expire();
     bob.apply(&ada.delta_since(bob.version()))?;
     seen.saw(ids[0], ada.version());
     seen.saw(ids[1], bob.version());
     ada.forget(&seen.stable(ada.version()));
-    println!("without deleted characters {} bytes", ada.save().len());
+    println!("without tombstones: {} bytes", ada.save().len());
 
-    // The replica that was away is too old to merge, and gets an error. Its edits can be reviewed and made again.
+    // The offline replica can no longer merge. It starts from a snapshot, and rebases its edits onto that.
     let theirs = ada.delta_since(away.version());
     assert_eq!(away.apply(&theirs), Err(ApplyError::Behind));
     let mut fresh = Doc::new(ReplicaId::from_u128(4));
     fresh.apply(&theirs)?;
     let rescue = away.rescue(fresh);
     for edit in rescue.edits() {
-        println!("to make again: {edit}");
+        println!("edit to rebase: {edit}");
     }
     let (away, left) = rescue.apply(4_000, |_| true);
     assert!(left.is_empty());
     ada.apply(&away.delta_since(ada.version()))?;
     println!("{}", ada.value());
 
-    // A file to which only new edits are appended.
+    // Save incrementally, by appending only the new edits to a file.
     let mut file = ada.save_since(&VersionVector::new());
     let saved = ada.version().clone();
     ada.transact(5_000, |tx| tx.text("note").insert(0, "> "));
     file.extend(ada.save_since(&saved));
     let loaded = Doc::load_pieces(&file, ReplicaId::from_u128(5))?;
-    println!("{} pieces, {} bytes", loaded.pieces, loaded.len);
+    println!("incremental file: {} chunks, {} bytes", loaded.pieces, loaded.len);
     assert_eq!(loaded.doc.value(), ada.value());
     Ok(())
 }

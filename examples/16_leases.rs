@@ -1,5 +1,5 @@
-//! Devices drop history that all recently active devices have. One that comes back too late can still keep its edits:
-//! `cargo run -p crdt --example 16_leases`
+//! Use leases to garbage-collect history although a device is offline. When that device returns after its
+//! lease has expired, it rebases its edits: `cargo run -p crdt --example 16_leases`
 
 use crdt::lease::{Leases, NotLeased};
 use crdt::{Doc, ReplicaId, Replicated};
@@ -13,11 +13,11 @@ struct Device {
 
 impl Device {
     /// Merges another device's leases, then the new edits in its document.
-    fn hear(&mut self, other: &Device) -> Result<(), Box<dyn std::error::Error>> {
+    fn sync_from(&mut self, other: &Device) -> Result<(), Box<dyn std::error::Error>> {
         self.leases.merge(&other.leases)?;
-        let news = other.doc.delta_since(self.doc.version());
-        self.leases.admit(news.spans.iter().copied(), self.doc.version())?;
-        self.doc.apply(&news)?;
+        let delta = other.doc.delta_since(self.doc.version());
+        self.leases.admit(delta.spans.iter().copied(), self.doc.version())?;
+        self.doc.apply(&delta)?;
         self.leases.report(self.doc.version()); // after saving the document
         Ok(())
     }
@@ -28,41 +28,41 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let [mut laptop, mut phone, mut tablet] =
         ids.map(|id| Device { doc: Doc::new(id), leases: Leases::new(id, ids, 30 * DAY) });
     laptop.doc.transact(0, |tx| tx.text("note").insert(0, "Buy milk."));
-    tablet.hear(&laptop)?;
+    tablet.sync_from(&laptop)?;
     tablet.doc.transact(1, |tx| tx.text("note").insert(9, " And bread.")); // then it is left in a drawer
 
     for day in 1..=60 {
         laptop.doc.transact(day * DAY, |tx| tx.text("note").insert(0, "draft "));
         laptop.doc.transact(day * DAY, |tx| tx.text("note").delete(0..6));
         laptop.leases.report(laptop.doc.version());
-        phone.hear(&laptop)?;
-        laptop.hear(&phone)?;
+        phone.sync_from(&laptop)?;
+        laptop.sync_from(&phone)?;
         for id in laptop.leases.tick(day * DAY) {
-            println!("day {day}: no longer waiting for {}", id.short());
+            println!("day {day}: evicted {}, whose lease expired", id.short());
         }
         laptop.doc.forget(&laptop.leases.stable(laptop.doc.version()));
         if day % 20 == 0 {
             let (all, forgotten) = (laptop.doc.version().total(), laptop.doc.forgotten().total());
-            println!("day {day}: {forgotten} of {all} events are forgotten");
+            println!("day {day}: {forgotten} of {all} events are garbage-collected");
         }
     }
 
-    // The tablet is rejected, and learns why. It starts again from the laptop's document, with a new id.
+    // The tablet learns that it was evicted. It rejoins under a new id, with a copy of the laptop's document.
     assert_eq!(laptop.leases.merge(&tablet.leases), Err(NotLeased::Out(ids[2])));
     tablet.leases.merge(&laptop.leases)?;
-    assert!(tablet.leases.is_out(ids[2]) && laptop.leases.is_settled(laptop.doc.version()));
+    assert!(tablet.leases.is_evicted(ids[2]) && laptop.leases.is_settled(laptop.doc.version()));
     let new = ReplicaId::from_u128(4);
     let leases = laptop.leases.invite(new)?;
     let mut copy = Doc::new(new);
     copy.apply(&laptop.doc.delta_since(copy.version()))?;
     let rescue = tablet.doc.rescue(copy);
-    rescue.edits().iter().for_each(|edit| println!("to make again: {edit}"));
+    rescue.edits().iter().for_each(|edit| println!("edit to rebase: {edit}"));
     let (doc, left) = rescue.apply(61 * DAY, |_| true);
     assert!(left.is_empty());
 
     let tablet = Device { doc, leases };
-    laptop.hear(&tablet)?;
-    phone.hear(&laptop)?;
+    laptop.sync_from(&tablet)?;
+    phone.sync_from(&laptop)?;
     println!("{}", phone.doc.value());
     assert_eq!(phone.doc.value(), tablet.doc.value());
     Ok(())

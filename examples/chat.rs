@@ -1,4 +1,4 @@
-//! A chat that works in airplane mode. Run it in two terminals, with a daemon that may come and go:
+//! A chat that works offline. Run it in two terminals, with a daemon that you can stop and restart:
 //!
 //! ```sh
 //! cargo run -p sync-daemon --example chat -- ada
@@ -6,8 +6,9 @@
 //! cargo run -p sync-daemon -- run --data-dir server   # in a third; stop it with Ctrl-C, keep chatting, start it again
 //! ```
 //!
-//! Each line that you type is a message. Without the daemon, messages wait in `./ada`, even across a restart, and are sent when the
-//! daemon is back. The chat tells you who has received them. `SYNC_TO` names a daemon other than `ws://127.0.0.1:7420`.
+//! Each line that you type is a message. Without the daemon, messages are stored in `./ada`, even across a
+//! restart, and are sent when the daemon is back. The chat shows who has received them. Set `SYNC_TO` to use
+//! a daemon other than `ws://127.0.0.1:7420`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! A form that several people fill in at the same time, with undo and a list of conflicts. Run a daemon and two terminals:
+//! A form that several people fill in concurrently, with undo and a list of conflicts. Run a daemon and two
+//! clients:
 //!
 //! ```sh
 //! cargo run -p sync-daemon -- run --data-dir server &
@@ -6,8 +7,8 @@
 //! cargo run -p sync-daemon --example form -- bob      # in another terminal
 //! ```
 //!
-//! Type `name=Ada`, `undo`, `redo`, `show`, `conflicts` or `quit`. Without the daemon, edits are saved in the given directory and
-//! sent later. `SYNC_TO` names a daemon other than `ws://127.0.0.1:7420`.
+//! Type `name=Ada`, `undo`, `redo`, `show`, `conflicts` or `quit`. Without the daemon, edits are saved in the
+//! given directory and sent later. Set `SYNC_TO` to use a daemon other than `ws://127.0.0.1:7420`.
 
 use std::time::Duration;
 
@@ -50,7 +51,7 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
     println!("{HELP}\n{}", peer.read(&form, show).await?.unwrap_or_default());
 
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
-    let mut told = Vec::new();
+    let mut printed = Vec::new();
     loop {
         let line = tokio::select! {
             line = lines.next_line() => line?,
@@ -59,7 +60,7 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
                     if from.is_some() {
                         println!("-- changed by others:\n{}", peer.read(&form, show).await?.unwrap_or_default());
                     }
-                    feed(&peer, &form, &mut told).await?;
+                    print_new_conflicts(&peer, &form, &mut printed).await?;
                 }
                 continue;
             }
@@ -68,7 +69,7 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
             None | Some("quit") => break,
             Some("") => {}
             Some("show") => println!("{}", peer.read(&form, show).await?.unwrap_or_default()),
-            Some("conflicts") => told.iter().for_each(|conflict| println!("{conflict}")),
+            Some("conflicts") => printed.iter().for_each(|conflict| println!("{conflict}")),
             Some(word @ ("undo" | "redo")) => {
                 let back = word == "undo";
                 let run = move |doc: &mut Doc, now| {
@@ -99,12 +100,16 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Prints new conflicts: which concurrent writes met, which one won, and why.
-async fn feed(peer: &Peer, form: &DocId, told: &mut Vec<String>) -> Result<(), Box<dyn std::error::Error>> {
+/// Prints each new conflict: which concurrent write won, and why.
+async fn print_new_conflicts(
+    peer: &Peer,
+    form: &DocId,
+    printed: &mut Vec<String>,
+) -> Result<(), Box<dyn std::error::Error>> {
     let read = |doc: &Doc| doc.conflicts().iter().map(ToString::to_string).collect::<Vec<_>>();
     let now = peer.read(form, read).await?.unwrap_or_default();
-    now.iter().filter(|conflict| !told.contains(conflict)).for_each(|new| println!("conflict at {new}"));
-    *told = now;
+    now.iter().filter(|conflict| !printed.contains(conflict)).for_each(|new| println!("conflict at {new}"));
+    *printed = now;
     Ok(())
 }
 

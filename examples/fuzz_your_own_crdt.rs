@@ -1,7 +1,8 @@
-//! Fuzz a type of your own, and get a diagram of the mistake.
+//! Test your own CRDT with the convergence kit, and get a diagram of the bug.
 //!
-//! `cargo run -p crdt --features testkit --example fuzz_your_own_crdt` shows what a failure looks like;
-//! `... -- fuzz fixed` tests the correct type. In your own project, one line makes the test: `crdt::fuzz_crdt!(flag: Flag);`
+//! `cargo run -p crdt --features testkit --example fuzz_your_own_crdt` shows what a failure looks like.
+//! Append `-- fuzz fixed` to test the corrected type. In your own project, one line defines the test:
+//! `crdt::fuzz_crdt!(flag: Flag);`
 
 use crdt::testkit::{Kit, Model, Pick, Subject, cli};
 
@@ -32,7 +33,7 @@ impl<const FIXED: bool> Model for Flag<FIXED> {
     }
 
     fn merge(&mut self, other: &Self) {
-        // The mistake: if two writes have the same number, the result depends on the order of merging.
+        // The bug: if two writes have the same number, the result depends on the order of merging.
         let later = if FIXED { other.stamp > self.stamp } else { other.stamp.0 >= self.stamp.0 };
         if later {
             (self.on, self.stamp) = (other.on, other.stamp);
@@ -43,7 +44,8 @@ impl<const FIXED: bool> Model for Flag<FIXED> {
         self.on
     }
 
-    /// After a restore from an old backup the replica needs a new number, or two writes could get the same stamp.
+    /// After a restore from an old backup, the replica needs a new id, or two writes could get the same
+    /// stamp.
     fn reborn(&mut self, me: u8) {
         self.me = me;
     }
@@ -52,13 +54,13 @@ impl<const FIXED: bool> Model for Flag<FIXED> {
 fn main() -> std::process::ExitCode {
     if std::env::args().len() > 1 {
         return cli(&[
-            Subject::wrong("flag", "who wins a tie?", Kit::<Flag<false>>::new().rollback()),
-            Subject::new("fixed", "the replica's number decides", Kit::<Flag<true>>::new().rollback()),
+            Subject::wrong("flag", "ties are not broken", Kit::<Flag<false>>::new().rollback()),
+            Subject::new("fixed", "the replica id breaks ties", Kit::<Flag<true>>::new().rollback()),
         ]);
     }
     let report = Kit::<Flag<false>>::new().run(1, 10_000);
     let fixed = Kit::<Flag<true>>::new().rollback().run(1, 10_000);
-    println!("With a mistake:\n\n{report}\nWithout it: {fixed}");
+    println!("With the bug:\n\n{report}\nWith the fix: {fixed}");
     match (report.failure, fixed.failure) {
         (Some(_), None) => std::process::ExitCode::SUCCESS,
         _ => std::process::ExitCode::FAILURE,

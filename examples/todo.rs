@@ -1,4 +1,4 @@
-//! An offline-first to-do list. It stores its data in a directory, works without a network, and syncs when it can reach a daemon:
+//! An offline-first to-do list. It stores its data in a directory, and syncs when it can reach a daemon:
 //!
 //! ```sh
 //! cargo run -p sync-daemon --example todo -- mine add "buy milk"      # offline: saved in ./mine
@@ -8,7 +8,7 @@
 //! cargo run -p sync-daemon --example todo -- yours move 1 3
 //! ```
 //!
-//! `SYNC_TO` names a daemon other than `ws://127.0.0.1:7420`.
+//! Set `SYNC_TO` to use a daemon other than `ws://127.0.0.1:7420`.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ struct Item {
 
 const USAGE: &str = "usage: todo DIRECTORY (list | add TEXT | done N | undone N | drop N | move N TO)";
 /// How long to wait for the daemon before working offline.
-const PATIENCE: Duration = Duration::from_secs(1);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[tokio::main]
 async fn main() {
@@ -56,7 +56,7 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
     })
     .await?;
     peer.open(&list, Kind::DOC).await?;
-    let synced = tokio::time::timeout(PATIENCE, peer.wait_synced(&list)).await;
+    let synced = tokio::time::timeout(SYNC_TIMEOUT, peer.wait_synced(&list)).await;
 
     let exists = match edit {
         Some(edit) => peer.edit(&list, edit).await?.value,
@@ -64,8 +64,8 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
     };
     let all = peer.version(&list).await?;
     let saved = match synced {
-        Ok(Ok(())) => tokio::time::timeout(PATIENCE, peer.wait_durable(&list, &all)).await,
-        not => not,
+        Ok(Ok(())) => tokio::time::timeout(SYNC_TIMEOUT, peer.wait_durable(&list, &all)).await,
+        failure => failure,
     };
 
     println!("{}", peer.read(&list, show).await?.unwrap_or_default());

@@ -1,9 +1,12 @@
-//! The canonical codec: one value, one byte string; hostile bytes get an error, never a panic.
+//! The canonical binary encoding. Each value has exactly one encoding, and invalid input gives an error,
+//! never a panic.
 //!
-//! Numbers are LEB128 in their shortest form. Counts are checked against the bytes that remain before
-//! anything is allocated. Replica ids are written once, in a table outside the body, and named in the
-//! body by their index, in the order of first use; so is checked on reading. See [`Writer`] and [`Reader`].
-//! What a method of one wrote is read by the method of that name: a file has dots and times in a shorter form.
+//! Integers are LEB128 varints in their shortest form. Counts are checked against the remaining input before
+//! anything is allocated. Replica ids are stored once, in a table in order of first use, and the body refers
+//! to them by index; the decoder checks that order.
+//!
+//! Read each value with the [`Reader`] method that has the same name as the [`Writer`] method that wrote it,
+//! because snapshots encode dots and timestamps more compactly than plain integers.
 
 mod compact;
 #[cfg(feature = "doc")]
@@ -18,11 +21,11 @@ use core::ops::RangeInclusive;
 
 use crate::clock::id::{Dot, ReplicaId};
 
-use compact::Last;
+use compact::Previous;
 pub use reader::Reader;
 pub(crate) use reader::Twice;
 
-/// Why bytes were refused. Nothing was changed by the attempt to read them.
+/// Why decoding failed. Nothing was changed by the attempt.
 ///
 /// ```
 /// use crdt::codec::{DecodeError, from_bytes};
@@ -32,48 +35,48 @@ pub(crate) use reader::Twice;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DecodeError {
-    /// The bytes end before the value does.
+    /// The input ends in the middle of a value.
     UnexpectedEnd {
-        /// Where the reader stood.
+        /// The byte offset of the error.
         at: usize,
     },
-    /// A value that no writer of this format produces.
+    /// The input contains something that the encoder never writes.
     Invalid {
-        /// Where the reader stood.
+        /// The byte offset of the error.
         at: usize,
         /// What is wrong.
         what: &'static str,
     },
-    /// A count or a size over a named limit.
+    /// A count or a size exceeds a limit.
     Limit {
-        /// Where the reader stood.
+        /// The byte offset of the error.
         at: usize,
-        /// Which limit.
+        /// The quantity that is limited.
         what: &'static str,
     },
     /// Bytes are left over after the value.
     Trailing {
-        /// How many.
+        /// The number of extra bytes.
         left: usize,
     },
-    /// The stored checksum is not that of the bytes.
+    /// The checksum does not match, so the input is corrupt.
     Checksum,
-    /// A format, or a type of what stands in a document, of a later version than this program knows.
+    /// The input uses a format, or a type within a document, that is newer than this library.
     Version {
-        /// The version in the bytes.
+        /// The format or type number in the input.
         found: u64,
-        /// The newest this program reads.
+        /// The newest one that this library reads.
         known: u64,
     },
 }
 
 messages! { DecodeError {
-    Self::UnexpectedEnd { at } => "ends early at byte {at}; nothing was taken",
-    Self::Invalid { at, what } => "invalid at byte {at}: {what}; nothing was taken",
-    Self::Limit { at, what } => "over a limit at byte {at}: {what}; nothing was taken",
-    Self::Trailing { left } => "{left} bytes are left over; nothing was taken",
-    Self::Checksum => "checksum does not match: the bytes were damaged; nothing was taken",
-    Self::Version { found, known } => "format or type {found} is newer than {known}, the newest this program reads; nothing was taken",
+    Self::UnexpectedEnd { at } => "unexpected end of input at byte {at}; nothing was changed",
+    Self::Invalid { at, what } => "invalid at byte {at}: {what}; nothing was changed",
+    Self::Limit { at, what } => "over a limit at byte {at}: {what}; nothing was changed",
+    Self::Trailing { left } => "{left} unexpected bytes after the end; nothing was changed",
+    Self::Checksum => "checksum mismatch: the data is corrupt; nothing was changed",
+    Self::Version { found, known } => "format or type {found} is newer than {known}, the newest this program reads; nothing was changed",
 } }
 
 /// A value with a canonical byte form.
@@ -106,7 +109,7 @@ pub trait Encode {
 /// impl Decode for Percent {
 ///     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
 ///         let n = r.u64()?;
-///         if n > 100 { Err(r.invalid("more than all")) } else { Ok(Percent(n)) }
+///         if n > 100 { Err(r.invalid("percentage over 100")) } else { Ok(Percent(n)) }
 ///     }
 /// }
 /// assert_eq!(from_bytes(&to_bytes(&Percent(7))), Ok(Percent(7)));
@@ -142,7 +145,7 @@ pub struct Writer {
     index: BTreeMap<ReplicaId, usize>,
     /// Where in the table the id is that was named last.
     last: usize,
-    brief: Option<Box<Last>>,
+    compact: Option<Box<Previous>>,
 }
 
 impl Writer {
@@ -233,8 +236,8 @@ impl Writer {
     /// assert_eq!(w.into_body(), [0, 0xac, 2]); // the index of the replica, the number
     /// ```
     pub fn dot(&mut self, dot: Dot) {
-        if self.is_brief() {
-            return self.brief_dot(dot);
+        if self.is_compact() {
+            return self.compact_dot(dot);
         }
         self.replica(dot.replica);
         self.u64(dot.seq);
@@ -369,8 +372,8 @@ pub fn to_bytes<T: Encode>(value: &T) -> Vec<u8> {
     stand_alone(w, |whole, replicas| whole.u64(replicas))
 }
 
-/// As [`to_bytes`], in the brief form, behind a head.
-pub(crate) fn to_brief_bytes<T: Encode>(value: &T, head: &[u8]) -> Vec<u8> {
+/// Like [`to_bytes`], but in the compact encoding and after the header `head`.
+pub(crate) fn to_compact_bytes<T: Encode>(value: &T, head: &[u8]) -> Vec<u8> {
     let mut w = Writer::new().in_brief();
     value.encode(&mut w);
     stand_alone(w, |whole, replicas| {
@@ -379,7 +382,7 @@ pub(crate) fn to_brief_bytes<T: Encode>(value: &T, head: &[u8]) -> Vec<u8> {
     })
 }
 
-/// The replicas that were named in full, then what was written, behind a head that says how many they are.
+/// Returns a header, the replica table and the body. `head` writes the header, given the size of the table.
 pub(crate) fn stand_alone(w: Writer, head: impl FnOnce(&mut Writer, u64)) -> Vec<u8> {
     let (body, table) = w.into_parts();
     let mut whole = Writer::with_capacity(body.len() + 16 * table.len() + 19);
@@ -404,13 +407,13 @@ pub fn from_bytes<T: Decode + Encode>(bytes: &[u8]) -> Result<T, DecodeError> {
     read_alone(bytes, |r| r, T::decode)
 }
 
-/// Reads what [`to_brief_bytes`] wrote.
-pub(crate) fn from_brief_bytes<T: Decode + Encode>(bytes: &[u8]) -> Result<T, DecodeError> {
-    read_brief(bytes, T::decode)
+/// Reads what [`to_compact_bytes`] wrote.
+pub(crate) fn from_compact_bytes<T: Decode + Encode>(bytes: &[u8]) -> Result<T, DecodeError> {
+    read_compact(bytes, T::decode)
 }
 
-/// Reads what [`to_brief_bytes`] wrote behind its head.
-pub(crate) fn read_brief<T>(
+/// Reads what [`to_compact_bytes`] wrote after its header.
+pub(crate) fn read_compact<T>(
     bytes: &[u8],
     decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
 ) -> Result<T, DecodeError> {
@@ -427,7 +430,7 @@ fn read_alone<T>(
     read_body(r, replicas, form, decode)
 }
 
-/// Reads what [`stand_alone`] wrote, behind the head.
+/// Reads what [`stand_alone`] wrote after its header.
 pub(crate) fn read_body<T>(
     mut r: Reader<'_>,
     replicas: u64,
@@ -445,20 +448,20 @@ pub(crate) fn read_body<T>(
         let mut sorted = table.clone();
         sorted.sort_unstable();
         if sorted.windows(2).any(|pair| pair[0] == pair[1]) {
-            return Err(r.invalid("a replica that is named twice"));
+            return Err(r.invalid("duplicate replica id"));
         }
     }
     let mut body = form(Reader::new(r.raw(r.remaining())?, &table));
     let value = decode(&mut body)?;
     body.end()?;
     if body.named != table.len() {
-        return Err(r.invalid("replicas that are not used, or not in order"));
+        return Err(r.invalid("replica table has unused entries or is not in order of first use"));
     }
     Ok(value)
 }
 
-/// Puts a header in front of a payload and a checksum behind it, as every file of this crate has them: four bytes that say
-/// what it is, the format, the payload, CRC-32 in four bytes, least first.
+/// Wraps a payload in the envelope that all files of this crate have: four magic bytes, a format byte, the
+/// payload, and a little-endian CRC-32.
 ///
 /// ```
 /// use crdt::{Doc, ReplicaId};
@@ -475,10 +478,10 @@ pub fn seal(magic: &[u8; 4], format: u8, payload: &[u8]) -> Vec<u8> {
     with_checksum(bytes)
 }
 
-/// A value in the brief form, as [`seal`] makes a file of a payload.
-pub(crate) fn seal_brief<T: Encode>(magic: [u8; 4], format: u8, value: &T) -> Vec<u8> {
+/// Like [`seal`], for a value in the compact encoding.
+pub(crate) fn seal_compact<T: Encode>(magic: [u8; 4], format: u8, value: &T) -> Vec<u8> {
     let [a, b, c, d] = magic;
-    with_checksum(to_brief_bytes(value, &[a, b, c, d, format]))
+    with_checksum(to_compact_bytes(value, &[a, b, c, d, format]))
 }
 
 pub(crate) fn with_checksum(mut bytes: Vec<u8>) -> Vec<u8> {
@@ -486,7 +489,7 @@ pub(crate) fn with_checksum(mut bytes: Vec<u8>) -> Vec<u8> {
     bytes
 }
 
-/// The format, one of those known, and the payload of what [`seal`] made.
+/// Checks the envelope that [`seal`] wrote, and returns its format and payload.
 pub(crate) fn unseal<'a>(
     magic: &[u8; 4],
     formats: RangeInclusive<u8>,
@@ -496,7 +499,7 @@ pub(crate) fn unseal<'a>(
         bytes.split_last_chunk::<4>().ok_or(DecodeError::UnexpectedEnd { at: bytes.len() })?;
     let mut r = Reader::new(content, &[]);
     if r.raw(magic.len())? != magic {
-        return Err(DecodeError::Invalid { at: 0, what: "not a file of this kind" });
+        return Err(DecodeError::Invalid { at: 0, what: "wrong file type: the magic bytes do not match" });
     }
     let format = r.u8()?;
     if !formats.contains(&format) {

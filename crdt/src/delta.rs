@@ -1,4 +1,4 @@
-//! [`Delta`]: events in transit, and [`Replicated`]: types that produce and apply them.
+//! [`Delta`] carries events between replicas, and [`Replicated`] types produce and apply deltas.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -10,7 +10,7 @@ use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 
-/// Some events of one document, as encoded by its type.
+/// A set of events of one document, encoded by the document's type.
 ///
 /// Relays need only the spans; only the document's type reads the body. The body refers to replicas by index into
 /// [`table`](Self::table): first those of the spans, then `others`.
@@ -23,7 +23,7 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 /// ```
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Delta {
-    /// The events that it delivers: one span for each replica, sorted by replica.
+    /// The events that the delta contains: one span for each replica, sorted by replica.
     pub spans: Vec<Span>,
     /// Replicas that the body refers to without events in this delta, in order of first use.
     pub others: Vec<ReplicaId>,
@@ -35,7 +35,7 @@ impl Delta {
     /// The maximum number of replicas that a delta on a link may refer to, and have events of.
     pub const MAX_REPLICAS: usize = 65_536;
 
-    /// Whether it delivers nothing.
+    /// Whether the delta contains no events.
     pub fn is_empty(&self) -> bool {
         self.spans.is_empty()
     }
@@ -59,7 +59,7 @@ impl Delta {
         self.spans.iter().map(|s| s.replica).chain(self.others.iter().copied())
     }
 
-    /// The number of events that it delivers.
+    /// Returns the number of events in the delta.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -92,7 +92,7 @@ impl Delta {
         self.spans.iter().all(|s| version.get(s.replica) >= s.to)
     }
 
-    /// A writer for the body of a delta of these spans.
+    /// Returns a writer for the body of a delta with these spans.
     ///
     /// ```
     /// # use crdt::{Delta, ReplicaId, Span};
@@ -163,10 +163,10 @@ impl Delta {
         w.into_body()
     }
 
-    /// Reads what [`to_bytes`](Self::to_bytes) wrote.
+    /// Decodes bytes that [`to_bytes`](Self::to_bytes) wrote.
     ///
     /// # Errors
-    /// For all other bytes.
+    /// Fails if the bytes are not the canonical encoding of a delta.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut r = Reader::new(bytes, &[]);
         let spans = read_spans(&mut r)?;
@@ -193,13 +193,13 @@ impl Delta {
             table.windows(2).any(|w| w[0] == w[1])
         };
         if twice {
-            return Err(r.invalid("a replica named twice"));
+            return Err(r.invalid("duplicate replica id"));
         }
         Ok(())
     }
 }
 
-/// The start of a delta in its stand-alone form.
+/// Reads the spans at the start of an encoded delta.
 pub(crate) fn read_spans(r: &mut Reader<'_>) -> Result<Vec<Span>, DecodeError> {
     let n = r.count(18)?;
     let mut spans: Vec<Span> = Vec::with_capacity(n);
@@ -220,14 +220,14 @@ pub(crate) fn span(
     len: u64,
 ) -> Result<Span, DecodeError> {
     let to = after.checked_add(len).filter(|to| len > 0 && *to <= Dot::MAX_SEQ);
-    let to = to.ok_or_else(|| r.invalid("a span must contain events, and none beyond the last number"))?;
+    let to = to.ok_or_else(|| r.invalid("span is empty or exceeds the maximum sequence number"))?;
     if last.is_some_and(|last| last.replica >= replica) {
         return Err(r.invalid("spans must be sorted by replica"));
     }
     Ok(Span { replica, after, to })
 }
 
-/// A full replica id.
+/// Reads a full replica id.
 pub(crate) fn read_id(r: &mut Reader<'_>) -> Result<ReplicaId, DecodeError> {
     let mut id = [0; 16];
     id.copy_from_slice(r.raw(16)?);
@@ -246,16 +246,19 @@ impl Decode for ReplicaId {
     }
 }
 
-/// Types that replicate by difference. A link asks them three things: what they have, what another replica lacks, and
-/// to apply that.
+/// A type that replicates by exchanging deltas.
 ///
-/// Every edit, including removals, adds at least one event of its author. So `version` says exactly what has been
-/// seen, and equal versions mean equal states.
+/// The sync protocol needs three things from it: its [`version`](Self::version), the [delta
+/// between](Self::delta_between) two versions, and a way to [`apply`](Self::apply) a delta. The other methods
+/// have defaults.
+///
+/// Every edit, including a removal, adds at least one event by its author. The version therefore says exactly
+/// what a replica has seen, and replicas with equal versions have equal states.
 ///
 /// ```
 /// use crdt::{Doc, ReplicaId, Replicated};
 ///
-/// /// One way of a sync, whatever is synced.
+/// /// Syncs in one direction, for any replicated type.
 /// fn pull(to: &mut impl Replicated, from: &impl Replicated) -> Result<(), crdt::ApplyError> {
 ///     let delta = from.delta_since(to.version());
 ///     to.apply(&delta).map(drop)
@@ -269,39 +272,47 @@ impl Decode for ReplicaId {
 /// # Ok::<(), crdt::ApplyError>(())
 /// ```
 pub trait Replicated {
-    /// The events that have been seen.
+    /// Returns the version: the events that this replica has seen.
     fn version(&self) -> &VersionVector;
 
-    /// What a replica at `since` lacks: exactly the events of `self.version() - since`. Entries of `since` beyond
-    /// what is here are ignored.
+    /// Returns the delta that a replica at `since` lacks: exactly the events in `self.version() - since`.
+    /// Events in `since` that this replica has not seen are ignored.
     fn delta_since(&self, since: &VersionVector) -> Delta {
         self.delta_between(since, self.version())
     }
 
-    /// The events up to `until` that a replica at `since` lacks: exactly `until - since`, both limited to what is
-    /// here. `until` need not be a version that ever existed: to leave a replica out, lower its entry. The receiver
-    /// then rejects anything that builds on the missing events with [`ApplyError::Missing`].
+    /// Returns the delta with exactly the events in `until - since`. Both versions are first limited to the
+    /// events that this replica has.
+    ///
+    /// `until` need not be a version that ever existed: to leave out an author, lower its entry. The receiver
+    /// then rejects events that depend on the omitted ones with [`ApplyError::Missing`].
     fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta;
 
-    /// Whether a replica at `since` lacks events that are forgotten here. Its difference is then always the whole
-    /// document. A replica that has nothing new for this one can apply it; others fail with [`ApplyError::Behind`].
-    /// Always false for types that do not forget.
+    /// Whether a replica at `since` lacks events that were garbage-collected here.
+    ///
+    /// The delta for such a replica is always a snapshot. The replica can apply it unless it has edits that
+    /// this one lacks, in which case it fails with [`ApplyError::Behind`].
+    ///
+    /// By default, this is `false`, for types without garbage collection.
     fn is_behind(&self, since: &VersionVector) -> bool {
         let _ = since;
         false
     }
 
-    /// The version that a replica at `since` reaches with about `events` more. The replica can apply the difference, but
-    /// the step may end inside a transaction: a link uses it only if a [`whole_step`](Self::whole_step) is too large.
+    /// Returns a version that is about `events` events past `since`, for splitting a large delta.
     ///
-    /// By default, the whole difference is one step.
+    /// A replica at `since` can apply the delta up to that version, but the step may end inside a
+    /// transaction. The sync protocol therefore uses it only if a [`whole_step`](Self::whole_step) is too
+    /// large.
+    ///
+    /// By default, the whole delta is one step.
     fn step(&self, since: &VersionVector, events: u64) -> VersionVector {
         let _ = (since, events);
         self.version().clone()
     }
 
-    /// Like [`step`](Self::step), but the step ends between two transactions, even if that takes far more events.
-    /// Large differences are sent in such steps.
+    /// Like [`step`](Self::step), but ends at a transaction boundary, even if that takes many more events.
+    /// The sync protocol sends large deltas in such steps.
     ///
     /// By default, this is [`step`](Self::step), for types that never divide a transaction.
     ///
@@ -316,8 +327,8 @@ pub trait Replicated {
         self.step(since, events)
     }
 
-    /// Applies a delta. Applying it twice has no further effect. The order does not matter, except that a delta is
-    /// rejected while events that it builds on are missing.
+    /// Applies a delta. Applying it again has no effect. Deltas may arrive in any order, except that a delta
+    /// is rejected while events that it depends on are missing.
     ///
     /// # Errors
     /// See [`ApplyError`]; the document is then unchanged.
@@ -334,8 +345,8 @@ pub trait Replicated {
         self.apply(delta)
     }
 
-    /// Makes the checks that [`apply`](Self::apply) leaves out because they are slow. A `Doc` decodes the history in a
-    /// snapshot, which `apply` leaves packed. A daemon calls this before it applies a delta.
+    /// Runs the slow checks that [`apply`](Self::apply) skips. For example, a `Doc` decodes the history in a
+    /// snapshot, which `apply` leaves compressed. The daemon calls this before it applies a delta.
     ///
     /// By default, there are no such checks.
     ///
@@ -346,12 +357,15 @@ pub trait Replicated {
         Ok(())
     }
 
-    /// Applies a delta, unless it contains a new event stamped later than `latest_ms`, in milliseconds since 1970. An
-    /// event from the future would win over everything written until then, so for deltas from others use the wall
-    /// clock plus a minute; a `sync::Node` that is told the time does the same. Events that overwrite existing ones
-    /// are stamped after those, so they may be as late as what is already here.
+    /// Applies a delta, unless it contains a new event with a timestamp after `latest_ms`, in milliseconds
+    /// since the Unix epoch.
     ///
-    /// By default, this is [`apply`](Self::apply), for types without stamps.
+    /// This guards against clock skew: a write from the future would win over every write until that time.
+    /// For deltas from other replicas, pass the wall-clock time plus a minute, as a `sync::Node` with a clock
+    /// does. An event that overwrites an existing one must have a later timestamp, so it may be as late as
+    /// the events that are already here.
+    ///
+    /// By default, this is [`apply`](Self::apply), for types without timestamps.
     ///
     /// # Errors
     /// [`ApplyError::Early`], and those of [`apply`](Self::apply); the document is then unchanged.
@@ -372,8 +386,10 @@ pub trait Replicated {
         self.apply(delta)
     }
 
-    /// The part of an [`Early`](ApplyError::Early) delta that can be applied now: everything except the early events
-    /// and what was written after seeing them. `None` if that is nothing, or unknown. Costs a copy of the document.
+    /// Returns the part of an [`Early`](ApplyError::Early) delta that can be applied now: everything except
+    /// the events from the future and those that depend on them.
+    ///
+    /// Returns `None` if that part is empty or cannot be determined. This copies the document.
     ///
     /// By default, this is `None`.
     ///
@@ -396,7 +412,7 @@ pub trait Replicated {
     }
 }
 
-/// What a delta changed.
+/// The result of applying a delta.
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -410,7 +426,7 @@ pub trait Replicated {
 /// ```
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Applied {
-    /// The events that were new; empty if all were known.
+    /// The events that were new to this replica. Empty if it had seen them all.
     pub novel: Vec<Span>,
 }
 
@@ -432,37 +448,51 @@ pub struct Applied {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ApplyError {
-    /// The events that these build on have not arrived yet. Nobody is at fault: request what is missing.
+    /// The delta depends on events that have not arrived yet. This is not a fault: request the missing
+    /// events.
     Missing,
-    /// The bytes are not a delta of this type. The sender is at fault.
+    /// The delta's body cannot be decoded as this type of document. The sender is at fault.
     Invalid(DecodeError),
-    /// The delta contains what no honest replica writes. The sender, or one before it, is at fault.
+    /// The delta contains something that a correct replica never writes. The sender, or a replica that it
+    /// relays for, is at fault.
     Refused(&'static str),
-    /// The delta is a whole document whose sender has forgotten events that are missing here, and this document has
-    /// edits that the sender lacks, so the two cannot be merged. `Doc::rescue` makes these edits again.
+    /// This replica is below the sender's garbage collection horizon.
+    ///
+    /// The delta is a snapshot without the history that is missing here, and this document has edits that the
+    /// sender lacks, so the two cannot be merged. Use `Doc::rescue` to rebase the local edits onto the
+    /// snapshot.
     Behind,
-    /// The events were written by a replica that had not seen everything that is forgotten here, so their place is
-    /// unknown. Their author has to receive this document, and make the edits again with `Doc::rescue`.
+    /// The delta's author is below this replica's garbage collection horizon.
+    ///
+    /// The events are concurrent with history that was collected here, so they cannot be placed. Their author
+    /// must fetch this document and rebase the edits onto it with `Doc::rescue`.
+    #[doc(alias = "BelowGcHorizon")]
     Late,
-    /// Some events are stamped later than allowed; contains the latest stamp of each of their authors. Apply the
-    /// delta once that time has come, and the result of [`Replicated::part_until`] before.
+    /// Clock skew: some events have timestamps too far in the future. Holds the latest timestamp of each of
+    /// their authors.
+    ///
+    /// Apply the delta again once that time has come. Until then, [`Replicated::part_until`] gives the part
+    /// that can be applied.
+    #[doc(alias = "ClockSkew")]
     Early(BTreeMap<ReplicaId, Hlc>),
-    /// The document's own engine failed on these events; the document was restored to its previous state.
+    /// The library behind the document, such as Automerge, failed on these events. The document was restored
+    /// to its previous state.
     Engine(String),
 }
 
 messages! { ApplyError from DecodeError as Invalid {
-    Self::Missing => "the events that these build on have not arrived yet; the document is unchanged",
-    Self::Invalid(error) => "not a delta of this document: {error}",
+    Self::Missing => "the delta depends on events that have not arrived yet; the document is unchanged",
+    Self::Invalid(error) => "invalid delta: {error}",
     Self::Refused(why) => "refused: {why}; the document is unchanged",
-    Self::Behind => "too far behind to be merged, with edits that the sender lacks; the document is unchanged",
-    Self::Late => "written without having seen everything that is forgotten here: the author is too far behind; the document \
-        is unchanged",
-    Self::Early(stamps) => "events of {} are stamped in the future; the document is unchanged" with Authors(stamps),
+    Self::Behind => "cannot merge the snapshot: its history was garbage-collected, and it lacks local edits; the \
+        document is unchanged",
+    Self::Late => "the events are concurrent with garbage-collected history: their author is too far behind; \
+        the document is unchanged",
+    Self::Early(stamps) => "events have timestamps in the future (replica {}); the document is unchanged" with Authors(stamps),
     Self::Engine(why) => "the document's engine failed on these events: {why}; the document is unchanged",
 } }
 
-/// The author with the latest stamp, and the number of others.
+/// Displays the author with the latest timestamp, and the number of other authors.
 struct Authors<'a>(&'a BTreeMap<ReplicaId, Hlc>);
 
 impl fmt::Display for Authors<'_> {
@@ -471,7 +501,7 @@ impl fmt::Display for Authors<'_> {
         write!(f, "{} at {} ms", author.short(), stamp.millis())?;
         match self.0.len() - 1 {
             0 => Ok(()),
-            more => write!(f, " and of {more} more"),
+            more => write!(f, ", and {more} more"),
         }
     }
 }

@@ -23,7 +23,7 @@ use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 
-pub(crate) use index::Home;
+pub(crate) use index::ImplicitKey;
 pub use map::DotMap;
 pub(crate) use removal::Entries;
 pub use removal::RemovalLog;
@@ -103,14 +103,15 @@ pub trait DotStore: Clone + Default + PartialEq + Debug {
         }
     }
 
-    /// Ends what only says that something was removed and is of no more use, without an event, as [`end`](Self::end).
-    /// `stable` is causally stable: whatever comes from now on has seen it. So nothing will come that such a mark must still
-    /// hold back, and who writes over it would end it, too. A store that keeps marks ends them here, where they hold back
-    /// nothing that is here; one around others passes the call on; for all else there is nothing to do. What is shown does
-    /// not change.
+    /// Garbage-collects the tombstones that are no longer needed. Like [`end`](Self::end), it creates no
+    /// event, and the visible value does not change.
     ///
-    /// `since` is what was stable at the last call. Only where something is newer can a mark have become useless, so it
-    /// costs what has become stable, not the size of the store.
+    /// `stable` is causally stable, so no write that is concurrent with a tombstone up to it can still
+    /// arrive. A store that keeps tombstones removes those that do not hide a value it holds. A store that
+    /// contains other stores forwards the call. The default does nothing.
+    ///
+    /// `since` is the stable version of the previous call. Only entries with newer events need a look, so the
+    /// cost is proportional to what has become stable, not to the size of the store.
     ///
     /// ```
     /// # use crdt::dots::{Cx, DotStore};
@@ -121,7 +122,7 @@ pub trait DotStore: Clone + Default + PartialEq + Debug {
     /// flag.enable(&mut cx);
     /// flag.disable(&mut cx); // the second event
     /// flag.expire(&none, &first, &mut cx);
-    /// assert!(!flag.is_bottom()); // it may still be raised by one who has not seen it lowered
+    /// assert!(!flag.is_bottom()); // a concurrent enable may still arrive
     /// flag.expire(&first, &both, &mut cx);
     /// assert!(flag.is_bottom());
     /// ```
@@ -461,7 +462,7 @@ impl<V: Decode> Decode for DotFun<V> {
             return Ok(DotFun { values: SmallVec::from_buf([(dot, V::decode(r)?)]) });
         }
         if n == 1 {
-            return Err(r.invalid("one value in the form of several"));
+            return Err(r.invalid("a single value is encoded as a list"));
         }
         let mut values: SmallVec<[(Dot, V); 1]> = SmallVec::with_capacity(n.min(16));
         for _ in 0..n {
@@ -522,7 +523,8 @@ impl DotStore for () {
     }
 }
 
-/// Implements [`DotStore`] and the codec for a type with one store inside; and how its marks expire, if it keeps any itself.
+/// Implements [`DotStore`], `Encode` and `Decode` for a tuple struct around one store. The optional last
+/// argument garbage-collects the type's own tombstones.
 macro_rules! wraps_store {
     ([$($generics:tt)*] $type:ty, [$($encode:tt)*], [$($decode:tt)*] $(, $expire:expr)?) => {
         impl<$($generics)*> DotStore for $type {

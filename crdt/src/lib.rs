@@ -1,15 +1,18 @@
-//! Data that several replicas can change concurrently and that converges on all of them: counters, registers, sets,
-//! maps, flags and text that merge without conflicts, documents made of them, and the protocol that exchanges their
-//! differences. With the feature `doc`:
+//! Conflict-free replicated data types (CRDTs): data that several replicas can edit concurrently, even
+//! offline, and that converges once they have exchanged their edits.
+//!
+//! The crate provides counters, registers, sets, maps, flags, trees and text; documents that combine them; a
+//! sync protocol that does no I/O of its own; and a kit for testing that a type converges. This example needs
+//! the `doc` feature:
 //!
 //! ```
 //! use crdt::{Doc, ReplicaId, Replicated};
 //!
-//! // Two replicas; the app chooses the ids, such as random UUIDs.
+//! // Each replica needs a unique id, such as a random UUID.
 //! let mut alice = Doc::new(ReplicaId::from_u128(1));
 //! let mut bob = Doc::new(ReplicaId::from_u128(2));
 //!
-//! // Both edit while offline. The number is the wall clock, in milliseconds.
+//! // Both edit while offline. The first argument is the wall-clock time in milliseconds.
 //! alice.transact(1_000, |tx| {
 //!     tx.text("note").insert(0, "buy milk");
 //!     tx.counter("votes").add(3);
@@ -19,7 +22,7 @@
 //!     tx.set("tags").insert("shopping");
 //! });
 //!
-//! // What does the other lack? A delta is a plain value: send its `to_bytes()` any way you like.
+//! // Each computes the delta that the other lacks. Send its `to_bytes()` over any transport.
 //! let for_bob = alice.delta_since(bob.version());
 //! let for_alice = bob.delta_since(alice.version());
 //! alice.apply(&for_alice)?;
@@ -29,93 +32,114 @@
 //! # Ok::<(), crdt::ApplyError>(())
 //! ```
 //!
-//! # I want to …
+//! # Terms
 //!
-//! | … | use |
+//! - A *replica* is one copy of the data. It writes under its own [`ReplicaId`].
+//! - Every edit, including a removal, creates one or more *events*. A [`Dot`] identifies an event by its
+//!   author and sequence number.
+//! - A [`VersionVector`] records how many events of each author a replica has seen.
+//! - A [`Delta`] holds the events between two versions. A *snapshot* holds a whole state.
+//! - A *tombstone* records that something was removed. *Garbage collection* drops tombstones and history once
+//!   they are *causally stable*: every replica has seen them, and no concurrent event can still arrive.
+//!
+//! # Where to start
+//!
+//! | To | Use |
 //! |---|---|
-//! | edit text, lists, maps, sets, counters in one document; which types there are | [`Doc::transact`]; [`doc`] |
-//! | make text bold, a link, a comment | [`TextMut::mark`](doc::TextMut::mark), [`Doc::spans`], [`Doc::attributes`] |
+//! | edit text, lists, maps, sets and counters in one document | [`Doc::transact`]; [`doc`] lists the types |
+//! | format text, or attach a link or a comment | [`TextMut::mark`](doc::TextMut::mark), [`Doc::spans`], [`Doc::attributes`] |
 //! | exchange rich text with Quill | [`Doc::to_delta`], [`TextMut::apply_delta`](doc::TextMut::apply_delta) |
-//! | read and edit a document as a struct of my own, checked by the compiler | [`doc::schema`], [`Doc::read_as`], [`Tx::edit_as`](doc::Tx::edit_as), feature `derive` |
-//! | edit a list, move its elements | [`MapMut::list`](doc::MapMut::list), [`ListMut`](doc::ListMut) |
-//! | edit an outline, move its nodes | [`MapMut::tree`](doc::MapMut::tree), [`TreeMut`](doc::TreeMut), [`Doc::tree`] |
-//! | keep the greatest or least number in a document | [`MapMut::max`](doc::MapMut::max), [`MapMut::min`](doc::MapMut::min) |
-//! | withdraw a right or a consent for sure | [`MapMut::rw_set`](doc::MapMut::rw_set), [`MapMut::dw_flag`](doc::MapMut::dw_flag) |
+//! | read and edit a document through your own struct | [`doc::schema`], [`Doc::read_as`], [`Tx::edit_as`](doc::Tx::edit_as), feature `derive` |
+//! | edit a list and move its elements | [`MapMut::list`](doc::MapMut::list), [`ListMut`](doc::ListMut) |
+//! | edit a tree and move its nodes | [`MapMut::tree`](doc::MapMut::tree), [`TreeMut`](doc::TreeMut), [`Doc::tree`] |
+//! | keep a maximum or a minimum in a document | [`MapMut::max`](doc::MapMut::max), [`MapMut::min`](doc::MapMut::min) |
+//! | make a removal win over a concurrent addition | [`MapMut::rw_set`](doc::MapMut::rw_set), [`MapMut::dw_flag`](doc::MapMut::dw_flag) |
 //! | keep a log in a document, and see who wrote what and when | [`MapMut::log`](doc::MapMut::log), [`Doc::log`] |
-//! | read a value by path: a JSON pointer, or typed steps | [`Doc::get`], [`Doc::root`], [`Doc::text`] |
-//! | print a document or a value, with who wrote what | `{doc}`, `{doc:#}`: [`Doc`] and every type are [`Display`](core::fmt::Display) |
-//! | export values, patches, conflicts as JSON or in other formats | module `plain`, feature `serde` |
+//! | read a value by JSON pointer or through typed accessors | [`Doc::get`], [`Doc::root`], [`Doc::text`] |
+//! | print a document or a value, optionally with its authors | `{doc}`, `{doc:#}`: [`Doc`] and every type implement [`Display`](core::fmt::Display) |
+//! | serialize values, patches and conflicts | module `plain`, feature `serde` |
 //! | be notified of every change, with its origin and authors | [`Doc::subscribe`], [`Doc::transact_with_origin`] |
 //! | know whether a change affects a field | [`Patch::touches`](doc::Patch::touches) |
 //! | show what a merge changed | [`Doc::record_patches`], [`Doc::take_patches`] |
 //! | see which concurrent writes conflicted, which won and why | [`Doc::conflicts`], [`Change::conflicts`](doc::Change) |
 //! | undo and redo | [`UndoManager`](doc::UndoManager) |
 //! | keep a cursor in place while others type | [`Doc::cursor`], [`Doc::position`] |
-//! | view past versions, compare them, fork | [`Doc::keep_history`], [`Doc::at`], [`Doc::diff`], [`Doc::fork`] |
-//! | keep a document in a file | [`Doc::save`], [`Doc::load`] |
-//! | append only what is new to a file | [`Doc::save_since`], [`Doc::load_pieces`] |
+//! | view, compare or fork past versions | [`Doc::keep_history`], [`Doc::at`], [`Doc::diff`], [`Doc::fork`] |
+//! | save and load a snapshot | [`Doc::save`], [`Doc::load`] |
+//! | save incrementally | [`Doc::save_since`], [`Doc::load_pieces`] |
 //! | let the later write win, or keep all concurrent values | [`MapMut::put`](doc::MapMut::put), [`MapMut::offer`](doc::MapMut::offer) |
-//! | send what another replica lacks, apply what it sends | [`Replicated::delta_since`], [`Delta::to_bytes`], [`Replicated::apply`] |
-//! | be safe from clocks that run ahead | [`Replicated::apply_until`]; `sync::Node::set_clock` |
+//! | exchange deltas with another replica | [`Replicated::delta_since`], [`Delta::to_bytes`], [`Replicated::apply`] |
+//! | hold back edits from clocks that run ahead | [`Replicated::apply_until`]; `sync::Node::set_clock` |
 //! | know whether one replica has seen everything that another has | [`VersionVector`] |
-//! | draw which events had seen which | [`EventGraph::to_dot`](graph::EventGraph::to_dot), [`to_mermaid`](graph::EventGraph::to_mermaid) |
+//! | draw the causal graph of events | [`EventGraph::to_dot`](graph::EventGraph::to_dot), [`to_mermaid`](graph::EventGraph::to_mermaid) |
 //! | replicate one value without a document | [`Replica`](replica::Replica) |
-//! | merge a struct of my own; an enum whose variants hold CRDTs | `#[derive(Crdt)]`, feature `derive`; [`OneOf`](one_of::OneOf) |
+//! | merge your own struct or enum of CRDTs | `#[derive(Crdt)]`, feature `derive`; [`OneOf`](one_of::OneOf) |
 //! | choose a type | [`counter`], [`register`], [`set`], [`flag`], [`map`], [`tree`], [`log`] |
-//! | never go below zero, even offline | [`BoundedCounter`](counter::BoundedCounter) |
+//! | keep a counter from going below zero, even offline | [`BoundedCounter`](counter::BoundedCounter) |
 //! | move folders without creating cycles | [`Tree`](tree::Tree) |
-//! | drop history and deleted text that everybody has seen | [`Leases`](lease::Leases), [`Doc::forget`], [`Doc::expire`], [`Replica::forget`](replica::Replica::forget) |
-//! | recover the edits of a replica that was away when the others forgot | [`Doc::rescue`] |
+//! | garbage-collect history and tombstones | [`Leases`](lease::Leases), [`Doc::forget`], [`Doc::expire`], [`Replica::collect_garbage`](replica::Replica::collect_garbage) |
+//! | rebase the edits of a replica that was offline during garbage collection | [`Doc::rescue`] |
 //! | save a document without its history | [`Doc::save_shallow`] |
 //! | send operations instead of states | [`oplog`], [`causal`] |
-//! | keep siblings in a key-value store | [`DottedVersionVector`](dvv::DottedVersionVector) |
+//! | track concurrent values (siblings) in a key-value store | [`DottedVersionVector`](dvv::DottedVersionVector) |
 //! | use automerge documents | `AutomergeDoc`, feature `automerge` |
 //! | use Yjs documents | `YjsDoc`, feature `yjs` |
-//! | sync over connections of my own | `sync::Node`, feature `sync` |
-//! | write a type of my own | [`dots::DotStore`] |
+//! | sync over your own connections | `sync::Node`, feature `sync` |
+//! | write your own CRDT | [`dots::DotStore`] |
 //! | test that it converges | `testkit`, feature `testkit` |
-//! | generate documents, versions, and replicas of my types in property tests and fuzz targets | `strategy`, feature `proptest`; `Arbitrary`, feature `arbitrary` |
+//! | generate documents, versions and replicas in property tests and fuzz targets | `strategy`, feature `proptest`; `Arbitrary`, feature `arbitrary` |
 //!
 //! # Guarantees
 //!
 //! - Replicas that have seen the same events are equal, and encode to the same bytes.
-//! - Differences may be lost, duplicated or reordered.
-//! - Invalid input never causes a panic, nor allocations beyond a small multiple of its size; after an error, nothing
-//!   has changed.
-//! - No side effects: no clock, socket, file, thread or random source. Time and ids are arguments.
+//! - Deltas may be lost, duplicated or reordered. A document rejects a delta whose dependencies have not
+//!   arrived, and accepts it once they have.
+//! - Invalid input never causes a panic, or an allocation of more than a small multiple of its size. A call
+//!   that returns an error changes nothing.
+//! - The library uses no clock, socket, file, thread or source of randomness: time and ids are arguments.
+//!   Only the test kit's runners read the clock, start threads and write files.
 //!
 //! # Layers
 //!
-//! Modules use only those in the lines above them.
+//! Each layer builds on those above it in the table. The folders `clock`, `types`, `ops` and `interop` are
+//! private; their modules are re-exported at the crate root.
 //!
-//! | modules | purpose |
-//! |---|---|
-//! | [`ReplicaId`], [`Dot`], [`VersionVector`], [`Hlc`], [`codec`], [`context`], [`matrix`], [`dvv`] | ids, events, versions, time, encoding |
-//! | [`Delta`], [`Replicated`], [`traits`] | replication by difference; the laws |
-//! | [`dots`], then [`counter`], [`register`], [`set`], [`map`], [`flag`], [`log`], [`tree`], [`one_of`], [`replica`] | types that merge |
-//! | [`causal`], [`oplog`] | types made of operations |
-//! | [`graph`], [`text`] | what each event had seen; the order of characters |
-//! | [`doc`], `automerge`, `yjs` | documents |
-//! | `sync` | the protocol, for any type of data |
+//! | In `src/` | Public items | Purpose |
+//! |---|---|---|
+//! | `clock/` | [`ReplicaId`], [`Dot`], [`VersionVector`], [`Hlc`], [`context`], [`dvv`], [`matrix`], [`lease`] | ids, logical time and causal stability |
+//! | `codec/` | [`codec`] | the canonical binary encoding |
+//! | `delta.rs`, `traits.rs` | [`Delta`], [`Replicated`], [`traits`] | the interfaces for replication, and their laws |
+//! | `dots/`, `replica.rs` | [`dots`], [`replica`] | dot stores, and the replica that holds one |
+//! | `types/` | [`counter`], [`register`], [`set`], [`map`], [`flag`], [`log`], [`tree`], [`one_of`] | state-based and delta-state CRDTs |
+//! | `ops/` | [`causal`], [`oplog`] | causal delivery and operation-based CRDTs |
+//! | `graph/`, `text/` | [`graph`], [`text`] | the event graph, and the sequence CRDT behind text and lists |
+//! | `doc/`, `plain.rs` | [`doc`], `plain` | documents, and their serde support |
+//! | `sync/` | `sync` | the sync protocol, for any type of document |
+//! | `interop/` | `automerge`, `yjs` | Automerge and Yjs documents, and their client protocols |
+//! | `testkit/` | `testkit`, `strategy`, `arbitrary` | the convergence kit and the network simulator |
+//!
+//! There are three exceptions. `clock/` and `codec/` use each other. `doc/` holds `AnyDoc` and the checks
+//! around it, which connect every kind of document to the protocol and so use `sync/` and `interop/`. `util/`
+//! holds private helpers for all layers, including the `Display` implementations of the types.
 //!
 //! # Features
 //!
-//! None is on by default. The types, [`Replica`](replica::Replica), clocks and the codec are always there, and need only
-//! `alloc`.
+//! No feature is enabled by default. The data types, [`Replica`](replica::Replica), the clocks and the codec
+//! are always available, and need only `alloc`.
 //!
-//! | feature | provides |
+//! | Feature | Provides |
 //! |---|---|
-//! | `doc` | [`Doc`]: documents with text, lists, undo, history and files. All features below but `derive` include it |
-//! | `sync` | module `sync`: the protocol, for connections of your own; `sync-daemon` provides some |
+//! | `doc` | [`Doc`]: documents with text, lists, undo, history and snapshots. Every feature below except `derive` enables it |
+//! | `sync` | module `sync`: the protocol without I/O; the `sync-daemon` crate adds networking and storage |
 //! | `automerge` | `AutomergeDoc` |
 //! | `yjs` | `YjsDoc` |
 //! | `derive` | `#[derive(Crdt)]`, `#[derive(Encode, Decode)]`; for documents `#[derive(Schema)]`, `#[derive(Plain)]` |
-//! | `serde` | module `plain`: visible content in other formats |
-//! | `testkit` | the convergence kit for any type; the network simulator; the bodies of the fuzz targets |
+//! | `serde` | module `plain`: serde support for the visible content |
+//! | `testkit` | module `testkit`: the convergence kit for any type, and the network simulator |
 //! | `proptest` | module `strategy`: strategies for property tests |
-//! | `arbitrary` | `Arbitrary` for plain values, versions, schedules, for fuzz targets |
+//! | `arbitrary` | `Arbitrary` for plain values, versions and schedules, for use in fuzz targets |
 //!
-//! All encodings are described in `docs/format.md`, beside this crate's `Cargo.toml`.
+//! `docs/format.md`, next to this crate's `Cargo.toml`, specifies all encodings.
 
 #![cfg_attr(not(feature = "doc"), no_std)]
 #![cfg_attr(docsrs, feature(doc_cfg))]

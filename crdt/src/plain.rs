@@ -213,7 +213,9 @@ fn spans<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Span>, D::Error> {
         if 1 <= first && first <= to && to <= Dot::MAX_SEQ {
             Ok(Span { replica, after: first - 1, to })
         } else {
-            Err(de::Error::custom("no run of events: the first is at least 1 and not behind the last"))
+            Err(de::Error::custom(
+                "invalid range of events: expected 1 <= first <= last <= the maximum sequence number",
+            ))
         }
     })
     .collect()
@@ -273,7 +275,7 @@ impl<'de> Deserialize<'de> for Dot {
         if (1..=Dot::MAX_SEQ).contains(&seq) {
             Ok(Dot::new(replica, seq))
         } else {
-            Err(de::Error::custom("an event number of 0 or beyond the last"))
+            Err(de::Error::custom("sequence number out of range"))
         }
     }
 }
@@ -281,7 +283,7 @@ impl<'de> Deserialize<'de> for Dot {
 impl<'de> Deserialize<'de> for Cursor {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let bytes = unhex(&std::borrow::Cow::<str>::deserialize(from)?);
-        let bytes = bytes.ok_or_else(|| de::Error::custom("not hexadecimal"))?;
+        let bytes = bytes.ok_or_else(|| de::Error::custom("invalid hexadecimal string"))?;
         Cursor::from_bytes(&bytes).map_err(de::Error::custom)
     }
 }
@@ -308,7 +310,7 @@ impl<'de> Deserialize<'de> for VersionVector {
         if entries.values().all(|seq| (1..=Dot::MAX_SEQ).contains(seq)) {
             Ok(entries.into_iter().collect())
         } else {
-            Err(de::Error::custom("an event number of 0 or beyond the last"))
+            Err(de::Error::custom("sequence number out of range"))
         }
     }
 }
@@ -325,7 +327,7 @@ impl<'de> Visitor<'de> for AnyValue {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("plain data with strings for keys")
+        f.write_str("plain data with string keys")
     }
 
     fn visit_unit<E>(self) -> Result<Value, E> {

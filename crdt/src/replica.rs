@@ -1,4 +1,4 @@
-//! [`Replica`]: one value of a causal type, with an identity; and [`Change`], its deltas.
+//! [`Replica`] holds one copy of a CRDT value, and [`Change`] is the delta that replicas exchange.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -9,13 +9,22 @@ use crate::clock::hlc::Hlc;
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{
-    Decode, DecodeError, Encode, Reader, Twice, Writer, from_brief_bytes, from_bytes, read_body, seal_brief,
-    stand_alone, unseal,
+    Decode, DecodeError, Encode, Reader, Twice, Writer, from_bytes, from_compact_bytes, read_body,
+    seal_compact, stand_alone, unseal,
 };
 use crate::dots::{Changes, Cx, DotStore, Entries, Gathered, RemovalLog};
 use crate::traits::{DeltaCrdt, OpCrdt, StateCrdt};
 
-/// A replica of one value: any [`DotStore`], nested as deep as you like.
+/// One replica of a CRDT value. The value can be any [`DotStore`], nested to any depth.
+///
+/// Besides the value, a replica holds its author id, a hybrid logical clock, the events it has seen, and a
+/// log of removals. There are three ways to replicate it, and they can be mixed:
+///
+/// - Operations: send the [`Change`] that each [`edit`](Self::edit) returns.
+/// - Deltas: send [`delta_since`](Self::delta_since) the receiver's version.
+/// - States: [`merge`](StateCrdt::merge) a whole replica.
+///
+/// The removal log grows until you call [`collect_garbage`](Self::collect_garbage).
 ///
 /// ```
 /// use crdt::counter::PnCounter;
@@ -40,11 +49,12 @@ pub struct Replica<T> {
     seen: CausalContext,
     value: T,
     removals: RemovalLog,
-    /// Removals up to here may have been forgotten.
+    /// The garbage collection horizon: removals up to this version may have been dropped from the log.
     forgotten: VersionVector,
-    /// What removals up to here left in the value is ended. Not written, nor compared: it can be done again.
+    /// Tombstones up to this version have been removed from the value. This field is neither saved nor
+    /// compared, because removing them again is harmless.
     expired: VersionVector,
-    /// Up to here the next edit is to end it; empty when there is nothing to do.
+    /// The next edit removes the tombstones up to this version. Empty if there are none to remove.
     expiring: VersionVector,
 }
 
@@ -56,33 +66,36 @@ impl<T: PartialEq> PartialEq for Replica<T> {
     }
 }
 
-/// Some events of a [`Replica`], as a small state: an operation when of one edit, a delta when of several,
-/// the whole when of all.
+/// A delta of a [`Replica`]: a set of events and their effects.
+///
+/// A change can carry one edit (an operation), several edits, or the whole state.
 ///
 /// ```
 /// use crdt::codec::{from_bytes, to_bytes};
 /// use crdt::replica::{Change, Replica};
 /// use crdt::{ReplicaId, set::GSet};
 /// let mut a: Replica<GSet<String>> = Replica::new(ReplicaId::from_u128(1));
-/// let mut both = a.edit(0, |set, cx| set.insert("tea".into(), cx)); // an operation
-/// both.join(&a.edit(0, |set, cx| set.insert("milk".into(), cx))); // a delta of two
+/// let mut both = a.edit(0, |set, cx| set.insert("tea".into(), cx)); // one edit
+/// both.join(&a.edit(0, |set, cx| set.insert("milk".into(), cx))); // now two edits
 /// let mut b: Replica<GSet<String>> = Replica::new(ReplicaId::from_u128(2));
 /// b.apply(&from_bytes::<Change<_>>(&to_bytes(&both))?);
 /// assert_eq!(b.value(), a.value());
 /// # Ok::<(), crdt::codec::DecodeError>(())
 /// ```
 #[derive(Clone, Default, PartialEq, Debug)]
+#[doc(alias = "Delta")]
 pub struct Change<T> {
     events: DotRanges,
     clock: Hlc,
     removals: RemovalLog,
-    /// Not empty when what is missing in `removals` up to here follows from those events that `fragment` does not show.
+    /// If not empty, removals up to this version were garbage-collected and are missing from `removals`. An
+    /// event up to it that is in `events` but not in `fragment` has been removed.
     forgotten: VersionVector,
     fragment: T,
 }
 
 impl<T: DotStore> Replica<T> {
-    /// An empty replica that writes as `author`. No other replica may write as `author`, ever.
+    /// Creates an empty replica that writes as `author`. No other replica may ever write under the same id.
     pub fn new(author: ReplicaId) -> Self {
         Replica {
             author,
@@ -96,22 +109,25 @@ impl<T: DotStore> Replica<T> {
         }
     }
 
-    /// The value.
+    /// Returns the current value.
     pub fn value(&self) -> &T {
         &self.value
     }
 
-    /// Which events have been seen.
+    /// Returns the causal context: the events that this replica has seen.
     pub fn seen(&self) -> &CausalContext {
         &self.seen
     }
 
-    /// What the removals keep for those who have not heard of them.
+    /// Returns the removal log, which is kept for replicas that have not seen the removals yet.
     pub fn removals(&self) -> &RemovalLog {
         &self.removals
     }
 
-    /// Edits the value; returns what others must take.
+    /// Edits the value and returns the change to send to other replicas.
+    ///
+    /// `now_ms` is the wall-clock time in milliseconds. Last-writer-wins types use it to order concurrent
+    /// writes.
     ///
     /// ```
     /// # use crdt::{ReplicaId, replica::Replica, set::AwSet};
@@ -124,13 +140,13 @@ impl<T: DotStore> Replica<T> {
         self.edit_with(now_ms, edit).0
     }
 
-    /// Edits the value; returns what others must take, and what the edit returned, an error for example.
+    /// Like [`edit`](Self::edit), but also returns the closure's result, such as an error.
     ///
     /// ```
     /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
     /// let mut stock: Replica<BoundedCounter> = Replica::new(ReplicaId::from_u128(1));
     /// let (_, sold) = stock.edit_with(0, |stock, cx| stock.take(1, cx));
-    /// assert!(sold.is_err()); // nothing was there
+    /// assert!(sold.is_err()); // the stock is empty
     /// ```
     pub fn edit_with<R>(&mut self, now_ms: u64, edit: impl FnOnce(&mut T, &mut Cx) -> R) -> (Change<T>, R) {
         let (result, span) = self.write(now_ms, edit);
@@ -143,8 +159,10 @@ impl<T: DotStore> Replica<T> {
         (change, result)
     }
 
-    /// Edits the value; returns what the edit returned. Several times as fast as [`edit`](Self::edit): for when
-    /// nobody is sent this edit by itself. [`delta_since`](Self::delta_since) has it as any other.
+    /// Edits the value without building a [`Change`], and returns the closure's result.
+    ///
+    /// This is several times faster than [`edit`](Self::edit). Use it if you replicate with
+    /// [`delta_since`](Self::delta_since), which includes these edits like any others.
     ///
     /// ```
     /// use crdt::replica::Replica;
@@ -160,7 +178,7 @@ impl<T: DotStore> Replica<T> {
         self.write(now_ms, edit).0
     }
 
-    /// Edits the value; returns what the edit returned, and its events.
+    /// Runs an edit. Returns its result and the events it created.
     fn write<R>(&mut self, now_ms: u64, edit: impl FnOnce(&mut T, &mut Cx) -> R) -> (R, Option<Span>) {
         let last = self.seen.version().get(self.author);
         let cx = Cx::new(self.author, last, self.clock.tick(now_ms));
@@ -170,17 +188,17 @@ impl<T: DotStore> Replica<T> {
         (result, writing.cx.span())
     }
 
-    /// All events that have been seen.
+    /// Returns all events that this replica has seen.
     fn events(&self) -> DotRanges {
         let beyond = self.seen.beyond().iter_ranges();
         self.seen.version().since(&VersionVector::new()).chain(beyond).collect()
     }
 
-    /// Joins a change. Changes may be lost, come twice, or in any order.
+    /// Applies a change from another replica. Changes may be lost, duplicated or reordered.
     ///
-    /// Take changes only from those you trust: since they may come in any order, one that claims events
-    /// which were never written, this replica's own among them, cannot be told from one that came early.
-    /// A [`Doc`](crate::Doc) takes events in their order and checks more.
+    /// Apply changes only from trusted sources. Because any order is allowed, a replica cannot tell a change
+    /// that arrived early from one that claims events nobody wrote, even events under its own id. A
+    /// [`Doc`](crate::Doc) applies events in causal order and validates more.
     ///
     /// ```
     /// # use crdt::{ReplicaId, replica::Replica, set::AwSet};
@@ -196,13 +214,16 @@ impl<T: DotStore> Replica<T> {
         self.forgotten.merge(&change.forgotten);
     }
 
-    /// What one that has seen `since` lacks: the values it has not seen, and the removals. Costs what changed.
+    /// Returns the delta that a replica at version `since` lacks: the new values and the removals. The cost
+    /// is proportional to what changed.
     ///
-    /// `since` must be what the receiver has, not what was sent to it: if some of that is still on its way, values can be missing
-    /// there until it arrives.
+    /// `since` must be the version that the receiver has, not the version that was sent to it. If earlier
+    /// changes are still in flight, the receiver can miss values until they arrive.
     ///
-    /// One that is behind what was [forgotten](Self::forget) is told, in place of those removals, which of the events that it has
-    /// seen show nothing here any more: some bytes for each run of them. To find them takes as long as the value is large.
+    /// If `since` is below the [garbage collection](Self::collect_garbage) horizon, the removals it lacks are
+    /// no longer in the log. The delta then lists the events that the receiver has seen and that are no
+    /// longer live here. This adds a few bytes for each run of such events, and takes time proportional to
+    /// the size of the value.
     pub fn delta_since(&self, since: &VersionVector) -> Change<T> {
         let beyond = self.seen.beyond().iter_ranges().filter_map(|span| {
             let after = span.after.max(since.get(span.replica));
@@ -218,7 +239,7 @@ impl<T: DotStore> Replica<T> {
         Change { events, clock: self.clock, removals, forgotten, fragment }
     }
 
-    /// The events up to a version that were seen and show nothing any more. Costs the size of the value.
+    /// Returns the events up to `version` that were seen but are no longer live. Scans the whole value.
     fn ended_within(&self, version: VersionVector) -> DotRanges {
         let mut live = Vec::new();
         self.value.for_each_dot(&mut |dot| live.extend(version.contains(dot).then_some(dot)));
@@ -226,15 +247,22 @@ impl<T: DotStore> Replica<T> {
         self.seen.meet(&version.into()).since(&live.iter_ranges().collect()).collect()
     }
 
-    /// Drops what is kept to tell others of removals that all of them have seen. `stable` must be causally stable: see
-    /// [`MatrixClock::stable`](crate::matrix::MatrixClock::stable) and [`Leases::stable`](crate::lease::Leases::stable). One
-    /// that was not counted, and comes back from before, can [still be told](Self::delta_since).
+    /// Garbage-collects the removals that every replica has seen.
     ///
-    /// What such removals left in the value itself, where one wins over what is concurrent, is of no more use either: in an
-    /// [`RwSet`](crate::set::RwSet), [`LwwSet`](crate::set::LwwSet), [`LwwMap`](crate::map::LwwMap) or
-    /// [`DwFlag`](crate::flag::DwFlag), however deep. The next edit here ends it, of whatever it is, as others must hear of that;
-    /// then no replica has it. It costs what has become stable, and once after loading the size of the value. A key under which
-    /// nothing else stood goes with it. What one that was not counted put in meanwhile is not held back any more.
+    /// `stable` must be causally stable. Get it from
+    /// [`MatrixClock::stable`](crate::matrix::MatrixClock::stable) or
+    /// [`Leases::stable`](crate::lease::Leases::stable). Two kinds of garbage are collected:
+    ///
+    /// - Entries of the removal log are dropped at once.
+    /// - Tombstones inside the value are removed by the next local edit, whatever it changes, so that their
+    ///   removal replicates. [`RwSet`](crate::set::RwSet), [`LwwSet`](crate::set::LwwSet),
+    ///   [`LwwMap`](crate::map::LwwMap) and [`DwFlag`](crate::flag::DwFlag) keep tombstones, at any depth of
+    ///   nesting. A map key that held only tombstones is removed with them. The cost is proportional to what
+    ///   has become stable, except that the first such edit after [`load`](Self::load) scans the whole value.
+    ///
+    /// A replica that was not counted in `stable` can still catch up through
+    /// [`delta_since`](Self::delta_since). However, a collected tombstone no longer overrides that replica's
+    /// concurrent writes.
     ///
     /// ```
     /// use crdt::replica::Replica;
@@ -245,7 +273,7 @@ impl<T: DotStore> Replica<T> {
     /// late.apply(&a.edit(0, |set, cx| set.insert("tea", cx)));
     /// late.edit(0, |set, cx| set.insert("milk", cx)); // not sent yet
     /// a.edit(0, |set, cx| set.remove(&"tea", cx));
-    /// a.forget(&a.seen().version().clone()); // late was not counted
+    /// a.collect_garbage(&a.seen().version().clone()); // without waiting for `late`
     /// assert!(a.removals().is_empty());
     ///
     /// late.apply(&a.delta_since(late.seen().version()));
@@ -255,15 +283,16 @@ impl<T: DotStore> Replica<T> {
     /// let mut a: Replica<RwSet<u32>> = Replica::new(ReplicaId::from_u128(1));
     /// a.update(0, |set, cx| (0..1_000).for_each(|n| set.insert(n, cx)));
     /// a.update(0, |set, cx| (0..1_000).for_each(|n| drop(set.remove(&n, cx))));
-    /// assert!(a.save().len() > 2_000); // a concurrent insertion of any of them might come
-    /// a.forget(&a.seen().version().clone()); // no: there are no others
-    /// a.update(0, |set, cx| set.insert(7, cx));
-    /// a.forget(&a.seen().version().clone());
+    /// assert!(a.save().len() > 2_000); // the tombstones guard against concurrent insertions
+    /// a.collect_garbage(&a.seen().version().clone()); // there are no other replicas
+    /// a.update(0, |set, cx| set.insert(7, cx)); // this edit removes the tombstones
+    /// a.collect_garbage(&a.seen().version().clone());
     /// assert!(a.save().len() < 100);
     /// ```
-    pub fn forget(&mut self, stable: &VersionVector) {
+    #[doc(alias = "gc")]
+    pub fn collect_garbage(&mut self, stable: &VersionVector) {
         let stable = stable.meet(self.seen.version());
-        // A removal that left something in the value ended something: there is an entry, or there was one that is forgotten.
+        // Every tombstone came from a removal, which is either still in the log or already collected.
         let removed_any = !(self.removals.is_empty() && self.forgotten.is_empty());
         if removed_any && !self.expired.covers(&stable) {
             self.expiring.merge(&stable);
@@ -273,7 +302,21 @@ impl<T: DotStore> Replica<T> {
         }
     }
 
-    /// The replica as bytes for a file: a header, the state, a checksum.
+    /// Another name for [`collect_garbage`](Self::collect_garbage).
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, replica::Replica, set::AwSet};
+    /// let mut a: Replica<AwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
+    /// a.update(0, |set, cx| set.insert("tea", cx));
+    /// a.update(0, |set, cx| set.remove(&"tea", cx));
+    /// a.forget(&a.seen().version().clone());
+    /// assert!(a.removals().is_empty());
+    /// ```
+    pub fn forget(&mut self, stable: &VersionVector) {
+        self.collect_garbage(stable);
+    }
+
+    /// Encodes a snapshot of the replica: a header, the state and a checksum. The author id is not included.
     ///
     /// ```
     /// use crdt::counter::PnCounter;
@@ -289,26 +332,30 @@ impl<T: DotStore> Replica<T> {
     where
         T: Encode,
     {
-        seal_brief(*MAGIC, BRIEF, &State(self))
+        seal_compact(*MAGIC, COMPACT, &State(self))
     }
 
-    /// Reads what [`save`](Self::save) wrote; writes from now on as `author`, which must be new unless this is
-    /// the only copy.
+    /// Loads a snapshot that [`save`](Self::save) wrote.
+    ///
+    /// The loaded replica writes as `author`. Use a new id, unless the snapshot is the only copy of the
+    /// replica and holds everything that was written under the old one.
     ///
     /// # Errors
-    /// For bytes that are damaged, of something else, or of a newer format.
+    /// Fails if the bytes are corrupt, are not a snapshot of this type, or use a newer format.
     pub fn load(bytes: &[u8], author: ReplicaId) -> Result<Self, DecodeError>
     where
         T: Encode + Decode,
     {
-        let (format, content) = unseal(MAGIC, PLAIN..=BRIEF, bytes)?;
-        let read = if format == PLAIN { from_bytes } else { from_brief_bytes };
+        let (format, content) = unseal(MAGIC, PLAIN..=COMPACT, bytes)?;
+        let read = if format == PLAIN { from_bytes } else { from_compact_bytes };
         let Stored(replica) = read(content)?;
         Ok(Replica { author, ..replica })
     }
 
-    /// Joins what other events did. Those that they ended need not have come yet: what was ended is not shown, and what it
-    /// had ended itself is still to be told.
+    /// Joins the effects of other events.
+    ///
+    /// A removal can arrive before the event it removes. That event is then never shown, but it does not
+    /// count as seen, because its own removals are still to arrive.
     fn join(&mut self, fragment: &T, news: &CausalContext, removals: &RemovalLog, clock: Hlc) {
         let ended = news.iter_ranges().flat_map(|span| self.removals.removed().parts(span));
         let (ours, theirs) = (self.seen.with(ended), news.with(removals.removed().iter_ranges()));
@@ -319,11 +366,12 @@ impl<T: DotStore> Replica<T> {
     }
 }
 
-/// An edit. Its events are noted when it ends, also by a panic: what it wrote by then is there, and no other event may have its name.
+/// A guard around an edit that records its events on drop, even after a panic. Whatever the edit wrote stays
+/// in the value, so its dots must never be issued again.
 struct Writing<'a, T: DotStore> {
     replica: &'a mut Replica<T>,
     cx: Cx,
-    /// Whether it ended as it should.
+    /// Whether the edit returned without a panic.
     ended: bool,
 }
 
@@ -344,7 +392,7 @@ impl<T: DotStore> Drop for Writing<'_, T> {
             );
         }
         if !self.ended {
-            // Its indexes may not have followed: they are made anew.
+            // A panic may have left the value's indexes out of date, so rebuild them.
             let (whole, nothing) = (replica.value.part(&replica.events()), CausalContext::new());
             replica.value = T::default();
             replica.value.join(&nothing, &whole, &nothing, &mut Changes::default());
@@ -353,7 +401,7 @@ impl<T: DotStore> Drop for Writing<'_, T> {
 }
 
 impl<T: DotStore> Change<T> {
-    /// Joins another change, so that one carries what two did.
+    /// Joins another change into this one, so that it carries the edits of both.
     ///
     /// ```
     /// # use crdt::{ReplicaId, replica::Replica, set::AwSet};
@@ -377,7 +425,7 @@ impl<T: DotStore> Change<T> {
         self.clock.observe(other.clock);
     }
 
-    /// The events it carries.
+    /// Returns the events that this change carries.
     ///
     /// ```
     /// # use crdt::{ReplicaId, replica::Replica, set::AwSet};
@@ -390,8 +438,10 @@ impl<T: DotStore> Change<T> {
         &self.events
     }
 
-    /// The change as bytes that stand alone, in the brief form: about 65 for one entry of a map that another
-    /// wrote before, of which 32 are the two replicas' ids.
+    /// Encodes the change as self-contained bytes.
+    ///
+    /// Overwriting one map entry that another replica wrote takes about 65 bytes, of which 32 are the two
+    /// replica ids.
     ///
     /// ```
     /// use crdt::replica::{Change, Replica};
@@ -421,34 +471,34 @@ impl<T: DotStore> Change<T> {
         stand_alone(w, |whole, replicas| whole.u64(replicas << 5 | flags << 2 | SHORT))
     }
 
-    /// Its last event, where it is of one run.
+    /// Returns the last event, if the events form a single run.
     fn last(&self) -> Option<Dot> {
         let mut spans = self.events.iter_ranges();
         let span = spans.next()?;
         spans.next().is_none().then_some(Dot::new(span.replica, span.to))
     }
 
-    /// Reads what [`to_bytes`](Self::to_bytes) wrote.
+    /// Decodes bytes that [`to_bytes`](Self::to_bytes) wrote.
     ///
     /// # Errors
-    /// For every other byte string, and for those of a newer format.
+    /// Fails if the bytes are not the canonical encoding of a change, or use a newer format.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError>
     where
         T: Encode + Decode,
     {
         let mut r = Reader::new(bytes, &[]);
         match r.u64()? {
-            found if found == u64::from(BRIEF) => from_brief_bytes(&bytes[1..]),
+            found if found == u64::from(COMPACT) => from_compact_bytes(&bytes[1..]),
             head if head & 3 == SHORT => {
                 let flags = head >> 2 & 7;
                 read_body(r, head >> 5, |r| r.in_short(core::iter::empty()), |r| Self::decode_short(flags, r))
             }
             found if found > SHORT => Err(DecodeError::Version { found, known: SHORT }),
-            _ => Err(r.invalid("no format of changes")),
+            _ => Err(r.invalid("unknown change format")),
         }
     }
 
-    /// Reads what [`to_bytes`](Self::to_bytes) wrote behind its head.
+    /// Decodes the body that [`to_bytes`](Self::to_bytes) wrote after the header.
     fn decode_short(flags: u64, r: &mut Reader<'_>) -> Result<Self, DecodeError>
     where
         T: Decode,
@@ -457,19 +507,19 @@ impl<T: DotStore> Change<T> {
             Change { events: DotRanges::decode(r)?, clock: Hlc::decode(r)?, ..Change::default() };
         let last = change.last();
         let entries = Entries::numbered((flags >> 1) as u8, last);
-        let entries = entries.ok_or_else(|| r.invalid("unknown form of removals"))?;
+        let entries = entries.ok_or_else(|| r.invalid("unknown encoding of removals"))?;
         change.removals = RemovalLog::decode_as(entries, last, r)?;
         if flags & 1 == 1 {
             change.forgotten = VersionVector::decode(r)?;
             if change.forgotten.is_empty() {
-                return Err(r.invalid("nothing is said to be forgotten"));
+                return Err(r.invalid("garbage collection horizon is flagged but empty"));
             }
         }
         change.fragment = r.looking(Twice::Part, T::decode)?;
         change.checked(r)
     }
 
-    /// That every effect is of an event of its own.
+    /// Checks that every value and removal belongs to one of the change's events.
     fn checked(self, r: &Reader<'_>) -> Result<Self, DecodeError> {
         let own = |dot| self.events.contains(dot);
         check_effects(&self.fragment, &self.removals, own).map_err(|what| r.invalid(what))?;
@@ -478,10 +528,11 @@ impl<T: DotStore> Change<T> {
 }
 
 impl<T: DotStore> StateCrdt for Replica<T> {
-    /// Costs what the other has seen and this one has not; everything, where that was forgotten.
+    /// The cost is proportional to the events that `other` has and `self` lacks. If `self` is below the
+    /// garbage collection horizon of `other`, the whole state is joined.
     fn merge(&mut self, other: &Self) {
         let seen = self.seen.version();
-        // A difference of many replicas that wrote little each costs more than it saves.
+        // With many authors that each wrote little, computing a delta costs more than it saves.
         let spans = other.seen.version().since(seen).count() as u64;
         let pays = spans * 16 < other.seen.version().total();
         if pays && seen.covers(&other.forgotten) {
@@ -505,7 +556,7 @@ impl<T: DotStore> DeltaCrdt for Replica<T> {
     }
 }
 
-/// `prepare` works on a copy of the replica; [`Replica::edit`] is both steps at once, without one.
+/// `prepare` clones the replica. [`Replica::edit`] does both steps at once, without a clone.
 impl<T: DotStore> OpCrdt for Replica<T> {
     type Command = Box<dyn FnOnce(&mut T, &mut Cx)>;
     type Op = Change<T>;
@@ -544,7 +595,7 @@ impl<T: Decode + DotStore> Decode for Change<T> {
     }
 }
 
-/// That every value and every removal is of an event of its own, one of those given.
+/// Checks that `own` accepts the dot of every value and removal, and that no two values share a dot.
 fn check_effects<T: DotStore>(
     value: &T,
     removals: &RemovalLog,
@@ -557,22 +608,22 @@ fn check_effects<T: DotStore>(
     if own_values && removals.iter().all(|(by, _)| own(by)) {
         Ok(())
     } else {
-        Err("an effect of an event that is not among these, or two of one event")
+        Err("a value or removal belongs to an unlisted event, or two values share an event")
     }
 }
 
 const MAGIC: &[u8; 4] = b"CRDR";
-/// The first format, which is still read.
+/// The first format, which is read but no longer written.
 const PLAIN: u8 = 1;
-/// The same in the brief form.
-const BRIEF: u8 = 2;
-/// A change with short times: what the two lowest bits of its head say.
+/// The same fields in the compact encoding.
+const COMPACT: u8 = 2;
+/// The two lowest header bits of a change that uses short timestamps.
 const SHORT: u64 = 3;
 
-/// A replica without its author, as it is written.
+/// Encodes a replica without its author.
 struct State<'a, T>(&'a Replica<T>);
 
-/// A replica as it was read; its author is not known.
+/// A decoded replica, whose author is not set yet.
 struct Stored<T>(Replica<T>);
 
 impl<T: Encode> Encode for State<'_, T> {
@@ -603,7 +654,7 @@ impl<T: Decode + DotStore> Decode for Stored<T> {
             expired: VersionVector::new(),
             expiring: VersionVector::new(),
         };
-        // It may have been saved before an edit could end them.
+        // The replica may have been saved before an edit removed the collected tombstones.
         replica.expiring = replica.forgotten.clone();
         let mut seen = replica.seen.in_order();
         let own = |dot| seen.contains(dot);

@@ -1,8 +1,10 @@
-//! Prove that replicas converge: your own types, this crate's, and whole networks of nodes.
+//! The convergence kit: randomized and exhaustive testing for CRDTs, including your own.
 //!
-//! You say what your type is ([`Model`]: new, command, edit, merge, view), and
-//! [`fuzz_crdt!`](crate::fuzz_crdt) makes a test of it. The kit plays schedules of edits, exchanges and faults; checks
-//! the laws by name ([`Law`]) as it goes; makes what fails small; and draws it.
+//! Implement [`Model`] for your type, and [`fuzz_crdt!`](crate::fuzz_crdt) turns it into a test. The kit runs
+//! *schedules* of edits, exchanges and faults on several replicas, and checks each [`Law`] along the way.
+//! When a law fails, the kit shrinks the schedule to a small counterexample and draws it.
+//!
+//! This shopping cart has a bug: it keeps no tombstones, so a merge brings removed items back.
 //!
 //! ```
 //! use crdt::testkit::{Kit, Model, Pick};
@@ -32,28 +34,29 @@
 //!
 //! // In a test: crdt::fuzz_crdt!(cart: Cart);
 //! let report = Kit::<Cart>::new().run(1, 1_000);
-//! assert!(report.to_string().contains("an edit or a merge took back something"), "{report}");
+//! assert!(report.to_string().contains("law broken: inflation"), "{report}");
 //! ```
 //!
-//! | to … | use |
+//! | To | Use |
 //! |---|---|
 //! | test a type | [`fuzz_crdt!`](crate::fuzz_crdt), [`Kit`] |
-//! | test its deltas, operations, bytes | [`Deltas`], [`Ops`], [`Codec`]; `fuzz_crdt!(name: Type, deltas, ops, codec)` |
-//! | say what it means | [`Spec`], [`Model::invariant`] |
-//! | test a type that has only operations | [`ByOps`] |
-//! | say what a text means | [`FugueMax`] |
-//! | leave nothing to luck | [`Kit::exhaustive`] |
-//! | fuzz it with coverage | [`Kit::check`] in a `fuzz_target!`, in property tests too |
+//! | test its deltas, operations and encoding | [`Deltas`], [`Ops`], [`Codec`]; `fuzz_crdt!(name: Type, deltas, ops, codec)` |
+//! | check it against a specification or an invariant | [`Spec`], [`Model::invariant`] |
+//! | test a purely operation-based type | [`ByOps`] |
+//! | compare a text CRDT with a reference implementation | [`FugueMax`] |
+//! | run every schedule up to a small size | [`Kit::exhaustive`] |
+//! | use a coverage-guided fuzzer or a property test | [`Kit::check`] |
 //! | run it from a command line | [`cli`](cli()) |
-//! | see mistakes that others made | the crate `crdt-kit`, `crdt-fuzz list` |
-//! | understand a picture | [`reading`] |
+//! | see common bugs | `crdt-fuzz list`, in the `crdt-kit` crate |
+//! | read a failure report | [`reading`] |
 //! | simulate networks of sync nodes | [`sim`] |
 //!
-//! One generator serves all: eight bytes are a step, every byte string is a [`Schedule`], and a seed, a fuzzer, a
-//! property test and a replay file only bring the bytes.
+//! Every byte string is a valid [`Schedule`], with eight bytes per step. Seeds, fuzzers, property tests and
+//! replay files therefore share one generator, and differ only in where the bytes come from.
 //!
-//! A panic is a failure like any other. A type that ends the process, by a stack overflow or a fault in unsafe code, ends
-//! the kit with it and leaves no story: put [`Kit::check`] in a `fuzz_target!`, which keeps the schedule.
+//! The kit catches panics and reports them as failures. It cannot catch a crash of the process, such as a
+//! stack overflow or a fault in unsafe code. To capture the schedule behind a crash, call [`Kit::check`] from
+//! a `fuzz_target!`.
 
 #[cfg(feature = "arbitrary")]
 pub mod arbitrary;
@@ -84,10 +87,10 @@ mod threads;
 mod trace;
 mod world;
 
-pub use by_ops::{ByOps, OnItsWay, OpModel};
+pub use by_ops::{ByOps, OnItsWay, OnItsWay as TaggedOp, OpModel};
 pub use cli::cli;
 pub use damage::damaged;
-pub use exhaustive::{Exhausted, Scope};
+pub use exhaustive::{Exhausted, Exhausted as ExhaustiveReport, Scope};
 pub use frames::frames;
 pub use fugue::{FugueMax, FugueOp, FugueSide};
 pub use kit::{Kit, ReplayError, Report};
@@ -95,6 +98,6 @@ pub use law::Law;
 pub use model::{Codec, Deltas, Event, History, Model, Ops, Pick, Spec};
 pub use own::{Edited, edit_doc};
 pub use schedule::{Form, Kind, Schedule, Step};
-pub use story::{BadReplay, Story};
+pub use story::{BadReplay, Story, Story as Counterexample};
 pub use subject::Subject;
 pub use tester::test;

@@ -1,4 +1,4 @@
-//! General-purpose helpers that know nothing about replication.
+//! Private helpers: the macro for error messages, a compact sorted map, and `Display` for the data types.
 
 #[macro_use]
 pub(crate) mod error_macro;

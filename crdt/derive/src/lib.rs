@@ -61,7 +61,7 @@ fn run(
 fn fields_of_struct(input: &DeriveInput) -> Result<Vec<(Member, Type)>, Error> {
     let fields = match &input.data {
         Data::Struct(data) => &data.fields,
-        Data::Enum(data) => return Err(Error::new(data.enum_token.span, "not a struct")),
+        Data::Enum(data) => return Err(Error::new(data.enum_token.span, "expected a struct")),
         Data::Union(data) => {
             return Err(Error::new(data.union_token.span, "a union cannot be merged"));
         }
@@ -77,8 +77,8 @@ fn refuse_options(fields: &Fields) -> Result<(), Error> {
     match fields.iter().flat_map(|field| &field.attrs).find(|a| a.path().is_ident("crdt")) {
         Some(attribute) => Err(Error::new(
             attribute.span(),
-            "fields have no options: a field that is left out would differ between replicas. Keep local data in a \
-             struct around this one",
+            "#[derive(Crdt)] has no field options, because a skipped field would differ between \
+             replicas; keep local data in a struct that wraps this one",
         )),
         None => Ok(()),
     }

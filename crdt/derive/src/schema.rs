@@ -10,27 +10,24 @@ use syn::{Attribute, Data, DeriveInput, Error, Field, Fields, Ident, LitStr};
 /// The reader, the editor, and the implementation that makes the struct a place in a document.
 pub(crate) fn schema(input: &DeriveInput) -> Result<TokenStream, Error> {
     let Data::Struct(data) = &input.data else {
-        let said = "not a struct; an enum without fields can derive `Plain` and be used in a `Register`";
+        let said = "`Schema` needs a struct; for an enum without fields, derive `Plain` and use a `Register`";
         return Err(Error::new(input.ident.span(), said));
     };
     let fields = match &data.fields {
         Fields::Named(fields) if !fields.named.is_empty() => &fields.named,
         Fields::Unnamed(fields) => {
-            let said = "places in a document have names, so the fields of this struct must have names, too";
+            let said = "`Schema` needs named fields, because their names become the keys in the document";
             return Err(Error::new(fields.span(), said));
         }
         _ => {
-            return Err(Error::new(
-                input.ident.span(),
-                "a struct without fields describes no place in a document",
-            ));
+            return Err(Error::new(input.ident.span(), "`Schema` needs a struct with at least one field"));
         }
     };
     if !input.generics.params.is_empty() {
-        let said = "a generic struct cannot describe a document: each place has one type";
+        let said = "`Schema` does not support generics, because each field needs one fixed type";
         return Err(Error::new(input.generics.span(), said));
     }
-    no_options(&input.attrs, "the only options are those of fields: `#[crdt(name = \"…\")]`")?;
+    no_options(&input.attrs, "`#[crdt(name = \"…\")]` is only allowed on fields")?;
     let fields: Vec<FieldCode<'_>> = fields.iter().map(FieldCode::new).collect::<Result<_, _>>()?;
     let names = fields.iter().map(|field| (field.ident.span(), field.name.as_str()));
     each_once(names)?;
@@ -141,7 +138,7 @@ struct FieldCode<'a> {
 
 impl<'a> FieldCode<'a> {
     fn new(field: &'a Field) -> Result<Self, Error> {
-        let ident = field.ident.as_ref().ok_or_else(|| Error::new(field.span(), "a field without a name"))?;
+        let ident = field.ident.as_ref().ok_or_else(|| Error::new(field.span(), "expected a named field"))?;
         Ok(FieldCode { field, ident, name: name(ident, &field.attrs)? })
     }
 
@@ -174,17 +171,20 @@ impl<'a> FieldCode<'a> {
 /// An enum without fields as the names of its variants.
 pub(crate) fn plain(input: &DeriveInput) -> Result<TokenStream, Error> {
     let Data::Enum(data) = &input.data else {
-        let said = "not an enum; for a struct of plain values implement `Plain`, for a struct of fields derive `Schema`";
+        let said = "`Plain` can only be derived for an enum; for a struct, implement it or derive `Schema`";
         return Err(Error::new(input.ident.span(), said));
     };
-    no_options(&input.attrs, "the only options are those of variants: `#[crdt(name = \"…\")]`")?;
+    no_options(&input.attrs, "`#[crdt(name = \"…\")]` is only allowed on variants")?;
     if let Some(variant) = data.variants.iter().find(|variant| !matches!(variant.fields, Fields::Unit)) {
         let said =
-            "a variant with fields is not a plain value: implement `Plain`, or use the fields of a struct";
+            "`Plain` cannot be derived for a variant with fields; implement it, or use a `Schema` struct";
         return Err(Error::new(variant.span(), said));
     }
     if data.variants.is_empty() || !input.generics.params.is_empty() {
-        return Err(Error::new(input.ident.span(), "the enum must have variants, and no generics"));
+        return Err(Error::new(
+            input.ident.span(),
+            "`Plain` needs an enum with at least one variant and no generics",
+        ));
     }
     let variants: Vec<&Ident> = data.variants.iter().map(|variant| &variant.ident).collect();
     let names: Vec<String> =
@@ -237,7 +237,7 @@ fn each_once<'a>(names: impl Iterator<Item = (Span, &'a str)>) -> Result<(), Err
     let mut seen = Vec::new();
     for (span, name) in names {
         if seen.contains(&name) {
-            return Err(Error::new(span, format!("another one is already called `{name}` in documents")));
+            return Err(Error::new(span, format!("duplicate name `{name}` in the document")));
         }
         seen.push(name);
     }
@@ -257,25 +257,25 @@ mod tests {
     fn what_cannot_be_is_told_in_words() {
         for (code, part) in [
             ("enum Form { A }", "derive `Plain`"),
-            ("union Form { a: Counter }", "not a struct"),
-            ("struct Form(Counter);", "have names"),
-            ("struct Form {}", "without fields"),
-            ("struct Form;", "without fields"),
+            ("union Form { a: Counter }", "needs a struct"),
+            ("struct Form(Counter);", "named fields"),
+            ("struct Form {}", "at least one field"),
+            ("struct Form;", "at least one field"),
             ("struct Form<T> { a: Register<T> }", "generic"),
-            ("#[crdt(display)] struct Form { a: Counter }", "those of fields"),
+            ("#[crdt(display)] struct Form { a: Counter }", "only allowed on fields"),
             ("struct Form { #[crdt(nme = \"x\")] a: Counter }", "the only option is `name"),
             ("struct Form { #[crdt(name = 3)] a: Counter }", "string literal"),
-            ("struct Form { a: Counter, #[crdt(name = \"a\")] b: Counter }", "called `a`"),
-            ("struct Form { r#type: Counter, #[crdt(name = \"type\")] b: Counter }", "called `type`"),
+            ("struct Form { a: Counter, #[crdt(name = \"a\")] b: Counter }", "duplicate name `a`"),
+            ("struct Form { r#type: Counter, #[crdt(name = \"type\")] b: Counter }", "duplicate name `type`"),
         ] {
             assert!(said(schema, code).contains(part), "{}", said(schema, code));
         }
         for (code, part) in [
-            ("struct State { a: u8 }", "implement `Plain`"),
+            ("struct State { a: u8 }", "implement it"),
             ("enum State { A(u8) }", "with fields"),
-            ("enum State {}", "have variants"),
-            ("#[crdt(name = \"a\")] enum State { A }", "those of variants"),
-            ("enum State { A, #[crdt(name = \"A\")] B }", "called `A`"),
+            ("enum State {}", "at least one variant"),
+            ("#[crdt(name = \"a\")] enum State { A }", "only allowed on variants"),
+            ("enum State { A, #[crdt(name = \"A\")] B }", "duplicate name `A`"),
         ] {
             assert!(said(plain, code).contains(part), "{}", said(plain, code));
         }

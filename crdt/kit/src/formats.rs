@@ -18,7 +18,7 @@ pub fn files(bytes: &[u8]) {
     let Ok(mut doc) = Doc::load(&seal(b"CRDT", *format, content), id(201)) else { return };
     let nothing = VersionVector::new();
     let whole = Delta::from_bytes(&doc.delta_since(&nothing).to_bytes());
-    assert!(whole.is_ok(), "what is written can be read: {whole:?}");
+    assert!(whole.is_ok(), "an encoded value must decode: {whole:?}");
     let mut reader = Doc::new(id(203));
     // The history of a forged file is found to be forged when it is read.
     if whole.is_ok_and(|whole| reader.apply(&whole).is_ok()) && doc.forgotten().is_empty() {
@@ -58,7 +58,7 @@ fn can_be_kept(doc: &Doc) {
             copy.as_ref().map(|copy| (copy.version(), copy.value())),
             Ok((doc.version(), value.clone()))
         );
-        assert_eq!(copy.map(|copy| copy.save()), Ok(saved), "one state, one byte string");
+        assert_eq!(copy.map(|copy| copy.save()), Ok(saved), "equal states must encode to equal bytes");
     }
 }
 
@@ -78,12 +78,12 @@ pub fn forget(bytes: &[u8]) {
             6 => {
                 let shown = doc.value();
                 doc.forget(&cut);
-                assert_eq!(doc.value(), shown, "forgetting shows nothing else");
+                assert_eq!(doc.value(), shown, "garbage collection must not change the value");
             }
             _ => {
                 can_be_kept(doc);
                 let copy = Doc::load(&doc.save(), id(to % 3));
-                assert!(copy.is_ok(), "what is saved can be read: {copy:?}");
+                assert!(copy.is_ok(), "a snapshot must load: {copy:?}");
                 copy.into_iter().for_each(|copy| *doc = copy);
             }
         }
@@ -99,7 +99,11 @@ pub fn forget(bytes: &[u8]) {
     let [first, rest @ ..] = &docs[..] else { return };
     for doc in rest {
         assert_eq!((doc.value(), doc.version()), (first.value(), first.version()));
-        assert_eq!(doc.save(), first.save(), "who has forgotten the same is the same bytes");
+        assert_eq!(
+            doc.save(),
+            first.save(),
+            "replicas with the same garbage collection horizon must encode to equal bytes"
+        );
     }
 }
 
@@ -115,7 +119,7 @@ fn stable(docs: &[Doc], at: u8) -> VersionVector {
 fn catch_up(doc: &mut Doc, source: &Doc) {
     let delta = Delta::from_bytes(&source.delta_since(doc.version()).to_bytes());
     let taken = delta.map(|delta| doc.apply(&delta).map(drop));
-    assert_eq!(taken, Ok(Ok(())), "an honest delta is taken");
+    assert_eq!(taken, Ok(Ok(())), "a valid delta must be accepted");
 }
 
 /// Tables of leases from anywhere are merged, and what comes of it can be saved.
@@ -131,8 +135,14 @@ pub fn leases(bytes: &[u8]) {
         let before = table.clone();
         if table.merge(&theirs).is_ok() {
             let once = table.clone();
-            assert!(table.merge(&theirs).is_err() || table == once, "taking it again changes nothing");
-            assert!(table.merge(&before).is_err() || table == once, "nor does taking what was known");
+            assert!(
+                table.merge(&theirs).is_err() || table == once,
+                "merging a table again must change nothing"
+            );
+            assert!(
+                table.merge(&before).is_err() || table == once,
+                "merging an older table must change nothing"
+            );
         }
         table.report(&VersionVector::new());
         table.tick(theirs.silences().map(|(_, silent)| silent).max().unwrap_or_default());

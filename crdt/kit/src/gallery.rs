@@ -1,7 +1,7 @@
-//! A gallery of wrong CRDTs: each is a mistake that people make, and that the kit must find.
+//! CRDTs with common bugs, each of which the kit must find.
 //!
-//! It is the kit's own test, and worth a look before a type of one's own: `crdt-fuzz list` says each mistake in a
-//! line, `crdt-fuzz fuzz NAME` draws what comes of it.
+//! The gallery tests the kit, and is worth reading before you write your own type. `crdt-fuzz list` describes
+//! each bug, and `crdt-fuzz fuzz NAME` draws a counterexample.
 //!
 //! ```
 //! use crdt_kit::gallery;
@@ -22,7 +22,7 @@ mod sets;
 
 use crdt::testkit::Subject;
 
-/// Every wrong one.
+/// Returns every type in the gallery.
 pub fn all() -> Vec<Subject> {
     [
         registers::all(),

@@ -1,7 +1,8 @@
-//! The convergence kit ([`crdt::testkit`]) on the types of `crdt`, and on itself.
+//! Applies the convergence kit ([`crdt::testkit`]) to the types of `crdt`, and tests the kit itself.
 //!
-//! [`subjects`] are the types of `crdt` and the [`gallery`] of wrong ones: what the program `crdt-fuzz` plays. [`targets`] are
-//! the bodies of the fuzz targets. It is a crate of its own so that who tests a type with the kit need not build all these.
+//! [`subjects`] lists what `crdt-fuzz` runs: the types of `crdt`, and a [`gallery`] of types with known bugs.
+//! [`targets`] holds the bodies of the fuzz targets. This is a separate crate so that users of the kit need
+//! not compile any of it.
 
 use crdt::testkit::Subject;
 
@@ -13,7 +14,7 @@ pub mod targets;
 pub use own::{scenarios, types};
 pub use targets::{TARGETS, Target};
 
-/// The [`types`] of `crdt`, their [`scenarios`], and the [`gallery`] of wrong ones.
+/// Returns the [`types`] of `crdt`, their [`scenarios`], and the [`gallery`] of types with known bugs.
 ///
 /// ```
 /// let set = crdt_kit::subjects().into_iter().find(|subject| subject.name() == "aw-set").unwrap();

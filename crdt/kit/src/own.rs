@@ -26,7 +26,7 @@ use crdt::testkit::{Edited, Kit, Spec, Subject};
 use crdt::tree::Tree;
 use crdt::{Doc, ReplicaId, VersionVector};
 
-/// Each type, in small values that begin empty.
+/// Returns a subject for each type. Their values start empty and stay small.
 ///
 /// ```
 /// assert!(crdt_kit::types().iter().any(|subject| subject.name() == "aw-set"));
@@ -44,38 +44,38 @@ pub fn types() -> Vec<Subject> {
     }
     type Deep = OrMap<u8, OrMap<u8, OrMap<u8, AwSet<u8>>>>;
     vec![
-        meant::<GCounter>("g-counter", "a count that grows"),
-        meant::<PnCounter>("pn-counter", "a count that grows and shrinks"),
-        meant::<BoundedCounter<-3>>("bounded-counter", "a count that never falls below -3"),
-        meant::<EwFlag>("ew-flag", "a flag, enable wins"),
-        meant::<DwFlag>("dw-flag", "a flag, disable wins"),
-        meant::<MaxRegister<u8>>("max-register", "the greatest value"),
-        meant::<MinRegister<u8>>("min-register", "the least value"),
-        meant::<LwwRegister<u8>>("lww-register", "the last write"),
-        meant::<MvRegister<u8>>("mv-register", "all concurrent writes"),
-        meant::<GSet<u8>>("g-set", "a set that grows"),
-        meant::<AwSet<u8>>("aw-set", "a set, add wins"),
-        meant::<RwSet<u8>>("rw-set", "a set, remove wins"),
-        meant::<LwwSet<u8>>("lww-set", "a set, the last edit of a member wins"),
-        meant::<TwoPhaseSet<u8>>("two-phase-set", "a set where removed is removed"),
-        meant::<Log<u8>>("log", "entries in one order"),
-        meant::<GMap<u8, PnCounter>>("g-map", "a map of counters that grows"),
-        meant::<LwwMap<u8, u8>>("lww-map", "a map of last writes"),
+        meant::<GCounter>("g-counter", "a grow-only counter"),
+        meant::<PnCounter>("pn-counter", "a counter with increments and decrements"),
+        meant::<BoundedCounter<-3>>("bounded-counter", "a counter that never falls below -3"),
+        meant::<EwFlag>("ew-flag", "an enable-wins flag"),
+        meant::<DwFlag>("dw-flag", "a disable-wins flag"),
+        meant::<MaxRegister<u8>>("max-register", "a register that keeps the maximum"),
+        meant::<MinRegister<u8>>("min-register", "a register that keeps the minimum"),
+        meant::<LwwRegister<u8>>("lww-register", "a last-writer-wins register"),
+        meant::<MvRegister<u8>>("mv-register", "a multi-value register"),
+        meant::<GSet<u8>>("g-set", "a grow-only set"),
+        meant::<AwSet<u8>>("aw-set", "an add-wins set"),
+        meant::<RwSet<u8>>("rw-set", "a remove-wins set"),
+        meant::<LwwSet<u8>>("lww-set", "a last-writer-wins set"),
+        meant::<TwoPhaseSet<u8>>("two-phase-set", "a set in which removal is permanent"),
+        meant::<Log<u8>>("log", "an append-only log"),
+        meant::<GMap<u8, PnCounter>>("g-map", "a grow-only map of counters"),
+        meant::<LwwMap<u8, u8>>("lww-map", "a last-writer-wins map"),
         meant::<OrMap<u8, PnCounter>>("or-map", "a map of counters"),
         meant::<OrMap<u8, LwwRegister<u8>>>(
             "map-of-registers",
-            "a map of last writes, remove sees what it removes",
+            "an observed-remove map of last-writer-wins registers",
         ),
         meant::<OrMap<u8, (AwSet<u8>, PnCounter)>>("map-of-pairs", "a map of structs"),
-        meant::<OrMap<u8, OrMap<u8, DwFlag>>>("map-of-flags", "maps, two deep"),
-        meant::<OrMap<u8, OrMap<u8, Log<u8>>>>("map-of-logs", "maps, two deep"),
+        meant::<OrMap<u8, OrMap<u8, DwFlag>>>("map-of-flags", "nested maps of flags"),
+        meant::<OrMap<u8, OrMap<u8, Log<u8>>>>("map-of-logs", "nested maps of logs"),
         meant::<OrMap<u8, BoundedCounter<-3>>>("map-of-bounded", "a map of bounded counters"),
         meant::<Deep>("deep", "maps of maps of maps of sets"),
         own::<Tree<LwwRegister<u8>>>("tree", "a tree with moves"),
         own::<OrMap<u8, Tree<LwwRegister<u8>>>>("map-of-trees", "trees in a map"),
         Subject::new(
             "text",
-            "a text against FugueMax done slowly",
+            "a text, compared with the FugueMax reference implementation",
             Kit::<typed::Typed>::new().deltas().codec().rollback().spec(),
         ),
         Subject::new(
@@ -97,7 +97,7 @@ pub fn types() -> Vec<Subject> {
         ),
         Subject::new(
             "op-logs",
-            "the op-based types with causal delivery and compaction, against their state-based twins",
+            "the op-based types with causal delivery and compaction, compared with the state-based ones",
             Kit::<logs::Logs>::new().ops().replicas(MEMBERS..=MEMBERS),
         ),
         Subject::new(
@@ -115,7 +115,8 @@ pub fn types() -> Vec<Subject> {
     ]
 }
 
-/// Some of those types once more, where small values that begin empty do not get.
+/// Returns subjects for situations that small values do not reach, such as garbage collection and many
+/// authors.
 ///
 /// ```
 /// assert!(crdt_kit::scenarios().iter().any(|subject| subject.name() == "forgetting"));
@@ -124,12 +125,12 @@ pub fn scenarios() -> Vec<Subject> {
     vec![
         Subject::new(
             "forgetting",
-            "sets, maps and flags that forget what all have seen",
+            "sets, maps and flags with garbage collection",
             Kit::<forgetting::Forgetting>::new().deltas().ops().codec().spec().replicas(MEMBERS..=MEMBERS),
         ),
         Subject::new(
             "forgetful-doc",
-            "documents that forget what all have seen",
+            "documents with garbage collection",
             Kit::<forgetful_doc::ForgetfulDoc>::new().deltas().replicas(MEMBERS..=MEMBERS),
         ),
         Subject::new(
@@ -139,25 +140,25 @@ pub fn scenarios() -> Vec<Subject> {
         ),
         Subject::new(
             "conflicts",
-            "what a document reports of insertions that met removals",
+            "conflict reports for insertions that are concurrent with removals",
             Kit::<conflicts::Contested>::new().rollback().spec(),
         ),
         Subject::new(
             "watched",
-            "a screen that follows a document by its patches",
+            "a view that follows a document through its patches",
             Kit::<watched::Watched>::new().deltas().steps(60),
         ),
         Subject::new(
             "moves",
-            "a tree whose few nodes all move at once: cycles, patches, undo",
+            "concurrent moves in a small tree, with cycles, patches and undo",
             Kit::<moves::Moves>::new().deltas().codec().rollback().steps(60),
         ),
         Subject::new(
             "redone",
-            "edits made again by an undo or a rescue",
+            "edits that are reapplied by an undo or a rebase",
             Kit::<redone::Redone>::new().rollback(),
         ),
-        Subject::new("damaged", "changes and files that are nearly right", Kit::<damaged::Damaged>::new()),
+        Subject::new("damaged", "slightly corrupt deltas and snapshots", Kit::<damaged::Damaged>::new()),
     ]
 }
 
@@ -184,7 +185,7 @@ fn dots(store: &impl DotStore) -> usize {
     dots
 }
 
-/// What is stable can only be told where all replicas are known: so many there are, and none takes another number.
+/// Causal stability needs a fixed membership, so these scenarios have this many replicas and no restores.
 const MEMBERS: u8 = 3;
 
 fn members() -> MatrixClock {

@@ -86,7 +86,7 @@ pub fn saved(bytes: &[u8]) {
 fn sound(doc: &Doc) {
     let saved = doc.save();
     let copy = Doc::load(&saved, id(202));
-    assert!(copy.is_ok(), "what is saved can be read: {copy:?}");
+    assert!(copy.is_ok(), "a snapshot must load: {copy:?}");
     assert_eq!(copy.map(|copy| copy.save()).ok(), Some(saved));
 }
 
@@ -129,10 +129,13 @@ pub fn merge(bytes: &[u8]) {
 
 fn take(doc: &mut Doc, delta: &Delta) {
     let delta = Delta::from_bytes(&delta.to_bytes());
-    assert!(delta.is_ok(), "what is written can be read: {delta:?}");
+    assert!(delta.is_ok(), "an encoded value must decode: {delta:?}");
     if let Ok(delta) = delta {
         let result = doc.apply(&delta);
-        assert!(matches!(result, Ok(_) | Err(ApplyError::Missing)), "an honest delta is taken: {result:?}");
+        assert!(
+            matches!(result, Ok(_) | Err(ApplyError::Missing)),
+            "a valid delta must be accepted: {result:?}"
+        );
     }
 }
 
@@ -148,7 +151,7 @@ pub fn node(bytes: &[u8]) {
     attack(&mut node, &Access::everything(), bytes);
     // A peer may write and delete, as a member; without an event of its own it changes nothing.
     let Some(held) = node.doc(&doc).and_then(AnyDoc::as_doc) else { unreachable!("the document is there") };
-    assert!(held.version().covers(&written), "what was written is forgotten");
+    assert!(held.version().covers(&written), "the node lost an edit");
     let text = held.text("t").map(ToString::to_string);
     assert!(
         *held.version() != written || text.as_deref() == Some("kept"),
@@ -160,10 +163,13 @@ pub fn node(bytes: &[u8]) {
     let told =
         attack(&mut node, &Access { read: Interest::one(doc), daemon: true, ..Access::default() }, bytes);
     let name = hidden.as_str().as_bytes();
-    assert!(!told.windows(name.len()).any(|part| part == name), "it told what may not be read");
+    assert!(
+        !told.windows(name.len()).any(|part| part == name),
+        "the node revealed a document that the peer may not read"
+    );
     assert!(
         node.versions().map(|(_, _, version)| version).eq([&written; 2]),
-        "it took what may not be written"
+        "the node accepted a write that the peer may not make"
     );
 }
 
@@ -266,7 +272,11 @@ pub fn decode(bytes: &[u8]) {
     value::<Tagged<String>>(bytes);
     value::<Cursor>(bytes);
     if let Ok(cursor) = Cursor::from_bytes(bytes) {
-        assert_eq!(Cursor::from_bytes(&cursor.to_bytes()), Ok(cursor.clone()), "what is written can be read");
+        assert_eq!(
+            Cursor::from_bytes(&cursor.to_bytes()),
+            Ok(cursor.clone()),
+            "an encoded value must decode"
+        );
         // It may name what no document has.
         assert_eq!(Doc::new(id(1)).position(&cursor), None);
     }
@@ -293,8 +303,8 @@ fn replica<T: DotStore + Encode + Decode>(bytes: &[u8]) {
     for bytes in [&[&[2], bytes].concat(), bytes] {
         if let Ok(change) = Change::<T>::from_bytes(bytes) {
             let again = change.to_bytes();
-            assert!(again == bytes || bytes.starts_with(&[2]), "one change, one byte string");
-            assert_eq!(Change::from_bytes(&again).as_ref(), Ok(&change), "what is written can be read");
+            assert!(again == bytes || bytes.starts_with(&[2]), "a change must have only one encoding");
+            assert_eq!(Change::from_bytes(&again).as_ref(), Ok(&change), "an encoded value must decode");
         }
     }
     let _ = Replica::<T>::load(bytes, id(1));
@@ -302,9 +312,9 @@ fn replica<T: DotStore + Encode + Decode>(bytes: &[u8]) {
         let sealed = crdt::codec::seal(b"CRDR", format, bytes);
         if let Ok(replica) = Replica::<T>::load(&sealed, id(1)) {
             let saved = replica.save();
-            assert!(format == 1 || saved == sealed, "one replica, one byte string");
+            assert!(format == 1 || saved == sealed, "a replica must have only one encoding");
             let again = Replica::<T>::load(&saved, id(1));
-            assert_eq!(again.as_ref().map(Replica::value), Ok(replica.value()), "what is saved can be read");
+            assert_eq!(again.as_ref().map(Replica::value), Ok(replica.value()), "a snapshot must load");
         }
     }
 }
@@ -312,7 +322,7 @@ fn replica<T: DotStore + Encode + Decode>(bytes: &[u8]) {
 /// A value from anywhere, with the replicas that it names, and with a few that are known.
 fn value<V: Encode + Decode + PartialEq + std::fmt::Debug>(bytes: &[u8]) {
     if let Ok(value) = from_bytes::<V>(bytes) {
-        assert_eq!(from_bytes::<V>(&to_bytes(&value)).as_ref(), Ok(&value), "what is written can be read");
+        assert_eq!(from_bytes::<V>(&to_bytes(&value)).as_ref(), Ok(&value), "an encoded value must decode");
     }
     let table: Vec<ReplicaId> = (0..4).map(id).collect();
     let mut r = Reader::new(bytes, &table);
@@ -321,7 +331,7 @@ fn value<V: Encode + Decode + PartialEq + std::fmt::Debug>(bytes: &[u8]) {
     value.encode(&mut w);
     let (body, table) = w.into_parts();
     let again = V::decode(&mut Reader::new(&body, &table));
-    assert_eq!(again.as_ref(), Ok(&value), "what is written can be read");
+    assert_eq!(again.as_ref(), Ok(&value), "an encoded value must decode");
 }
 
 /// A network of nodes with faults: all promises are kept.

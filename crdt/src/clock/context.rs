@@ -1,4 +1,5 @@
-//! Sets of events that arrive out of order: [`DotRanges`] and [`CausalContext`].
+//! Sets of events that may have gaps. [`DotRanges`] is any set of dots, and [`CausalContext`] is a version
+//! vector plus the events that arrived out of order.
 
 mod ranges;
 
@@ -8,7 +9,7 @@ use core::cmp::Ordering;
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::{VersionVector, causal_order};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::util::sorted_map::Walk;
+use crate::util::sorted_map::GallopCursor;
 
 pub use ranges::DotRanges;
 
@@ -208,7 +209,7 @@ impl CausalContext {
 /// A context for one lookup after the other, which is cheap if they are in order.
 #[derive(Debug)]
 pub(crate) struct InOrder<'a> {
-    version: Walk<'a, ReplicaId, u64>,
+    version: GallopCursor<'a, ReplicaId, u64>,
     beyond: &'a DotRanges,
 }
 
@@ -250,7 +251,7 @@ impl Decode for CausalContext {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (version, beyond) = (VersionVector::decode(r)?, DotRanges::decode(r)?);
         if beyond.iter_ranges().any(|span| span.after <= version.get(span.replica)) {
-            return Err(r.invalid("a dot range that belongs in the version vector"));
+            return Err(r.invalid("dot range overlaps or adjoins the version vector"));
         }
         Ok(CausalContext { version, beyond })
     }

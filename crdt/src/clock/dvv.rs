@@ -1,4 +1,5 @@
-//! [`DottedVersionVector`]: one value with its concurrent siblings, for stores whose clients come and go.
+//! Dotted version vectors, which track the concurrent values (siblings) of one key in a store with many
+//! short-lived clients.
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;
@@ -201,7 +202,7 @@ impl<T: Decode> Decode for DottedVersionVector<T> {
         for _ in 0..n {
             let dot = r.dot()?;
             if !seen.contains(dot) || siblings.last().is_some_and(|last| last.0 >= dot) {
-                return Err(r.invalid("siblings must be sorted, and seen"));
+                return Err(r.invalid("siblings must be sorted and covered by the version vector"));
             }
             siblings.push((dot, T::decode(r)?));
         }

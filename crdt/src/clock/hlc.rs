@@ -1,4 +1,4 @@
-//! [`Hlc`]: a hybrid logical clock in 64 bits that is also the Lamport clock.
+//! [`Hlc`], a 64-bit hybrid logical clock. It follows wall-clock time and also serves as the Lamport clock.
 
 use core::fmt;
 

@@ -1,4 +1,5 @@
-//! Who wrote: [`ReplicaId`]; what was written: [`Dot`]; a run of events: [`Span`].
+//! Identifiers: a [`ReplicaId`] names a replica, a [`Dot`] one of its events, and a [`Span`] a run of its
+//! events.
 
 use alloc::format;
 use alloc::string::String;

@@ -1,16 +1,19 @@
-//! [`Leases`]: who must have seen an event before it may be forgotten, and who is waited for no longer.
+//! Lease-based membership, which lets garbage collection proceed when a replica is lost. See [`Leases`].
 //!
-//! Why it is sound: let one replica forget a cut, and another member take in an event later; the event has seen the cut.
+//! # Why it is safe
 //!
-//! - Its author is not out where it was forgotten: the other had promised to take nothing from those that are out but
-//!   what a member had taken before its own promise, and all of that was here when it was forgotten.
-//! - A member that reported had seen the cut by then, as the cut is what all reports have in common. What it wrote before is
-//!   in its report, so it was here; what it writes after has seen the cut.
-//! - A member of whom nothing was known here was let in after its host's report, with a copy of the host's document, which
-//!   had seen the cut. A host that is out cannot let in anybody whom one who promised does not know:
-//!   where the two meet, whoever's table comes first, the newcomer is out.
+//! Suppose that replica R garbage-collects up to a version V, and that some member accepts an event later.
+//! The event must not be concurrent with V. There are three cases for its author:
 //!
-//! Clocks take no part in this. They decide only how long a silent replica is waited for.
+//! - The author is evicted at R. Every member had promised to reject its events, except those that some
+//!   member accepted before promising. R had all of those when it collected, so the event is not new to R.
+//! - The author is a member that had reported. It had seen V by then, because V is the meet of all reports. R
+//!   already had the events that it wrote before the report, and its later events come after V.
+//! - The author was unknown to R. It was then invited after its inviter's report, and started from a copy of
+//!   the inviter's document, which included V. An evicted replica cannot add a member this way: when the
+//!   newcomer meets a member that has promised, the newcomer is evicted, whichever table is merged first.
+//!
+//! The argument does not depend on clocks. They only decide how long to wait for a silent replica.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -19,34 +22,40 @@ use crate::clock::id::{ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 
-/// Which replicas write a document, what each has seen, and which are out because nothing was heard of them for a
-/// term: so that history can be [forgotten](crate::Doc::forget) though a replica was lost for good.
+/// A membership table that computes which version is safe to [garbage-collect](crate::Doc::forget).
 ///
-/// Each replica has its own table and sends it to the others, before or with its changes. Four calls are to be made:
+/// The table records which replicas write a document and what each has seen. Each member holds a lease, which
+/// it renews by reporting. A member that stays silent for a whole lease term is *evicted* (the API also says
+/// *out*), so that a lost device does not block garbage collection forever.
 ///
-/// 1. [`report`](Self::report) what is safe on this replica's disk, now and then and before the table is sent; a
-///    [`PoLog`](crate::oplog::PoLog) is to [drop what waits](crate::oplog::PoLog::drop_waiting) before;
-/// 2. [`merge`](Self::merge) each table that comes;
-/// 3. [`admit`](Self::admit) each change before it is applied. This is what makes forgetting sound: who has reported
-///    that a member is out has promised to take nothing more from it. So changes come in order: send what
-///    `delta_since` gives, which leaves nothing out;
-/// 4. [`tick`](Self::tick) with any clock. It ends the terms of those of whom nothing new was heard.
+/// Each replica keeps its own table, and sends it to the others before or with its deltas. The application
+/// must make four calls:
 ///
-/// Then [`stable`](Self::stable) is what may be forgotten: all members have seen it, all have promised to take nothing
-/// more from those that are out, and all that any of them had taken before is here.
+/// 1. [`report`](Self::report) the version that is durable on this replica, periodically and before sending
+///    the table. With a [`PoLog`](crate::oplog::PoLog), first [drop the buffered
+///    operations](crate::oplog::PoLog::drop_waiting).
+/// 2. [`merge`](Self::merge) each table that arrives.
+/// 3. [`admit`](Self::admit) each delta before applying it. Safety depends on this, because a report promises
+///    to reject further events from evicted members. Deltas must have no gaps, so send the result of
+///    `delta_since`.
+/// 4. [`tick`](Self::tick) with the time from any clock, to evict members whose lease has expired.
 ///
-/// | what happens | what follows |
+/// [`stable`](Self::stable) then returns the version that is safe to collect. It is empty until all members
+/// have acknowledged every eviction and this replica has every event that they reported.
+///
+/// | Situation | Outcome |
 /// |---|---|
-/// | a replica joins | a member [invites](Self::invite) it and gives it a copy of the document and of the table |
-/// | a replica comes back within its term | nothing: all was kept for it |
-/// | it comes back after its term | it is out, for good: it [learns so](Self::is_out) from any table, copies the document from a member once that [is settled](Self::is_settled), makes its unsent edits anew ([`Doc::rescue`](crate::Doc::rescue)), and joins under a new id |
-/// | half of the members, or fewer, hear each other | no terms end, so nothing is forgotten, and nobody is put out; who knows that one of the others is gone for good, as it came back under a new id, [retires](Self::retire) it |
-/// | two that were away together come back after their terms | both show the edits of both for review: whoever is second leaves out what the first made anew |
-/// | two parts put each other out | where they meet, those of the part with fewer members are out |
-/// | a clock is set, a machine sleeps | a step of the clock counts for a quarter of a term at most, and back for nothing |
-/// | a disk is restored from a backup | as after any loss of reported events: the replica must join under a new id |
+/// | A replica joins. | A member [invites](Self::invite) it, and gives it a copy of the document and the table. |
+/// | A replica returns within its term. | It syncs as usual, because nothing that it needs was collected. |
+/// | A replica returns after its term. | It [learns of its eviction](Self::is_evicted) from any table. Once the eviction [is settled](Self::is_settled), it copies the document from a member, rebases its unsent edits ([`Doc::rescue`](crate::Doc::rescue)), and joins under a new id. |
+/// | No majority of the members can reach each other. | Nobody is evicted, and garbage collection stalls. If a member is known to be gone, for example because it rejoined under a new id, [retire](Self::retire) it. |
+/// | Two replicas that synced with each other return after their terms. | Each offers the edits of both for review. The second must skip those that the first has rebased. |
+/// | Two partitions evict each other. | When they meet, the members of the smaller one are evicted. |
+/// | A clock jumps, or a machine sleeps. | A jump forward counts as at most a quarter of a term. A jump back is ignored. |
+/// | A disk is restored from a backup. | The replica has lost events that it reported, so it must join under a new id. |
 ///
-/// Members must not lie. Sending a table costs its members times the authors of the document.
+/// Members must be trusted. The size of a table is proportional to the number of members times the number of
+/// the document's authors.
 ///
 /// ```
 /// # use crdt::lease::Leases;
@@ -69,7 +78,7 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 ///     at_alice.tick(day * DAY);
 ///     alice.forget(&at_alice.stable(alice.version()));
 /// }
-/// assert!(at_alice.is_out(lost)); // nothing was heard of it for thirty days
+/// assert!(at_alice.is_evicted(lost)); // it was silent for thirty days
 /// assert!(!alice.forgotten().is_empty());
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
@@ -77,24 +86,24 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 pub struct Leases {
     me: ReplicaId,
     term_ms: u64,
-    /// When the clock was last read; not saved.
+    /// The time of the last tick. Not saved.
     last_ms: Option<u64>,
     rows: BTreeMap<ReplicaId, Row>,
     out: BTreeSet<ReplicaId>,
 }
 
-/// What is known of one member. All but the silence grows only, so that rows join.
+/// The state of one member. Every field except `silent_ms` only grows, so rows can be merged in any order.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Row {
-    /// Who let it in; itself if it was there from the beginning.
+    /// The member that invited this one. A founding member names itself.
     by: ReplicaId,
-    /// How many times it has reported.
+    /// The number of reports that the member has made.
     reports: u64,
-    /// What it had seen when it last did.
+    /// The version in its last report.
     seen: VersionVector,
-    /// Whom it knew to be out when it last did, and so takes nothing more from.
+    /// The evictions that it knew of at its last report. It rejects new events from these replicas.
     refuses: BTreeSet<ReplicaId>,
-    /// For how long nothing new was heard of it here.
+    /// The time since this replica last saw a new report from the member.
     silent_ms: u64,
 }
 
@@ -112,7 +121,7 @@ impl Row {
     }
 }
 
-/// Why a change may not be taken in; nothing was taken from it.
+/// Why [`Leases`] rejected a delta, a table or an invitation; nothing was applied.
 ///
 /// ```
 /// use crdt::lease::{Leases, NotLeased};
@@ -130,35 +139,43 @@ impl Row {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum NotLeased {
-    /// Its term has run out, or it was [retired](Leases::retire).
+    /// The replica was evicted: its lease expired, or it was [retired](Leases::retire).
+    #[doc(alias = "Evicted")]
     Out(ReplicaId),
-    /// Its name is in no table that came here: it was not invited, or the table comes after the change.
+    /// The replica is not a known member. Either it was not invited, or its delta arrived before the table
+    /// that lists it.
     Unknown(ReplicaId),
-    /// What it wrote before has not come: ask for all that is missing. If it was lost, that may never come, and nobody can say
-    /// any more that he has seen what comes after.
+    /// Earlier events of the replica are missing: request them first. Accepting events after a gap would be
+    /// unsafe, because if the missing ones are lost, no version vector can report the later ones as seen.
     Gap(ReplicaId),
 }
 
+pub use NotLeased as LeaseError;
+
 messages! { NotLeased {
-    Self::Out(replica) => "replica {} is not waited for any more and nothing was taken from it; it is to copy the \
-        document, make its unsent edits anew and join under a new id" with replica.short(),
-    Self::Unknown(replica) => "replica {} is not known and nothing was taken from it" with replica.short(),
-    Self::Gap(replica) => "what replica {} wrote before has not come and nothing was taken from it; ask for all that is missing"
+    Self::Out(replica) => "replica {} was evicted, so nothing was applied; it must copy the document, rebase its \
+        unsent edits and join under a new id" with replica.short(),
+    Self::Unknown(replica) => "replica {} is not a known member, so nothing was applied" with replica.short(),
+    Self::Gap(replica) => "earlier events of replica {} are missing, so nothing was applied; request them first"
         with replica.short(),
 } }
 
 impl Leases {
-    /// The table of `me` when a document begins. All founding members begin with the same `members`, to which `me` is
-    /// added; whoever comes later is [invited](Self::invite). The term is in milliseconds: as long as a replica may be
-    /// away and still be merged, weeks for people's devices.
+    /// Creates the table of replica `me` for a new document.
+    ///
+    /// All founding members must pass the same `members`; `me` is always included. Later members must be
+    /// [invited](Self::invite). `term_ms` is the lease term: how long a replica may be offline and still
+    /// merge its edits. For personal devices, choose several weeks.
     pub fn new(me: ReplicaId, members: impl IntoIterator<Item = ReplicaId>, term_ms: u64) -> Leases {
         let members = members.into_iter().chain([me]);
         let rows = members.map(|member| (member, Row::new(member))).collect();
         Leases { me, term_ms, last_ms: None, rows, out: BTreeSet::new() }
     }
 
-    /// Lets a newcomer in, and returns the table that it begins with. It must begin with the document as it is here
-    /// now, too, and have both before it writes. Everything is kept for it until it has reported.
+    /// Adds a member, and returns the table that it starts with.
+    ///
+    /// The newcomer must also start from this replica's current document, and must have both before it
+    /// writes. Nothing more becomes stable until it has reported.
     ///
     /// ```
     /// use crdt::lease::Leases;
@@ -174,7 +191,7 @@ impl Leases {
     /// ```
     ///
     /// # Errors
-    /// [`NotLeased::Out`] when this replica, which can let nobody in then, or the newcomer is out: ids are not used
+    /// Returns [`NotLeased::Out`] if this replica or the newcomer was evicted. An evicted id cannot be used
     /// again.
     pub fn invite(&mut self, newcomer: ReplicaId) -> Result<Leases, NotLeased> {
         self.check(self.me)?;
@@ -185,8 +202,9 @@ impl Leases {
         Ok(Leases { me: newcomer, last_ms: None, ..self.clone() })
     }
 
-    /// Says what this replica has seen and will find again after a crash. Who is known to be out is refused from
-    /// here on.
+    /// Records the version that this replica has stored durably, and renews its lease.
+    ///
+    /// The report also promises to reject new events from every replica that this table lists as evicted.
     ///
     /// ```
     /// # use crdt::lease::Leases;
@@ -204,12 +222,12 @@ impl Leases {
         }
     }
 
-    /// Takes in another's table. What is known of the same members joins; tables may come in any order, twice, or not
-    /// at all.
+    /// Merges another replica's table. Tables may be lost, duplicated or reordered.
     ///
     /// # Errors
-    /// [`NotLeased::Out`] when the sender is out: it has no say any more. Send it this table, from which it learns so.
-    /// If it has put this replica out too, and is of the larger part, then this one is out from here on.
+    /// Returns [`NotLeased::Out`] if the sender was evicted. Its table is then ignored; send it this one, so
+    /// that it learns of the eviction. If the sender has also evicted this replica and belongs to the larger
+    /// partition, this replica becomes evicted too.
     ///
     /// ```
     /// # use crdt::lease::Leases;
@@ -224,7 +242,8 @@ impl Leases {
     /// # Ok::<(), crdt::lease::NotLeased>(())
     /// ```
     pub fn merge(&mut self, theirs: &Leases) -> Result<(), NotLeased> {
-        // Who was let in by one who is out is to learn it now: it would let in others meanwhile, and they it.
+        // Evict a sender that an evicted replica invited, before it can invite others that would vouch for
+        // it.
         if theirs.is_out(theirs.me) || self.is_barred(theirs.me, theirs) {
             self.out.insert(theirs.me);
         }
@@ -234,7 +253,8 @@ impl Leases {
             return Err(NotLeased::Out(theirs.me));
         }
         let mut barred = self.barred(theirs);
-        // Nor does the other take anything from who was let in by one who is out there, this replica maybe among them.
+        // The sender applies the same rule to members that only this table lists, which may include this
+        // replica.
         barred.extend(theirs.barred(self));
         for (member, row) in &theirs.rows {
             let mine = self.rows.entry(*member).or_insert_with(|| Row::new(row.by));
@@ -246,19 +266,19 @@ impl Leases {
         Ok(())
     }
 
-    /// Of those whom another knows and this one does not, who is not let in.
+    /// Returns the members that only `theirs` lists and that must be evicted because of who invited them.
     fn barred(&self, theirs: &Leases) -> Vec<ReplicaId> {
         let strangers = theirs.rows.keys().filter(|id| !self.rows.contains_key(id));
         strangers.filter(|id| self.is_barred(**id, theirs)).copied().collect()
     }
 
-    /// Of two parts that put each other out the one that ranks higher goes on.
+    /// Of two partitions that evicted each other, the one with the higher rank survives.
     fn rank(&self) -> (usize, Vec<ReplicaId>) {
         let members: Vec<ReplicaId> = self.members().map(|(member, _)| *member).collect();
         (members.len(), members)
     }
 
-    /// Whether one whom `theirs` names was let in by one who is out here, or by whom such a one let in.
+    /// Whether the chain of invitations from `stranger` in `theirs` leads to a replica that is evicted here.
     fn is_barred(&self, stranger: ReplicaId, theirs: &Leases) -> bool {
         let mut at = stranger;
         for _ in 0..theirs.rows.len() {
@@ -270,12 +290,14 @@ impl Leases {
         self.is_out(at)
     }
 
-    /// Whether a change with these events may be taken in where `here` has been seen. What a member had taken from one
-    /// who is out, before it knew, may still come from there.
+    /// Checks whether a replica at version `here` may apply a delta with these events.
+    ///
+    /// Events of an evicted replica are still allowed if a member has reported them, which means that it
+    /// accepted them before it learned of the eviction.
     ///
     /// # Errors
-    /// [`NotLeased`] for the first author who may not write, or of whom something is missing before these; leave the whole
-    /// change.
+    /// Returns [`NotLeased`] for the first author that is evicted or unknown, or whose earlier events are
+    /// missing. Discard the whole delta in that case.
     pub fn admit(
         &self,
         events: impl IntoIterator<Item = Span>,
@@ -299,8 +321,10 @@ impl Leases {
         }
     }
 
-    /// Counts the time since the last call, and ends the terms that have run out, if more than half of the members
-    /// are heard. Returns who is out by that. `now_ms` may be of any clock; call a dozen times in a term or more often.
+    /// Advances the time, evicts the members whose lease has expired, and returns them.
+    ///
+    /// Nobody is evicted unless more than half of the members still hold a lease. `now_ms` may come from any
+    /// clock. Call this at least a dozen times per term.
     ///
     /// ```
     /// # use crdt::lease::Leases;
@@ -309,7 +333,7 @@ impl Leases {
     /// let (mut at_a, mut at_b) = (Leases::new(a, [b, c], 1_000), Leases::new(b, [a, c], 1_000));
     /// let mut out = Vec::new();
     /// for now in (0..5_000).step_by(100) {
-    ///     at_b.report(&[(b, now)].into_iter().collect()); // b is heard of all the time, c never
+    ///     at_b.report(&[(b, now)].into_iter().collect()); // b keeps reporting; c never does
     ///     at_a.merge(&at_b)?;
     ///     out.extend(at_a.tick(now));
     /// }
@@ -331,8 +355,10 @@ impl Leases {
         silent
     }
 
-    /// Waits for a replica no longer, whatever its term: a device that somebody knows to be lost, or an app that ends.
-    /// For good. Only one part of a divided fleet should do this. Whether it was a member.
+    /// Evicts a member now and permanently, for example because its device is lost or its app is shutting
+    /// down. Returns whether it was a member.
+    ///
+    /// During a network partition, only one side should retire members.
     ///
     /// ```
     /// # use crdt::lease::Leases;
@@ -346,17 +372,22 @@ impl Leases {
         self.rows.contains_key(&member) && self.out.insert(member)
     }
 
-    /// Whether a replica is out, this one itself perhaps.
+    /// Whether a replica, which may be this one, has been evicted.
+    pub fn is_evicted(&self, replica: ReplicaId) -> bool {
+        self.is_out(replica)
+    }
+
+    /// Another name for [`is_evicted`](Self::is_evicted).
     pub fn is_out(&self, replica: ReplicaId) -> bool {
         self.out.contains(&replica)
     }
 
-    /// Whose table this is.
+    /// Returns the replica that this table belongs to.
     pub fn owner(&self) -> ReplicaId {
         self.me
     }
 
-    /// The members, without those that are out, and for how many milliseconds each has been silent.
+    /// Returns each member that is not evicted, with the milliseconds since its last report arrived.
     ///
     /// ```
     /// # use crdt::lease::Leases;
@@ -375,9 +406,11 @@ impl Leases {
         self.rows.iter().filter(|(member, _)| !self.is_out(**member))
     }
 
-    /// Whether one at `version` has all that any member had taken when it reported that it takes no more from those
-    /// that are out. Then what one of those wrote and is not in `version` will be with no member, ever: it is to be
-    /// [rescued](crate::Doc::rescue) onto a copy at `version`, and will not be there twice.
+    /// Whether all members have acknowledged every eviction, and `version` includes every event they
+    /// reported.
+    ///
+    /// If so, no member will ever accept an event of an evicted replica that is not in `version`. Such events
+    /// can be [rebased](crate::Doc::rescue) onto a copy at `version` without being applied twice.
     ///
     /// ```
     /// # use crdt::lease::Leases;
@@ -386,7 +419,7 @@ impl Leases {
     /// let mut at_a = Leases::new(a, [b, c], 1_000);
     /// at_a.retire(c);
     /// let seen = VersionVector::new();
-    /// assert!(!at_a.is_settled(&seen)); // b has not promised yet to take nothing more from c
+    /// assert!(!at_a.is_settled(&seen)); // b has not acknowledged the eviction yet
     /// let mut at_b = Leases::new(b, [a, c], 1_000);
     /// at_a.report(&seen);
     /// at_b.merge(&at_a)?;
@@ -400,9 +433,12 @@ impl Leases {
             && self.members().all(|(_, row)| row.refuses.is_superset(&self.out) && version.covers(&row.seen))
     }
 
-    /// What may be forgotten where `delivered` has been seen: [`Doc::forget`](crate::Doc::forget),
-    /// [`Replica::forget`](crate::replica::Replica::forget), [`PoLog::compact`](crate::oplog::PoLog::compact). Nothing
-    /// while it is not [settled](Self::is_settled). `O(members · replicas)`.
+    /// Returns the causally stable version for a replica that has applied `delivered`.
+    ///
+    /// Pass it to [`Doc::forget`](crate::Doc::forget),
+    /// [`Replica::collect_garbage`](crate::replica::Replica::collect_garbage) or
+    /// [`PoLog::compact`](crate::oplog::PoLog::compact). It is empty unless the table is
+    /// [settled](Self::is_settled). Takes `O(members · replicas)` time.
     pub fn stable(&self, delivered: &VersionVector) -> VersionVector {
         if !self.is_settled(delivered) {
             return VersionVector::new();
@@ -446,8 +482,8 @@ impl Decode for Row {
     }
 }
 
-/// For a file and for the wire. When the clock was last read is left out: what passes while a replica is not running
-/// counts for nobody.
+/// The same encoding serves for storage and for the network. It omits the time of the last tick, so a
+/// replica's own downtime does not count against any lease.
 impl Encode for Leases {
     fn encode(&self, w: &mut Writer) {
         w.replica(self.me);
@@ -473,7 +509,7 @@ impl Decode for Leases {
             rows.insert(member, Row::decode(r)?);
         }
         if !rows.contains_key(&me) {
-            return Err(r.invalid("whose table it is must be a member"));
+            return Err(r.invalid("the owner of a lease table must be a member"));
         }
         Ok(Leases { me, term_ms, last_ms: None, rows, out: read_ids(r)? })
     }

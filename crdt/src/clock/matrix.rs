@@ -1,4 +1,4 @@
-//! [`MatrixClock`]: what each replica is known to have seen, and so what all have.
+//! Matrix clocks, which track what each replica has seen in order to find the causally stable version.
 
 use alloc::collections::BTreeMap;
 use core::cmp::Ordering;
@@ -7,27 +7,33 @@ use crate::clock::id::ReplicaId;
 use crate::clock::version::{VersionVector, causal_order};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 
-/// For each member what it is known to have seen.
+/// A matrix clock: for each member of a group, the version that it is known to have seen.
 ///
-/// Two questions follow, and mixing them up loses data: what have [all seen](Self::seen_by_all), so that nobody
-/// need be told again? And what is [*causally stable*](Self::stable): nothing that arrives from now on can be
-/// concurrent with it? For the second one must also have received what each member wrote before it reported.
+/// It answers two different questions, and confusing them loses data:
 ///
-/// Besides:
-/// - *What a member said it saw is what counts*, not what was sent to it: the message may be lost.
-/// - *A report must be of what is safe there.* Who reports what its disk then loses asks for what all others dropped.
-/// - *Stability moves at the pace of the slowest.* Who is away for good has to be taken out by somebody's decision.
-/// - *Of two clocks neither need be the newer.* Each may know more of one member: `!(a <= b)` is not `a > b`. Match on `partial_cmp`,
-///   or ask whether one [covers](Self::covers) the other; merged, they know what either did.
-/// - *A clock that knows less is no lie*, only late. What it calls stable stays so; so [`merge`](Self::merge) in any order.
-/// - *Clocks of different members do not compare.* Without a member one waits for less, and calls more stable, but knows nothing of
-///   that member: neither covers the other in what follows, and neither is wrong.
+/// - [`seen_by_all`](Self::seen_by_all) returns the events that every member has, which need not be sent
+///   again.
+/// - [`stable`](Self::stable) returns the *causally stable* events: no event that arrives later can be
+///   concurrent with them. This also requires that the caller has received everything each member wrote
+///   before its report. Use this version for garbage collection.
 ///
-/// Ordered by what it knows: `a < b` when `b` has the same members and of each knows at least as much, of one more.
+/// # Rules for use
 ///
-/// Only members count: one that is not named here is not waited for, and one that never reports holds
-/// everything back until it is [removed](Self::remove); [`Leases`](crate::lease::Leases) say when that is
-/// sound. Source: Wuu, Bernstein, "Efficient solutions to the replicated log and dictionary problems", 1984.
+/// - Record what a member reports, not what was sent to it. The message may have been lost.
+/// - A member must report only what it has stored durably. Otherwise, after a crash, it may need events that
+///   all others have collected.
+/// - Only members are waited for. One that never reports blocks garbage collection until it is
+///   [removed](Self::remove). [`Leases`](crate::lease::Leases) decide when removing it is safe.
+/// - An outdated clock is still correct: what it calls stable stays stable. Clocks can therefore be
+///   [merged](Self::merge) in any order.
+///
+/// # Ordering
+///
+/// Clocks are partially ordered. `a <= b` if both have the same members and `b` knows at least as much about
+/// each. Two clocks may each know more about a different member, so `!(a <= b)` does not imply `a > b`; use
+/// `partial_cmp` or [`covers`](Self::covers). Clocks with different members are never comparable.
+///
+/// Source: Wuu and Bernstein, "Efficient solutions to the replicated log and dictionary problems", 1984.
 ///
 /// ```
 /// use crdt::matrix::MatrixClock;
@@ -35,10 +41,10 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
 /// let mut clock = MatrixClock::new([a, b]);
 /// clock.saw(a, &[(a, 5), (b, 2)].into_iter().collect());
-/// assert!(clock.seen_by_all().is_empty()); // nothing is known of b
+/// assert!(clock.seen_by_all().is_empty()); // b has not reported
 /// clock.saw(b, &[(a, 3), (b, 4)].into_iter().collect());
 /// assert_eq!(clock.seen_by_all(), [(a, 3), (b, 2)].into_iter().collect::<VersionVector>());
-/// // One who has only three of b's four events may yet receive one that is concurrent with all of a's.
+/// // With only three of b's four events, the fourth may still arrive and be concurrent with a's.
 /// assert!(clock.stable(&[(a, 5), (b, 3)].into_iter().collect()).is_empty());
 /// assert_eq!(clock.stable(&[(a, 5), (b, 4)].into_iter().collect()).get(a), 3);
 /// ```
@@ -48,12 +54,12 @@ pub struct MatrixClock {
 }
 
 impl MatrixClock {
-    /// A clock of these members, none of which is known to have seen anything.
+    /// Creates a clock for these members, none of which has reported yet.
     pub fn new(members: impl IntoIterator<Item = ReplicaId>) -> Self {
         MatrixClock { rows: members.into_iter().map(|member| (member, VersionVector::new())).collect() }
     }
 
-    /// Adds a member; nothing more becomes stable until it has reported.
+    /// Adds a member. Nothing more becomes stable until it has reported.
     ///
     /// ```
     /// # use crdt::{ReplicaId, matrix::MatrixClock};
@@ -67,7 +73,9 @@ impl MatrixClock {
         self.rows.entry(member).or_default();
     }
 
-    /// Takes a member out: it is no longer waited for. If it returns it may have missed what was dropped.
+    /// Removes a member, so that it is no longer waited for. Returns whether it was a member.
+    ///
+    /// If the replica returns, it may need events that have been garbage-collected.
     ///
     /// ```
     /// use crdt::matrix::MatrixClock;
@@ -83,7 +91,8 @@ impl MatrixClock {
         self.rows.remove(&member).is_some()
     }
 
-    /// Notes that a member has seen at least `version`; whether it is a member.
+    /// Records that a member has seen at least `version`. Returns `false`, and does nothing, for a
+    /// non-member.
     ///
     /// ```
     /// use crdt::matrix::MatrixClock;
@@ -91,20 +100,21 @@ impl MatrixClock {
     /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
     /// let mut clock = MatrixClock::new([a, b]);
     /// clock.saw(a, &[(a, 5)].into_iter().collect());
-    /// assert!(!clock.saw(ReplicaId::from_u128(9), &Default::default())); // no member
+    /// assert!(!clock.saw(ReplicaId::from_u128(9), &Default::default())); // not a member
     /// assert_eq!(clock.row(a).unwrap().get(a), 5);
     /// ```
+    #[doc(alias = "observe")]
     pub fn saw(&mut self, member: ReplicaId, version: &VersionVector) -> bool {
         let row = self.rows.get_mut(&member);
         row.map(|row| row.merge(version)).is_some()
     }
 
-    /// What a member is known to have seen; `None` when it is none.
+    /// Returns the version that a member is known to have seen, or `None` for a non-member.
     pub fn row(&self, member: ReplicaId) -> Option<&VersionVector> {
         self.rows.get(&member)
     }
 
-    /// The members.
+    /// Returns the members in order of their ids.
     ///
     /// ```
     /// # use crdt::{ReplicaId, matrix::MatrixClock};
@@ -115,21 +125,24 @@ impl MatrixClock {
         self.rows.keys().copied()
     }
 
-    /// What all members have seen: the meet of the rows. `O(members · replicas)`.
+    /// Returns the events that every member has seen: the meet of the rows. Takes `O(members · replicas)`
+    /// time.
     pub fn seen_by_all(&self) -> VersionVector {
         meet(self.rows.values())
     }
 
-    /// What is causally stable for one that has received `delivered`: every member has seen it, and all that
-    /// they wrote before they had is here. `O(members · replicas)`.
+    /// Returns the causally stable version for a replica that has applied `delivered`.
+    ///
+    /// This is [`seen_by_all`](Self::seen_by_all) if `delivered` includes every event that each member had
+    /// written by the time of its report, and empty otherwise. Takes `O(members · replicas)` time.
     pub fn stable(&self, delivered: &VersionVector) -> VersionVector {
         let all_here =
             |(member, row): (&ReplicaId, &VersionVector)| delivered.get(*member) >= row.get(*member);
         if self.rows.iter().all(all_here) { self.seen_by_all() } else { VersionVector::new() }
     }
 
-    /// Whether it knows all that another does: it has the same members, and of each knows at least as much. Then merging the other
-    /// changes nothing. `O(members · replicas)`.
+    /// Whether this clock has the same members as `other` and knows at least as much about each, so that
+    /// merging `other` would change nothing. Takes `O(members · replicas)` time.
     ///
     /// ```
     /// # use crdt::{ReplicaId, matrix::MatrixClock};
@@ -138,12 +151,12 @@ impl MatrixClock {
     /// one.saw(a, &[(a, 5)].into_iter().collect());
     /// assert!(one.covers(&two) && one > two);
     /// two.saw(b, &[(a, 3)].into_iter().collect());
-    /// assert_eq!(one.partial_cmp(&two), None); // each knows of one member what the other does not
+    /// assert_eq!(one.partial_cmp(&two), None); // each knows more about a different member
     /// assert!(!one.covers(&two) && !two.covers(&one));
     /// one.merge(&two);
     /// assert!(one > two);
     /// two.remove(a);
-    /// assert_eq!(one.partial_cmp(&two), None); // they do not wait for the same members
+    /// assert_eq!(one.partial_cmp(&two), None); // their members differ
     /// ```
     pub fn covers(&self, other: &MatrixClock) -> bool {
         let mut rows = self.rows.iter().zip(&other.rows);
@@ -151,7 +164,7 @@ impl MatrixClock {
             && rows.all(|((member, row), (other, theirs))| member == other && row.covers(theirs))
     }
 
-    /// Takes in what another knows of the members that both have.
+    /// Merges what `other` knows about the members that both clocks share. Membership does not change.
     ///
     /// ```
     /// use crdt::matrix::MatrixClock;

@@ -1,4 +1,4 @@
-//! [`VersionVector`]: which events have been seen, when each replica's events are seen in order.
+//! Version vectors, which record how many events of each replica have been seen.
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;
@@ -6,7 +6,7 @@ use core::fmt;
 
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::util::sorted_map::{Walk, are_few};
+use crate::util::sorted_map::{GallopCursor, is_small_batch};
 
 /// For each replica, the number of its last event that has been seen; all earlier ones have been seen, too.
 ///
@@ -74,8 +74,8 @@ impl VersionVector {
     }
 
     /// The entries, for lookups in order.
-    pub(crate) fn walk(&self) -> Walk<'_, ReplicaId, u64> {
-        Walk::new(&self.entries)
+    pub(crate) fn walk(&self) -> GallopCursor<'_, ReplicaId, u64> {
+        GallopCursor::new(&self.entries)
     }
 
     /// Whether nothing has been seen.
@@ -213,7 +213,7 @@ impl VersionVector {
             self.entries.clone_from(&other.entries);
             return;
         }
-        if are_few(other.len(), self.len()) {
+        if is_small_batch(other.len(), self.len()) {
             for (replica, seq) in other.iter() {
                 self.advance(replica, seq);
             }
@@ -339,10 +339,10 @@ impl Decode for VersionVector {
             let replica = r.replica()?;
             let seq = r.u64()?;
             if seq > Dot::MAX_SEQ {
-                return Err(r.limit("the number of an event"));
+                return Err(r.limit("sequence number"));
             }
             if seq == 0 || entries.last().is_some_and(|last| last.0 >= replica) {
-                return Err(r.invalid("version vector entries must be sorted and not zero"));
+                return Err(r.invalid("version vector entries must be sorted and non-zero"));
             }
             entries.push((replica, seq));
         }

@@ -1,5 +1,7 @@
-//! The brief form: a value says how it differs from the one before it. For files, where many follow each other; with
-//! short times for what travels, where there are few.
+//! The compact encoding, which delta-codes dots, timestamps and map keys against their predecessors.
+//!
+//! Snapshots use it because they hold long runs of similar values. Deltas hold few values, and use a variant
+//! with short timestamps, which start from a recent epoch and omit a predictable counter.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -8,39 +10,47 @@ use super::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::clock::hlc::Hlc;
 use crate::clock::id::Dot;
 
-/// What was written or read last.
+/// The values that were last written or read, against which the next ones are coded.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Last {
+pub(super) struct Previous {
     /// The replica of the last dot, by its index in the table.
     replica: usize,
-    /// For each replica of the table the number of its event that was named last; at first 1.
+    /// For each replica in the table, its last sequence number. Starts at 1.
     seqs: Vec<u64>,
     stamp: u64,
     #[cfg(feature = "doc")]
     key: Vec<u8>,
-    /// Whether what is written or read now is a key.
+    /// Whether a map key is being written or read.
     in_key: bool,
-    /// Whether times are short.
+    /// Whether timestamps use the short form.
     short: bool,
 }
 
-/// The most that a key may have in common with the one before it, so that few bytes do not become many.
+/// The longest prefix that a key may share with the previous one. This limits how far input can expand.
 #[cfg(feature = "doc")]
 const MAX_SHARED: usize = 255;
-/// What the head of an only value has room for.
+/// The exclusive limit on a step that fits into the header of a single value.
 const MAX_STEP: u64 = 1 << 62;
-/// The part of a time that is its counter.
+/// The bits of a timestamp that hold its logical counter.
 const COUNTER: u64 = 0xffff;
-/// Where short times begin, the first of 2024: a time takes six bytes until 2058, and seven from 1970 on.
-const DAWN: Hlc = Hlc::new(1_704_067_200_000, 0);
+/// The epoch of short timestamps, 1 January 2024. A first timestamp takes six bytes until 2058, and seven
+/// back to 1970.
+const EPOCH: Hlc = Hlc::new(1_704_067_200_000, 0);
 
-impl Last {
-    /// That of what travels: times are short, and each of the first replicas of the table begins with an event.
+impl Previous {
+    /// The initial state for short timestamps. `seqs` gives the starting sequence numbers of the first
+    /// replicas in the table.
     fn short(seqs: impl Iterator<Item = u64>) -> Box<Self> {
-        Box::new(Last { short: true, stamp: DAWN.to_bits(), seqs: seqs.collect(), ..Last::default() })
+        Box::new(Previous {
+            short: true,
+            stamp: EPOCH.to_bits(),
+            seqs: seqs.collect(),
+            ..Previous::default()
+        })
     }
 
-    /// The counter of a short time that is not said: in the millisecond of the last time that one's, else 0.
+    /// The counter that a short timestamp has if it omits one: the previous counter within the same
+    /// millisecond, and otherwise 0.
     fn counter(&self, millis: u64) -> u64 {
         if Hlc::from_bits(self.stamp).millis() == millis { self.stamp & COUNTER } else { 0 }
     }
@@ -55,7 +65,8 @@ impl Last {
         &mut self.seqs[replica]
     }
 
-    /// Takes a dot in; whether it is of the same replica as the last, and the step from that replica's last event.
+    /// Records a dot. Returns whether its replica is that of the previous dot, and its distance from that
+    /// replica's previous sequence number.
     #[inline]
     fn step(&mut self, replica: usize, seq: u64) -> (bool, i64) {
         let last = self.seq(replica);
@@ -73,30 +84,31 @@ fn unzigzag(n: u64) -> i64 {
     (n >> 1) as i64 ^ -((n & 1) as i64)
 }
 
-/// How what is written and what is read change from one form to another.
+/// Defines the methods that switch encodings, for both the writer and the reader.
 macro_rules! forms {
     ($($type:ty),*) => {$(impl $type {
-        /// The rest is in the brief form.
+        /// Switches to the compact encoding.
         pub(crate) fn in_brief(mut self) -> Self {
-            self.brief = Some(Box::default());
+            self.compact = Some(Box::default());
             self
         }
 
-        /// The same with short times; the replicas of the table begin with these events, others with 1.
+        /// Switches to the compact encoding with short timestamps. `first` gives the starting sequence
+        /// numbers of the replicas in the table; others start at 1.
         pub(crate) fn in_short(mut self, first: impl Iterator<Item = u64>) -> Self {
-            self.brief = Some(Last::short(first));
+            self.compact = Some(Previous::short(first));
             self
         }
 
-        /// The rest is in the form of the beginning again.
+        /// Switches back to the plain encoding.
         #[cfg(feature = "doc")]
         pub(crate) fn in_plain(mut self) -> Self {
-            self.brief = None;
+            self.compact = None;
             self
         }
 
-        pub(crate) fn is_brief(&self) -> bool {
-            self.brief.is_some()
+        pub(crate) fn is_compact(&self) -> bool {
+            self.compact.is_some()
         }
     })*};
 }
@@ -104,9 +116,9 @@ macro_rules! forms {
 forms! { Writer, Reader<'_> }
 
 impl Writer {
-    pub(super) fn brief_dot(&mut self, dot: Dot) {
+    pub(super) fn compact_dot(&mut self, dot: Dot) {
         let replica = self.intern(dot.replica);
-        let Some(last) = &mut self.brief else { return };
+        let Some(last) = &mut self.compact else { return };
         let (same, step) = last.step(replica as usize, dot.seq);
         if same {
             self.u64(zigzag(step) << 1);
@@ -116,20 +128,20 @@ impl Writer {
         }
     }
 
-    /// The number of values that follow, each with its dot.
+    /// Writes the number of values that follow, each with its dot.
     pub(crate) fn values(&mut self, count: usize) {
-        let shift = u32::from(self.is_brief());
+        let shift = u32::from(self.is_compact());
         self.u64((count as u64) << shift);
     }
 
-    /// That one value follows, and its dot.
+    /// Writes the header and the dot of a single value.
     pub(crate) fn only(&mut self, dot: Dot) {
-        if !self.is_brief() {
+        if !self.is_compact() {
             self.u64(1);
             return self.dot(dot);
         }
         let replica = self.intern(dot.replica);
-        let Some(last) = &mut self.brief else { return };
+        let Some(last) = &mut self.compact else { return };
         let (same, step) = last.step(replica as usize, dot.seq);
         if same && zigzag(step) < MAX_STEP {
             self.u64(zigzag(step) << 2 | 1);
@@ -139,17 +151,17 @@ impl Writer {
         }
     }
 
-    /// A time.
+    /// Writes a timestamp.
     pub(crate) fn stamp(&mut self, bits: u64) {
-        match &mut self.brief {
+        match &mut self.compact {
             None => self.u64(bits),
             Some(last) if last.short => {
                 let millis = |bits| Hlc::from_bits(bits).millis();
                 let step = millis(bits).wrapping_sub(millis(last.stamp)) as i64;
-                let (counter, unsaid) = (bits & COUNTER, last.counter(millis(bits)));
+                let (counter, implied) = (bits & COUNTER, last.counter(millis(bits)));
                 last.stamp = bits;
-                self.u64(zigzag(step) << 1 | u64::from(counter != unsaid));
-                if counter != unsaid {
+                self.u64(zigzag(step) << 1 | u64::from(counter != implied));
+                if counter != implied {
                     self.u64(counter);
                 }
             }
@@ -160,18 +172,18 @@ impl Writer {
         }
     }
 
-    /// A key of a map, which comes after the one before it.
+    /// Writes a map key. Keys must be written in order.
     pub(crate) fn key<K: Encode>(&mut self, key: &K) {
-        self.brief.iter_mut().for_each(|last| last.in_key = true);
+        self.compact.iter_mut().for_each(|last| last.in_key = true);
         key.encode(self);
-        self.brief.iter_mut().for_each(|last| last.in_key = false);
+        self.compact.iter_mut().for_each(|last| last.in_key = false);
     }
 
-    /// A string; within a key only what it does not share with the last. What is written so must be read by
-    /// [`Reader::string`]: for the keys of documents, whose two ends are here.
+    /// Writes a string. Within a key, it omits the prefix shared with the previous key. Only
+    /// [`Reader::string`] can read the result, so this is used only for the keys of documents.
     #[cfg(feature = "doc")]
     pub(crate) fn string(&mut self, s: &str) {
-        let Some(last) = self.brief.as_mut().filter(|last| last.in_key) else { return self.str(s) };
+        let Some(last) = self.compact.as_mut().filter(|last| last.in_key) else { return self.str(s) };
         let both = last.key.iter().zip(s.as_bytes()).take(MAX_SHARED);
         let shared = both.take_while(|(a, b)| a == b).count();
         last.key.clear();
@@ -182,33 +194,35 @@ impl Writer {
 }
 
 impl Reader<'_> {
-    pub(super) fn brief_dot(&mut self) -> Result<Dot, DecodeError> {
+    pub(super) fn compact_dot(&mut self) -> Result<Dot, DecodeError> {
         let head = self.u64()?;
         if head & 1 == 0 {
             return self.dot_after(None, unzigzag(head >> 1)).map(|(dot, _)| dot);
         }
         let step = self.i64()?;
         let (dot, same) = self.dot_after(Some(head >> 1), step)?;
-        if same { Err(self.invalid("a dot not in its shortest form")) } else { Ok(dot) }
+        if same { Err(self.invalid("dot is not in its shortest form")) } else { Ok(dot) }
     }
 
-    /// The dot at a step from the last of its replica, which is that of the last dot for `None`; whether it is that.
+    /// Returns the dot that is `step` past the previous one of `replica`, and whether that is the replica of
+    /// the previous dot. `None` stands for that replica.
     fn dot_after(&mut self, replica: Option<u64>, step: i64) -> Result<(Dot, bool), DecodeError> {
-        let before = self.brief.as_ref().map_or(0, |last| last.replica);
+        let before = self.compact.as_ref().map_or(0, |last| last.replica);
         let id = self.replica_at(replica.unwrap_or(before as u64))?;
         let at = replica.map_or(before, |at| at as usize);
-        let seq = self.brief.as_mut().and_then(|last| last.seq(at).checked_add_signed(step));
+        let seq = self.compact.as_mut().and_then(|last| last.seq(at).checked_add_signed(step));
         let seq = seq.filter(|seq| (1..=Dot::MAX_SEQ).contains(seq));
-        let seq = seq.ok_or_else(|| self.invalid("events count from 1 to the last number"))?;
-        self.brief.iter_mut().for_each(|last| {
+        let seq = seq.ok_or_else(|| self.invalid("sequence number out of range"))?;
+        self.compact.iter_mut().for_each(|last| {
             last.step(at, seq);
         });
         Ok((Dot::new(id, seq), at == before))
     }
 
-    /// What [`Writer::values`] or [`Writer::only`] wrote: how many there are, and the dot of an only one.
+    /// Reads what [`Writer::values`] or [`Writer::only`] wrote: the number of values, and the dot of a single
+    /// one.
     pub(crate) fn values(&mut self) -> Result<(usize, Option<Dot>), DecodeError> {
-        if !self.is_brief() {
+        if !self.is_compact() {
             let n = self.count(2)?;
             return Ok((n, if n == 1 { Some(self.dot()?) } else { None }));
         }
@@ -219,74 +233,74 @@ impl Reader<'_> {
                 let step = self.i64()?;
                 let (dot, same) = self.dot_after(Some(head >> 2), step)?;
                 if same && zigzag(step) < MAX_STEP {
-                    return Err(self.invalid("a dot not in its shortest form"));
+                    return Err(self.invalid("dot is not in its shortest form"));
                 }
                 dot
             }
             _ if head >> 1 > self.remaining() as u64 => {
-                return Err(self.limit("more items than the bytes can hold"));
+                return Err(self.limit("item count exceeds the remaining input"));
             }
             _ => return Ok(((head >> 1) as usize, None)),
         };
         Ok((1, Some(dot)))
     }
 
-    /// A time.
+    /// Reads a timestamp.
     pub(crate) fn stamp(&mut self) -> Result<u64, DecodeError> {
-        if !self.is_brief() {
+        if !self.is_compact() {
             return self.u64();
         }
-        if self.brief.as_ref().is_some_and(|last| last.short) {
+        if self.compact.as_ref().is_some_and(|last| last.short) {
             return self.short_stamp();
         }
         let step = self.i64()?;
-        let Some(last) = &mut self.brief else { return Ok(0) };
+        let Some(last) = &mut self.compact else { return Ok(0) };
         last.stamp = last.stamp.wrapping_add(step as u64);
         Ok(last.stamp)
     }
 
     fn short_stamp(&mut self) -> Result<u64, DecodeError> {
         let head = self.u64()?;
-        let said = if head & 1 == 1 { Some(self.u64()?) } else { None };
+        let explicit = if head & 1 == 1 { Some(self.u64()?) } else { None };
         let at = self.position();
         let invalid = |what| DecodeError::Invalid { at, what };
-        let Some(last) = &mut self.brief else { return Ok(0) };
+        let Some(last) = &mut self.compact else { return Ok(0) };
         let millis = Hlc::from_bits(last.stamp).millis().checked_add_signed(unzigzag(head >> 1));
         let millis =
-            millis.filter(|millis| *millis < 1 << 48).ok_or_else(|| invalid("a time before or after all"))?;
-        let unsaid = last.counter(millis);
-        let counter = said.unwrap_or(unsaid);
-        if said == Some(unsaid) || counter > COUNTER {
-            return Err(invalid("a time not in its shortest form"));
+            millis.filter(|millis| *millis < 1 << 48).ok_or_else(|| invalid("timestamp out of range"))?;
+        let implied = last.counter(millis);
+        let counter = explicit.unwrap_or(implied);
+        if explicit == Some(implied) || counter > COUNTER {
+            return Err(invalid("timestamp is not in its shortest form"));
         }
         last.stamp = millis << 16 | counter;
         Ok(last.stamp)
     }
 
-    /// A key of a map.
+    /// Reads a map key.
     pub(crate) fn key<K: Decode>(&mut self) -> Result<K, DecodeError> {
-        self.brief.iter_mut().for_each(|last| last.in_key = true);
+        self.compact.iter_mut().for_each(|last| last.in_key = true);
         let key = K::decode(self);
-        self.brief.iter_mut().for_each(|last| last.in_key = false);
+        self.compact.iter_mut().for_each(|last| last.in_key = false);
         key
     }
 
-    /// What [`Writer::string`] wrote.
+    /// Reads what [`Writer::string`] wrote.
     #[cfg(feature = "doc")]
     pub(crate) fn string<T>(&mut self, make: impl FnOnce(&str) -> T) -> Result<T, DecodeError> {
-        if !self.brief.as_ref().is_some_and(|last| last.in_key) {
+        if !self.compact.as_ref().is_some_and(|last| last.in_key) {
             return self.str().map(make);
         }
         let (shared, rest) = (self.u64()?, self.bytes()?);
         let at = self.position();
         let invalid = |what| DecodeError::Invalid { at, what };
-        let Some(last) = &mut self.brief else { return Err(invalid("text is not UTF-8")) };
+        let Some(last) = &mut self.compact else { return Err(invalid("text is not UTF-8")) };
         if shared > last.key.len().min(MAX_SHARED) as u64 {
-            return Err(invalid("a key that shares more than there is"));
+            return Err(invalid("shared prefix is longer than the previous key"));
         }
         let shared = shared as usize;
         if shared < MAX_SHARED && rest.first().is_some_and(|next| last.key.get(shared) == Some(next)) {
-            return Err(invalid("a key that shares less than there is"));
+            return Err(invalid("shared key prefix is not the longest possible"));
         }
         last.key.truncate(shared);
         last.key.extend_from_slice(rest);
@@ -333,7 +347,7 @@ mod tests {
             (0..3u8, seq()).prop_map(|(replica, seq)| Step::Only(replica, seq)),
             (0..3usize).prop_map(|n| Step::Values(n * 2)),
             any::<u64>().prop_map(Step::Stamp),
-            (DAWN.to_bits()..DAWN.to_bits() + (3 << 16)).prop_map(Step::Stamp),
+            (EPOCH.to_bits()..EPOCH.to_bits() + (3 << 16)).prop_map(Step::Stamp),
             "[aé]{0,3}|a{300}b?".prop_map(Step::Key),
             "[aé]{0,3}".prop_map(Step::Str),
         ]

@@ -1,8 +1,9 @@
-//! Bytes in a file, compressed where that makes them fewer.
+//! Compression for the columns of a snapshot.
 //!
-//! What repeats is deflated: text with a search for what repeats, numbers with hardly any, as what repeats in them by chance costs
-//! more than it saves. Of what does not repeat (pictures in base 64, random letters) deflate only gains that some bytes
-//! are rare, slowly: those are [`huffman`] codes.
+//! Repetitive data is deflated. Text gets a real search for matches. Numbers get hardly any, because their
+//! accidental matches cost more than they save. Data without repetition, such as base64 images, gains only
+//! from entropy coding, which [`huffman`] does faster than deflate. Data that does not shrink is stored as it
+//! is.
 
 use std::borrow::Cow;
 
@@ -18,22 +19,24 @@ use crate::codec::{DecodeError, Reader, Writer};
 mod bit_packed;
 mod huffman;
 
-/// Deflate makes no more than this of one byte: a claim of more is a lie.
+/// The highest ratio that deflate can reach. Input that claims more is invalid.
 const MAX_RATIO: usize = 1032;
-/// What is longer than this is packed to no less than a part of it, so that a few bytes cannot stand for gigabytes.
-const FREE: usize = 64 << 20;
+/// Data longer than this may be compressed by at most `MAX_RATIO_OF_LONG`, so that a few bytes cannot expand
+/// to gigabytes.
+const LONG: usize = 64 << 20;
 pub(crate) const MAX_RATIO_OF_LONG: usize = 8;
-/// What counts for no more than this may be packed as well as it can be, however short it then is.
+/// Data whose weight is at most this may be compressed at any ratio.
 #[cfg(feature = "sync")]
-pub(crate) const FREE_WEIGHT: usize = FREE / MAX_RATIO_OF_LONG;
-/// What is shorter is not worth the try: making the compressor's tables costs more than all else of a small document.
+pub(crate) const FREE_WEIGHT: usize = LONG / MAX_RATIO_OF_LONG;
+/// Shorter data is not compressed: setting up the compressor costs more than the rest of saving a small
+/// document.
 const MIN_LEN: usize = 512;
-/// What is longer is compressed quickly.
+/// Longer data is compressed at the fastest level.
 const LARGE: usize = 1 << 20;
-/// How long deflate looks for what repeats, for text. At 6 a text is 2 to 5 % shorter and takes twice the time.
+/// The deflate level for text. Level 6 saves another 2 to 5 % and takes twice as long.
 const LEVEL: i32 = 3;
 
-/// Bytes as a file has them: whole, deflated, or in [`huffman`] codes.
+/// Bytes as they are stored in a snapshot: uncompressed, deflated or [`huffman`]-coded.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Packed {
     len: usize,
@@ -41,31 +44,32 @@ pub(crate) struct Packed {
 }
 
 impl Packed {
-    /// For text and all that is not only numbers. The same bytes always give the same.
+    /// Compresses text or mixed data. The result is deterministic.
     pub(crate) fn new(bytes: Vec<u8>) -> Packed {
         let len = bytes.len();
         if len < MIN_LEN {
             return Packed { len, bytes };
         }
         let matched = deflate(&bytes, CompressionStrategy::Default);
-        // Where little repeats, to name what repeats by chance costs more than the bytes themselves.
+        // With little repetition, accidental matches cost more than plain entropy coding.
         let repeats = matched.as_ref().is_some_and(|matched| matched.len() <= entropy(&bytes));
         let coded = if repeats { None } else { huffman::pack(&bytes) };
-        let packed = [matched, coded].into_iter().flatten().filter(|packed| may_stand_for(packed.len(), len));
+        let packed =
+            [matched, coded].into_iter().flatten().filter(|packed| is_ratio_allowed(packed.len(), len));
         let shortest = std::iter::once(bytes).chain(packed).min_by_key(Vec::len);
         Packed { len, bytes: shortest.unwrap_or_default() }
     }
 
-    /// For numbers behind each other: a quarter of the time, and as short.
+    /// Compresses a column of numbers. This is four times as fast as `new`, and the result is as small.
     pub(crate) fn numbers(bytes: Vec<u8>) -> Packed {
         let packed =
             if bytes.len() < MIN_LEN { None } else { deflate(&bytes, CompressionStrategy::Filtered) };
-        let packed = packed.filter(|packed| may_stand_for(packed.len(), bytes.len()));
+        let packed = packed.filter(|packed| is_ratio_allowed(packed.len(), bytes.len()));
         Packed { len: bytes.len(), bytes: packed.unwrap_or(bytes) }
     }
 
-    /// For what is read at once: deflated where that makes it half as long, else in codes where these save a quarter, else
-    /// whole, which is best for what is [`LARGE`].
+    /// Compresses data that is decoded on every load, favouring decoding speed. Uses deflate if that halves
+    /// the size, and otherwise Huffman coding if that saves a quarter and the data is not [`LARGE`].
     pub(crate) fn quick(bytes: Vec<u8>) -> Packed {
         let len = bytes.len();
         let packed = Packed::new(bytes.clone());
@@ -76,8 +80,10 @@ impl Packed {
         Packed { len, bytes: coded.filter(|coded| coded.len() <= len / 4 * 3).unwrap_or(bytes) }
     }
 
-    /// Makes some of these parts whole, if all together are packed to less than one as long may be: only so they can be sent.
-    /// Either the one that grows least of those that are enough by themselves, or, where these are enough, some that grow less.
+    /// Decompresses some of `parts` until their combined ratio is within the limit, which peers enforce.
+    ///
+    /// It prefers parts that grow least: either several small ones, if they suffice together, or else the
+    /// smallest one that suffices alone.
     pub(crate) fn limit(parts: &mut [Packed]) {
         let (mut packed, mut len) = (0, 0);
         for part in &*parts {
@@ -86,10 +92,10 @@ impl Packed {
         let mut order: Vec<&mut Packed> = parts.iter_mut().collect();
         let growth = |part: &&mut Packed| part.len - part.bytes.len();
         order.sort_by_key(growth);
-        let enough = order.partition_point(|part| !may_stand_for(packed + growth(part), len));
+        let enough = order.partition_point(|part| !is_ratio_allowed(packed + growth(part), len));
         let lesser: usize = order.iter().take(enough).map(growth).sum();
-        order.truncate(if may_stand_for(packed + lesser, len) { enough } else { enough + 1 });
-        while !may_stand_for(packed, len) {
+        order.truncate(if is_ratio_allowed(packed + lesser, len) { enough } else { enough + 1 });
+        while !is_ratio_allowed(packed, len) {
             let Some(part) = order.pop() else { return };
             if let Ok(bytes) = part.unpack() {
                 packed += bytes.len() - part.bytes.len();
@@ -98,7 +104,7 @@ impl Packed {
         }
     }
 
-    /// The length, the length here, the bytes.
+    /// Writes the uncompressed length, then the stored bytes with their length.
     pub(crate) fn encode(&self, w: &mut Writer) {
         w.u64(self.len as u64);
         w.bytes(&self.bytes);
@@ -109,30 +115,31 @@ impl Packed {
         Ok(Packed { len, bytes: bytes.to_vec() })
     }
 
-    /// As [`decode`](Self::decode) and then [`unpack`](Self::unpack), without a copy of what is whole.
+    /// Like [`decode`](Self::decode) followed by [`unpack`](Self::unpack), but borrows uncompressed data.
     pub(crate) fn read<'a>(r: &mut Reader<'a>) -> Result<Cow<'a, [u8]>, DecodeError> {
         let (len, bytes) = read_parts(r)?;
         if bytes.len() == len { Ok(bytes.into()) } else { unpack(bytes, len).map(Cow::Owned) }
     }
 
-    /// The bytes that went in.
+    /// Returns the decompressed bytes.
     pub(crate) fn unpack(&self) -> Result<Vec<u8>, DecodeError> {
         if self.bytes.len() == self.len { Ok(self.bytes.clone()) } else { unpack(&self.bytes, self.len) }
     }
 
-    /// The text that went in.
+    /// Returns the decompressed bytes as text.
     pub(crate) fn unpack_text(&self) -> Result<String, DecodeError> {
         String::from_utf8(self.unpack()?)
             .map_err(|_| DecodeError::Invalid { at: 0, what: "text is not UTF-8" })
     }
 }
 
-/// Deflated, if that is shorter; `Filtered` is for numbers, and takes no match of less than five bytes.
+/// Deflates `bytes`, or returns `None` if they do not shrink. `Filtered` is for numbers, and ignores matches
+/// of fewer than five bytes.
 fn deflate(bytes: &[u8], strategy: CompressionStrategy) -> Option<Vec<u8>> {
     let searches = strategy == CompressionStrategy::Default && bytes.len() < LARGE;
     let level = if searches { LEVEL } else { 1 };
     let flags = create_comp_flags_from_zip_params(level, DataFormat::Raw.to_window_bits(), strategy as i32);
-    // There is room for no more than the bytes themselves, so it ends only when that is no longer.
+    // The output buffer is as long as the input, so the compressor cannot finish if the data grows.
     let mut out = vec![0; bytes.len()];
     let mut compressor = Box::new(CompressorOxide::new(flags));
     let (status, _, used) = compress(&mut compressor, bytes, &mut out, TDEFLFlush::Finish);
@@ -140,33 +147,33 @@ fn deflate(bytes: &[u8], strategy: CompressionStrategy) -> Option<Vec<u8>> {
     (status == TDEFLStatus::Done && used < bytes.len()).then_some(out)
 }
 
-/// To how many bytes codes make them, each byte a code by how frequent it is: about, but everywhere the same.
+/// Estimates the size in bytes after entropy coding. Integer arithmetic keeps it the same on every platform.
 fn entropy(bytes: &[u8]) -> usize {
     let mut counts = [0_u64; 256];
     bytes.iter().for_each(|byte| counts[usize::from(*byte)] += 1);
-    // In 256ths of a bit, straight between the powers of two.
+    // In 256ths of a bit, interpolated linearly between powers of two.
     let log2 = |n: u64| u64::from(n.ilog2()) * 256 + ((n << 8) >> n.ilog2()) - 256;
     let seen = counts.into_iter().filter(|count| *count > 0);
     let bits: u64 = seen.map(|count| count * (log2(bytes.len() as u64) - log2(count))).sum();
     (bits / 256 / 8) as usize
 }
 
-/// Whether so many bytes may be unpacked to as many as that.
-fn may_stand_for(packed: usize, len: usize) -> bool {
-    len <= packed.saturating_mul(if len <= FREE { MAX_RATIO } else { MAX_RATIO_OF_LONG })
+/// Whether `packed` bytes may decompress to `len` bytes.
+fn is_ratio_allowed(packed: usize, len: usize) -> bool {
+    len <= packed.saturating_mul(if len <= LONG { MAX_RATIO } else { MAX_RATIO_OF_LONG })
 }
 
-/// The length and the bytes; no length that they cannot have.
+/// Reads the uncompressed length and the stored bytes, and checks the ratio between them.
 fn read_parts<'a>(r: &mut Reader<'a>) -> Result<(usize, &'a [u8]), DecodeError> {
-    let len = usize::try_from(r.u64()?).map_err(|_| r.limit("bytes from so few"))?;
+    let len = usize::try_from(r.u64()?).map_err(|_| r.limit("decompressed size"))?;
     let bytes = r.bytes()?;
-    if len < bytes.len() || !may_stand_for(bytes.len(), len) {
-        return Err(r.limit("bytes from so few"));
+    if len < bytes.len() || !is_ratio_allowed(bytes.len(), len) {
+        return Err(r.limit("compression ratio"));
     }
     Ok((len, bytes))
 }
 
-/// What is not whole; `bytes` are not many more than `len`.
+/// Decompresses `bytes`, whose ratio to `len` has been checked.
 fn unpack(bytes: &[u8], len: usize) -> Result<Vec<u8>, DecodeError> {
     match bytes.first().map(|first| first & 0b111) {
         Some(huffman::MARK) => huffman::unpack(bytes, len),
@@ -176,12 +183,12 @@ fn unpack(bytes: &[u8], len: usize) -> Result<Vec<u8>, DecodeError> {
 }
 
 fn inflate(bytes: &[u8], len: usize) -> Result<Vec<u8>, DecodeError> {
-    // What is claimed is not allocated before it is there.
+    // Do not allocate the claimed length up front; let the buffer grow with the real output.
     let first = len.min(bytes.len().saturating_mul(MAX_RATIO_OF_LONG));
     let options = DeflateOptions::default().set_size_hint(first).set_limit(len);
     match DeflateDecoder::new_with_options(bytes, options).decode_deflate() {
         Ok(out) if out.len() == len => Ok(out),
-        _ => Err(DecodeError::Invalid { at: 0, what: "compressed bytes that are damaged" }),
+        _ => Err(DecodeError::Invalid { at: 0, what: "compressed data is corrupt" }),
     }
 }
 
@@ -258,7 +265,7 @@ mod tests {
         assert_eq!(are_whole(&mut [long.clone(), short, long]), [true, false, false]);
         let mut parts = [pack(60 << 20), pack(5 << 20)]; // the shorter one is not enough
         Packed::limit(&mut parts);
-        assert!(parts.iter().map(|part| part.bytes.len()).sum::<usize>() < FREE);
+        assert!(parts.iter().map(|part| part.bytes.len()).sum::<usize>() < LONG);
         // A few short ones are enough, and the long one stays packed.
         let mut parts = vec![pack(60 << 20), Packed { len: 6 << 20, bytes: vec![0; 6 << 20] }];
         parts.extend(vec![pack(1 << 20); 10]);
@@ -273,7 +280,7 @@ mod tests {
         w.bytes(&[0; 100]);
         assert!(Packed::decode(&mut Reader::new(&w.into_body(), &[])).is_err());
         // Of what repeats for ever a little is kept as it is.
-        let long = vec![b'a'; FREE + 1];
+        let long = vec![b'a'; LONG + 1];
         let packed = [Packed::new(long.clone()), Packed::numbers(long.clone()), Packed::quick(long)];
         for packed in packed {
             let mut w = Writer::new();

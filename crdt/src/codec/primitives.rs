@@ -63,7 +63,7 @@ impl Encode for u32 {
 
 impl Decode for u32 {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        u32::try_from(r.u64()?).map_err(|_| r.invalid("number over 32 bits"))
+        u32::try_from(r.u64()?).map_err(|_| r.invalid("integer exceeds 32 bits"))
     }
 }
 
@@ -90,7 +90,7 @@ impl Decode for bool {
         match r.u8()? {
             0 => Ok(false),
             1 => Ok(true),
-            _ => Err(r.invalid("a truth value is 0 or 1")),
+            _ => Err(r.invalid("boolean is neither 0 nor 1")),
         }
     }
 }

@@ -1,20 +1,21 @@
-//! [`Reader`].
+//! [`Reader`], which decodes values and checks that their encoding is canonical.
 
 use alloc::boxed::Box;
 use core::cmp::Ordering;
 
 use super::DecodeError;
-use super::compact::Last;
+use super::compact::Previous;
 use crate::clock::id::{Dot, ReplicaId};
 
-/// Where it is looked whether a dot stands twice.
+/// Who checks that no dot occurs twice in a value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Twice {
-    /// Each map by itself.
+    /// Each map checks its own dots.
     Each,
-    /// Who reads, afterwards, in the whole.
+    /// The caller checks the whole value afterwards.
     Whole,
-    /// The same, and what is read is a part: it is joined to a whole, not looked through.
+    /// Like `Whole`, for a delta. A delta is only joined into a state and never searched, so it needs no
+    /// index.
     Part,
 }
 
@@ -40,14 +41,14 @@ pub struct Reader<'a> {
     /// How many replicas of the table were named; `usize::MAX` once one was named before its turn.
     pub(super) named: usize,
     depth: usize,
-    pub(super) brief: Option<Box<Last>>,
+    pub(super) compact: Option<Box<Previous>>,
     twice: Twice,
 }
 
 impl<'a> Reader<'a> {
     /// Reads `bytes`, whose replica indices point into `table`.
     pub fn new(bytes: &'a [u8], table: &'a [ReplicaId]) -> Self {
-        Reader { bytes, at: 0, table, named: 0, depth: 0, brief: None, twice: Twice::Each }
+        Reader { bytes, at: 0, table, named: 0, depth: 0, compact: None, twice: Twice::Each }
     }
 
     /// The deepest that values may nest; bounds the stack that hostile bytes can use.
@@ -86,7 +87,7 @@ impl<'a> Reader<'a> {
         value
     }
 
-    /// Reads something in which dots that stand twice are looked for so, and not as outside of it.
+    /// Runs `read` with another mode of checking for duplicate dots.
     pub(crate) fn looking<T>(
         &mut self,
         twice: Twice,
@@ -112,13 +113,13 @@ impl<'a> Reader<'a> {
         self.at
     }
 
-    /// An error that says where the reader stands.
+    /// Returns a [`DecodeError::Invalid`] at the current position.
     ///
     /// ```
     /// # use crdt::codec::Reader;
     /// let mut r = Reader::new(&[101], &[]);
     /// r.u8().unwrap();
-    /// assert_eq!(r.invalid("more than all").to_string(), "invalid at byte 1: more than all; nothing was taken");
+    /// assert_eq!(r.invalid("over 100").to_string(), "invalid at byte 1: over 100; nothing was changed");
     /// ```
     pub fn invalid(&self, what: &'static str) -> DecodeError {
         DecodeError::Invalid { at: self.at, what }
@@ -129,7 +130,7 @@ impl<'a> Reader<'a> {
     /// ```
     /// # use crdt::codec::Reader;
     /// let r = Reader::new(&[], &[]);
-    /// assert_eq!(r.limit("names").to_string(), "over a limit at byte 0: names; nothing was taken");
+    /// assert_eq!(r.limit("names").to_string(), "over a limit at byte 0: names; nothing was changed");
     /// ```
     pub fn limit(&self, what: &'static str) -> DecodeError {
         DecodeError::Limit { at: self.at, what }
@@ -172,18 +173,18 @@ impl<'a> Reader<'a> {
             let byte = self.u8()?;
             let bits = u64::from(byte & 0x7f);
             if shift == 63 && bits > 1 {
-                return Err(self.invalid("number over 64 bits"));
+                return Err(self.invalid("integer exceeds 64 bits"));
             }
             n |= bits << shift;
             if byte & 0x80 == 0 {
                 return if byte == 0 && shift > 0 {
-                    Err(self.invalid("number not in its shortest form"))
+                    Err(self.invalid("integer is not in its shortest form"))
                 } else {
                     Ok(n)
                 };
             }
         }
-        Err(self.invalid("number over 64 bits"))
+        Err(self.invalid("integer exceeds 64 bits"))
     }
 
     /// The next signed number.
@@ -220,11 +221,11 @@ impl<'a> Reader<'a> {
 
     /// A number of items, as [`count`](Self::count) checks it.
     pub(super) fn fitting(&self, n: u64, min_bytes: usize) -> Result<usize, DecodeError> {
-        let min_bytes = if self.is_brief() { 1 } else { min_bytes.max(1) };
+        let min_bytes = if self.is_compact() { 1 } else { min_bytes.max(1) };
         if n.saturating_mul(min_bytes as u64) <= self.remaining() as u64 {
             Ok(n as usize)
         } else {
-            Err(self.limit("more items than the bytes can hold"))
+            Err(self.limit("item count exceeds the remaining input"))
         }
     }
 
@@ -293,7 +294,7 @@ impl<'a> Reader<'a> {
 
     pub(super) fn replica_at(&mut self, i: u64) -> Result<ReplicaId, DecodeError> {
         let id = usize::try_from(i).ok().and_then(|i| self.table.get(i)).copied();
-        let id = id.ok_or_else(|| self.invalid("replica outside the table"))?;
+        let id = id.ok_or_else(|| self.invalid("replica index out of range"))?;
         match i.cmp(&(self.named as u64)) {
             Ordering::Less => {}
             Ordering::Equal => self.named += 1,
@@ -314,13 +315,13 @@ impl<'a> Reader<'a> {
     /// assert_eq!(Reader::new(&[0, 4], &table).dot(), Ok(Dot::new(table[0], 4)));
     /// ```
     pub fn dot(&mut self) -> Result<Dot, DecodeError> {
-        if self.is_brief() {
-            return self.brief_dot();
+        if self.is_compact() {
+            return self.compact_dot();
         }
         let dot = Dot::new(self.replica()?, self.u64()?);
         match dot.seq {
-            0 => Err(self.invalid("events count from 1")),
-            seq if seq > Dot::MAX_SEQ => Err(self.limit("the number of an event")),
+            0 => Err(self.invalid("sequence number is zero")),
+            seq if seq > Dot::MAX_SEQ => Err(self.limit("sequence number")),
             _ => Ok(dot),
         }
     }

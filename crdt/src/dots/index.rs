@@ -1,4 +1,4 @@
-//! [`Index`]: under which key each live dot stands.
+//! [`Index`] maps each live dot of a `DotMap` to its key, so that a join can find the entries it affects.
 
 use alloc::vec::Vec;
 
@@ -8,29 +8,32 @@ use super::Gathered;
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::util::sorted_map::{FEW, SortedMap};
 
-/// Under which key each live dot stands.
+/// Maps each live dot to the key under which it is stored.
 ///
-/// Dots that follow each other under one key are one entry, so what was written in one go below one key of an outer
-/// map costs that map nothing.
+/// Consecutive dots under one key share an entry, so a bulk write below one key of an outer map adds only
+/// one.
 #[derive(Clone)]
 pub(super) enum Index<K> {
-    /// Not made: of a part, which is joined to another and not looked through.
-    Later,
-    /// How many dots there are, while there are few: looking through the entries is as fast then.
+    /// Not built, because the map is a delta, which is joined into a state and never searched.
+    Unbuilt,
+    /// Only the number of dots, while scanning the map is as fast as an index.
     Few(usize),
-    /// For each replica, sorted, the first of each run, its last, and the key.
+    /// For each replica, in order, its runs of dots: the first and last sequence number, and the key.
     Many(Vec<(ReplicaId, Runs<K>)>),
 }
 
 type Runs<K> = SortedMap<u64, (u64, K)>;
 
-/// Of a map whose keys say which event first wrote under them: the first key that this one or a later one of its replica
-/// wrote. Dots that stand where they are at home need no entry.
-pub(crate) type Home<K> = fn(Dot) -> K;
+/// For a map whose keys are derived from the event that created them: maps a dot to the lowest key that it,
+/// or a later event of its replica, can have created. A dot stored under a key that it created needs no index
+/// entry.
+pub(crate) type ImplicitKey<K> = fn(Dot) -> K;
 
-/// Whether a dot stands under a key that says so itself.
-pub(super) fn is_at_home<K: Ord>(home: Option<Home<K>>, key: &K, dot: Dot) -> bool {
-    home.is_some_and(|home| home(dot) <= *key && *key < home(Dot::new(dot.replica, dot.seq + 1)))
+/// Whether `key` was created by `dot`, so that the dot needs no index entry.
+pub(super) fn is_implicit<K: Ord>(implicit_key: Option<ImplicitKey<K>>, key: &K, dot: Dot) -> bool {
+    implicit_key.is_some_and(|implicit_key| {
+        implicit_key(dot) <= *key && *key < implicit_key(Dot::new(dot.replica, dot.seq + 1))
+    })
 }
 
 impl<K> Default for Index<K> {
@@ -40,12 +43,12 @@ impl<K> Default for Index<K> {
 }
 
 impl<K: Ord + Clone> Index<K> {
-    /// The index of these dots, each with the number of its key, beside so many that are at home; `None` when one dot
-    /// stands under two.
-    pub(super) fn of(dots: Gathered<u32>, at_home: usize, key: impl Fn(u32) -> K) -> Option<Self> {
+    /// Builds the index from dots paired with the positions of their keys. `implicit` counts the dots that
+    /// need no entry. Returns `None` if a dot is under two keys.
+    pub(super) fn of(dots: Gathered<u32>, implicit: usize, key: impl Fn(u32) -> K) -> Option<Self> {
         let dots = dots.sorted()?;
-        if dots.len() + at_home <= FEW {
-            return Some(Index::Few(dots.len() + at_home));
+        if dots.len() + implicit <= FEW {
+            return Some(Index::Few(dots.len() + implicit));
         }
         let follows = |a: &(Dot, u32), b: &(Dot, u32)| a.1 == b.1 && a.0.seq + 1 == b.0.seq;
         let run = |run: &[(Dot, u32)]| (run[0].0.seq, (run[run.len() - 1].0.seq, key(run[0].1)));
@@ -54,25 +57,25 @@ impl<K: Ord + Clone> Index<K> {
         Some(Index::Many(replicas.map(|dots| (dots[0].0.replica, runs(dots))).collect()))
     }
 
-    /// The index of so many dots, if they are few.
+    /// Returns the index for this many dots, if a count is enough.
     pub(super) fn few(dots: usize) -> Option<Self> {
         (dots <= FEW).then_some(Index::Few(dots))
     }
 
-    /// Whether it is to be made now that the map changes: the dots have become too many to do without.
+    /// Whether the index must be built before the map changes.
     pub(super) fn is_due(&self) -> bool {
-        matches!(self, Index::Few(dots) if *dots > FEW) || matches!(self, Index::Later)
+        matches!(self, Index::Few(dots) if *dots > FEW) || matches!(self, Index::Unbuilt)
     }
 
-    /// Whether there are entries, not just a count.
-    pub(super) fn is_made(&self) -> bool {
+    /// Whether the index has entries, rather than just a count.
+    pub(super) fn is_built(&self) -> bool {
         matches!(self, Index::Many(_))
     }
 
-    /// Notes that dots came and went under one key.
+    /// Records the dots that were added and removed under one key.
     pub(super) fn note(&mut self, key: K, added: &[Dot], removed: &[Dot]) {
         match self {
-            Index::Later => {}
+            Index::Unbuilt => {}
             Index::Few(dots) => *dots = (*dots + added.len()).saturating_sub(removed.len()),
             Index::Many(all) => {
                 match added {
@@ -91,10 +94,10 @@ impl<K: Ord + Clone> Index<K> {
         }
     }
 
-    /// Notes dots that came, in any order, with their keys. Costs less than one by one.
+    /// Records added dots with their keys, in any order. This is faster than adding them one by one.
     pub(super) fn extend(&mut self, mut added: Vec<(Dot, K)>) {
         match self {
-            Index::Later => {}
+            Index::Unbuilt => {}
             Index::Few(dots) => *dots += added.len(),
             Index::Many(all) => {
                 added.sort_unstable_by_key(|entry| entry.0);
@@ -105,17 +108,17 @@ impl<K: Ord + Clone> Index<K> {
         }
     }
 
-    /// Forgets that a dot is live.
+    /// Removes a dot.
     pub(super) fn remove(&mut self, dot: Dot) {
         match self {
-            Index::Later => {}
+            Index::Unbuilt => {}
             Index::Few(dots) => *dots = dots.saturating_sub(1),
             Index::Many(all) => remove(all, dot),
         }
     }
 
-    /// Calls `f` with the keys of the dots in these spans, some more than once; returns false while there is no
-    /// index. Costs the spans and what it finds.
+    /// Calls `f` with the key of each dot in `spans`, possibly more than once. Returns `false` if the index
+    /// is not built. The cost is proportional to the spans and the results.
     pub(super) fn within<'a>(&'a self, spans: impl Iterator<Item = Span>, mut f: impl FnMut(&'a K)) -> bool {
         let Index::Many(all) = self else { return false };
         for span in spans.filter(|span| span.after < span.to) {
@@ -225,7 +228,7 @@ mod tests {
         assert_eq!((count(&index), index.is_due()), (Some(FEW), false));
         index.note(1, &[dot(99)], &[]);
         assert!(index.is_due());
-        assert!(Index::<u8>::Later.is_due() && !Index::<u8>::Many(Vec::new()).is_due());
+        assert!(Index::<u8>::Unbuilt.is_due() && !Index::<u8>::Many(Vec::new()).is_due());
         assert_eq!(Index::<u8>::few(FEW).as_ref().and_then(count), Some(FEW));
         assert!(Index::<u8>::few(FEW + 1).is_none());
     }

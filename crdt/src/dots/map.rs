@@ -8,7 +8,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::fmt::Debug;
 
-use super::index::{Home, Index, is_at_home};
+use super::index::{ImplicitKey, Index, is_implicit};
 use super::{Changes, Cx, DotStore, Gathered};
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::{Dot, Span};
@@ -36,20 +36,20 @@ use smallvec::SmallVec;
 pub struct DotMap<K, S> {
     entries: SortedMap<K, S>,
     index: Index<K>,
-    /// Where dots are at home that the index leaves out.
-    home: Option<Home<K>>,
+    /// Derives keys from dots, for the dots that the index omits.
+    implicit_key: Option<ImplicitKey<K>>,
 }
 
 impl<K, S> Default for DotMap<K, S> {
     fn default() -> Self {
-        DotMap { entries: SortedMap::default(), index: Index::default(), home: None }
+        DotMap { entries: SortedMap::default(), index: Index::default(), implicit_key: None }
     }
 }
 
 impl<K, S> DotMap<K, S> {
-    /// An empty map in which these dots are at home.
-    pub(crate) fn at_home(home: Home<K>) -> Self {
-        DotMap { home: Some(home), ..Self::default() }
+    /// Creates an empty map whose index omits the dots that are stored under their implicit key.
+    pub(crate) fn with_implicit_keys(implicit_key: ImplicitKey<K>) -> Self {
+        DotMap { implicit_key: Some(implicit_key), ..Self::default() }
     }
 }
 
@@ -79,7 +79,7 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
         self.entries.get_mut(key)
     }
 
-    /// Changes of all stores what is none of their dots.
+    /// Calls `f` on every store. `f` must not add or remove dots.
     pub(crate) fn each_mut(&mut self, mut f: impl FnMut(&K, &mut S)) {
         self.entries.retain(|key, store| {
             f(key, store);
@@ -139,11 +139,11 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
             any
         };
         let mut asked: SmallVec<[Span; 2]> = SmallVec::new();
-        let spans = spans.inspect(|span| asked.extend(self.home.map(|_| *span)));
+        let spans = spans.inspect(|span| asked.extend(self.implicit_key.map(|_| *span)));
         if self.index.within(spans, |key| keys.push(key)) {
-            if let Some(home) = self.home {
+            if let Some(implicit_key) = self.implicit_key {
                 for Span { replica, after, to } in asked.into_iter().filter(|span| span.after < span.to) {
-                    let [first, end] = [after + 1, to + 1].map(|seq| home(Dot::new(replica, seq)));
+                    let [first, end] = [after + 1, to + 1].map(|seq| implicit_key(Dot::new(replica, seq)));
                     let here = self.entries.range(first..=end.clone()).take_while(|(key, _)| **key < end);
                     keys.extend(here.filter(|(_, store)| any(store)).map(|(key, _)| key));
                 }
@@ -190,10 +190,10 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
     /// Brings the index up to the changes noted since there were `before`.
     fn reindex(&mut self, key: K, changes: &Changes, before: (usize, usize)) {
         let (added, removed) = (&changes.added[before.0..], &changes.removed[before.1..]);
-        if self.home.is_some() && self.index.is_made() {
-            let away = added.iter().filter(|dot| !is_at_home(self.home, &key, **dot));
-            let away: SmallVec<[Dot; 1]> = away.copied().collect();
-            return self.index.note(key, &away, removed);
+        if self.implicit_key.is_some() && self.index.is_built() {
+            let indexed = added.iter().filter(|dot| !is_implicit(self.implicit_key, &key, **dot));
+            let indexed: SmallVec<[Dot; 1]> = indexed.copied().collect();
+            return self.index.note(key, &indexed, removed);
         }
         self.index.note(key, added, removed);
         self.make_index();
@@ -216,7 +216,7 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
         changes: &mut Changes,
     ) {
         let (nothing, one) = (S::default(), ended.len() + other.len() == 1);
-        let home = self.home.filter(|_| self.index.is_made());
+        let implicit_key = self.implicit_key.filter(|_| self.index.is_built());
         let mut added = Vec::new();
         for (key, there) in ended.iter().map(|key| (key, &nothing)).chain(other.iter()) {
             let before = changes.len();
@@ -226,8 +226,9 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
                 return self.reindex(key.clone(), changes, before);
             }
             changes.removed[before.1..].iter().for_each(|dot| self.index.remove(*dot));
-            let away = changes.added[before.0..].iter().filter(|dot| !is_at_home(home, key, **dot));
-            added.extend(away.map(|dot| (*dot, key.clone())));
+            let indexed =
+                changes.added[before.0..].iter().filter(|dot| !is_implicit(implicit_key, key, **dot));
+            added.extend(indexed.map(|dot| (*dot, key.clone())));
         }
         self.index.extend(added);
         self.make_index();
@@ -250,21 +251,24 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
 
     fn make_index(&mut self) {
         if self.index.is_due() {
-            self.index = index(&self.entries, self.home).unwrap_or_default();
+            self.index = index(&self.entries, self.implicit_key).unwrap_or_default();
         }
     }
 }
 
-/// The index of entries; `None` when one dot that is not at home stands under two keys.
-fn index<K: Ord + Clone, S: DotStore>(entries: &SortedMap<K, S>, home: Option<Home<K>>) -> Option<Index<K>> {
-    let (mut dots, mut at_home) = (Gathered::new(), 0);
+/// Builds the index of `entries`. Returns `None` if an indexed dot is under two keys.
+fn index<K: Ord + Clone, S: DotStore>(
+    entries: &SortedMap<K, S>,
+    implicit_key: Option<ImplicitKey<K>>,
+) -> Option<Index<K>> {
+    let (mut dots, mut implicit) = (Gathered::new(), 0);
     for (number, (key, store)) in (0..).zip(entries.iter()) {
         store.for_each_dot(&mut |dot| {
-            if is_at_home(home, key, dot) { at_home += 1 } else { dots.push(dot, number) }
+            if is_implicit(implicit_key, key, dot) { implicit += 1 } else { dots.push(dot, number) }
         });
     }
     let keys: Vec<&K> = if dots.is_empty() { Vec::new() } else { entries.keys().collect() };
-    Index::of(dots, at_home, |number| keys[number as usize].clone())
+    Index::of(dots, implicit, |number| keys[number as usize].clone())
 }
 
 impl<K: Ord + Clone + Debug, S: DotStore> DotStore for DotMap<K, S> {
@@ -285,7 +289,11 @@ impl<K: Ord + Clone + Debug, S: DotStore> DotStore for DotMap<K, S> {
         let keys = self.find(wanted.iter_ranges(), |dot| wanted.contains(dot));
         let part = |key: &K| Some((key.clone(), self.entries.get(key)?.part(wanted)));
         let parts = keys.into_iter().filter_map(part).filter(|(_, part)| !part.is_bottom());
-        DotMap { entries: SortedMap::from_sorted(parts.collect()), index: Index::Later, home: self.home }
+        DotMap {
+            entries: SortedMap::from_sorted(parts.collect()),
+            index: Index::Unbuilt,
+            implicit_key: self.implicit_key,
+        }
     }
 
     fn end(&mut self, cx: &mut Cx) -> bool {
@@ -311,7 +319,7 @@ impl<K: Ord + Clone, S: DotStore> FromIterator<(K, S)> for DotMap<K, S> {
     fn from_iter<I: IntoIterator<Item = (K, S)>>(entries: I) -> Self {
         let visible = entries.into_iter().filter(|(_, store)| !store.is_bottom());
         let entries = visible.collect();
-        DotMap { index: index(&entries, None).unwrap_or_default(), entries, home: None }
+        DotMap { index: index(&entries, None).unwrap_or_default(), entries, implicit_key: None }
     }
 }
 
@@ -326,9 +334,9 @@ impl<K: Encode + Ord, S: Encode> Encode for DotMap<K, S> {
 }
 
 impl<K: Decode + Ord + Clone, S: DotStore> DotMap<K, S> {
-    /// Reads a map whose keys say how their stores are read, and in which these dots are at home.
+    /// Decodes a map with implicit keys, in which each key determines how its store is decoded.
     pub(crate) fn decode_with(
-        home: Option<Home<K>>,
+        implicit_key: Option<ImplicitKey<K>>,
         r: &mut Reader<'_>,
         mut decode: impl FnMut(&K, &mut Reader<'_>) -> Result<S, DecodeError>,
     ) -> Result<Self, DecodeError> {
@@ -341,25 +349,25 @@ impl<K: Decode + Ord + Clone, S: DotStore> DotMap<K, S> {
             }
             let store = decode(&key, r)?;
             if store.is_bottom() {
-                return Err(r.invalid("a key under which nothing is visible"));
+                return Err(r.invalid("map entry is empty"));
             }
             entries.push((key, store));
         }
         let entries = SortedMap::from_sorted(entries);
         if r.twice() == Twice::Part {
-            return Ok(DotMap { entries, index: Index::Later, home });
+            return Ok(DotMap { entries, index: Index::Unbuilt, implicit_key });
         }
         if r.twice() == Twice::Whole && entries.len() <= FEW {
             let mut dots = 0;
             entries.iter().for_each(|(_, store)| store.for_each_dot(&mut |_| dots += 1));
             if let Some(index) = Index::few(dots) {
-                return Ok(DotMap { entries, index, home });
+                return Ok(DotMap { entries, index, implicit_key });
             }
         }
         // Nobody else looks whether a dot stands twice: then all are in the index, too.
-        let left_out = home.filter(|_| r.twice() == Twice::Whole);
-        let index = index(&entries, left_out).ok_or_else(|| r.invalid("one dot under two keys"))?;
-        Ok(DotMap { entries, index, home })
+        let left_out = implicit_key.filter(|_| r.twice() == Twice::Whole);
+        let index = index(&entries, left_out).ok_or_else(|| r.invalid("a dot occurs under two keys"))?;
+        Ok(DotMap { entries, index, implicit_key })
     }
 }
 
@@ -407,7 +415,7 @@ mod tests {
         ));
         for (map, few) in [(of(FEW), true), (many, false)] {
             assert!(
-                matches!(read(&map, Twice::Part).index, Index::Later),
+                matches!(read(&map, Twice::Part).index, Index::Unbuilt),
                 "it is joined, not looked through"
             );
             for whole in [read(&map, Twice::Each), read(&map, Twice::Whole)] {
@@ -420,13 +428,13 @@ mod tests {
     proptest! {
         /// Keys are named by the event that first wrote there, as elements of lists are, or not.
         #[test]
-        fn what_is_at_home_is_found(
+        fn dots_under_implicit_keys_are_found(
             steps in prop::collection::vec((any::<bool>(), any::<bool>(), 1u64..80), 1..150),
             spans in prop::collection::vec((0u64..150, 0u64..60), 1..6),
         ) {
             let replica = ReplicaId::from_u128(1);
-            let home = |dot: Dot| dot.seq;
-            let (mut map, mut plain, mut last) = (Map::at_home(home), Map::default(), 0);
+            let implicit_key = |dot: Dot| dot.seq;
+            let (mut map, mut plain, mut last) = (Map::with_implicit_keys(implicit_key), Map::default(), 0);
             for (is_new, ends, key) in steps {
                 let key = if is_new { last + 1 } else { key };
                 let mut cx = [(); 2].map(|()| Cx::new(replica, last, Hlc::ZERO));
@@ -435,7 +443,7 @@ mod tests {
                 }
                 last += cx[0].used();
             }
-            let mut copy = Map::at_home(home);
+            let mut copy = Map::with_implicit_keys(implicit_key);
             let seen = core::iter::once(Span { replica, after: 0, to: last }).collect();
             copy.join(&CausalContext::new(), &map, &seen, &mut Changes::default());
             prop_assert!(copy == plain && map == plain);

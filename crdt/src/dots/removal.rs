@@ -402,7 +402,7 @@ impl RemovalLog {
             Entries::Of(last) => {
                 let removed = DotRanges::decode(r)?;
                 if removed.is_empty() || removed.contains(last) {
-                    return Err(r.invalid("a removal of nothing, or of itself"));
+                    return Err(r.invalid("a removal is empty or removes itself"));
                 }
                 Self::from_entries(SortedMap::from_sorted(vec![(last, Removal { removed, replaces: None })]))
             }
@@ -411,7 +411,7 @@ impl RemovalLog {
         if log.shortest(last) == form {
             Ok(log)
         } else {
-            Err(r.invalid("removals not in their shortest form"))
+            Err(r.invalid("removals are not in their shortest form"))
         }
     }
 }
@@ -445,7 +445,7 @@ impl Decode for RemovalLog {
         }
         let log = Self::from_entries(SortedMap::from_sorted(entries));
         if log.entries.keys().any(|by| log.replaced().contains(*by)) {
-            return Err(r.invalid("a removal that another includes"));
+            return Err(r.invalid("a removal is listed although another replaces it"));
         }
         Ok(log)
     }
@@ -458,10 +458,10 @@ fn decode_removal(r: &mut Reader<'_>) -> Result<Removal, DecodeError> {
     }
     let (replaces, removed) = (DotRanges::decode(r)?, DotRanges::decode(r)?);
     if removed.is_empty() || removed == replaces {
-        return Err(r.invalid("a removal of nothing, or in the long form for no reason"));
+        return Err(r.invalid("a removal is empty or not in its shortest form"));
     }
     if !replaces.iter_ranges().all(|span| removed.contains_span(span)) {
-        return Err(r.invalid("a removal that replaces what it does not include"));
+        return Err(r.invalid("a removal replaces events that it does not remove"));
     }
     Ok(Removal::new(removed, replaces))
 }

@@ -1,4 +1,4 @@
-//! [`Gathered`]: many dots brought into order.
+//! Sorts many dots and detects duplicates, in linear time when their sequence numbers are dense.
 
 use alloc::vec::Vec;
 
@@ -8,11 +8,11 @@ use crate::clock::context::DotRanges;
 use crate::clock::id::Span;
 use crate::clock::id::{Dot, ReplicaId};
 
-/// Dots with a note each, gathered in any order and then sorted.
+/// Collects dots in any order, each with a payload, and then sorts them.
 #[derive(Debug)]
 pub(crate) struct Gathered<T> {
     dots: Vec<(Dot, T)>,
-    /// Whether each so far came after the one before it.
+    /// Whether the dots have arrived in order so far.
     in_order: bool,
 }
 
@@ -33,7 +33,7 @@ impl<T: Copy> Gathered<T> {
         self.dots.is_empty()
     }
 
-    /// All of them, by dot; `None` when one dot was gathered twice.
+    /// Returns the entries sorted by dot, or `None` if a dot occurs twice.
     pub(crate) fn sorted(self) -> Option<Vec<(Dot, T)>> {
         if self.in_order {
             return Some(self.dots);
@@ -57,16 +57,16 @@ impl<T: Copy> Gathered<T> {
     }
 }
 
-/// The place of a number that no dot has.
+/// Marks a slot whose sequence number has no dot.
 const NONE: u32 = u32::MAX;
 
-/// Whether so many dots, the last so far behind the first, get a place for each number between: a document's events are
-/// nearly all live.
+/// Whether `dots` dots that span `distance` sequence numbers are dense enough to sort with one slot per
+/// number. This is the usual case, because most events of a document are live.
 fn are_dense(distance: u64, dots: usize) -> bool {
     distance < 4 * dots as u64 && dots < NONE as usize
 }
 
-/// Appends dots of one replica by their numbers; `None` when one is there twice.
+/// Appends the dots of one replica to `sorted`, in order. Returns `None` if a dot occurs twice.
 fn by_number<T: Copy>(mut dots: Vec<(Dot, T)>, sorted: &mut Vec<(Dot, T)>) -> Option<()> {
     let numbers = || dots.iter().map(|(dot, _)| dot.seq);
     let (first, last) = (numbers().min()?, numbers().max()?);
@@ -93,7 +93,7 @@ fn by_number<T: Copy>(mut dots: Vec<(Dot, T)>, sorted: &mut Vec<(Dot, T)>) -> Op
 
 #[cfg(feature = "doc")]
 impl Gathered<()> {
-    /// The set of them; `None` when one dot was gathered twice.
+    /// Returns the dots as a set, or `None` if one occurs twice.
     pub(crate) fn into_ranges(self) -> Option<DotRanges> {
         let mut set = DotRanges::new();
         for run in self.sorted()?.chunk_by(|(a, ()), (b, ())| a.replica == b.replica && a.seq + 1 == b.seq) {

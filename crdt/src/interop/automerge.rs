@@ -1,9 +1,11 @@
-//! Automerge documents, replicated as every other.
+//! Automerge documents as a [`Replicated`] type.
 //!
-//! [`AutomergeDoc`] holds a document of the `automerge` crate, never hidden, and the changes it is made of.
-//! A change is one event: its actor is the replica, its number the event's. Bytes from elsewhere are looked
-//! at strictly before automerge gets them, and every call with them is guarded: should automerge panic, the
-//! document is rebuilt from its changes, as it was.
+//! [`AutomergeDoc`] holds a document of the `automerge` crate, which stays accessible, and the changes that
+//! it consists of. Each change is one event: its actor is the replica, and its sequence number is the
+//! event's.
+//!
+//! Untrusted bytes are validated before Automerge parses them. If Automerge panics on them anyway, the
+//! document is rebuilt from its earlier changes.
 
 pub mod repo;
 mod sync;
@@ -106,7 +108,7 @@ fn guarded<T>(run: impl FnOnce() -> Result<T, String>) -> Result<T, ApplyError> 
     match catch_unwind(AssertUnwindSafe(run)) {
         Ok(Ok(value)) => Ok(value),
         Ok(Err(error)) => Err(ApplyError::Engine(error)),
-        Err(_) => Err(ApplyError::Engine("it panicked".to_owned())),
+        Err(_) => Err(ApplyError::Engine("Automerge panicked".to_owned())),
     }
 }
 
@@ -196,7 +198,7 @@ impl AutomergeDoc {
             if copy.get_heads() == heads {
                 Ok(bytes)
             } else {
-                Err("what was saved reads back as another".to_owned())
+                Err("the saved document does not load back to the same state".to_owned())
             }
         })
     }
@@ -289,7 +291,7 @@ impl AutomergeDoc {
         let result = guarded(|| {
             doc.apply_changes(given).map_err(|error| error.to_string())?;
             let taken = heads.iter().all(|hash| doc.get_change_meta_by_hash(hash).is_some());
-            if taken { Ok(()) } else { Err("it did not take all changes".to_owned()) }
+            if taken { Ok(()) } else { Err("Automerge did not apply all changes".to_owned()) }
         });
         match result {
             Ok(()) => changes.iter().for_each(|change| self.note(change)),
@@ -335,7 +337,7 @@ impl AutomergeDoc {
         .map_err(|_| DecodeError::Invalid { at: 0, what: "not an automerge change" })?;
         let claimed: u64 = delta.events();
         if claimed != changes.len() as u64 {
-            return Err(ApplyError::Refused("changes that are not those of the delta's events"));
+            return Err(ApplyError::Refused("the number of changes does not match the delta's spans"));
         }
         if delta.spans.iter().any(|span| span.after > self.version.get(span.replica)) {
             return Err(ApplyError::Missing);
@@ -348,12 +350,14 @@ impl AutomergeDoc {
             let dot = dot(&change);
             match next.get_mut(&dot.replica) {
                 Some(seq) if *seq == dot.seq => *seq += 1,
-                _ => return Err(ApplyError::Refused("changes that are not those of the delta's events")),
+                _ => return Err(ApplyError::Refused("a change does not match the delta's spans")),
             }
             if self.version.contains(dot) {
                 let here = self.by_hash.get(&change.hash()).and_then(|at| self.changes.get(*at));
                 if here.is_none_or(|entry| entry.dot != dot) {
-                    return Err(ApplyError::Refused("two changes with one name: a copied replica"));
+                    return Err(ApplyError::Refused(
+                        "two different changes have the same actor and sequence number",
+                    ));
                 }
             } else {
                 let known = |hash: &ChangeHash| self.by_hash.contains_key(hash) || hashes.contains(hash);
@@ -369,7 +373,9 @@ impl AutomergeDoc {
         for change in &new {
             let more = validate::ROWS_PER_BYTE * change.raw_bytes().len() as u64;
             if change.len() as u64 > most + more {
-                return Err(ApplyError::Refused("a change that deletes more than there is"));
+                return Err(ApplyError::Refused(
+                    "a change has more operations than its size and the document allow",
+                ));
             }
             most += change.len() as u64;
         }

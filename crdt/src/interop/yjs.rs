@@ -1,15 +1,16 @@
-//! Documents of [Yjs](https://yjs.dev), replicated as every other, and what its clients speak.
+//! [Yjs](https://yjs.dev) documents as a [`Replicated`] type, and the protocols of Yjs clients.
 //!
-//! [`YjsDoc`] takes the updates that Yjs makes and gives such updates. It needs no Yjs for that: what a client wrote is kept as
-//! it came, item by item. Each unit of an item is one event of its client, so clients may come to any replica, and what they
-//! bring twice is known. Yjs has no events for what it deletes: each stretch that was deleted is an event of the replica that
-//! first heard of it.
+//! [`YjsDoc`] accepts and produces Yjs updates without running Yjs: it stores each item as the client wrote
+//! it. Each clock tick of an item is one event of its client, so a client can connect to any replica and
+//! duplicates are recognized. Yjs assigns no ids to deletions, so each deleted range becomes an event of the
+//! replica that first received it.
 //!
-//! So one Yjs transaction has events of two authors, and nothing records which events belong together. Editors delete what looks
-//! invalid in half a transaction, so a document must only ever move between states that writers had: apply updates with
-//! [`YjsDoc::take_whole`], and send a client or another replica everything that it lacks at once.
+//! One Yjs transaction therefore has events of two authors, and nothing records which events belong together.
+//! Editors delete content that looks invalid in half a transaction, so a document must move only between
+//! states that its writers had. Apply updates with [`YjsDoc::take_whole`], and send a client or another
+//! replica everything that it lacks at once.
 //!
-//! [`Message`] is what the provider `y-websocket` sends over a WebSocket.
+//! [`Message`] is the WebSocket protocol of the `y-websocket` provider.
 //!
 //! ```
 //! use crdt::yjs::{Message, YjsDoc};
@@ -46,7 +47,7 @@ use crate::delta::{Applied, ApplyError, Delta, Replicated};
 use crate::doc::{Lineage, Scalar, Value};
 use crate::sync::MAX_CLIENTS;
 
-use block::{Block, Names};
+use block::{Block, IdFormat};
 pub use message::{Awareness, Hocuspocus, Message};
 use update::{Blocks, Update};
 
@@ -175,7 +176,7 @@ impl YjsDoc {
     fn integrate(&mut self, Update { written, deleted }: Update) -> Result<bool, ApplyError> {
         let new = written.iter().filter(|(client, _)| self.version.get(*client) == 0).count();
         if new > 0 && self.version.len() + new > MAX_CLIENTS {
-            return Err(ApplyError::Refused("more clients than one document may have"));
+            return Err(ApplyError::Refused("the document has too many clients"));
         }
         let mut whole = true;
         for (client, blocks) in written {
@@ -346,7 +347,7 @@ impl Replicated for YjsDoc {
         w.u8(FORMAT);
         for span in &spans {
             if block::client(span.replica).is_some() {
-                self.blocks(*span).for_each(|block| block.write(&mut w, Names::Table));
+                self.blocks(*span).for_each(|block| block.write(&mut w, IdFormat::Table));
             } else {
                 for deleted in self.heard(*span) {
                     w.replica(deleted.replica);
@@ -425,17 +426,16 @@ fn decode(delta: &Delta) -> Result<Parts, DecodeError> {
         let (mut at, mut blocks) = (span.after, Vec::new());
         while at < span.to {
             if block::client(span.replica).is_some() {
-                let block = Block::read(&mut r, at, Names::Table)?;
+                let block = Block::read(&mut r, at, IdFormat::Table)?;
                 let block = block.filter(|block| block.to <= span.to);
-                let block =
-                    block.ok_or_else(|| r.invalid("items that are not those of the delta's events"))?;
+                let block = block.ok_or_else(|| r.invalid("items do not match the delta's spans"))?;
                 at = block.to;
                 Block::push_mended(&mut blocks, span.replica, block);
             } else {
                 let (replica, after, len) =
                     (r.replica()?, block::read_clock(&mut r)?, block::read_clock(&mut r)?);
                 if block::client(replica).is_none() || len == 0 {
-                    return Err(r.invalid("deleted is what no client of Yjs wrote"));
+                    return Err(r.invalid("a deletion is empty or does not refer to a Yjs client"));
                 }
                 at += 1;
                 deleted.push((Dot::new(span.replica, at), Span { replica, after, to: after + len }));

@@ -1,5 +1,5 @@
-//! Causal delivery: [`CausalBuffer`] hands operations on in an order in which each comes after all that its
-//! author had seen, and each once.
+//! Causal delivery. [`CausalBuffer`] releases each operation exactly once, after all operations that its
+//! author had seen.
 
 use alloc::collections::BTreeMap;
 use alloc::vec;
@@ -49,16 +49,17 @@ pub struct Tagged<O> {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum ReceiveError {
-    /// Too many operations wait already for others that have not come: ask for what is
-    /// [missing](CausalBuffer::missing), then send this again.
+    /// The buffer is full of operations that wait for their dependencies. Request the
+    /// [missing](CausalBuffer::missing) ones, then send this operation again.
     Full(usize),
-    /// The past of the operation does not end with the event before it: its author broke the protocol.
+    /// The operation's causal past does not end with its author's previous event. The author broke the
+    /// protocol.
     Invalid,
 }
 
 messages! { ReceiveError {
-    Self::Full(waiting) => "{waiting} operations wait already for others that have not come; this one was not taken",
-    Self::Invalid => "an operation whose past is not its author's; it was not taken",
+    Self::Full(waiting) => "the buffer is full: {waiting} operations are waiting for dependencies; nothing was applied",
+    Self::Invalid => "the operation does not follow its author's previous event; nothing was applied",
 } }
 
 /// Operations that came early, in bounded space.
@@ -234,7 +235,7 @@ impl<O: Decode> Decode for Tagged<O> {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (dot, past) = (r.dot()?, VersionVector::decode(r)?);
         if past.get(dot.replica) != dot.seq - 1 {
-            return Err(r.invalid("an operation whose past is not its author's"));
+            return Err(r.invalid("an operation does not follow its author's previous event"));
         }
         Ok(Tagged { dot, past, stamp: Hlc::decode(r)?, op: O::decode(r)? })
     }

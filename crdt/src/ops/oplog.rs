@@ -1,32 +1,35 @@
-//! Pure operation-based types: an operation is what the user did and nothing more, and a [`PoLog`] of those
-//! that still matter is the state.
+//! Pure operation-based CRDTs. An operation holds only the user's action, and the state is a [`PoLog`]: a
+//! partially ordered log of the operations that still matter.
 //!
-//! The second way to the same semantics as the dot stores: here an operation travels once, by causal delivery,
-//! and a state is read out of a log. The tests hold the two against each other on the same schedules. Once operations are
-//! causally stable, [`PoLog::compact`] leaves of them what their value takes.
+//! These types have the same semantics as the dot stores, and the tests compare the two on the same
+//! schedules. Each operation must be delivered once and in causal order. When operations become causally
+//! stable, [`PoLog::compact`] discards their metadata.
+//!
 //! Source: Baquero, Almeida, Shoker, "Pure operation-based replicated data types", 2017.
 //!
-//! | operations | state-based twin | what wins |
+//! | Operations | State-based equivalent | What wins |
 //! |---|---|---|
 //! | [`Add`] | [`PnCounter`](crate::counter::PnCounter) | – |
 //! | [`AwSetOp`] | [`AwSet`](crate::set::AwSet) | adding |
 //! | [`RwSetOp`] | [`RwSet`](crate::set::RwSet) | removing |
 //! | [`EwFlagOp`] | [`EwFlag`](crate::flag::EwFlag) | enabling |
 //! | [`DwFlagOp`] | [`DwFlag`](crate::flag::DwFlag) | disabling |
-//! | [`LwwWrite`] | [`LwwRegister`](crate::register::LwwRegister) | the later stamp |
-//! | [`MvWrite`] | [`MvRegister`](crate::register::MvRegister) | all stay |
+//! | [`LwwWrite`] | [`LwwRegister`](crate::register::LwwRegister) | the later timestamp |
+//! | [`MvWrite`] | [`MvRegister`](crate::register::MvRegister) | all are kept |
 //! | [`Append`] | [`Log`](crate::log::Log) | – |
 //! | [`Insert`] | [`GSet`](crate::set::GSet) | – |
-//! | [`TwoPhaseOp`] | [`TwoPhaseSet`](crate::set::TwoPhaseSet) | removing, for good |
-//! | [`LwwSetOp`] | [`LwwSet`](crate::set::LwwSet) | the later stamp |
-//! | [`LwwMapOp`] | [`LwwMap`](crate::map::LwwMap) | the later stamp |
+//! | [`TwoPhaseOp`] | [`TwoPhaseSet`](crate::set::TwoPhaseSet) | removing, permanently |
+//! | [`LwwSetOp`] | [`LwwSet`](crate::set::LwwSet) | the later timestamp |
+//! | [`LwwMapOp`] | [`LwwMap`](crate::map::LwwMap) | the later timestamp |
 //! | [`MaxWrite`], [`MinWrite`] | [`MaxRegister`](crate::register::MaxRegister), [`MinRegister`](crate::register::MinRegister) | the greatest, the least |
 //! | [`MapOp`] of these | [`OrMap`](crate::map::OrMap), [`GMap`](crate::map::GMap) | editing |
 //!
-//! The other types have no pure operations: what a transfer of a [`BoundedCounter`](crate::counter::BoundedCounter) may
-//! take, and where a node of a [`Tree`](crate::tree::Tree) was before it moved, is known where the edit is made and not
-//! from a log. Of every dot store the [`Change`](crate::replica::Change) of one edit is its operation; it may come in any
-//! order. Of a document it is the [`Delta`](crate::Delta) of one transaction; a [`CausalBuffer`] brings them in order.
+//! The other types have no pure operations. The rights that a
+//! [`BoundedCounter`](crate::counter::BoundedCounter) may transfer, and the previous position of a
+//! [`Tree`](crate::tree::Tree) node, are known only where the edit is made. For any dot store, the
+//! [`Change`](crate::replica::Change) of one edit serves as an operation, and may arrive in any order. For a
+//! document, use the [`Delta`](crate::Delta) of one transaction, and a [`CausalBuffer`] to deliver them in
+//! order.
 
 mod grow;
 mod keyed;
@@ -211,7 +214,7 @@ impl<O: PureOp> PoLog<O> {
     pub fn apply(&mut self, now_ms: u64, op: O) -> Tagged<O> {
         let tagged = self.prepare(now_ms, op);
         let delivered = self.effect(&tagged);
-        debug_assert!(delivered.is_ok(), "one's own operation is never early");
+        debug_assert!(delivered.is_ok(), "a local operation has no missing dependencies");
         tagged
     }
 

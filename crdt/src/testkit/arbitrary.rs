@@ -1,5 +1,5 @@
-//! With feature `arbitrary`: [`Arbitrary`] for what this crate has, so that fuzz targets and derives on your own
-//! types can take it from bytes.
+//! [`Arbitrary`] implementations for this crate's types, for use in fuzz targets. Requires the `arbitrary`
+//! feature.
 //!
 //! ```
 //! use arbitrary::{Arbitrary, Unstructured};
@@ -15,7 +15,8 @@
 //! # Ok::<(), arbitrary::Error>(())
 //! ```
 //!
-//! Deltas are honest ones: of replicas that edited and met as the bytes say, so that a target gets past what refuses nonsense.
+//! Generated deltas are valid: they come from replicas that edit and sync as the bytes direct, so that a fuzz
+//! target gets past input validation.
 //!
 //! ```
 //! use arbitrary::{Arbitrary, Unstructured};

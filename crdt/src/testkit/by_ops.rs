@@ -1,4 +1,4 @@
-//! [`ByOps`]: a type that has only operations, delivered in causal order, as a [`Model`] with states too.
+//! [`ByOps`] adapts a purely operation-based type to the [`Model`] trait.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -6,44 +6,46 @@ use std::rc::Rc;
 
 use super::model::{Model, Ops, Pick};
 
-/// A type that is only edited by operations. [`ByOps`] brings them: once each, causes first.
+/// A purely operation-based type. [`ByOps`] delivers its operations exactly once and in causal order.
 ///
-/// Law: operations of which neither saw the other may be taken in either order.
+/// Law: concurrent operations commute.
 pub trait OpModel: Clone {
-    /// What a user does.
+    /// A user action.
     type Command: Clone + Debug;
-    /// What a user sees.
+    /// The value that a user sees.
     type View: Clone + PartialEq + Debug;
-    /// An edit on its way.
+    /// An operation, as sent to other replicas.
     type Op: Clone;
 
-    /// A fresh replica; `me` is its own number.
+    /// Creates an empty replica with the unique id `me`.
     fn new(me: u8) -> Self;
 
-    /// Something a user may do in this state.
+    /// Generates a command that is valid in this state. See [`Model::command`].
     fn command(&self, pick: &mut Pick<'_>) -> Self::Command;
 
-    /// The operation for a command; [`effect`](Self::effect) will be called with it here too.
+    /// Turns a command into an operation. The kit then passes it to [`effect`](Self::effect) on this replica
+    /// too.
     fn prepare(&self, now: u64, command: &Self::Command) -> Self::Op;
 
-    /// Takes an operation, one's own or another's.
+    /// Applies a local or remote operation.
     fn effect(&mut self, op: &Self::Op);
 
-    /// What a user sees.
+    /// Returns the value that a user sees.
     fn view(&self) -> Self::View;
 
-    /// Takes a fresh number, on a start on an old backup: as [`Model::reborn`], of which [`ByOps`] tells it.
+    /// Called with a new id after a restore from a backup. See [`Model::reborn`].
     fn reborn(&mut self, me: u8) {
         let _ = me;
     }
 }
 
-/// An [`OpModel`] with the log of what it took. To merge is to take what the other's log has more.
+/// Wraps an [`OpModel`] with a log of its operations, which makes it a [`Model`]. A merge applies the
+/// operations in the other log that this one lacks.
 ///
 /// ```
 /// use crdt::testkit::{ByOps, Kit, Law, OpModel, Pick};
 ///
-/// /// Operations "set to": two at once do not commute.
+/// /// A register whose operations assign a value. Concurrent assignments do not commute.
 /// #[derive(Clone)]
 /// struct SetTo(u8);
 ///
@@ -75,7 +77,7 @@ pub trait OpModel: Clone {
 pub struct ByOps<T: OpModel> {
     me: u8,
     inner: T,
-    /// Causes before effects.
+    /// The applied operations, in causal order.
     log: Vec<Entry<T::Op>>,
     seen: BTreeMap<u8, u64>,
 }
@@ -146,6 +148,6 @@ impl<T: OpModel + 'static> Ops for ByOps<T> {
     }
 }
 
-/// An operation of [`ByOps`], with what makes it come once.
+/// An operation of [`ByOps`], tagged with its author and sequence number so that duplicates are ignored.
 #[derive(Clone, Debug)]
 pub struct OnItsWay<O>(Entry<O>);

@@ -1,4 +1,4 @@
-//! The command line over any list of types: `crdt-fuzz` has this crate's, yours may have your own.
+//! The command line of `crdt-fuzz`, which works with any list of types.
 
 use std::fmt::Write as _;
 use std::io::{IsTerminal as _, Read as _, Write as _};
@@ -11,7 +11,7 @@ use super::kit::{ReplayError, Report};
 use super::story::Story;
 use super::subject::Subject;
 
-/// Prints a line, if anybody reads it: `println!` would panic when a reader such as `head` has had enough.
+/// Prints a line and ignores errors. `println!` would panic when a reader such as `head` closes the pipe.
 macro_rules! say {
     ($($what:tt)*) => {
         let _ = writeln!(std::io::stdout(), $($what)*);
@@ -19,33 +19,43 @@ macro_rules! say {
 }
 
 const HELP: &str = "\
-Plays random schedules of edits, exchanges and faults on replicated types, and draws the smallest that breaks a law.
+Tests that replicated types converge. Runs schedules of edits, exchanges and faults, and if a law
+fails, shrinks the schedule and draws it.
 
-Usage: crdt-fuzz list                        the types it knows
-       crdt-fuzz fuzz [NAME...] [OPTIONS]    play random schedules; without a name those not known to be wrong
-       crdt-fuzz exhaust NAME [OPTIONS]      play every schedule of a small scope
-       crdt-fuzz replay NAME FILE            play a replay file again; - is standard input
-       crdt-fuzz draw NAME [FILE] [OPTIONS]  draw a replay file, or the schedule of a seed
+Usage: crdt-fuzz list                        List the types
+       crdt-fuzz fuzz [NAME...] [OPTIONS]    Run random schedules
+       crdt-fuzz exhaust NAME [OPTIONS]      Run every schedule up to a small size
+       crdt-fuzz replay NAME FILE            Run a replay file (- reads standard input)
+       crdt-fuzz draw NAME [FILE] [OPTIONS]  Draw a replay file, or a schedule generated from --seed
 
-  --schedules N   play so many of each type                         [10000, or no limit with --for]
-  --for TIME      play each type so long: 30s, 5m, 1h
-  --threads N     fuzz: play on so many; what is found is the same  [all processors]
-  --seed N        decides the schedules; the same seed, the same    [1]
-  --replicas N    exhaust: so many replicas                         [2]
-  --edits N       exhaust: so many edits of each                    [3]
-  --total N       exhaust: so many edits together, shared out in every way
-  --commands N    exhaust: so many different commands               [2]
-  --out DIR       picture, page, replay and test of a failure       [target/crdt-fuzz]
-  --json          one line of JSON for each type on standard output
-  --quiet         no progress on standard error
-  --help          this
+NAME is a type from `list`, `all` for every type, or `gallery` for the types with known bugs.
+Without a name, `fuzz` tests every type that has no known bug.
 
-NAME is a name of `list`; `all` is all types, `gallery` those that are known to be wrong: of them it is a failure to
-find nothing. Exit code: 0 as expected, 1 a law is broken (or a wrong type was not found out, or `exhaust` had no edit that
-changes anything), 2 wrong usage or a file that cannot be read or written.
+Options:
+  --for TIME      Time limit for each type, such as 30s, 5m or 1h
+  --out DIR       Directory for the diagram, replay and test of a failure [default: target/crdt-fuzz]
+  --json          Print one line of JSON for each type
+  --quiet         Do not show progress on standard error
+  --help          Print this help
+
+Options for fuzz:
+  --schedules N   Schedules for each type [default: 10000, or unlimited with --for]
+  --seed N        Seed for the schedules; the same seed gives the same run [default: 1]
+  --threads N     Worker threads; the result does not depend on them [default: one per processor]
+
+Options for exhaust:
+  --replicas N    Number of replicas [default: 2]
+  --edits N       Maximum edits by each replica [default: 3]
+  --total N       Maximum edits in total, divided among the replicas in every way
+  --commands N    Number of different commands to try [default: 2]
+
+Exit status:
+  0  Every type behaved as expected
+  1  A law failed, a known bug was not found, or no edit in `exhaust` changed anything
+  2  Invalid arguments, or a file could not be read or written
 ";
 
-/// What the arguments say.
+/// The parsed arguments.
 struct Options {
     names: Vec<String>,
     schedules: Option<u64>,
@@ -58,7 +68,7 @@ struct Options {
     quiet: bool,
 }
 
-/// Runs the command line over these types. A program of your own is one line:
+/// Runs the `crdt-fuzz` command line on these types. Use it to build the same program for your own types:
 ///
 /// ```no_run
 /// # use crdt::replica::Replica;
@@ -67,7 +77,7 @@ struct Options {
 /// use crdt::testkit::{Kit, Subject, cli};
 ///
 /// fn main() -> std::process::ExitCode {
-///     cli(&[Subject::new("cart", "what is to be bought", Kit::<Cart>::new().deltas())])
+///     cli(&[Subject::new("cart", "a shopping cart", Kit::<Cart>::new().deltas())])
 /// }
 /// ```
 pub fn cli(subjects: &[Subject]) -> ExitCode {
@@ -84,7 +94,7 @@ pub fn cli(subjects: &[Subject]) -> ExitCode {
         "exhaust" => exhaust(subjects, &options),
         "replay" => replay(subjects, &options),
         "draw" => draw(subjects, &options),
-        other => Err(format!("there is no command {other}")),
+        other => Err(format!("unknown command {other}")),
     });
     match result {
         Ok(true) => ExitCode::SUCCESS,
@@ -115,12 +125,13 @@ fn options(args: &[String]) -> Result<Options, String> {
             "--quiet" => options.quiet = true,
             name if !name.starts_with("--") => options.names.push(name.to_owned()),
             name => {
-                let value = args.next().ok_or_else(|| format!("{name} is unknown, or wants a value"))?;
-                let number = || value.parse().map_err(|_| format!("{name} wants a number, not {value}"));
+                let value =
+                    args.next().ok_or_else(|| format!("option {name} is unknown or needs a value"))?;
+                let number = || value.parse().map_err(|_| format!("{name} must be a number, not {value}"));
                 let small = |most| {
                     number().and_then(|n: u64| match u8::try_from(n) {
                         Ok(n) if (1..=most).contains(&n) => Ok(n),
-                        _ => Err(format!("{name} is 1 to {most}")),
+                        _ => Err(format!("{name} must be between 1 and {most}")),
                     })
                 };
                 match name {
@@ -133,7 +144,7 @@ fn options(args: &[String]) -> Result<Options, String> {
                     "--total" => options.scope.total = small(64)?,
                     "--commands" => options.scope.commands = small(255)?,
                     "--out" => options.out = value.into(),
-                    _ => return Err(format!("{name} is unknown")),
+                    _ => return Err(format!("unknown option {name}")),
                 }
             }
         }
@@ -142,7 +153,7 @@ fn options(args: &[String]) -> Result<Options, String> {
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text} is no time: write 30s, 5m or 1h");
+    let wrong = || format!("invalid duration {text}: use a form such as 30s, 5m or 1h");
     let split = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
     let n: u64 = text[..split].parse().map_err(|_| wrong())?;
     let unit = match &text[split..] {
@@ -159,8 +170,8 @@ fn find<'a>(subjects: &'a [Subject], name: &str) -> Result<&'a Subject, String> 
         let near =
             subjects.iter().map(Subject::name).find(|known| known.contains(name) || name.contains(known));
         near.map_or_else(
-            || format!("there is no type {name}"),
-            |near| format!("there is no type {name}; {near}?"),
+            || format!("unknown type {name}"),
+            |near| format!("unknown type {name} (did you mean {near}?)"),
         )
     })
 }
@@ -193,8 +204,8 @@ fn list(subjects: &[Subject], json: bool) -> bool {
     true
 }
 
-/// Time, for progress and limits: the one clock of this crate.
-#[allow(clippy::disallowed_methods)] // A command line shows the time; what it plays knows only virtual time.
+/// Reads the clock, for progress and time limits. Nothing else in this crate does.
+#[allow(clippy::disallowed_methods)] // The schedules themselves use only virtual time.
 fn now() -> Instant {
     Instant::now()
 }
@@ -218,9 +229,9 @@ fn fuzz(subjects: &[Subject], options: &Options) -> Result<bool, String> {
         let took = start.elapsed();
         clear(options);
         good &= report.failure.is_some() == subject.is_wrong();
-        said(subject, &report, took, options);
+        print_summary(subject, &report, took, options);
         if let Some(failure) = &report.failure {
-            told(subject, failure, options)?;
+            report_failure(subject, failure, options)?;
             if subject.is_wrong() {
                 found.push((failure.schedule().steps.len(), report.schedules));
             }
@@ -258,8 +269,8 @@ fn clear(options: &Options) {
     }
 }
 
-/// The line about one type.
-fn said(subject: &Subject, report: &Report, took: Duration, options: &Options) {
+/// Prints the summary line for one type.
+fn print_summary(subject: &Subject, report: &Report, took: Duration, options: &Options) {
     let name = subject.name();
     let (n, seconds) = (report.schedules, took.as_secs_f64().max(1e-9));
     let failure = report.failure.as_deref();
@@ -285,7 +296,7 @@ fn said(subject: &Subject, report: &Report, took: Duration, options: &Options) {
     say!("{line}{}}}", found(failure));
 }
 
-/// What JSON says of a failure, if there is one.
+/// Returns the JSON fields that describe a failure, if there is one.
 fn found(failure: Option<&Story>) -> String {
     failure.map_or_else(String::new, |failure| {
         let (from, to) = (failure.found_with(), failure.schedule().steps.len());
@@ -293,22 +304,23 @@ fn found(failure: Option<&Story>) -> String {
     })
 }
 
-/// The story of a failure, and its files. Of the whole gallery only the files: there are many.
-fn told(subject: &Subject, failure: &Story, options: &Options) -> Result<(), String> {
+/// Prints a failure and writes its files. A known bug is printed only if its type was named, because the
+/// gallery has many.
+fn report_failure(subject: &Subject, failure: &Story, options: &Options) -> Result<(), String> {
     let is_asked_for = !subject.is_wrong() || options.names.iter().any(|name| name == subject.name());
     if is_asked_for && !options.json {
         say!("\n{failure}");
     }
     std::fs::create_dir_all(&options.out).map_err(|error| format!("{}: {error}", options.out.display()))?;
-    let files = written(subject, failure, options);
+    let files = write_files(subject, failure, options);
     if is_asked_for && !options.json {
         say!("{files}");
     }
     Ok(())
 }
 
-/// Writes the files of a story; says where they are, and how this program plays it again.
-fn written(subject: &Subject, story: &Story, options: &Options) -> String {
+/// Writes the files of a run. Returns a message with their paths and the command that replays it.
+fn write_files(subject: &Subject, story: &Story, options: &Options) -> String {
     let program = std::env::args().next().unwrap_or_else(|| "crdt-fuzz".into());
     let again = |file: &Path| format!("{program} replay {} {}", subject.name(), file.display());
     super::tester::write(story, subject.name(), &subject.source(), &options.out, again)
@@ -342,7 +354,7 @@ fn exhaust(subjects: &[Subject], options: &Options) -> Result<bool, String> {
                 found(done.failure.as_deref())
             );
         } else {
-            let how_much = if cut { "(time is over) of" } else { "all of" };
+            let how_much = if cut { "(time limit reached) part of" } else { "all of" };
             say!(
                 "{name:24} {outcome:14} {n:>9} schedules {states:>10} states {seconds:>8.2} s, {how_much} {}",
                 options.scope
@@ -350,7 +362,7 @@ fn exhaust(subjects: &[Subject], options: &Options) -> Result<bool, String> {
         }
         good &= outcome != "no-edits" && done.failure.is_some() == subject.is_wrong();
         if let Some(failure) = &done.failure {
-            told(subject, failure, options)?;
+            report_failure(subject, failure, options)?;
         }
     }
     Ok(good)
@@ -366,7 +378,7 @@ fn read(file: &str) -> Result<String, String> {
 }
 
 fn replay(subjects: &[Subject], options: &Options) -> Result<bool, String> {
-    let [name, file] = &options.names[..] else { return Err("replay wants a name and a file".into()) };
+    let [name, file] = &options.names[..] else { return Err("replay needs a type name and a file".into()) };
     match find(subjects, name)?.replay(&read(file)?) {
         Ok(()) => {
             say!("{name}: every law holds");
@@ -384,7 +396,7 @@ fn draw(subjects: &[Subject], options: &Options) -> Result<bool, String> {
     let (name, file) = match &options.names[..] {
         [name] => (name, None),
         [name, file] => (name, Some(file)),
-        _ => return Err("draw wants a name, and may have a file".into()),
+        _ => return Err("draw needs a type name and, optionally, a file".into()),
     };
     let subject = find(subjects, name)?;
     let schedule = match file {
@@ -393,6 +405,6 @@ fn draw(subjects: &[Subject], options: &Options) -> Result<bool, String> {
     };
     let drawn = subject.draw(schedule);
     say!("{drawn}");
-    say!("{}", written(subject, &drawn, options).trim_end());
+    say!("{}", write_files(subject, &drawn, options).trim_end());
     Ok(true)
 }

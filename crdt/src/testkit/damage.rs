@@ -1,16 +1,20 @@
-//! [`damaged`]: bytes as a bad disk or a careless writer gives them.
+//! Corrupts encoded bytes, to test decoders.
 
-/// Bytes with one fault, as the kit hands them to [`Codec::from_bytes`](super::Codec::from_bytes) at a restart. The first number says
-/// where, the second which: they are cut off there, or a byte is off by one or has other bits, or a few are one zero, or a number of
-/// variable length becomes huge. Most of what a reader must refuse is nearly right.
+/// Returns `bytes` with one corruption, of the kind that the kit passes to
+/// [`Codec::from_bytes`](super::Codec::from_bytes) at a restart.
+///
+/// `place` selects the position and `fault` the corruption: truncation, a byte that is off by one, flipped
+/// bits, a few bytes replaced by one zero, or a huge varint. Input that is almost valid reaches more of a
+/// decoder than random bytes do.
 ///
 /// ```
 /// use crdt::testkit::damaged;
 /// assert_eq!(damaged(&[7, 7, 7], [1, 0]), [7]);
 /// assert_eq!(damaged(&[7, 7, 7], [1, 1]), [7, 8, 7]);
 /// ```
+#[doc(alias = "corrupt")]
 pub fn damaged(bytes: &[u8], [place, fault]: [u8; 2]) -> Vec<u8> {
-    // The place is one of 256 stretches; where those are longer than a byte, the fault chooses within.
+    // `place` selects one of 256 segments. If they are longer than a byte, `fault` selects the offset.
     let (stretch, size) = (bytes.len().div_ceil(256).max(1), usize::from(fault / 8));
     let at = (usize::from(place) * stretch + usize::from(fault) % stretch) % bytes.len().max(1);
     let (before, [byte, after @ ..]) = bytes.split_at(at) else { return Vec::new() };

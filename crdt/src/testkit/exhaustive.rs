@@ -1,7 +1,8 @@
-//! Every schedule of a small scope, without luck.
+//! Exhaustive search: runs every schedule up to a small size.
 //!
-//! Most mistakes show with three replicas and a few edits; there, counting is better than chance. Schedules that begin
-//! alike are played as one: the search goes on from a world, and back to it.
+//! Most bugs appear with three replicas and a few edits, and at that size enumeration is more reliable than
+//! random testing. The search is depth-first with backtracking, so a prefix that schedules share runs only
+//! once.
 
 use std::fmt;
 
@@ -12,7 +13,7 @@ use super::sim::Topology;
 use super::story::Story;
 use super::world::{Checked, OPS_AT_ONCE};
 
-/// Which schedules are all: those of so many replicas, edits and commands.
+/// The bounds of an exhaustive search.
 ///
 /// ```
 /// use crdt::testkit::Scope;
@@ -20,23 +21,25 @@ use super::world::{Checked, OPS_AT_ONCE};
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Scope {
-    /// From 2 to 8.
+    /// The number of replicas, from 2 to 8.
     pub replicas: u8,
-    /// How many edits one replica makes at most.
+    /// The maximum number of edits by one replica.
     pub edits: u8,
-    /// How many edits all make together, at most. If that is fewer than each could make, they are shared out in every way.
+    /// The maximum number of edits in total. If it is less than `replicas * edits`, every way to divide the
+    /// edits among the replicas is tried.
     pub total: u8,
-    /// How many commands there are: those of [`Model::command`] with the first byte 0, 1, 2 …
+    /// The number of commands to try. They come from [`Model::command`] with a first byte of 0, 1, 2 and so
+    /// on.
     pub commands: u8,
 }
 
 impl Scope {
-    /// Each replica makes all of its edits.
+    /// Creates a scope in which each replica makes `edits` edits.
     pub const fn new(replicas: u8, edits: u8, commands: u8) -> Self {
         Scope { replicas, edits, total: u8::MAX, commands }
     }
 
-    /// So many edits together, by any of the replicas.
+    /// Creates a scope with `total` edits, divided among the replicas in every way.
     ///
     /// ```
     /// use crdt::testkit::Scope;
@@ -61,35 +64,42 @@ impl fmt::Display for Scope {
     }
 }
 
-/// What was counted.
+/// The statistics and the result of an exhaustive search.
 #[derive(Clone, Default, Debug)]
 pub struct Exhausted {
-    /// Schedules played: every one of the scope, or those before the failure.
+    /// The number of schedules that were run before the search ended.
     pub schedules: u64,
-    /// States of the whole world that the laws were checked in. What schedules have in common is counted once.
+    /// The number of states in which the laws were checked. Shared prefixes count once.
     pub states: u64,
-    /// Edits that changed what their replica shows. If there are none nothing was tried: the first
-    /// [commands](Model::command) do nothing.
+    /// The number of edits that changed a replica's view. Zero means that the search tested nothing, because
+    /// the first [commands](Model::command) have no effect.
     pub edits: u64,
-    /// A schedule that breaks a law, made small.
+    /// The first failure, after shrinking.
     pub failure: Option<Box<Story>>,
 }
 
 impl<T: Model + 'static> Kit<T> {
-    /// Plays every schedule in which each of `replicas` (2 to 8) makes `edits` edits, each of `commands` commands
-    /// (those of [`Model::command`] with the first byte 0, 1, 2 …), in every order. Before each edit a replica may take
-    /// in what one other has, in any form that the kit has: a state, a delta, operations. Or the states of two others, if
-    /// neither has all that the other has. Or there comes a single message: an operation that overtakes others, or a delta
-    /// or an operation that came before. At the end all exchange everything, once in each form, and then comes what is
-    /// still on its way.
+    /// Runs every schedule in which each of `replicas` replicas (2 to 8) makes `edits` edits, in every order.
     ///
-    /// The count grows fast: of states alone, with 2 commands, 2 replicas and 3 edits are tens of thousands, 3 and 2
-    /// some millions; with deltas and operations, many times as many.
+    /// Each edit is one of `commands` commands, which come from [`Model::command`] with a first byte of 0, 1,
+    /// 2 and so on. Before each edit, the replica may receive one of the following:
+    ///
+    /// - everything that one other replica has, as a state, a delta or operations, whichever are enabled;
+    /// - the states of two other replicas, if each has edits that the other lacks;
+    /// - one message: an operation that overtakes others, or a delta or operation that was sent earlier.
+    ///
+    /// At the end, all replicas exchange everything, once in each form, and the messages still in flight
+    /// arrive.
+    ///
+    /// The number of schedules grows quickly. With states only and 2 commands, 2 replicas with 3 edits each
+    /// give tens of thousands, and 3 replicas with 2 edits each give millions. Deltas and operations multiply
+    /// that.
     pub fn exhaustive(&self, replicas: u8, edits: u8, commands: u8) -> Exhausted {
         self.exhaustive_while(Scope::new(replicas, edits, commands), |_| true)
     }
 
-    /// Like [`exhaustive`](Self::exhaustive), for any scope and for as long as the caller says, who is given the number of states.
+    /// Like [`exhaustive`](Self::exhaustive), but for any scope. Continues while `more`, which receives the
+    /// number of states checked so far, returns `true`.
     pub fn exhaustive_while(&self, scope: Scope, mut more: impl FnMut(u64) -> bool) -> Exhausted {
         let Scope { replicas, edits, total, commands } = scope;
         let replicas = replicas.clamp(2, Schedule::MAX_REPLICAS);
@@ -122,25 +132,25 @@ impl<T: Model + 'static> Kit<T> {
         };
         let found = caught(|| search.next());
         let Search { schedule, schedules, .. } = search;
-        // The search ended where a law broke: the way there breaks it again.
+        // The search stopped at the failure, so its current path reproduces it.
         let failure = found.err().map(|broken| self.failure(schedule, usize::MAX, *broken));
         Exhausted { schedules, states: world.states(), edits: world.edits(), failure }
     }
 }
 
-/// What the search does with a world, whatever its type under test: so it is compiled once and not for each.
+/// The type-erased interface of a world, so that the search is compiled once for all types under test.
 pub(super) trait Explored {
-    /// Keeps the world as it is, to [go back](Self::back) to. Steps after it are edits, exchanges and messages.
+    /// Saves a checkpoint to [return](Self::back) to. Only edits, exchanges and messages may follow it.
     fn keep(&mut self);
-    /// Makes the world what it was when it was last kept.
+    /// Restores the latest checkpoint.
     fn back(&mut self);
-    /// How many edits one knows that none of the others does.
+    /// Counts the edits that `from` has seen and none of `others` has.
     fn lacks(&self, others: &[u8], from: u8) -> usize;
-    /// To whom each message on its way goes.
+    /// Returns the receiver of each message in flight.
     fn receivers(&self) -> Vec<u8>;
-    /// In how many states the laws were checked.
+    /// Returns the number of states in which the laws were checked.
     fn states(&self) -> u64;
-    /// How many edits changed what their replica shows.
+    /// Returns the number of edits that changed a view.
     fn edits(&self) -> u64;
     fn step(&mut self, step: &Step) -> Checked<bool>;
     fn settle(&mut self, form: Form) -> Checked;
@@ -148,9 +158,9 @@ pub(super) trait Explored {
 
 struct Search<'a> {
     world: &'a mut dyn Explored,
-    /// The way to where the search is.
+    /// The path to the current state.
     schedule: Schedule,
-    /// How many edits each may still make, and all together.
+    /// The edits that remain for each replica; `total` counts those that remain overall.
     left: Vec<u8>,
     total: u8,
     commands: u8,
@@ -160,7 +170,7 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Goes on from here; `false` when it is to end.
+    /// Explores every continuation of the current state. Returns `false` if the search should stop.
     fn next(&mut self) -> Checked<bool> {
         if !(self.more)(self.world.states()) {
             return Ok(false);
@@ -168,7 +178,7 @@ impl Search<'_> {
         if self.total == 0 || self.left.iter().all(|n| *n == 0) {
             return self.end().map(|()| true);
         }
-        // Who edits first matters: replicas that are alike still have numbers, which decide ties.
+        // Symmetry cannot be exploited here, because replica ids break ties.
         for at in 0..self.left.len() {
             if self.left[at] == 0 {
                 continue;
@@ -182,7 +192,7 @@ impl Search<'_> {
         Ok(true)
     }
 
-    /// What may come to a replica before it edits.
+    /// Lists the exchanges that a replica may take part in before it edits.
     fn exchanges(&self, at: u8) -> Vec<Vec<Step>> {
         let mut all = vec![vec![]];
         let on_their_way = self.world.receivers();
@@ -193,8 +203,8 @@ impl Search<'_> {
                 let sync = Step::Sync { from, to: at, form };
                 if form == Form::State {
                     all.push(vec![sync]);
-                    // So that an edit may have seen concurrent ones of two others. Which comes first does not matter: at
-                    // each exchange the laws say so.
+                    // Let an edit follow concurrent edits of two other replicas. One order is enough, because
+                    // the laws of merge are checked at each exchange.
                     let beside = |other: &u8| {
                         self.world.lacks(&[at, from], *other) > 0 && self.world.lacks(&[at, *other], from) > 0
                     };
@@ -202,7 +212,7 @@ impl Search<'_> {
                     all.extend(others.map(|from| vec![sync, Step::Sync { from, to: at, form }]));
                     continue;
                 }
-                // The same stays on its way, to come again.
+                // Leave a copy in flight, so that it can arrive again later.
                 let send = Step::Send { from, to: at, form };
                 all.push(vec![send, sync]);
                 // One operation without the others.
@@ -246,7 +256,7 @@ impl Search<'_> {
         self.world.step(&step)
     }
 
-    /// All have made their edits: they exchange everything, in each form.
+    /// Ends a schedule: all replicas exchange everything, once in each form.
     fn end(&mut self) -> Checked {
         for form in self.forms.clone() {
             self.schedule.form = form;

@@ -1,17 +1,18 @@
-//! [`Faces`]: which of the optional traits a kit uses, as functions, so that one world runs every type.
+//! [`Faces`] holds the optional traits that a kit uses as function pointers, so that `World` needs no bounds
+//! for them.
 
 use std::rc::Rc;
 
 use super::model::{Codec, Deltas, History, Model, Ops, Spec};
 
-/// What a message does to its receiver.
+/// The effect of a message on its receiver.
 pub(super) type Packet<T> = Rc<dyn Fn(&mut T)>;
 
-/// What the type says history shows.
+/// Computes the expected view from a history.
 type SpecFn<T> = fn(&History<'_, <T as Model>::Command>) -> <T as Model>::View;
 
 pub(super) struct OpFace<T: Model> {
-    /// Does the edit and gives what it does to others.
+    /// Makes an edit and returns its operation.
     pub(super) prepare: fn(&mut T, u64, &T::Command) -> Packet<T>,
     pub(super) causal: bool,
     pub(super) once: bool,
@@ -24,7 +25,7 @@ pub(super) struct CodecFace<T> {
 }
 
 pub(super) struct Faces<T: Model> {
-    /// What the first has and the second lacks.
+    /// Computes the delta that the first replica has and the second lacks.
     pub(super) delta: Option<fn(&T, &T) -> Packet<T>>,
     pub(super) op: Option<OpFace<T>>,
     pub(super) codec: Option<CodecFace<T>>,

@@ -1,10 +1,10 @@
-//! The frames of the sync protocol, which nobody else need know, for a fuzz target.
+//! Gives a fuzz target access to the private frame codec of the sync protocol.
 
 use crate::codec::Reader;
 use crate::sync::frame::Frame;
 
-/// Reads frames of the sync protocol, one after the other, from any bytes, as far as they are frames: what is taken is written
-/// again and reads as the same. Gives the bytes that are written; of a type that is not known there are none.
+/// Decodes sync protocol frames from arbitrary bytes until the first error, and asserts that each survives a
+/// round trip. Returns the re-encoded frames. Frames of unknown types are skipped.
 ///
 /// ```
 /// crdt::testkit::frames(b"any bytes");
@@ -16,7 +16,7 @@ pub fn frames(bytes: &[u8]) -> Vec<Vec<u8>> {
         let Some(frame) = frame else { continue };
         let bytes = frame.to_bytes();
         let again = Frame::read(&mut Reader::new(&bytes, &[]));
-        assert_eq!(again, Ok(Some(frame)), "what is written can be read");
+        assert_eq!(again, Ok(Some(frame)), "an encoded frame must decode to itself");
         written.push(bytes);
     }
     written

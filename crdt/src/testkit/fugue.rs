@@ -1,35 +1,36 @@
-//! [`FugueMax`]: the order of a text written down a second time, slow and as the paper has it.
+//! A simple, slow reference implementation of the FugueMax text CRDT.
 
 use crate::Dot;
 
-/// What one keystroke does, by names that stay.
+/// An operation on one character. It refers to other characters by their dots.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum FugueOp {
-    /// A character becomes a child of another.
+    /// Inserts a character as a child of another.
     Insert {
         /// The character.
         value: char,
-        /// Of which it is a child; `None` for the root.
+        /// The parent character, or `None` for the root.
         parent: Option<Dot>,
-        /// On which side of its parent it stands.
+        /// The side of the parent on which the character is inserted.
         side: FugueSide,
-        /// What stood right of it when it was typed, deleted or not; `None` for the end.
+        /// The right origin: the next character at the time of insertion, deleted or not. `None` at the end
+        /// of the text.
         right: Option<Dot>,
     },
-    /// A character is not shown any more.
+    /// Deletes a character, leaving a tombstone.
     Delete {
-        /// Which.
+        /// The character to delete.
         target: Dot,
     },
 }
 
-/// The side of its parent on which a character stands.
+/// The side of its parent on which a character is inserted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FugueSide {
-    /// Before it.
+    /// Before the parent.
     Left,
-    /// Behind it.
+    /// After the parent.
     Right,
 }
 
@@ -40,16 +41,16 @@ struct Node {
     value: char,
     deleted: bool,
     right: Option<Dot>,
-    /// By number, left and right.
+    /// The indices of the left children and of the right children.
     children: [Vec<usize>; 2],
 }
 
-/// A text as a tree of characters, in the order of FugueMax: what a sequence of your own, or this crate's
-/// [`Text`](crate::text::Text), is held against.
+/// A reference implementation of FugueMax, which stores a text as a tree of characters. Compare your own
+/// sequence CRDT with it, as this crate does with [`Text`](crate::text::Text).
 ///
-/// It is a list of nodes that is searched from the front and walked whole for each operation, so that it is easy to see
-/// that it does what the paper says: `O(n)` for each edit, and `O(n²)` when many type at one place. Source: Weidner,
-/// Kleppmann, "The Art of the Fugue: Minimizing Interleaving in Collaborative Text Editing", 2023, section 4.
+/// It follows the paper directly and traverses the whole tree for each operation. An edit takes `O(n)` time,
+/// or `O(n²)` when many replicas type at one position. Source: Weidner and Kleppmann, "The Art of the Fugue:
+/// Minimizing Interleaving in Collaborative Text Editing", 2023, section 4.
 ///
 /// ```
 /// use crdt::testkit::FugueMax;
@@ -58,7 +59,7 @@ struct Node {
 /// let mut text = FugueMax::new();
 /// text.apply(Dot::new(a, 1), &text.insert(0, 'x'));
 ///
-/// // At once, before the same character: each types two, one of them from the end to the front.
+/// // Two replicas concurrently type two characters before the `x`. The second types backwards.
 /// let (mut at_a, mut at_b) = (text.clone(), text.clone());
 /// let mut ops = Vec::new();
 /// for (n, value) in "ab".chars().enumerate() {
@@ -74,7 +75,7 @@ struct Node {
 /// for (dot, op) in &ops {
 ///     assert!(text.apply(*dot, op));
 /// }
-/// assert_eq!(text.text(), "abcdx"); // no word within the other
+/// assert_eq!(text.text(), "abcdx"); // the two runs are not interleaved
 /// ```
 #[derive(Clone, Debug)]
 pub struct FugueMax {
@@ -89,19 +90,19 @@ impl Default for FugueMax {
 }
 
 impl FugueMax {
-    /// No text.
+    /// Creates an empty text.
     pub fn new() -> Self {
         let root = Node { dot: None, value: ' ', deleted: true, right: None, children: Default::default() };
         FugueMax { nodes: vec![root] }
     }
 
-    /// What is shown.
+    /// Returns the visible text.
     pub fn text(&self) -> String {
         let shown = self.order().into_iter().filter_map(|n| self.nodes.get(n)).filter(|node| !node.deleted);
         shown.map(|node| node.value).collect()
     }
 
-    /// The characters in their order, and whether each is shown.
+    /// Returns the dot of every character in order, including tombstones, and whether it is visible.
     ///
     /// ```
     /// use crdt::testkit::FugueMax;
@@ -118,11 +119,12 @@ impl FugueMax {
         nodes.filter_map(|node| Some((node.dot?, !node.deleted))).collect()
     }
 
-    /// The operation of typing a character before the shown one at `pos`; past the end, at the end.
+    /// Returns the operation that inserts a character at the visible position `pos`, or at the end if `pos`
+    /// is past it. The text does not change.
     pub fn insert(&self, pos: usize, value: char) -> FugueOp {
         let order = self.order();
         let shown = |n: &usize| self.nodes.get(*n).is_some_and(|node| !node.deleted);
-        // What it stands behind: a shown character, or the root, which stands before all.
+        // The left origin is a visible character, or the root at the start of the text.
         let left =
             pos.checked_sub(1).and_then(|last| order.iter().copied().filter(shown).take(last + 1).last());
         let left = left.unwrap_or(0);
@@ -135,14 +137,15 @@ impl FugueMax {
         }
     }
 
-    /// The operation of deleting the shown character at `pos`; `None` past the end.
+    /// Returns the operation that deletes the visible character at `pos`, or `None` if `pos` is past the end.
     pub fn delete(&self, pos: usize) -> Option<FugueOp> {
         let mut shown = self.all().into_iter().filter(|(_, shown)| *shown);
         shown.nth(pos).map(|(target, _)| FugueOp::Delete { target })
     }
 
-    /// Does an operation, one's own or another's; `false`, and nothing is changed, if it names what is not here.
-    /// `dot` names the character that is inserted.
+    /// Applies a local or remote operation. For an insertion, `dot` identifies the new character.
+    ///
+    /// Returns `false`, and changes nothing, if the operation refers to an unknown character.
     pub fn apply(&mut self, dot: Dot, op: &FugueOp) -> bool {
         match *op {
             FugueOp::Delete { target } => {
@@ -169,7 +172,8 @@ impl FugueMax {
             Some(_) => self.find(dot).and_then(|of| order.iter().position(|n| *n == of)),
             None => Some(usize::MAX),
         };
-        // Right children stand in the reverse order of what stood right of them: that is what "Max" adds.
+        // FugueMax differs from Fugue here: right children are sorted in reverse order of their right
+        // origins.
         let key = |dot: Option<Dot>, right: Option<Dot>| match side {
             FugueSide::Left => (None, dot),
             FugueSide::Right => (Some(std::cmp::Reverse(place(right))), dot),

@@ -1,4 +1,4 @@
-//! [`Kit`]: a type, the faces of it to test, and the faults to test it under.
+//! [`Kit`] configures and runs the tests of one type.
 
 use std::cell::Cell;
 use std::fmt;
@@ -14,15 +14,16 @@ use super::story::{BadReplay, Story};
 use super::trace::Trace;
 use super::world::{Checked, Counts, World};
 
-/// A type under test, with what to test of it.
+/// The test runner for one type, configured with the interfaces and faults to test.
 ///
-/// It starts with what every [`Model`] has: edits, merges of whole states, clocks that jump, networks that
-/// lose, repeat, reorder and fall apart, restarts, and replicas that come late. The other methods add to it.
+/// By default, the kit tests what every [`Model`] supports: edits and merges of whole states. It injects
+/// clock skew, restarts, replicas that join late, network partitions, and lost, duplicated and reordered
+/// messages. The builder methods add more.
 ///
 /// ```
 /// use crdt::testkit::{Kit, Law, Model, Pick};
 ///
-/// /// The last write wins; but who wins a tie?
+/// /// A last-writer-wins flag that has no rule for ties.
 /// #[derive(Clone, Default)]
 /// struct MyFlag {
 ///     on: bool,
@@ -54,42 +55,43 @@ use super::world::{Checked, Counts, World};
 /// let report = Kit::<MyFlag>::new().run(1, 1_000);
 /// let failure = report.failure.expect("a tie is found");
 /// assert_eq!(failure.law(), Some(Law::Commutative));
-/// println!("{failure}"); // a picture of it
+/// println!("{failure}"); // draws the counterexample
 /// ```
 pub struct Kit<T: Model> {
     faces: Faces<T>,
     rollback: bool,
     copies: bool,
     skew: bool,
-    /// As the user says; else schedules from a seed are small, and those from bytes what they are.
+    /// The user's limits. Without them, random schedules are small and schedules from bytes are run
+    /// unchanged.
     replicas: Option<(u8, u8)>,
     steps: Option<usize>,
 }
 
-/// What a run did, and what it found.
+/// The statistics and the result of a test run.
 #[derive(Clone, Default, Debug)]
 pub struct Report {
-    /// Schedules played.
+    /// The number of schedules that were run.
     pub schedules: u64,
-    /// The first failure, made small.
+    /// The first failure, after shrinking.
     pub failure: Option<Box<Story>>,
     pub(super) counts: Counts,
 }
 
 impl Report {
-    /// Goes on with what was played after this.
+    /// Adds the report of the schedules that followed.
     pub(super) fn add(&mut self, next: Report) {
         self.schedules += next.schedules;
         self.counts.add(&next.counts);
         self.failure = next.failure;
     }
 
-    /// How many steps of each kind were done.
+    /// Returns how many steps of each kind were run.
     pub fn steps(&self) -> impl Iterator<Item = (Kind, u64)> + '_ {
         Kind::ALL.into_iter().zip(self.counts.kinds)
     }
 
-    /// How often each law was checked.
+    /// Returns how many times each law was checked.
     pub fn laws(&self) -> impl Iterator<Item = (Law, u64)> + '_ {
         Law::ALL.into_iter().zip(self.counts.laws)
     }
@@ -119,7 +121,7 @@ impl<T: Model + 'static> Default for Kit<T> {
 }
 
 impl<T: Model> Kit<T> {
-    /// The kinds of steps that may happen.
+    /// Returns the kinds of step that are enabled.
     fn kinds(&self) -> Vec<Kind> {
         let may = |kind: &Kind| match kind {
             Kind::Save | Kind::Rollback => self.rollback,
@@ -130,7 +132,7 @@ impl<T: Model> Kit<T> {
         Kind::ALL.into_iter().filter(may).collect()
     }
 
-    /// How it is made, as source text for where the type is in scope.
+    /// Returns a Rust expression that builds this kit, for use where the type is in scope.
     pub(super) fn source(&self) -> String {
         let Faces { delta, op, codec, spec } = &self.faces;
         let options = [
@@ -145,14 +147,14 @@ impl<T: Model> Kit<T> {
             self.steps.map(|most| format!("steps({most})")),
         ];
         let options: String = options.into_iter().flatten().map(|option| format!(".{option}")).collect();
-        // Of each path in the name only its end: modules between may be private.
+        // Keep only the last segment of each path, because the modules may be private.
         let name = std::any::type_name::<T>();
         let paths = name.split_inclusive(|c: char| !c.is_alphanumeric() && c != '_' && c != ':');
         let name: String = paths.filter_map(|path| path.rsplit("::").next()).collect();
         format!("crdt::testkit::Kit::<{name}>::new(){options}")
     }
 
-    /// What of a schedule is for this kit: kinds of steps that it has, as many replicas and steps as it allows.
+    /// Restricts a schedule to the kinds of step, the replicas and the length that this kit allows.
     fn fitted(&self, mut schedule: Schedule) -> Schedule {
         let kinds = self.kinds();
         schedule.steps.retain(|step| kinds.contains(&step.kind()));
@@ -161,7 +163,7 @@ impl<T: Model> Kit<T> {
         if let (Some((low, high)), Some(replicas)) = (self.replicas, bytes.first_mut())
             && !(low..=high).contains(&schedule.replicas)
         {
-            // Read again, its steps name the replicas that there are.
+            // Decoding the bytes again maps the steps onto the new number of replicas.
             *replicas = low - 2 + *replicas % (high - low + 1);
         }
         Schedule::from_bytes(&bytes)
@@ -169,7 +171,7 @@ impl<T: Model> Kit<T> {
 }
 
 impl<T: Model + 'static> Kit<T> {
-    /// States only; of schedules from a seed, 2 to 4 replicas and up to 40 steps.
+    /// Creates a kit that merges whole states. Its random schedules have 2 to 4 replicas and up to 40 steps.
     pub fn new() -> Self {
         Kit {
             faces: Faces::default(),
@@ -181,7 +183,7 @@ impl<T: Model + 'static> Kit<T> {
         }
     }
 
-    /// Deltas too, in place of some states.
+    /// Also exchanges deltas, and checks that they have the same effect as whole states.
     pub fn deltas(mut self) -> Self
     where
         T: Deltas,
@@ -190,7 +192,7 @@ impl<T: Model + 'static> Kit<T> {
         self
     }
 
-    /// Operations too, in place of some states.
+    /// Also exchanges operations, and checks that they have the same effect as whole states.
     pub fn ops(mut self) -> Self
     where
         T: Ops,
@@ -199,7 +201,8 @@ impl<T: Model + 'static> Kit<T> {
         self
     }
 
-    /// Bytes too: states travel and are kept as bytes, and damaged bytes panic nothing.
+    /// Also tests the encoding: states are sent and stored as bytes, and corrupt bytes must not cause a
+    /// panic.
     pub fn codec(mut self) -> Self
     where
         T: Codec,
@@ -208,7 +211,7 @@ impl<T: Model + 'static> Kit<T> {
         self
     }
 
-    /// Every view is compared with the specification.
+    /// Also compares each replica's view with the specification.
     pub fn spec(mut self) -> Self
     where
         T: Spec,
@@ -217,55 +220,58 @@ impl<T: Model + 'static> Kit<T> {
         self
     }
 
-    /// Programs start on old backups too, having called [`Model::reborn`].
+    /// Also restores replicas from old backups. The kit calls [`Model::reborn`] after each restore.
     pub fn rollback(mut self) -> Self {
         self.rollback = true;
         self
     }
 
-    /// Disks are copied too, so that two replicas have one number. Few types bear this.
+    /// Also clones replicas, so that two write under the same id. Few types tolerate this.
     pub fn copies(mut self) -> Self {
         self.copies = true;
         self
     }
 
-    /// All clocks show the same time.
+    /// Turns off clock skew, so that all replicas read the same time.
+    #[doc(alias = "no_clock_skew")]
     pub fn true_clocks(mut self) -> Self {
         self.skew = false;
         self
     }
 
-    /// How many replicas, from 2 to 8.
+    /// Sets the range for the number of replicas. It is clamped to `2..=8`.
     pub fn replicas(mut self, replicas: RangeInclusive<u8>) -> Self {
         let [low, high] = [replicas.start(), replicas.end()].map(|n| *n.clamp(&2, &Schedule::MAX_REPLICAS));
         self.replicas = Some((low, high.max(low)));
         self
     }
 
-    /// The most steps of a schedule, up to [`Schedule::MAX_STEPS`].
+    /// Sets the maximum number of steps in a schedule, up to [`Schedule::MAX_STEPS`].
     pub fn steps(mut self, most: usize) -> Self {
         self.steps = Some(most);
         self
     }
 
-    /// Plays schedules made from the seed until one fails, and makes that one small.
+    /// Runs up to `schedules` random schedules generated from `seed`. Stops at the first failure and shrinks
+    /// it.
     pub fn run(&self, seed: u64, schedules: u64) -> Report {
         self.run_while(seed, |report| report.schedules < schedules)
     }
 
-    /// Like [`run`](Self::run), for as long as the caller says: for progress, and for time limits.
+    /// Like [`run`](Self::run), but continues while `more` returns `true`. Use it for progress reports and
+    /// time limits.
     pub fn run_while(&self, seed: u64, more: impl FnMut(&Report) -> bool) -> Report {
         self.run_from(seed, 0, more)
     }
 
-    /// The same from a later schedule on, so that threads can share a run.
+    /// Like `run_while`, but starts at schedule number `first`, so that threads can share a run.
     pub(super) fn run_from(&self, seed: u64, first: u64, mut more: impl FnMut(&Report) -> bool) -> Report {
         let (kinds, replicas, steps) =
             (self.kinds(), self.replicas.unwrap_or((2, 4)), self.steps.unwrap_or(40));
         let mut report = Report::default();
         while more(&report) {
-            // Every schedule has a seed of its own, so that one can be made again without those before it. Mixed, as
-            // seeds that are neighbours are not to share theirs.
+            // Each schedule has its own seed, so it can be generated without its predecessors. Mixing keeps
+            // adjacent run seeds from sharing schedules.
             let mut rng = Rng::new(mix(seed).wrapping_add(first + report.schedules));
             rng = Rng::new(rng.next());
             let schedule = Schedule::random(&mut rng, replicas, steps, &kinds);
@@ -280,19 +286,19 @@ impl<T: Model + 'static> Kit<T> {
         report
     }
 
-    /// Plays the schedule that these bytes are: for fuzzers, and for property tests.
+    /// Decodes any bytes as a schedule and runs it. Call this from fuzz targets and property tests.
     ///
     /// # Errors
-    /// A law does not hold; the schedule is made small.
+    /// Returns the shrunk counterexample if a law fails.
     pub fn check(&self, bytes: &[u8]) -> Result<(), Box<Story>> {
         self.check_schedule(Schedule::from_bytes(bytes))
     }
 
-    /// Plays a schedule. Steps of kinds that this kit has not are left out, and it gets as many replicas and steps as
-    /// [`replicas`](Self::replicas) and [`steps`](Self::steps) say.
+    /// Runs one schedule. Steps of kinds that are not enabled are skipped, and the limits set by
+    /// [`replicas`](Self::replicas) and [`steps`](Self::steps) apply.
     ///
     /// # Errors
-    /// A law does not hold; the schedule is made small.
+    /// Returns the shrunk counterexample if a law fails.
     pub fn check_schedule(&self, schedule: Schedule) -> Result<(), Box<Story>> {
         let schedule = self.fitted(schedule);
         match self.play(&schedule, false).broken {
@@ -301,28 +307,28 @@ impl<T: Model + 'static> Kit<T> {
         }
     }
 
-    /// Plays what [`Story::replay`] wrote, as it is.
+    /// Runs a line from [`Story::replay`] exactly as recorded, without shrinking.
     ///
     /// # Errors
-    /// The text is no replay, or a law does not hold.
+    /// Fails if the text is not a valid replay, or if a law fails.
     pub fn replay(&self, text: &str) -> Result<(), ReplayError> {
         let story = self.draw(super::story::parse(text)?);
         story.law().map_or(Ok(()), |_| Err(ReplayError::Failed(Box::new(story))))
     }
 
-    /// The picture of a run, whether it fails or not.
+    /// Runs a schedule and returns its trace, whether or not a law fails.
     pub fn draw(&self, schedule: Schedule) -> Story {
         let trace = self.play(&schedule, true).trace;
         Story { trace, from: schedule.steps.len(), schedule }
     }
 
-    /// A schedule to look at: not long, with every kind of fault that this kit has, but for copied disks.
+    /// Generates a short schedule to draw, from every enabled kind of step except cloning.
     pub(super) fn example(&self, seed: u64) -> Schedule {
         let kinds: Vec<Kind> = self.kinds().into_iter().filter(|kind| *kind != Kind::Copy).collect();
         self.fitted(Schedule::random(&mut Rng::new(seed), (3, 3), 24, &kinds))
     }
 
-    /// The story of what broke at this step, made small.
+    /// Shrinks a schedule that failed at `step`, and traces the result.
     pub(super) fn failure(&self, mut schedule: Schedule, step: usize, broken: Broken) -> Box<Story> {
         let from = schedule.steps.len();
         schedule.steps.truncate(step.saturating_add(1));
@@ -331,7 +337,7 @@ impl<T: Model + 'static> Kit<T> {
         let small = super::shrink::shrink(schedule, 20_000, &fails);
         let mut failure = self.draw(small);
         failure.from = from;
-        let again = ("played again".to_owned(), "it holds: the type is not deterministic".to_owned());
+        let again = ("on a second run".to_owned(), "the law holds: the type is not deterministic".to_owned());
         failure.trace.broken.get_or_insert_with(|| {
             let sides = broken.sides.into_iter().chain([again]).collect();
             Broken { sides, ..broken }
@@ -343,7 +349,7 @@ impl<T: Model + 'static> Kit<T> {
         World::new(&self.faces, schedule, traced)
     }
 
-    /// In which forms replicas exchange.
+    /// Returns the forms in which replicas can exchange edits.
     pub(super) fn forms(&self) -> Vec<Form> {
         let has = |form: &Form| match form {
             Form::State => true,
@@ -367,7 +373,7 @@ impl<T: Model + 'static> Kit<T> {
         .err();
         let views = || world.as_ref().map(World::views).unwrap_or_default();
         let ends = if traced { quietly(views).unwrap_or_default() } else { Vec::new() };
-        // A type that panics at once has no world.
+        // There is no world if the type panicked in its constructor.
         let (trace, counts) = world.map(|world| (world.trace, world.counts)).unwrap_or_default();
         let trace = trace.unwrap_or(Trace::new(schedule.replicas));
         Played {
@@ -378,11 +384,11 @@ impl<T: Model + 'static> Kit<T> {
     }
 }
 
-/// What a replay came to.
+/// Why a replay failed.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum ReplayError {
-    /// The text is no replay.
+    /// The text is not a valid replay.
     Text(BadReplay),
     /// A law does not hold.
     Failed(Box<Story>),
@@ -402,22 +408,22 @@ impl From<BadReplay> for ReplayError {
 struct Played {
     broken: Option<(usize, Box<Broken>)>,
     counts: Counts,
-    /// Empty if it was not asked for.
+    /// Empty unless tracing was requested.
     trace: Trace,
 }
 
 thread_local! {
     static QUIET: Cell<bool> = const { Cell::new(false) };
-    /// Where it panicked last while it was quiet.
+    /// The location of the last panic while `QUIET` was set.
     static PLACE: Cell<Option<String>> = const { Cell::new(None) };
 }
 
-/// What `play` gives; a panic is a law that does not hold.
+/// Runs `play`, and turns a panic into a failure of [`Law::NoPanic`].
 pub(super) fn caught<R>(play: impl FnOnce() -> Checked<R>) -> Checked<R> {
-    quietly(play).unwrap_or_else(|said| Err(Broken::new(Law::NoPanic, &[], &[("it said", said)])))
+    quietly(play).unwrap_or_else(|said| Err(Broken::new(Law::NoPanic, &[], &[("panic message", said)])))
 }
 
-/// What `play` gives, or what it said when it panicked, and where; without the message on standard error.
+/// Runs `play`. If it panics, returns the message and location instead of printing them.
 fn quietly<R>(play: impl FnOnce() -> R) -> Result<R, String> {
     static HOOK: std::sync::Once = std::sync::Once::new();
     HOOK.call_once(|| {
@@ -438,7 +444,7 @@ fn quietly<R>(play: impl FnOnce() -> R) -> Result<R, String> {
             .downcast::<String>()
             .map(|said| *said)
             .or_else(|said| said.downcast::<&'static str>().map(|said| (*said).to_owned()));
-        let said = said.unwrap_or_else(|_| "something that is no text".to_owned());
+        let said = said.unwrap_or_else(|_| "(the panic payload is not a string)".to_owned());
         PLACE.take().map_or_else(|| said.clone(), |place| format!("{said} (at {place})"))
     })
 }

@@ -1,39 +1,40 @@
-//! [`Law`]: what the kit checks, by name, and [`Broken`]: what was seen when one did not hold.
+//! The laws that the kit checks, and the record of a violation.
 
 use std::fmt;
 
-/// What must hold of a replicated type.
+/// A property that a CRDT must satisfy. Below, `⊔` is [`Model::merge`](super::Model::merge), and states are
+/// compared by their [views](super::Model::view).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[non_exhaustive]
 pub enum Law {
-    /// `a ⊔ b` shows what `b ⊔ a` shows.
+    /// `a ⊔ b` equals `b ⊔ a`.
     Commutative,
-    /// `(a ⊔ b) ⊔ c` shows what `a ⊔ (b ⊔ c)` shows.
+    /// `(a ⊔ b) ⊔ c` equals `a ⊔ (b ⊔ c)`.
     Associative,
-    /// `a ⊔ a` shows what `a` shows, and taking a state twice what taking it once does.
+    /// `a ⊔ a` equals `a`, and merging a state twice equals merging it once.
     Idempotent,
-    /// An edit or a merge only adds: taking in the state before changes nothing.
+    /// Edits and merges only move a state up the lattice: merging an earlier state back in changes nothing.
     Inflation,
-    /// A delta does what the whole state would.
+    /// Applying a delta has the same effect as merging the whole state.
     DeltaIsState,
-    /// Operations do what the whole state would.
+    /// Applying operations has the same effect as merging the whole state.
     OpIsState,
-    /// What is written to bytes is read back, shows the same, and gives the same bytes.
+    /// An encoded state decodes to an equal state, which encodes to the same bytes.
     RoundTrip,
-    /// Equal states are equal bytes.
+    /// Equal states encode to equal bytes.
     EqualBytes,
-    /// Replicas that know the same edits show the same, whatever the way the edits came.
+    /// Replicas that have seen the same edits are equal, however the edits reached them.
     Convergence,
-    /// A replica shows what the specification says of the edits it knows.
+    /// A replica's view is what the [specification](super::Spec) computes from the edits it has seen.
     Spec,
-    /// The type's own invariant.
+    /// The type's own [invariant](super::Model::invariant) holds.
     Invariant,
-    /// Nothing panics.
+    /// The type never panics.
     NoPanic,
 }
 
 impl Law {
-    /// All of them.
+    /// All laws.
     pub const ALL: [Law; 12] = [
         Law::Commutative,
         Law::Associative,
@@ -49,7 +50,7 @@ impl Law {
         Law::NoPanic,
     ];
 
-    /// Its name.
+    /// Returns the name used in reports.
     pub fn name(self) -> &'static str {
         match self {
             Law::Commutative => "commutative",
@@ -67,19 +68,19 @@ impl Law {
         }
     }
 
-    /// What it means that it is broken.
+    /// Returns a one-line description of a violation of this law.
     pub fn broken(self) -> &'static str {
         match self {
-            Law::Commutative => "merge depends on who merges whom",
-            Law::Associative => "merge depends on the order in which three states meet",
-            Law::Idempotent => "taking the same state again changes something",
-            Law::Inflation => "an edit or a merge took back something that was there",
-            Law::DeltaIsState => "a delta does not do what the whole state does",
-            Law::OpIsState => "operations do not do what the whole state does",
-            Law::RoundTrip => "what was written to bytes is not what is read",
+            Law::Commutative => "the result of a merge depends on its direction",
+            Law::Associative => "the result of merging three states depends on their grouping",
+            Law::Idempotent => "merging the same state again changes the result",
+            Law::Inflation => "merging an earlier state back in changes the result",
+            Law::DeltaIsState => "applying a delta differs from merging the whole state",
+            Law::OpIsState => "applying operations differs from merging the whole state",
+            Law::RoundTrip => "a state does not survive encoding and decoding",
             Law::EqualBytes => "equal states have different bytes",
-            Law::Convergence => "replicas know the same edits and show different things",
-            Law::Spec => "a replica does not show what the specification says",
+            Law::Convergence => "replicas that have seen the same edits differ",
+            Law::Spec => "a replica differs from the specification",
             Law::Invariant => "the type's invariant does not hold",
             Law::NoPanic => "the type panics",
         }
@@ -92,13 +93,13 @@ impl fmt::Display for Law {
     }
 }
 
-/// A law that does not hold, and what was seen.
+/// A violation of a law, with the evidence.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Broken {
     pub(super) law: Law,
-    /// The replicas it was seen at.
+    /// The replicas involved.
     pub(super) at: Vec<u8>,
-    /// What was compared, and what each side showed.
+    /// The label and value of each side of the comparison.
     pub(super) sides: Vec<(String, String)>,
 }
 
@@ -109,7 +110,7 @@ impl Broken {
     }
 }
 
-/// A replica's letter in pictures.
+/// Returns the letter that stands for a replica in diagrams.
 pub(super) fn letter(replica: u8) -> char {
     char::from(b'A' + replica % 26)
 }

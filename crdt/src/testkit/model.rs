@@ -1,10 +1,11 @@
-//! What the kit asks of a type under test: [`Model`], and the further faces a type may have.
+//! The traits that a type under test implements: [`Model`], and optionally [`Deltas`], [`Ops`], [`Codec`] and
+//! [`Spec`].
 
 use std::fmt::Debug;
 
-/// A replicated type under test. It need not know anything else of this crate.
+/// A replicated type under test. The type does not need to use anything else from this crate.
 ///
-/// `Clone` is how the kit keeps a state for later: for a backup, or to try a law on it.
+/// The kit clones states to make backups, and to check laws without disturbing the run.
 ///
 /// ```
 /// use crdt::testkit::{Kit, Model, Pick};
@@ -37,114 +38,126 @@ use std::fmt::Debug;
 /// assert!(report.failure.is_none());
 /// ```
 pub trait Model: Clone {
-    /// What a user does.
+    /// A user action, such as inserting an element.
     type Command: Clone + Debug;
-    /// What a user sees. Replicas that know the same edits must show equal views.
+    /// The value that a user sees. Replicas that have seen the same edits must have equal views.
     type View: Clone + PartialEq + Debug;
 
-    /// A fresh replica. `me` is its own number: no two replicas have the same.
+    /// Creates an empty replica with the unique id `me`.
     fn new(me: u8) -> Self;
 
-    /// Something a user may do in this state. Take choices from `pick`: when there are no more, it gives zeros,
-    /// so let zero be the plainest choice that changes something.
+    /// Generates a command that is valid in this state, taking every choice from `pick`.
+    ///
+    /// `pick` returns zeros once its bytes run out, so make zero select the simplest command that changes the
+    /// view.
     fn command(&self, pick: &mut Pick<'_>) -> Self::Command;
 
-    /// Does it. `now` is the wall clock of this replica in milliseconds; clocks may stand still, tie and jump.
+    /// Applies a command. `now` is this replica's wall-clock time in milliseconds. Clocks may stall, tie or
+    /// jump.
     fn edit(&mut self, now: u64, command: &Self::Command);
 
-    /// Takes in all that the other knows.
+    /// Merges the whole state of another replica into this one.
     fn merge(&mut self, other: &Self);
 
-    /// Merges this state into others, as [`merge`](Self::merge) does. The kit does so several times with one state: write
-    /// it if a merge first makes something of that, as its bytes, or if who knows all of it can be left as it is.
+    /// Returns a function that merges this state into another, with the same effect as
+    /// [`merge`](Self::merge).
+    ///
+    /// The kit merges one state into several others. Override this to make that faster, for example by
+    /// encoding the state only once, or by skipping receivers that already have all of it.
     fn sender(&self) -> impl Fn(&mut Self) {
         |other| other.merge(self)
     }
 
-    /// What a user sees.
+    /// Returns the value that a user sees.
     fn view(&self) -> Self::View;
 
-    /// What must hold of every state.
+    /// Checks a property that must hold in every state.
     ///
     /// # Errors
-    /// A sentence that says what does not hold.
+    /// Returns a description of the violation.
     fn invariant(&self) -> Result<(), String> {
         Ok(())
     }
 
-    /// What the program does when it starts on an old backup: usually it takes the fresh number `me`. Only
-    /// called when a kit has [`rollback`](super::Kit::rollback).
+    /// Called after the replica is restored from an old backup. Most types should adopt the new id `me`, so
+    /// that they do not reuse event ids. The kit calls this only if [`rollback`](super::Kit::rollback) is
+    /// enabled.
+    #[doc(alias = "restore")]
     fn reborn(&mut self, me: u8) {
         let _ = me;
     }
 }
 
-/// A type that tells another what it lacks.
+/// A type that can exchange deltas. Enable it with [`Kit::deltas`](super::Kit::deltas).
 ///
-/// Law: a delta does to its receiver what the whole state would.
+/// Law: applying a delta has the same effect as merging the whole state.
 pub trait Deltas: Model {
-    /// What a replica has seen.
+    /// A summary of what a replica has seen, such as a version vector.
     type Version: Clone;
-    /// A difference.
+    /// A delta, as sent to other replicas.
     type Delta: Clone;
 
-    /// What it has seen.
+    /// Returns this replica's version.
     fn version(&self) -> Self::Version;
 
-    /// What one that has seen `since` lacks.
+    /// Returns the delta that a replica at version `since` lacks.
     fn delta_since(&self, since: &Self::Version) -> Self::Delta;
 
-    /// Takes a difference; it may come late, twice, or in any order.
+    /// Applies a delta. Deltas may be delayed, duplicated or reordered.
     fn apply_delta(&mut self, delta: &Self::Delta);
 }
 
-/// A type whose edits travel one by one.
+/// A type that can send each edit as an operation. Enable it with [`Kit::ops`](super::Kit::ops).
 ///
-/// Law: replicas that took the same operations show the same. The kit keeps to what the constants promise.
+/// Law: replicas that have applied the same operations are equal. The two constants state which delivery
+/// guarantees the type needs, and the kit provides them.
 pub trait Ops: Model {
-    /// An edit on its way.
+    /// An operation, as sent to other replicas.
     type Op: Clone;
 
-    /// An operation comes after all those that its author had taken. Without it they come in any order.
+    /// Whether operations must be delivered in causal order. If `false`, they arrive in any order.
     const CAUSAL: bool = true;
-    /// An operation comes once. Without it some come twice.
+    /// Whether operations must be delivered at most once. If `false`, some are duplicated.
     const ONCE: bool = false;
 
-    /// Does the edit here, as [`Model::edit`] would, and gives its operation. The kit does both and compares.
+    /// Applies a command as [`Model::edit`] would, and returns its operation. The kit calls both methods and
+    /// compares the results.
     fn prepare(&mut self, now: u64, command: &Self::Command) -> Self::Op;
 
-    /// Takes another's operation.
+    /// Applies an operation from another replica.
     fn effect(&mut self, op: &Self::Op);
 }
 
-/// A type that has a form in bytes.
+/// A type with a binary encoding. Enable it with [`Kit::codec`](super::Kit::codec).
 ///
-/// Laws: what is written can be read and shows the same; no bytes panic the reader.
+/// Laws: an encoded state decodes to an equal state, and no input makes the decoder panic.
 pub trait Codec: Model {
-    /// Whether equal states are equal bytes. Then leave out what differs between replicas, as their own
-    /// number.
+    /// Whether equal states must encode to equal bytes. If so, the encoding must omit whatever differs
+    /// between converged replicas, such as their own ids.
     const CANONICAL: bool = true;
 
-    /// Its bytes.
+    /// Encodes the state.
     fn to_bytes(&self) -> Vec<u8>;
 
-    /// Reads them, for replica `me`: another than wrote them after a start on an old backup.
+    /// Decodes a state for replica `me`. After a restore from a backup, `me` differs from the id that encoded
+    /// it.
     ///
     /// # Errors
-    /// A sentence that says why the bytes are refused.
+    /// Returns a description of why the bytes are invalid.
     fn from_bytes(me: u8, bytes: &[u8]) -> Result<Self, String>;
 }
 
-/// A type whose meaning is written down a second time, obviously right and slow.
+/// A type with an executable specification: a second, simple definition of its behaviour, which may be slow.
+/// Enable it with [`Kit::spec`](super::Kit::spec).
 ///
-/// Law: a replica shows what the specification says of the edits it knows, once causes and effects of all of them are
-/// known: of operations that came before those they build on it says nothing.
+/// Law: a replica's view equals what the specification computes from the edits it has seen. The kit checks
+/// this only for causally complete histories, not while an operation is ahead of its dependencies.
 pub trait Spec: Model {
-    /// What is to be seen after this history.
+    /// Computes the expected view from a history of edits.
     fn spec(history: &History<'_, Self::Command>) -> Self::View;
 }
 
-/// Choices, made from the few bytes of a step.
+/// A source of choices for generating a command, backed by the bytes of a step.
 ///
 /// ```
 /// use crdt::testkit::Pick;
@@ -159,34 +172,34 @@ pub struct Pick<'a> {
 }
 
 impl<'a> Pick<'a> {
-    /// Choices from these bytes.
+    /// Creates a source that reads from these bytes.
     pub fn new(bytes: &'a [u8]) -> Self {
         Pick { bytes }
     }
 
-    /// The next byte; 0 when there is none.
+    /// Returns the next byte, or 0 if none is left.
     pub fn byte(&mut self) -> u8 {
         let (first, rest) = self.bytes.split_first().unwrap_or((&0, &[]));
         self.bytes = rest;
         *first
     }
 
-    /// A number below `n`, for `n` up to 256; 0 when `n` is 0.
+    /// Picks a number below `n`, which should be at most 256. Returns 0 if `n` is 0.
     pub fn below(&mut self, n: usize) -> usize {
         usize::from(self.byte()) % n.max(1)
     }
 
-    /// One of them.
+    /// Picks one element of a slice.
     ///
     /// # Panics
-    /// When there is none to choose.
+    /// Panics if the slice is empty.
     #[track_caller]
     pub fn one_of<'b, V>(&mut self, of: &'b [V]) -> &'b V {
         assert!(!of.is_empty(), "one_of needs something to choose from");
         &of[self.below(of.len())]
     }
 
-    /// Yes or no.
+    /// Picks a boolean.
     pub fn flip(&mut self) -> bool {
         self.byte() % 2 == 1
     }
@@ -228,34 +241,34 @@ impl Known {
     }
 }
 
-/// An edit somebody made.
+/// One edit in a [`History`].
 #[derive(Clone, Debug)]
 pub struct Event<C> {
-    /// The replica that made it, by its place in the picture.
+    /// The index of the replica that made the edit, as in the diagram.
     pub replica: u8,
-    /// The number under which it was made: another than at first after a start on an old backup.
+    /// The id under which the edit was made. It differs from `replica` after a restore from a backup.
     pub me: u8,
-    /// What that replica's clock showed.
+    /// The replica's wall-clock time at the edit.
     pub now: u64,
-    /// What was done.
+    /// The command that was applied.
     pub command: C,
     pub(super) id: usize,
     pub(super) saw: Known,
-    /// Whether all that its author knew had come in order.
+    /// Whether the author's history was causally complete.
     pub(super) causal: bool,
 }
 
 impl<C> Event<C> {
-    /// Whether its author knew the other when making it.
+    /// Whether `other` happened before this edit, that is, whether this edit's author had seen it.
     pub fn saw(&self, other: &Event<C>) -> bool {
         self.saw.contains(other.id)
     }
 }
 
-/// The edits a replica knows, for a [`Spec`].
+/// The edits that a replica has seen, as input to a [`Spec`].
 ///
-/// The usual forms: "a member is in if some insertion of it was seen by no removal", "the last write that no
-/// other saw".
+/// Most specifications are queries over this history. For example, an add-wins set contains an element if it
+/// has an insertion that no removal saw, and a multi-value register holds the writes that no other write saw.
 ///
 /// ```
 /// use crdt::testkit::{History, Kit, Model, Pick, Spec};
@@ -298,18 +311,19 @@ pub struct History<'a, C> {
 }
 
 impl<'a, C> History<'a, C> {
-    /// The edits, causes before effects.
+    /// Returns the edits in causal order.
     pub fn events(&self) -> impl Iterator<Item = &'a Event<C>> + '_ {
         let all = self.all;
         self.known.iter().filter_map(move |id| all.get(id))
     }
 
-    /// The edits that no other of these had seen.
+    /// Returns the frontier: the edits that no other edit in this history has seen.
     pub fn latest(&self) -> impl Iterator<Item = &'a Event<C>> + '_ {
         self.events().filter(|event| !self.events().any(|other| other.saw(event)))
     }
 
-    /// The history of a part of the value: of each edit what is left of its command for that part, if it is one of it.
+    /// Projects the history onto a part of the value. `of` returns a command's effect on that part, if it has
+    /// one.
     pub(super) fn part<D: Default>(&self, of: impl Fn(&C) -> Option<D>) -> (Vec<Event<D>>, Known) {
         let mut known = Known::default();
         let event = |event: &Event<C>| {
@@ -323,7 +337,7 @@ impl<'a, C> History<'a, C> {
         (self.all.iter().map(event).collect(), known)
     }
 
-    /// Whether neither saw the other.
+    /// Whether two different edits are concurrent, so that neither saw the other.
     pub fn concurrent(&self, a: &Event<C>, b: &Event<C>) -> bool {
         a.id != b.id && !a.saw(b) && !b.saw(a)
     }

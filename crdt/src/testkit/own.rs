@@ -1,4 +1,4 @@
-//! This crate's own types under the kit: [`Edited`] says how a few bytes become an edit.
+//! Connects this crate's types to the kit. [`Edited`] defines how the bytes of a step become an edit.
 
 use std::fmt::Debug;
 
@@ -18,7 +18,8 @@ use crate::{ReplicaId, VersionVector};
 
 pub use doc::edit_doc;
 
-/// A dot store that the kit can edit: with this, `Replica<Self>` is a [`Model`] with every face.
+/// A dot store that the kit can edit. Implementing it makes `Replica<Self>` a [`Model`] that also implements
+/// [`Deltas`], [`Ops`] and [`Codec`].
 ///
 /// ```
 /// use crdt::dots::Cx;
@@ -26,27 +27,29 @@ pub use doc::edit_doc;
 /// use crdt::set::AwSet;
 /// use crdt::testkit::{Edited, Kit};
 ///
-/// // Types of this crate have it; a type of your own needs one method.
+/// // This crate's types implement it already. Your own type needs `shown` and `edit`.
 /// let kit = Kit::<Replica<AwSet<u8>>>::new().deltas().ops().codec().rollback();
 /// assert!(kit.run(1, 100).failure.is_none());
 /// ```
 pub trait Edited: DotStore + Encode + Decode + 'static {
-    /// What of it a user sees; the store itself, where all of it may be compared.
+    /// The value that a user sees. It can be the store itself, if whole stores can be compared.
     type Shown: Clone + PartialEq + Debug;
 
-    /// What a user sees.
+    /// Returns the value that a user sees.
     fn shown(&self) -> Self::Shown;
 
-    /// Makes the edit that these choices mean; no more than five bytes of them, or what comes after is all zeros.
+    /// Makes the edit that `pick` selects. A step provides five bytes; further picks return zero.
     fn edit(&mut self, pick: &mut Pick<'_>, cx: &mut Cx);
 
-    /// Whether all else that can be asked of it agrees with what it [shows](Self::shown): its length, its members, its parts.
+    /// Whether the store's other accessors, such as its length and membership tests, agree with
+    /// [`shown`](Self::shown).
     fn is_consistent(&self) -> bool {
         true
     }
 }
 
-/// For each type: what it shows, which byte makes which edit, and the function of [`answers`] that asks the rest.
+/// Implements [`Edited`] from a type's view, its edit for each byte, and its consistency check in
+/// [`answers`].
 macro_rules! edited {
     ($($type:ty => $shown:ty { |$s:ident| $show:expr }: |$value:ident, $n:ident, $cx:ident| $edit:expr $(, $answers:expr)?);* $(;)?) => {
         $(impl Edited for $type {
@@ -87,7 +90,7 @@ macro_rules! by_deltas {
 
             fn apply_delta(&mut self, delta: &crate::Delta) {
                 let result = crate::Replicated::apply(self, delta);
-                assert!(result.is_ok(), "an honest delta is taken: {result:?}");
+                assert!(result.is_ok(), "a valid delta must be accepted: {result:?}");
             }
         }
 
@@ -144,21 +147,28 @@ fn amount(n: u8) -> u64 {
 fn counted(n: u64, cx: &mut Cx, count: impl FnOnce(u64, &mut Cx)) {
     let before = cx.used();
     count(n, cx);
-    assert!(n > 0 || cx.used() == before, "to count nothing took an event");
+    assert!(n > 0 || cx.used() == before, "adding zero must not create an event");
 }
 
 /// Takes all away, which is no event if nothing goes.
 fn cleared(store: &mut impl DotStore, cx: &mut Cx) {
     let (before, used) = (store.clone(), cx.used());
     store.clear(cx);
-    assert_eq!(cx.used() > used, *store != before, "whether to take all away took an event");
+    assert_eq!(
+        cx.used() > used,
+        *store != before,
+        "clear must create an event exactly when it changes the store"
+    );
 }
 
 /// Writes a register, which then has the time of the edit, unless it had a later one.
 fn written(register: &mut LwwRegister<u8>, n: u8, cx: &mut Cx) {
     let (before, now) = (register.stamp(), Some(cx.stamp()));
     register.set(n, cx);
-    assert!(register.stamp() > before && (register.stamp() == now || before >= now), "the stamp of a write");
+    assert!(
+        register.stamp() > before && (register.stamp() == now || before >= now),
+        "a write has the wrong timestamp"
+    );
 }
 
 edited! {
@@ -214,7 +224,11 @@ impl<V: Edited> Edited for Tree<V> {
             _ if is_clear(n) => cleared(self, cx),
             (0, parent) => {
                 let node = self.create(parent, Position::Last, cx);
-                assert_eq!(self.children(parent).next_back(), Some(node), "where a new node is");
+                assert_eq!(
+                    self.children(parent).next_back(),
+                    Some(node),
+                    "a new node is in the wrong position"
+                );
             }
             (1, Some(node)) => drop(self.update(node, cx, |value, cx| value.edit(&mut Pick::new(&[n]), cx))),
             (2, Some(node)) => {
@@ -223,7 +237,7 @@ impl<V: Edited> Edited for Tree<V> {
                 assert_eq!(
                     self.children(parent).next() == Some(node),
                     is_moved,
-                    "where a node is after a move"
+                    "a moved node is in the wrong position"
                 );
             }
             (3, Some(node)) if n.is_multiple_of(3) => assert!(self.remove(node, cx) && !self.contains(node)),

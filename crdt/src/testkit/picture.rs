@@ -1,10 +1,10 @@
-//! Pictures of a run: as text, as SVG, and as a page.
+//! Draws a run as text, as SVG and as an HTML page.
 
 pub(super) mod html;
 pub(super) mod svg;
 pub(super) mod text;
 
-/// Text that fits: long ones lose their middle.
+/// Shortens text to `most` characters by removing its middle.
 fn fit(text: &str, most: usize) -> String {
     let count = text.chars().count();
     if count <= most {

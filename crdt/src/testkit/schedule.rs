@@ -1,111 +1,113 @@
-//! [`Schedule`]: what happens, step by step. Every byte string is one.
+//! Schedules: the sequences of edits, exchanges and faults that the kit runs.
 //!
-//! Eight bytes make a step, whatever they are: so a fuzzer may change any byte, and what shrinks does so step by
-//! step. The first eight say how many replicas there are and how they are linked.
+//! Any eight bytes decode to a valid step, so a fuzzer can mutate any byte and the shrinker can drop any
+//! step. The first eight bytes give the number of replicas and their topology.
 
 use std::fmt;
 
 use super::sim::{Rng, Topology};
 
-/// In which form an exchange goes, if the type has it; else as the whole state.
+/// The form in which replicas exchange edits. If the kit has not enabled a form, the whole state is sent
+/// instead.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Form {
     /// The whole state.
     State,
-    /// What the other lacks.
+    /// A delta with the edits that the receiver lacks.
     Delta,
     /// Operations, one by one.
     Op,
 }
 
-/// One thing that happens. Replicas are numbered from 0.
+/// One step of a schedule. Replicas are numbered from 0.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Step {
-    /// A user edits; the bytes are the choices of [`Model::command`](super::Model::command).
+    /// A replica makes an edit.
     Edit {
-        /// Where.
+        /// The replica that edits.
         at: u8,
-        /// The choices.
+        /// The bytes from which [`Model::command`](super::Model::command) picks the command.
         bytes: [u8; 5],
     },
-    /// One takes what the other has, at once.
+    /// A replica immediately receives everything that another has.
     Sync {
-        /// Whose.
+        /// The sender.
         from: u8,
-        /// Who takes it.
+        /// The receiver.
         to: u8,
-        /// As what.
+        /// The form of the exchange.
         form: Form,
     },
-    /// A message leaves.
+    /// A replica sends a message, which stays in flight until it is delivered or lost.
     Send {
-        /// From whom.
+        /// The sender.
         from: u8,
-        /// For whom.
+        /// The receiver.
         to: u8,
-        /// As what.
+        /// The form of the message.
         form: Form,
     },
-    /// A message that is on its way arrives: any of them, so they overtake each other.
+    /// A message in flight arrives. Any message can be chosen, so messages are reordered.
     Deliver {
-        /// Which, counted from the oldest.
+        /// The index of the message, starting from the oldest.
         pick: u8,
-        /// It stays on its way too, and may come again.
+        /// Whether a duplicate stays in flight.
         again: bool,
     },
     /// A message is lost.
     Lose {
-        /// Which, counted from the oldest.
+        /// The index of the message, starting from the oldest.
         pick: u8,
     },
-    /// The network falls into two parts.
+    /// The network is partitioned in two.
     Cut {
-        /// A bit for each replica: on which side it is.
+        /// One bit for each replica, which gives its side of the partition.
         sides: u8,
     },
-    /// The network is whole again.
+    /// The partition heals.
     Heal,
-    /// The program stops and starts again on what it last wrote, which is all it had. What is on its way to it
-    /// is lost.
+    /// A replica restarts from its current state, through its encoding if that is enabled. Messages in flight
+    /// to it are lost.
     Restart {
-        /// Where.
+        /// The replica that restarts.
         at: u8,
-        /// How the bytes are damaged for a try that must be refused or read, without a panic.
+        /// The arguments for [`damaged`](super::damaged). The kit also decodes a corrupt copy of the state,
+        /// which may fail but must not panic.
         damage: [u8; 2],
     },
-    /// A backup is made.
+    /// A replica is backed up.
     Save {
-        /// Of whom.
+        /// The replica that is backed up.
         at: u8,
     },
-    /// The program starts on the last backup, or on nothing.
+    /// A replica is restored from its last backup, or starts empty if it has none.
     Rollback {
-        /// Where.
+        /// The replica that is restored.
         at: u8,
     },
-    /// A replica's disk is copied over another's: both have one number.
+    /// A replica is overwritten with a clone of another, so that both have the same id.
     Copy {
-        /// Whose.
+        /// The replica that is cloned.
         of: u8,
-        /// Over whose.
+        /// The replica that is overwritten.
         at: u8,
     },
-    /// A clock is set.
+    /// A replica's clock is skewed.
     Skew {
-        /// Whose.
+        /// The replica whose clock changes.
         at: u8,
-        /// How many milliseconds it is ahead of the true time. Bytes keep up to 32,767 milliseconds, seconds, minutes or
-        /// hours, and of any other number what fits.
+        /// The offset from the true time, in milliseconds. The encoding holds up to 32,767 milliseconds,
+        /// seconds, minutes or hours, and rounds or clamps other values.
         ms: i64,
     },
-    /// A replica that was not there comes.
+    /// A late replica joins.
     Join {
-        /// Which.
+        /// The replica that joins.
         at: u8,
     },
 }
 
-/// The kinds of steps.
+/// The kind of a [`Step`], without its arguments.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Kind {
     /// [`Step::Edit`]
@@ -114,9 +116,9 @@ pub enum Kind {
     Sync,
     /// [`Step::Send`]
     Send,
-    /// [`Step::Deliver`], once
+    /// [`Step::Deliver`] that leaves no duplicate
     Deliver,
-    /// [`Step::Deliver`], and again
+    /// [`Step::Deliver`] that leaves a duplicate in flight
     Duplicate,
     /// [`Step::Lose`]
     Lose,
@@ -138,8 +140,8 @@ pub enum Kind {
     Join,
 }
 
-/// Which kind each value of a step's first byte means: a kind, and how many of the 256 values. Fixed for ever:
-/// replay files depend on it.
+/// Maps a step's first byte to its kind: each kind takes this many of the 256 values. Replay files depend on
+/// this table, so it must never change.
 const KINDS: [(Kind, u16); 14] = [
     (Kind::Edit, 88),
     (Kind::Sync, 64),
@@ -158,7 +160,7 @@ const KINDS: [(Kind, u16); 14] = [
 ];
 
 impl Kind {
-    /// All of them.
+    /// All kinds.
     pub const ALL: [Kind; 14] = {
         let mut all = [Kind::Edit; 14];
         let mut i = 0;
@@ -169,7 +171,7 @@ impl Kind {
         all
     };
 
-    /// Its name.
+    /// Returns the name used in reports.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Edit => "edit",
@@ -200,14 +202,14 @@ impl Kind {
         Kind::Edit
     }
 
-    /// The first byte that means it.
+    /// Returns the lowest byte that decodes to this kind.
     fn byte(self) -> u8 {
         let before = KINDS.iter().take_while(|(kind, _)| *kind != self);
         before.map(|(_, n)| n).sum::<u16>() as u8
     }
 }
 
-/// Replicas, links between them, and what happens.
+/// A test case: the replicas, the links between them, and a sequence of steps.
 ///
 /// ```
 /// use crdt::testkit::Schedule;
@@ -216,28 +218,29 @@ impl Kind {
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Schedule {
-    /// How many replicas, 2 to 8.
+    /// The number of replicas, from 2 to 8.
     pub replicas: u8,
-    /// How they are linked.
+    /// How the replicas are linked.
     pub topology: Topology,
-    /// Chooses the links where the topology is random.
+    /// The seed for a random topology.
     pub graph_seed: u8,
-    /// How many of them come late: the last ones, by [`Step::Join`] or at the end.
+    /// The number of replicas that join late. They are the last ones, and join by [`Step::Join`] or at the
+    /// end.
     pub late: u8,
-    /// In which form they exchange everything at the end.
+    /// The form of the final exchange between all replicas.
     pub form: Form,
-    /// What happens.
+    /// The steps, in order.
     pub steps: Vec<Step>,
 }
 
 impl Schedule {
-    /// The most replicas.
+    /// The maximum number of replicas.
     pub const MAX_REPLICAS: u8 = 8;
-    /// The most steps.
+    /// The maximum number of steps.
     pub const MAX_STEPS: usize = 256;
 
-    /// The schedule that these bytes mean. A rest of fewer than eight is left out, and so is what comes after
-    /// [`MAX_STEPS`](Self::MAX_STEPS).
+    /// Decodes a schedule from any bytes. An incomplete last step, and steps beyond
+    /// [`MAX_STEPS`](Self::MAX_STEPS), are ignored.
     pub fn from_bytes(bytes: &[u8]) -> Self {
         let mut steps = bytes.chunks_exact(8).filter_map(|step| <[u8; 8]>::try_from(step).ok());
         let [replicas, topology, graph_seed, late, form, ..] = steps.next().unwrap_or_default();
@@ -256,7 +259,7 @@ impl Schedule {
         schedule
     }
 
-    /// The plainest bytes that mean this schedule.
+    /// Encodes the schedule in its canonical form.
     pub fn to_bytes(&self) -> Vec<u8> {
         let links = self.links();
         let topology = TOPOLOGIES.iter().position(|t| *t == self.topology).unwrap_or_default() as u8;
@@ -265,16 +268,16 @@ impl Schedule {
         std::iter::once(head).chain(steps).flatten().collect()
     }
 
-    /// Who is linked with whom.
+    /// Returns the pairs of replicas that are linked.
     pub fn links(&self) -> Vec<(usize, usize)> {
         self.topology.edges(usize::from(self.replicas), u64::from(self.graph_seed))
     }
 
-    /// A schedule from a generator's numbers. Of the kinds that `kinds` lists each schedule leaves some out:
-    /// what many kinds at once hide, few show (Groce and others, "Swarm testing", 2012).
+    /// Generates a random schedule. Each schedule omits a random subset of `kinds`, because some bugs appear
+    /// only when other faults are absent (Groce and others, "Swarm testing", 2012).
     ///
-    /// A message only overtakes another if several are on their way, which chance seldom brings about. So in one
-    /// schedule of four nobody exchanges at once: each sends, mostly operations, and then any message arrives.
+    /// Reordering needs several messages in flight, which rarely happens by chance. Some schedules therefore
+    /// replace each immediate exchange with a send, mostly of operations, followed by a random delivery.
     pub(super) fn random(rng: &mut Rng, replicas: (u8, u8), max_steps: usize, kinds: &[Kind]) -> Self {
         let swarm = rng.next() | rng.next();
         let kept = |kind: Kind| kind <= Kind::Sync || swarm >> (kind as u32) & 1 == 1;
@@ -319,7 +322,7 @@ fn form_of(byte: u8) -> Form {
     }
 }
 
-/// How many milliseconds a clock is off for each that the step counts. Each divides the next.
+/// The units of clock skew, in milliseconds. Each divides the next.
 const UNITS: [i64; 4] = [1, 1_000, 60_000, 3_600_000];
 
 fn decode(step: [u8; 8], replicas: u8, links: &[(usize, usize)]) -> Step {
@@ -386,7 +389,7 @@ fn encode(step: &Step, replicas: u8, links: &[(usize, usize)]) -> [u8; 8] {
 }
 
 impl Step {
-    /// Its kind.
+    /// Returns the kind of this step.
     pub fn kind(&self) -> Kind {
         match self {
             Step::Edit { .. } => Kind::Edit,
@@ -406,7 +409,7 @@ impl Step {
         }
     }
 
-    /// The replicas it names.
+    /// Returns the replicas that this step refers to.
     pub(super) fn replicas(&mut self) -> [Option<&mut u8>; 2] {
         match self {
             Step::Edit { at, .. }

@@ -1,14 +1,19 @@
-//! Whole networks of [`Node`](crate::sync::Node)s in virtual time: latency, load, cuts, crashes, restarts
-//! from old backups. What is promised is checked, and what it costs is measured.
+//! A deterministic simulator for networks of [`Node`](crate::sync::Node)s. It runs in virtual time, injects
+//! faults, checks the protocol's guarantees and measures its cost.
 //!
-//! A run has stages. *Quiet*: edits one after the other, on a network without faults. *Killed*: some nodes
-//! are gone for good, and their neighbours go on. *Faults*: links break, nodes crash and come back, some
-//! from an older backup, wires take everything and deliver nothing, while edits go on. *Churn*: one link
-//! after the other breaks, once a second, and comes back. *Calm*: as quiet, after all faults have ended. Everything follows from the
-//! seed of the [`Plan`]: the same plan gives the same [`Report`].
+//! A run has five stages:
 //!
-//! Checked: nobody shows content that nobody wrote; what a disk held for certain is never lost; and when
-//! faults have ended, all that are connected come to the same state within a bound.
+//! 1. *Quiet*: nodes edit on a network without faults.
+//! 2. *Churn*: one link fails every second, and recovers three seconds later.
+//! 3. *Killed*: some nodes stop permanently, and the others keep editing.
+//! 4. *Faults*: during edits, links break or silently drop messages, and nodes crash and restart, some from
+//!    old backups.
+//! 5. *Calm*: nodes edit again after all faults have ended.
+//!
+//! The same [`Plan`], including its seed, always gives the same [`Report`].
+//!
+//! The simulator checks that no node holds content that nobody wrote, that durable edits are never lost, and
+//! that connected nodes converge within [`SETTLE_MS`] once faults end.
 //!
 //! ```
 //! use crdt::testkit::sim::{Plan, Topology, run};
@@ -29,41 +34,42 @@ use graph::distances;
 pub use graph::{BadTopology, Topology};
 use net::{Crash, Hardware, Micros, Net, Spread};
 
-/// How long everyone has to agree after each stage, without faults, in virtual milliseconds.
+/// The time that nodes have to converge after each stage, in virtual milliseconds.
 pub const SETTLE_MS: u64 = 120_000;
 
-/// What to simulate.
+/// The parameters of a simulation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// How many nodes; at least 2.
+    /// The number of nodes; at least 2.
     pub nodes: usize,
-    /// How they are linked.
+    /// How the nodes are linked.
     pub topology: Topology,
-    /// How many of them write.
+    /// The number of nodes that write.
     pub writers: usize,
-    /// How many edits are followed in each stage; with none there are faults and what follows, and nothing before.
+    /// The number of edits that are measured in each stage. With 0, only the faults stage runs.
     pub edits: usize,
-    /// The time between two of them, in milliseconds.
+    /// The time between batches of edits, in milliseconds.
     pub every_ms: u64,
-    /// How many are made at once.
+    /// The number of edits in each batch.
     pub at_once: usize,
-    /// How many documents they are in.
+    /// The number of documents.
     pub docs: usize,
-    /// How many of a hundred nodes carry only a half of them, each another; no more than ten documents are told apart.
+    /// The percentage of nodes that replicate only a random half of the documents. Documents are selected by
+    /// name prefix, which tells at most ten of them apart.
     pub narrow_percent: usize,
-    /// How many of a hundred nodes are killed.
+    /// The percentage of nodes that are killed.
     pub kill_percent: usize,
-    /// For how many seconds a link fails every second, each for three.
+    /// The length of the churn stage, in seconds.
     pub churn_s: u64,
-    /// How many faults happen in the stage of faults.
+    /// The number of faults in the faults stage.
     pub faults: usize,
-    /// The least and the greatest latency of a link, in milliseconds.
+    /// The minimum and maximum latency of a link, in milliseconds.
     pub latency_ms: (u64, u64),
-    /// How many processors all nodes share; 0 when each has its own.
+    /// The number of processors that all nodes share, or 0 to give each node its own.
     pub processors: usize,
-    /// How long a processor works on one message, in microseconds.
+    /// The time to process one message, in microseconds.
     pub service_us: u64,
-    /// Decides all else.
+    /// The seed for all random choices.
     pub seed: u64,
 }
 
@@ -89,83 +95,84 @@ impl Default for Plan {
     }
 }
 
-/// What a stage cost.
+/// The measurements of one stage.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Stage {
-    /// Edits that were followed.
+    /// The number of edits that were measured.
     pub edits: usize,
-    /// Content frames for each edit.
+    /// The mean number of content frames per edit.
     pub frames_per_edit: f64,
-    /// The least that could be: for each edit, the nodes that its writer is connected to.
+    /// The lower bound for `frames_per_edit`: the mean number of other nodes that an edit can reach.
     pub least_frames: f64,
-    /// How often each event came to a node, on average: 1 when none came again.
+    /// The mean number of times that a node received each event. 1 means no duplicates.
     pub copies: f64,
-    /// All other frames for each edit.
+    /// The mean number of control frames per edit.
     pub control_per_edit: f64,
-    /// Bytes for each edit.
+    /// The mean number of bytes per edit.
     pub bytes_per_edit: f64,
-    /// How often an edit came where it was to come, of how often it should.
+    /// The fraction of expected deliveries that happened.
     pub delivered: f64,
-    /// The mean number of links that an edit went over.
+    /// The mean number of links that an edit crossed to reach a node.
     pub hops: f64,
-    /// The mean time from writer to another node, in milliseconds.
+    /// The mean latency from the writer to another node, in milliseconds.
     pub mean_ms: f64,
-    /// The time within which 99 of 100 came.
+    /// The 99th percentile of that latency.
     pub p99_ms: f64,
-    /// The longest: until every node had an edit.
+    /// The maximum of that latency.
     pub max_ms: f64,
-    /// The mean of each time over that of the shortest path.
+    /// The mean ratio of that latency to the latency of the shortest path.
     pub stretch: f64,
 }
 
-/// What came out of a run in which every promise was kept.
+/// The measurements of a run in which every guarantee held.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Report {
-    /// Links of the graph.
+    /// The number of links in the network.
     pub links: usize,
-    /// Without faults.
+    /// The stage without faults.
     pub quiet: Stage,
-    /// While links fail.
+    /// The stage in which links fail.
     pub churn: Stage,
-    /// After some nodes were killed.
+    /// The stage after some nodes were killed.
     pub killed: Stage,
-    /// After all faults had ended.
+    /// The stage after all faults ended.
     pub calm: Stage,
-    /// The virtual time that it took all to agree after the last fault, in milliseconds.
+    /// The time from the last fault until all nodes converged, in virtual milliseconds.
     pub settled_ms: u64,
-    /// Edits in all.
+    /// The total number of edits.
     pub edits: u64,
-    /// How many of them nobody who lives has: they were lost with the only nodes that had them.
+    /// The number of edits that no surviving node has, because they were lost with the only nodes that held
+    /// them.
     pub lost: u64,
-    /// Inputs that all nodes handled.
+    /// The total number of inputs that the nodes handled.
     pub inputs: u64,
 }
 
-/// A promise that was broken.
+/// A guarantee that the simulated network violated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Violation {
-    /// A node refused what an honest node sent.
+    /// A node rejected a message from a correct peer.
     Fault(String),
-    /// Someone has events that nobody wrote.
+    /// This node has events that nobody wrote.
     Invented(usize),
-    /// Something that a disk had for certain is gone.
+    /// This node lost events that it had stored durably.
     Lost(usize),
-    /// Two connected nodes differ though they had time to agree.
+    /// These two connected nodes did not converge in time.
     Apart(usize, usize),
 }
 
 messages! { Violation {
     Self::Fault(what) => "{what}",
-    Self::Invented(node) => "node {node} shows events that nobody wrote",
-    Self::Lost(node) => "node {node} lacks what a disk held",
-    Self::Apart(a, b) => "nodes {a} and {b} do not agree after {SETTLE_MS} ms without faults",
+    Self::Invented(node) => "node {node} has events that nobody wrote",
+    Self::Lost(node) => "node {node} lost events that it had stored durably",
+    Self::Apart(a, b) => "nodes {a} and {b} did not converge within {SETTLE_MS} ms without faults",
 } }
 
-/// Runs a plan; `progress` is told the name of each stage as it begins.
+/// Runs a simulation, and calls `progress` with the name of each stage as it begins.
 ///
 /// # Errors
-/// The first promise that was broken.
+/// Returns the first violation of a guarantee.
 pub fn run(plan: &Plan, mut progress: impl FnMut(&str)) -> Result<Report, Violation> {
     let mut rng = Rng::new(plan.seed);
     let nodes = plan.nodes.max(2);

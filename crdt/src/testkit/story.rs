@@ -1,4 +1,4 @@
-//! [`Story`]: a run, told: as text, picture, replay and test.
+//! [`Story`] presents a run as text, as a diagram, as a replay and as a regression test.
 
 use std::fmt;
 
@@ -7,54 +7,55 @@ use super::picture;
 use super::schedule::Schedule;
 use super::trace::Trace;
 
-/// A run to look at: usually the smallest schedule that breaks a law. `Display` draws it as text.
+/// The trace of one run, usually a shrunk counterexample to a law. `Display` draws it as text.
 #[derive(Clone, Debug)]
 pub struct Story {
     pub(super) schedule: Schedule,
-    /// How many steps it had when it was found.
+    /// The number of steps before shrinking.
     pub(super) from: usize,
     pub(super) trace: Trace,
 }
 
-/// A text that is no replay.
+/// The error for text that is not a valid replay.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct BadReplay;
 
 messages! { BadReplay {
-    BadReplay => "not a replay: it is a line `{VERSION}` and bytes in hexadecimal; lines that begin with # are left out",
+    BadReplay => "invalid replay: expected `{VERSION}` followed by hexadecimal bytes (lines that start with # are ignored)",
 } }
 
-/// How a replay begins.
+/// The first word of a replay.
 const VERSION: &str = "crdt-fuzz/1";
 
 impl Story {
-    /// The law that does not hold; none in a picture of a run where all do.
+    /// Returns the law that failed, or `None` if every law held.
     pub fn law(&self) -> Option<Law> {
         self.trace.broken.as_ref().map(|broken| broken.law)
     }
 
-    /// The law's name, or `holds`.
+    /// Returns the name of the law that failed, or `holds`.
     pub fn outcome(&self) -> &'static str {
         self.law().map_or("holds", Law::name)
     }
 
-    /// What was compared, and what each side showed.
+    /// Returns the label and value of each side of the failed comparison.
     pub fn sides(&self) -> &[(String, String)] {
         self.trace.broken.as_ref().map_or(&[], |broken| &broken.sides)
     }
 
-    /// The schedule.
+    /// Returns the schedule that was run.
     pub fn schedule(&self) -> &Schedule {
         &self.schedule
     }
 
-    /// How many steps the schedule had before it was made small.
+    /// Returns the number of steps that the schedule had before shrinking.
     pub fn found_with(&self) -> usize {
         self.from
     }
 
-    /// A line that [`Kit::replay`](super::Kit::replay) plays again, on any machine.
+    /// Returns a line of text from which [`Kit::replay`](super::Kit::replay) reproduces the run on any
+    /// machine.
     pub fn replay(&self) -> String {
         let steps = self.schedule.to_bytes();
         let steps =
@@ -62,7 +63,8 @@ impl Story {
         format!("{VERSION} {}", steps.collect::<Vec<_>>().join(" "))
     }
 
-    /// A test that plays it; `kit` is how the kit is made, as source text.
+    /// Returns the source code of a test that replays the run. `kit` is a Rust expression that builds the
+    /// kit.
     pub fn regression_test(&self, name: &str, kit: &str) -> String {
         let name: String = name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
         let law = self.outcome().replace('-', "_");
@@ -73,12 +75,13 @@ impl Story {
         )
     }
 
-    /// A space-time diagram: replicas as lines, messages as arrows, faults as marks. Light and dark.
+    /// Returns a space-time diagram as SVG, with replicas as lines, messages as arrows and faults as symbols.
+    /// It supports light and dark themes.
     pub fn svg(&self) -> String {
         picture::svg::draw(&self.trace)
     }
 
-    /// A page with the diagram, what differs, and how to play it again.
+    /// Returns an HTML page with the diagram, the failed comparison and the replay line.
     pub fn html(&self, title: &str) -> String {
         picture::html::page(self, title)
     }
@@ -95,7 +98,7 @@ impl fmt::Display for Story {
     }
 }
 
-/// Reads what [`Story::replay`] wrote.
+/// Parses the output of [`Story::replay`].
 pub(super) fn parse(text: &str) -> Result<Schedule, BadReplay> {
     let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
     let words: Vec<&str> = lines.flat_map(str::split_whitespace).collect();

@@ -1,4 +1,4 @@
-//! With feature `proptest`: strategies for property tests, of what this crate has and of types of your own.
+//! Proptest strategies for this crate's types and for your own. Requires the `proptest` feature.
 //!
 //! ```
 //! use crdt::set::AwSet;
@@ -20,7 +20,7 @@
 //! ```
 //!
 //! `any::<T>()` works for [`ReplicaId`], [`Dot`], [`Hlc`], [`VersionVector`], [`DotRanges`], [`CausalContext`], [`MatrixClock`],
-//! [`Scalar`], [`Value`] and [`Schedule`]. Ids are few, so that what is drawn twice meets.
+//! [`Scalar`], [`Value`] and [`Schedule`]. Replica ids come from a small pool, so that values overlap.
 
 use std::fmt::Debug;
 

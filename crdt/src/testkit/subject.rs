@@ -1,4 +1,4 @@
-//! [`Subject`]: a kit with a name, whatever its type, so that a command line can hold many.
+//! [`Subject`] is a named, type-erased kit, so that one program can test many types.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use super::model::Model;
 use super::schedule::Schedule;
 use super::story::Story;
 
-/// A named kit: what [`cli`](super::cli()) lists and plays.
+/// A named [`Kit`] for [`cli`](super::cli()) to list and run.
 ///
 /// ```
 /// use crdt::replica::Replica;
@@ -31,7 +31,7 @@ impl fmt::Debug for Subject {
     }
 }
 
-/// What of a kit does not depend on its type.
+/// The object-safe interface of a kit.
 trait Play: Sync {
     fn run_from(&self, seed: u64, first: u64, more: &mut dyn FnMut(&Report) -> bool) -> Report;
     fn check(&self, schedule: Schedule) -> Result<(), Box<Story>>;
@@ -73,81 +73,81 @@ impl<T: Model + 'static> Play for Kit<T> {
 }
 
 impl Subject {
-    /// A kit with a name and a line about it.
+    /// Creates a subject with a name and a one-line description.
     pub fn new<T: Model + 'static>(name: &'static str, about: &'static str, kit: Kit<T>) -> Self {
         Subject { name, about, wrong: false, kit: Box::new(kit) }
     }
 
-    /// One that is known to be wrong: to find nothing is the failure.
+    /// Creates a subject with a known bug. Its test fails if the kit does not find the bug.
     pub fn wrong<T: Model + 'static>(name: &'static str, mistake: &'static str, kit: Kit<T>) -> Self {
         Subject { wrong: true, ..Self::new(name, mistake, kit) }
     }
 
-    /// Its name.
+    /// Returns the name.
     pub fn name(&self) -> &'static str {
         self.name
     }
 
-    /// A line about it; for a wrong one, its mistake.
+    /// Returns the description, or the known bug.
     pub fn about(&self) -> &'static str {
         self.about
     }
 
-    /// Whether it is known to be wrong.
+    /// Whether the subject has a known bug.
     pub fn is_wrong(&self) -> bool {
         self.wrong
     }
 
-    /// How its kit is made, as source text.
+    /// Returns a Rust expression that builds the kit.
     pub(super) fn source(&self) -> String {
         self.kit.source()
     }
 
-    /// A schedule to look at.
+    /// Generates a short schedule to draw.
     pub(super) fn example(&self, seed: u64) -> Schedule {
         self.kit.example(seed)
     }
 
-    /// [`run_while`](Self::run_while), from a later schedule on.
+    /// Like [`run_while`](Self::run_while), but starts at schedule number `first`.
     pub(super) fn run_from(&self, seed: u64, first: u64, more: &mut dyn FnMut(&Report) -> bool) -> Report {
         self.kit.run_from(seed, first, more)
     }
 
-    /// [`Kit::run_while`]
+    /// Runs random schedules. See [`Kit::run_while`].
     pub fn run_while(&self, seed: u64, more: &mut dyn FnMut(&Report) -> bool) -> Report {
         self.run_from(seed, 0, more)
     }
 
-    /// [`Kit::check_schedule`]
+    /// Runs one schedule. See [`Kit::check_schedule`].
     ///
     /// # Errors
-    /// A law does not hold; the schedule is made small.
+    /// Returns the shrunk counterexample if a law fails.
     pub fn check_schedule(&self, schedule: Schedule) -> Result<(), Box<Story>> {
         self.kit.check(schedule)
     }
 
-    /// [`Kit::check`]
+    /// Runs the schedule that the bytes encode. See [`Kit::check`].
     ///
     /// # Errors
-    /// A law does not hold; the schedule is made small.
+    /// Returns the shrunk counterexample if a law fails.
     pub fn check(&self, bytes: &[u8]) -> Result<(), Box<Story>> {
         self.kit.check(Schedule::from_bytes(bytes))
     }
 
-    /// [`Kit::replay`]
+    /// Runs a recorded schedule. See [`Kit::replay`].
     ///
     /// # Errors
-    /// The text is no replay, or a law does not hold.
+    /// Fails if the text is not a valid replay, or if a law fails.
     pub fn replay(&self, text: &str) -> Result<(), ReplayError> {
         self.kit.replay(text)
     }
 
-    /// [`Kit::draw`]
+    /// Traces a schedule. See [`Kit::draw`].
     pub fn draw(&self, schedule: Schedule) -> Story {
         self.kit.draw(schedule)
     }
 
-    /// [`Kit::exhaustive_while`]
+    /// Runs every schedule in a scope. See [`Kit::exhaustive_while`].
     pub fn exhaustive_while(&self, scope: Scope, more: &mut dyn FnMut(u64) -> bool) -> Exhausted {
         self.kit.exhaustive(scope, more)
     }

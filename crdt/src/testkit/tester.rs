@@ -1,4 +1,4 @@
-//! What [`fuzz_crdt!`](crate::fuzz_crdt) runs: a kit in a `#[test]`, with its files.
+//! The [`fuzz_crdt!`](crate::fuzz_crdt) macro, and the test function that it calls.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -8,18 +8,23 @@ use super::kit::{Kit, ReplayError};
 use super::model::Model;
 use super::story::Story;
 
-/// Schedules that a test plays when nobody says how many.
+/// The default number of random schedules.
 const SCHEDULES: u64 = 2_000;
-/// States of small scopes that it looks at before.
+/// The maximum number of states in each exhaustive search that precedes them.
 const STATES: u64 = 20_000;
 
-/// Makes a test of a type: every law, on every schedule of a small scope and on some thousand random ones.
+/// Defines a test that checks every law on a type, first exhaustively on small schedules and then on 2,000
+/// random ones.
 ///
-/// `fuzz_crdt!(name: Type)` is a test of that name for a [`Model`]. What else the type has, or should bear, comes
-/// after it: the names of [`Kit`]'s methods, as `deltas`, `ops`, `codec`, `spec`, `rollback`, `replicas(2..=5)`.
+/// `fuzz_crdt!(name: Type)` defines the test `name` for a type that implements [`Model`]. Further arguments
+/// call the builder methods of [`Kit`], such as `deltas`, `ops`, `codec`, `spec`, `rollback` and
+/// `replicas(2..=5)`.
 ///
-/// The environment of the test may say more: `CRDT_FUZZ=100000` how many schedules, `CRDT_FUZZ_SEED=7` from which
-/// seed, and `CRDT_FUZZ_REPLAY=file` what to play instead.
+/// The test reads three environment variables:
+///
+/// - `CRDT_FUZZ` sets the number of random schedules.
+/// - `CRDT_FUZZ_SEED` sets their seed, which is 1 by default.
+/// - `CRDT_FUZZ_REPLAY` names a replay file to run instead.
 ///
 /// ```
 /// # use crdt::testkit::{Model, Pick};
@@ -48,17 +53,19 @@ macro_rules! fuzz_crdt {
     };
 }
 
-/// Tests a kit as [`fuzz_crdt!`](crate::fuzz_crdt) does. `name` names the test, and pictures go below
-/// `dir/target/crdt-fuzz`, or below `CARGO_TARGET_DIR`.
+/// Runs the test that [`fuzz_crdt!`](crate::fuzz_crdt) defines. `name` is the name of the test. The files of
+/// a failure go to `dir/target/crdt-fuzz`, or to `crdt-fuzz` in `CARGO_TARGET_DIR` if that is set.
 ///
 /// # Panics
-/// When a law does not hold: with the picture of it. When the first two commands change nothing that is shown, so that small
-/// scopes try nothing. And when a number in the environment is none.
-#[allow(clippy::panic)] // It is how a test fails.
+/// Panics with a diagram of the counterexample if a law fails. Also panics if neither of the first two
+/// commands changes the view, since the exhaustive search would then test nothing, and if an environment
+/// variable is invalid.
+#[allow(clippy::panic)] // A test fails by panicking.
 pub fn test<T: Model + 'static>(kit: &Kit<T>, name: &str, dir: &str) {
     let var = |name| std::env::var(name).ok();
     let number = |name, usual| {
-        let said = |n: String| n.parse::<u64>().unwrap_or_else(|_| panic!("{name} wants a number, not {n}"));
+        let said =
+            |n: String| n.parse::<u64>().unwrap_or_else(|_| panic!("{name} must be a number, not {n}"));
         var(name).map_or(usual, said)
     };
     let (seed, schedules) = (number("CRDT_FUZZ_SEED", 1), number("CRDT_FUZZ", SCHEDULES));
@@ -73,13 +80,13 @@ pub fn test<T: Model + 'static>(kit: &Kit<T>, name: &str, dir: &str) {
         });
         assert!(
             changes > 0 || small.is_some(),
-            "{name}: the first two commands change nothing that is shown; let 0 be the plainest choice of Model::command"
+            "{name}: neither of the first two commands changes the view; make Model::command return a simple edit when every pick is 0"
         );
         small.or_else(|| kit.run(seed, schedules).failure)
     };
     if let Some(failure) = failure {
         let dir = var("CARGO_TARGET_DIR").map_or_else(|| Path::new(dir).join("target"), PathBuf::from);
-        // As the test harness calls it: without the crate.
+        // The test harness names tests without their crate.
         let test = name.split_once("::").map_or(name, |(_, test)| test);
         let again = |file: &Path| format!("CRDT_FUZZ_REPLAY={} cargo test -- --exact {test}", file.display());
         let files = write(&failure, name, &kit.source(), &dir.join("crdt-fuzz"), again);
@@ -87,7 +94,7 @@ pub fn test<T: Model + 'static>(kit: &Kit<T>, name: &str, dir: &str) {
     }
 }
 
-#[allow(clippy::panic)] // It is how a test fails.
+#[allow(clippy::panic)] // A test fails by panicking.
 fn replay<T: Model + 'static>(kit: &Kit<T>, file: &str) -> Option<Box<Story>> {
     let text = std::fs::read_to_string(file).unwrap_or_else(|error| panic!("cannot read {file}: {error}"));
     match kit.replay(&text) {
@@ -97,8 +104,8 @@ fn replay<T: Model + 'static>(kit: &Kit<T>, file: &str) -> Option<Box<Story>> {
     }
 }
 
-/// Writes the picture, the page, the replay and a regression test into `dir`; says where they are. `source` is how the kit
-/// is made, `again` the command that plays a replay.
+/// Writes the diagram, the HTML page, the replay and a regression test into `dir`, and returns a message with
+/// their paths. `source` is the expression that builds the kit, and `again` formats the replay command.
 pub(super) fn write(
     failure: &Story,
     name: &str,
@@ -124,7 +131,7 @@ pub(super) fn write(
         Ok(()) => {
             let _ = writeln!(said, "picture: {} (and .html)", path("svg").display());
             let _ = writeln!(said, "again:   {}", again(&path("replay")));
-            let _ = writeln!(said, "keep it: {} is a test of it", path("rs").display());
+            let _ = writeln!(said, "keep it: {} is a regression test", path("rs").display());
         }
     }
     said

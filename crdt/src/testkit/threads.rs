@@ -1,4 +1,4 @@
-//! Schedules of one type spread over threads, with the outcome that they have on one.
+//! Runs schedules on several threads, with the same result as on one.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,12 +8,12 @@ use std::thread;
 use super::kit::Report;
 use super::subject::Subject;
 
-/// Schedules that a thread takes at a time.
+/// The number of schedules that a thread claims at a time.
 const BATCH: u64 = 64;
 
 impl Subject {
-    /// Plays so many schedules on so many threads, for as long as the caller says. What fails is what
-    /// [`run_while`](Self::run_while) finds first, whichever thread is the fastest.
+    /// Runs up to `schedules` random schedules on `threads` threads, while `more` returns `true`. It reports
+    /// the same failure as [`run_while`](Self::run_while), regardless of thread timing.
     ///
     /// ```
     /// use crdt::replica::Replica;
@@ -31,7 +31,7 @@ impl Subject {
         more: &mut dyn FnMut(&Report) -> bool,
     ) -> Report {
         let next = AtomicU64::new(0);
-        // Batches from this one on are not wanted any more.
+        // The first batch that is no longer needed.
         let end = AtomicU64::new(schedules.div_ceil(BATCH));
         let wanted = |batch| batch < end.load(Ordering::Relaxed);
         let (done, reports) = mpsc::channel();
@@ -56,7 +56,7 @@ impl Subject {
                 scope.spawn(|| work(done));
             }
             drop(done);
-            // In order, so that the first failure is that of the first schedule.
+            // Combine the reports in order, so that the earliest failing schedule is the one reported.
             let (mut early, mut all, mut expected) = (BTreeMap::new(), Report::default(), 0);
             for (batch, report) in reports {
                 early.insert(batch, report);

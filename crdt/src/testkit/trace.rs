@@ -1,4 +1,4 @@
-//! [`Trace`]: what happened in one run, for a picture of it.
+//! [`Trace`] records a run so that it can be drawn.
 
 use super::law::Broken;
 use super::schedule::Form;
@@ -65,9 +65,9 @@ pub(super) enum Mark {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Trace {
     pub(super) replicas: u8,
-    /// Each with the replica that it changed, and what that showed then.
+    /// Each mark, with the replica that it changed and that replica's new view.
     pub(super) marks: Vec<(Mark, Option<(u8, String)>)>,
-    /// What each replica showed at the end, and the numbers of the edits it knew.
+    /// Each replica's final view, and the numbers of the edits it had seen.
     pub(super) ends: Vec<(String, Vec<usize>)>,
     pub(super) broken: Option<Broken>,
 }

@@ -1,4 +1,5 @@
-//! [`World`]: some replicas, the messages between them, and every law, checked as a schedule is played.
+//! [`World`] runs a schedule on a set of replicas and the messages between them, and checks the laws after
+//! each step.
 
 use std::cell::OnceCell;
 use std::rc::Rc;
@@ -288,7 +289,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
         self.alike(
             Law::Inflation,
             &[at],
-            [("after the edit", &view), ("with the state before it merged in", &again.view())],
+            [("after the edit", &view), ("after merging the earlier state", &again.view())],
         )?;
         self.holds(at, self.canonical(&self.nodes[usize::from(at)].state))
     }
@@ -326,7 +327,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
         self.equal(Law::OpIsState, &at, by_state, ("by operations", &by_ops))?;
         if ops.len() > 1 && self.faces.op.as_ref().is_some_and(|op| !op.causal) {
             let backwards = self.whole(with(&*state, &|to| ops.iter().rev().for_each(|op| op(to))));
-            self.equal(Law::OpIsState, &at, by_state, ("by operations, the last first", &backwards))?;
+            self.equal(Law::OpIsState, &at, by_state, ("by operations in reverse order", &backwards))?;
         }
         Ok(by_ops)
     }
@@ -376,7 +377,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
     fn read(&self, at: u8, bytes: &[u8], me: u8) -> Result<T, Box<Broken>> {
         let Some(codec) = &self.faces.codec else { return Ok(T::clone(&self.nodes[usize::from(at)].state)) };
         (codec.read)(me, bytes).map_err(|error| {
-            let sides = [("its bytes", hex(bytes)), ("the reader says", error)];
+            let sides = [("encoded", hex(bytes)), ("decoding error", error)];
             Broken::new(Law::RoundTrip, &[at], &sides)
         })
     }
@@ -413,9 +414,9 @@ impl<'a, T: Model + 'static> World<'a, T> {
         let back = self.read(at, &bytes, me)?;
         let after = back.view();
         let again = (codec.write)(&back);
-        self.alike(Law::RoundTrip, &[at], [("before it was written", &before), ("read back", &after)])?;
+        self.alike(Law::RoundTrip, &[at], [("before encoding", &before), ("after decoding", &after)])?;
         if codec.canonical && bytes != again {
-            let sides = [("its bytes", hex(&bytes)), ("written again", hex(&again))];
+            let sides = [("encoded", hex(&bytes)), ("encoded again", hex(&again))];
             return Err(Broken::new(Law::RoundTrip, &[at], &sides));
         }
         if let Ok(odd) = (codec.read)(me, &damaged(&bytes, damage)) {
@@ -517,7 +518,7 @@ impl<'a, T: Model + 'static> World<'a, T> {
             && self.is_causal(&known)
         {
             let told = spec(&History { all: &self.events, known });
-            self.alike(Law::Spec, &[at], [("the specification says", &told), ("it shows", &view)])?;
+            self.alike(Law::Spec, &[at], [("the specification says", &told), ("the replica shows", &view)])?;
         }
         Ok(())
     }

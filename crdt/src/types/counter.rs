@@ -1,4 +1,5 @@
-//! Counters: [`GCounter`], [`PnCounter`], [`BoundedCounter`].
+//! Counters. [`GCounter`] only grows, [`PnCounter`] also decreases, and [`BoundedCounter`] never falls below
+//! a bound.
 
 mod bounded;
 mod grow;
@@ -14,7 +15,7 @@ use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotStore};
-use crate::util::sorted_map::{Walk, are_few};
+use crate::util::sorted_map::{GallopCursor, is_small_batch};
 
 pub use bounded::{BoundedCounter, NotEnoughRights};
 pub use grow::GCounter;
@@ -125,7 +126,7 @@ impl<N: Total> Totals<N> {
 
     /// The entries whose dots are in one of the spans. Costs the spans and what is returned.
     fn within(&self, spans: impl Iterator<Item = Span>) -> impl Iterator<Item = &(Dot, N)> {
-        let mut places = Walk::new(&self.entries);
+        let mut places = GallopCursor::new(&self.entries);
         spans.flat_map(move |span| {
             let first = Dot::new(span.replica, span.after + 1);
             let (Ok(start) | Err(start)) = places.find(&first);
@@ -145,10 +146,10 @@ impl<N: Total> DotStore for Totals<N> {
     }
 
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
-        if !are_few(other.entries.len(), self.entries.len()) {
+        if !is_small_batch(other.entries.len(), self.entries.len()) {
             return self.join_many(ours, other, theirs, changes);
         }
-        let (mut here, mut there) = (Walk::new(&self.entries), Walk::new(&other.entries));
+        let (mut here, mut there) = (GallopCursor::new(&self.entries), GallopCursor::new(&other.entries));
         let seen = self.within(theirs.iter_ranges()).map(|entry| entry.0);
         let mut gone: SmallVec<[Dot; 4]> = seen.filter(|dot| there.find(dot).is_err()).collect();
         gone.sort_unstable();

@@ -1,4 +1,4 @@
-//! Flags: [`EwFlag`], [`DwFlag`].
+//! Boolean flags. In a conflict, enabling wins in an [`EwFlag`], and disabling wins in a [`DwFlag`].
 
 mod dw;
 mod ew;

@@ -1,4 +1,4 @@
-//! [`Log`]: a list of entries to which everyone appends.
+//! An append-only [`Log`], whose entries have the same order on every replica.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;

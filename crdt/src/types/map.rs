@@ -1,27 +1,31 @@
-//! Maps: [`OrMap`], [`GMap`], [`LwwMap`].
+//! Maps: the observed-remove [`OrMap`], the grow-only [`GMap`] and the last-writer-wins [`LwwMap`].
 //!
-//! # What nests
+//! # Nesting
 //!
-//! Every [`DotStore`](crate::dots::DotStore) nests to any depth, as a value of an [`OrMap`] or a [`GMap`], a field of a derived
-//! struct, in a variant of a [`OneOf`](crate::one_of::OneOf), at a node of a [`Tree`](crate::tree::Tree): all counters, registers,
-//! sets, flags, maps, [`Log`](crate::log::Log) and trees themselves. It shares the one causal context of the whole, which is what
-//! makes a removal above tell what it has seen below. Two promises change when a key above can be removed:
+//! Every [`DotStore`](crate::dots::DotStore) nests to any depth. That includes all counters, registers, sets,
+//! flags, maps, logs and trees. A store can be a value in an [`OrMap`] or a [`GMap`], a field of a derived
+//! struct, a variant of a [`OneOf`](crate::one_of::OneOf), or the data of a [`Tree`](crate::tree::Tree) node.
+//! Nested stores share one causal context, so removing a key removes exactly the nested edits that the
+//! remover had seen.
 //!
-//! - *What only grows can go.* A removed key takes a [`GSet`](crate::set::GSet), a [`GCounter`](crate::counter::GCounter) and what a
-//!   [`TwoPhaseSet`](crate::set::TwoPhaseSet) had removed for good with it; under that key they begin anew. In a [`GMap`] nothing
-//!   above is ever removed.
-//! - *A [`BoundedCounter`](crate::counter::BoundedCounter) stays.* Others may be using their rights: its key is not removed.
+//! Removing a key interacts with two guarantees:
 //!
-//! What does not nest:
+//! - Grow-only values can be reset. Removing a key also removes a [`GSet`](crate::set::GSet), a
+//!   [`GCounter`](crate::counter::GCounter) or the tombstones of a [`TwoPhaseSet`](crate::set::TwoPhaseSet)
+//!   under it, and they start empty again. Use a [`GMap`], whose keys cannot be removed, to prevent this.
+//! - A key that holds a [`BoundedCounter`](crate::counter::BoundedCounter) is not removed, because other
+//!   replicas may be using their rights.
 //!
-//! | type | why not | do instead |
+//! These types do not nest:
+//!
+//! | Type | Reason | Alternative |
 //! |---|---|---|
 //! | values of an [`LwwMap`] | one write replaces the whole value, so there is nothing to merge | [`OrMap`] |
-//! | `Text`, lists, marks, `Doc` | they need causal delivery and a graph of events; a dot store takes events in any order | they nest in each other within a `Doc` |
-//! | [`PoLog`](crate::oplog::PoLog) | its past is its own, not that of the whole | [`MapOp`](crate::oplog::MapOp) nests the operations |
-//! | [`DottedVersionVector`](crate::dvv::DottedVersionVector) | its servers name events of their own | [`MvRegister`](crate::register::MvRegister) says the same |
-//! | [`MatrixClock`](crate::matrix::MatrixClock), [`Leases`](crate::lease::Leases) | they say who has seen what, of the whole | beside it |
-//! | `AutomergeDoc` | it merges by rules and bytes of its own | a document of its own |
+//! | `Text`, lists, marks, `Doc` | they need causal delivery and an event graph, while a dot store accepts events in any order | nest them within a `Doc` |
+//! | [`PoLog`](crate::oplog::PoLog) | it has its own causal history | [`MapOp`](crate::oplog::MapOp) nests the operations |
+//! | [`DottedVersionVector`](crate::dvv::DottedVersionVector) | it issues its own dots | [`MvRegister`](crate::register::MvRegister) has the same semantics |
+//! | [`MatrixClock`](crate::matrix::MatrixClock), [`Leases`](crate::lease::Leases) | they describe a whole replica | keep them next to the replica |
+//! | `AutomergeDoc` | it has its own merge rules and encoding | use a separate document |
 
 mod grow;
 mod lww;

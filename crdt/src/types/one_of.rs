@@ -1,4 +1,4 @@
-//! [`OneOf`]: an enum of CRDTs.
+//! [`OneOf`], a sum type: an enum whose variants hold CRDTs.
 
 use alloc::vec::Vec;
 use core::fmt::{self, Debug, Display, Formatter};
@@ -258,13 +258,13 @@ impl<E: Variants + Decode> Decode for OneOf<E> {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let chosen: LwwRegister<u64> = Decode::decode(r)?;
         if chosen.candidates().any(|(_, _, number)| *number >= E::COUNT as u64) {
-            return Err(r.invalid("the choice of a variant that there is not"));
+            return Err(r.invalid("unknown variant"));
         }
         let mut variants: Vec<E> = Vec::new();
         for _ in 0..r.count(2)? {
             let variant: E = r.nested(E::decode)?;
             if variant.is_bottom() || variants.last().is_some_and(|last| last.number() >= variant.number()) {
-                return Err(r.invalid("variants are sorted, and hold something"));
+                return Err(r.invalid("variants must be sorted and non-empty"));
             }
             variants.push(variant);
         }

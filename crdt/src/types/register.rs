@@ -1,4 +1,5 @@
-//! Registers: [`LwwRegister`], [`MvRegister`], [`MaxRegister`], [`MinRegister`].
+//! Registers, which hold one value. Of concurrent writes, [`LwwRegister`] keeps the latest, [`MvRegister`]
+//! all, [`MaxRegister`] the greatest and [`MinRegister`] the least.
 
 mod extreme;
 mod lww;

@@ -1,12 +1,12 @@
-//! Sets: [`AwSet`], [`RwSet`], [`GSet`], [`TwoPhaseSet`], [`LwwSet`].
+//! Sets, which differ in how they resolve a concurrent insertion and removal.
 //!
-//! | I want | use |
+//! | Behaviour | Type |
 //! |---|---|
-//! | what people expect: what is added stays unless a remover had seen it | [`AwSet`] |
-//! | that removing wins: access rights, moderation | [`RwSet`] |
-//! | that the last to act wins, by the clock | [`LwwSet`] |
-//! | that nothing is ever removed | [`GSet`] |
-//! | that what was removed never comes back: ids, tokens | [`TwoPhaseSet`] |
+//! | An insertion wins over a concurrent removal. This is the usual choice. | [`AwSet`] |
+//! | A removal wins over a concurrent insertion, as for access rights or moderation. | [`RwSet`] |
+//! | The edit with the later timestamp wins. | [`LwwSet`] |
+//! | Elements cannot be removed. | [`GSet`] |
+//! | A removed element can never be inserted again, as for ids or tokens. | [`TwoPhaseSet`] |
 
 mod aw;
 mod grow;

@@ -1,4 +1,4 @@
-//! [`Tree`]: nodes that people move while others move them too.
+//! A replicated [`Tree`] with ordered children, in which concurrent moves never create a cycle.
 
 mod fractional_index;
 mod resolved;
@@ -23,7 +23,7 @@ use crate::dots::{Changes, Cx, DotStore};
 pub(crate) use fractional_index::OrderKey;
 #[cfg(all(test, feature = "doc"))]
 pub(crate) use resolved::PASSED;
-use resolved::{HOME, Node, Nodes, Shape};
+use resolved::{IMPLICIT_KEY, Node, Nodes, ResolvedTree};
 
 /// Names a node for ever: the event that created it.
 ///
@@ -136,7 +136,7 @@ pub enum Position {
 #[derive(Clone)]
 pub struct Tree<V> {
     nodes: Nodes<V>,
-    shape: Shape,
+    shape: ResolvedTree,
 }
 
 #[cfg(feature = "testkit")]
@@ -149,7 +149,7 @@ impl<V: DotStore> Tree<V> {
 
 impl<V> Default for Tree<V> {
     fn default() -> Self {
-        Tree { nodes: Nodes::at_home(HOME), shape: Shape::default() }
+        Tree { nodes: Nodes::with_implicit_keys(IMPLICIT_KEY), shape: ResolvedTree::default() }
     }
 }
 
@@ -620,7 +620,7 @@ impl<V: DotStore> DotStore for Tree<V> {
 
     fn part(&self, wanted: &DotRanges) -> Self {
         // A part is joined, not shown: it needs no shape.
-        Tree { nodes: self.nodes.part(wanted), shape: Shape::default() }
+        Tree { nodes: self.nodes.part(wanted), shape: ResolvedTree::default() }
     }
 
     fn end(&mut self, cx: &mut Cx) -> bool {
@@ -641,8 +641,9 @@ impl<V: Encode> Encode for Tree<V> {
 
 impl<V: Decode + DotStore> Decode for Tree<V> {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let mut nodes = Nodes::decode_with(Some(HOME), r, |_, r| Node::decode(r))?;
-        let shape = if r.twice() == Twice::Part { Shape::default() } else { Shape::of(&mut nodes) };
+        let mut nodes = Nodes::decode_with(Some(IMPLICIT_KEY), r, |_, r| Node::decode(r))?;
+        let shape =
+            if r.twice() == Twice::Part { ResolvedTree::default() } else { ResolvedTree::of(&mut nodes) };
         Ok(Tree { nodes, shape })
     }
 }

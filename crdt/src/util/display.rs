@@ -1,4 +1,4 @@
-//! How types are shown to people: `{}` is the value, `{:#}` says also who wrote what.
+//! `Display` for the data types. `{}` prints the value, and `{:#}` also prints who wrote each part.
 
 use alloc::vec::Vec;
 use core::fmt::{self, Debug, Display, Formatter};
@@ -15,11 +15,11 @@ use crate::types::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
 use crate::types::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 use crate::types::tree::Tree;
 
-/// One line for each type: its bounds, and how it is shown.
+/// Implements `Display` for each listed type, from its bounds and a formatting expression.
 macro_rules! shown {
     ($([$($bounds:tt)*] $type:ty: |$value:ident, $f:ident| $show:expr;)*) => {
         $(
-            /// The value; in the long form (`{:#}`) with who wrote what.
+            /// Prints the value. The alternate form, `{:#}`, also prints who wrote each part.
             impl<$($bounds)*> Display for $type {
                 fn fmt(&self, $f: &mut Formatter<'_>) -> fmt::Result {
                     let $value = self;
@@ -61,11 +61,11 @@ shown! {
     [T: DotStore + Display] Replica<T>: |replica, f| Display::fmt(replica.value(), f);
 }
 
-/// A value and its writers, who are named in the long form.
+/// A value and its writers, which the alternate form prints.
 struct By<'a, T>(&'a T, Vec<Dot>);
 
 impl<'a, T> By<'a, T> {
-    /// What the live events of a store wrote.
+    /// Takes the writers from the live dots of a store.
     fn new(value: &'a T, store: &impl DotStore) -> Self {
         let mut writers = Vec::new();
         store.for_each_dot(&mut |dot| writers.push(dot));
@@ -89,7 +89,7 @@ impl<T: Debug> Debug for By<'_, T> {
     }
 }
 
-/// A value with its writer and time, which are shown in the long form.
+/// A value with its writer and timestamp, which the alternate form prints.
 struct Stamped<'a, T>(&'a T, ReplicaId, Hlc);
 
 impl<T: Debug> Debug for Stamped<'_, T> {
@@ -102,7 +102,7 @@ impl<T: Debug> Debug for Stamped<'_, T> {
     }
 }
 
-/// The value of a register that may be without one.
+/// Prints a register whose value may have been removed.
 struct Latest<'a, T: Clone + PartialEq + Debug>(&'a LwwRegister<Option<T>>);
 
 impl<T: Clone + PartialEq + Debug> Debug for Latest<'_, T> {
@@ -111,7 +111,7 @@ impl<T: Clone + PartialEq + Debug> Debug for Latest<'_, T> {
     }
 }
 
-/// Something that is shown, where the standard library asks for something to debug.
+/// Adapts `Display` to `Debug`, which the standard library's formatting helpers require.
 struct Shown<'a, T>(&'a T);
 
 impl<T: Display> Debug for Shown<'_, T> {
@@ -136,7 +136,7 @@ fn count<N: Display>(
     f.write_str(")")
 }
 
-/// The winner; in the long form with those that lost, whose value `show` may take for none.
+/// Prints the winning write and, in the alternate form, the losing ones. `show` returns `None` for a removal.
 fn latest<T: Clone + PartialEq + Debug, U: Debug>(
     f: &mut Formatter<'_>,
     register: &LwwRegister<T>,
@@ -178,7 +178,7 @@ fn entries<'a, K: Debug + 'a, V: Display + 'a>(
     f.debug_map().entries(entries.map(|(key, value)| (key, Shown(value)))).finish()
 }
 
-/// A line for each node, further in the deeper it stands.
+/// Prints one line for each node, indented by its depth.
 fn outline<V: DotStore + Display>(f: &mut Formatter<'_>, tree: &Tree<V>) -> fmt::Result {
     for (i, (depth, node)) in tree.walk().enumerate() {
         let line = if i > 0 { "\n" } else { "" };

@@ -1,4 +1,4 @@
-//! [`SortedMap`]: a map in the order of its keys that takes little room.
+//! [`SortedMap`], an ordered map that uses less memory than a `BTreeMap`, and helpers for sorted data.
 
 mod chunks;
 
@@ -8,30 +8,30 @@ use core::borrow::Borrow;
 use core::fmt;
 use core::ops::RangeInclusive;
 
-use chunks::Lists;
+use chunks::Chunks;
 
-/// A map or set of the standard library of these, which are few: put in one by one. To collect them is to sort them first, and
-/// to have that made for each type of them takes longer in building this crate than it ever saves.
+/// Builds a small standard map or set by insertion. `collect` would instantiate a sort for each element type,
+/// which costs more compile time than it saves at run time.
 pub(crate) fn few<T, M: Default + Extend<T>>(all: impl IntoIterator<Item = T>) -> M {
     let mut few = M::default();
     few.extend(all);
     few
 }
 
-/// Up to so many entries stand in one sorted list; more in several.
+/// The most entries that are kept in a single sorted vector.
 pub(crate) const FEW: usize = 32;
 
-/// Whether so few come to so many that each is put in for itself; more are joined in one pass over both.
-pub(crate) fn are_few(come: usize, here: usize) -> bool {
-    come <= here / 8
+/// Whether a batch is small enough to insert entry by entry. Larger batches are merged in one pass.
+pub(crate) fn is_small_batch(batch: usize, len: usize) -> bool {
+    batch <= len / 8
 }
 
-/// A map in the order of its keys: a list while it has few entries, then a list of lists.
+/// An ordered map: one sorted vector while it is small, and then a vector of chunks.
 #[derive(Clone)]
 pub(crate) enum SortedMap<K, V> {
     Few(Vec<(K, V)>),
-    /// Apart, so that a small map is no larger for it.
-    Many(Box<Lists<K, V>>),
+    /// Boxed, to keep small maps small.
+    Many(Box<Chunks<K, V>>),
 }
 
 impl<K, V> Default for SortedMap<K, V> {
@@ -44,7 +44,7 @@ impl<K, V> SortedMap<K, V> {
     pub(crate) fn len(&self) -> usize {
         match self {
             SortedMap::Few(list) => list.len(),
-            SortedMap::Many(lists) => lists.len(),
+            SortedMap::Many(chunks) => chunks.len(),
         }
     }
 
@@ -55,7 +55,7 @@ impl<K, V> SortedMap<K, V> {
     pub(crate) fn iter(&self) -> Iter<'_, K, V> {
         let entries = match self {
             SortedMap::Few(list) => Entries::Few(list.iter()),
-            SortedMap::Many(lists) => Entries::Many(lists.entries()),
+            SortedMap::Many(chunks) => Entries::Many(chunks.entries()),
         };
         Iter { entries, left: self.len() }
     }
@@ -66,52 +66,52 @@ impl<K, V> SortedMap<K, V> {
 }
 
 impl<K: Ord + Clone, V> SortedMap<K, V> {
-    /// From entries that are sorted by key, none twice. `O(n)`, and little room to spare.
+    /// Builds a map from entries with sorted, unique keys, in `O(n)` time and with little spare capacity.
     pub(crate) fn from_sorted(mut entries: Vec<(K, V)>) -> Self {
         if entries.len() <= FEW {
             entries.shrink_to_fit();
             SortedMap::Few(entries)
         } else {
-            SortedMap::Many(Box::new(Lists::from_sorted(entries)))
+            SortedMap::Many(Box::new(Chunks::from_sorted(entries)))
         }
     }
 
-    /// In which list a key is, or would be, and where there.
+    /// Returns the chunk in which a key is or belongs, and the result of searching that chunk.
     fn find<Q: Ord + ?Sized>(&self, key: &Q) -> (usize, Result<usize, usize>)
     where
         K: Borrow<Q>,
     {
         match self {
             SortedMap::Few(list) => (0, search(list, key)),
-            SortedMap::Many(lists) => lists.find(key),
+            SortedMap::Many(chunks) => chunks.find(key),
         }
     }
 
     fn value(&self, list: usize, at: usize) -> &V {
         match self {
             SortedMap::Few(list) => &list[at].1,
-            SortedMap::Many(lists) => lists.value(list, at),
+            SortedMap::Many(chunks) => chunks.value(list, at),
         }
     }
 
     fn value_mut(&mut self, list: usize, at: usize) -> &mut V {
         match self {
             SortedMap::Few(list) => &mut list[at].1,
-            SortedMap::Many(lists) => lists.value_mut(list, at),
+            SortedMap::Many(chunks) => chunks.value_mut(list, at),
         }
     }
 
     #[cfg(feature = "doc")]
-    /// What stands at a place.
+    /// Returns the entry at a position.
     pub(crate) fn entry_at(&self, (list, at): (usize, usize)) -> Option<(&K, &V)> {
         match self {
             SortedMap::Few(few) => few.get(at).map(|(key, value)| (key, value)),
-            SortedMap::Many(lists) => lists.entry(list, at),
+            SortedMap::Many(chunks) => chunks.entry(list, at),
         }
     }
 
     #[cfg(feature = "doc")]
-    /// What stands at a place where something does.
+    /// Returns the entry at a position, which must exist.
     #[inline]
     pub(crate) fn entry_at_mut(&mut self, (list, at): (usize, usize)) -> (&K, &mut V) {
         match self {
@@ -119,12 +119,12 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
                 let (key, value) = &mut few[at];
                 (key, value)
             }
-            SortedMap::Many(lists) => lists.entry_mut(list, at),
+            SortedMap::Many(chunks) => chunks.entry_mut(list, at),
         }
     }
 
     #[cfg(feature = "doc")]
-    /// The place of a key, with an empty value if there was none.
+    /// Returns the position of a key, after inserting a default value if it is absent.
     pub(crate) fn place_or_default(&mut self, key: &K) -> (usize, usize)
     where
         V: Default,
@@ -134,11 +134,11 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
             (list, Err(at)) => (list, at),
         };
         self.insert_at(list, at, key.clone(), V::default());
-        let (list, Ok(at) | Err(at)) = self.find(key); // lists may have been cut
+        let (list, Ok(at) | Err(at)) = self.find(key); // the insertion may have split a chunk
         (list, at)
     }
 
-    /// Puts an entry in where [`find`](Self::find) says.
+    /// Inserts an entry at the position that [`find`](Self::find) returned.
     fn insert_at(&mut self, list: usize, at: usize, key: K, value: V) {
         match self {
             SortedMap::Few(few) => {
@@ -148,14 +148,14 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
                     *self = Self::from_sorted(core::mem::take(few));
                 }
             }
-            SortedMap::Many(lists) => lists.insert_at(list, at, key, value),
+            SortedMap::Many(chunks) => chunks.insert_at(list, at, key, value),
         }
     }
 
     fn remove_at(&mut self, list: usize, at: usize) -> V {
         match self {
             SortedMap::Few(list) => list.remove(at).1,
-            SortedMap::Many(lists) => lists.remove_at(list, at),
+            SortedMap::Many(chunks) => chunks.remove_at(list, at),
         }
     }
 
@@ -186,18 +186,18 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
     }
 
     #[cfg(feature = "doc")]
-    /// Puts in entries that are sorted by key, none twice, none of them here.
+    /// Inserts entries whose keys are sorted, unique and not yet present.
     pub(crate) fn extend_sorted(
         &mut self,
-        come: impl IntoIterator<Item = (K, V), IntoIter: ExactSizeIterator>,
+        batch: impl IntoIterator<Item = (K, V), IntoIter: ExactSizeIterator>,
     ) {
-        let come = come.into_iter();
-        if come.len() == 1 || are_few(come.len(), self.len()) {
-            come.for_each(|(key, value)| drop(self.insert(key, value)));
+        let batch = batch.into_iter();
+        if batch.len() == 1 || is_small_batch(batch.len(), self.len()) {
+            batch.for_each(|(key, value)| drop(self.insert(key, value)));
             return;
         }
         let mut all = core::mem::take(self).into_entries();
-        all.extend(come);
+        all.extend(batch);
         all.sort_by(|a, b| a.0.cmp(&b.0)); // two runs: merged in one pass
         *self = Self::from_sorted(all);
     }
@@ -206,7 +206,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
     fn into_entries(self) -> Vec<(K, V)> {
         match self {
             SortedMap::Few(list) => list,
-            SortedMap::Many(lists) => lists.into_entries(),
+            SortedMap::Many(chunks) => chunks.into_entries(),
         }
     }
 
@@ -218,7 +218,8 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         at.ok().map(|at| self.remove_at(list, at))
     }
 
-    /// Changes what stands under a key, or what would, with one search. It stays or goes as `keep` says.
+    /// Updates the value under a key, or a default value, with one search. The entry stays only if `keep`
+    /// accepts it.
     pub(crate) fn change<R>(
         &mut self,
         key: &K,
@@ -241,7 +242,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         }
     }
 
-    /// [`change`](Self::change) where something stands; `None` where nothing does.
+    /// Like [`change`](Self::change), but returns `None` if the key is absent.
     pub(crate) fn change_present<R>(
         &mut self,
         key: &K,
@@ -270,11 +271,11 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
         match self {
             SortedMap::Few(list) => list.retain_mut(|(key, value)| keep(key, value)),
-            SortedMap::Many(lists) => lists.retain(keep),
+            SortedMap::Many(chunks) => chunks.retain(keep),
         }
     }
 
-    /// The entries in a range of keys, which is not empty. `O(log n)` and what it returns.
+    /// Returns the entries in a non-empty range of keys. Finding them takes `O(log n)` time.
     pub(crate) fn range(&self, keys: RangeInclusive<K>) -> impl DoubleEndedIterator<Item = (&K, &V)> {
         match self {
             SortedMap::Few(list) => {
@@ -282,29 +283,30 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
                 let to = list.partition_point(|(key, _)| key <= keys.end());
                 Entries::Few(list[from..to.max(from)].iter())
             }
-            SortedMap::Many(lists) => Entries::Many(lists.range(keys.start(), keys.end())),
+            SortedMap::Many(chunks) => Entries::Many(chunks.range(keys.start(), keys.end())),
         }
     }
 
-    /// The entries from the last up to a key on. One search, where [`range`](Self::range) takes two.
+    /// Returns the entries starting at the last one whose key is at most `key`. This takes one search, where
+    /// [`range`](Self::range) takes two.
     pub(crate) fn onward<'a>(&'a self, key: &K) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V> {
         match self {
             SortedMap::Few(list) => {
                 let from = list.partition_point(|(at, _)| at <= key).saturating_sub(1);
                 Entries::Few(list[from..].iter())
             }
-            SortedMap::Many(lists) => Entries::Many(lists.onward(key)),
+            SortedMap::Many(chunks) => Entries::Many(chunks.onward(key)),
         }
     }
 
     #[cfg(feature = "doc")]
-    /// How many entries stand before each of these keys, which are sorted. One pass over the lists, and `O(log n)` each.
+    /// Returns the rank of each of the sorted `keys`, with one pass over the chunks and one search per key.
     pub(crate) fn ranks<'a>(&'a self, keys: impl Iterator<Item = &'a K>) -> impl Iterator<Item = usize> {
         let (mut passed, mut before) = (0, 0);
         keys.map(move |key| {
             let (list, Ok(at) | Err(at)) = self.find(key);
-            if let SortedMap::Many(lists) = self {
-                before += lists.len_of(passed..list);
+            if let SortedMap::Many(chunks) = self {
+                before += chunks.len_of(passed..list);
                 passed = list;
             }
             before + at
@@ -314,25 +316,25 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
     pub(crate) fn last_mut(&mut self) -> Option<(&K, &mut V)> {
         match self {
             SortedMap::Few(list) => list.last_mut().map(|(key, value)| (&*key, value)),
-            SortedMap::Many(lists) => lists.last_mut(),
+            SortedMap::Many(chunks) => chunks.last_mut(),
         }
     }
 }
 
-/// A sorted list that is asked for one key after the other. A search costs the log of the way from the one before
-/// it, so that keys which come in order are found in one pass, and a few among many by halves.
+/// A cursor for galloping search in a sorted slice. A lookup costs the logarithm of its distance from the
+/// previous one, so it is efficient for both dense and sparse sequences of ascending keys.
 #[derive(Debug)]
-pub(crate) struct Walk<'a, K, V> {
+pub(crate) struct GallopCursor<'a, K, V> {
     list: &'a [(K, V)],
     at: usize,
 }
 
-impl<'a, K: Ord, V> Walk<'a, K, V> {
+impl<'a, K: Ord, V> GallopCursor<'a, K, V> {
     pub(crate) fn new(list: &'a [(K, V)]) -> Self {
-        Walk { list, at: 0 }
+        GallopCursor { list, at: 0 }
     }
 
-    /// Where a key is, or where it would be.
+    /// Returns the index of a key, or where it would be inserted.
     pub(crate) fn find(&mut self, key: &K) -> Result<usize, usize> {
         if self.list[..self.at].last().is_some_and(|last| last.0.cmp(key).is_ge()) {
             self.at = 0; // back
@@ -350,7 +352,7 @@ impl<'a, K: Ord, V> Walk<'a, K, V> {
         }
     }
 
-    /// What stands under a key.
+    /// Returns the value under a key.
     pub(crate) fn get(&mut self, key: &K) -> Option<&'a V> {
         let list = self.list;
         self.find(key).ok().map(|i| &list[i].1)
@@ -361,7 +363,7 @@ fn search<K: Borrow<Q>, V, Q: Ord + ?Sized>(list: &[(K, V)], key: &Q) -> Result<
     list.binary_search_by(|entry| entry.0.borrow().cmp(key))
 }
 
-/// In any order; of two with one key the later stays.
+/// Accepts entries in any order. For a duplicate key, the last value wins.
 impl<K: Ord + Clone, V> FromIterator<(K, V)> for SortedMap<K, V> {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> Self {
         let mut map = SortedMap::default();
@@ -446,8 +448,12 @@ mod tests {
 
     #[test]
     fn an_eighth_is_few() {
-        assert!(are_few(0, 0) && are_few(0, 7) && are_few(1, 8) && are_few(2, 23));
-        assert!(!are_few(1, 0) && !are_few(1, 7) && !are_few(2, 15) && !are_few(9, 8));
+        assert!(
+            is_small_batch(0, 0) && is_small_batch(0, 7) && is_small_batch(1, 8) && is_small_batch(2, 23)
+        );
+        assert!(
+            !is_small_batch(1, 0) && !is_small_batch(1, 7) && !is_small_batch(2, 15) && !is_small_batch(9, 8)
+        );
     }
 
     proptest! {
@@ -476,7 +482,7 @@ mod tests {
             let len = map.len();
             prop_assert_eq!((map.iter().count(), map.iter().len()), (len, len));
             let list: Vec<(u8, u8)> = map.iter().map(|(k, v)| (*k, *v)).collect();
-            let mut walk = Walk::new(&list);
+            let mut walk = GallopCursor::new(&list);
             for key in asked {
                 prop_assert_eq!(walk.find(&key), list.binary_search_by_key(&key, |entry| entry.0));
             }

@@ -110,7 +110,7 @@ pub(super) fn all() -> Vec<Subject> {
     vec![
         Subject::wrong(
             "writes-view-only",
-            "what is written lacks the tombstones",
+            "the encoding omits the tombstones",
             Kit::<WritesViewOnly>::new().codec(),
         ),
         Subject::wrong(
@@ -120,14 +120,18 @@ pub(super) fn all() -> Vec<Subject> {
         ),
         Subject::wrong(
             "believes-length",
-            "the reader believes a length",
+            "the decoder trusts a length",
             Kit::<BelievesLength>::new().codec(),
         ),
         Subject::wrong(
             "takes-any-number",
-            "the reader takes a number that has no name",
+            "the decoder accepts an out-of-range index",
             Kit::<TakesAnyNumber>::new().codec(),
         ),
-        Subject::wrong("cut-numbers", "large numbers are cut when written", Kit::<CutNumbers>::new().codec()),
+        Subject::wrong(
+            "cut-numbers",
+            "the encoder truncates large numbers",
+            Kit::<CutNumbers>::new().codec(),
+        ),
     ]
 }

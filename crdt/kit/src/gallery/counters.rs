@@ -96,7 +96,7 @@ wrong! {
     view(s) { s.0.values().sum::<i64>() - s.1.values().sum::<i64>() }
     invariant(s) {
         let left = s.0.values().sum::<i64>() - s.1.values().sum::<i64>();
-        if left < 0 { Err(format!("{left} are left")) } else { Ok(()) }
+        if left < 0 { Err(format!("the stock is {left}")) } else { Ok(()) }
     }
 }
 
@@ -105,24 +105,28 @@ pub(super) fn all() -> Vec<Subject> {
         Subject::wrong("one-slot", "all replicas count in one slot", Kit::<OneSlot>::new().spec()),
         Subject::wrong(
             "short-ids",
-            "ids are cut short, so that some share a slot",
+            "ids are truncated, so replicas share a slot",
             Kit::<ShortIds>::new().spec(),
         ),
-        Subject::wrong("sum-on-merge", "merging adds", Kit::<SumOnMerge>::new()),
-        Subject::wrong("falling-slots", "slots fall, and are joined by maximum", Kit::<FallingSlots>::new()),
+        Subject::wrong("sum-on-merge", "a merge adds the counts", Kit::<SumOnMerge>::new()),
+        Subject::wrong(
+            "falling-slots",
+            "slots can decrease but are merged by maximum",
+            Kit::<FallingSlots>::new(),
+        ),
         Subject::wrong(
             "old-number",
-            "after an old backup it counts on under its old number",
+            "a replica keeps its id after a restore from a backup",
             Kit::<OldNumberAfterBackup>::new().rollback().spec(),
         ),
         Subject::wrong(
             "copied-number",
-            "a copied disk makes two of one number",
+            "a cloned replica keeps the same id",
             Kit::<CopiedNumber>::new().copies().spec(),
         ),
         Subject::wrong(
             "no-escrow",
-            "each looks at the stock before taking, together they overdraw",
+            "the stock is only checked locally, so concurrent decrements overdraw it",
             Kit::<NoEscrow>::new(),
         ),
     ]

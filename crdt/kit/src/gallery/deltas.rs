@@ -152,24 +152,16 @@ impl Deltas for SkipsGaps {
 
 pub(super) fn all() -> Vec<Subject> {
     vec![
-        Subject::wrong(
-            "forgets-removals",
-            "deltas bring what was added, not what was removed",
-            Kit::<ForgetsRemovals>::new().deltas(),
-        ),
+        Subject::wrong("forgets-removals", "deltas omit removals", Kit::<ForgetsRemovals>::new().deltas()),
         Subject::wrong(
             "own-events-only",
-            "deltas bring only what their sender wrote",
+            "deltas omit edits from other replicas",
             Kit::<OwnEventsOnly>::new().deltas(),
         ),
-        Subject::wrong(
-            "increments",
-            "a delta that comes twice counts twice",
-            Kit::<Increments>::new().deltas(),
-        ),
+        Subject::wrong("increments", "a duplicated delta counts twice", Kit::<Increments>::new().deltas()),
         Subject::wrong(
             "skips-gaps",
-            "a version says seen where a delta was lost",
+            "the version advances past a lost delta",
             Kit::<SkipsGaps>::new().deltas(),
         ),
     ]

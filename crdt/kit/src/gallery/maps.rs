@@ -71,7 +71,7 @@ wrong! {
     view(s) { s.iter().map(|(node, (_, _, parent))| (*node, *parent)).collect() }
     invariant(s) {
         match s.keys().find(|node| !reaches_root(s, **node)) {
-            Some(node) => Err(format!("node {node} is below itself")),
+            Some(node) => Err(format!("node {node} is its own ancestor")),
             None => Ok(()),
         }
     }
@@ -107,17 +107,17 @@ pub(super) fn all() -> Vec<Subject> {
         ),
         Subject::wrong(
             "whole-map",
-            "the whole map is one value, so writes of other keys are lost",
+            "the whole map is one register, so writes to other keys are lost",
             Kit::<WholeMap>::new().spec(),
         ),
         Subject::wrong(
             "move-cycle",
-            "moves are checked at home, two at once make a circle",
+            "moves are only checked locally, so concurrent moves form a cycle",
             Kit::<MoveCycle>::new(),
         ),
         Subject::wrong(
             "refuses-late-moves",
-            "a merge leaves out moves that make a circle",
+            "a merge skips moves that would form a cycle",
             Kit::<RefusesLateMoves>::new(),
         ),
     ]

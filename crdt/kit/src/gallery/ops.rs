@@ -124,24 +124,28 @@ pub(super) fn all() -> Vec<Subject> {
     vec![
         Subject::wrong(
             "counts-twice",
-            "an operation that comes twice counts twice",
+            "a duplicated operation counts twice",
             Kit::<CountsTwice>::new().ops(),
         ),
         Subject::wrong(
             "same-time-same-op",
-            "operations are told apart by their time",
+            "operations are identified by their timestamp",
             Kit::<SameTimeSameOp>::new(),
         ),
         Subject::wrong(
             "drops-overtaken",
-            "an operation that was overtaken is dropped",
+            "an operation that arrives out of order is dropped",
             Kit::<DropsOvertaken>::new().ops(),
         ),
         Subject::wrong(
             "needs-causal-order",
-            "a removal may come before its insertion",
+            "a removal can arrive before its insertion",
             Kit::<NeedsCausalOrder>::new().ops(),
         ),
-        Subject::wrong("by-index", "an operation names a place by index", Kit::<ByIndex>::new().ops()),
+        Subject::wrong(
+            "by-index",
+            "an operation identifies a position by its index",
+            Kit::<ByIndex>::new().ops(),
+        ),
     ]
 }

@@ -62,7 +62,7 @@ wrong! {
     merge(s, o) { s.0 = s.0.max(o.0) }
     view(_s) { }
     invariant(s) {
-        if s.1 > 0 && s.0 > s.1 + 5_000 { Err(format!("the clock is {} ms ahead of the wall", s.0 - s.1)) } else { Ok(()) }
+        if s.1 > 0 && s.0 > s.1 + 5_000 { Err(format!("the clock is {} ms ahead of the wall clock", s.0 - s.1)) } else { Ok(()) }
     }
 }
 
@@ -97,19 +97,23 @@ pub(super) fn all() -> Vec<Subject> {
     vec![
         Subject::wrong(
             "no-tie-break",
-            "of two writes at one time the one that comes last wins",
+            "on equal timestamps, the write that arrives last wins",
             Kit::<NoTieBreak>::new(),
         ),
-        Subject::wrong("mine-wins", "of two writes at one time one's own wins", Kit::<MineWins>::new()),
-        Subject::wrong("last-arrival", "what comes last is taken", Kit::<LastArrival>::new()),
-        Subject::wrong("wall-clock", "stamps are the wall clock alone", Kit::<WallClock>::new().spec()),
+        Subject::wrong("mine-wins", "on equal timestamps, the local write wins", Kit::<MineWins>::new()),
+        Subject::wrong("last-arrival", "the write that arrives last wins", Kit::<LastArrival>::new()),
+        Subject::wrong("wall-clock", "timestamps use only the wall clock", Kit::<WallClock>::new().spec()),
         Subject::wrong(
             "counts-not-causes",
-            "more writes mean later",
+            "the replica with more writes wins",
             Kit::<CountsInsteadOfCauses>::new().spec(),
         ),
-        Subject::wrong("no-drift-bound", "a hybrid clock believes any time", Kit::<NoDriftBound>::new()),
+        Subject::wrong(
+            "no-drift-bound",
+            "a hybrid logical clock accepts unbounded drift",
+            Kit::<NoDriftBound>::new(),
+        ),
         Subject::wrong("max-with-reset", "a maximum that can be reset", Kit::<MaxWithReset>::new()),
-        Subject::wrong("average", "values meet in their mean", Kit::<Average>::new()),
+        Subject::wrong("average", "a merge averages the values", Kit::<Average>::new()),
     ]
 }

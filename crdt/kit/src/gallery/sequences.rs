@@ -138,7 +138,7 @@ wrong! {
     view(s) { s.values().map(|(letter, _)| *letter).collect() }
     invariant(s) {
         let words: Vec<Id> = s.values().map(|(_, word)| *word).collect();
-        if words.chunks(2).all(|two| two.first() == two.last()) { Ok(()) } else { Err("two words are mixed".into()) }
+        if words.chunks(2).all(|two| two.first() == two.last()) { Ok(()) } else { Err("two words are interleaved".into()) }
     }
 }
 
@@ -158,7 +158,7 @@ wrong! {
     invariant(s) {
         let mut things: Vec<u8> = s.0.iter().filter(|(id, _)| !s.1.contains(id)).map(|(_, thing)| *thing).collect();
         things.sort_unstable();
-        if things.windows(2).all(|two| two[0] != two[1]) { Ok(()) } else { Err(format!("one thing stands twice: {things:?}")) }
+        if things.windows(2).all(|two| two[0] != two[1]) { Ok(()) } else { Err(format!("an element is duplicated: {things:?}")) }
     }
 }
 
@@ -166,16 +166,20 @@ pub(super) fn all() -> Vec<Subject> {
     vec![
         Subject::wrong(
             "no-sibling-order",
-            "letters after the same letter stand as they come",
+            "insertions at one position are ordered by arrival",
             Kit::<NoSiblingOrder>::new(),
         ),
         Subject::wrong(
             "taken-out",
-            "a removed letter is gone, and with it the place of those after it",
+            "a deleted character leaves no tombstone, so insertions lose their anchor",
             Kit::<TakenOut>::new(),
         ),
-        Subject::wrong("same-place", "two letters get one fractional place", Kit::<SamePlace>::new()),
-        Subject::wrong("interleaves", "two words typed at one place are mixed", Kit::<Interleaves>::new()),
+        Subject::wrong("same-place", "two characters get the same fractional index", Kit::<SamePlace>::new()),
+        Subject::wrong(
+            "interleaves",
+            "words typed concurrently at one position interleave",
+            Kit::<Interleaves>::new(),
+        ),
         Subject::wrong("move-copies", "a move is a removal and an insertion", Kit::<MoveCopies>::new()),
     ]
 }

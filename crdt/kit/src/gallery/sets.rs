@@ -190,11 +190,11 @@ wrong! {
 
 pub(super) fn all() -> Vec<Subject> {
     vec![
-        Subject::wrong("no-tombstone", "a removal leaves no trace", Kit::<NoTombstone>::new()),
+        Subject::wrong("no-tombstone", "a removal leaves no tombstone", Kit::<NoTombstone>::new()),
         Subject::wrong("wiped-tombstone", "adding again wipes the tombstone", Kit::<WipedTombstone>::new()),
         Subject::wrong(
             "tags-without-owner",
-            "two replicas make the same tag",
+            "two replicas can create the same tag",
             Kit::<TagsWithoutOwner>::new().spec(),
         ),
         Subject::wrong(
@@ -209,15 +209,19 @@ pub(super) fn all() -> Vec<Subject> {
         ),
         Subject::wrong(
             "bias-in-merge-only",
-            "ties go one way at home, another in a merge",
+            "local edits and merges break ties differently",
             Kit::<BiasOnlyInMerge>::new(),
         ),
-        Subject::wrong("short-hash", "members are told apart by a short hash", Kit::<ShortHash>::new()),
+        Subject::wrong("short-hash", "elements are identified by a short hash", Kit::<ShortHash>::new()),
         Subject::wrong(
             "tombstones-expire",
-            "tombstones are dropped after a time",
+            "tombstones are dropped after a timeout",
             Kit::<TombstonesExpire>::new(),
         ),
-        Subject::wrong("clear-forgets", "clear drops what was known", Kit::<ClearForgets>::new()),
+        Subject::wrong(
+            "clear-forgets",
+            "clearing the set discards its causal context",
+            Kit::<ClearForgets>::new(),
+        ),
     ]
 }

@@ -25,7 +25,7 @@ fn order<T: PartialEq>(a: &T, b: &T, join: &T) -> Option<Ordering> {
 /// Reads bytes that may be damaged. What is accepted is in its one form: the same as if it were made `anew`.
 fn read<T: Encode + Decode + PartialEq + Debug>(bytes: &[u8], anew: impl Fn(&T) -> T) -> Result<T, String> {
     let read: T = from_bytes(bytes).map_err(|error| error.to_string())?;
-    assert_eq!(read, anew(&read), "it is accepted in a form that nobody writes");
+    assert_eq!(read, anew(&read), "a non-canonical encoding was accepted");
     Ok(read)
 }
 

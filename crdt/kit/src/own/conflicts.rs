@@ -59,7 +59,10 @@ impl Model for Contested {
     fn merge(&mut self, other: &Self) {
         let changes = changes(&mut self.doc, |doc| Model::merge(doc, &other.doc));
         for told in changes.into_iter().flat_map(|change| change.conflicts) {
-            assert!(self.doc.conflicts().contains(&told), "a subscriber is told of {told}, which is not so");
+            assert!(
+                self.doc.conflicts().contains(&told),
+                "a subscriber was told of a conflict that does not exist: {told}"
+            );
             self.heard.extend(pairs([told]));
         }
     }

@@ -30,8 +30,8 @@ pub(super) fn content(file: &[u8]) -> &[u8] {
 /// Reads the [`content`] of a file. What is accepted is in its one form.
 pub(super) fn read<T: Edited>(me: u8, bytes: &[u8]) -> Result<Replica<T>, String> {
     let read: Replica<T> = Codec::from_bytes(me, &seal(b"CRDR", 2, bytes))?;
-    assert_eq!(content(&read.save()), bytes, "it is accepted in a form that nobody writes");
-    assert!(has_no_dot_twice(read.value()), "it is accepted with one event in two places");
+    assert_eq!(content(&read.save()), bytes, "a non-canonical encoding was accepted");
+    assert!(has_no_dot_twice(read.value()), "a value with a duplicate dot was accepted");
     Ok(read)
 }
 

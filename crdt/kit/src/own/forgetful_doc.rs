@@ -48,7 +48,8 @@ impl Model for ForgetfulDoc {
             return Ok(());
         }
         let file = self.doc.save();
-        let read = Doc::load(&file, id(self.me)).map_err(|error| format!("its file is refused: {error}"))?;
+        let read =
+            Doc::load(&file, id(self.me)).map_err(|error| format!("the snapshot does not load: {error}"))?;
         same!(read.view(), self.doc.view());
         same!(read.save(), file);
         Ok(())

@@ -1,4 +1,4 @@
-//! [`DotRanges`]: a set of dots as sorted runs.
+//! [`DotRanges`], a set of dots stored as sorted ranges for each replica.
 
 use alloc::format;
 use core::fmt;
@@ -355,11 +355,11 @@ impl fmt::Debug for DotRanges {
     }
 }
 
-/// For each replica in order: the number of runs, then for each the gap before it and its length less one. The brief
-/// form writes a single dot as it is.
+/// For each replica in order: the number of runs, then for each the gap before it and its length minus one.
+/// The compact encoding writes a single dot directly.
 impl Encode for DotRanges {
     fn encode(&self, w: &mut Writer) {
-        if w.is_brief() {
+        if w.is_compact() {
             if let Some(dot) = self.only_dot() {
                 return w.only(dot);
             }
@@ -383,7 +383,7 @@ impl Encode for DotRanges {
 impl Decode for DotRanges {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let mut set = DotRanges::new();
-        let n = if r.is_brief() {
+        let n = if r.is_compact() {
             match r.values()? {
                 (_, Some(dot)) => return Ok(core::iter::once(dot).collect()),
                 (n, None) => n,
@@ -398,8 +398,8 @@ impl Decode for DotRanges {
             }
             set.ranges.push((replica, decode_runs(r)?));
         }
-        if r.is_brief() && set.only_dot().is_some() {
-            return Err(r.invalid("a single dot written as a range"));
+        if r.is_compact() && set.only_dot().is_some() {
+            return Err(r.invalid("a single dot is encoded as a range"));
         }
         Ok(set)
     }
@@ -412,11 +412,11 @@ fn decode_runs(r: &mut Reader<'_>) -> Result<Runs, DecodeError> {
         let end = ranges.last().map_or(0, |last| last.1);
         let (gap, less_one) = (r.u64()?, r.u64()?);
         let after = end.checked_add(gap).filter(|_| i == 0 || gap > 0);
-        let after = after.ok_or_else(|| r.invalid("dot ranges must not touch"))?;
+        let after = after.ok_or_else(|| r.invalid("dot ranges are adjacent or overflow"))?;
         let to = after.checked_add(less_one).and_then(|n| n.checked_add(1)).filter(|to| *to <= Dot::MAX_SEQ);
-        ranges.push((after, to.ok_or_else(|| r.invalid("dot range past the last event"))?));
+        ranges.push((after, to.ok_or_else(|| r.invalid("dot range exceeds the maximum sequence number"))?));
     }
-    if ranges.is_empty() { Err(r.invalid("a replica without dot ranges")) } else { Ok(ranges) }
+    if ranges.is_empty() { Err(r.invalid("a replica has no dot ranges")) } else { Ok(ranges) }
 }
 
 #[cfg(test)]

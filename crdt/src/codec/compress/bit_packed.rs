@@ -1,35 +1,36 @@
-//! Bytes of which few kinds are frequent, each as the number of its kind, in as many bits as that takes. What else occurs stands
-//! apart. Files once had these where [`huffman`](super::huffman) codes are now.
+//! Decodes bit-packed data, in which frequent byte values are fixed-width indices into a table and all others
+//! are in an exception list. Only older snapshots contain it; the encoder uses [`huffman`](super::huffman)
+//! instead.
 
 use crate::codec::{DecodeError, Reader};
 
-/// The low three bits of the first byte: no deflated bytes begin so (a kind of block that there is not).
+/// The low three bits of the first byte. Deflate reserves this block type, so the two cannot be confused.
 pub(super) const MARK: u8 = 0b110;
 
-/// The `len` bytes that were packed. A code of no letter stands for the last.
+/// Decodes `len` bytes. An index past the end of the table stands for its last symbol.
 pub(super) fn unpack(bytes: &[u8], len: usize) -> Result<Vec<u8>, DecodeError> {
     let mut r = Reader::new(bytes, &[]);
     let width = usize::from(r.u8()? >> 3);
-    let letters = r.bytes()?;
-    let last = *letters.last().ok_or_else(|| r.invalid("no letters"))?;
-    let mut apart = Vec::with_capacity(r.count(2)?);
-    for _ in 0..apart.capacity() {
-        apart.push((r.u64()?, r.u8()?));
+    let symbols = r.bytes()?;
+    let last = *symbols.last().ok_or_else(|| r.invalid("empty symbol table in bit-packed data"))?;
+    let mut exceptions = Vec::with_capacity(r.count(2)?);
+    for _ in 0..exceptions.capacity() {
+        exceptions.push((r.u64()?, r.u8()?));
     }
     let codes = r.raw(r.remaining())?;
     if !(1..8).contains(&width) || len.checked_mul(width).is_none_or(|bits| bits.div_ceil(8) != codes.len()) {
-        return Err(r.invalid("more or fewer letters than there should be"));
+        return Err(r.invalid("bit-packed data has the wrong width or length"));
     }
-    let letter = |n: usize| {
+    let symbol = |n: usize| {
         let bytes = [codes[n * width / 8], codes.get(n * width / 8 + 1).copied().unwrap_or_default()];
         let code = u16::from_le_bytes(bytes) >> (n * width % 8) & ((1 << width) - 1);
-        letters.get(usize::from(code)).copied().unwrap_or(last)
+        symbols.get(usize::from(code)).copied().unwrap_or(last)
     };
-    let mut out: Vec<u8> = (0..len).map(letter).collect();
+    let mut out: Vec<u8> = (0..len).map(symbol).collect();
     let mut rest = &mut out[..];
-    for (gap, byte) in apart {
+    for (gap, byte) in exceptions {
         let at = usize::try_from(gap).ok().filter(|gap| *gap < rest.len());
-        let at = at.ok_or_else(|| r.invalid("a byte apart behind the end"))?;
+        let at = at.ok_or_else(|| r.invalid("exception past the end of bit-packed data"))?;
         rest[at] = byte;
         rest = &mut rest[at + 1..];
     }
@@ -53,7 +54,7 @@ mod tests {
 
     #[test]
     fn what_is_rare_stands_apart() {
-        // Two bits each, lowest first: a b c d a, of which the third is another letter, and the last.
+        // Two bits each, lowest first: a b c d a, of which the third is another symbol, and the last.
         let packed = [MARK | 2 << 3, 4, b'a', b'b', b'c', b'd', 2, 2, b'x', 1, b'y', 0b11_10_01_00, 0];
         assert_eq!(unpack(&packed, 5), Ok(b"abxdy".to_vec()));
         assert!(unpack(&packed, 4).is_err() && unpack(&packed, 9).is_err());

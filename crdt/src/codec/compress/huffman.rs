@@ -1,18 +1,20 @@
-//! Bytes in codes of up to [`BITS`] bits, the shorter the more frequent they are: what deflate gains where nothing repeats, and
-//! read several times as fast. They are in [`PARTS`] that are read side by side, since within one each code must wait for the
-//! one before it.
+//! Huffman coding of bytes, with codes of at most [`BITS`] bits.
 //!
-//! The lengths are the best there are, by package-merge: Larmore and Hirschberg, *A fast algorithm for optimal length-limited
-//! Huffman codes*, 1990.
+//! On data without repetition it compresses as well as deflate, and decodes several times faster. The data is
+//! split into [`STREAMS`] streams that are decoded in parallel by the processor, because within one stream each
+//! code depends on the length of the previous one.
+//!
+//! Package-merge finds the optimal code lengths: Larmore and Hirschberg, *A fast algorithm for optimal
+//! length-limited Huffman codes*, 1990.
 
 use crate::codec::{DecodeError, Reader, Writer};
 
-/// The low three bits of the first byte: no deflated bytes begin so (a kind of block that there is not).
+/// The low three bits of the first byte. Deflate reserves this block type, so the two cannot be confused.
 pub(super) const MARK: u8 = 0b111;
 const BITS: usize = 11;
-const PARTS: usize = 4;
+const STREAMS: usize = 4;
 
-/// `bytes` in codes; of one kind there are none.
+/// Encodes `bytes`. Returns `None` if they have fewer than two distinct values.
 pub(super) fn pack(bytes: &[u8]) -> Option<Vec<u8>> {
     let lengths = lengths(bytes);
     let mut codes = [(0, 0); 256];
@@ -20,40 +22,40 @@ pub(super) fn pack(bytes: &[u8]) -> Option<Vec<u8>> {
     w.u8(MARK);
     let mut next = 0;
     for bits in 1..=BITS {
-        let kinds: Vec<u8> = (0..=255).filter(|byte| lengths[usize::from(*byte)] == bits).collect();
-        w.bytes(&kinds);
-        for kind in kinds {
-            codes[usize::from(kind)] = (next >> (BITS - bits), bits);
+        let symbols: Vec<u8> = (0..=255).filter(|byte| lengths[usize::from(*byte)] == bits).collect();
+        w.bytes(&symbols);
+        for symbol in symbols {
+            codes[usize::from(symbol)] = (next >> (BITS - bits), bits);
             next += 1 << (BITS - bits);
         }
     }
-    let mut parts = bytes.chunks(bytes.len().div_ceil(PARTS).max(1));
-    (0..PARTS).for_each(|_| w.bytes(&spell(parts.next().unwrap_or_default(), &codes)));
+    let mut streams = bytes.chunks(bytes.len().div_ceil(STREAMS).max(1));
+    (0..STREAMS).for_each(|_| w.bytes(&encode_stream(streams.next().unwrap_or_default(), &codes)));
     (next > 0).then(|| w.into_body())
 }
 
-/// How many bits the code of each byte has; 0 if it does not occur, or nothing else does.
+/// Returns the code length of each byte value: 0 if it does not occur, or is the only one that does.
 fn lengths(bytes: &[u8]) -> [usize; 256] {
     let mut counts = [0_usize; 256];
     bytes.iter().for_each(|byte| counts[usize::from(*byte)] += 1);
-    let mut kinds: Vec<(usize, Vec<u8>)> =
+    let mut symbols: Vec<(usize, Vec<u8>)> =
         (0..=255).map(|byte| (counts[usize::from(byte)], vec![byte])).collect();
-    kinds.retain(|(count, _)| *count > 0);
+    symbols.retain(|(count, _)| *count > 0);
     let mut packages: Vec<(usize, Vec<u8>)> = Vec::new();
     for _ in 0..BITS {
         let pairs =
             packages.chunks_exact(2).map(|two| (two[0].0 + two[1].0, [&*two[0].1, &two[1].1].concat()));
-        packages = kinds.iter().cloned().chain(pairs).collect();
+        packages = symbols.iter().cloned().chain(pairs).collect();
         packages.sort_by_key(|(count, _)| *count);
     }
     let mut lengths = [0; 256];
-    let cheapest = packages.iter().take(2 * kinds.len().saturating_sub(1));
+    let cheapest = packages.iter().take(2 * symbols.len().saturating_sub(1));
     cheapest.flat_map(|(_, bytes)| bytes).for_each(|byte| lengths[usize::from(*byte)] += 1);
     lengths
 }
 
-/// The codes of `bytes`, each from its highest bit.
-fn spell(bytes: &[u8], codes: &[(u64, usize); 256]) -> Vec<u8> {
+/// Encodes one stream, most significant bit first.
+fn encode_stream(bytes: &[u8], codes: &[(u64, usize); 256]) -> Vec<u8> {
     let mut out = Vec::with_capacity(bytes.len());
     let (mut bits, mut held) = (0, 0);
     for byte in bytes {
@@ -70,25 +72,26 @@ fn spell(bytes: &[u8], codes: &[(u64, usize); 256]) -> Vec<u8> {
     out
 }
 
-/// What the next [`BITS`] bits begin with, a letter or two: from the lowest byte on how many bits that takes, how many letters it
-/// is, and these. In one number, as most of the time goes into taking it apart.
+/// Maps the next [`BITS`] bits to the one or two symbols that they start with. From its lowest byte up, an
+/// entry holds the bits consumed, the number of symbols, and the symbols. It is a single integer because
+/// unpacking entries dominates decoding time.
 type Table = [u32; 1 << BITS];
 
-/// The `len` bytes that were packed.
+/// Decodes `len` bytes.
 pub(super) fn unpack(bytes: &[u8], len: usize) -> Result<Vec<u8>, DecodeError> {
     let mut r = Reader::new(bytes, &[]);
     r.u8()?;
     let mut table = Vec::with_capacity(1 << BITS);
     for bits in 1..=BITS {
-        for letter in r.bytes()? {
-            let entry = [bits as u8, 1, *letter, 0];
+        for symbol in r.bytes()? {
+            let entry = [bits as u8, 1, *symbol, 0];
             table.resize(table.len() + (1 << (BITS - bits)), u32::from_le_bytes(entry));
             if table.len() > 1 << BITS {
-                return Err(r.invalid("more codes than there can be"));
+                return Err(r.invalid("Huffman table has too many codes"));
             }
         }
     }
-    let single = <&Table>::try_from(&*table).map_err(|_| r.invalid("fewer codes than there must be"))?;
+    let single = <&Table>::try_from(&*table).map_err(|_| r.invalid("Huffman table is incomplete"))?;
     let double: Table = std::array::from_fn(|next| {
         let [bits, _, first, _] = single[next].to_le_bytes();
         let [more, _, second, _] = single[(next << bits) % (1 << BITS)].to_le_bytes();
@@ -97,39 +100,39 @@ pub(super) fn unpack(bytes: &[u8], len: usize) -> Result<Vec<u8>, DecodeError> {
     });
 
     if len / 8 > bytes.len() {
-        return Err(r.invalid("fewer codes than there should be"));
+        return Err(r.invalid("Huffman data is too short"));
     }
     let mut out = vec![0; len];
-    let mut room = out.chunks_mut(len.div_ceil(PARTS).max(1));
-    let mut part = || Ok(Part { codes: r.bytes()?, bit: 0, out: room.next().unwrap_or_default(), at: 0 });
-    let mut parts: [Part<'_>; PARTS] = [part()?, part()?, part()?, part()?];
-    while parts.iter_mut().all(|part| part.ten(&double)) {}
-    for part in &mut parts {
-        while part.ten(&double) {}
-        while part.one(single) {}
-        if part.bit.div_ceil(8) != part.codes.len() {
-            return Err(r.invalid("more or fewer codes than there should be"));
+    let mut room = out.chunks_mut(len.div_ceil(STREAMS).max(1));
+    let mut stream = || Ok(Stream { codes: r.bytes()?, bit: 0, out: room.next().unwrap_or_default(), at: 0 });
+    let mut streams: [Stream<'_>; STREAMS] = [stream()?, stream()?, stream()?, stream()?];
+    while streams.iter_mut().all(|stream| stream.decode_ten(&double)) {}
+    for stream in &mut streams {
+        while stream.decode_ten(&double) {}
+        while stream.decode_one(single) {}
+        if stream.bit.div_ceil(8) != stream.codes.len() {
+            return Err(r.invalid("Huffman stream has the wrong length"));
         }
     }
     Ok(out)
 }
 
-struct Part<'a> {
+struct Stream<'a> {
     codes: &'a [u8],
-    /// How many of their bits were read.
+    /// The number of bits consumed.
     bit: usize,
     out: &'a mut [u8],
     at: usize,
 }
 
-impl Part<'_> {
-    /// Reads up to ten letters, if there are codes and room for more.
-    fn ten(&mut self, table: &Table) -> bool {
+impl Stream<'_> {
+    /// Decodes up to ten symbols. Returns `false` near the end of the input or the output.
+    fn decode_ten(&mut self, table: &Table) -> bool {
         let codes = self.codes.get(self.bit / 8..).and_then(|codes| codes.first_chunk());
         let out = self.out.get_mut(self.at..).and_then(|out| out.first_chunk_mut::<17>());
         let (Some(codes), Some(out)) = (codes, out) else { return false };
         let mut next = u64::from_be_bytes(*codes) << (self.bit % 8);
-        let mut read = 0; // as an entry: bits, and letters
+        let mut read = 0; // as an entry: bits, and symbols
         for _ in 0..5 {
             let entry = table[(next >> (64 - BITS)) as usize];
             let at = (read >> 8) as usize % 16;
@@ -142,13 +145,13 @@ impl Part<'_> {
         true
     }
 
-    /// Reads one letter, if there is room for it.
-    fn one(&mut self, table: &Table) -> bool {
+    /// Decodes one symbol. Returns `false` if the output is full.
+    fn decode_one(&mut self, table: &Table) -> bool {
         let Some(out) = self.out.get_mut(self.at) else { return false };
-        let byte = |n| self.codes.get(self.bit / 8 + n).copied().unwrap_or_default(); // nothing but 0 behind the end
+        let byte = |n| self.codes.get(self.bit / 8 + n).copied().unwrap_or_default(); // zeros past the end
         let next = u32::from_be_bytes([byte(0), byte(1), byte(2), 0]) << (self.bit % 8);
-        let [bits, _, letter, _] = table[(next >> (32 - BITS)) as usize].to_le_bytes();
-        *out = letter;
+        let [bits, _, symbol, _] = table[(next >> (32 - BITS)) as usize].to_le_bytes();
+        *out = symbol;
         self.bit += usize::from(bits);
         self.at += 1;
         true
@@ -162,9 +165,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_packed_comes_out(kinds in 2_u8.., picks: Vec<u8>, others: Vec<u8>) {
-            let letters = picks.iter().map(|pick| (pick % kinds).wrapping_mul(77));
-            let bytes: Vec<u8> = letters.chain(others).collect();
+        fn what_is_packed_comes_out(symbols in 2_u8.., picks: Vec<u8>, others: Vec<u8>) {
+            let symbols = picks.iter().map(|pick| (pick % symbols).wrapping_mul(77));
+            let bytes: Vec<u8> = symbols.chain(others).collect();
             if let Some(packed) = pack(&bytes) {
                 prop_assert_eq!(packed[0], MARK);
                 prop_assert_eq!(unpack(&packed, bytes.len()), Ok(bytes));
@@ -178,8 +181,8 @@ mod tests {
             bytes in proptest::collection::vec(0_u8..9, 1..99), codes: Vec<u8>, len in 0_usize..300,
         ) {
             // So that some get past the table: a code of each length, and two of the last.
-            let kinds: Vec<u8> = (1..=BITS).flat_map(|bits| if bits == BITS { vec![2, 1, 2] } else { vec![1, 0] }).collect();
-            for bytes in [bytes.clone(), [vec![MARK], kinds, bytes, codes].concat()] {
+            let symbols: Vec<u8> = (1..=BITS).flat_map(|bits| if bits == BITS { vec![2, 1, 2] } else { vec![1, 0] }).collect();
+            for bytes in [bytes.clone(), [vec![MARK], symbols, bytes, codes].concat()] {
                 prop_assert!(unpack(&bytes, len).is_ok_and(|out| out.len() == len) || unpack(&bytes, len).is_err());
             }
         }
@@ -187,7 +190,7 @@ mod tests {
 
     #[test]
     fn the_frequent_are_short() {
-        // Twice as many of each as of the one before: as many bits as there are kinds, until there are no more.
+        // Twice as many of each as of the one before: as many bits as there are symbols, until there are no more.
         let bytes: Vec<u8> = (0..16_u8).flat_map(|n| vec![n; 1 << n]).collect();
         let lengths = lengths(&bytes);
         assert_eq!(lengths[9..16], [7, 6, 5, 4, 3, 2, 1]);

@@ -1,32 +1,32 @@
-//! For the kit: the index of a [`DotMap`], held against its entries. One that says too much shows nothing wrong; it grows.
+//! Lets the test kit check the index of a [`DotMap`] against its entries. A stale index entry causes no wrong
+//! result, only a leak, so no other check would notice it.
 
 use alloc::vec::Vec;
 
 use super::{Debug, Dot, DotMap, DotStore, FEW, Index, Span};
 
 impl<K: Ord + Clone + Debug, S: DotStore> DotMap<K, S> {
-    /// Whether the index of a whole value is what it would be if it were made anew, the slow way, without the dots that are
-    /// at home.
-    pub(crate) fn is_indexed(&self, is_at_home: fn(&K, Dot) -> bool) -> bool {
+    /// Whether the index equals one rebuilt from scratch, leaving out the dots for which `is_implicit` holds.
+    pub(crate) fn is_indexed(&self, is_implicit: fn(&K, Dot) -> bool) -> bool {
         let Index::Many(replicas) = &self.index else {
             let mut live = 0;
             self.for_each_dot(&mut |_| live += 1);
             return matches!(self.index, Index::Few(dots) if dots == live && dots <= FEW);
         };
-        let mut away: Vec<(Dot, &K)> = Vec::new();
+        let mut indexed: Vec<(Dot, &K)> = Vec::new();
         for (key, store) in self.iter() {
-            store.for_each_dot(&mut |dot| away.extend((!is_at_home(key, dot)).then_some((dot, key))));
+            store.for_each_dot(&mut |dot| indexed.extend((!is_implicit(key, dot)).then_some((dot, key))));
         }
-        away.sort_unstable();
+        indexed.sort_unstable();
         let next = |dot: Dot| Dot::new(dot.replica, dot.seq + 1);
-        let runs = || away.chunk_by(|(a, here), (b, there)| (next(*a), here) == (*b, there));
+        let runs = || indexed.chunk_by(|(a, here), (b, there)| (next(*a), here) == (*b, there));
         let noted = replicas.iter().flat_map(|(replica, runs)| {
             runs.iter().map(|(first, (last, key))| (Dot::new(*replica, *first), last + 1 - first, key))
         });
-        // A search errs at the ends of runs, if anywhere.
+        // Search bugs would show at the ends of runs.
         let finds = |dot: Dot| {
             let (mut found, nothing) = (Vec::new(), Span { to: dot.seq - 1, ..dot.into() });
-            let here = away.binary_search_by_key(&dot, |(dot, _)| *dot).ok().map(|at| away[at].1);
+            let here = indexed.binary_search_by_key(&dot, |(dot, _)| *dot).ok().map(|at| indexed[at].1);
             self.index.within([nothing, dot.into()].into_iter(), |key| found.push(key))
                 && found == here.as_slice()
         };

@@ -1,8 +1,8 @@
-//! What [automerge-repo](https://automerge.org) speaks over a WebSocket, without I/O: bytes come in, bytes go out.
+//! The WebSocket protocol of [automerge-repo](https://automerge.org), as a state machine without I/O.
 //!
-//! A [`Session`] is one connection of such a client. Its documents are [`AutomergeDoc`]s, and named by their automerge URL:
-//! `automerge:4NMNnkMhL8jXrdJ9jamS58PAVdXu`. Messages are CBOR (RFC 8949), each one map; what is in them is looked at strictly
-//! and in place.
+//! A [`Session`] serves one client connection. Its documents are [`AutomergeDoc`]s, named by their Automerge
+//! URL, such as `automerge:4NMNnkMhL8jXrdJ9jamS58PAVdXu`. Each message is one CBOR map (RFC 8949), which is
+//! validated and read in place.
 //!
 //! ```
 //! use automerge::{ROOT, transaction::Transactable};
@@ -50,12 +50,14 @@ const MAX_EPHEMERAL: usize = 256 << 10;
 /// Where sessions are mapped from (UUID version 5).
 const SESSIONS: Uuid = Uuid::from_u128(0x2b9e_61d4_7c03_4f58_8a1d_95e2_3f70_c6b8);
 
-/// A client does not speak the protocol; nothing was taken. It is to be [told so](error), and the connection closed.
+/// A client violated the protocol; nothing was applied.
+///
+/// Send it an [error message](error), then close the connection.
 ///
 /// ```
 /// use crdt::automerge::repo::Session;
 /// let fault = Session::new("daemon").receive(b"GET / HTTP/1.1").unwrap_err();
-/// assert!(fault.to_string().starts_with("not a message"));
+/// assert!(fault.to_string().starts_with("invalid message"));
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Fault(String);
@@ -70,7 +72,7 @@ impl std::error::Error for Fault {}
 
 impl From<minicbor::decode::Error> for Fault {
     fn from(error: minicbor::decode::Error) -> Self {
-        Fault(format!("not a message: {error}"))
+        Fault(format!("invalid message: {error}"))
     }
 }
 
@@ -184,7 +186,7 @@ impl Ephemeral {
         let (doc, data) = frame.about()?;
         let (author, session) = (frame.sender.unwrap_or_default(), frame.session.unwrap_or_default());
         if frame.kind != "ephemeral" || author.len().max(session.len()) > MAX_NAME {
-            return Err(Fault("not an ephemeral message with a valid senderId and sessionId".to_owned()));
+            return Err(Fault("an ephemeral message needs a valid senderId and sessionId".to_owned()));
         } else if data.len() > MAX_EPHEMERAL {
             return Err(Fault(too_long(data)));
         }
@@ -291,17 +293,17 @@ impl Session {
         let fault = |why: &str| Err(Fault(why.to_owned()));
         let sender = frame.sender.unwrap_or_default();
         if sender.is_empty() || sender.len() > MAX_NAME {
-            return fault("a message without a senderId");
+            return fault("senderId is missing or too long");
         } else if frame.kind == "join" {
             if !frame.speaks.unwrap_or(true) {
-                return fault("unsupported protocol version: this is 1");
+                return fault("unsupported protocol version: only version 1 is supported");
             }
             self.peer = Some(sender.to_owned());
             return Ok(Event::Joined { peer: sender.to_owned(), reply: self.greeting() });
         }
-        let Some(peer) = &self.peer else { return fault("the first message is to be a join") };
+        let Some(peer) = &self.peer else { return fault("the first message must be a join") };
         if frame.kind != "ephemeral" && sender != peer {
-            return fault("a message in the name of another");
+            return fault("senderId differs from the one that joined");
         }
         if let Some(reason) = self.exceeded_limit(&frame) {
             let unavailable = Frame { kind: "doc-unavailable", doc: frame.doc, ..self.frame() };
@@ -318,7 +320,7 @@ impl Session {
                 if open.given_up {
                     return Ok(Event::Sync { doc }); // who asks is told; what it says is not kept
                 }
-                match open.exchange.hear(data) {
+                match open.exchange.handle_message(data) {
                     Ok(true) => Ok(Event::Sync { doc }),
                     Ok(false) => Ok(Event::Other),
                     Err(error @ ApplyError::Invalid(DecodeError::Limit { .. })) => {
@@ -366,7 +368,7 @@ impl Session {
         let news = open.exchange.news(doc);
         self.count(id);
         if self.waiting > MAX_TRANSFER {
-            return Err(ApplyError::Refused("too much to keep of what a client said"));
+            return Err(ApplyError::Refused("too much data is buffered for this client"));
         }
         news
     }
@@ -410,7 +412,7 @@ impl Session {
         let open = self.docs.entry(id.clone()).or_default();
         // Who asked for what is not here is answered when it has come, or when nobody seems to have it.
         if open.given_up || open.asks && doc.version().is_empty() {
-            open.exchange.put_off();
+            open.exchange.defer_reply();
             self.count(id);
             return Ok(None);
         }
@@ -422,7 +424,7 @@ impl Session {
         Ok(data?.map(frame))
     }
 
-    /// Takes nothing of what the client writes in a document, and tells it so; it goes on being told of others' edits.
+    /// Ignores the client's edits to a document, and tells the client so. It still receives the edits of others.
     ///
     /// ```
     /// # use crdt::automerge::repo::Session;
@@ -430,7 +432,18 @@ impl Session {
     /// # Ok::<(), crdt::sync::BadDocId>(())
     /// ```
     pub fn only_tell(&mut self, id: &DocId) {
-        self.docs.entry(id.clone()).or_default().exchange.only_tell();
+        self.docs.entry(id.clone()).or_default().exchange.set_read_only();
+    }
+
+    /// Makes a document read-only for this client. Another name for [`only_tell`](Self::only_tell).
+    ///
+    /// ```
+    /// # use crdt::automerge::repo::Session;
+    /// Session::new("daemon").set_read_only(&"automerge:x".parse()?);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn set_read_only(&mut self, id: &DocId) {
+        self.only_tell(id);
     }
 
     /// What the client is to be told of news about a document, if anything. As with a [`reply`](Self::reply), it counts as told.
@@ -527,7 +540,7 @@ impl<'a> Frame<'a> {
         let doc = doc.parse().map_err(|error| Fault(format!("{doc:?}: {error}")))?;
         match self.data {
             Some(data) if !data.is_empty() => Ok((doc, data)),
-            _ => Err(Fault(format!("{doc}: a message without data"))),
+            _ => Err(Fault(format!("{doc}: the message has no data field"))),
         }
     }
 }

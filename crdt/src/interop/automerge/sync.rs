@@ -1,11 +1,12 @@
-//! Automerge's own sync protocol, with one peer about one document.
+//! Automerge's own sync protocol, for one peer and one document.
 //!
-//! That protocol forgives no loss: each side notes what it has sent and sends it once. So what a peer sent is kept here
-//! for as long as the peer counts it as sent, also while it lacks something that it builds on: the filters by which the
-//! peers compare miss one change in a hundred.
+//! The protocol does not tolerate loss: each side remembers what it has sent and sends it only once. Changes
+//! from a peer are therefore buffered for as long as the peer considers them sent, even while their
+//! dependencies are missing. That is common, because the Bloom filters that the peers compare miss one change
+//! in a hundred.
 //!
-//! Automerge finds out what a peer lacks by looking through the whole history, for each message. So it is asked once; from then
-//! on it is known what the peer was told since, until it says that it lacks something.
+//! Automerge scans the whole history for each message to find what a peer lacks. This module asks it once,
+//! and then tracks what it has sent until the peer reports that something is missing.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -21,41 +22,43 @@ use crate::codec::Writer;
 use crate::delta::{ApplyError, Delta};
 use crate::sync::MAX_CLIENTS;
 
-/// How many messages may be unanswered; that those before have come is then found out from the document.
-const MAX_UNANSWERED: usize = 64;
+/// The most unacknowledged messages that are remembered. Acknowledgements of older ones are resolved against
+/// the document.
+const MAX_UNACKED: usize = 64;
 
-/// What a client says that it has of a document is kept, and counts if it is longer than this: an app may have thousands open.
+/// The bytes of a client's sync state for one document that do not count against its memory limit. An app may
+/// have thousands of documents open.
 const FREE_CLAIMS: usize = 1 << 10;
 
-/// What was said and heard.
+/// The sync state for one peer and one document.
 #[derive(Debug, Default)]
 pub(super) struct Exchange {
     state: State,
-    /// How many bytes count of what the peer said that it has, and is in `state`.
+    /// The bytes of the peer's sync state in `state` that count against its limit.
     claims: usize,
-    /// Messages that were not answered yet.
-    heard: Vec<Heard>,
-    /// Whether nothing is taken of the peer.
-    only_tells: bool,
-    came: VecDeque<Change>,
-    /// Changes that build on what is not here, by one that they lack.
+    /// Received messages that have not been answered yet.
+    received: Vec<Received>,
+    /// Whether the peer's changes are ignored.
+    read_only: bool,
+    incoming: VecDeque<Change>,
+    /// Changes with missing dependencies, keyed by one of those dependencies.
     waiting: BTreeMap<ChangeHash, Vec<Change>>,
-    /// What the peer has once all has come that it was sent, as far as that is known.
-    told: Option<Arc<VersionVector>>,
-    /// The heads of what it was told, from the one on that it has.
-    unanswered: VecDeque<Vec<ChangeHash>>,
+    /// The version that the peer will have once everything sent has arrived, if that is known.
+    peer_version: Option<Arc<VersionVector>>,
+    /// The heads of each message sent, starting with the last that the peer acknowledged.
+    unacked: VecDeque<Vec<ChangeHash>>,
 }
 
-/// A message without its changes.
+/// A received message, without its changes.
 #[derive(Debug)]
-struct Heard {
+struct Received {
     message: Message,
     had_changes: bool,
-    /// As in [`Exchange`].
+    /// See the field of the same name in [`Exchange`].
     claims: usize,
 }
 
-/// What is new in a document, made into a message once for all clients that have it open; see
+/// A document's latest changes, encoded once for all clients that have it open. See
 /// [`Session::tell`](crate::automerge::repo::Session::tell).
 ///
 /// ```
@@ -75,38 +78,39 @@ pub struct News {
 }
 
 impl News {
-    /// What a document has that it did not have when it was at `since`.
+    /// Encodes the changes that a document has gained since version `since`.
     pub fn of(doc: &mut AutomergeDoc, since: &VersionVector) -> Self {
         let heads = doc.doc.get_heads();
-        let message = say(&heads, &doc.changes_of(&doc.version.since(since).collect::<Vec<_>>()));
+        let message = encode_message(&heads, &doc.changes_of(&doc.version.since(since).collect::<Vec<_>>()));
         News { since: since.clone(), until: Arc::new(doc.version.clone()), heads, message }
     }
 
-    /// The bytes that it takes.
+    /// Returns the size of the message, in bytes.
     pub fn size(&self) -> usize {
         self.message.len()
     }
 }
 
-/// A client may lack more of a document than what is new: a [`reply`](crate::automerge::repo::Session::reply) tells it all.
+/// The client may lack more than the latest changes. Send it a full
+/// [`reply`](crate::automerge::repo::Session::reply).
 ///
 /// ```
 /// # use crdt::automerge::repo::Behind;
-/// assert_eq!(Behind.to_string(), "it may lack more than that");
+/// assert_eq!(Behind.to_string(), "the client may be missing earlier changes");
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Behind;
 
 impl fmt::Display for Behind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("it may lack more than that")
+        f.write_str("the client may be missing earlier changes")
     }
 }
 
 impl std::error::Error for Behind {}
 
-/// "This is what I have, and here is what you lack of it."
-fn say(heads: &[ChangeHash], changes: &[&[u8]]) -> Vec<u8> {
+/// Encodes a sync message with our heads and the changes that the peer lacks.
+fn encode_message(heads: &[ChangeHash], changes: &[&[u8]]) -> Vec<u8> {
     let mut flags = MessageFlags::new();
     flags.set(MessageFlags::SUPPORTS_SYNC_RESET);
     let message = Message {
@@ -120,14 +124,14 @@ fn say(heads: &[ChangeHash], changes: &[&[u8]]) -> Vec<u8> {
     message.encode()
 }
 
-/// A change in a message. Automerge does not look at the checksum of one alone; a wrong one says that the change was damaged.
+/// Parses one change and verifies its checksum, which Automerge does not do for a single change.
 fn read(bytes: &[u8]) -> Result<Change, String> {
     let change = Change::try_from(bytes).map_err(|error| error.to_string())?;
     let is_right = change.raw_bytes().get(4..8) == change.hash().0.get(..4);
-    if is_right { Ok(change) } else { Err("a change with a wrong checksum".to_owned()) }
+    if is_right { Ok(change) } else { Err("a change has the wrong checksum".to_owned()) }
 }
 
-/// Whether a message asks for nothing in particular, nor to begin anew.
+/// Whether a message requests neither specific changes nor a reset.
 fn is_plain(message: &Message) -> bool {
     let asks = |flags: &MessageFlags| {
         flags.contains(MessageFlags::SYNC_RESET) || flags.contains(MessageFlags::READ_ONLY)
@@ -140,15 +144,17 @@ fn is_plain(message: &Message) -> bool {
 }
 
 impl Exchange {
-    /// Takes nothing of the peer from now on. Both then have something else for ever, and one who waits for that to end goes on talking.
-    pub(super) fn only_tell(&mut self) {
-        if !std::mem::replace(&mut self.only_tells, true) {
+    /// Ignores the peer's changes from now on. The two sides may then differ forever, so the protocol must
+    /// run in read-only mode, or the peer would never stop sending.
+    pub(super) fn set_read_only(&mut self) {
+        if !std::mem::replace(&mut self.read_only, true) {
             self.state = State::new_read_only();
         }
     }
 
-    /// Takes a message of the peer. If it is not just the answer that all has come, `true`: then comes [`news`](Self::news).
-    pub(super) fn hear(&mut self, message: &[u8]) -> Result<bool, ApplyError> {
+    /// Handles a message from the peer. Returns `true` unless it is only an acknowledgement; the caller must
+    /// then call [`news`](Self::news).
+    pub(super) fn handle_message(&mut self, message: &[u8]) -> Result<bool, ApplyError> {
         let chunks = validate::message(message)?;
         let in_changes: usize = chunks.iter().map(|(_, chunk)| chunk.len()).sum();
         let claims = message.len().saturating_sub(in_changes + FREE_CLAIMS);
@@ -168,31 +174,32 @@ impl Exchange {
             }
             Ok((message, changes))
         })?;
-        // Until then it may say something that does not know of what is on its way, which would be sent again.
+        // Until the peer acknowledges, its messages may not reflect the changes in flight, which would be
+        // resent.
         let has_come = |heads: &Vec<ChangeHash>| message.have.iter().any(|have| have.last_sync == *heads);
-        if self.unanswered.iter().any(has_come) {
+        if self.unacked.iter().any(has_come) {
             self.state.sent_hashes.clear();
         }
-        let is_answer = changes.is_empty() && self.heard.is_empty() && is_plain(&message);
-        let at = self.unanswered.iter().position(|heads| *heads == message.heads);
-        if let Some(at) = at.filter(|_| is_answer && self.told.is_some()) {
-            self.unanswered.drain(..at);
+        let is_answer = changes.is_empty() && self.received.is_empty() && is_plain(&message);
+        let at = self.unacked.iter().position(|heads| *heads == message.heads);
+        if let Some(at) = at.filter(|_| is_answer && self.peer_version.is_some()) {
+            self.unacked.drain(..at);
             return Ok(false);
         }
-        self.heard.push(Heard { message, had_changes: !changes.is_empty(), claims });
-        self.came.extend(changes);
+        self.received.push(Received { message, had_changes: !changes.is_empty(), claims });
+        self.incoming.extend(changes);
         Ok(true)
     }
 
-    /// What the peer has sent that the document lacks and can take; then comes [`reply`](Self::reply).
+    /// Returns the received changes that the document lacks and can apply. Call [`reply`](Self::reply) next.
     pub(super) fn news(&mut self, doc: &AutomergeDoc) -> Result<Option<Delta>, ApplyError> {
         let free: Vec<ChangeHash> =
             self.waiting.keys().filter(|hash| doc.by_hash.contains_key(*hash)).copied().collect();
         let freed = free.iter().filter_map(|hash| self.waiting.remove(hash)).flatten();
-        let mut came: VecDeque<Change> = freed.chain(std::mem::take(&mut self.came)).collect();
+        let mut incoming: VecDeque<Change> = freed.chain(std::mem::take(&mut self.incoming)).collect();
         let (mut taken, mut version) = (BTreeSet::new(), doc.version.clone());
         let (mut count, mut bodies) = (0, Writer::new());
-        while let Some(change) = came.pop_front() {
+        while let Some(change) = incoming.pop_front() {
             let known = |hash: &ChangeHash| doc.by_hash.contains_key(hash) || taken.contains(hash);
             let (hash, dot) = (change.hash(), dot(&change));
             if known(&hash) {
@@ -202,108 +209,109 @@ impl Exchange {
                 continue;
             } else if dot.seq != version.get(dot.replica) + 1 {
                 return Err(ApplyError::Refused(
-                    "changes that are not numbered one after the other: a copied replica",
+                    "an actor's changes are not numbered consecutively; two clients may share its id",
                 ));
             }
             version.advance(dot.replica, dot.seq);
             taken.insert(hash);
-            if let Some(told) = &mut self.told {
-                Arc::make_mut(told).advance(dot.replica, dot.seq);
+            if let Some(peer_version) = &mut self.peer_version {
+                Arc::make_mut(peer_version).advance(dot.replica, dot.seq);
             }
             count += 1;
             bodies.bytes(change.raw_bytes());
-            came.extend(self.waiting.remove(&hash).into_iter().flatten());
+            incoming.extend(self.waiting.remove(&hash).into_iter().flatten());
         }
         let mut w = Writer::new();
         w.u8(FORMAT);
         w.u64(count);
         w.raw(&bodies.into_body());
         if version.len() > MAX_CLIENTS.max(doc.version.len()) {
-            return Err(ApplyError::Refused("more clients than one document may have"));
+            return Err(ApplyError::Refused("the document has too many clients"));
         }
         let spans = version.since(&doc.version).collect();
         Ok((count > 0).then(|| Delta { spans, others: Vec::new(), body: w.into_body() }))
     }
 
-    /// Of what was heard the last counts: there is nothing to say to it yet.
-    pub(super) fn put_off(&mut self) {
-        self.heard.drain(..self.heard.len().saturating_sub(1));
+    /// Postpones the reply, and keeps only the latest received message.
+    pub(super) fn defer_reply(&mut self) {
+        self.received.drain(..self.received.len().saturating_sub(1));
     }
 
-    /// How many bytes are kept of the peer: the changes that wait for what they build on, and what it says that it has.
+    /// Returns the bytes buffered for the peer: changes with missing dependencies, and its sync state.
     pub(super) fn waiting(&self) -> usize {
         let changes: usize = self.waits().map(|change| change.raw_bytes().len()).sum();
-        changes + self.claims + self.heard.iter().map(|heard| heard.claims).sum::<usize>()
+        changes + self.claims + self.received.iter().map(|received| received.claims).sum::<usize>()
     }
 
     fn waits(&self) -> impl Iterator<Item = &Change> {
         self.waiting.values().flatten()
     }
 
-    /// What the peer is to be told of what is new, if anything.
+    /// Returns the message to send to the peer for these new changes, if it needs one.
     pub(super) fn tell<'a>(&mut self, news: &'a News) -> Result<Option<&'a [u8]>, Behind> {
-        let told = self.told.as_mut().filter(|_| self.heard.is_empty()).ok_or(Behind)?;
-        if told.covers(&news.until) {
+        let peer_version = self.peer_version.as_mut().filter(|_| self.received.is_empty()).ok_or(Behind)?;
+        if peer_version.covers(&news.until) {
             return Ok(None);
-        } else if !told.covers(&news.since) {
+        } else if !peer_version.covers(&news.since) {
             return Err(Behind);
         }
-        if news.until.covers(told) {
-            *told = Arc::clone(&news.until);
+        if news.until.covers(peer_version) {
+            *peer_version = Arc::clone(&news.until);
         } else {
-            Arc::make_mut(told).merge(&news.until);
+            Arc::make_mut(peer_version).merge(&news.until);
         }
         self.expect(news.heads.clone());
         Ok(Some(&news.message))
     }
 
-    /// The peer will answer that it has these heads.
+    /// Records that the peer is expected to acknowledge these heads.
     fn expect(&mut self, heads: Vec<ChangeHash>) {
-        if self.unanswered.len() >= MAX_UNANSWERED {
-            self.unanswered.pop_front();
+        if self.unacked.len() >= MAX_UNACKED {
+            self.unacked.pop_front();
         }
-        self.unanswered.push_back(heads);
+        self.unacked.push_back(heads);
     }
 
-    /// What a peer is to be told of which it is known what it was told, unless it asks for more.
-    fn go_on(&mut self, doc: &mut AutomergeDoc) -> Result<Option<Vec<u8>>, Behind> {
-        let told = self.told.take().filter(|_| self.waiting.is_empty()).ok_or(Behind)?;
+    /// The fast path of `reply`, for a peer whose version is known and that requests nothing else.
+    fn reply_incrementally(&mut self, doc: &mut AutomergeDoc) -> Result<Option<Vec<u8>>, Behind> {
+        let peer_version = self.peer_version.take().filter(|_| self.waiting.is_empty()).ok_or(Behind)?;
         let has = |hashes: &[ChangeHash]| hashes.iter().all(|hash| doc.by_hash.contains_key(hash));
-        let follows = |Heard { message, .. }: &Heard| {
+        let follows = |Received { message, .. }: &Received| {
             is_plain(message) && has(&message.heads) && message.have.iter().all(|have| has(&have.last_sync))
         };
-        if !self.heard.iter().all(follows) {
+        if !self.received.iter().all(follows) {
             return Err(Behind);
         }
-        let wrote = self.heard.drain(..).any(|heard| heard.had_changes);
-        let news: Vec<Span> = doc.version.since(&told).collect();
+        let wrote = self.received.drain(..).any(|received| received.had_changes);
+        let news: Vec<Span> = doc.version.since(&peer_version).collect();
         if !wrote && news.is_empty() {
-            self.told = Some(told);
+            self.peer_version = Some(peer_version);
             return Ok(None);
         }
         let heads = doc.doc.get_heads();
-        let message = say(&heads, &doc.changes_of(&news));
-        self.told = Some(Arc::new(doc.version.clone()));
+        let message = encode_message(&heads, &doc.changes_of(&news));
+        self.peer_version = Some(Arc::new(doc.version.clone()));
         self.expect(heads);
         Ok(Some(message))
     }
 
-    /// What the peer is to be told now, if anything. It is noted as sent: it has to arrive, or the connection to end.
+    /// Returns the next message for the peer, if any. The message counts as sent, so it must be delivered or
+    /// the connection closed.
     pub(super) fn reply(&mut self, doc: &mut AutomergeDoc) -> Result<Option<Vec<u8>>, ApplyError> {
-        if let Ok(reply) = self.go_on(doc) {
+        if let Ok(reply) = self.reply_incrementally(doc) {
             return Ok(reply);
         }
-        self.unanswered.clear();
-        let heard = std::mem::take(&mut self.heard);
-        let wrote = heard.iter().any(|heard| heard.had_changes);
-        self.claims = heard.last().map_or(self.claims, |last| last.claims);
+        self.unacked.clear();
+        let received = std::mem::take(&mut self.received);
+        let wrote = received.iter().any(|received| received.had_changes);
+        self.claims = received.last().map_or(self.claims, |last| last.claims);
         let result = guarded(|| {
             let (mut sync, sent) = (doc.doc.sync(), self.state.last_sent_heads.clone());
-            for Heard { message, .. } in heard {
+            for Received { message, .. } in received {
                 sync.receive_sync_message(&mut self.state, message).map_err(|error| error.to_string())?;
             }
             if wrote {
-                self.state.last_sent_heads = sent; // that is to be acknowledged
+                self.state.last_sent_heads = sent; // forces an acknowledgement
             }
             Ok(sync.generate_sync_message(&mut self.state))
         });
@@ -313,10 +321,10 @@ impl Exchange {
         let Some(mut message) = result? else { return Ok(None) };
         let theirs = self.state.their_heads.as_deref().filter(|_| self.waiting.is_empty());
         if theirs.is_some_and(|heads| heads.iter().all(|hash| doc.by_hash.contains_key(hash))) {
-            // It said what it has, and this is the rest. What the filters hide it will ask for.
-            self.told = Some(Arc::new(doc.version.clone()));
+            // The peer reported what it has, and this is the rest. It will request what its Bloom filter hid.
+            self.peer_version = Some(Arc::new(doc.version.clone()));
             self.expect(message.heads.clone());
-            // Automerge looks at this again only after another message, which says it anew.
+            // Automerge reads these again only after the next message, which replaces them.
             (self.state.their_have, self.state.their_need) = (Some(Vec::new()), Some(Vec::new()));
             self.claims = 0;
         }
@@ -361,7 +369,7 @@ mod tests {
                 return waited;
             }
             if let Some(message) = answer {
-                exchange.hear(&message.encode()).unwrap();
+                exchange.handle_message(&message.encode()).unwrap();
                 if let Some(delta) = exchange.news(doc).unwrap() {
                     doc.apply(&delta).unwrap();
                 }
@@ -405,7 +413,7 @@ mod tests {
         for (mut client, claims) in [(empty, false), (doc.doc.fork(), true)] {
             let (mut exchange, mut theirs) = (Exchange::default(), State::new());
             let first = client.sync().generate_sync_message(&mut theirs).unwrap();
-            exchange.hear(&first.encode()).unwrap();
+            exchange.handle_message(&first.encode()).unwrap();
             assert_eq!(exchange.waiting() > 0, claims);
             talk(&mut exchange, &mut doc, &mut theirs, &mut client);
             assert_eq!((exchange.waiting(), exchange.state.sent_hashes.len()), (0, 0));
@@ -423,7 +431,7 @@ mod tests {
         let (mut exchange, mut theirs) = (Exchange::default(), State::new());
         let answers = [1, 2].map(|n| {
             let message = client.sync().generate_sync_message(&mut theirs).unwrap();
-            assert!(exchange.hear(&message.encode()).unwrap());
+            assert!(exchange.handle_message(&message.encode()).unwrap());
             assert_eq!(exchange.news(&doc).unwrap(), None);
             client.put(ROOT, "b", n).unwrap();
             client.commit();
@@ -456,21 +464,25 @@ mod tests {
             let before = doc.version().clone();
             doc.edit(|doc| doc.put(ROOT, "a", round)).unwrap();
             let news = News::of(&mut doc, &before);
-            let told = exchange.tell(&news).unwrap().expect("it lacks that");
-            assert!(told.len() < 300, "{} bytes", told.len());
+            let peer_version = exchange.tell(&news).unwrap().expect("it lacks that");
+            assert!(peer_version.len() < 300, "{} bytes", peer_version.len());
             if round % 3 == 0 {
                 client.put(ROOT, "b", round).unwrap(); // at the same time
                 client.commit();
             }
-            let answer = hear(&mut client, &mut theirs, told).unwrap();
-            assert_eq!(exchange.hear(&answer).unwrap(), round % 3 == 0, "an answer asks for nothing");
+            let answer = hear(&mut client, &mut theirs, peer_version).unwrap();
+            assert_eq!(
+                exchange.handle_message(&answer).unwrap(),
+                round % 3 == 0,
+                "an answer asks for nothing"
+            );
             if let Some(delta) = exchange.news(&doc).unwrap() {
                 doc.apply(&delta).unwrap();
-                let reply = exchange.reply(&mut doc).unwrap().expect("it waits to hear that it came");
+                let reply = exchange.reply(&mut doc).unwrap().expect("it waits to hear that it incoming");
                 assert!(reply.len() < 300, "{} bytes", reply.len());
                 assert_eq!(hear(&mut client, &mut theirs, &reply), None);
             }
-            assert!(exchange.told.is_some());
+            assert!(exchange.peer_version.is_some());
             assert_eq!(client.get_heads(), doc.doc.get_heads());
         }
     }

@@ -1,8 +1,8 @@
-//! A strict look at automerge's bytes before automerge gets them.
+//! Validates Automerge's binary format before Automerge parses it.
 //!
-//! Its parsers trust counts that they read. Here every count is bounded by the bytes that remain or by a
-//! named limit, and what is compressed is inflated through a capped reader first. What passes may still be
-//! nonsense; it is no longer a bomb. The format is that of automerge's binary document format specification.
+//! Automerge's parsers trust the counts that they read. This module bounds every count by the remaining input
+//! or by a named limit, and inflates compressed data with a size cap. Input that passes may still be invalid,
+//! but it cannot exhaust memory. The layout follows Automerge's binary document format specification.
 
 use std::borrow::Cow;
 
@@ -15,28 +15,28 @@ const DOCUMENT: u8 = 0;
 const CHANGE: u8 = 1;
 const COMPRESSED: u8 = 2;
 
-/// Rows may number this many times the bytes of the chunk that has them, and [`FREE_ROWS`] besides: deleting a
-/// long text takes few bytes for each thousand rows.
+/// The rows allowed for each byte of a chunk, in addition to [`FREE_ROWS`]. Deleting a long text takes only a
+/// few bytes for thousands of rows.
 pub(super) const ROWS_PER_BYTE: u64 = 64;
-/// Rows that a chunk may have, however short. So many are read; more is asked of those that are [taken](crate::automerge::AutomergeDoc::admit).
+/// The rows allowed in a chunk of any size. Changes that are [applied](crate::automerge::AutomergeDoc::admit)
+/// have a stricter limit.
 const FREE_ROWS: u64 = 1 << 22;
-/// What is compressed in a file may grow to this many times the size of that, all together, and [`FREE_BYTES`] besides: of many
-/// equal bytes hardly any are left.
+/// The compressed parts of a file may together inflate to this multiple of its size, plus [`FREE_BYTES`].
 const INFLATE_RATIO: u64 = 200;
 const FREE_BYTES: u64 = 16 << 20;
-/// The most that one compressed part may grow to, in bytes.
+/// The maximum inflated size of one compressed part, in bytes.
 const MAX_INFLATED: u64 = 64 << 20;
-/// What is compressed in a message may grow to this many times the size of that, all together, or to [`MAX_INFLATED`]: all of it is
-/// in memory at once.
+/// The compressed parts of a message may together inflate to this multiple of its size, or to
+/// [`MAX_INFLATED`]. The ratio is low because they are all in memory at once.
 const MESSAGE_RATIO: u64 = 8;
 /// The longest actor id, in bytes.
 const MAX_ACTOR: usize = 64;
 
 /// The first bytes of sync messages, of both versions.
 const MESSAGES: [u8; 2] = [0x42, 0x43];
-/// The most filters of a sync message; automerge sends one.
+/// The maximum number of Bloom filters in a sync message. Automerge sends one.
 const MAX_HAVE: usize = 16;
-/// The most bits that a filter has for each change, and the most of them that are looked at; automerge has 10 and 7.
+/// The maximum bits per entry and probes of a Bloom filter. Automerge uses 10 and 7.
 const MAX_BITS: u64 = 64;
 const MAX_PROBES: u64 = 16;
 
@@ -50,34 +50,34 @@ pub(super) fn change(bytes: &[u8]) -> Result<(), DecodeError> {
     r.end()?;
     match kind {
         CHANGE => change_body(body),
-        _ => Err(r.invalid("not an uncompressed change")),
+        _ => Err(r.invalid("expected an uncompressed Automerge change")),
     }
 }
 
-/// Checks a saved document: chunks of any kind, one after the other. Gives each, and whether it is a whole document.
+/// Checks a saved document, which is a sequence of chunks. Returns each chunk, and whether it is a snapshot.
 pub(super) fn file(bytes: &[u8]) -> Result<Vec<(bool, &[u8])>, DecodeError> {
-    chunks(bytes, &mut Room::beside(bytes))
+    chunks(bytes, &mut Budget::for_file(bytes))
 }
 
-fn chunks<'a>(bytes: &'a [u8], room: &mut Room) -> Result<Vec<(bool, &'a [u8])>, DecodeError> {
+fn chunks<'a>(bytes: &'a [u8], budget: &mut Budget) -> Result<Vec<(bool, &'a [u8])>, DecodeError> {
     let mut r = Reader::new(bytes, &[]);
     let mut chunks = Vec::new();
     while r.remaining() > 0 {
         let start = r.position();
         let (kind, body) = chunk(&mut r)?;
         match kind {
-            DOCUMENT => document_body(body, room)?,
+            DOCUMENT => document_body(body, budget)?,
             CHANGE => change_body(body)?,
-            COMPRESSED => change_body(&room.inflate(body, &r)?)?,
-            _ => return Err(r.invalid("a chunk of a kind that is not read here")),
+            COMPRESSED => change_body(&budget.inflate(body, &r)?)?,
+            _ => return Err(r.invalid("unknown Automerge chunk type")),
         }
         chunks.push((kind == DOCUMENT, bytes.get(start..r.position()).unwrap_or_default()));
     }
     Ok(chunks)
 }
 
-/// Checks a message of automerge's sync protocol, and gives its chunks, as [`file`] does. What follows its flags is of later
-/// versions, and not looked at.
+/// Checks a sync message and returns its chunks, as [`file`] does. Anything after the flags belongs to later
+/// protocol versions and is ignored.
 pub(super) fn message(bytes: &[u8]) -> Result<Vec<(bool, &[u8])>, DecodeError> {
     let mut r = Reader::new(bytes, &[]);
     if !MESSAGES.contains(&r.u8()?) {
@@ -87,15 +87,15 @@ pub(super) fn message(bytes: &[u8]) -> Result<Vec<(bool, &[u8])>, DecodeError> {
     hashes(&mut r)?; // what it needs
     let have = r.count(2)?;
     if have > MAX_HAVE {
-        return Err(r.limit("filters of a sync message"));
+        return Err(r.limit("number of Bloom filters in a sync message"));
     }
     for _ in 0..have {
         hashes(&mut r)?;
         filter(r.bytes()?)?;
     }
-    let (mut all, mut room) = (Vec::new(), Room::in_message(bytes));
+    let (mut all, mut budget) = (Vec::new(), Budget::for_message(bytes));
     for _ in 0..r.count(1)? {
-        all.extend(chunks(r.bytes()?, &mut room)?);
+        all.extend(chunks(r.bytes()?, &mut budget)?);
     }
     if r.remaining() > 0 {
         r.bytes()?;
@@ -108,7 +108,7 @@ fn hashes(r: &mut Reader<'_>) -> Result<(), DecodeError> {
     r.raw(count * 32).map(drop)
 }
 
-/// A Bloom filter: its numbers say how many bits there are, and how many are looked at for each change.
+/// Checks the parameters and the length of a Bloom filter.
 fn filter(bytes: &[u8]) -> Result<(), DecodeError> {
     let mut r = Reader::new(bytes, &[]);
     if bytes.is_empty() {
@@ -116,10 +116,10 @@ fn filter(bytes: &[u8]) -> Result<(), DecodeError> {
     }
     let (entries, bits, probes) = (r.u64()?, r.u64()?, r.u64()?);
     if !(1..=MAX_BITS).contains(&bits) || !(1..=MAX_PROBES).contains(&probes) {
-        return Err(r.limit("bits and probes of a filter"));
+        return Err(r.limit("bits per entry or probes of a Bloom filter"));
     }
     if entries == 0 || entries.saturating_mul(bits).div_ceil(8) != r.remaining() as u64 {
-        return Err(r.invalid("a filter that is not as long as it says"));
+        return Err(r.invalid("Bloom filter has the wrong length"));
     }
     Ok(())
 }
@@ -127,7 +127,7 @@ fn filter(bytes: &[u8]) -> Result<(), DecodeError> {
 /// The kind and body of the next chunk.
 fn chunk<'a>(r: &mut Reader<'a>) -> Result<(u8, &'a [u8]), DecodeError> {
     if r.raw(4)? != MAGIC {
-        return Err(r.invalid("not automerge's"));
+        return Err(r.invalid("not Automerge data: the magic bytes do not match"));
     }
     r.raw(4)?; // the checksum; see `with_checksum`
     let kind = r.u8()?;
@@ -150,14 +150,14 @@ fn change_body(body: &[u8]) -> Result<(), DecodeError> {
     for (spec, len) in columns {
         let data = r.raw(len)?;
         if spec & DEFLATED != 0 {
-            return Err(r.invalid("a compressed column in a change"));
+            return Err(r.invalid("a change contains a compressed column"));
         }
         rows(spec, data, body.len())?;
     }
     Ok(())
 }
 
-fn document_body(body: &[u8], room: &mut Room) -> Result<(), DecodeError> {
+fn document_body(body: &[u8], budget: &mut Budget) -> Result<(), DecodeError> {
     let mut r = Reader::new(body, &[]);
     for _ in 0..r.count(1)? {
         actor(&mut r)?;
@@ -172,7 +172,7 @@ fn document_body(body: &[u8], room: &mut Room) -> Result<(), DecodeError> {
         let inflated = spec & DEFLATED != 0;
         data.push((
             spec & !DEFLATED,
-            if inflated { room.inflate(bytes, &r)?.into() } else { Cow::from(bytes) },
+            if inflated { budget.inflate(bytes, &r)?.into() } else { Cow::from(bytes) },
         ));
     }
     let whole = data.iter().map(|(_, data)| data.len()).sum();
@@ -180,10 +180,10 @@ fn document_body(body: &[u8], room: &mut Room) -> Result<(), DecodeError> {
 }
 
 fn actor(r: &mut Reader<'_>) -> Result<(), DecodeError> {
-    if r.bytes()?.len() > MAX_ACTOR { Err(r.limit("bytes of an actor id")) } else { Ok(()) }
+    if r.bytes()?.len() > MAX_ACTOR { Err(r.limit("length of an actor id")) } else { Ok(()) }
 }
 
-/// Specification and length of each column; the specifications grow, their compression bit aside.
+/// Reads each column's specification and length. Specifications must ascend, ignoring the compression bit.
 fn columns(r: &mut Reader<'_>) -> Result<Vec<(u64, usize)>, DecodeError> {
     let mut columns: Vec<(u64, usize)> = Vec::new();
     for _ in 0..r.count(2)? {
@@ -193,13 +193,13 @@ fn columns(r: &mut Reader<'_>) -> Result<Vec<(u64, usize)>, DecodeError> {
             return Err(r.invalid("columns out of order"));
         }
         let len = usize::try_from(len).ok().filter(|len| *len <= r.remaining());
-        columns.push((spec, len.ok_or_else(|| r.limit("a column longer than its chunk"))?));
+        columns.push((spec, len.ok_or_else(|| r.limit("column is longer than its chunk"))?));
     }
     Ok(columns)
 }
 
-/// Walks a column's runs: how many rows it makes is bounded by the bytes of all columns, as what is the same in each row of a long
-/// text is written once.
+/// Checks the number of rows in a column. The limit depends on `whole`, the size of all columns, because a
+/// column with the same value in every row takes almost no bytes itself.
 fn rows(spec: u64, data: &[u8], whole: usize) -> Result<(), DecodeError> {
     let most = FREE_ROWS.saturating_add(ROWS_PER_BYTE.saturating_mul(whole as u64));
     let mut r = Reader::new(data, &[]);
@@ -212,13 +212,13 @@ fn rows(spec: u64, data: &[u8], whole: usize) -> Result<(), DecodeError> {
         };
         rows = rows.saturating_add(more);
         if rows > most {
-            return Err(r.limit("rows of a column"));
+            return Err(r.limit("number of rows in a column"));
         }
     }
     Ok(())
 }
 
-/// One run of a run-length encoded column: how many rows it makes.
+/// Reads one run of a run-length encoded column, and returns its number of rows.
 fn run(kind: u64, r: &mut Reader<'_>) -> Result<u64, DecodeError> {
     let value = |r: &mut Reader<'_>| match kind {
         3 => signed(r).map(drop),
@@ -231,7 +231,7 @@ fn run(kind: u64, r: &mut Reader<'_>) -> Result<u64, DecodeError> {
         n => {
             let n = n.unsigned_abs();
             if n > r.remaining() as u64 {
-                return Err(r.limit("more values than the bytes can hold"));
+                return Err(r.limit("value count exceeds the remaining input"));
             }
             (0..n).try_for_each(|_| value(r))?;
             Ok(n)
@@ -254,28 +254,28 @@ fn signed(r: &mut Reader<'_>) -> Result<i64, DecodeError> {
             return Ok(if width < 64 && byte & 0x40 != 0 { n | (-1i64 << width) } else { n });
         }
     }
-    Err(r.invalid("number over 64 bits"))
+    Err(r.invalid("integer exceeds 64 bits"))
 }
 
-/// How many bytes what is compressed may still grow to.
-struct Room(u64);
+/// The remaining budget for inflated bytes.
+struct Budget(u64);
 
-impl Room {
-    /// That of what is compressed in a file.
-    fn beside(bytes: &[u8]) -> Self {
-        Room(FREE_BYTES.saturating_add(INFLATE_RATIO.saturating_mul(bytes.len() as u64)))
+impl Budget {
+    /// Returns the budget for a file.
+    fn for_file(bytes: &[u8]) -> Self {
+        Budget(FREE_BYTES.saturating_add(INFLATE_RATIO.saturating_mul(bytes.len() as u64)))
     }
 
-    /// That of what is compressed in a message.
-    fn in_message(bytes: &[u8]) -> Self {
-        Room(MAX_INFLATED.max(MESSAGE_RATIO.saturating_mul(bytes.len() as u64)))
+    /// Returns the budget for a message.
+    fn for_message(bytes: &[u8]) -> Self {
+        Budget(MAX_INFLATED.max(MESSAGE_RATIO.saturating_mul(bytes.len() as u64)))
     }
 
     fn inflate(&mut self, data: &[u8], r: &Reader<'_>) -> Result<Vec<u8>, DecodeError> {
         let inflated = decompress_to_vec_with_limit(data, self.0.min(MAX_INFLATED) as usize);
         let inflated = inflated.map_err(|error| match error.status {
-            TINFLStatus::HasMoreOutput => r.limit("what compressed bytes grow to"),
-            _ => r.invalid("compressed bytes that cannot be inflated"),
+            TINFLStatus::HasMoreOutput => r.limit("decompressed size"),
+            _ => r.invalid("compressed data is corrupt"),
         })?;
         self.0 -= inflated.len() as u64;
         Ok(inflated)
@@ -287,11 +287,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_compressed_shares_its_room() {
+    fn what_is_compressed_shares_its_budget() {
         let data = miniz_oxide::deflate::compress_to_vec(&vec![0; 10 << 20], 6);
-        let (mut room, r) = (Room::beside(&[]), Reader::new(&[], &[]));
-        assert_eq!(room.inflate(&data, &r).unwrap().len(), 10 << 20);
-        assert!(room.inflate(&data, &r).is_err());
+        let (mut budget, r) = (Budget::for_file(&[]), Reader::new(&[], &[]));
+        assert_eq!(budget.inflate(&data, &r).unwrap().len(), 10 << 20);
+        assert!(budget.inflate(&data, &r).is_err());
     }
 
     /// Regression test: the changes in a message of 13 MB could grow to 2.6 GB.

@@ -1,4 +1,4 @@
-//! [`Block`]: what a client of Yjs wrote in one go, in Yjs's bytes and in those of a delta.
+//! [`Block`], a run of content from one Yjs client, and its encoding in Yjs updates and in deltas.
 
 use std::borrow::Cow;
 
@@ -35,14 +35,14 @@ pub(super) fn client(replica: ReplicaId) -> Option<u64> {
 pub(super) fn read_client(r: &mut Reader<'_>) -> Result<ReplicaId, DecodeError> {
     match r.u64()? {
         number if number <= MAX_NUMBER => Ok(replica(number)),
-        _ => Err(r.invalid("a client's number over 53 bits")),
+        _ => Err(r.invalid("client id exceeds 53 bits")),
     }
 }
 
 /// Yjs counts from 0: a clock is also how many there are before it.
 pub(super) fn read_clock(r: &mut Reader<'_>) -> Result<u64, DecodeError> {
     r.u64().and_then(
-        |clock| if clock <= MAX_NUMBER { Ok(clock) } else { Err(r.invalid("a clock over 53 bits")) },
+        |clock| if clock <= MAX_NUMBER { Ok(clock) } else { Err(r.invalid("clock exceeds 53 bits")) },
     )
 }
 
@@ -50,34 +50,34 @@ pub(super) fn read_clock(r: &mut Reader<'_>) -> Result<u64, DecodeError> {
 pub(super) fn further(r: &Reader<'_>, after: u64, more: u64) -> Result<u64, DecodeError> {
     match after + more {
         to if to <= MAX_NUMBER => Ok(to),
-        _ => Err(r.invalid("a clock over 53 bits")),
+        _ => Err(r.invalid("clock exceeds 53 bits")),
     }
 }
 
 /// How events are named: as Yjs does, or by the table of a delta.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Names {
+pub(super) enum IdFormat {
     Yjs,
     Table,
 }
 
-impl Names {
+impl IdFormat {
     fn write(self, w: &mut Writer, dot: Dot) {
         match self {
-            Names::Yjs => {
+            IdFormat::Yjs => {
                 w.u64(client(dot.replica).unwrap_or_default());
                 w.u64(dot.seq - 1);
             }
-            Names::Table => w.dot(dot),
+            IdFormat::Table => w.dot(dot),
         }
     }
 
     fn read(self, r: &mut Reader<'_>) -> Result<Dot, DecodeError> {
         match self {
-            Names::Yjs => Ok(Dot::new(read_client(r)?, read_clock(r)? + 1)),
-            Names::Table => r.dot().and_then(|dot| match client(dot.replica) {
+            IdFormat::Yjs => Ok(Dot::new(read_client(r)?, read_clock(r)? + 1)),
+            IdFormat::Table => r.dot().and_then(|dot| match client(dot.replica) {
                 Some(_) => Ok(dot),
-                None => Err(r.invalid("an item that no client of Yjs wrote")),
+                None => Err(r.invalid("item id does not belong to a Yjs client")),
             }),
         }
     }
@@ -101,13 +101,13 @@ pub(super) struct Block {
 
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Place {
-    pub(super) within: Within,
+    pub(super) within: Parent,
     pub(super) key: Option<String>,
 }
 
 /// A type of Yjs: one that the app names, or one that an item holds.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Within {
+pub(super) enum Parent {
     Root(String),
     Item(Dot),
 }
@@ -153,7 +153,11 @@ impl Block {
     }
 
     /// Reads the block after so many events; `None` where some are left out: how many, comes next.
-    pub(super) fn read(r: &mut Reader<'_>, after: u64, names: Names) -> Result<Option<Block>, DecodeError> {
+    pub(super) fn read(
+        r: &mut Reader<'_>,
+        after: u64,
+        names: IdFormat,
+    ) -> Result<Option<Block>, DecodeError> {
         let info = r.u8()?;
         let mut block = Block::nothing(after, after);
         let len = match info & 0x1f {
@@ -165,10 +169,10 @@ impl Block {
                 block.right = (info & HAS_RIGHT != 0).then(|| names.read(r)).transpose()?;
                 if block.origin.is_none() && block.right.is_none() {
                     let within = match r.u64()? {
-                        0 => Within::Item(names.read(r)?),
+                        0 => Parent::Item(names.read(r)?),
                         // Earlier versions took any other number, and kept it in deltas.
-                        kind if kind == 1 || names == Names::Table => Within::Root(r.str()?.to_owned()),
-                        _ => return Err(r.invalid("a place of a kind that is not known")),
+                        kind if kind == 1 || names == IdFormat::Table => Parent::Root(r.str()?.to_owned()),
+                        _ => return Err(r.invalid("unknown kind of parent")),
                     };
                     let key = block.keyed.then(|| r.str().map(str::to_owned)).transpose()?;
                     block.place = Some(Box::new(Place { within, key }));
@@ -179,13 +183,13 @@ impl Block {
             }
         };
         if len == 0 {
-            return Err(r.invalid("an item without content"));
+            return Err(r.invalid("item has no content"));
         }
         block.to = further(r, after, len)?;
         Ok(Some(block))
     }
 
-    pub(super) fn write(&self, w: &mut Writer, names: Names) {
+    pub(super) fn write(&self, w: &mut Writer, names: IdFormat) {
         let bit = |is: bool, bit: u8| if is { bit } else { 0 };
         let kind = match &self.content {
             Content::Nothing => {
@@ -201,11 +205,11 @@ impl Block {
         self.origin.iter().chain(&self.right).for_each(|dot| names.write(w, *dot));
         if let Some(place) = &self.place {
             match &place.within {
-                Within::Root(name) => {
+                Parent::Root(name) => {
                     w.u64(1);
                     w.str(name);
                 }
-                Within::Item(item) => {
+                Parent::Item(item) => {
                     w.u64(0);
                     names.write(w, *item);
                 }
@@ -278,8 +282,8 @@ impl Block {
     /// The item of the type that the block is in, if the block names it.
     fn parent(&self) -> Option<Dot> {
         match self.place.as_ref()?.within {
-            Within::Item(item) => Some(item),
-            Within::Root(_) => None,
+            Parent::Item(item) => Some(item),
+            Parent::Root(_) => None,
         }
     }
 
@@ -415,7 +419,7 @@ impl Content {
             7 => Kind::Type,
             8 => Kind::Any,
             9 => Kind::Doc,
-            _ => return Err(r.invalid("an item of a kind that is not known")),
+            _ => return Err(r.invalid("unknown item content type")),
         };
         if matches!(kind, Kind::Json | Kind::Any) {
             let value =
@@ -429,7 +433,7 @@ impl Content {
             Kind::Type => match r.u64()? {
                 3 | 5 => r.str().map(drop), // an element of XML has a name
                 0..=6 => Ok(()),
-                _ => Err(r.invalid("a type that is not known")),
+                _ => Err(r.invalid("unknown shared type")),
             },
             _ => r.bytes().map(drop),
         })?;
@@ -479,7 +483,8 @@ impl Values {
         let bytes = as_it_is(r, |r| {
             for n in 0..count {
                 if n > 0 {
-                    let at = u32::try_from(r.position() - start).map_err(|_| r.limit("bytes of values"))?;
+                    let at = u32::try_from(r.position() - start)
+                        .map_err(|_| r.limit("size of an item's values"))?;
                     begins.push(at);
                 }
                 value(r)?;
@@ -603,7 +608,7 @@ fn scalar(r: &mut Reader<'_>, tag: u8) -> Result<Value, DecodeError> {
         120 => Scalar::from(true).into(),
         119 => Scalar::from(r.str()?).into(),
         116 => Scalar::from(r.bytes()?.to_vec()).into(),
-        _ => return Err(r.invalid("a value of a type that is not known")),
+        _ => return Err(r.invalid("unknown value type")),
     })
 }
 
@@ -621,7 +626,7 @@ fn int(r: &mut Reader<'_>) -> Result<i64, DecodeError> {
         if byte & 0x80 == 0 {
             break;
         } else if shift > 55 {
-            return Err(r.invalid("a number over 53 bits"));
+            return Err(r.invalid("integer exceeds 53 bits"));
         }
         byte = r.u8()?;
         n |= i64::from(byte & 0x7f) << shift;

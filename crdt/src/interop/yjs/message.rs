@@ -1,4 +1,5 @@
-//! [`Message`]: what the provider y-websocket sends and wants to hear; [`Hocuspocus`]: the same about many documents.
+//! The messages of Yjs providers: [`Message`] for y-websocket, and [`Hocuspocus`], which multiplexes many
+//! documents on one connection.
 
 use std::borrow::Cow;
 
@@ -85,7 +86,7 @@ impl<'a> Message<'a> {
     /// ```
     pub fn read(frame: &'a [u8]) -> Result<Vec<Self>, DecodeError> {
         let (mut r, mut messages) = (Reader::new(frame, &[]), Vec::new());
-        let mut room = Room(MAX_PARTS);
+        let mut room = Budget(MAX_PARTS);
         while r.remaining() > 0 {
             room.take(1, &r)?;
             messages.push(match r.u64()? {
@@ -198,9 +199,9 @@ impl<'a> Hocuspocus<'a> {
 }
 
 /// How many parts a frame may still have.
-struct Room(usize);
+struct Budget(usize);
 
-impl Room {
+impl Budget {
     fn take(&mut self, parts: usize, r: &Reader<'_>) -> Result<usize, DecodeError> {
         self.0 = self.0.checked_sub(parts).ok_or_else(|| r.limit("messages and clients in a frame"))?;
         Ok(parts)
@@ -208,7 +209,7 @@ impl Room {
 }
 
 /// What a state vector of Yjs says.
-fn version(bytes: &[u8], room: &mut Room) -> Result<VersionVector, DecodeError> {
+fn version(bytes: &[u8], room: &mut Budget) -> Result<VersionVector, DecodeError> {
     let mut r = Reader::new(bytes, &[]);
     let entry = |r: &mut Reader<'_>| Ok((block::read_client(r)?, block::read_clock(r)?));
     let clients = room.take(r.count(2)?, &r)?;
@@ -222,7 +223,7 @@ fn version(bytes: &[u8], room: &mut Room) -> Result<VersionVector, DecodeError> 
     Ok(version)
 }
 
-fn awareness(bytes: &[u8], room: &mut Room) -> Result<Vec<Awareness>, DecodeError> {
+fn awareness(bytes: &[u8], room: &mut Budget) -> Result<Vec<Awareness>, DecodeError> {
     let mut r = Reader::new(bytes, &[]);
     let one = |r: &mut Reader<'_>| {
         let (client, clock, state) = (r.u64()?, r.u64()?, r.str()?);

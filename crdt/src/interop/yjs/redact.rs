@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::block::{Block, Content, Kind, Within};
+use super::block::{Block, Content, Kind, Parent};
 use super::update::Blocks;
 use crate::clock::context::DotRanges;
 use crate::clock::id::{Dot, ReplicaId, Span};
@@ -74,9 +74,9 @@ fn orphans(blocks: &Blocks<'_>, deleted: &DotRanges) -> Vec<Position> {
                 path.push(position);
                 next = match block.place.as_ref().map(|place| &place.within) {
                     _ if block.content == Content::Nothing => break true,
-                    Some(Within::Item(parent)) if deleted.contains(*parent) => break true,
-                    Some(Within::Item(parent)) => find(*parent),
-                    Some(Within::Root(_)) => None,
+                    Some(Parent::Item(parent)) if deleted.contains(*parent) => break true,
+                    Some(Parent::Item(parent)) => find(*parent),
+                    Some(Parent::Root(_)) => None,
                     None => block.origin.and_then(find).or_else(|| block.right.and_then(find)),
                 };
             };

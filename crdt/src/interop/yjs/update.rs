@@ -1,11 +1,11 @@
-//! [`Update`]: the blocks and deletions that Yjs sends in one message.
+//! Parses and writes a Yjs [`Update`]: the blocks and deletions of one message.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use smallvec::SmallVec;
 
-use super::block::{Block, Names, client, further, read_client, read_clock};
+use super::block::{Block, IdFormat, client, further, read_client, read_clock};
 use crate::clock::context::DotRanges;
 use crate::clock::id::{ReplicaId, Span};
 use crate::clock::version::VersionVector;
@@ -33,7 +33,7 @@ impl Update {
             let (client, mut at) = (read_client(&mut r)?, read_clock(&mut r)?);
             let mut written = Vec::new();
             for _ in 0..blocks {
-                match Block::read(&mut r, at, Names::Yjs)? {
+                match Block::read(&mut r, at, IdFormat::Yjs)? {
                     Some(block) if !block.is_readable(client) => {
                         return Err(r.invalid("an item that Yjs cannot read").into());
                     }
@@ -95,7 +95,7 @@ impl Update {
             w.u64(blocks.len() as u64);
             w.u64(client(*replica).unwrap_or_default());
             w.u64(blocks.first().map_or(0, |block| block.after));
-            blocks.iter().for_each(|block| block.write(&mut w, Names::Yjs));
+            blocks.iter().for_each(|block| block.write(&mut w, IdFormat::Yjs));
         }
         let deleted: Vec<Span> = deleted.collect();
         let by_client = || deleted.chunk_by(|a, b| a.replica == b.replica);
@@ -116,6 +116,6 @@ impl Update {
 fn clients(r: &mut Reader<'_>) -> Result<usize, ApplyError> {
     match r.count(2)? {
         clients if clients <= MAX_CLIENTS => Ok(clients),
-        _ => Err(ApplyError::Refused("more clients than one document may have")),
+        _ => Err(ApplyError::Refused("the document has too many clients")),
     }
 }

@@ -1,7 +1,8 @@
-//! [`View`]: what a document of Yjs shows, which follows from the order that Yjs gives to its items.
+//! [`View`] computes the visible content of a Yjs document by ordering its items as Yjs does.
 //!
-//! Items are cut where another names a place within them, and where something was deleted. Then each is put in once all that it
-//! names is in. Source: YATA (Nicolaescu and others, 2016), as Yjs 13 has it.
+//! Items are split where another item refers into them and at the ends of deletions. Each is then integrated
+//! once the items that it refers to are. The algorithm is YATA (Nicolaescu and others, 2016), as implemented
+//! in Yjs 13.
 
 mod show;
 mod tree;
@@ -15,7 +16,7 @@ use crate::clock::id::{Dot, ReplicaId};
 use crate::doc::Value;
 
 use super::YjsDoc;
-use super::block::{Block, Content, Within, skip, units};
+use super::block::{Block, Content, Parent, skip, units};
 
 /// A part of a block that is nowhere cut.
 struct Piece<'a> {
@@ -52,7 +53,7 @@ type Lists<'a> = BTreeMap<Option<&'a str>, usize>;
 pub(super) struct View<'a> {
     pieces: Vec<Piece<'a>>,
     clients: Vec<(ReplicaId, Range<usize>)>,
-    names: BTreeMap<&'a Within, Lists<'a>>,
+    names: BTreeMap<&'a Parent, Lists<'a>>,
     /// Where each list begins.
     lists: Vec<Option<usize>>,
     deleted: &'a DotRanges,
@@ -117,8 +118,8 @@ impl<'a> View<'a> {
                 let at = next[client];
                 let piece = &self.pieces[at];
                 let within = piece.block.place.as_ref().and_then(|place| match place.within {
-                    Within::Item(item) => Some(item),
-                    Within::Root(_) => None,
+                    Parent::Item(item) => Some(item),
+                    Parent::Root(_) => None,
                 });
                 let named = [piece.origin(), piece.block.right, within].into_iter().flatten();
                 let is_in = |at: usize| {
@@ -210,17 +211,17 @@ impl<'a> View<'a> {
     }
 
     /// All pieces of a type that have no key, including the deleted ones.
-    fn sequence(&self, within: &Within) -> impl Iterator<Item = &Piece<'a>> {
+    fn sequence(&self, within: &Parent) -> impl Iterator<Item = &Piece<'a>> {
         self.pieces(self.names.get(within).and_then(|lists| lists.get(&None)).copied())
     }
 
     /// The pieces of a type that are shown and have no key.
-    fn items(&self, within: &Within) -> impl Iterator<Item = &Piece<'a>> {
+    fn items(&self, within: &Parent) -> impl Iterator<Item = &Piece<'a>> {
         self.sequence(within).filter(|piece| self.is_shown(piece))
     }
 
     /// The keys that a type ever had, each with its last piece, which may be deleted.
-    fn entries(&self, within: &Within) -> impl Iterator<Item = (&'a str, &Piece<'a>)> {
+    fn entries(&self, within: &Parent) -> impl Iterator<Item = (&'a str, &Piece<'a>)> {
         let lists = self.names.get(within).into_iter().flatten();
         lists.filter_map(|(key, list)| Some(((*key)?, self.pieces(Some(*list)).last()?)))
     }
@@ -228,7 +229,7 @@ impl<'a> View<'a> {
     pub(super) fn value(&self) -> Value {
         let (mut roots, mut builder) = (BTreeMap::new(), tree::Builder::new(self));
         for within in self.names.keys() {
-            if let Within::Root(name) = within {
+            if let Parent::Root(name) = within {
                 roots.insert(name.clone(), show::value(builder.root(within)));
             }
         }

@@ -1,4 +1,4 @@
-//! Operations of types in which nothing that was done is undone: [`Insert`], [`TwoPhaseOp`], [`MaxWrite`], [`MinWrite`].
+//! Operations of the types that only grow: [`Insert`], [`TwoPhaseOp`], [`MaxWrite`] and [`MinWrite`].
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

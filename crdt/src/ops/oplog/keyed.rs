@@ -1,4 +1,4 @@
-//! Operations on what stands under a key: [`LwwSetOp`], [`LwwMapOp`], [`MapOp`].
+//! Operations that apply to one key or element: [`LwwSetOp`], [`LwwMapOp`] and [`MapOp`].
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! The canonical bytes of operations, and of a [`PoLog`] in a file.
+//! The canonical encoding of operations, and the snapshot format of a [`PoLog`].
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -10,7 +10,7 @@ use super::{
 use crate::clock::hlc::Hlc;
 use crate::clock::id::{Dot, ReplicaId};
 use crate::clock::version::VersionVector;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Writer, read_brief, seal_brief, unseal};
+use crate::codec::{Decode, DecodeError, Encode, Reader, Writer, read_compact, seal_compact, unseal};
 use crate::ops::causal::CausalBuffer;
 
 /// For operations of one kind: what is written.
@@ -96,7 +96,7 @@ impl<O: PureOp> PoLog<O> {
     where
         O: Encode,
     {
-        seal_brief(*MAGIC, FORMAT, &State(self))
+        seal_compact(*MAGIC, FORMAT, &State(self))
     }
 
     /// Reads what [`save`](Self::save) wrote; writes from now on as `author`, which must be new unless this is the only copy, and
@@ -109,7 +109,7 @@ impl<O: PureOp> PoLog<O> {
         O: Decode,
     {
         let (_, content) = unseal(MAGIC, FORMAT..=FORMAT, bytes)?;
-        read_brief(content, |r| {
+        read_compact(content, |r| {
             let (version, clock) = <(VersionVector, Hlc)>::decode(r)?;
             let mut stable = Vec::new();
             while bool::decode(r)? {
@@ -122,7 +122,7 @@ impl<O: PureOp> PoLog<O> {
                     return Err(r.invalid("operations must be sorted by event"));
                 }
                 if !version.contains(dot) || stamp > clock {
-                    return Err(r.invalid("an operation that was not seen"));
+                    return Err(r.invalid("an operation is not covered by the log's version"));
                 }
                 ops.insert(dot, (stamp, op));
             }

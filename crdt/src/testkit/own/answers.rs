@@ -1,4 +1,4 @@
-//! All that can be asked of this crate's types besides what they show, and whether the answers agree with that.
+//! Checks that the accessors of this crate's types agree with their views.
 
 use std::borrow::Cow;
 
@@ -25,18 +25,21 @@ pub(super) fn replica<T: Edited>(replica: &Replica<T>) -> Result<(), &'static st
     let ended: DotRanges = removals.iter().flat_map(|(_, ended)| ended.iter_ranges()).collect();
     let has_no_gap = replica.seen().beyond().is_empty();
     let laws = [
-        (are_live, "it holds an event that was not seen, or was ended"),
-        (value.is_bottom() == is_bottom, "it is wrong about whether it holds any event"),
-        ((*value == T::default()) == is_bottom, "it is wrong about whether it equals an empty one"),
-        (is_count(entries, removals.len(), removals.is_empty()), "its removals are miscounted"),
-        ((*removals == RemovalLog::default()) == (entries == 0), "its removals are compared wrongly"),
-        (ended == *removals.removed(), "what was ended is not what its removals say"),
+        (are_live, "the value holds an unseen or removed event"),
+        (value.is_bottom() == is_bottom, "is_bottom disagrees with the live dots"),
+        ((*value == T::default()) == is_bottom, "equality with the empty value disagrees with the live dots"),
+        (is_count(entries, removals.len(), removals.is_empty()), "the length of the removal log is wrong"),
+        (
+            (*removals == RemovalLog::default()) == (entries == 0),
+            "equality with the empty removal log is wrong",
+        ),
+        (ended == *removals.removed(), "the set of removed events disagrees with the removal log"),
         (
             has_no_gap || takes_shortcuts(replica.seen()),
-            "a shortcut of its causal context is wrong, or not taken",
+            "a fast path of the causal context is wrong or was not used",
         ),
-        (has_no_gap || cuts_runs(replica.seen(), &ended), "runs of its events are cut wrongly"),
-        (value.is_consistent(), "what it answers does not agree with what it shows"),
+        (has_no_gap || cuts_runs(replica.seen(), &ended), "ranges of events are split incorrectly"),
+        (value.is_consistent(), "the value's accessors disagree with its view"),
     ];
     laws.into_iter().try_for_each(|(holds, broken)| holds.then_some(()).ok_or(broken))
 }

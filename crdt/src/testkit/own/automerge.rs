@@ -83,7 +83,7 @@ impl Codec for AutomergeDoc {
 
     fn to_bytes(&self) -> Vec<u8> {
         let saved = self.clone().save();
-        assert!(saved.is_ok(), "what is saved can be read: {saved:?}");
+        assert!(saved.is_ok(), "a saved document must load: {saved:?}");
         saved.unwrap_or_default()
     }
 
@@ -95,7 +95,7 @@ impl Codec for AutomergeDoc {
 /// All that is in what automerge saves.
 fn saved(doc: &AutomergeDoc) -> Delta {
     let whole = AutomergeDoc::load(&doc.automerge().clone().save(), id(255));
-    assert!(whole.is_ok(), "what is saved can be read: {whole:?}");
+    assert!(whole.is_ok(), "a saved document must load: {whole:?}");
     let whole = whole.map(|whole| Replicated::delta_since(&whole, &VersionVector::new()));
     whole.unwrap_or_else(|_| Replicated::delta_since(doc, &VersionVector::new()))
 }

@@ -91,8 +91,8 @@ impl Codec for Doc {
     }
 }
 
-/// Makes the edit of a document that these bytes mean: every byte string is one, and everything that a document can
-/// hold is edited by some.
+/// Makes the document edit that four bytes select. Any bytes are valid, and together they reach every type
+/// that a document can hold.
 ///
 /// ```
 /// use crdt::testkit::edit_doc;

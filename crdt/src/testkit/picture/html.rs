@@ -1,4 +1,4 @@
-//! A page with the picture, what differs, and how to play it again.
+//! Draws a run as an HTML page, with the diagram, the failed comparison and the replay line.
 
 use super::super::story::Story;
 use super::svg::escape;
@@ -18,7 +18,7 @@ pub(in super::super) fn page(failure: &Story, title: &str) -> String {
     let title = escape(title);
     let (head, what) = match failure.law() {
         Some(law) => (format!("<b>{law}</b> does not hold"), law.broken()),
-        None => ("every law holds".to_owned(), "a run, drawn"),
+        None => ("every law holds".to_owned(), "No failure was found"),
     };
     let rows = |rows: Vec<(String, String)>| {
         let row =
@@ -38,9 +38,9 @@ pub(in super::super) fn page(failure: &Story, title: &str) -> String {
          <h1>{title}: {head}</h1><p>{what}. Found with {} steps, shrunk to {}.</p>\
          <div class=\"picture\">{}</div>\
          {}\
-         <h2>What each replica showed when it stopped</h2><table>{}</table>\
+         <h2>Final view of each replica</h2><table>{}</table>\
          <h2>As text</h2><pre>{}</pre>\
-         <h2>Play it again</h2><pre>{}</pre></html>\n",
+         <h2>Replay</h2><pre>{}</pre></html>\n",
         failure.found_with(),
         failure.schedule().steps.len(),
         failure.svg(),

@@ -237,10 +237,10 @@ impl Canvas {
                     self.x,
                     y(self.rows) - 50.0
                 );
-                self.text(self.x + 4.0, 22.0, "fault", "faults end, all exchange");
+                self.text(self.x + 4.0, 22.0, "fault", "faults end, all sync");
                 self.x += 40.0;
             }
-            Mark::Restart { at } => place = self.sign(*at, "↻", "starts again"),
+            Mark::Restart { at } => place = self.sign(*at, "↻", "restarts"),
             Mark::Save { at } => place = self.sign(*at, "▣", "backup"),
             Mark::Rollback { at } => place = self.sign(*at, "⟲", "old backup"),
             Mark::Copy { at, of } => place = self.sign(*at, "⧉", &format!("copy of {}", letter(*of))),
@@ -280,7 +280,7 @@ impl Canvas {
     fn finish(mut self, trace: &Trace, from: &[f64]) -> String {
         self.close_cut();
         for (number, sent) in self.sent.clone().into_iter().filter(|(_, sent)| !sent.came) {
-            self.stop(sent, sent.x + 18.0, &format!("#{number} never came"));
+            self.stop(sent, sent.x + 18.0, &format!("#{number} never arrived"));
         }
         let labels = self.free.iter().flatten().fold(self.x, |x, free| x.max(*free));
         let end = labels + 6.0;

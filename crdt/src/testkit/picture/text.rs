@@ -88,24 +88,24 @@ fn draw_mark(mark: &Mark, here: &mut [bool], width: usize) -> String {
         }
         Mark::Arrive { from, to, number, again, .. } => {
             let copy = if *again { "copy of " } else { "" };
-            at_one(here, *to, '◆', format!("takes {copy}#{number} from {}", letter(*from)))
+            at_one(here, *to, '◆', format!("gets {copy}#{number} from {}", letter(*from)))
         }
         Mark::Lost { from, to, number } => {
             at_one(here, *to, '✕', format!("#{number} from {} is lost", letter(*from)))
         }
         Mark::Cut { sides: cut } => {
-            rule(&format!("cut: {}", sides(here.len() as u8, *cut)), here.len(), width)
+            rule(&format!("partition: {}", sides(here.len() as u8, *cut)), here.len(), width)
         }
-        Mark::Heal => rule("the network is whole again", here.len(), width),
-        Mark::Settle => rule("faults end, all exchange", here.len(), width),
-        Mark::Restart { at } => at_one(here, *at, '↻', "starts again".into()),
+        Mark::Heal => rule("the partition heals", here.len(), width),
+        Mark::Settle => rule("faults end, all sync", here.len(), width),
+        Mark::Restart { at } => at_one(here, *at, '↻', "restarts".into()),
         Mark::Save { at } => at_one(here, *at, '▣', "backup".into()),
-        Mark::Rollback { at } => at_one(here, *at, '⟲', "starts on an old backup".into()),
+        Mark::Rollback { at } => at_one(here, *at, '⟲', "restores a backup".into()),
         Mark::Copy { at, of } => at_one(here, *at, '⧉', format!("is now a copy of {}", letter(*of))),
         Mark::Skew { at, ms } => at_one(here, *at, '◷', format!("clock off by {ms} ms")),
         Mark::Join { at } => {
             here[usize::from(*at)] = true;
-            at_one(here, *at, '┬', "comes".into())
+            at_one(here, *at, '┬', "joins".into())
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Graphs to put nodes on, and shortest paths in them.
+//! Network topologies, and shortest paths in them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
@@ -15,39 +15,39 @@ use super::Rng;
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Topology {
-    /// Each to the next.
+    /// Each node is linked to the next.
     Line,
     /// A line whose ends are linked.
     Ring,
-    /// All to the first.
+    /// Every node is linked to the first.
     Star,
     /// A binary tree.
     Tree,
-    /// All to all.
+    /// Every node is linked to every other.
     Mesh,
-    /// A square, or nearly, each node linked to those beside, above and below it.
+    /// A roughly square grid, in which each node is linked to its horizontal and vertical neighbours.
     Grid,
-    /// A ring with as many random links again: about four links for each node.
+    /// A ring plus about as many random links, which gives about four links per node.
     Random,
-    /// Random, four links for each node: two rings, each in an order of its own.
+    /// A random graph with four links per node: the union of two random rings.
     Regular4,
-    /// Random, six links for each node.
+    /// A random graph with six links per node: the union of three random rings.
     Regular6,
     /// Preferential attachment with two links for each newcomer (Barabási and Albert 1999).
     ScaleFree,
 }
 
-/// A name that is no topology.
+/// The error for an unknown topology name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BadTopology;
 
 messages! { BadTopology {
-    BadTopology => "a topology is one of line, ring, star, tree, mesh, grid, random, regular-4, regular-6, scale-free",
+    BadTopology => "unknown topology; expected line, ring, star, tree, mesh, grid, random, regular-4, regular-6 or scale-free",
 } }
 
 impl Topology {
-    /// All of them.
+    /// All topologies.
     pub const ALL: [Topology; 10] = [
         Self::Line,
         Self::Ring,
@@ -61,7 +61,7 @@ impl Topology {
         Self::ScaleFree,
     ];
 
-    /// Its name on a command line.
+    /// Returns the name used on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Self::Line => "line",
@@ -77,7 +77,8 @@ impl Topology {
         }
     }
 
-    /// The links of `n` nodes; connected, no link twice, the same for the same seed.
+    /// Returns the links between `n` nodes. The graph is connected, has no duplicate links, and depends only
+    /// on the arguments.
     pub fn edges(self, n: usize, seed: u64) -> Vec<(usize, usize)> {
         let mut rng = Rng::new(seed);
         let ring = (1..n).map(|i| (i - 1, i)).chain((n > 2).then_some((0, n - 1)));

@@ -1,4 +1,4 @@
-//! [`BoundedCounter`].
+//! The bounded counter, which stays above a lower bound by giving each replica rights to decrement.
 
 use alloc::collections::BTreeMap;
 
@@ -86,7 +86,7 @@ pub struct NotEnoughRights {
 }
 
 messages! { NotEnoughRights {
-    NotEnoughRights { have, want } => "rights to {have} are here, {want} are wanted; nothing was taken",
+    NotEnoughRights { have, want } => "not enough rights: this replica has {have} and needs {want}; nothing was changed",
 } }
 
 impl<const MIN: i64> BoundedCounter<MIN> {
@@ -266,7 +266,7 @@ impl Decode for Account {
         for _ in 0..r.count(2)? {
             let (to, n) = (r.replica()?, r.u64()?);
             if n == 0 || sent.last_key_value().is_some_and(|(last, _)| *last >= to) {
-                return Err(r.invalid("transfers must be sorted by replica, none of nothing"));
+                return Err(r.invalid("transfers must be sorted by replica and non-zero"));
             }
             sent.insert(to, n);
         }

@@ -1,4 +1,4 @@
-//! [`GCounter`].
+//! The grow-only counter.
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::{Dot, ReplicaId};

@@ -1,4 +1,4 @@
-//! [`PnCounter`].
+//! The positive-negative counter, which supports increments and decrements.
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::{Dot, ReplicaId};

@@ -1,4 +1,4 @@
-//! [`DwFlag`].
+//! The disable-wins flag.
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::Dot;

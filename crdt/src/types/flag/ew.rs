@@ -1,4 +1,4 @@
-//! [`EwFlag`].
+//! The enable-wins flag.
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::Dot;

@@ -1,4 +1,4 @@
-//! [`GMap`].
+//! The grow-only map, whose values are CRDTs and whose keys cannot be removed.
 
 use alloc::borrow::Borrow;
 use core::fmt::Debug;

@@ -1,4 +1,4 @@
-//! [`LwwMap`].
+//! The last-writer-wins map of plain values.
 
 use alloc::borrow::{Borrow, ToOwned};
 use core::fmt::Debug;

@@ -1,4 +1,4 @@
-//! [`OrMap`].
+//! The observed-remove map, whose values are CRDTs.
 
 use alloc::borrow::{Borrow, ToOwned};
 
@@ -8,7 +8,7 @@ use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 #[cfg(feature = "doc")]
-use crate::dots::Home;
+use crate::dots::ImplicitKey;
 use crate::dots::{Changes, Cx, DotMap, DotStore, wraps_store};
 
 /// A map from keys to nested CRDTs; a key is in as long as anything under it is visible.
@@ -153,18 +153,19 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
 
 #[cfg(feature = "doc")]
 impl<K: Ord + Clone + Debug + Decode, V: DotStore> OrMap<K, V> {
-    /// An empty map in which these dots are at home: its keys say which events wrote them first.
-    pub(crate) fn at_home(home: Home<K>) -> Self {
-        OrMap(DotMap::at_home(home))
+    /// Creates an empty map whose keys are derived from the events that created them, which keeps its index
+    /// small.
+    pub(crate) fn at_home(implicit_key: ImplicitKey<K>) -> Self {
+        OrMap(DotMap::with_implicit_keys(implicit_key))
     }
 
-    /// Reads a map whose keys say how their values are read, and in which these dots are at home.
+    /// Decodes a map with implicit keys, in which each key determines how its value is decoded.
     pub(crate) fn decode_with(
-        home: Option<Home<K>>,
+        implicit_key: Option<ImplicitKey<K>>,
         r: &mut Reader<'_>,
         decode: impl FnMut(&K, &mut Reader<'_>) -> Result<V, DecodeError>,
     ) -> Result<Self, DecodeError> {
-        DotMap::decode_with(home, r, decode).map(OrMap)
+        DotMap::decode_with(implicit_key, r, decode).map(OrMap)
     }
 }
 

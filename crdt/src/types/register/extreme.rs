@@ -1,4 +1,5 @@
-//! What [`MaxRegister`](crate::register::MaxRegister) and [`MinRegister`](crate::register::MinRegister) have in common.
+//! The implementation that [`MaxRegister`](crate::register::MaxRegister) and
+//! [`MinRegister`](crate::register::MinRegister) share.
 
 macro_rules! extreme {
     ($(#[$doc:meta])* $name:ident, $better:tt, $pick:ident) => {

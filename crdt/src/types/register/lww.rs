@@ -1,4 +1,4 @@
-//! [`LwwRegister`].
+//! The last-writer-wins register.
 
 use alloc::vec::Vec;
 use core::fmt::Debug;

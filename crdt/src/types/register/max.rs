@@ -1,4 +1,4 @@
-//! [`MaxRegister`].
+//! The register that keeps the greatest value written.
 
 use core::fmt::Debug;
 

@@ -1,4 +1,4 @@
-//! [`MinRegister`].
+//! The register that keeps the least value written.
 
 use core::fmt::Debug;
 

@@ -1,4 +1,4 @@
-//! [`MvRegister`].
+//! The multi-value register, which keeps all concurrent writes.
 
 use core::fmt::Debug;
 

@@ -1,4 +1,4 @@
-//! [`AwSet`].
+//! The add-wins set, also called the observed-remove set.
 
 use core::fmt::Debug;
 

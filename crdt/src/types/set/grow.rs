@@ -1,4 +1,4 @@
-//! [`GSet`].
+//! The grow-only set.
 
 use core::fmt::Debug;
 

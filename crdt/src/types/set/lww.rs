@@ -1,4 +1,4 @@
-//! [`LwwSet`].
+//! The last-writer-wins set.
 
 use core::fmt::Debug;
 

@@ -1,4 +1,4 @@
-//! [`RwSet`].
+//! The remove-wins set.
 
 use core::fmt::Debug;
 

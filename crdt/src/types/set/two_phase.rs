@@ -1,4 +1,4 @@
-//! [`TwoPhaseSet`].
+//! The two-phase set, in which removal is permanent.
 
 use core::fmt::Debug;
 

@@ -1,25 +1,25 @@
-//! [`OrderKey`]: where a node stands among its siblings.
+//! Fractional indexing. An [`OrderKey`] orders a node among its siblings, and a new key fits between any two.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 
-/// A place in a dense order: between any two there is room. Siblings with equal keys, made concurrently at one
-/// place, stand in the order of their ids.
+/// A position in a dense order: there is always room between two keys. Concurrent insertions at one position
+/// get equal keys, and are ordered by node id.
 ///
-/// A whole number and a fraction. Appending and prepending step the number, so keys stay at one to three bytes;
-/// inserting again and again at one place in between costs one bit each time. Source: fractional indexing as in
-/// Figma, with an unbounded integer part as in D. Greenspan, "Implementing fractional indexing", 2020.
+/// A key is an integer and a fraction. Appending and prepending change the integer, so keys stay at one to
+/// three bytes. Repeated insertions at one position in between cost one bit each. Source: fractional indexing
+/// as in Figma, with the integer part from D. Greenspan, "Implementing fractional indexing", 2020.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) struct OrderKey {
     whole: i64,
-    /// Base 256, the most significant digit first; it does not end with a 0.
+    /// Digits in base 256, most significant first, without trailing zeros.
     fraction: Box<[u8]>,
 }
 
 impl OrderKey {
-    /// A key after `low` and before `high`; `None` when there is no room, which is only where they are equal.
+    /// Returns a key between `low` and `high`, or `None` if there is no room because they are equal.
     pub(super) fn between(low: Option<&OrderKey>, high: Option<&OrderKey>) -> Option<OrderKey> {
         let whole = |whole| Some(OrderKey { whole, fraction: Box::default() });
         match (low, high) {
@@ -48,7 +48,7 @@ impl OrderKey {
     }
 }
 
-/// A fraction above `low` and below `high`, which is greater; `None` stands for one.
+/// Returns a fraction between `low` and `high`. A `high` of `None` means 1.
 fn fraction(low: &[u8], mut high: Option<&[u8]>) -> Box<[u8]> {
     let mut digits = Vec::new();
     for i in 0.. {
@@ -78,7 +78,7 @@ impl Decode for OrderKey {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let (whole, fraction) = (r.i64()?, r.bytes()?);
         if fraction.last() == Some(&0) {
-            return Err(r.invalid("a fraction not in its shortest form"));
+            return Err(r.invalid("fractional index is not in its shortest form"));
         }
         Ok(OrderKey { whole, fraction: fraction.into() })
     }

@@ -1,4 +1,5 @@
-//! [`Shape`]: the visible tree, a pure function of where each node was put, kept up to date change by change.
+//! Resolves each node's replicated position into the visible tree. The resulting [`ResolvedTree`] is a pure function
+//! of those positions, and is updated incrementally.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -10,20 +11,20 @@ use crate::clock::hlc::Hlc;
 use crate::clock::id::Dot;
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::dots::{Changes, Cx, DotMap, DotStore, Home};
+use crate::dots::{Changes, Cx, DotMap, DotStore, ImplicitKey};
 use crate::types::register::LwwRegister;
 use crate::util::sorted_map::SortedMap;
 
 use super::fractional_index::OrderKey;
 use super::{NodeId, Parent, Place, Sibling};
 
-/// For each node where it was put, and its value.
+/// Each node's position and value.
 pub(super) type Nodes<V> = DotMap<NodeId, Node<V>>;
 
-/// The event that put a node where it was first is the node's name, so the index only needs what was written later.
-pub(super) const HOME: Home<NodeId> = |event| event;
+/// A node's id is the dot of the event that first placed it, so the index needs only later events.
+pub(super) const IMPLICIT_KEY: ImplicitKey<NodeId> = |event| event;
 
-/// A node: where it was put, and its value.
+/// A node's position and value.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Node<V> {
     pub(super) place: LwwRegister<Place>,
@@ -31,12 +32,12 @@ pub(super) struct Node<V> {
     slot: Slot,
 }
 
-/// The number of a node in its [`Shape`].
+/// The index of a node in the vectors of its [`ResolvedTree`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 struct Slot(u32);
 
 impl Slot {
-    /// Of no node: what stands above those at the root, in the trash, and below what is not there.
+    /// No node. It is the parent slot of nodes at the root, in the trash, or under a missing node.
     const NONE: Slot = Slot(u32::MAX);
 }
 
@@ -76,7 +77,7 @@ impl<V: DotStore> DotStore for Node<V> {
     }
 
     fn expire(&mut self, since: &VersionVector, stable: &VersionVector, cx: &mut Cx) {
-        // Without a place the node might go, and with it its place in the shape.
+        // A node without a position could disappear here, which would leave a stale slot.
         if !self.place.is_bottom() {
             self.value.expire(since, stable, cx);
         }
@@ -97,54 +98,55 @@ impl<V: Decode> Decode for Node<V> {
     }
 }
 
-/// When and by which event a node was put where it was put last, and where.
-fn put<V: DotStore>(nodes: &Nodes<V>, node: NodeId) -> Option<((Hlc, Dot), &Place)> {
+/// Returns the timestamp and event of a node's latest move, and the position it moved to.
+fn latest_move<V: DotStore>(nodes: &Nodes<V>, node: NodeId) -> Option<((Hlc, Dot), &Place)> {
     let (dot, stamp, place) = nodes.get(&node)?.place.latest()?;
     Some(((stamp, dot), place))
 }
 
-/// The tree as it is shown.
+/// The visible tree.
 ///
-/// Each node stands below the place it was put last. Where that closes a cycle, of the nodes in it the one that
-/// was put there last gives way: it goes back to where it was before, and if that closes a cycle again, to the
-/// root. Cycles have no node in common, and one stays until a node of its own gives way; so the order in which
-/// they are looked at does not matter, and the result follows from the places alone. The rest of a cycle stands below
-/// the node that gave way, since that is on any later cycle of theirs, and was put after them.
+/// Each node is a child of the parent that its latest move names. If that forms a cycle, the latest move in
+/// the cycle is reverted: its node returns to its previous position or, if that forms a cycle too, to the
+/// root. Cycles are disjoint, and each lasts until one of its own moves is reverted. The order in which they
+/// are broken therefore does not matter, and the result depends only on the positions. The rest of a cycle
+/// stays below the reverted node, because that node is on any later cycle through them, and moved after them.
 ///
-/// It is kept up to date: when some nodes were put elsewhere, only they and those that had given way can be on
-/// a new cycle, since all others stand where they stood when there was none.
+/// The tree is updated incrementally. A new cycle must pass through a node that moved or was reverted,
+/// because all other nodes keep the positions they had when there was no cycle.
 ///
-/// Nodes have slots, by which the ways down and up are no searches.
+/// Each node has a slot, so that walking up or down needs no search.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Shape {
-    /// For each node that is there the slot of the one it stands below.
+pub(super) struct ResolvedTree {
+    /// For each slot, the slot of the node's parent.
     above: Vec<Slot>,
-    /// For each node that is there those right below it.
+    /// For each slot, the node's children.
     below: Vec<Siblings>,
-    /// Slots of nodes that went.
+    /// The slots of removed nodes, for reuse.
     free: Vec<Slot>,
     root: Siblings,
     trash: Siblings,
-    /// Below nodes that are not there, none of them empty.
-    apart: BTreeMap<NodeId, Siblings>,
-    /// How often a cycle made a node give way: once, it stands where it was before; twice, at the root.
-    yielded: BTreeMap<NodeId, u8>,
+    /// The children of nodes that are missing. No entry is empty.
+    orphans: BTreeMap<NodeId, Siblings>,
+    /// How often a node's move was reverted to break a cycle: once means its previous position, twice the
+    /// root.
+    reverted: BTreeMap<NodeId, u8>,
 }
 
-/// Nodes that were taken out of the shape, with their slots.
+/// Nodes that were detached from the tree, with their slots.
 pub(super) struct Lifted(SmallVec<[(NodeId, Slot); 1]>);
 
-/// So many steps up are taken before anything else is tried.
+/// The number of ancestors to walk before trying the slower checks for a cycle.
 const NEAR: usize = 64;
 
-/// So many nodes, with the one above them, are counted before the way up is taken.
+/// The largest subtree that is counted, as a shortcut, before walking to the root.
 const FEW_BELOW: usize = 8;
 
 type Siblings = SortedMap<Sibling, ()>;
 
-impl Shape {
-    /// The shape that follows from where these nodes were put. `O(n log n)`.
-    pub(super) fn of<V: DotStore>(nodes: &mut Nodes<V>) -> Shape {
+impl ResolvedTree {
+    /// Builds the tree from the nodes' positions, in `O(n log n)` time.
+    pub(super) fn of<V: DotStore>(nodes: &mut Nodes<V>) -> ResolvedTree {
         let (mut all, mut slots) = (Vec::with_capacity(nodes.len()), 0);
         nodes.each_mut(|id, node| {
             node.slot = Slot(slots);
@@ -154,7 +156,7 @@ impl Shape {
         });
         all.sort_unstable();
         let (above, below) = (alloc::vec![Slot::NONE; nodes.len()], Vec::new());
-        let mut shape = Shape { above, below, ..Shape::default() };
+        let mut shape = ResolvedTree { above, below, ..ResolvedTree::default() };
         shape.below.resize_with(nodes.len(), Siblings::default);
         for stand in all.chunk_by_mut(|a, b| a.0 == b.0) {
             let above = slot_of(nodes, stand[0].0);
@@ -162,20 +164,20 @@ impl Shape {
             *shape.siblings_mut(stand[0].0, above) = Siblings::from_sorted(below.collect());
             stand.iter().for_each(|(.., slot)| shape.above[*slot as usize] = above);
         }
-        let look = shape.without_end(nodes);
-        shape.break_cycles(nodes, look);
+        let candidates = shape.cyclic_nodes(nodes);
+        shape.break_cycles(nodes, candidates);
         shape
     }
 
-    /// Whether these nodes have no places here, as those of a part, which is joined and not shown.
+    /// Whether the tree was not built for these nodes, as in a delta, which is joined but never read.
     pub(super) fn is_of_part<V: DotStore>(&self, nodes: &Nodes<V>) -> bool {
         self.above.len() < nodes.len()
     }
 
-    /// The nodes from which the way up does not end, with their slots.
-    fn without_end<V: DotStore>(&self, nodes: &Nodes<V>) -> Vec<(NodeId, Slot)> {
+    /// Returns the nodes that are on or below a cycle, with their slots.
+    fn cyclic_nodes<V: DotStore>(&self, nodes: &Nodes<V>) -> Vec<(NodeId, Slot)> {
         let without_place = nodes.iter().filter(|(_, node)| node.place.is_bottom()).map(|(node, _)| node);
-        let tops = self.apart.keys().chain(without_place).map(|node| Parent::Node(*node));
+        let tops = self.orphans.keys().chain(without_place).map(|node| Parent::Node(*node));
         let mut open: Vec<Parent> = tops.chain([Parent::Root, Parent::Trash]).collect();
         let mut reached = Vec::with_capacity(nodes.len());
         while let Some(parent) = open.pop() {
@@ -192,44 +194,44 @@ impl Shape {
         nodes.iter().map(|(id, node)| (*id, node.slot)).filter(on_cycle).collect()
     }
 
-    /// Takes nodes out that are about to be put elsewhere, and those that had given way.
+    /// Detaches the nodes that are about to move, and all reverted nodes.
     pub(super) fn lift<V: DotStore>(&mut self, nodes: &mut Nodes<V>, touched: &[NodeId]) -> Lifted {
-        let mut lifted: SmallVec<[NodeId; 1]> = touched.iter().chain(self.yielded.keys()).copied().collect();
+        let mut lifted: SmallVec<[NodeId; 1]> = touched.iter().chain(self.reverted.keys()).copied().collect();
         lifted.sort_unstable();
         lifted.dedup();
-        let lifted = lifted.into_iter().map(|node| (node, self.leave(nodes, node))).collect();
-        self.yielded.clear();
+        let lifted = lifted.into_iter().map(|node| (node, self.detach(nodes, node))).collect();
+        self.reverted.clear();
         Lifted(lifted)
     }
 
-    /// Puts nodes in where they are put now, as far as they are there. `O(nodes · (depth + log n))`.
+    /// Attaches the detached nodes that still exist at their new positions. `O(nodes · (depth + log n))`.
     pub(super) fn settle<V: DotStore>(&mut self, nodes: &mut Nodes<V>, mut lifted: Lifted) {
         for (id, slot) in &mut lifted.0 {
             match nodes.get_mut(id) {
                 Some(node) if *slot == Slot::NONE => {
-                    let below = self.apart.remove(id).unwrap_or_default();
+                    let below = self.orphans.remove(id).unwrap_or_default();
                     *slot = self.new_slot();
                     node.slot = *slot;
-                    self.note_above(nodes, &below, *slot);
+                    self.set_parent_slots(nodes, &below, *slot);
                     self.below[slot.0 as usize] = below;
                 }
                 None if *slot != Slot::NONE => {
                     let went = core::mem::take(slot);
                     let below = core::mem::take(&mut self.below[went.0 as usize]);
                     self.free.push(went);
-                    self.note_above(nodes, &below, Slot::NONE);
+                    self.set_parent_slots(nodes, &below, Slot::NONE);
                     if !below.is_empty() {
-                        self.apart.insert(*id, below);
+                        self.orphans.insert(*id, below);
                     }
                 }
                 _ => {}
             }
         }
-        lifted.0.iter().for_each(|(node, _)| self.put_in(nodes, *node));
-        // A node with nothing below it is on no cycle.
+        lifted.0.iter().for_each(|(node, _)| self.attach(nodes, *node));
+        // A leaf cannot be on a cycle.
         let has_below = |slot: Slot| self.below.get(slot.0 as usize).is_some_and(|below| !below.is_empty());
-        let look = lifted.0.into_iter().filter(|(_, slot)| has_below(*slot)).collect();
-        self.break_cycles(nodes, look);
+        let candidates = lifted.0.into_iter().filter(|(_, slot)| has_below(*slot)).collect();
+        self.break_cycles(nodes, candidates);
     }
 
     fn new_slot(&mut self) -> Slot {
@@ -240,42 +242,42 @@ impl Shape {
         })
     }
 
-    /// Notes that these nodes stand below another, or below none that is there.
-    fn note_above<V: DotStore>(&mut self, nodes: &Nodes<V>, below: &Siblings, above: Slot) {
+    /// Sets the parent slot of these children.
+    fn set_parent_slots<V: DotStore>(&mut self, nodes: &Nodes<V>, below: &Siblings, above: Slot) {
         for child in below.keys().filter_map(|(_, child)| nodes.get(child)) {
             self.above[child.slot.0 as usize] = above;
         }
     }
 
-    /// Whether the way up from a node surely ends, as it mostly does after some steps.
-    fn ends_soon(&self, slot: Slot) -> bool {
+    /// Whether a root is only a few steps above the node, which is the common case.
+    fn is_near_root(&self, slot: Slot) -> bool {
         let above = |slot: &Slot| self.above.get(slot.0 as usize).copied();
         core::iter::successors(Some(slot), above).take(NEAR).last() == Some(Slot::NONE)
     }
 
-    fn break_cycles<V: DotStore>(&mut self, nodes: &Nodes<V>, mut look: Vec<(NodeId, Slot)>) {
-        // Nodes from which the way up ends, so that each is walked over once where many are looked at.
+    fn break_cycles<V: DotStore>(&mut self, nodes: &Nodes<V>, mut candidates: Vec<(NodeId, Slot)>) {
+        // Nodes that are known to reach a root, so that each path is walked only once.
         let mut safe = BTreeSet::new();
-        while let Some((node, slot)) = look.pop() {
-            if self.ends_soon(slot) || self.has_little_below(nodes, node) {
+        while let Some((node, slot)) = candidates.pop() {
+            if self.is_near_root(slot) || self.has_small_subtree(nodes, node) {
                 continue;
             }
             if let Some(last) = self.last_on_cycle(nodes, node, &safe) {
-                let its_slot = self.leave(nodes, last);
-                *self.yielded.entry(last).or_default() += 1;
-                self.put_in(nodes, last);
-                look.extend([(node, slot), (last, its_slot)]);
-            } else if !look.is_empty() {
+                let its_slot = self.detach(nodes, last);
+                *self.reverted.entry(last).or_default() += 1;
+                self.attach(nodes, last);
+                candidates.extend([(node, slot), (last, its_slot)]);
+            } else if !candidates.is_empty() {
                 let way: Vec<NodeId> =
-                    self.way_up(nodes, node).take_while(|node| !safe.contains(node)).collect();
+                    self.ancestors(nodes, node).take_while(|node| !safe.contains(node)).collect();
                 safe.extend(way);
             }
         }
     }
 
-    /// Whether only few nodes stand below one, which is on no cycle then: most do not have many, and to count them costs
-    /// less than to go all the way up.
-    fn has_little_below<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> bool {
+    /// Whether a node's subtree is small, which proves that it is not on a cycle. Most subtrees are, and
+    /// counting one is cheaper than walking to the root.
+    fn has_small_subtree<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> bool {
         let mut below: SmallVec<[NodeId; FEW_BELOW]> = smallvec![node];
         let mut seen = 0;
         while let Some(node) = below.get(seen) {
@@ -289,27 +291,27 @@ impl Shape {
         true
     }
 
-    /// What stands right below a place, if anything may.
+    /// Returns the children of a parent, if it can have any.
     fn siblings<V: DotStore>(&self, nodes: &Nodes<V>, parent: Parent) -> Option<&Siblings> {
         match (parent, slot_of(nodes, parent)) {
             (Parent::Root, _) => Some(&self.root),
             (Parent::Trash, _) => Some(&self.trash),
-            (Parent::Node(node), Slot::NONE) => self.apart.get(&node),
+            (Parent::Node(node), Slot::NONE) => self.orphans.get(&node),
             (_, Slot(slot)) => self.below.get(slot as usize),
         }
     }
 
-    /// What stands right below a place that has this slot.
+    /// Returns the children of the parent in `slot`.
     fn siblings_mut(&mut self, parent: Parent, slot: Slot) -> &mut Siblings {
         match (parent, slot) {
             (Parent::Root, _) => &mut self.root,
             (Parent::Trash, _) => &mut self.trash,
-            (Parent::Node(node), Slot::NONE) => self.apart.entry(node).or_default(),
+            (Parent::Node(node), Slot::NONE) => self.orphans.entry(node).or_default(),
             (_, Slot(slot)) => &mut self.below[slot as usize],
         }
     }
 
-    /// The children of a place, in order.
+    /// Returns the children of a parent, in order.
     pub(super) fn children<'a, V: DotStore>(
         &'a self,
         nodes: &'a Nodes<V>,
@@ -319,7 +321,7 @@ impl Shape {
         siblings.inspect(|_| count_passed()).map(|(order, node)| (order, *node))
     }
 
-    /// One of the children of a place, and those behind it. `O(log n)`, and what is asked for.
+    /// Returns a child and the siblings after it. Finding it takes `O(log n)` time.
     pub(super) fn onward<'a, V: DotStore>(
         &'a self,
         nodes: &'a Nodes<V>,
@@ -331,7 +333,7 @@ impl Shape {
     }
 
     #[cfg(feature = "doc")]
-    /// Those before one of the children of a place, the nearest first. `O(log n)`, and what is asked for.
+    /// Returns the siblings before a child, nearest first. Finding it takes `O(log n)` time.
     pub(super) fn back<'a, V: DotStore>(
         &'a self,
         nodes: &'a Nodes<V>,
@@ -345,7 +347,7 @@ impl Shape {
     }
 
     #[cfg(feature = "doc")]
-    /// How many children of a place stand before each of these, which are sorted.
+    /// Returns the index of each of the sorted `children` among its siblings.
     pub(super) fn ranks<'a, V: DotStore>(
         &'a self,
         nodes: &'a Nodes<V>,
@@ -359,7 +361,7 @@ impl Shape {
         self.siblings(nodes, parent).map_or(0, SortedMap::len)
     }
 
-    /// Where a node stands; `None` when there is no such node.
+    /// Returns a node's visible position, or `None` if the node does not exist.
     pub(super) fn standing<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> Option<(Parent, OrderKey)> {
         self.stand(nodes, node).map(|(_, parent, order)| (parent, order))
     }
@@ -367,7 +369,7 @@ impl Shape {
     fn stand<V: DotStore>(&self, nodes: &Nodes<V>, id: NodeId) -> Option<(Slot, Parent, OrderKey)> {
         let node = nodes.get(&id)?;
         let (_, _, place) = node.place.latest()?;
-        Some(match (self.yielded(id), &place.before) {
+        Some(match (self.reverted(id), &place.before) {
             (0, _) => (node.slot, place.parent, place.order.clone()),
             (1, Some(before)) => (node.slot, before.0, before.1.clone()),
             _ => (node.slot, Parent::Root, place.order.clone()),
@@ -375,8 +377,8 @@ impl Shape {
     }
 
     pub(super) fn parent<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> Option<Parent> {
-        let (_, place) = put(nodes, node)?;
-        Some(match (self.yielded(node), &place.before) {
+        let (_, place) = latest_move(nodes, node)?;
+        Some(match (self.reverted(node), &place.before) {
             (0, _) => place.parent,
             (1, Some(before)) => before.0,
             _ => Parent::Root,
@@ -384,48 +386,49 @@ impl Shape {
     }
 
     #[cfg(feature = "doc")]
-    /// The nodes that a cycle made give way.
+    /// Returns the nodes whose moves were reverted to break a cycle.
     pub(super) fn gave_way(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.yielded.keys().copied()
+        self.reverted.keys().copied()
     }
 
-    /// Those of the nodes above one that a cycle made give way, the nearest first. `O(depth)` if any did.
+    /// Returns the reverted ancestors of a node, nearest first. Takes `O(depth)` time if any node was
+    /// reverted.
     pub(super) fn gave_way_above<V: DotStore>(
         &self,
         nodes: &Nodes<V>,
         node: NodeId,
     ) -> impl Iterator<Item = NodeId> {
-        let above = self.way_up(nodes, node).skip(1).filter(|above| self.yielded(*above) > 0);
-        above.take(self.yielded.len())
+        let above = self.ancestors(nodes, node).skip(1).filter(|above| self.reverted(*above) > 0);
+        above.take(self.reverted.len())
     }
 
-    fn yielded(&self, node: NodeId) -> u8 {
-        self.yielded.get(&node).copied().unwrap_or(0)
+    fn reverted(&self, node: NodeId) -> u8 {
+        self.reverted.get(&node).copied().unwrap_or(0)
     }
 
-    /// A node and those above it, for ever where that is a cycle.
-    fn way_up<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> impl Iterator<Item = NodeId> {
+    /// Iterates over a node and its ancestors. On a cycle, it never ends.
+    fn ancestors<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> impl Iterator<Item = NodeId> {
         core::iter::successors(Some(node), |node| match self.parent(nodes, *node) {
             Some(Parent::Node(parent)) => Some(parent),
             _ => None,
         })
     }
 
-    /// Of the nodes on the cycle that a node stands on or below, the one put there last; `None` when there is no
-    /// cycle above it. Source: R. Brent, "An improved Monte Carlo factorization algorithm", 1980.
+    /// Returns the most recently moved node on the cycle at or above `node`, or `None` if there is no cycle.
+    /// Source: R. Brent, "An improved Monte Carlo factorization algorithm", 1980.
     fn last_on_cycle<V: DotStore>(
         &self,
         nodes: &Nodes<V>,
         node: NodeId,
         safe: &BTreeSet<NodeId>,
     ) -> Option<NodeId> {
-        // On a cycle a node that is remembered comes again, if those between are ever more.
+        // On a cycle, the remembered node recurs once the doubling interval reaches the cycle's length.
         let (mut remembered, mut power, mut steps) = (node, 1, 0);
-        for at in self.way_up(nodes, node).skip(1).take_while(|at| !safe.contains(at)) {
+        for at in self.ancestors(nodes, node).skip(1).take_while(|at| !safe.contains(at)) {
             steps += 1;
             if at == remembered {
-                let cycle = self.way_up(nodes, at).take(steps);
-                return cycle.max_by_key(|node| put(nodes, *node).map(|(stamp, _)| stamp));
+                let cycle = self.ancestors(nodes, at).take(steps);
+                return cycle.max_by_key(|node| latest_move(nodes, *node).map(|(stamp, _)| stamp));
             }
             if steps == power {
                 (remembered, power, steps) = (at, power * 2, 0);
@@ -434,15 +437,15 @@ impl Shape {
         None
     }
 
-    fn put_in<V: DotStore>(&mut self, nodes: &Nodes<V>, node: NodeId) {
+    fn attach<V: DotStore>(&mut self, nodes: &Nodes<V>, node: NodeId) {
         let Some((slot, parent, order)) = self.stand(nodes, node) else { return };
         let above = slot_of(nodes, parent);
         self.above[slot.0 as usize] = above;
         self.siblings_mut(parent, above).insert((order, node), ());
     }
 
-    /// Takes a node out; what stands below it stays below it. Returns its slot.
-    fn leave<V: DotStore>(&mut self, nodes: &Nodes<V>, id: NodeId) -> Slot {
+    /// Detaches a node together with its subtree, and returns its slot.
+    fn detach<V: DotStore>(&mut self, nodes: &Nodes<V>, id: NodeId) -> Slot {
         let Some((slot, parent, order)) = self.stand(nodes, id) else {
             return slot_of(nodes, Parent::Node(id));
         };
@@ -450,16 +453,16 @@ impl Shape {
         let siblings = self.siblings_mut(parent, above);
         siblings.remove(&(order, id));
         if siblings.is_empty() {
-            *siblings = Siblings::default(); // and its room
+            *siblings = Siblings::default(); // frees its memory
             if let (Parent::Node(parent), Slot::NONE) = (parent, above) {
-                self.apart.remove(&parent);
+                self.orphans.remove(&parent);
             }
         }
         slot
     }
 }
 
-/// Counts a node that was passed among its siblings, for tests of how many that are.
+/// Counts a visited sibling, so that tests can check the cost of an operation.
 fn count_passed() {
     #[cfg(all(test, feature = "doc"))]
     PASSED.set(PASSED.get() + 1);
@@ -470,7 +473,7 @@ std::thread_local! {
     pub(crate) static PASSED: core::cell::Cell<u64> = const { core::cell::Cell::new(0) };
 }
 
-/// The slot of a node that is there.
+/// Returns the slot of a parent, or `Slot::NONE` if it is not an existing node.
 fn slot_of<V: DotStore>(nodes: &Nodes<V>, parent: Parent) -> Slot {
     match parent {
         Parent::Node(node) => nodes.get(&node).map_or(Slot::NONE, |node| node.slot),

@@ -1,4 +1,4 @@
-//! `crdt-sim`: simulates whole networks of nodes and says what they cost, or which promise was broken.
+//! `crdt-sim` simulates networks of sync nodes, and reports their cost or the guarantee that they violated.
 
 mod bars;
 mod gossip;
@@ -12,41 +12,56 @@ use bars::Group;
 use crdt::testkit::sim::{Plan, Report, Stage, Topology, run};
 
 const HELP: &str = "\
-Simulates networks of sync nodes in virtual time: edits, latency, load, cuts, crashes, restarts from backups.
+Simulates networks of sync nodes in virtual time, with latency, load, partitions, crashes and restores
+from backups. Checks that the nodes converge, and measures what each edit costs.
 
 Usage: crdt-sim [OPTIONS]
-       crdt-sim reconcile [FOLDER] [N...]   what it costs two repositories of N documents to find which differ;
-                                   into reconcile.md, .csv, .svg of the folder [1000 10000 100000 1000000]
-       crdt-sim gossip [FOLDER]    what an edit costs on many graphs, beside others; writes gossip.md, .csv and two .svg
-                                                                                  [bench/results]
+           Simulate one network for each topology and seed
+       crdt-sim gossip [FOLDER]
+           Compare the cost of an edit with flooding and Plumtree on many topologies. Writes
+           gossip.md, gossip.csv and two plots to FOLDER [default: bench/results]
+       crdt-sim reconcile [FOLDER] [N...]
+           Measure the cost for two nodes with N documents to find which ones differ [default: 1000
+           10000 100000 1000000]. With FOLDER, also writes reconcile.md, .csv and .svg there
 
-  --topology LIST   of line, ring, star, tree, mesh, grid, random, regular-4, regular-6, scale-free; or all
-                                                                                  [ring,tree,random,scale-free]
-  --nodes N         nodes                                                         [1000]
-  --writers N       how many of them write                                        [10]
-  --edits N         edits that are followed, before and after the kill            [20]
-  --every MS        virtual time between edits                                    [1000]
-  --at-once N       so many edits each time                                       [1]
-  --docs N          documents                                                     [1]
-  --narrow PERCENT  nodes that carry only half of the documents, each another     [0]
-  --kill PERCENT    nodes that are killed                                         [10]
-  --churn S         for how many seconds a link fails every second                [10]
-  --faults N        cuts, crashes, partitions, silent links, old backups          [20]
-  --latency A-B     the least and the greatest latency of a link, ms              [1-30]
-  --processors N    processors that all nodes share; 0 for one each               [0]
-  --service US      how long one works on a message                               [20]
-  --seed N          decides all else; the same seed is the same run               [1]
-  --runs N          so many seeds from this one on                                [1]
-  --csv FILE        the table as CSV
-  --svg FILE        a plot: frames for each edit over the least possible
-  --quiet           no progress on standard error
-  --help            this
+Options:
+  --topology LIST   Comma-separated list of line, ring, star, tree, mesh, grid, random, regular-4,
+                    regular-6 and scale-free; or all [default: ring,tree,random,scale-free]
+  --nodes N         Number of nodes [default: 1000]
+  --writers N       Number of nodes that write [default: 10]
+  --edits N         Edits to measure in each stage [default: 20]
+  --every MS        Virtual time between batches of edits [default: 1000]
+  --at-once N       Edits in each batch [default: 1]
+  --docs N          Number of documents [default: 1]
+  --narrow PERCENT  Nodes that replicate only a random half of the documents [default: 0]
+  --kill PERCENT    Nodes that are stopped permanently [default: 10]
+  --churn S         Length of the stage in which a link fails every second [default: 10]
+  --faults N        Number of broken or silent links, crashes, partitions and restores [default: 20]
+  --latency A-B     Minimum and maximum latency of a link, in milliseconds [default: 1-30]
+  --processors N    Processors that all nodes share; 0 gives each node its own [default: 0]
+  --service US      Time to process one message, in microseconds [default: 20]
+  --seed N          Seed for all random choices; the same seed gives the same run [default: 1]
+  --runs N          Number of consecutive seeds to run [default: 1]
+  --csv FILE        Also write the table as CSV
+  --svg FILE        Also plot frames/least as SVG
+  --quiet           Do not show progress on standard error
+  --help            Print this help
 
-Frames/least is how many content frames an edit cost over the least possible (one for each other node); copies, how
-often each event came to a node: 1 when none came twice. Stretch is the mean time of arrival over that of the shortest
-path. Settle is the virtual time until all agreed, after the last
-fault. Exit code: 0 all promises kept, 1 one was broken (its seed is printed), 2 wrong usage or a file that could not
-be written.
+Columns:
+  frames/least      Content frames per edit, divided by the minimum of one for each other node
+  copies            Times that a node received each event; 1 means no duplicates
+  control           Control frames per edit
+  hops              Links that an edit crossed to reach a node
+  mean, p99         Latency from the writer to another node, in milliseconds
+  stretch           Latency divided by the latency of the shortest path
+  delivered         Fraction of expected deliveries that happened
+  settle ms         Virtual time from the last fault until all nodes converged
+  lost              Edits that were lost with the only nodes that held them, out of all edits
+
+Exit status:
+  0  Every guarantee held
+  1  A guarantee was violated; the seed is printed
+  2  Invalid arguments, or a file could not be written
 ";
 
 struct Options {
@@ -58,7 +73,7 @@ struct Options {
     quiet: bool,
 }
 
-/// A run that kept its promises.
+/// A run in which every guarantee held.
 struct Row {
     plan: Plan,
     report: Report,
@@ -75,10 +90,10 @@ fn main() -> ExitCode {
     {
         let usual = ["bench/results".to_owned()];
         let rest = if first == "gossip" && rest.is_empty() { &usual } else { rest };
-        // Before minutes of work, whose result would have nowhere to go.
+        // Check the folder now, rather than after minutes of simulation.
         let is_size = |argument: &str| first == "reconcile" && argument.parse::<usize>().is_ok();
         if let Some(wrong) = rest.iter().find(|a| !is_size(a) && !std::path::Path::new(a).is_dir()) {
-            eprintln!("crdt-sim: {wrong} is no folder; see crdt-sim --help");
+            eprintln!("crdt-sim: {wrong} is not a folder; see crdt-sim --help");
             return ExitCode::from(2);
         }
         return match rest {
@@ -105,7 +120,7 @@ fn options(args: &[String]) -> Result<Options, String> {
             options.quiet = true;
             continue;
         }
-        let value = args.next().ok_or_else(|| format!("{name} is unknown, or wants a value"))?;
+        let value = args.next().ok_or_else(|| format!("option {name} is unknown or needs a value"))?;
         let plan = &mut options.plan;
         match name.as_str() {
             "--topology" if value == "all" => options.topologies = Topology::ALL.to_vec(),
@@ -127,7 +142,7 @@ fn options(args: &[String]) -> Result<Options, String> {
             "--runs" => options.runs = number(name, value, 1)? as u64,
             "--csv" => options.csv = Some(value.clone()),
             "--svg" => options.svg = Some(value.clone()),
-            _ => return Err(format!("{name} is unknown")),
+            _ => return Err(format!("unknown option {name}")),
         }
     }
     Ok(options)
@@ -138,12 +153,13 @@ fn list(value: &str) -> Result<Vec<Topology>, String> {
 }
 
 fn number(name: &str, value: &str, least: usize) -> Result<usize, String> {
-    let n: usize = value.parse().map_err(|_| format!("{name} wants a number, not {value}"))?;
-    if n < least { Err(format!("{name} is at least {least}")) } else { Ok(n) }
+    let n: usize = value.parse().map_err(|_| format!("{name} must be a number, not {value}"))?;
+    if n < least { Err(format!("{name} must be at least {least}")) } else { Ok(n) }
 }
 
 fn range(name: &str, value: &str) -> Result<(u64, u64), String> {
-    let (least, most) = value.split_once('-').ok_or_else(|| format!("{name} wants two numbers, as 1-30"))?;
+    let (least, most) =
+        value.split_once('-').ok_or_else(|| format!("{name} must be a range, such as 1-30"))?;
     Ok((number(name, least, 0)? as u64, number(name, most, 0)? as u64))
 }
 

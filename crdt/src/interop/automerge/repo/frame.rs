@@ -1,4 +1,4 @@
-//! One message of automerge-repo: a map in CBOR, whose fields are read in place.
+//! Parses one automerge-repo message, a CBOR map, without copying its fields.
 
 use std::convert::Infallible;
 
@@ -30,7 +30,7 @@ impl<'a> Frame<'a> {
     /// Reads a message. Fields that are not known are passed by.
     pub(super) fn decode(bytes: &'a [u8]) -> Result<Self, Error> {
         let (mut d, mut frame) = (Decoder::new(bytes), Frame::default());
-        let fields = d.map()?.ok_or(Error::message("a map without a length"))?;
+        let fields = d.map()?.ok_or(Error::message("indefinite-length maps are not supported"))?;
         for _ in 0..fields {
             let field = d.str()?;
             // What JavaScript leaves undefined is there, as such.
@@ -48,7 +48,8 @@ impl<'a> Frame<'a> {
                 "count" => frame.count = Some(number(&mut d)?),
                 "message" => frame.message = Some(d.str()?),
                 "supportedProtocolVersions" => {
-                    let versions = d.array()?.ok_or(Error::message("a list without a length"))?;
+                    let versions =
+                        d.array()?.ok_or(Error::message("indefinite-length arrays are not supported"))?;
                     let mut speaks = false;
                     for _ in 0..versions {
                         speaks |= d.str()? == VERSION;

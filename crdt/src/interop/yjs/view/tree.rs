@@ -6,7 +6,7 @@ use crate::clock::id::Dot;
 use crate::codec::Reader;
 use crate::doc::{Scalar, Value};
 
-use super::super::block::{Content, Kind, Within, any};
+use super::super::block::{Content, Kind, Parent, any};
 use super::{Piece, View};
 
 /// How many levels of shared types are shown. The limit bounds the stack that a document can use.
@@ -99,7 +99,7 @@ impl<'v, 'a> Builder<'v, 'a> {
     }
 
     /// A type that the app names. Updates do not record its class, so the class is inferred from all that it ever held.
-    pub(super) fn root(&mut self, root: &Within) -> Node<'a> {
+    pub(super) fn root(&mut self, root: &Parent) -> Node<'a> {
         let held = |is: fn(&Content) -> bool| self.view.sequence(root).any(|piece| is(&piece.block.content));
         let is_xml = |content: &Content| match content {
             Content::Whole(Kind::Type, bytes) => {
@@ -119,14 +119,14 @@ impl<'v, 'a> Builder<'v, 'a> {
         self.node(root, class, MAX_DEPTH)
     }
 
-    fn node(&mut self, within: &Within, class: Class<'a>, levels: usize) -> Node<'a> {
+    fn node(&mut self, within: &Parent, class: Class<'a>, levels: usize) -> Node<'a> {
         let (attrs, children) = (self.attrs(within, levels), self.children(within, levels));
         let mut node = Node { class, attrs, children, is_xml: false };
         node.is_xml = node.fits_xml();
         node
     }
 
-    fn attrs(&mut self, within: &Within, levels: usize) -> Vec<(&'a str, Part<'a>)> {
+    fn attrs(&mut self, within: &Parent, levels: usize) -> Vec<(&'a str, Part<'a>)> {
         let (view, mut attrs) = (self.view, Vec::new());
         for (key, piece) in view.entries(within) {
             if view.is_shown(piece) {
@@ -136,7 +136,7 @@ impl<'v, 'a> Builder<'v, 'a> {
         attrs
     }
 
-    fn children(&mut self, within: &Within, levels: usize) -> Vec<(Part<'a>, Marks<'a>)> {
+    fn children(&mut self, within: &Parent, levels: usize) -> Vec<(Part<'a>, Marks<'a>)> {
         let (view, mut children, mut marks) = (self.view, Vec::new(), Marks::new());
         // As in Yjs, a run of text ends at every formatting item, even at one that changes nothing.
         let mut in_run = false;
@@ -181,7 +181,7 @@ impl<'v, 'a> Builder<'v, 'a> {
     fn parts(&mut self, piece: &Piece<'a>, levels: usize) -> Vec<Part<'a>> {
         match (&piece.block.content, levels.checked_sub(1)) {
             (Content::Whole(Kind::Type, bytes), Some(levels)) => {
-                vec![Part::Node(self.node(&Within::Item(piece.last()), Class::read(bytes), levels))]
+                vec![Part::Node(self.node(&Parent::Item(piece.last()), Class::read(bytes), levels))]
             }
             _ => self.leaves(piece),
         }
