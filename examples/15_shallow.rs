@@ -23,7 +23,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     seen.saw(ids[0], ada.version());
     seen.saw(ids[1], bob.version());
     let before = ada.save().len();
-    ada.forget(&seen.stable(ada.version()));
+    ada.collect_garbage(&seen.stable(ada.version()));
     println!("snapshot with history: {before} bytes; without: {} bytes", ada.save().len());
 
     // Bob still has the history, and the two continue to sync.
@@ -32,11 +32,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     assert_eq!(ada.value(), bob.value());
 
     // Tombstones of deleted characters need a second round: expire them, and collect once that is stable.
-    ada.expire();
+    ada.expire_tombstones();
     bob.apply(&ada.delta_since(bob.version()))?;
     seen.saw(ids[0], ada.version());
     seen.saw(ids[1], bob.version());
-    ada.forget(&seen.stable(ada.version()));
+    ada.collect_garbage(&seen.stable(ada.version()));
     println!("without tombstones: {} bytes", ada.save().len());
 
     // The offline replica can no longer merge. It starts from a snapshot, and rebases its edits onto that.
@@ -44,21 +44,21 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     assert_eq!(away.apply(&theirs), Err(ApplyError::Behind));
     let mut fresh = Doc::new(ReplicaId::from_u128(4));
     fresh.apply(&theirs)?;
-    let rescue = away.rescue(fresh);
-    for edit in rescue.edits() {
+    let rebase = away.rebase(fresh);
+    for edit in rebase.edits() {
         println!("edit to rebase: {edit}");
     }
-    let (away, left) = rescue.apply(4_000, |_| true);
+    let (away, left) = rebase.apply(4_000, |_| true);
     assert!(left.is_empty());
     ada.apply(&away.delta_since(ada.version()))?;
     println!("{}", ada.value());
 
     // Save incrementally, by appending only the new edits to a file.
-    let mut file = ada.save_since(&VersionVector::new());
+    let mut file = ada.save_incremental(&VersionVector::new());
     let saved = ada.version().clone();
     ada.transact(5_000, |tx| tx.text("note").insert(0, "> "));
-    file.extend(ada.save_since(&saved));
-    let loaded = Doc::load_pieces(&file, ReplicaId::from_u128(5))?;
+    file.extend(ada.save_incremental(&saved));
+    let loaded = Doc::load_incremental(&file, ReplicaId::from_u128(5))?;
     println!("incremental file: {} chunks, {} bytes", loaded.pieces, loaded.len);
     assert_eq!(loaded.doc.value(), ada.value());
     Ok(())

@@ -40,10 +40,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         for id in laptop.leases.tick(day * DAY) {
             println!("day {day}: evicted {}, whose lease expired", id.short());
         }
-        laptop.doc.forget(&laptop.leases.stable(laptop.doc.version()));
+        laptop.doc.collect_garbage(&laptop.leases.stable(laptop.doc.version()));
         if day % 20 == 0 {
-            let (all, forgotten) = (laptop.doc.version().total(), laptop.doc.forgotten().total());
-            println!("day {day}: {forgotten} of {all} events are garbage-collected");
+            let (all, collected) = (laptop.doc.version().total(), laptop.doc.gc_horizon().total());
+            println!("day {day}: {collected} of {all} events are garbage-collected");
         }
     }
 
@@ -55,9 +55,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let leases = laptop.leases.invite(new)?;
     let mut copy = Doc::new(new);
     copy.apply(&laptop.doc.delta_since(copy.version()))?;
-    let rescue = tablet.doc.rescue(copy);
-    rescue.edits().iter().for_each(|edit| println!("edit to rebase: {edit}"));
-    let (doc, left) = rescue.apply(61 * DAY, |_| true);
+    let rebase = tablet.doc.rebase(copy);
+    rebase.edits().iter().for_each(|edit| println!("edit to rebase: {edit}"));
+    let (doc, left) = rebase.apply(61 * DAY, |_| true);
     assert!(left.is_empty());
 
     let tablet = Device { doc, leases };

@@ -459,13 +459,13 @@ pub enum ApplyError {
     /// This replica is below the sender's garbage collection horizon.
     ///
     /// The delta is a snapshot without the history that is missing here, and this document has edits that the
-    /// sender lacks, so the two cannot be merged. Use `Doc::rescue` to rebase the local edits onto the
+    /// sender lacks, so the two cannot be merged. Use `Doc::rebase` to replay the local edits on the
     /// snapshot.
     Behind,
     /// The delta's author is below this replica's garbage collection horizon.
     ///
     /// The events are concurrent with history that was collected here, so they cannot be placed. Their author
-    /// must fetch this document and rebase the edits onto it with `Doc::rescue`.
+    /// must fetch this document and replay the edits on it with `Doc::rebase`.
     #[doc(alias = "BelowGcHorizon")]
     Late,
     /// Clock skew: some events have timestamps too far in the future. Holds the latest timestamp of each of

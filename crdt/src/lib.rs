@@ -66,7 +66,7 @@
 //! | keep a cursor in place while others type | [`Doc::cursor`], [`Doc::position`] |
 //! | view, compare or fork past versions | [`Doc::keep_history`], [`Doc::at`], [`Doc::diff`], [`Doc::fork`] |
 //! | save and load a snapshot | [`Doc::save`], [`Doc::load`] |
-//! | save incrementally | [`Doc::save_since`], [`Doc::load_pieces`] |
+//! | save incrementally | [`Doc::save_incremental`], [`Doc::load_incremental`] |
 //! | let the later write win, or keep all concurrent values | [`MapMut::put`](doc::MapMut::put), [`MapMut::offer`](doc::MapMut::offer) |
 //! | exchange deltas with another replica | [`Replicated::delta_since`], [`Delta::to_bytes`], [`Replicated::apply`] |
 //! | hold back edits from clocks that run ahead | [`Replicated::apply_until`]; `sync::Node::set_clock` |
@@ -77,8 +77,8 @@
 //! | choose a type | [`counter`], [`register`], [`set`], [`flag`], [`map`], [`tree`], [`log`] |
 //! | keep a counter from going below zero, even offline | [`BoundedCounter`](counter::BoundedCounter) |
 //! | move folders without creating cycles | [`Tree`](tree::Tree) |
-//! | garbage-collect history and tombstones | [`Leases`](lease::Leases), [`Doc::forget`], [`Doc::expire`], [`Replica::collect_garbage`](replica::Replica::collect_garbage) |
-//! | rebase the edits of a replica that was offline during garbage collection | [`Doc::rescue`] |
+//! | garbage-collect history and tombstones | [`Leases`](lease::Leases), [`Doc::collect_garbage`], [`Doc::expire_tombstones`], [`Replica::collect_garbage`](replica::Replica::collect_garbage) |
+//! | rebase the edits of a replica that was offline during garbage collection | [`Doc::rebase`] |
 //! | save a document without its history | [`Doc::save_shallow`] |
 //! | send operations instead of states | [`oplog`], [`causal`] |
 //! | track concurrent values (siblings) in a key-value store | [`DottedVersionVector`](dvv::DottedVersionVector) |

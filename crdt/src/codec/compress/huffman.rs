@@ -1,8 +1,8 @@
 //! Huffman coding of bytes, with codes of at most [`BITS`] bits.
 //!
 //! On data without repetition it compresses as well as deflate, and decodes several times faster. The data is
-//! split into [`STREAMS`] streams that are decoded in parallel by the processor, because within one stream each
-//! code depends on the length of the previous one.
+//! split into [`STREAMS`] streams that are decoded in parallel by the processor, because within one stream
+//! each code depends on the length of the previous one.
 //!
 //! Package-merge finds the optimal code lengths: Larmore and Hirschberg, *A fast algorithm for optimal
 //! length-limited Huffman codes*, 1990.
@@ -190,7 +190,8 @@ mod tests {
 
     #[test]
     fn the_frequent_are_short() {
-        // Twice as many of each as of the one before: as many bits as there are symbols, until there are no more.
+        // Twice as many of each as of the one before: as many bits as there are symbols, until there are no
+        // more.
         let bytes: Vec<u8> = (0..16_u8).flat_map(|n| vec![n; 1 << n]).collect();
         let lengths = lengths(&bytes);
         assert_eq!(lengths[9..16], [7, 6, 5, 4, 3, 2, 1]);

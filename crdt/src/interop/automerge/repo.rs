@@ -424,7 +424,8 @@ impl Session {
         Ok(data?.map(frame))
     }
 
-    /// Ignores the client's edits to a document, and tells the client so. It still receives the edits of others.
+    /// Ignores the client's edits to a document, and tells the client so. It still receives the edits of
+    /// others.
     ///
     /// ```
     /// # use crdt::automerge::repo::Session;

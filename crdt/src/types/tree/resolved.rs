@@ -1,5 +1,5 @@
-//! Resolves each node's replicated position into the visible tree. The resulting [`ResolvedTree`] is a pure function
-//! of those positions, and is updated incrementally.
+//! Resolves each node's replicated position into the visible tree. The resulting [`ResolvedTree`] is a pure
+//! function of those positions, and is updated incrementally.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
