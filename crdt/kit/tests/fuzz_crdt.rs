@@ -104,11 +104,14 @@ fn a_failure_leaves_a_picture_a_replay_and_a_test() {
 
     // It played its usual number of schedules, and nobody knew.
     let no_number = run(&dir, &[("CRDT_FUZZ", "1e6")]);
-    assert!(said(&no_number).contains("CRDT_FUZZ wants a number, not 1e6"), "{}", said(&no_number));
+    assert!(said(&no_number).contains("CRDT_FUZZ must be a number, not 1e6"), "{}", said(&no_number));
 
     // The files beside it.
     let file = |ending| std::fs::read_to_string(Path::new(replay).with_extension(ending)).unwrap();
-    assert!(file("svg").starts_with("<svg ") && file("html").contains("merge depends on who merges whom"));
+    assert!(
+        file("svg").starts_with("<svg ")
+            && file("html").contains("the result of a merge depends on its direction")
+    );
     let schedule = file("replay").lines().find(|line| !line.starts_with('#')).unwrap().to_owned();
     let test = file("rs");
     assert!(test.contains("fn flag_commutative()") && test.contains(&schedule), "{test}");

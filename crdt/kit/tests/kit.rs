@@ -233,7 +233,7 @@ fn a_failure_is_a_story() {
     let failure = kit.exhaustive(2, 1, 2).failure.expect("ties are found in the smallest scope");
     assert_eq!(failure.law(), Some(Law::Commutative));
     let expected = "\
-law broken: commutative: merge depends on who merges whom
+law broken: commutative: the result of a merge depends on its direction
 found with 2 steps, shrunk to 2
 
   A              B
@@ -241,21 +241,21 @@ found with 2 steps, shrunk to 2
   │ ⇒ false      │
   │              ● 2: true
   │              │ ⇒ true
-  ┄┄ faults end, all exchange ┄┄
+  ┄┄ faults end, all sync ┄┄┄┄┄┄
   ├────state─────▶
   ✗ commutative  ✗ commutative
 
   A knows edits 1 and shows false
   B knows edits 2 and shows true
 
-  merge depends on who merges whom:
+  the result of a merge depends on its direction:
     B ⊔ A  false
     A ⊔ B  true
 
 replay: crdt-fuzz/1 0000000000000000 0000000000000000 0001000100000000
 ";
     assert_eq!(failure.to_string(), expected);
-    assert!(failure.svg().starts_with("<svg ") && failure.html("flag").contains("merge depends on who"));
+    assert!(failure.svg().starts_with("<svg ") && failure.html("flag").contains("depends on its direction"));
     let again = kit.replay(&format!("# a comment\n{}\n", failure.replay()));
     assert!(matches!(again, Err(ReplayError::Failed(story)) if story.law() == failure.law()));
     assert!(failure.regression_test("my_flag", "kit()").contains(&failure.replay()));

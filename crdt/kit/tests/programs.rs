@@ -11,7 +11,7 @@ fn without_a_folder_for_its_files_nothing_is_simulated() {
     let output = program.arg("gossip").current_dir(env!("CARGO_TARGET_TMPDIR")).output().unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2));
-    assert!(said.contains("bench/results is no folder"), "{said}");
+    assert!(said.contains("bench/results is not a folder"), "{said}");
 }
 
 #[test]
