@@ -10,16 +10,16 @@ use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotStore, within};
 
-/// An append-only log: entries of all replicas in the order of their stamps, those of equal stamps in the
-/// order of their events.
+/// An append-only log. Entries from all replicas are ordered by timestamp, and ties are broken by event id.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | append `x` at 5 | append `y` at 7 | `x`, `y` |
-/// | append `x` | clear | `x`, and what was there is gone |
+/// | append `x` at time 5 | append `y` at time 7 | `x`, `y` |
+/// | append `x` | clear | `x`; the entries that B had seen are removed |
 ///
-/// An entry comes after all those that its author had seen. `O(log n)` for each operation. Source: the event
-/// log of Baquero, Almeida, Shoker, 2017, ordered by hybrid logical clocks.
+/// An entry always comes after the entries that its author had seen. Each operation takes `O(log n)` time.
+///
+/// Source: the event log of Baquero, Almeida, Shoker, 2017, ordered by hybrid logical clocks.
 ///
 /// ```
 /// use crdt::log::Log;
@@ -30,7 +30,7 @@ use crate::dots::{Changes, Cx, DotStore, within};
 /// let mut b = Replica::new(ReplicaId::from_u128(2));
 /// let hello = a.edit(1_000, |log, cx| log.append("hello", cx));
 /// b.apply(&hello);
-/// let answer = b.edit(500, |log, cx| log.append("hi", cx)); // a clock that is slow does not matter
+/// let answer = b.edit(500, |log, cx| log.append("hi", cx)); // a slow clock does not matter
 /// a.apply(&answer);
 /// assert_eq!(a.value().iter().collect::<Vec<_>>(), [&"hello", &"hi"]);
 /// assert_eq!(a.value(), b.value());
@@ -48,13 +48,13 @@ impl<T> Default for Log<T> {
 }
 
 impl<T> Log<T> {
-    /// Appends an entry, after all that are here.
+    /// Appends an entry after all entries that this replica has.
     ///
     /// ```
     /// # use crdt::{ReplicaId, log::Log, replica::Replica};
     /// let mut a: Replica<Log<&str>> = Replica::new(ReplicaId::from_u128(1));
     /// a.update(5, |log, cx| log.append("hello", cx));
-    /// a.update(4, |log, cx| log.append("again", cx)); // a clock that went back
+    /// a.update(4, |log, cx| log.append("again", cx)); // the clock went backwards
     /// assert_eq!(a.value().iter().collect::<Vec<_>>(), [&"hello", &"again"]);
     /// ```
     pub fn append(&mut self, entry: T, cx: &mut Cx) {
@@ -90,7 +90,7 @@ impl<T> Log<T> {
         within(&self.entries, events.iter_ranges()).map(|(dot, _)| *dot)
     }
 
-    /// The entries, in order.
+    /// Iterates over the entries in order.
     ///
     /// ```
     /// # use crdt::{ReplicaId, log::Log, replica::Replica};
@@ -102,7 +102,7 @@ impl<T> Log<T> {
         self.stamped().map(|(_, _, entry)| entry)
     }
 
-    /// The entries with their stamps and the events that wrote them, in order.
+    /// Iterates over the entries in order, each with its timestamp and the event that wrote it.
     ///
     /// ```
     /// # use crdt::{ReplicaId, log::Log, replica::Replica};
@@ -115,7 +115,7 @@ impl<T> Log<T> {
         self.order.iter().filter_map(|(stamp, dot)| Some((*stamp, *dot, &self.entries.get(dot)?.1)))
     }
 
-    /// How many entries there are.
+    /// Returns the number of entries.
     ///
     /// ```
     /// # use crdt::{ReplicaId, log::Log, replica::Replica};
@@ -127,7 +127,7 @@ impl<T> Log<T> {
         self.entries.len()
     }
 
-    /// Whether there are none.
+    /// Returns `true` if the log has no entries.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }

@@ -10,9 +10,10 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotStore};
 use crate::types::register::LwwRegister;
 
-/// An enum whose variants hold CRDTs; `#[derive(Crdt)]` on an enum makes it one.
+/// An enum whose variants hold CRDTs. Implement it with `#[derive(Crdt)]` on the enum.
 ///
-/// It stands in a [`OneOf`]. Its methods have what one variant holds; the two sides of a join are of one variant.
+/// The enum is stored in a [`OneOf`]. The methods operate on the contents of a single variant, and both sides
+/// of a join are always the same variant.
 ///
 /// ```
 /// # #[cfg(feature = "derive")] {
@@ -29,49 +30,54 @@ use crate::types::register::LwwRegister;
 /// # }
 /// ```
 pub trait Variants: Clone + PartialEq + Debug {
-    /// How many variants there are.
+    /// The number of variants.
     const COUNT: usize;
 
-    /// A variant, by its number in order of declaration, that holds nothing yet.
+    /// Creates an empty variant from its index, in order of declaration.
     fn empty(number: usize) -> Self;
 
-    /// The number of this variant.
+    /// Returns the index of this variant.
     fn number(&self) -> usize;
 
-    /// [`DotStore::is_bottom`] of what it holds.
+    /// Calls [`DotStore::is_bottom`] on the variant's contents.
     fn is_bottom(&self) -> bool;
 
-    /// [`DotStore::for_each_dot`] of what it holds.
+    /// Calls [`DotStore::for_each_dot`] on the variant's contents.
     fn for_each_dot(&self, f: &mut dyn FnMut(Dot));
 
-    /// [`DotStore::join`] of what it holds.
+    /// Calls [`DotStore::join`] on the variant's contents.
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes);
 
-    /// [`DotStore::part`] of what it holds.
+    /// Calls [`DotStore::part`] on the variant's contents.
     fn part(&self, wanted: &DotRanges) -> Self;
 
-    /// [`DotStore::end`] of what it holds.
+    /// Calls [`DotStore::end`] on the variant's contents.
     fn end(&mut self, cx: &mut Cx) -> bool;
 
-    /// As in [`DotStore`].
+    /// Garbage-collects tombstones in the variant's contents, like the [`DotStore`] method of the same name.
     fn expire(&mut self, _since: &VersionVector, _stable: &VersionVector, _cx: &mut Cx) {}
 }
 
-/// One of several variants, the last that was chosen; each has CRDTs of its own.
+/// A replicated enum. The most recently chosen variant is the active one, and each variant holds its own
+/// CRDTs.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | choose `Card` at 5 | choose `Cash` at 7 | `Cash` |
-/// | choose `Card` at 5 | choose `Cash` at 5 | that of the greater replica id |
-/// | edit what `Card` holds | edit what `Card` holds | both, as its types say |
-/// | edit what `Card` holds | choose `Cash` | `Cash`; the edit is there when `Card` is chosen again |
-/// | choose or edit `Card` | clear | what A wrote stays, what B saw is gone |
+/// | choose `Card` at time 5 | choose `Cash` at time 7 | `Cash` |
+/// | choose `Card` at time 5 | choose `Cash` at time 5 | the choice of the greater replica id |
+/// | edit inside `Card` | edit inside `Card` | both edits, merged by the nested types |
+/// | edit inside `Card` | choose `Cash` | `Cash`; the edit reappears if `Card` is chosen again |
+/// | choose or edit `Card` | clear | A's edit remains, and everything that B had seen is removed |
 ///
-/// What a variant holds stays while another is shown: nobody's edits are lost because somebody else chose. So it
-/// is as a struct with a register that says which of the others counts; `#[derive(Crdt)]` on the enum gives each variant
-/// a function of its name, which chooses it and gives what it holds. `O(log variants)` besides what these cost. Source:
-/// [`LwwRegister`] and products of lattices; that of two concurrent variants the one that loses cannot be dropped at
-/// once is seen as at a register: a removal of the winner that had not seen it must bring it back everywhere alike.
+/// An inactive variant keeps its contents, so no edit is lost because another replica chose a different
+/// variant. In effect, this is a struct with one field per variant and a register that selects the active
+/// field. `#[derive(Crdt)]` generates a function for each variant, named after it, which chooses the variant
+/// and returns its contents. Each operation takes `O(log variants)` time, plus the cost of the nested types.
+///
+/// The loser of two concurrent choices cannot be dropped at once, for the same reason as in a register: if a
+/// replica removes the winner without having seen the loser, the loser must reappear on every replica.
+///
+/// Source: the construction combines an [`LwwRegister`] with a product of lattices.
 ///
 /// ```
 /// # #[cfg(feature = "derive")] {
@@ -94,12 +100,12 @@ pub trait Variants: Clone + PartialEq + Debug {
 ///     number.set("4000 1234".into(), cx);
 /// }));
 /// let tried = a.edit(2_000, |payment, cx| Payment::card(payment, cx).1.add(1, cx));
-/// let cash = b.edit(2_000, |payment, cx| Payment::cash(payment, cx)); // at the same time
+/// let cash = b.edit(2_000, |payment, cx| Payment::cash(payment, cx)); // concurrently
 /// a.apply(&cash);
 /// b.apply(&tried);
 /// assert!(a.value() == b.value() && matches!(a.value().get(), Some(Payment::Cash)));
 ///
-/// a.edit(3_000, |payment, cx| drop(Payment::card(payment, cx))); // the card after all
+/// a.edit(3_000, |payment, cx| drop(Payment::card(payment, cx))); // switch back to the card
 /// let Some(Payment::Card { number, tries }) = a.value().get() else { unreachable!() };
 /// assert_eq!((number.get().map(String::as_str), tries.get()), (Some("4000 1234"), 1));
 /// # }
@@ -118,8 +124,10 @@ impl<E> Default for OneOf<E> {
 }
 
 impl<E: Variants> OneOf<E> {
-    /// The variant that was chosen last, with what it holds; `None` when none was. Where a clear ended the choice and not all
-    /// that they hold, since somebody wrote at the same time, the first that holds something.
+    /// Returns the active variant with its contents, or `None` if no variant has been chosen.
+    ///
+    /// A clear can remove the choice while a concurrent edit keeps some contents alive. In that case, this
+    /// returns the first variant that is not empty.
     ///
     /// ```
     /// # use crdt::{ReplicaId, one_of::OneOf, replica::Replica};
@@ -140,7 +148,8 @@ impl<E: Variants> OneOf<E> {
         self.variants.get(self.place(self.shown()?).ok()?)
     }
 
-    /// The concurrent choices, that which is shown in front: who chose which variant.
+    /// Iterates over the concurrent choices, the winner first. Each item is the event that made the choice
+    /// and the index of the variant.
     ///
     /// ```
     /// # use crdt::{ReplicaId, one_of::{OneOf, Variants}, replica::Replica};
@@ -162,8 +171,8 @@ impl<E: Variants> OneOf<E> {
         self.chosen.candidates().map(|(dot, _, number)| (dot, *number as usize))
     }
 
-    /// Chooses a variant, unless it is shown, and gives it to be edited: for the functions that the derive makes. What
-    /// comes back must stay of this variant.
+    /// Chooses a variant, unless it is already chosen, and returns it for editing. The functions that the
+    /// derive macro generates call this. The caller must not replace the result with a different variant.
     #[doc(hidden)]
     pub fn variant(&mut self, number: usize, cx: &mut Cx) -> &mut E {
         if self.chosen.get() != Some(&(number as u64)) {
@@ -274,7 +283,7 @@ impl<E: Variants + Decode> Decode for OneOf<E> {
     }
 }
 
-/// The variant that is shown; in the long form with who chose it, and over what.
+/// Formats the active variant. The alternate form (`{:#}`) adds who chose it and when.
 impl<E: Variants + Display> Display for OneOf<E> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Some(shown) = self.get() else { return f.write_str("none") };

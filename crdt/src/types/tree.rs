@@ -25,7 +25,7 @@ pub(crate) use fractional_index::OrderKey;
 pub(crate) use resolved::PASSED;
 use resolved::{IMPLICIT_KEY, Node, Nodes, ResolvedTree};
 
-/// Names a node for ever: the event that created it.
+/// The permanent id of a tree node, which is the id of the event that created it.
 ///
 /// ```
 /// use crdt::register::LwwRegister;
@@ -59,7 +59,7 @@ struct Place {
     before: Option<Box<(Parent, OrderKey)>>,
 }
 
-/// Where among its siblings a node goes.
+/// The position of a node among its siblings.
 ///
 /// ```
 /// use crdt::register::LwwRegister;
@@ -76,36 +76,41 @@ struct Place {
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Position {
-    /// Before all others.
+    /// Before all siblings.
     First,
-    /// After all others.
+    /// After all siblings.
     Last,
-    /// So that it is the `n`-th child, counted from 0; past the end means last. `O(n)`.
+    /// At this zero-based index, or last if the index is past the end. Finding index `n` takes `O(n)` time.
     At(usize),
-    /// Right after this sibling; last, if that is none.
+    /// Directly after the given node, or last if that node is not a sibling.
     After(NodeId),
 }
 
-/// A tree of nodes with a value each, that can be moved without ever making a cycle or a copy.
+/// A tree in which each node holds a value. Moves never create a cycle or duplicate a node, even when they
+/// are concurrent.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | move `x` below `y` | move `x` below `z` | the later move |
-/// | move `x` below `y` | move `y` below `x` | the earlier move; the later one is as if it had not been |
-/// | insert at a place | insert at that place | both, in the order of their ids |
-/// | remove `x` | edit `x`, or below it | removed, with the edit in it: moving it back brings all back |
-/// | remove `x` | move `x` | the later |
+/// | move `x` under `y` | move `x` under `z` | the later move wins |
+/// | move `x` under `y` | move `y` under `x` | the earlier move wins, and the later one is reverted |
+/// | insert at a position | insert at the same position | both nodes, ordered by id |
+/// | remove `x` | edit `x` or a descendant | `x` is removed; moving it back restores it with the edit |
+/// | remove `x` | move `x` | the later edit wins |
 ///
-/// The tree that is shown is a pure function of where each node was put, so replicas that have seen the same
-/// show the same. Removing a node moves it to the trash, with all below it, until [`purge`](Self::purge). An edit
-/// moves no node but its own. A join may: a move that gave way counts after all if a concurrent one opens its cycle.
-/// A move takes one event, and one for each node above that had given way. `O(depth + log n)` for each operation, and
-/// for each node that a join puts elsewhere.
+/// The visible tree is a pure function of the nodes' recorded positions, so replicas that have seen the same
+/// events show the same tree. Removing a node moves it and its subtree to the trash, where they stay until
+/// [`purge`](Self::purge).
 ///
-/// Source: the rules are those of Kleppmann, Mulligan, Gomes, Beresford, "A highly-available move operation for
-/// replicated trees", 2021; instead of their log of all moves, undone and redone, each node remembers its last
-/// place and the one before, after E. Wallace, "CRDT: mutable tree hierarchy", 2022, so nothing grows with the
-/// number of moves.
+/// A local edit never moves any node but its target. A merge can: a move that was reverted takes effect after
+/// all if a concurrent move breaks its cycle.
+///
+/// A move creates one event, plus one for each ancestor whose move had been reverted. Each operation takes
+/// `O(depth + log n)` time, as does each node that a merge moves.
+///
+/// Sources: the conflict rules are those of Kleppmann, Mulligan, Gomes, Beresford, "A highly-available move
+/// operation for replicated trees", 2021. That paper undoes and redoes a log of all moves. Here, each node
+/// stores only its latest and its previous position, following E. Wallace, "CRDT: mutable tree hierarchy",
+/// 2022, so the state does not grow with the number of moves.
 ///
 /// ```
 /// use crdt::register::LwwRegister;
@@ -124,7 +129,7 @@ pub enum Position {
 /// });
 /// b.apply(&change);
 ///
-/// // Each moves one into the other: that would be a cycle.
+/// // Each replica moves one node under the other. Together, the moves would form a cycle.
 /// let earlier = a.edit(2_000, |tree, cx| tree.move_to(music, Some(photos), Position::Last, cx));
 /// let later = b.edit(3_000, |tree, cx| tree.move_to(photos, Some(music), Position::Last, cx));
 /// a.apply(&later);
@@ -159,7 +164,8 @@ impl<V: PartialEq> PartialEq for Tree<V> {
     }
 }
 
-/// The outline, and all that `==` compares: where each node was put, also those in the trash, and what it holds.
+/// Formats the visible outline and everything that `==` compares: the recorded position and the value of each
+/// node, including the nodes in the trash.
 impl<V: DotStore> Debug for Tree<V> {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         let shown = self.walk().map(|(depth, node)| format!("{}{node:?}", "  ".repeat(depth)));
@@ -170,7 +176,7 @@ impl<V: DotStore> Debug for Tree<V> {
 }
 
 impl<V: DotStore> Tree<V> {
-    /// Makes a node below another, or at the root for `None`.
+    /// Creates a node under `parent`, or at the root if `parent` is `None`, and returns its id.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
@@ -188,8 +194,10 @@ impl<V: DotStore> Tree<V> {
         id
     }
 
-    /// Moves a node, with all below it, below another, or to the root for `None`. Returns whether it did: not if
-    /// there is no such node or parent, or the parent stands below the node.
+    /// Moves a node and its subtree under `parent`, or to the root if `parent` is `None`.
+    ///
+    /// Returns `false` and does nothing if the node or the parent does not exist, or if the parent is the
+    /// node itself or one of its descendants.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
@@ -199,7 +207,7 @@ impl<V: DotStore> Tree<V> {
     ///     let songs = tree.create(Some(music), Position::Last, cx);
     ///     assert!(tree.move_to(songs, None, Position::First, cx));
     ///     assert_eq!(tree.children(None).collect::<Vec<_>>(), [songs, music]);
-    ///     assert!(!tree.move_to(music, Some(music), Position::Last, cx)); // below itself
+    ///     assert!(!tree.move_to(music, Some(music), Position::Last, cx)); // under itself
     /// });
     /// ```
     pub fn move_to(&mut self, node: NodeId, parent: Option<NodeId>, position: Position, cx: &mut Cx) -> bool {
@@ -213,7 +221,8 @@ impl<V: DotStore> Tree<V> {
         true
     }
 
-    /// Moves a node, with all below it, to the trash; whether it was shown.
+    /// Moves a node and its subtree to the trash. Returns `false` and does nothing if the node is not
+    /// visible.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
@@ -223,7 +232,7 @@ impl<V: DotStore> Tree<V> {
     ///     let songs = tree.create(Some(music), Position::Last, cx);
     ///     assert!(tree.remove(music, cx));
     ///     assert!(!tree.contains(music) && !tree.contains(songs));
-    ///     tree.move_to(music, None, Position::Last, cx); // out of the trash, with all below it
+    ///     tree.move_to(music, None, Position::Last, cx); // restores the whole subtree
     ///     assert!(tree.contains(songs));
     /// });
     /// ```
@@ -237,8 +246,8 @@ impl<V: DotStore> Tree<V> {
         shown
     }
 
-    /// Forgets what is in the trash, for good. A node that someone moves out of it concurrently comes back
-    /// without what was forgotten.
+    /// Permanently deletes the nodes in the trash. If another replica concurrently moves a node out of the
+    /// trash, that node comes back without the purged contents.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
@@ -248,7 +257,7 @@ impl<V: DotStore> Tree<V> {
     ///     let songs = tree.create(Some(music), Position::Last, cx);
     ///     tree.remove(music, cx);
     ///     tree.purge(cx);
-    ///     assert!(!tree.move_to(songs, None, Position::Last, cx)); // gone for good
+    ///     assert!(!tree.move_to(songs, None, Position::Last, cx)); // permanently deleted
     /// });
     /// ```
     pub fn purge(&mut self, cx: &mut Cx) {
@@ -265,7 +274,7 @@ impl<V: DotStore> Tree<V> {
         })
     }
 
-    /// Edits the value of a node; `None` when there is no such node.
+    /// Edits the value of a node. Returns `None` if the node does not exist.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
@@ -288,12 +297,13 @@ impl<V: DotStore> Tree<V> {
         Some(self.nodes.update(node, cx, |node, cx| edit(&mut node.value, cx)))
     }
 
-    /// The value of a node, in the trash too.
+    /// Returns the value of a node, even if the node is in the trash.
     pub fn get(&self, node: NodeId) -> Option<&V> {
         self.nodes.get(&node).map(|node| &node.value)
     }
 
-    /// What a node stands below; `None` at the root, and for a node that is not shown.
+    /// Returns the parent of a node, or `None` if the node is at the root, is directly in the trash, or does
+    /// not exist.
     pub fn parent(&self, node: NodeId) -> Option<NodeId> {
         match self.stands_below(node)? {
             Parent::Node(parent) => Some(parent),
@@ -301,12 +311,12 @@ impl<V: DotStore> Tree<V> {
         }
     }
 
-    /// The nodes right below one, or at the root for `None`, in order.
+    /// Iterates over the children of `parent` in order, or over the top-level nodes if `parent` is `None`.
     pub fn children(&self, parent: Option<NodeId>) -> impl DoubleEndedIterator<Item = NodeId> {
         self.below(of(parent))
     }
 
-    /// How many nodes stand right below one, or at the root for `None`.
+    /// Returns the number of children of `parent`, or of top-level nodes if `parent` is `None`.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
@@ -321,7 +331,7 @@ impl<V: DotStore> Tree<V> {
         self.shape.child_count(&self.nodes, of(parent))
     }
 
-    /// The nodes above one, from its parent up.
+    /// Iterates over the ancestors of a node, starting with its parent.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
@@ -336,8 +346,8 @@ impl<V: DotStore> Tree<V> {
         core::iter::successors(self.parent(node), |node| self.parent(*node))
     }
 
-    /// Whether a node is shown: there, and neither in the trash nor below something that is not shown.
-    /// `O(depth)`.
+    /// Returns `true` if the node is visible: it exists, and neither it nor an ancestor is in the trash or
+    /// missing. Takes `O(depth)` time.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
@@ -347,7 +357,7 @@ impl<V: DotStore> Tree<V> {
     ///     let songs = tree.create(Some(music), Position::Last, cx);
     ///     assert!(tree.contains(songs));
     ///     tree.remove(music, cx);
-    ///     assert!(!tree.contains(songs)); // below what is in the trash
+    ///     assert!(!tree.contains(songs)); // its parent is in the trash
     /// });
     /// ```
     pub fn contains(&self, node: NodeId) -> bool {
@@ -355,7 +365,7 @@ impl<V: DotStore> Tree<V> {
         self.stands_below(top) == Some(Parent::Root)
     }
 
-    /// All nodes that are shown, each before those below it, with their depths.
+    /// Iterates over all visible nodes with their depths, in depth-first order with parents before children.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
@@ -375,7 +385,7 @@ impl<V: DotStore> Tree<V> {
         })
     }
 
-    /// The nodes that were removed, without those below them.
+    /// Iterates over the removed nodes, without their descendants.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};

@@ -9,21 +9,23 @@ use crate::dots::{Changes, Cx, DotStore};
 
 use super::{Total, Totals};
 
-/// A counter that never falls below `MIN`, whatever is concurrent: stock, seats, money.
+/// A counter that never falls below `MIN`, even under concurrent edits. Use it for stock, seats or money.
 ///
-/// Every replica has *rights*: what it may take away without asking anyone. Adding gives rights to who adds;
-/// [`transfer`](Self::transfer) hands them on.
+/// Each replica holds *rights*: the amount that it may subtract without coordination. A replica gains rights
+/// by adding to the counter, and can pass them to another replica with [`transfer`](Self::transfer).
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | add 2 | add 3 | 5 more |
-/// | take 2, having rights to 2 | take 3, having rights to 3 | 5 less |
-/// | take 2, having rights to 1 | anything | A gets an error, even if the sum would do |
-/// | transfer 2 to C | take 2 | both: A cannot use its rights twice |
+/// | add 2 | add 3 | increased by 5 |
+/// | take 2, with 2 rights | take 3, with 3 rights | decreased by 5 |
+/// | take 2, with 1 right | anything | A gets an error, even if the total is large enough |
+/// | transfer 2 to C | take 2 | both apply, and A cannot spend the transferred rights again |
 ///
-/// It cannot be cleared: a map keeps the key of a bounded counter, since others may be using their rights.
-/// `O(replicas)` for each operation. Source: Balegas and others, "Extending eventually consistent cloud
-/// databases for enforcing numeric invariants", 2015 (escrow after O'Neil, 1986).
+/// The counter cannot be cleared, because other replicas may be using their rights. For the same reason, a
+/// map does not remove a key that holds a bounded counter. Each operation takes `O(replicas)` time.
+///
+/// Source: Balegas and others, "Extending eventually consistent cloud databases for enforcing numeric
+/// invariants", 2015, which builds on the escrow method of O'Neil, 1986.
 ///
 /// ```
 /// use crdt::counter::BoundedCounter;
@@ -36,7 +38,7 @@ use super::{Total, Totals};
 /// b.apply(&a.edit(0, |stock, cx| stock.add(10, cx)));
 /// b.apply(&a.edit(0, |stock, cx| stock.transfer(4, web, cx)));
 ///
-/// // Apart, both sell what they have the rights to, and no more.
+/// // While disconnected, each replica can sell only as much as it has rights to.
 /// let (_, sold) = a.edit_with(0, |stock, cx| stock.take(6, cx));
 /// assert!(sold.is_ok());
 /// let (change, sold) = b.edit_with(0, |stock, cx| stock.take(3, cx));
@@ -64,8 +66,10 @@ impl Total for Account {
     }
 }
 
-/// A replica has fewer rights than it wants to use. The counter is as it was: ask another for a
-/// [`transfer`](BoundedCounter::transfer).
+/// The error returned when a replica tries to use more rights than it holds.
+///
+/// The counter is unchanged. Ask another replica to [`transfer`](BoundedCounter::transfer) some of its
+/// rights.
 ///
 /// ```
 /// use crdt::counter::BoundedCounter;
@@ -79,9 +83,9 @@ impl Total for Account {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct NotEnoughRights {
-    /// How many rights this replica has.
+    /// The number of rights that the replica holds.
     pub have: u64,
-    /// How many it wanted to use.
+    /// The number of rights that the operation needed.
     pub want: u64,
 }
 
@@ -90,14 +94,14 @@ messages! { NotEnoughRights {
 } }
 
 impl<const MIN: i64> BoundedCounter<MIN> {
-    /// Adds `n`, and gives the author rights to it. Stops at 2^64 - 1 for each replica.
+    /// Adds `n` and gives the author `n` rights. Each replica's total of additions saturates at `u64::MAX`.
     ///
     /// ```
     /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
     /// let (me, you) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
     /// let mut a: Replica<BoundedCounter<10>> = Replica::new(me);
     /// a.update(0, |stock, cx| stock.add(5, cx));
-    /// assert_eq!((a.value().get(), a.value().rights(me)), (15, 5)); // from the bound on
+    /// assert_eq!((a.value().get(), a.value().rights(me)), (15, 5)); // the counter starts at MIN
     /// ```
     pub fn add(&mut self, n: u64, cx: &mut Cx) {
         if n > 0 {
@@ -105,10 +109,10 @@ impl<const MIN: i64> BoundedCounter<MIN> {
         }
     }
 
-    /// Takes `n` away.
+    /// Subtracts `n`, which uses up `n` of the author's rights.
     ///
     /// # Errors
-    /// [`NotEnoughRights`] when the author has rights to less.
+    /// Returns [`NotEnoughRights`] if the author has fewer than `n` rights.
     ///
     /// ```
     /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
@@ -127,10 +131,10 @@ impl<const MIN: i64> BoundedCounter<MIN> {
         Ok(())
     }
 
-    /// Hands rights to `n` on to another replica.
+    /// Transfers `n` of the author's rights to the replica `to`.
     ///
     /// # Errors
-    /// [`NotEnoughRights`] when the author has rights to less.
+    /// Returns [`NotEnoughRights`] if the author has fewer than `n` rights.
     ///
     /// ```
     /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
@@ -151,8 +155,10 @@ impl<const MIN: i64> BoundedCounter<MIN> {
         Ok(())
     }
 
-    /// The value: `MIN` and what was added less what was taken. Stops at `i64::MAX`, and at `MIN` while a change that
-    /// took is here and one that added what it took is still on its way.
+    /// Returns the value: `MIN` plus all additions, minus all subtractions.
+    ///
+    /// The result saturates at `i64::MAX`. It is also clamped to `MIN`, which matters when a subtraction
+    /// arrives before the addition that it depends on.
     ///
     /// ```
     /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
@@ -165,7 +171,7 @@ impl<const MIN: i64> BoundedCounter<MIN> {
         self.0.sum.saturating_add(MIN.into()).clamp(MIN.into(), i64::MAX.into()) as i64
     }
 
-    /// How much a replica may take away.
+    /// Returns the rights of `replica`: the amount that it may subtract.
     ///
     /// ```
     /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
@@ -188,7 +194,7 @@ impl<const MIN: i64> BoundedCounter<MIN> {
         u64::try_from(rights.max(0)).unwrap_or(u64::MAX)
     }
 
-    /// What each replica added less what it took, by replica.
+    /// Iterates over each replica's additions minus its subtractions, in order of replica id.
     ///
     /// ```
     /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};

@@ -7,17 +7,20 @@ use crate::dots::{Changes, Cx, DotStore, wraps_store};
 
 use super::{Total, Totals};
 
-/// A counter that only grows.
+/// A grow-only counter (G-Counter).
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | add 2 | add 3 | 5 more |
-/// | add 2 | clear | all that A ever added |
+/// | add 2 | add 3 | increased by 5 |
+/// | add 2 | clear | everything that A has ever added |
 ///
-/// A replica's total is one value: a clear that has not seen its latest part does not take it away.
-/// `O(log replicas)` to add, `O(1)` to read. Totals stop at 2^64 - 1. Source: Shapiro and others, "A comprehensive
-/// study of convergent and commutative replicated data types", 2011; that a clear takes what it saw: Baquero, Almeida,
-/// Lerche, "The problem with embedded CRDT counters and a solution", 2016.
+/// Each replica's total is stored as one value, so a clear that has not seen a replica's latest addition
+/// leaves that replica's whole total in place. Adding takes `O(log replicas)` time and reading takes `O(1)`.
+/// Totals saturate at `u64::MAX`.
+///
+/// Sources: Shapiro and others, "A comprehensive study of convergent and commutative replicated data types",
+/// 2011. For a clear that removes only what it has seen: Baquero, Almeida, Lerche, "The problem with embedded
+/// CRDT counters and a solution", 2016.
 ///
 /// ```
 /// use crdt::counter::GCounter;
@@ -29,14 +32,14 @@ use super::{Total, Totals};
 /// let two = a.edit(0, |n, cx| n.add(2, cx));
 /// b.edit(0, |n, cx| n.add(3, cx));
 /// b.apply(&two);
-/// b.apply(&two); // twice is once
+/// b.apply(&two); // a duplicate has no effect
 /// assert_eq!(b.value().get(), 5);
 /// ```
 #[derive(Clone, Default, PartialEq, Debug)]
 pub struct GCounter(Totals<u64>);
 
 impl GCounter {
-    /// Adds `n`; no event if that is 0.
+    /// Adds `n`. Adding 0 creates no event.
     ///
     /// ```
     /// # use crdt::{ReplicaId, counter::GCounter, replica::Replica};
@@ -50,7 +53,7 @@ impl GCounter {
         }
     }
 
-    /// The sum over all replicas.
+    /// Returns the sum over all replicas.
     ///
     /// ```
     /// # use crdt::{ReplicaId, counter::GCounter, replica::Replica};
@@ -62,7 +65,7 @@ impl GCounter {
         u64::try_from(self.0.sum).unwrap_or(u64::MAX)
     }
 
-    /// What each replica added, by replica.
+    /// Iterates over each replica's total, in order of replica id.
     ///
     /// ```
     /// # use crdt::{ReplicaId, counter::GCounter, replica::Replica};

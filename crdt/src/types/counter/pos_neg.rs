@@ -7,15 +7,17 @@ use crate::dots::{Changes, Cx, DotStore, wraps_store};
 
 use super::{Total, Totals};
 
-/// A counter that grows and shrinks.
+/// A counter that supports increments and decrements (PN-Counter).
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | add 2 | add -3 | 1 less |
-/// | add 2 | clear | all that A ever added |
+/// | add 2 | add -3 | decreased by 1 |
+/// | add 2 | clear | everything that A has ever added |
 ///
-/// As [`GCounter`](crate::counter::GCounter), with a total for what was added and one for what was taken. `O(log replicas)`
-/// to add, `O(1)` to read. Source: Shapiro and others, 2011.
+/// It works like a [`GCounter`](crate::counter::GCounter), but keeps two totals per replica: one for
+/// increments and one for decrements. Adding takes `O(log replicas)` time and reading takes `O(1)`.
+///
+/// Source: Shapiro and others, 2011.
 ///
 /// ```
 /// use crdt::counter::PnCounter;
@@ -33,7 +35,7 @@ use super::{Total, Totals};
 pub struct PnCounter(Totals<(u64, u64)>);
 
 impl PnCounter {
-    /// Adds `n`, which may be negative; no event if it is 0.
+    /// Adds `n`, which may be negative. Adding 0 creates no event.
     ///
     /// ```
     /// # use crdt::{ReplicaId, counter::PnCounter, replica::Replica};
@@ -58,7 +60,7 @@ impl PnCounter {
         more.sum::<i128>().clamp(i64::MIN.into(), i64::MAX.into()) as i64
     }
 
-    /// The sum over all replicas; stops at the ends of `i64`.
+    /// Returns the sum over all replicas, saturating at the bounds of `i64`.
     ///
     /// ```
     /// # use crdt::{ReplicaId, counter::PnCounter, replica::Replica};
@@ -70,7 +72,7 @@ impl PnCounter {
         self.0.sum.clamp(i64::MIN.into(), i64::MAX.into()) as i64
     }
 
-    /// What each replica added, by replica.
+    /// Iterates over each replica's net total, in order of replica id.
     ///
     /// ```
     /// # use crdt::{ReplicaId, counter::PnCounter, replica::Replica};

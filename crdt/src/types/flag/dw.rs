@@ -6,19 +6,21 @@ use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotSet, DotStore, is_within, wraps_store};
 
-/// A flag for which disabling wins over a concurrent enabling. It starts disabled.
+/// A disable-wins flag: disabling wins over concurrent enabling. The flag starts disabled.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
 /// | enable | enable | enabled |
-/// | enable | disable, where it is enabled | disabled |
-/// | enable | disable, where it is not | enabled: [`disable`](Self::disable) did nothing |
+/// | enable | disable an enabled flag | disabled |
+/// | enable | disable a disabled flag | enabled, because [`disable`](Self::disable) did nothing |
 /// | disable | disable | disabled |
-/// | clear | enable | enabled: a clear ends lowerings too |
+/// | clear | enable | enabled, because a clear also removes tombstones |
 ///
-/// Disabling leaves one dot behind, until the next enabling, or the first edit of anything after all have
-/// [forgotten](crate::replica::Replica::forget) it. `O(concurrent writers)`. Source: Baquero,
-/// Almeida, Shoker, "Pure operation-based replicated data types", 2017.
+/// Disabling leaves a tombstone of one dot. It is dropped when the flag is enabled again, or by the first
+/// edit of any kind after all replicas have [garbage-collected](crate::replica::Replica::collect_garbage) it.
+/// Each operation takes `O(concurrent writers)` time.
+///
+/// Source: Baquero, Almeida, Shoker, "Pure operation-based replicated data types", 2017.
 ///
 /// ```
 /// use crdt::flag::DwFlag;
@@ -38,7 +40,7 @@ use crate::dots::{Changes, Cx, DotSet, DotStore, is_within, wraps_store};
 pub struct DwFlag(pub(crate) (DotSet, DotSet));
 
 impl DwFlag {
-    /// Raises the flag, over all lowerings that were seen.
+    /// Enables the flag, overriding every disable that this replica has seen.
     ///
     /// ```
     /// # use crdt::{ReplicaId, flag::DwFlag, replica::Replica};
@@ -52,9 +54,11 @@ impl DwFlag {
         raised.set((), cx);
     }
 
-    /// Lowers the flag; no event if nobody raised it since it was lowered, as far as is known here: to win over whoever raises it
-    /// at the same time, enable and disable it in one edit. Where it is down since a concurrent lowering won, this ends the
-    /// raisings that lost.
+    /// Disables the flag.
+    ///
+    /// This creates no event unless this replica has seen an enable that no later disable has replaced. To
+    /// win over a concurrent enable in any case, enable and disable the flag in one edit. If the flag is
+    /// already disabled because a concurrent disable won, this removes the enables that lost.
     ///
     /// ```
     /// # use crdt::{ReplicaId, flag::DwFlag, replica::Replica};
@@ -71,12 +75,12 @@ impl DwFlag {
         }
     }
 
-    /// Whether the flag is raised.
+    /// Returns `true` if the flag is enabled.
     ///
     /// ```
     /// # use crdt::{ReplicaId, flag::DwFlag, replica::Replica};
     /// let mut a: Replica<DwFlag> = Replica::new(ReplicaId::from_u128(1));
-    /// assert!(!a.value().is_enabled()); // as it starts
+    /// assert!(!a.value().is_enabled()); // the initial state
     /// ```
     pub fn is_enabled(&self) -> bool {
         let (raised, lowered) = &self.0;

@@ -5,15 +5,17 @@ use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotSet, DotStore, wraps_store};
 
-/// A flag for which enabling wins over a concurrent disabling. It starts disabled.
+/// An enable-wins flag: enabling wins over concurrent disabling. The flag starts disabled.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
 /// | enable | enable | enabled |
 /// | enable | disable | enabled |
 /// | disable | disable | disabled |
 ///
-/// `O(concurrent writers)`. Source: Baquero, Almeida, Shoker, "Pure operation-based replicated data types", 2017.
+/// Each operation takes `O(concurrent writers)` time.
+///
+/// Source: Baquero, Almeida, Shoker, "Pure operation-based replicated data types", 2017.
 ///
 /// ```
 /// use crdt::flag::EwFlag;
@@ -33,7 +35,7 @@ use crate::dots::{Changes, Cx, DotSet, DotStore, wraps_store};
 pub struct EwFlag(DotSet);
 
 impl EwFlag {
-    /// Raises the flag.
+    /// Enables the flag.
     ///
     /// ```
     /// # use crdt::{ReplicaId, flag::EwFlag, replica::Replica};
@@ -45,7 +47,7 @@ impl EwFlag {
         self.0.set((), cx);
     }
 
-    /// Lowers the flag; no event if it is not raised.
+    /// Disables the flag. This creates no event if the flag is already disabled.
     ///
     /// ```
     /// # use crdt::{ReplicaId, flag::EwFlag, replica::Replica};
@@ -58,12 +60,12 @@ impl EwFlag {
         self.0.clear(cx);
     }
 
-    /// Whether the flag is raised.
+    /// Returns `true` if the flag is enabled.
     ///
     /// ```
     /// # use crdt::{ReplicaId, flag::EwFlag, replica::Replica};
     /// let mut a: Replica<EwFlag> = Replica::new(ReplicaId::from_u128(1));
-    /// assert!(!a.value().is_enabled()); // as it starts
+    /// assert!(!a.value().is_enabled()); // the initial state
     /// ```
     pub fn is_enabled(&self) -> bool {
         !self.0.is_bottom()

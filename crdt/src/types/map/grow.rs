@@ -8,15 +8,17 @@ use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, wraps_store};
 
-/// A map from keys to nested CRDTs whose keys are never removed.
+/// A grow-only map from keys to nested CRDTs. Keys cannot be removed.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | update under `k` | update under `k` | both, as the nested type says |
-/// | update under `k` | update under `l` | both |
+/// | update `k` | update `k` | both updates, merged by the nested type |
+/// | update `k` | update `l` | both updates |
 ///
-/// A key is in as long as anything under it is visible. `O(log n)` for each operation and level. Source: the map of
-/// Almeida, Shoker, Baquero, 2018, without its removal.
+/// A key is present as long as its value holds any live entry. Each operation takes `O(log n)` time per level
+/// of nesting.
+///
+/// Source: the map of Almeida, Shoker, Baquero, 2018, without removal.
 ///
 /// ```
 /// use crdt::counter::GCounter;
@@ -42,7 +44,7 @@ impl<K: Ord + Clone + Debug, V: DotStore> Default for GMap<K, V> {
 }
 
 impl<K: Ord + Clone + Debug, V: DotStore> GMap<K, V> {
-    /// Edits the value under a key; it is empty if the key was not in.
+    /// Edits the value of `key`. If the key is absent, the value starts empty.
     ///
     /// ```
     /// # use crdt::{ReplicaId, map::GMap, counter::PnCounter, replica::Replica};
@@ -54,7 +56,7 @@ impl<K: Ord + Clone + Debug, V: DotStore> GMap<K, V> {
         self.0.update(key, cx, edit)
     }
 
-    /// The value under a key, if the key is in.
+    /// Returns the value of `key`, or `None` if the key is absent.
     ///
     /// ```
     /// # use crdt::{ReplicaId, map::GMap, counter::PnCounter, replica::Replica};
@@ -69,7 +71,7 @@ impl<K: Ord + Clone + Debug, V: DotStore> GMap<K, V> {
         self.0.get(key)
     }
 
-    /// The entries, by key.
+    /// Iterates over the entries in key order.
     ///
     /// ```
     /// # use crdt::{ReplicaId, map::GMap, counter::PnCounter, replica::Replica};
@@ -81,7 +83,7 @@ impl<K: Ord + Clone + Debug, V: DotStore> GMap<K, V> {
         self.0.iter()
     }
 
-    /// How many keys are in.
+    /// Returns the number of keys.
     ///
     /// ```
     /// # use crdt::{ReplicaId, map::GMap, counter::PnCounter, replica::Replica};
@@ -93,7 +95,7 @@ impl<K: Ord + Clone + Debug, V: DotStore> GMap<K, V> {
         self.0.len()
     }
 
-    /// Whether no key is in.
+    /// Returns `true` if the map has no keys.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

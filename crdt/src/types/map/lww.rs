@@ -10,17 +10,23 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, is_within, wraps_store};
 use crate::types::register::LwwRegister;
 
-/// A map from keys to plain values in which for each key the latest write or removal wins, by the clock.
+/// A last-writer-wins map from keys to plain values. For each key, the write or removal with the latest
+/// timestamp wins.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | put `k` = 1 at 5 | put `k` = 2 at 7 | `k` = 2 |
-/// | put `k` = 1 at 5 | remove `k` at 7 | `k` is out |
-/// | put `k` = 1 at 7 | remove `k` at 5 | `k` = 1 |
+/// | put `k` = 1 at time 5 | put `k` = 2 at time 7 | `k` = 2 |
+/// | put `k` = 1 at time 5 | remove `k` at time 7 | `k` is absent |
+/// | put `k` = 1 at time 7 | remove `k` at time 5 | `k` = 1 |
 ///
-/// For a map in which a write always beats a concurrent removal take an
-/// [`OrMap`](crate::map::OrMap) of [`LwwRegister`]s. A removal is remembered until the next write, or the first edit of
-/// anything after all have [forgotten](crate::replica::Replica::forget) it. `O(log n)`. Source: Shapiro and others, 2011.
+/// If a write should always win over a concurrent removal, use an [`OrMap`](crate::map::OrMap) of
+/// [`LwwRegister`]s instead.
+///
+/// A removal leaves a tombstone. It is dropped when the key is written again, or by the first edit of any
+/// kind after all replicas have [garbage-collected](crate::replica::Replica::collect_garbage) it. Reading or
+/// writing a key takes `O(log n)` time.
+///
+/// Source: Shapiro and others, 2011.
 ///
 /// ```
 /// use crdt::map::LwwMap;
@@ -48,7 +54,7 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> Default for LwwMap<K,
 }
 
 impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> LwwMap<K, T> {
-    /// Writes the value under a key.
+    /// Sets the value of `key`.
     ///
     /// ```
     /// # use crdt::{ReplicaId, map::LwwMap, replica::Replica};
@@ -60,7 +66,7 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> LwwMap<K, T> {
         self.0.update(key, cx, |register, cx| register.set(Some(value), cx));
     }
 
-    /// Takes a key out; returns whether it was in.
+    /// Removes `key`, and returns `true` if it was present.
     ///
     /// ```
     /// # use crdt::{ReplicaId, map::LwwMap, replica::Replica};
@@ -80,7 +86,7 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> LwwMap<K, T> {
         was_in
     }
 
-    /// The value under a key, if the key is in.
+    /// Returns the value of `key`, or `None` if the key is absent.
     ///
     /// ```
     /// # use crdt::{ReplicaId, map::LwwMap, replica::Replica};
@@ -95,7 +101,7 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> LwwMap<K, T> {
         self.0.get(key)?.get()?.as_ref()
     }
 
-    /// How many keys are in. `O(n)`.
+    /// Returns the number of keys, in `O(n)` time.
     ///
     /// ```
     /// # use crdt::{ReplicaId, map::LwwMap, replica::Replica};
@@ -107,12 +113,12 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> LwwMap<K, T> {
         self.iter().count()
     }
 
-    /// Whether none is in.
+    /// Returns `true` if the map has no keys.
     pub fn is_empty(&self) -> bool {
         self.iter().next().is_none()
     }
 
-    /// The entries, by key.
+    /// Iterates over the entries in key order.
     ///
     /// ```
     /// # use crdt::{ReplicaId, map::LwwMap, replica::Replica};

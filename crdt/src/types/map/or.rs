@@ -11,16 +11,20 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::ImplicitKey;
 use crate::dots::{Changes, Cx, DotMap, DotStore, wraps_store};
 
-/// A map from keys to nested CRDTs; a key is in as long as anything under it is visible.
+/// An observed-remove map from keys to nested CRDTs. A key is present as long as its value holds any live
+/// entry.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | update under `k` | update under `k` | both, as the nested type says |
-/// | update under `k` | remove `k` | what A wrote stays, what B saw is gone |
-/// | remove `k` | remove `k` | `k` is out |
+/// | update `k` | update `k` | both updates, merged by the nested type |
+/// | update `k` | remove `k` | A's update remains, and everything that B had seen is removed |
+/// | remove `k` | remove `k` | `k` is absent |
 ///
-/// Two replicas that create a value under the same key at once create the same value. [Which types nest](crate::map#what-nests),
-/// and what of them a removed key takes along. `O(log n)` for each operation and level. Source: the map of Almeida, Shoker, Baquero, 2018.
+/// If two replicas create a value under the same key concurrently, they are editing the same value. See
+/// [Nesting](crate::map#nesting) for the types that can be values, and for how removing a key affects them.
+/// Each operation takes `O(log n)` time per level of nesting.
+///
+/// Source: the map of Almeida, Shoker, Baquero, 2018.
 ///
 /// ```
 /// use crdt::map::OrMap;
@@ -55,7 +59,7 @@ impl<K: Ord + Clone + Debug, V: DotStore> Default for OrMap<K, V> {
 }
 
 impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
-    /// Edits the value under a key; it is empty if the key was not in.
+    /// Edits the value of `key`. If the key is absent, the value starts empty.
     ///
     /// ```
     /// # use crdt::{ReplicaId, map::OrMap, counter::PnCounter, replica::Replica};
@@ -67,8 +71,10 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
         self.0.update(key, cx, edit)
     }
 
-    /// Takes a key out, with everything under it; returns whether it went. It stays if something under it cannot
-    /// be emptied, as a [`BoundedCounter`](crate::counter::BoundedCounter).
+    /// Removes `key` and everything nested under it, and returns `true` if the key was removed.
+    ///
+    /// The key remains if part of its value cannot be cleared, such as a
+    /// [`BoundedCounter`](crate::counter::BoundedCounter).
     ///
     /// ```
     /// # use crdt::{ReplicaId, map::OrMap, counter::PnCounter, replica::Replica};
@@ -88,7 +94,7 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
         self.0.update_visible(key.to_owned(), cx, empty) == Some(true)
     }
 
-    /// The value under a key, if the key is in.
+    /// Returns the value of `key`, or `None` if the key is absent.
     ///
     /// ```
     /// # use crdt::{ReplicaId, map::OrMap, counter::PnCounter, replica::Replica};
@@ -109,7 +115,7 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
         self.0.get_mut(key)
     }
 
-    /// The entries, by key.
+    /// Iterates over the entries in key order.
     ///
     /// ```
     /// # use crdt::{ReplicaId, map::OrMap, counter::PnCounter, replica::Replica};
@@ -121,7 +127,7 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
         self.0.iter()
     }
 
-    /// How many keys are in.
+    /// Returns the number of keys.
     ///
     /// ```
     /// # use crdt::{ReplicaId, map::OrMap, counter::PnCounter, replica::Replica};
@@ -133,7 +139,7 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
         self.0.len()
     }
 
-    /// Whether no key is in.
+    /// Returns `true` if the map has no keys.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -14,13 +14,13 @@ macro_rules! extreme {
         }
 
         impl<T: Ord + Clone + Debug> $name<T> {
-            /// Writes a value; no event if one that is as good is here.
+            /// Writes a value. This creates no event if the current value is equal to it or wins over it.
             ///
             /// ```
             #[doc = concat!("# use crdt::{ReplicaId, replica::Replica, register::", stringify!($name), "};")]
             #[doc = concat!("let mut a: Replica<", stringify!($name), "<u64>> = Replica::new(ReplicaId::from_u128(1));")]
             /// a.update(0, |register, cx| register.set(3, cx));
-            /// a.update(0, |register, cx| register.set(3, cx)); // is there already
+            /// a.update(0, |register, cx| register.set(3, cx)); // already present
             /// assert_eq!(a.seen().version().total(), 1);
             /// ```
             pub fn set(&mut self, value: T, cx: &mut Cx) {
@@ -29,7 +29,7 @@ macro_rules! extreme {
                 }
             }
 
-            /// The value; `None` when none was written.
+            /// Returns the value, or `None` if the register is empty.
             ///
             /// ```
             #[doc = concat!("# use crdt::{ReplicaId, replica::Replica, register::", stringify!($name), "};")]
@@ -42,7 +42,8 @@ macro_rules! extreme {
                 self.0.iter().map(|(_, value)| value).$pick()
             }
 
-            /// The value and those written concurrently, with the events that wrote them, by event.
+            /// Iterates over the value and any concurrently written values, each with the event that wrote
+            /// it, in order of event id.
             ///
             /// ```
             #[doc = concat!("# use crdt::{ReplicaId, replica::Replica, register::", stringify!($name), "};")]

@@ -9,19 +9,22 @@ use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotFun, DotStore, wraps_store};
 
-/// A register in which of concurrent values the one with the latest stamp wins, and of equal stamps the
-/// one of the greater replica id.
+/// A last-writer-wins register. Of concurrent writes, the one with the latest timestamp wins. Ties go to the
+/// greater replica id.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | set `x` at 5 | set `y` at 7 | `y` |
-/// | set `x` at 5 | set `y` at 5 | that of the greater replica id |
-/// | set `x` at 5 | clear, at any time | `x` |
+/// | set `x` at time 5 | set `y` at time 7 | `y` |
+/// | set `x` at time 5 | set `y` at time 5 | the value of the greater replica id |
+/// | set `x` at time 5 | clear, at any time | `x` |
 ///
-/// A write always beats those it has seen, whatever the clocks said. The values that lost are kept until
-/// the next write, so that a removal of the winner that had not seen them brings one back on every
-/// replica alike: see [`losers`](Self::losers). `O(concurrent writers)` for each operation. Source: Johnson, Thomas,
-/// "The maintenance of duplicate databases", RFC 677, 1975; with hybrid clocks and dots here.
+/// A write always wins over the writes that its author had seen, regardless of the clocks. Values that lost
+/// are kept until the next write: see [`losers`](Self::losers). If a replica removes the winner without
+/// having seen them, the same one of them reappears on every replica. Each operation takes
+/// `O(concurrent writers)` time.
+///
+/// Source: Johnson, Thomas, "The maintenance of duplicate databases", RFC 677, 1975, extended here with
+/// hybrid logical clocks and dots.
 ///
 /// ```
 /// use crdt::register::LwwRegister;
@@ -47,13 +50,13 @@ impl<T: Clone + PartialEq + Debug> Default for LwwRegister<T> {
 }
 
 impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
-    /// Writes a value. Its stamp is later than those of all values that are here.
+    /// Writes a value, with a timestamp later than that of every value in the register.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica};
     /// let mut a: Replica<LwwRegister<&str>> = Replica::new(ReplicaId::from_u128(1));
     /// a.update(9, |r, cx| r.set("x", cx));
-    /// a.update(5, |r, cx| r.set("y", cx)); // the clock went back, yet it has seen "x"
+    /// a.update(5, |r, cx| r.set("y", cx)); // the clock went back, but this write follows "x"
     /// assert_eq!(a.value().get(), Some(&"y"));
     /// ```
     pub fn set(&mut self, value: T, cx: &mut Cx) {
@@ -65,7 +68,7 @@ impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
         self.0.set((stamp, value), cx);
     }
 
-    /// The value that wins.
+    /// Returns the winning value, or `None` if the register is empty.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica};
@@ -78,7 +81,7 @@ impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
         self.winner().map(|(_, (_, value))| value)
     }
 
-    /// When the value that wins was written.
+    /// Returns the timestamp of the winning value.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica};
@@ -90,7 +93,7 @@ impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
         self.winner().map(|(_, (stamp, _))| *stamp)
     }
 
-    /// The concurrent values that lost, with their writers.
+    /// Iterates over the concurrent values that lost, each with the event that wrote it.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica};
@@ -106,7 +109,7 @@ impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
         self.0.iter().filter(move |(dot, _)| Some(*dot) != winner).map(|(dot, (_, value))| (dot, value))
     }
 
-    /// All concurrent values with their writers and stamps, the winner first.
+    /// Iterates over all concurrent values, the winner first, each with its event and timestamp.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica};

@@ -9,15 +9,16 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotFun, DotStore, wraps_store};
 
 extreme! {
-    /// A register that keeps the greatest value ever written: a high score, a last-seen time.
+    /// A register that keeps the greatest value ever written, such as a high score or a last-seen time.
     ///
-    /// | A | B, concurrently | both |
+    /// | Replica A | Replica B, concurrently | Merged result |
     /// |---|---|---|
     /// | set 3 | set 5 | 5 |
     /// | set 5 | clear | 5 |
     ///
-    /// `O(concurrent writers)`. A clear takes away the values it has seen. Source: the max semilattice of
-    /// Shapiro and others, 2011.
+    /// A clear removes only the values that it has seen. Each operation takes `O(concurrent writers)` time.
+    ///
+    /// Source: the max semilattice of Shapiro and others, 2011.
     ///
     /// ```
     /// use crdt::register::MaxRegister;

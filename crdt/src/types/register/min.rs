@@ -9,15 +9,16 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotFun, DotStore, wraps_store};
 
 extreme! {
-    /// A register that keeps the least value ever written: a first-seen time, a lowest offer.
+    /// A register that keeps the least value ever written, such as a first-seen time or a lowest offer.
     ///
-    /// | A | B, concurrently | both |
+    /// | Replica A | Replica B, concurrently | Merged result |
     /// |---|---|---|
     /// | set 3 | set 5 | 3 |
     /// | set 3 | clear | 3 |
     ///
-    /// `O(concurrent writers)`. A clear takes away the values it has seen. Source: the min semilattice of
-    /// Shapiro and others, 2011.
+    /// A clear removes only the values that it has seen. Each operation takes `O(concurrent writers)` time.
+    ///
+    /// Source: the min semilattice of Shapiro and others, 2011.
     ///
     /// ```
     /// use crdt::register::MinRegister;

@@ -7,15 +7,17 @@ use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotFun, DotStore, wraps_store};
 
-/// A register that keeps all concurrent values until the next write.
+/// A multi-value register, which keeps all concurrent values until the next write.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | set `x` | set `y` | `x` and `y`, in the order of their writers' ids |
-/// | set `x` | set `x` | `x` twice: each is of a writer of its own |
+/// | set `x` | set `y` | `x` and `y`, ordered by replica id |
+/// | set `x` | set `x` | `x` twice, once for each writer |
 /// | set `x` | clear | `x` |
 ///
-/// `O(concurrent writers)` for each operation. Source: DeCandia and others, "Dynamo", 2007; Shapiro and others, 2011.
+/// Each operation takes `O(concurrent writers)` time.
+///
+/// Sources: DeCandia and others, "Dynamo", 2007; Shapiro and others, 2011.
 ///
 /// ```
 /// use crdt::register::MvRegister;
@@ -42,7 +44,7 @@ impl<T: Clone + PartialEq + Debug> Default for MvRegister<T> {
 }
 
 impl<T: Clone + PartialEq + Debug> MvRegister<T> {
-    /// Writes a value in place of all that are here.
+    /// Writes a value, replacing all values that this replica has seen.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::MvRegister, replica::Replica};
@@ -55,7 +57,8 @@ impl<T: Clone + PartialEq + Debug> MvRegister<T> {
         self.0.set(value, cx);
     }
 
-    /// The values: none, one, or all that were written concurrently.
+    /// Iterates over the values. There are several if they were written concurrently, and none if the
+    /// register is empty.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::MvRegister, replica::Replica};
@@ -68,7 +71,7 @@ impl<T: Clone + PartialEq + Debug> MvRegister<T> {
         self.0.iter().map(|(_, value)| value)
     }
 
-    /// The values with the events that wrote them.
+    /// Iterates over the values, each with the event that wrote it.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::MvRegister, replica::Replica};

@@ -7,16 +7,18 @@ use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotSet, DotStore, wraps_store};
 
-/// A set in which adding wins over a concurrent removing. Removed members leave nothing behind in it.
+/// An add-wins set (OR-Set): an insertion wins over a concurrent removal. Removed members leave no tombstones
+/// in the set.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | insert `x` | insert `x` | `x` is in |
-/// | insert `x` | remove `x` | `x` is in |
-/// | remove `x` | remove `x` | `x` is out |
+/// | insert `x` | insert `x` | `x` is present |
+/// | insert `x` | remove `x` | `x` is present |
+/// | remove `x` | remove `x` | `x` is absent |
 ///
-/// `O(log n)` for each operation. Source: Bieniusa and others, "An optimized conflict-free replicated set",
-/// 2012.
+/// Each operation takes `O(log n)` time.
+///
+/// Source: Bieniusa and others, "An optimized conflict-free replicated set", 2012.
 ///
 /// ```
 /// use crdt::replica::Replica;
@@ -44,7 +46,7 @@ impl<E: Ord + Clone + Debug> Default for AwSet<E> {
 }
 
 impl<E: Ord + Clone + Debug> AwSet<E> {
-    /// Puts a member in.
+    /// Inserts a member.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::AwSet, replica::Replica};
@@ -56,7 +58,7 @@ impl<E: Ord + Clone + Debug> AwSet<E> {
         self.0.update(member, cx, |dots, cx| dots.set((), cx));
     }
 
-    /// Takes a member out; returns whether it was in.
+    /// Removes a member, and returns `true` if it was present.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::AwSet, replica::Replica};
@@ -69,7 +71,7 @@ impl<E: Ord + Clone + Debug> AwSet<E> {
         self.0.update_visible(member.clone(), cx, |dots, cx| dots.clear(cx)).is_some()
     }
 
-    /// Whether a member is in.
+    /// Returns `true` if the set contains `member`.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::AwSet, replica::Replica};
@@ -81,7 +83,7 @@ impl<E: Ord + Clone + Debug> AwSet<E> {
         self.0.get(member).is_some()
     }
 
-    /// The insertions that keep a member in: its concurrent writers. None when it is out.
+    /// Iterates over the concurrent insertions that keep `member` in the set. Yields nothing if it is absent.
     ///
     /// ```
     /// # use crdt::{Dot, ReplicaId, replica::Replica, set::AwSet};
@@ -101,7 +103,7 @@ impl<E: Ord + Clone + Debug> AwSet<E> {
         found.into_iter().next()
     }
 
-    /// How many members are in.
+    /// Returns the number of members.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::AwSet, replica::Replica};
@@ -114,12 +116,12 @@ impl<E: Ord + Clone + Debug> AwSet<E> {
         self.0.len()
     }
 
-    /// Whether none is in.
+    /// Returns `true` if the set has no members.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The members, in order.
+    /// Iterates over the members in ascending order.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::AwSet, replica::Replica};

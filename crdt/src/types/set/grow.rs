@@ -7,14 +7,16 @@ use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotSet, DotStore, wraps_store};
 
-/// A set that only grows.
+/// A grow-only set (G-Set).
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | insert `x` | insert `y` | `x` and `y` are in |
+/// | insert `x` | insert `y` | `x` and `y` are present |
 ///
-/// Nothing takes a member out, except that a map that holds the set drops what it has seen with its key.
-/// `O(log n)` for each operation. Source: Shapiro and others, 2011.
+/// Members cannot be removed individually. If the set is nested in a map, removing its key removes the
+/// members that the remover had seen. Each operation takes `O(log n)` time.
+///
+/// Source: Shapiro and others, 2011.
 ///
 /// ```
 /// use crdt::replica::Replica;
@@ -38,13 +40,13 @@ impl<E: Ord + Clone + Debug> Default for GSet<E> {
 }
 
 impl<E: Ord + Clone + Debug> GSet<E> {
-    /// Puts a member in; no event if it is in. Returns whether it was not.
+    /// Inserts a member, and returns `true` if it is new. Inserting an existing member creates no event.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::GSet, replica::Replica};
     /// let mut a: Replica<GSet<&str>> = Replica::new(ReplicaId::from_u128(1));
     /// assert!(a.update(0, |set, cx| set.insert("tea", cx)));
-    /// assert!(!a.update(0, |set, cx| set.insert("tea", cx))); // it is in: no event
+    /// assert!(!a.update(0, |set, cx| set.insert("tea", cx))); // already present: no event
     /// ```
     pub fn insert(&mut self, member: E, cx: &mut Cx) -> bool {
         let new = !self.contains(&member);
@@ -54,7 +56,7 @@ impl<E: Ord + Clone + Debug> GSet<E> {
         new
     }
 
-    /// Whether a member is in.
+    /// Returns `true` if the set contains `member`.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::GSet, replica::Replica};
@@ -66,7 +68,7 @@ impl<E: Ord + Clone + Debug> GSet<E> {
         self.0.get(member).is_some()
     }
 
-    /// How many members are in.
+    /// Returns the number of members.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::GSet, replica::Replica};
@@ -79,12 +81,12 @@ impl<E: Ord + Clone + Debug> GSet<E> {
         self.0.len()
     }
 
-    /// Whether none is in.
+    /// Returns `true` if the set has no members.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The members, in order.
+    /// Iterates over the members in ascending order.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::GSet, replica::Replica};

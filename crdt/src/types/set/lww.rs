@@ -9,16 +9,19 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, is_within, wraps_store};
 use crate::types::register::LwwRegister;
 
-/// A set in which for each member the latest insertion or removal wins, by the clock.
+/// A last-writer-wins set. For each member, the insertion or removal with the latest timestamp wins.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | insert `x` at 5 | remove `x` at 7 | `x` is out |
-/// | insert `x` at 7 | remove `x` at 5 | `x` is in |
-/// | insert `x` at 5 | remove `x` at 5 | as the one of the greater replica id says |
+/// | insert `x` at time 5 | remove `x` at time 7 | `x` is absent |
+/// | insert `x` at time 7 | remove `x` at time 5 | `x` is present |
+/// | insert `x` at time 5 | remove `x` at time 5 | the edit of the greater replica id wins |
 ///
-/// A removal is remembered until the next insertion, or the first edit of anything after all have
-/// [forgotten](crate::replica::Replica::forget) it. `O(log n)` for each operation. Source: Shapiro and others, 2011.
+/// A removal leaves a tombstone. It is dropped when the member is inserted again, or by the first edit of any
+/// kind after all replicas have [garbage-collected](crate::replica::Replica::collect_garbage) it. Each
+/// operation takes `O(log n)` time.
+///
+/// Source: Shapiro and others, 2011.
 ///
 /// ```
 /// use crdt::replica::Replica;
@@ -44,7 +47,7 @@ impl<E: Ord + Clone + Debug> Default for LwwSet<E> {
 }
 
 impl<E: Ord + Clone + Debug> LwwSet<E> {
-    /// Puts a member in.
+    /// Inserts a member.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::LwwSet, replica::Replica};
@@ -56,7 +59,7 @@ impl<E: Ord + Clone + Debug> LwwSet<E> {
         self.0.update(member, cx, |is_in, cx| is_in.set(true, cx));
     }
 
-    /// Takes a member out; returns whether it was in.
+    /// Removes a member, and returns `true` if it was present.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::LwwSet, replica::Replica};
@@ -73,7 +76,7 @@ impl<E: Ord + Clone + Debug> LwwSet<E> {
         was_in
     }
 
-    /// Whether a member is in.
+    /// Returns `true` if the set contains `member`.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::LwwSet, replica::Replica};
@@ -85,7 +88,7 @@ impl<E: Ord + Clone + Debug> LwwSet<E> {
         self.0.get(member).and_then(LwwRegister::get) == Some(&true)
     }
 
-    /// How many members are in. `O(n)`.
+    /// Returns the number of members, in `O(n)` time.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::LwwSet, replica::Replica};
@@ -97,12 +100,12 @@ impl<E: Ord + Clone + Debug> LwwSet<E> {
         self.iter().count()
     }
 
-    /// Whether none is in.
+    /// Returns `true` if the set has no members.
     pub fn is_empty(&self) -> bool {
         self.iter().next().is_none()
     }
 
-    /// The members, in order.
+    /// Iterates over the members in ascending order.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::LwwSet, replica::Replica};

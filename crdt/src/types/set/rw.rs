@@ -8,19 +8,22 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, wraps_store};
 use crate::types::flag::DwFlag;
 
-/// A set in which removing wins over a concurrent adding: for access rights, where a revoking must hold.
+/// A remove-wins set: a removal wins over a concurrent insertion. Use it for access rights, where a
+/// revocation must hold.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | insert `x` | insert `x` | `x` is in |
-/// | insert `x` | remove `x`, which is in | `x` is out |
-/// | insert `x` | remove `x`, which is not in | `x` is in: [`remove`](Self::remove) did nothing |
-/// | remove `x` | remove `x` | `x` is out |
-/// | clear | insert `x` | `x` is in: a clear ends removals too |
+/// | insert `x` | insert `x` | `x` is present |
+/// | insert `x` | remove `x` while it is present | `x` is absent |
+/// | insert `x` | remove `x` while it is absent | `x` is present, because [`remove`](Self::remove) did nothing |
+/// | remove `x` | remove `x` | `x` is absent |
+/// | clear | insert `x` | `x` is present, because a clear also removes tombstones |
 ///
-/// A [`DwFlag`] for each member. A removal of a member that is in leaves one dot behind, until the member is inserted again,
-/// or the first edit of anything after all have [forgotten](crate::replica::Replica::forget) it. `O(log n)` for each
-/// operation. Source: Baquero, Almeida, Shoker, "Pure operation-based replicated data types", 2017.
+/// The set keeps a [`DwFlag`] for each member. Removing a member leaves a tombstone of one dot. It is dropped
+/// when the member is inserted again, or by the first edit of any kind after all replicas have
+/// [garbage-collected](crate::replica::Replica::collect_garbage) it. Each operation takes `O(log n)` time.
+///
+/// Source: Baquero, Almeida, Shoker, "Pure operation-based replicated data types", 2017.
 ///
 /// ```
 /// use crdt::replica::Replica;
@@ -46,7 +49,7 @@ impl<E: Ord + Clone + Debug> Default for RwSet<E> {
 }
 
 impl<E: Ord + Clone + Debug> RwSet<E> {
-    /// Puts a member in, over all removals of it that were seen.
+    /// Inserts a member, overriding every removal of it that this replica has seen.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::RwSet, replica::Replica};
@@ -58,9 +61,11 @@ impl<E: Ord + Clone + Debug> RwSet<E> {
         self.0.update(member, cx, |is_in, cx| is_in.enable(cx));
     }
 
-    /// Takes a member out; returns whether it was in. Where it is out since a concurrent removing won, this ends the
-    /// insertions that lost. Where nobody put it in yet, as far as is known here, it does nothing: to keep out whoever is let in
-    /// at the same time, insert and remove the member in one edit.
+    /// Removes a member, and returns `true` if it was present.
+    ///
+    /// If the member is already absent because a concurrent removal won, this removes the insertions that
+    /// lost. If this replica has seen no insertion of the member, this does nothing. To win over a concurrent
+    /// insertion in any case, insert and remove the member in one edit.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::RwSet, replica::Replica};
@@ -70,7 +75,7 @@ impl<E: Ord + Clone + Debug> RwSet<E> {
     /// assert!(!a.value().contains(&"tea"));
     ///
     /// let mut b: Replica<RwSet<&str>> = Replica::new(ReplicaId::from_u128(2));
-    /// let granted = b.edit(0, |set, cx| set.insert("mallory", cx)); // has not come yet
+    /// let granted = b.edit(0, |set, cx| set.insert("mallory", cx)); // not delivered yet
     /// a.update(0, |set, cx| {
     ///     set.insert("mallory", cx);
     ///     set.remove(&"mallory", cx);
@@ -87,7 +92,7 @@ impl<E: Ord + Clone + Debug> RwSet<E> {
         self.0.update_visible(member.clone(), cx, remove) == Some(true)
     }
 
-    /// Whether a member is in.
+    /// Returns `true` if the set contains `member`.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::RwSet, replica::Replica};
@@ -99,7 +104,7 @@ impl<E: Ord + Clone + Debug> RwSet<E> {
         self.0.get(member).is_some_and(DwFlag::is_enabled)
     }
 
-    /// How many members are in. `O(n)`.
+    /// Returns the number of members, in `O(n)` time.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::RwSet, replica::Replica};
@@ -111,12 +116,12 @@ impl<E: Ord + Clone + Debug> RwSet<E> {
         self.iter().count()
     }
 
-    /// Whether none is in.
+    /// Returns `true` if the set has no members.
     pub fn is_empty(&self) -> bool {
         self.iter().next().is_none()
     }
 
-    /// The members, in order.
+    /// Iterates over the members in ascending order.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::RwSet, replica::Replica};

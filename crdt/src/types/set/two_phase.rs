@@ -7,15 +7,17 @@ use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotSet, DotStore, wraps_store};
 
-/// A set whose members, once removed, never come back.
+/// A two-phase set (2P-Set): a removed member can never be inserted again.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | insert `x` | insert `x` | `x` is in |
-/// | insert `x` | remove `x` | `x` is out, for good |
+/// | insert `x` | insert `x` | `x` is present |
+/// | insert `x` | remove `x` | `x` is permanently absent |
 ///
-/// What was removed is remembered for ever: for names that are used once, such as orders, tickets, tokens.
-/// `O(log n)` for each operation. Source: Shapiro and others, 2011.
+/// Tombstones are kept forever. Use this set for ids that are used only once, such as those of orders,
+/// tickets or tokens. Each operation takes `O(log n)` time.
+///
+/// Source: Shapiro and others, 2011.
 ///
 /// ```
 /// use crdt::replica::Replica;
@@ -41,7 +43,7 @@ impl<E: Ord + Clone + Debug> Default for TwoPhaseSet<E> {
 }
 
 impl<E: Ord + Clone + Debug> TwoPhaseSet<E> {
-    /// Puts a member in, unless it is or ever was. Returns whether it came in.
+    /// Inserts a member, unless it is present or has been removed. Returns `true` if it was inserted.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::TwoPhaseSet, replica::Replica};
@@ -58,7 +60,7 @@ impl<E: Ord + Clone + Debug> TwoPhaseSet<E> {
         new
     }
 
-    /// Takes a member out for good; returns whether it was in.
+    /// Removes a member permanently, and returns `true` if it was present.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::TwoPhaseSet, replica::Replica};
@@ -78,7 +80,7 @@ impl<E: Ord + Clone + Debug> TwoPhaseSet<E> {
         was_in
     }
 
-    /// Whether a member is in.
+    /// Returns `true` if the set contains `member`.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::TwoPhaseSet, replica::Replica};
@@ -90,7 +92,7 @@ impl<E: Ord + Clone + Debug> TwoPhaseSet<E> {
         self.0.0.get(member).is_some() && !self.was_removed(member)
     }
 
-    /// Whether a member was removed.
+    /// Returns `true` if `member` has been removed.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::TwoPhaseSet, replica::Replica};
@@ -104,7 +106,7 @@ impl<E: Ord + Clone + Debug> TwoPhaseSet<E> {
         self.0.1.get(member).is_some()
     }
 
-    /// How many members are in. `O(n)`.
+    /// Returns the number of members, in `O(n)` time.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::TwoPhaseSet, replica::Replica};
@@ -116,12 +118,12 @@ impl<E: Ord + Clone + Debug> TwoPhaseSet<E> {
         self.iter().count()
     }
 
-    /// Whether none is in.
+    /// Returns `true` if the set has no members.
     pub fn is_empty(&self) -> bool {
         self.iter().next().is_none()
     }
 
-    /// The members, in order.
+    /// Iterates over the members in ascending order.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::TwoPhaseSet, replica::Replica};
