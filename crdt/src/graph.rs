@@ -365,12 +365,13 @@ impl EventGraph {
         Ok(sorting.out)
     }
 
-    /// The version that a replica at `since` reaches with the next events, in an order in which each comes after
-    /// those it builds on: with at least `events` of them, and more if necessary to include all of `with`.
-    /// Everything, if `since` is not a version that can be continued. Costs what the replica lacks.
+    /// Chooses the next step of a transfer to a replica at `since`: the version that it reaches with the next
+    /// `events` events in causal order, or with more if that is needed to include all of `with`. Returns the
+    /// full version if `since` is not causally closed. Takes time proportional to what the replica lacks.
     ///
-    /// With `whole_runs`, the step only ends where an author stopped or received something, which no transaction
-    /// spans. It then has at most `events`, unless its first run or `with` takes more.
+    /// With `whole_runs`, the step ends only where an author stopped writing or received something, so it
+    /// never splits a transaction. It then has at most `events` events, unless its first run or `with` needs
+    /// more.
     pub(crate) fn step(
         &self,
         since: &VersionVector,
@@ -407,8 +408,8 @@ impl EventGraph {
         version
     }
 
-    /// A graph read from a file, as it was built: the graph of the forgotten events, the runs that follow in causal
-    /// order, and their parents. `None` if they cannot be read, or do not lead to the heads.
+    /// Prepares to verify a loaded graph. Returns the graph at the horizon, the later runs in causal order,
+    /// and their parents. `None` if these cannot be decoded or do not lead to the stored heads.
     pub(crate) fn replay(&self) -> Option<(EventGraph, Vec<Span>, Parents)> {
         let parents = self.stored.as_ref()?.decode().ok()?;
         let (version, horizon) = (self.forgotten().clone(), self.horizon.clone());
@@ -492,8 +493,8 @@ impl EventGraph {
     }
 }
 
-/// The algorithm of [`EventGraph::order`]: adds each span as far as the events it builds on are there, and continues
-/// it when the missing ones have been added. `O(spans + parents)`, plus a search for each parent.
+/// The algorithm behind [`EventGraph::order`]. It emits each span up to its first missing dependency, and
+/// resumes it when that has been emitted. Takes `O(spans + parents)`, plus one search for each parent.
 struct TopologicalSort<'a> {
     graph: &'a EventGraph,
     spans: &'a [Span],

@@ -474,7 +474,7 @@ impl Text {
         runs
     }
 
-    /// How many places have been looked up, and characters passed, to find characters by name.
+    /// How many places have been looked up, and characters passed, to find characters by id.
     #[cfg(test)]
     pub(crate) fn steps(&self) -> u64 {
         self.core().steps.load(std::sync::atomic::Ordering::Relaxed)
@@ -528,22 +528,22 @@ impl Text {
     }
 
     /// Whether every character in `span` exists in `text` or is in `coming`.
-    pub(crate) fn here_or_coming(text: Option<&Text>, span: Span, coming: &DotRanges) -> bool {
+    pub(crate) fn has_all(text: Option<&Text>, span: Span, coming: &DotRanges) -> bool {
         match text {
-            Some(text) => text.core().here_or_coming(span, coming),
+            Some(text) => text.core().has_all(span, coming),
             None => coming.contains_span(span),
         }
     }
 
     /// Applies another replica's operation. Returns `None` and changes nothing if it refers to unknown
-    /// characters. To check a batch beforehand, use [`here_or_coming`](Self::here_or_coming).
+    /// characters. To check a batch beforehand, use [`has_all`](Self::has_all).
     pub(crate) fn apply(&mut self, at: Dot, op: Op<'_>, patches: Option<&mut Vec<TextPatch>>) -> Option<()> {
         let (core, pending) = self.edit();
         pending.take(core, at, op, patches)
     }
 
     /// Whether the text is known to have been written in at most `most` operations.
-    pub(crate) fn is_of_operations(&self, most: usize) -> bool {
+    pub(crate) fn has_at_most_ops(&self, most: usize) -> bool {
         match (&self.stored, &self.draft) {
             (Some(_), _) => false,
             (_, Some(draft)) => draft.has_at_most_edits(most),

@@ -183,7 +183,7 @@ fn lineage(doc: &mut AnyDoc) -> Option<&mut Lineage> {
 /// Checks that peers will accept the delta of an edit.
 fn check_delta(doc: &AnyDoc, before: &VersionVector, delta: &Delta) -> Result<(), EditError> {
     if delta.is_larger_than(MAX_TRANSFER) {
-        // What an imported document has forgotten, its peers have already, as after a rescue.
+        // Peers already have the history that an imported document has garbage-collected, as after a rebase.
         let imported = doc.as_doc().filter(|_| before.is_empty());
         check_steps(doc, imported.map_or(before, Doc::forgotten))?;
     }
@@ -196,7 +196,7 @@ fn check_delta(doc: &AnyDoc, before: &VersionVector, delta: &Delta) -> Result<()
     Ok(())
 }
 
-/// Checks that the difference from `since` can be divided into [steps](Replicated::step) that every link carries.
+/// Checks that the delta from `since` can be divided into [steps](Replicated::step) that every link carries.
 fn check_steps(doc: &AnyDoc, since: &VersionVector) -> Result<(), EditError> {
     let mut reached = since.clone();
     let mut events = doc.version().total().saturating_sub(since.total()).div_ceil(2);

@@ -78,16 +78,18 @@ impl Doc {
         new_events: Option<&DotRanges>,
     ) -> Vec<Conflict> {
         match container {
-            Container::Register(register) => {
-                self.later(path, None, candidates(register, Scalar::clone)).into_iter().collect()
-            }
-            Container::DwFlag(flag) => {
-                self.removed(path, &flag.0, [true, false].map(Scalar::from), new_events).into_iter().collect()
-            }
+            Container::Register(register) => self
+                .last_writer_conflict(path, None, candidates(register, Scalar::clone))
+                .into_iter()
+                .collect(),
+            Container::DwFlag(flag) => self
+                .remove_wins_conflict(path, &flag.0, [true, false].map(Scalar::from), new_events)
+                .into_iter()
+                .collect(),
             Container::RwSet(set) => {
                 let values = |member: &Scalar| [member.clone(), Scalar::Null];
                 let met = |(member, is_in): (&Scalar, &DwFlag)| {
-                    self.removed(path, &is_in.0, values(member), new_events)
+                    self.remove_wins_conflict(path, &is_in.0, values(member), new_events)
                 };
                 set.0.iter().filter_map(met).collect()
             }
@@ -96,7 +98,7 @@ impl Doc {
     }
 
     /// The conflict of adding and removing where removing wins; `values` are the values to report for each.
-    fn removed(
+    fn remove_wins_conflict(
         &self,
         path: &Path,
         (added, removed): &(DotSet, DotSet),
@@ -115,7 +117,7 @@ impl Doc {
         Some(Conflict { path, mark: None, item: None, rule: Rule::RemovalWins, winner, losers })
     }
 
-    /// The conflicts of moves in the list or tree at a place; with `moved`, only the new ones.
+    /// The conflicts of moves in the list or tree at a path; with `moved`, only the new ones.
     pub(super) fn move_conflicts(
         &self,
         path: &Path,
@@ -135,8 +137,9 @@ impl Doc {
                 let is_new = |node: &Dot| {
                     moved.is_none_or(|moved| moved.placed.contains(node) || !moved.gave_way.contains(node))
                 };
-                let circles = tree.gave_way().filter(is_new).filter_map(|node| self.circle(path, tree, node));
-                met.chain(circles).collect()
+                let cycles =
+                    tree.gave_way().filter(is_new).filter_map(|node| self.cycle_conflict(path, tree, node));
+                met.chain(cycles).collect()
             }
             _ => Vec::new(),
         }
@@ -147,19 +150,23 @@ impl Doc {
         let order: &Text = self.texts.get(path)?;
         list.place(order, element).filter(|(_, here)| *here)?;
         let index = |slot: &Dot| list.index_of(order, *slot).map_or(Scalar::Null, |i| Scalar::from(i as i64));
-        self.later(path, Some(element), candidates(moves, index))
+        self.last_writer_conflict(path, Some(element), candidates(moves, index))
     }
 
     fn tree_conflict(&self, path: &Path, tree: &TreeState, node: Dot) -> Option<Conflict> {
         let moves = tree.moves(node).filter(|moves| moves.len() > 1)?;
-        self.later(path, Some(node), moves.into_iter().map(|(dot, at, parent)| moved(dot, at, parent)))
+        self.last_writer_conflict(
+            path,
+            Some(node),
+            moves.into_iter().map(|(dot, at, parent)| moved(dot, at, parent)),
+        )
     }
 
     /// The move that gave way because it would have closed a cycle.
-    fn circle(&self, path: &Path, tree: &TreeState, node: Dot) -> Option<Conflict> {
+    fn cycle_conflict(&self, path: &Path, tree: &TreeState, node: Dot) -> Option<Conflict> {
         let (dot, stamp, wanted) = tree.moves(node)?.into_iter().next()?;
         let above = match wanted {
-            Parent::Node(parent) => tree.way_up(parent).take_while(|above| *above != node).collect(),
+            Parent::Node(parent) => tree.path_to_top(parent).take_while(|above| *above != node).collect(),
             Parent::Root | Parent::Trash => Vec::new(),
         };
         let last = |above: Dot| tree.moves(above)?.into_iter().next().map(|(dot, stamp, _)| (stamp, dot));
@@ -176,7 +183,7 @@ impl Doc {
         })
     }
 
-    fn later(
+    fn last_writer_conflict(
         &self,
         path: &Path,
         item: Option<Dot>,
@@ -351,7 +358,7 @@ pub(super) fn contested_dots(removals: &RemovalLog) -> DotRanges {
     RemovalLog::default().ended_twice(&DotRanges::new(), removals)
 }
 
-/// Sorts by place; the order at one place is kept.
+/// Sorts conflicts by path, keeping the order of those with the same path.
 pub(super) fn sort_by_path(conflicts: &mut [Conflict]) {
     conflicts.sort_by(|a, b| a.path.cmp(&b.path));
 }

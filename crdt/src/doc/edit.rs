@@ -122,19 +122,19 @@ impl<'a> Place<'a> {
         Place { doc: self.doc, stamp: self.stamp, path: self.path.clone() }
     }
 
-    /// The place `key` below this one, borrowing it for one edit.
+    /// The child `key` of this place. Panics beyond [`Doc::MAX_DEPTH`].
     pub(super) fn child(&mut self, key: Key) -> Place<'_> {
-        // A deeper place could be made here, but no replica could decode it.
+        // A deeper container could be created here, but no replica could decode it.
         assert!(self.path.depth() < Doc::MAX_DEPTH, "a document nests at most {} levels", Doc::MAX_DEPTH);
         Place { doc: self.doc, stamp: self.stamp, path: self.path.child(key) }
     }
 
     /// Like [`child`](Self::child), but first clears the containers of the same name that would hide the new
     /// value.
-    fn in_place_of_all(&mut self, key: Key) -> Place<'_> {
+    fn child_replacing(&mut self, key: Key) -> Place<'_> {
         let (ty, mut place) = (key.ty, self.child(key));
-        if place.doc.has_in_front(&place.path) {
-            for front in ty.in_front() {
+        if place.doc.may_be_hidden(&place.path) {
+            for front in ty.higher_precedence() {
                 place.path = place.path.beside(*front);
                 place.clear();
             }
@@ -402,7 +402,7 @@ impl Place<'_> {
 
     /// Whether another replica has removed this member of a remove-wins set or, for `None`, disabled this
     /// disable-wins flag. Undo must not override that.
-    pub(super) fn is_held_back(&self, member: Option<&Scalar>) -> bool {
+    pub(super) fn is_removed_by_others(&self, member: Option<&Scalar>) -> bool {
         let removed = match (self.container(), member) {
             (Some(Container::RwSet(set)), Some(member)) => set.0.get(member).map(|is_in| &is_in.0.1),
             (Some(Container::DwFlag(flag)), None) => Some(&flag.0.1),

@@ -27,8 +27,8 @@ use crate::types::tree::NodeId;
 
 use super::{Scalar, Value};
 
-/// One visible change of a document. Paths are JSON pointers (RFC 6901), as in [`Doc::get`](super::Doc::get). Patches
-/// apply one after the other, and turn what was shown before into what is shown now.
+/// One visible change to a document. Paths are JSON pointers (RFC 6901), as in [`Doc::get`](super::Doc::get).
+/// Applied in order, the patches of a change turn the old content into the new.
 ///
 /// ```
 /// use crdt::doc::Patch;
@@ -106,7 +106,7 @@ pub enum Patch {
 }
 
 impl Patch {
-    /// The place that the patch changes.
+    /// The JSON pointer of the value that the patch changes.
     pub fn path(&self) -> &str {
         match self {
             Patch::Text { path, .. }
@@ -117,8 +117,8 @@ impl Patch {
         }
     }
 
-    /// Whether the patch may have changed what is at a JSON pointer: it is about that place, one below it, or one
-    /// above it.
+    /// Whether the patch may have changed the value at a JSON pointer, because its path is that pointer, a
+    /// descendant or an ancestor.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -240,34 +240,35 @@ pub struct Change {
     pub conflicts: Vec<Conflict>,
 }
 
-/// Concurrent edits that met: which won, and why.
+/// A conflict between concurrent edits, with its winner and the rule that decided it.
 ///
-/// | what met | the values reported | which won |
+/// | concurrent edits | reported values | winner |
 /// |---|---|---|
-/// | writes to one register | what was written | [the later](Rule::Later) |
-/// | marks on the same characters | the value of the mark; null for one that removes its key | the later |
-/// | moves of one element of a list | the index at which it is, or would be | the later |
-/// | moves of one node of a tree | the [id](super::TreeView) of the parent, `"top"`, or null for a removal | the later |
-/// | removing a node and writing in it, or putting something below it | null; what was written, the current text, the id of what was put there | [the removal](Rule::RemovalWins), until the node is moved back |
-/// | removing an element of a list and writing in it | null; what was written, what is left of the text | the removal |
-/// | moves of nodes below each other | where the node is, and where it would have been | [the earlier](Rule::Circle) |
-/// | enabling and disabling a flag that was enabled | true, false | [enabling](Rule::EditStays) |
-/// | writing and removing the value of a key | what was written; null | the write |
-/// | adding a member that is there and removing it | the member; null | adding |
-/// | adding to a counter and removing it | the sum; null | adding |
-/// | enabling and disabling a [`dw_flag`](super::MapMut::dw_flag) | true, false | [disabling](Rule::RemovalWins) |
-/// | adding a member of an [`rw_set`](super::MapMut::rw_set) and removing it | the member; null | removing |
+/// | writes to one register | the written values | [the later write](Rule::Later) |
+/// | marks on the same characters | the marks' values; null for a mark that removes its key | the later mark |
+/// | moves of one list element | the index that each move gives it | the later move |
+/// | moves of one tree node | the [id](super::TreeView) of each parent, `"top"`, or null for a removal | the later move |
+/// | removing a node, and editing it or adding a child | null; the written value, the current text, or the child's id | [the removal](Rule::RemovalWins), until the node is moved back |
+/// | removing a list element, and editing it | null; the written value, or the remaining text | the removal |
+/// | moves that would form a cycle | the node's actual parent; the one that it was moved to | [the earlier move](Rule::Circle) |
+/// | enabling and disabling an enabled flag | true; false | [enabling](Rule::EditStays) |
+/// | writing and removing a key | the written value; null | the write |
+/// | adding and removing an existing member | the member; null | adding |
+/// | adding to a counter, and removing it | the sum; null | adding |
+/// | enabling and disabling a [`dw_flag`](super::MapMut::dw_flag) | true; false | [disabling](Rule::RemovalWins) |
+/// | adding and removing a member of an [`rw_set`](super::MapMut::rw_set) | the member; null | removing |
 ///
-/// Greatest and least numbers never conflict, nor do entries of a log.
+/// Max registers, min registers and logs never conflict.
 ///
-/// The losers are kept until the next write to the same value (for a counter, the next by the same author), so an app
-/// can show them. All replicas report the same conflicts, whatever the order of their merges.
+/// The losing values are kept until the next write to the same value (for a counter, the next by the same
+/// author), so an app can show them. All replicas report the same conflicts, whatever the order of their
+/// merges.
 ///
-/// An edit that survives a concurrent removal is reported only if both replaced the same value. A new key in a map
-/// that another replica removed concurrently is not: a removal records which events it ended, but not where they
-/// were, so replicas could not all report it. A removed node of a tree stays in the trash with its removal, so both
-/// are reported. What is left in a removed element of a list is reported as long as the removal is known; a move of
-/// the element is not. After [`Doc::forget`](super::Doc::forget), forgotten removals are no longer reported.
+/// An edit that survives a concurrent removal is reported only if both replaced the same value. A new key in
+/// a concurrently removed map is not reported, because a removal records which events it removed but not
+/// their paths. Edits inside a removed tree node are reported, as the node stays in the trash. Edits inside a
+/// removed list element are reported too, but a move of that element is not. A removal is no longer reported
+/// once it has been [garbage-collected](super::Doc::forget).
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId, Replicated};

@@ -61,7 +61,7 @@ impl ContainerType {
     }
 
     /// The types that take precedence over this one when they have the same name.
-    pub(super) fn in_front(self) -> &'static [ContainerType] {
+    pub(super) fn higher_precedence(self) -> &'static [ContainerType] {
         ContainerType::ALL.split_at(self as usize).0
     }
 

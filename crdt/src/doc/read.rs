@@ -289,7 +289,7 @@ impl Doc {
         taken.next()
     }
 
-    /// The paths of the texts and lists at a place and below it.
+    /// The paths of the texts and lists at a path and below it.
     pub(super) fn texts_below<'a>(&'a self, path: &'a Path) -> impl Iterator<Item = &'a Path> {
         let from = self.texts.paths_from(path);
         from.take_while(|text| text.keys().starts_with(path.keys()))
@@ -438,7 +438,7 @@ impl Doc {
         Some(if path.depth() == 0 { Found::Whole } else { Found::At(path) })
     }
 
-    /// The name that a segment of a JSON pointer refers to at a place.
+    /// The name that a segment of a JSON pointer refers to in the container at a path.
     fn name_below(&self, path: &Path, segment: &str) -> Option<Name> {
         match path.parent() {
             Some((_, key)) if key.ty == ContainerType::List => {
@@ -462,9 +462,9 @@ impl Doc {
     }
 
     /// Whether a container with the same name and a type of higher precedence exists. Takes one search.
-    pub(super) fn has_in_front(&self, path: &Path) -> bool {
+    pub(super) fn may_be_hidden(&self, path: &Path) -> bool {
         let Some((above, key)) = path.parent() else { return false };
-        let Some(last) = key.ty.in_front().last() else { return false };
+        let Some(last) = key.ty.higher_precedence().last() else { return false };
         let last = path.beside(*last);
         let children = if above.is_empty() {
             Some(&self.root)
@@ -483,8 +483,8 @@ impl Doc {
     pub(super) fn is_in_view(&self, path: &Path) -> bool {
         let mut above = Path::default();
         path.keys().iter().all(|key| {
-            let mut in_front = Key::all_named(&key.name).take_while(|other| other.ty < key.ty);
-            let hidden = in_front.any(|other| self.is_visible(&above.child(other)));
+            let mut higher_precedence = Key::all_named(&key.name).take_while(|other| other.ty < key.ty);
+            let hidden = higher_precedence.any(|other| self.is_visible(&above.child(other)));
             above.push(key.clone());
             !hidden
         })

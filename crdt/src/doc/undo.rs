@@ -1,7 +1,7 @@
 //! Undo and redo: [`UndoManager`] keeps stacks of inverse edits, and runs them as new transactions.
 //!
 //! While a transaction runs, each edit records its [`Inverse`] (`undo/inverse.rs`). Content that an undo
-//! restores gets new ids, so [`Renamed`] maps the ids in older inverses to the current ones.
+//! restores gets new ids, so [`IdMap`] maps the ids in older inverses to the current ones.
 
 mod inverse;
 
@@ -17,7 +17,7 @@ use super::events::backlog::Backlog;
 use super::path::{Key, Name, Path};
 use super::state::tree::Spot as NodeSpot;
 
-pub(super) use inverse::{Holds, Inverse, Inverses};
+pub(super) use inverse::{ElementContent, Inverse, Inverses};
 
 /// Which transactions an [`UndoManager`] tracks, and how it groups them into steps.
 ///
@@ -92,7 +92,7 @@ pub struct UndoManager {
     undone: Vec<Step>,
     /// The next transaction starts a new step, however soon it follows.
     stopped: bool,
-    renamed: Renamed,
+    ids: IdMap,
 }
 
 /// What one undo reverts.
@@ -173,13 +173,7 @@ impl UndoManager {
     /// A manager for a document; edits from now on can be undone.
     pub fn new(doc: &mut Doc, options: UndoOptions) -> Self {
         doc.observers.set_undo_log(UndoLog { options: options.clone(), steps: Backlog::default() });
-        UndoManager {
-            options,
-            done: Vec::new(),
-            undone: Vec::new(),
-            stopped: false,
-            renamed: Renamed::default(),
-        }
+        UndoManager { options, done: Vec::new(), undone: Vec::new(), stopped: false, ids: IdMap::default() }
     }
 
     /// Undoes the last step. Returns whether there was one. `now_ms` is the wall clock, as for [`Doc::transact`].
@@ -313,9 +307,9 @@ impl UndoManager {
 
     /// Runs the inverses of a step, the last first; returns what reverts them.
     fn run(&mut self, doc: &mut Doc, now_ms: u64, step: Step) -> Step {
-        let renamed = &mut self.renamed;
+        let ids = &mut self.ids;
         let inverses = doc.transact_with_inverses(now_ms, Origin::Undo, |tx| {
-            step.inverses.all.into_iter().rev().for_each(|inverse| run(tx, inverse, renamed));
+            step.inverses.all.into_iter().rev().for_each(|inverse| run(tx, inverse, ids));
         });
         Step { inverses, first_ms: now_ms, last_ms: now_ms }
     }
@@ -323,18 +317,18 @@ impl UndoManager {
 
 /// Maps the ids of deleted content to the ids that it got when it was restored.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Renamed {
+pub(super) struct IdMap {
     /// Characters, and the placeholders of elements.
-    characters: Names,
-    elements: Names,
+    characters: IdRuns,
+    elements: IdRuns,
     /// Whether this is a rebase instead of an undo. Rebased edits also override removals by other replicas.
-    anew: bool,
+    is_rebase: bool,
 }
 
-impl Renamed {
+impl IdMap {
     /// An empty mapping for a rebase.
-    pub(super) fn anew() -> Self {
-        Renamed { anew: true, ..Renamed::default() }
+    pub(super) fn for_rebase() -> Self {
+        IdMap { is_rebase: true, ..IdMap::default() }
     }
 
     fn path(&self, path: &Path) -> Path {
@@ -353,8 +347,8 @@ impl Renamed {
         self.characters.now(dot)
     }
 
-    /// An anchor, with its character renamed from the event `since` on: if it had already been renamed by then, the
-    /// anchor was at a deleted character beside it.
+    /// Maps the character of an anchor, using only restorations from the event `since` on. If the character
+    /// had been restored before that, the anchor was set on its tombstone deliberately.
     fn anchor(&self, anchor: Cursor, since: Dot) -> Cursor {
         Cursor::new(anchor.anchor().map(|dot| self.characters.now_since(dot, Some(since))), anchor.side())
     }
@@ -367,22 +361,22 @@ impl Renamed {
 
 /// Maps old event ids to new ones.
 #[derive(Clone, Debug, Default)]
-struct Names {
+struct IdRuns {
     /// From the first event of a run to the length of the run and its new first event.
     runs: BTreeMap<Dot, (u64, Dot)>,
 }
 
-impl Names {
+impl IdRuns {
     fn note(&mut self, old: Dot, len: u64, new: Dot) {
         self.runs.insert(old, (len, new));
     }
 
-    /// The current name of an event.
+    /// The current id of an event.
     fn now(&self, dot: Dot) -> Dot {
         self.now_since(dot, None)
     }
 
-    /// The current name of an event, using only renamings by event `since` or later ones of its author.
+    /// The current id of an event, ignoring restorations that the author of `since` made before that event.
     fn now_since(&self, mut dot: Dot, since: Option<Dot>) -> Dot {
         let is_old = |new: Dot| since.is_some_and(|at| new.replica == at.replica && new.seq < at.seq);
         // Each step leads to a later event, so this terminates.
@@ -398,78 +392,78 @@ impl Names {
 }
 
 /// Makes the edit that an inverse describes.
-pub(super) fn run(tx: &mut Tx<'_>, inverse: Inverse, renamed: &mut Renamed) {
+pub(super) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
     match inverse {
-        Inverse::All(all) => all.into_iter().for_each(|inverse| run(tx, inverse, renamed)),
-        Inverse::Delete { path, first, len } => delete(tx, &renamed.path(&path), first, len, renamed),
+        Inverse::All(all) => all.into_iter().for_each(|inverse| run(tx, inverse, ids)),
+        Inverse::Delete { path, first, len } => delete(tx, &ids.path(&path), first, len, ids),
         Inverse::Insert { path, first, left, text } => {
-            insert(tx, &renamed.path(&path), (first, left), &text, renamed);
+            insert(tx, &ids.path(&path), (first, left), &text, ids);
         }
-        Inverse::Marks { path, at, marks } => with_place(tx, &path, renamed, |place| {
+        Inverse::Marks { path, at, marks } => with_place(tx, &path, ids, |place| {
             let mut text = place.into_text();
             for (key, value, start, end) in marks {
-                text.put_mark(key, value, renamed.anchor(start, at), renamed.anchor(end, at));
+                text.put_mark(key, value, ids.anchor(start, at), ids.anchor(end, at));
             }
         }),
-        Inverse::Put { path, value } => with_place(tx, &path, renamed, |mut place| match value {
+        Inverse::Put { path, value } => with_place(tx, &path, ids, |mut place| match value {
             Some(value) => place.put(value),
             None => place.clear(),
         }),
-        Inverse::Offer { path, value } => with_place(tx, &path, renamed, |mut place| match value {
+        Inverse::Offer { path, value } => with_place(tx, &path, ids, |mut place| match value {
             Some(value) => place.offer(value),
             None => place.clear(),
         }),
-        Inverse::Add { path, n } => with_place(tx, &path, renamed, |mut place| place.add(n)),
-        Inverse::Member { path, member, put_in } => with_place(tx, &path, renamed, |mut place| {
-            if !put_in || renamed.anew || !place.is_held_back(Some(&member)) {
+        Inverse::Add { path, n } => with_place(tx, &path, ids, |mut place| place.add(n)),
+        Inverse::Member { path, member, put_in } => with_place(tx, &path, ids, |mut place| {
+            if !put_in || ids.is_rebase || !place.is_removed_by_others(Some(&member)) {
                 place.member(member, put_in);
             }
         }),
-        Inverse::Flag { path, enable } => with_place(tx, &path, renamed, |mut place| {
-            if !enable || renamed.anew || !place.is_held_back(None) {
+        Inverse::Flag { path, enable } => with_place(tx, &path, ids, |mut place| {
+            if !enable || ids.is_rebase || !place.is_removed_by_others(None) {
                 place.flag(enable);
             }
         }),
         Inverse::Append { path, stamp, entry } => {
-            with_place(tx, &path, renamed, |mut place| place.append_at(stamp, entry));
+            with_place(tx, &path, ids, |mut place| place.append_at(stamp, entry));
         }
         Inverse::Retract { path, event } => {
-            with_place(tx, &path, renamed, |mut place| place.retract(event));
+            with_place(tx, &path, ids, |mut place| place.retract(event));
         }
         Inverse::RemoveElement { list, element } => {
-            let element = renamed.elements.now(element);
-            with_list(tx, &list, renamed, |mut list| {
+            let element = ids.elements.now(element);
+            with_list(tx, &list, ids, |mut list| {
                 if list.has(element) {
                     list.remove_element(element);
                 }
             });
         }
         Inverse::Stand { tree, node, at } => {
-            let (node, at) = (renamed.elements.now(node), at.map(|at| renamed.spot(at)));
-            with_place(tx, &tree, renamed, |place| TreeMut(place).stand(node, at));
+            let (node, at) = (ids.elements.now(node), at.map(|at| ids.spot(at)));
+            with_place(tx, &tree, ids, |place| TreeMut(place).stand(node, at));
         }
         Inverse::RestoreNode { tree, node, at } => {
-            let (at, mut new) = (renamed.spot(at), None);
-            with_place(tx, &tree, renamed, |place| new = Some(TreeMut(place).create_at(at)));
+            let (at, mut new) = (ids.spot(at), None);
+            with_place(tx, &tree, ids, |place| new = Some(TreeMut(place).create_at(at)));
             if let Some(new) = new {
-                renamed.elements.note(node, 1, new);
+                ids.elements.note(node, 1, new);
             }
         }
         Inverse::RestoreElement { list, element, slot, left, holds } => {
-            let (slot, left) = (renamed.character(slot), left.map(|left| renamed.character(left)));
+            let (slot, left) = (ids.character(slot), left.map(|left| ids.character(left)));
             let mut new = None;
-            with_list(tx, &list, renamed, |mut list| {
+            with_list(tx, &list, ids, |mut list| {
                 new = Some(list.insert_at(Spot::Again { slot, left }, holds));
             });
             if let Some(new) = new {
-                renamed.elements.note(element, 1, new);
-                renamed.characters.note(slot, 1, new);
+                ids.elements.note(element, 1, new);
+                ids.characters.note(slot, 1, new);
             }
         }
         Inverse::MoveBack { list, element, slot, left } => {
-            let (element, slot) = (renamed.elements.now(element), renamed.character(slot));
-            let left = left.map(|left| renamed.character(left));
-            with_list(tx, &list, renamed, |mut list| {
+            let (element, slot) = (ids.elements.now(element), ids.character(slot));
+            let left = left.map(|left| ids.character(left));
+            with_list(tx, &list, ids, |mut list| {
                 if list.has(element) {
                     list.move_element(element, Spot::Again { slot, left });
                 }
@@ -479,23 +473,23 @@ pub(super) fn run(tx: &mut Tx<'_>, inverse: Inverse, renamed: &mut Renamed) {
 }
 
 /// Edits the place at a path, unless an element on the way is gone.
-fn with_place(tx: &mut Tx<'_>, path: &Path, renamed: &Renamed, edit: impl FnOnce(Place<'_>)) {
-    let path = renamed.path(path);
+fn with_place(tx: &mut Tx<'_>, path: &Path, ids: &IdMap, edit: impl FnOnce(Place<'_>)) {
+    let path = ids.path(path);
     let place = tx.place(&path);
     if place.doc().pointer(&path).is_some() {
         edit(place);
     }
 }
 
-fn with_list(tx: &mut Tx<'_>, path: &Path, renamed: &Renamed, edit: impl FnOnce(ListMut<'_>)) {
-    with_place(tx, path, renamed, |place| edit(ListMut(place)));
+fn with_list(tx: &mut Tx<'_>, path: &Path, ids: &IdMap, edit: impl FnOnce(ListMut<'_>)) {
+    with_place(tx, path, ids, |place| edit(ListMut(place)));
 }
 
 /// Deletes those characters that are still there, adjoining ones together.
-fn delete(tx: &mut Tx<'_>, path: &Path, first: Dot, len: u64, renamed: &Renamed) {
+fn delete(tx: &mut Tx<'_>, path: &Path, first: Dot, len: u64, ids: &IdMap) {
     let mut text = tx.place(path).into_text();
     let span = Span { replica: first.replica, after: first.seq - 1, to: first.seq + len - 1 };
-    let dots = (span.after + 1..=span.to).map(|seq| renamed.character(Dot::new(span.replica, seq)));
+    let dots = (span.after + 1..=span.to).map(|seq| ids.character(Dot::new(span.replica, seq)));
     let visible = dots.filter_map(|dot| text.place_of(dot)).filter(|(_, visible)| *visible);
     let mut at: Vec<usize> = visible.map(|(pos, _)| pos).collect();
     at.sort_unstable();
@@ -510,18 +504,12 @@ fn delete(tx: &mut Tx<'_>, path: &Path, first: Dot, len: u64, renamed: &Renamed)
 }
 
 /// Inserts a deleted text at its old place.
-fn insert(
-    tx: &mut Tx<'_>,
-    path: &Path,
-    (first, left): (Dot, Option<Dot>),
-    text: &str,
-    renamed: &mut Renamed,
-) {
+fn insert(tx: &mut Tx<'_>, path: &Path, (first, left): (Dot, Option<Dot>), text: &str, ids: &mut IdMap) {
     let place = tx.place(path);
     if place.doc().pointer(path).is_none() {
         return;
     }
     let new = place.doc().next_event(1);
-    place.into_text().insert_again(renamed.character(first), left.map(|left| renamed.character(left)), text);
-    renamed.characters.note(first, text.chars().count() as u64, new);
+    place.into_text().insert_again(ids.character(first), left.map(|left| ids.character(left)), text);
+    ids.characters.note(first, text.chars().count() as u64, new);
 }

@@ -81,7 +81,8 @@ impl Core {
         }
     }
 
-    /// Deletes characters of one replica; calls `before` with the place and length of each visible stretch.
+    /// Deletes `len` characters with consecutive ids. Calls `before` with the position and length of each
+    /// visible stretch, before hiding it.
     pub(super) fn delete_by_id(
         &mut self,
         first: Id,
@@ -121,12 +122,12 @@ impl Core {
     pub(super) fn contains_all(&self, first: Id, len: u64) -> bool {
         let Dot { replica, seq } = self.dot(first);
         let to = seq.checked_add(len - 1);
-        to.is_some_and(|to| self.here_or_coming(Span { replica, after: seq - 1, to }, &DotRanges::new()))
+        to.is_some_and(|to| self.has_all(Span { replica, after: seq - 1, to }, &DotRanges::new()))
     }
 
     /// Whether every character in `span` exists here or is in `coming`. Takes one step for each operation,
     /// not each character, and skips ranges that were deleted more than once.
-    pub(super) fn here_or_coming(&self, span: Span, coming: &DotRanges) -> bool {
+    pub(super) fn has_all(&self, span: Span, coming: &DotRanges) -> bool {
         let replica = self.replicas.get(span.replica);
         let mut seq = span.after + 1;
         while seq <= span.to {
@@ -145,7 +146,7 @@ impl Core {
 
     /// Whether every character that `op` names is here or in `coming`.
     pub(super) fn accepts(&self, op: &Op<'_>, coming: &DotRanges) -> bool {
-        op.all_references(|span| self.here_or_coming(span, coming))
+        op.all_references(|span| self.has_all(span, coming))
     }
 
     /// Applies another replica's operation. Returns `None` and changes nothing if it names characters that are not
@@ -196,8 +197,9 @@ impl Core {
         Some(())
     }
 
-    /// The first character of an insertion, its place, and its neighbours; `None` if one of them is not here.
-    /// Forged neighbours are [repaired](Self::checked_right), except in a file: its positions assume the recorded ones.
+    /// Finds where a remote insertion goes. Returns the id of its first character, its position and its
+    /// neighbours; `None` if a neighbour is unknown. Forged neighbours are [repaired](Self::checked_right),
+    /// except when loading a file, whose positions assume the recorded ones.
     pub(super) fn place(
         &mut self,
         at: Dot,
@@ -236,13 +238,13 @@ impl Core {
         Some((first, self.destination(here, first, left, sane), [left, right]))
     }
 
-    /// The first character that a deletion names; `None` if one of them is not here.
+    /// The first character that a deletion refers to; `None` if any of its characters is unknown.
     pub(super) fn targets(&self, op: &Op<'_>) -> Option<Id> {
         let span = op.targets()?;
         let first = self.replicas.id(Dot::new(span.replica, span.after + 1))?;
         let here = match span.len() {
             1 => self.sequence.find(first).is_some(),
-            _ => self.here_or_coming(span, &DotRanges::new()),
+            _ => self.has_all(span, &DotRanges::new()),
         };
         here.then_some(first)
     }

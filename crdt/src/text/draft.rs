@@ -28,9 +28,9 @@ const TYPED_BACK: usize = 1 << 8;
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
     author: ReplicaId,
-    /// The text without the open edit.
+    /// The text without the pending edit.
     rope: Rope,
-    /// All edits, including the open one.
+    /// All edits, including the pending one.
     edits: Edits,
     pending: PendingEdit,
     /// The text being typed.
@@ -84,7 +84,7 @@ impl Draft {
         &self.rope
     }
 
-    /// The rope with the open edit.
+    /// The rope with the pending edit.
     pub(super) fn view(&self) -> View<'_> {
         match self.pending {
             PendingEdit::None => View::default(),
@@ -144,7 +144,7 @@ impl Draft {
         }
     }
 
-    /// Applies the open edit to the rope.
+    /// Applies the pending edit to the rope.
     fn settle(&mut self) {
         match std::mem::replace(&mut self.pending, PendingEdit::None) {
             PendingEdit::None => {}

@@ -16,7 +16,7 @@ use std::cmp::Ordering;
 use super::core::Core;
 use super::sequence::Place;
 use super::sequence::chunk::Id;
-use sibling_search::MANY;
+use sibling_search::MAX_LINEAR_SCAN;
 
 impl Core {
     /// Where a run goes whose first character has these neighbours, left before right; `here` is the place behind the
@@ -56,7 +56,7 @@ impl Core {
         let Some(from) = self.sequence.find(right) else { return end };
         let (mut here, mut destination, mut passed) = (from, from, 0);
         while let Some((start, other)) = self.sequence.previous(here, left) {
-            if passed == MANY {
+            if passed == MAX_LINEAR_SCAN {
                 return self.among_many_left(end, destination, first, left, right);
             }
             self.count_step();
@@ -81,7 +81,7 @@ impl Core {
     fn among_right_children(&mut self, from: Place, first: Id, left: Option<Id>, right: Option<Id>) -> Place {
         let (mut here, mut destination, mut passing, mut passed) = (from, from, false, 0);
         loop {
-            if passed == MANY {
+            if passed == MAX_LINEAR_SCAN {
                 return self.among_many_right(destination, first, left, right);
             }
             self.count_step();

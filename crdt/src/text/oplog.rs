@@ -436,7 +436,7 @@ impl OpLog {
 mod tests {
     use super::*;
 
-    /// Names that are too long for an entry are kept apart, once for each entry, and forgotten with it.
+    /// Ids that do not fit in an entry are stored once for each entry, and garbage-collected with it.
     #[test]
     fn what_has_a_long_name_is_found() {
         let ids =

@@ -204,7 +204,7 @@ impl Doc {
     }
 }
 
-/// The list elements that contain a place, with their lists.
+/// The list elements that contain a path, with their lists.
 fn elements_above(path: &Path) -> impl Iterator<Item = (Path, Dot)> + '_ {
     let ways = (1..path.keys().len()).map(|len| path.keys().split_at(len));
     ways.filter_map(|(list, below)| {
@@ -222,7 +222,7 @@ fn moved_in(recorder: &Recorder, path: &Path, tree: &TreeState) -> BTreeSet<Node
 
 /// The removed node that is this node or one above it.
 fn removed_with(tree: &TreeState, node: NodeId) -> Option<NodeId> {
-    let top = tree.way_up(node).last()?;
+    let top = tree.path_to_top(node).last()?;
     (tree.parent_of(top)? == Parent::Trash).then_some(top)
 }
 
@@ -231,7 +231,7 @@ fn node_below(tree: &Path, path: &Path) -> Option<NodeId> {
     path.keys().strip_prefix(tree.keys())?.first()?.item_name()
 }
 
-/// The trees that contain a place.
+/// The trees that contain a path.
 pub(in crate::doc) fn trees_above(path: &Path) -> impl Iterator<Item = Path> + '_ {
     let prefixes = (1..path.keys().len()).map(|len| Path::from(&path.keys()[..len]));
     prefixes.filter(Path::is_tree)

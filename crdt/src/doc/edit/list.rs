@@ -7,7 +7,7 @@ use crate::clock::id::{Dot, Span};
 use crate::doc::path::{ContainerType, Key, Name};
 use crate::doc::state::container::Container;
 use crate::doc::state::list::List;
-use crate::doc::undo::{Holds, Inverse};
+use crate::doc::undo::{ElementContent, Inverse};
 use crate::doc::{Scalar, read};
 use crate::text::Text;
 
@@ -88,7 +88,7 @@ impl ListMut<'_> {
     /// assert_eq!(doc.get("/days").unwrap().to_string(), r#"["Monday","Tuesday"]"#);
     /// ```
     pub fn insert(&mut self, index: usize, value: impl Into<Scalar>) {
-        self.insert_at(Spot::At(self.position(index)), Holds::Plain(value.into()));
+        self.insert_at(Spot::At(self.position(index)), ElementContent::Plain(value.into()));
     }
 
     /// Appends a plain value.
@@ -204,7 +204,7 @@ impl ListMut<'_> {
     pub fn put(&mut self, index: usize, value: impl Into<Scalar>) -> bool {
         let element = self.element(index);
         if let Some(element) = element {
-            self.0.in_place_of_all(Key::item(element, ContainerType::Register)).put(value.into());
+            self.0.child_replacing(Key::item(element, ContainerType::Register)).put(value.into());
         }
         element.is_some()
     }
@@ -325,15 +325,17 @@ impl ListMut<'_> {
 
     /// Inserts an element. The first event writes its content and the second its placeholder, so that a delta
     /// never shows an element without content, wherever it is split.
-    pub(in crate::doc) fn insert_at(&mut self, spot: Spot, holds: Holds) -> Dot {
+    pub(in crate::doc) fn insert_at(&mut self, spot: Spot, holds: ElementContent) -> Dot {
         let element = self.0.doc.next_event(2);
         match holds {
-            Holds::Plain(value) => self.item(element, ContainerType::Register).put_unrecorded(value),
-            Holds::Container(kind) => self.item(element, ContainerType::Present).mutate(|container, cx| {
-                if let Container::Present(present) = container {
-                    present.set(kind as u64, cx);
-                }
-            }),
+            ElementContent::Plain(value) => self.item(element, ContainerType::Register).put_unrecorded(value),
+            ElementContent::Container(kind) => {
+                self.item(element, ContainerType::Present).mutate(|container, cx| {
+                    if let Container::Present(present) = container {
+                        present.set(kind as u64, cx);
+                    }
+                })
+            }
         }
         self.0.touch_list(once(element));
         let at = self.order().put_placeholder(spot);
@@ -343,7 +345,7 @@ impl ListMut<'_> {
     }
 
     pub(in crate::doc) fn insert_container(&mut self, index: usize, kind: ContainerType) -> Dot {
-        self.insert_at(Spot::At(self.position(index)), Holds::Container(kind))
+        self.insert_at(Spot::At(self.position(index)), ElementContent::Container(kind))
     }
 
     /// Whether an element is in the list.

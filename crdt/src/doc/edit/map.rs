@@ -4,16 +4,16 @@ use super::{ListMut, Place, TextMut, TreeMut};
 use crate::doc::Scalar;
 use crate::doc::path::{ContainerType, Key, Name};
 
-/// A map under edit, with values of any type. Concurrent edits of the keys merge as in [`OrMap`](crate::map::OrMap),
-/// those of a value as its type says.
+/// Edits a map whose values can have any type. Its keys merge as in [`OrMap`](crate::map::OrMap), and each
+/// value merges by the rules of its own type.
 ///
-/// | A | B, concurrently | both |
+/// | replica A | replica B, concurrently | result |
 /// |---|---|---|
-/// | make a value under `k` | make one of the same type under `k` | one value, with the edits of both |
-/// | make a value under `k` | make one of another type under `k` | both are kept; [`Doc::value`](crate::Doc::value) says which is shown |
-/// | remove `k`, or [put](Self::put) a value there | edit it, or below it | what B wrote stays, what A had seen is gone |
+/// | creates a value under `k` | creates one of the same type under `k` | one value, with the edits of both |
+/// | creates a value under `k` | creates one of another type under `k` | both are kept; [`Doc::value`](crate::Doc::value) says which is shown |
+/// | removes `k`, or [overwrites](Self::put) it | edits the value or something inside it | B's edits are kept, and what A had seen is removed |
 ///
-/// `O(log n)` for each level.
+/// An edit takes `O(log n)` for each level of nesting.
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId};
@@ -41,8 +41,8 @@ impl MapMut<'_> {
         self.0.child(Key::new(key, ty))
     }
 
-    /// Writes a register; of concurrent writes the one with the later stamp wins. Replaces whatever else was shown
-    /// under the key, as after [`remove`](Self::remove).
+    /// Writes a last-writer-wins register: of concurrent writes, the one with the later timestamp wins. Any
+    /// other value shown under the key is first [removed](Self::remove).
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -55,11 +55,11 @@ impl MapMut<'_> {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn put(&mut self, key: &str, value: impl Into<Scalar>) {
-        self.0.in_place_of_all(Key::new(key, ContainerType::Register)).put(value.into());
+        self.0.child_replacing(Key::new(key, ContainerType::Register)).put(value.into());
     }
 
-    /// Writes a register that keeps all concurrent values until the next write. Replaces whatever else was shown
-    /// under the key, as [`put`](Self::put) does.
+    /// Writes a multi-value register, which keeps all concurrent values until the next write. Like
+    /// [`put`](Self::put), it replaces any other value shown under the key.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -74,7 +74,7 @@ impl MapMut<'_> {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn offer(&mut self, key: &str, value: impl Into<Scalar>) {
-        self.0.in_place_of_all(Key::new(key, ContainerType::Values)).offer(value.into());
+        self.0.child_replacing(Key::new(key, ContainerType::Values)).offer(value.into());
     }
 
     /// Removes everything visible under a key, whatever its type. Concurrent edits of it stay.
@@ -182,8 +182,8 @@ impl MapMut<'_> {
         FlagMut(self.key(key, ContainerType::Flag))
     }
 
-    /// The flag under a key, where disabling wins over concurrent enabling: for consent, or a feature that can be
-    /// switched off.
+    /// The disable-wins flag under a key: disabling wins over concurrent enabling. Use it for consent, or for
+    /// a kill switch.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -201,7 +201,8 @@ impl MapMut<'_> {
         FlagMut(self.key(key, ContainerType::DwFlag))
     }
 
-    /// The set under a key, where removing wins over concurrent adding: for access rights, or moderation.
+    /// The remove-wins set under a key: removing wins over concurrent adding. Use it for access rights or
+    /// moderation.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -293,12 +294,12 @@ impl CounterMut<'_> {
     }
 }
 
-/// A set under edit; it merges as an [`AwSet`](crate::set::AwSet), or if made by [`rw_set`](MapMut::rw_set), as an
-/// [`RwSet`](crate::set::RwSet).
+/// Edits a set. It merges as an [`AwSet`](crate::set::AwSet), or as an [`RwSet`](crate::set::RwSet) if it
+/// came from [`rw_set`](MapMut::rw_set).
 ///
-/// In an `rw_set`, a removed member leaves a few bytes that record the removal, until it is added again. Removing the
-/// whole key ends these records too, so a member that a replica adds concurrently is then in the set: to keep members
-/// out for sure, remove each of them. An undo adds a member again only if nobody else removed it.
+/// In an `rw_set`, a removed member leaves a tombstone of a few bytes until it is added again. Removing the
+/// whole key drops these tombstones too, so a concurrent addition then wins. To keep members out for certain,
+/// remove each of them. Undo restores a member only if no other replica has removed it.
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -345,11 +346,12 @@ impl SetMut<'_> {
     }
 }
 
-/// A flag under edit; it merges as an [`EwFlag`](crate::flag::EwFlag), or if made by [`dw_flag`](MapMut::dw_flag), as
-/// a [`DwFlag`](crate::flag::DwFlag).
+/// Edits a flag. It merges as an [`EwFlag`](crate::flag::EwFlag), or as a [`DwFlag`](crate::flag::DwFlag) if
+/// it came from [`dw_flag`](MapMut::dw_flag).
 ///
-/// A lowered `dw_flag` leaves a few bytes that record this, until it is raised again. Removing its key ends the
-/// record too, so that concurrent raising wins. An undo raises the flag only if nobody else lowered it.
+/// A disabled `dw_flag` leaves a tombstone of a few bytes until it is enabled again. Removing its key drops
+/// the tombstone too, so concurrent enabling then wins. Undo enables the flag only if no other replica has
+/// disabled it.
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -367,7 +369,7 @@ impl SetMut<'_> {
 pub struct FlagMut<'a>(Place<'a>);
 
 impl FlagMut<'_> {
-    /// Raises the flag.
+    /// Enables the flag.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -379,7 +381,7 @@ impl FlagMut<'_> {
         self.0.flag(true);
     }
 
-    /// Lowers the flag. If another replica raises it concurrently, it stays raised, except a
+    /// Disables the flag. If another replica enables it concurrently, it stays enabled, unless it is a
     /// [`dw_flag`](MapMut::dw_flag).
     ///
     /// ```
@@ -394,12 +396,11 @@ impl FlagMut<'_> {
     }
 }
 
-/// The greatest or least number under edit; it merges as a [`MaxRegister`](crate::register::MaxRegister) or a
+/// Edits a max or min register. It merges as a [`MaxRegister`](crate::register::MaxRegister) or a
 /// [`MinRegister`](crate::register::MinRegister).
 ///
-/// It takes whole numbers only, as a counter does. Setting a number cannot be undone: the greatest ever set stays the
-/// greatest. To start again, remove the key; numbers set concurrently stay. Undoing the removal brings the number
-/// back.
+/// The register holds an integer, and setting it cannot be undone. To reset it, remove its key; numbers that
+/// are set concurrently survive. Undoing the removal restores the number.
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId};

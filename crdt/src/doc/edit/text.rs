@@ -148,8 +148,9 @@ impl<'a> TextMut<'a> {
         }
     }
 
-    /// The character behind which something goes back; `None` for the start. It is the deleted one itself. If that has
-    /// expired, or the text was created again, it is its former left neighbour, or else the nearest visible one.
+    /// The character after which deleted content is restored; `None` for the start of the text. Normally this
+    /// is its own tombstone. If that has expired or the text was recreated, it is the former left neighbour,
+    /// or else the nearest visible character.
     fn anchor(&self, deleted: Dot, left: Option<Dot>) -> Option<Dot> {
         let can_reference = |dot: &Dot| can_reference(self.edit.removals, self.text, *dot);
         [Some(deleted), left].into_iter().flatten().find(can_reference).or_else(|| {
@@ -241,7 +242,7 @@ impl<'a> TextMut<'a> {
         self.delete(0..self.len());
     }
 
-    /// The event of a new placeholder of a list.
+    /// Inserts a list placeholder, and returns its id.
     pub(super) fn put_placeholder(&mut self, spot: Spot) -> Dot {
         let author = self.edit.author;
         let first = self.edit.graph.append(author, 1);

@@ -187,7 +187,8 @@ impl Doc {
         let mut r = Reader::new(content, &[]);
         let events = read_version(&mut r, form.shallow)?;
         doc.read(events, &mut r, form)?;
-        doc.expiring = doc.forgotten().clone(); // perhaps nothing was edited after forgetting
+        // The document may have been saved after a garbage collection but before its tombstones expired.
+        doc.expiring = doc.forgotten().clone();
         Ok(doc)
     }
 

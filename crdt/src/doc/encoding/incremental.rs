@@ -161,7 +161,7 @@ fn read_increment(bytes: &[u8]) -> Result<Option<(Delta, usize)>, DecodeError> {
     }
     let Ok(&[.., format]) = r.raw(HEAD) else { return Ok(None) };
     if format == 0 {
-        return Err(r.invalid("the incremental save has format number 0")); // the disk lost what was behind its first bytes
+        return Err(r.invalid("the incremental save has format number 0")); // a torn write left zeros
     } else if format != FORMAT {
         return Err(DecodeError::Version { found: format.into(), known: FORMAT.into() });
     }

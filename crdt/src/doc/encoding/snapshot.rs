@@ -65,7 +65,7 @@ impl Doc {
     /// Whether the document is long but was written in few operations.
     fn is_pasted(&self) -> bool {
         self.version().total() >= PASTED_EVENTS
-            && self.texts.iter().all(|(_, text)| text.is_of_operations(FEW_OPERATIONS))
+            && self.texts.iter().all(|(_, text)| text.has_at_most_ops(FEW_OPERATIONS))
     }
 
     /// Encodes the document as a snapshot.
@@ -127,7 +127,7 @@ impl Doc {
             return Ok(Applied::default());
         }
         self.validate_timestamps(delta, &snapshot.root, latest_ms).map_err(|error| match error {
-            // A document that has forgotten events cannot be applied in part, so all of its authors have to wait.
+            // A shallow snapshot cannot be applied in part, so all of its authors have to wait.
             ApplyError::Early(mut early) if !snapshot.forgotten().is_empty() => {
                 let latest = early.values().max().copied().unwrap_or_default();
                 early.extend(delta.spans.iter().map(|span| (span.replica, latest)));

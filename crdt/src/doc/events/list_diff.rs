@@ -25,16 +25,16 @@ pub(in crate::doc) struct ListDiff {
 
 /// A splice: adjacent elements that were removed (`gone`), and those inserted in their place (`come`).
 #[derive(Debug)]
-pub(in crate::doc) struct Shift {
+pub(in crate::doc) struct Splice {
     /// How many elements precede it now.
     pub(in crate::doc) index: usize,
     pub(in crate::doc) gone: Vec<Dot>,
     pub(in crate::doc) come: Vec<Dot>,
 }
 
-impl Shift {
+impl Splice {
     /// Adds what was removed and inserted at an index to the changes before it.
-    pub(in crate::doc) fn add(all: &mut Vec<Shift>, index: usize, gone: Option<Dot>, come: Option<Dot>) {
+    pub(in crate::doc) fn add(all: &mut Vec<Splice>, index: usize, gone: Option<Dot>, come: Option<Dot>) {
         // Unless the two touch, there are unchanged elements between them.
         match all.last_mut().filter(|last| last.index + last.come.len() == index) {
             Some(last) => {
@@ -43,7 +43,7 @@ impl Shift {
             }
             None => {
                 let [gone, come] = [gone, come].map(|element| element.into_iter().collect());
-                all.push(Shift { index, gone, come });
+                all.push(Splice { index, gone, come });
             }
         }
     }
@@ -81,14 +81,14 @@ impl ListDiff {
     }
 
     /// What has changed since, from the start of the list to its end. `O(log n)` for each touched placeholder.
-    pub(in crate::doc) fn shifts(&self, list: Option<&List>, order: &Text) -> Vec<Shift> {
-        let mut all: Vec<Shift> = Vec::new();
+    pub(in crate::doc) fn splices(&self, list: Option<&List>, order: &Text) -> Vec<Splice> {
+        let mut all: Vec<Splice> = Vec::new();
         for (placeholder, pos, is_visible) in order.in_order(self.at.keys().copied()) {
             let stood = self.at.get(&placeholder).copied().flatten();
             let stands = element(list, placeholder).filter(|_| is_visible);
             if stood != stands {
                 let index = list.map_or(pos, |list| list.before(order, pos));
-                Shift::add(&mut all, index, stood, stands);
+                Splice::add(&mut all, index, stood, stands);
             }
         }
         all
@@ -118,7 +118,7 @@ impl LogDiff {
 
     /// What has changed since, from the start of the log to its end. Costs the entries from the first touched one on;
     /// usually that is the last.
-    pub(in crate::doc) fn shifts(&self, log: &Log<Scalar>) -> Vec<Shift> {
+    pub(in crate::doc) fn splices(&self, log: &Log<Scalar>) -> Vec<Splice> {
         let changed = self.at.iter().filter_map(|(entry, before)| {
             let now = log.stamp(*entry);
             (before.is_some() != now.is_some()).then_some((before.or(now)?, *entry, now.is_some()))
@@ -136,7 +136,7 @@ impl LogDiff {
         }
         let mut all = Vec::new();
         for ((_, entry, came), index) in changed.into_iter().zip(indices.into_iter().rev()) {
-            Shift::add(&mut all, index, (!came).then_some(entry), came.then_some(entry));
+            Splice::add(&mut all, index, (!came).then_some(entry), came.then_some(entry));
         }
         all
     }

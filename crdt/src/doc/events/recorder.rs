@@ -12,7 +12,7 @@ use crate::types::log::Log;
 use crate::util::sorted_map::few;
 
 use super::Patch;
-use super::list_diff::{ListDiff, LogDiff, Shift};
+use super::list_diff::{ListDiff, LogDiff, Splice};
 use super::tree_diff::TreeDiff;
 use crate::doc::conflicts::Moved;
 use crate::doc::conflicts::removed_parent::trees_above;
@@ -262,7 +262,7 @@ impl Recorder {
         let mut came = BTreeSet::new();
         let shown = |path: &Path, came: &BTreeSet<Dot>| {
             let is_told = |path: &Path| path.items().any(|element| came.contains(&element));
-            // For what was created together with its node, the place of the node in the tree is not looked up.
+            // Content of a new element or node is part of the patch that creates it.
             if is_told(path) { None } else { doc.pointer(path).filter(|_| doc.is_in_view(path)) }
         };
         let mut whole = self.uncovered(doc);
@@ -275,7 +275,7 @@ impl Recorder {
                 continue;
             }
             let value = |element| doc.element_value(path, element);
-            for Shift { index, gone, come } in before.shifts(doc.list(path), order) {
+            for Splice { index, gone, come } in before.splices(doc.list(path), order) {
                 list_patches((&pointer, index), (&gone, &come), &value, &mut came, &mut patches);
             }
         }
@@ -284,7 +284,7 @@ impl Recorder {
             let Some(pointer) = shown(path, &came) else { continue };
             let log = doc.container(path.keys()).and_then(Container::log).unwrap_or(&nothing);
             let value = |entry| log.get(entry).cloned().unwrap_or_default().into();
-            for Shift { index, gone, come } in logged.shifts(log) {
+            for Splice { index, gone, come } in logged.splices(log) {
                 list_patches((&pointer, index), (&gone, &come), &value, &mut came, &mut patches);
             }
         }
@@ -371,7 +371,7 @@ impl Recorder {
                 });
                 uncovered.extend(behind.map(|key| above.child(key)));
                 if key.item_name().is_some() {
-                    break; // whether its list or tree was shown is recorded with that: this may have been removed before
+                    break; // the list or tree has its own record, and this item may have been removed earlier
                 }
                 path = above;
             }

@@ -10,7 +10,7 @@ use crate::clock::id::Dot;
 use crate::types::tree::{NodeId, OrderKey, Parent, Sibling, Tree};
 use crate::util::sorted_map::few;
 
-use super::list_diff::Shift;
+use super::list_diff::Splice;
 use super::recorder::common;
 use crate::doc::{TreePatch, Value};
 
@@ -85,14 +85,14 @@ impl TreeDiff {
                 Parent::Node(node) => Some(node),
                 Parent::Root | Parent::Trash => None,
             };
-            let mut shifts = Vec::new();
+            let mut splices = Vec::new();
             let ranks = now.ranks(place, changed.iter().map(|(sibling, _)| sibling));
             for (((_, node), has_come), index) in changed.iter().zip(ranks) {
-                Shift::add(&mut shifts, index, (!has_come).then_some(*node), has_come.then_some(*node));
+                Splice::add(&mut splices, index, (!has_come).then_some(*node), has_come.then_some(*node));
             }
             // Nodes that are still to be removed, and precede the place of the next new one.
             let mut waiting = BTreeSet::new();
-            for Shift { index, gone, come } in shifts {
+            for Splice { index, gone, come } in splices {
                 let mut stays = common(&gone, &come).into_iter().peekable();
                 let mut gone = gone.into_iter();
                 for (index, node) in (index..).zip(come) {

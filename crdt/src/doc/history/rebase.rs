@@ -20,7 +20,7 @@ use crate::doc::path::{ContainerType, Key, Path};
 use crate::doc::state::container::{Children, Container};
 use crate::doc::state::marks::{Index, Mark, MarkEntry, Placed};
 use crate::doc::state::tree::{Spot, TreeState};
-use crate::doc::undo::{Inverse, Renamed, run};
+use crate::doc::undo::{IdMap, Inverse, run};
 use crate::doc::{Doc, Origin, Scalar, Value};
 
 /// Describes what a [rebased](Doc::rebase) edit does, so that a user can review it. Also exported as
@@ -308,9 +308,9 @@ impl Rescue {
         let mut doc = self.onto;
         let (made, left): (Vec<_>, Vec<_>) =
             self.edits.into_iter().partition(|edit| edit.has_place && approve(edit));
-        let mut renamed = Renamed::anew();
+        let mut ids = IdMap::for_rebase();
         doc.transact_with_inverses(now_ms, Origin::Local("rescue".into()), |tx| {
-            made.into_iter().for_each(|edit| run(tx, edit.redo, &mut renamed));
+            made.into_iter().for_each(|edit| run(tx, edit.redo, &mut ids));
         });
         (doc, left)
     }
@@ -359,7 +359,7 @@ impl Doc {
     /// ```
     pub fn rescue(&self, onto: Doc) -> Rescue {
         let spans: Vec<Span> = self.version().since(onto.version()).collect();
-        let mut finder = Finder { late: self, onto: &onto, edits: Vec::new() };
+        let mut finder = Finder { stale: self, onto: &onto, edits: Vec::new() };
         if !spans.is_empty() {
             finder.all(&spans);
         }
@@ -392,7 +392,7 @@ impl Doc {
 /// Finds the edits of one document that another lacks.
 struct Finder<'a> {
     /// The document that fell behind.
-    late: &'a Doc,
+    stale: &'a Doc,
     onto: &'a Doc,
     edits: Vec<RescuedEdit>,
 }
@@ -400,13 +400,13 @@ struct Finder<'a> {
 impl Finder<'_> {
     fn all(&mut self, spans: &[Span]) {
         let unsent: DotRanges = spans.iter().copied().collect();
-        let (late, onto) = (self.late, self.onto);
-        let written = late.root.part(&unsent);
+        let (stale, onto) = (self.stale, self.onto);
+        let written = stale.root.part(&unsent);
         self.values(&Path::default(), &written);
-        let ended = late.removals.part(&unsent);
+        let ended = stale.removals.part(&unsent);
         self.removals(&Path::default(), &onto.root.part(ended.removed()));
-        for (path, text) in late.texts.iter() {
-            if self.is_made(path) {
+        for (path, text) in stale.texts.iter() {
+            if self.is_inside_new_item(path) {
                 continue;
             }
             let gone = text.deleted_by(spans);
@@ -435,7 +435,7 @@ impl Finder<'_> {
             }
             _ => end,
         };
-        let all = self.late.marks_of(path).into_iter().flat_map(Index::iter);
+        let all = self.stale.marks_of(path).into_iter().flat_map(Index::iter);
         let mut made: Vec<&MarkEntry> = all.filter(|(dot, _)| unsent.contains(*dot)).collect();
         made.sort_unstable_by_key(|(dot, mark)| (mark.stamp, *dot));
         for placed in made.into_iter().filter_map(|made| Placed::new(made, text)) {
@@ -446,7 +446,7 @@ impl Finder<'_> {
                 value: placed.mark.shown().cloned(),
             };
             let marks = vec![(key.clone(), value.clone(), beside(*start), beside(*end))];
-            self.note(path, what, Inverse::Marks { path: path.clone(), at: self.late.next_event(1), marks });
+            self.note(path, what, Inverse::Marks { path: path.clone(), at: self.stale.next_event(1), marks });
         }
     }
 
@@ -456,12 +456,12 @@ impl Finder<'_> {
 
     /// Whether a path lies inside an unsent list element or tree node. The edit that creates that item
     /// includes its content.
-    fn is_made(&self, path: &Path) -> bool {
+    fn is_inside_new_item(&self, path: &Path) -> bool {
         path.items().any(|item| !self.knows().contains(item))
     }
 
     fn note(&mut self, path: &Path, what: Rescued, redo: Inverse) {
-        let pointer = self.late.pointer(path).or_else(|| self.onto.pointer(path)).unwrap_or_default();
+        let pointer = self.stale.pointer(path).or_else(|| self.onto.pointer(path)).unwrap_or_default();
         let has_place = self.onto.pointer(path).is_some();
         self.edits.push(RescuedEdit { pointer, what, has_place, redo });
     }
@@ -470,7 +470,7 @@ impl Finder<'_> {
     fn values(&mut self, path: &Path, written: &Children) {
         for (key, container) in written.iter() {
             let below = path.child(key.clone());
-            if self.is_made(&below) {
+            if self.is_inside_new_item(&below) {
                 continue;
             }
             if let Container::Tree(tree_state) = container {
@@ -486,7 +486,7 @@ impl Finder<'_> {
     fn value(&mut self, path: &Path, written: &Container) {
         let own = || path.clone();
         let mut now = self.onto.value_of(path);
-        if self.began_anew(path)
+        if self.was_reset(path)
             && let Some(gone) = now.take()
         {
             self.note(path, Rescued::Removed(gone), Inverse::Put { path: own(), value: None });
@@ -524,7 +524,7 @@ impl Finder<'_> {
             }
             Container::DwFlag(_) => {
                 let enabled = |doc: &Doc| matches!(doc.container(path.keys()), Some(Container::DwFlag(flag)) if flag.is_enabled());
-                let enable = enabled(self.late);
+                let enable = enabled(self.stale);
                 if enable || enabled(self.onto) {
                     self.note(path, Rescued::Flagged(enable), Inverse::Flag { path: own(), enable });
                 }
@@ -532,7 +532,7 @@ impl Finder<'_> {
             Container::RwSet(written) => {
                 let has = |doc: &Doc, member: &Scalar| matches!(doc.container(path.keys()), Some(Container::RwSet(set)) if set.contains(member));
                 for (member, _) in written.0.iter() {
-                    let put_in = has(self.late, member);
+                    let put_in = has(self.stale, member);
                     if put_in || has(self.onto, member) {
                         self.member(path, member.clone(), put_in);
                     }
@@ -557,9 +557,9 @@ impl Finder<'_> {
 
     /// Whether a log, max register or min register was removed and then written again. If so, `onto` still
     /// has content that this replica had seen and discarded.
-    fn began_anew(&self, path: &Path) -> bool {
-        let seen = |dot: Dot| self.late.version().contains(dot);
-        match (self.late.container(path.keys()), self.onto.container(path.keys())) {
+    fn was_reset(&self, path: &Path) -> bool {
+        let seen = |dot: Dot| self.stale.version().contains(dot);
+        match (self.stale.container(path.keys()), self.onto.container(path.keys())) {
             (Some(Container::Log(here)), Some(Container::Log(still))) => {
                 still.stamped().any(|(_, dot, _)| seen(dot) && here.get(dot).is_none())
             }
@@ -604,7 +604,7 @@ impl Finder<'_> {
     }
 
     fn removal(&mut self, path: &Path, still: &Container) {
-        let here = self.late.container(path.keys());
+        let here = self.stale.container(path.keys());
         if let Container::Set(set) = still {
             let here = |member: &Scalar| matches!(here, Some(Container::Set(set)) if set.contains(member));
             let gone: Vec<Scalar> = set.iter().filter(|member| !here(member)).cloned().collect();
@@ -613,7 +613,7 @@ impl Finder<'_> {
             // Members that were removed by name are found by that; these were removed with the key.
             let gone = set.iter().filter(|member| here.0.get(member).is_none());
             gone.for_each(|member| self.member(path, member.clone(), false));
-        } else if here.is_none() && self.late.pointer(path).is_some() {
+        } else if here.is_none() && self.stale.pointer(path).is_some() {
             let value = self.onto.value_of(path).unwrap_or_else(|| Scalar::Null.into());
             self.note(path, Rescued::Removed(value), Inverse::Put { path: path.clone(), value: None });
         }
@@ -658,23 +658,23 @@ impl Finder<'_> {
 
     /// Finds the list elements that were created, moved or removed. Created and moved ones come last first.
     fn elements(&mut self, path: &Path, order: &Text, gone: &[Span]) {
-        let (late, onto) = (self.late, self.onto);
+        let (stale, onto) = (self.stale, self.onto);
         let slot = |doc: &Doc, element| doc.list(path).map_or(element, |list| list.slot(element));
-        let elements = late.elements(path);
+        let elements = stale.elements(path);
         let mut left = None;
         let lefts: Vec<Option<Dot>> = elements
             .iter()
             .map(|element| {
                 let before = left;
-                left = Some(slot(late, *element)).filter(|slot| has_place(onto, path, *slot)).or(left);
+                left = Some(slot(stale, *element)).filter(|slot| has_place(onto, path, *slot)).or(left);
                 before
             })
             .collect();
         for (element, left) in elements.iter().zip(lefts).rev() {
-            let (slot, list) = (slot(late, *element), path.clone());
-            let value = late.element_value(path, *element);
+            let (slot, list) = (slot(stale, *element), path.clone());
+            let value = stale.element_value(path, *element);
             if !onto.version().contains(*element) {
-                let Some(mut redo) = Inverse::restore_element(late, path, *element) else { continue };
+                let Some(mut redo) = Inverse::restore_element(stale, path, *element) else { continue };
                 redo.stand_after(left);
                 self.note(path, Rescued::Made(value), redo);
             } else if !onto.version().contains(slot)
@@ -700,8 +700,8 @@ impl Finder<'_> {
 
     /// Finds the tree nodes that were created, moved or removed. Created siblings come last first.
     fn nodes(&mut self, path: &Path, written: &TreeState) {
-        let (late, onto) = (self.late, self.onto);
-        let Some(Container::Tree(tree)) = late.container(path.keys()) else { return };
+        let (stale, onto) = (self.stale, self.onto);
+        let Some(Container::Tree(tree)) = stale.container(path.keys()) else { return };
         let nothing = TreeState::default();
         let now = onto.container(path.keys()).and_then(Container::tree).unwrap_or(&nothing);
         let known = |node: Dot| onto.version().contains(node);
@@ -715,15 +715,15 @@ impl Finder<'_> {
             let mut spot = tree.spot(*node);
             spot.left = tree.known_before(*node, known);
             let mut redo = Vec::new();
-            make_node((late, path, tree), &known, *node, spot, &mut redo);
-            self.note(path, Rescued::Made(value(late, *node)), Inverse::All(redo));
+            create_node((stale, path, tree), &known, *node, spot, &mut redo);
+            self.note(path, Rescued::Made(value(stale, *node)), Inverse::All(redo));
         }
         for node in moved {
             let spot = tree.spot(node);
             let at = Spot { left: tree.known_before(node, known), ..spot };
             if now.shows(node) {
                 let redo = Inverse::Stand { tree: path.clone(), node, at: Some(at) };
-                self.note(path, Rescued::Moved(value(late, node)), redo);
+                self.note(path, Rescued::Moved(value(stale, node)), redo);
             }
         }
         for node in tree.trash().filter(|node| placed.contains(node) && now.shows(*node)) {
@@ -739,19 +739,19 @@ fn has_place(doc: &Doc, path: &Path, dot: Dot) -> bool {
 }
 
 /// Appends the edits that create a node, its content and its new descendants.
-fn make_node(
-    (late, path, tree): (&Doc, &Path, &TreeState),
+fn create_node(
+    (stale, path, tree): (&Doc, &Path, &TreeState),
     known: &impl Fn(Dot) -> bool,
     node: Dot,
     at: Spot,
     redo: &mut Vec<Inverse>,
 ) {
     redo.push(Inverse::RestoreNode { tree: path.clone(), node, at });
-    redo.extend(Inverse::restore(late, &path.child(Key::item(node, ContainerType::Map))));
+    redo.extend(Inverse::restore(stale, &path.child(Key::item(node, ContainerType::Map))));
     let mut left = None;
     // Older nodes that were moved below it are moved by edits of their own.
     for child in tree.children(node).filter(|child| !known(*child)) {
-        make_node((late, path, tree), known, child, Spot { parent: Some(node), left }, redo);
+        create_node((stale, path, tree), known, child, Spot { parent: Some(node), left }, redo);
         left = Some(child);
     }
 }

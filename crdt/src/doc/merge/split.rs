@@ -19,7 +19,7 @@ impl Doc {
         events: u64,
         whole_runs: bool,
     ) -> VersionVector {
-        // A replica that lacks forgotten events can only take the whole document.
+        // A replica behind the horizon needs a snapshot, which cannot be split.
         if self.is_behind(since) {
             return self.version().clone();
         }

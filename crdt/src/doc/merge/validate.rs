@@ -68,9 +68,9 @@ impl Doc {
                 break;
             }
             let text = self.texts.get(path);
-            // Many may have deleted the same characters, which are looked up once.
+            // Many operations may delete the same characters, so look them up only once.
             let gone = deletes(ops, self.version());
-            if !gone.iter_ranges().all(|span| Text::here_or_coming(text, span, &DotRanges::new())) {
+            if !gone.iter_ranges().all(|span| Text::has_all(text, span, &DotRanges::new())) {
                 return Err(UNKNOWN_ANCHOR);
             }
             if delta.spans.iter().all(is_new) && references_are_known(ops, text, &gone) {
@@ -78,7 +78,7 @@ impl Doc {
             }
             let mut come = gone;
             in_order(ordered, ops).try_for_each(|(at, op)| {
-                let is_known = op.all_references(|span| Text::here_or_coming(text, span, &come));
+                let is_known = op.all_references(|span| Text::has_all(text, span, &come));
                 if let Some(span) = op.inserted(at) {
                     come.insert_span(span);
                 }
@@ -97,7 +97,7 @@ impl Doc {
     ) -> Result<(), ApplyError> {
         let coming = |dot: &Dot| delta.spans.iter().any(|s| s.replica == dot.replica && dot.seq <= s.to);
         let here = |dot: &Dot| self.version().contains(*dot) || coming(dot);
-        // What an element holds is written just before the element is placed; the two are applied together.
+        // The content of an element is written just before its placeholder, and must not arrive without it.
         if !body.state.needed.iter().all(here)
             || !body.state.placeholders().iter().all(here)
             || !marks.iter().flat_map(|(_, marks)| marks.anchors()).all(|dot| here(&dot))
@@ -107,7 +107,7 @@ impl Doc {
         let coming = body.inserted();
         let come =
             |path: &Path| coming.binary_search_by(|(at, _)| (*at).cmp(path)).ok().map(|i| &coming[i].1);
-        // A mark that is known may have been ended, and its characters dropped.
+        // Only new marks are checked: a known one may have been removed, and its anchors dropped.
         let is_placed = |path: &Path, marks: &Marks| {
             let new = marks.iter().filter(|(dot, _)| !self.version().contains(*dot));
             new.flat_map(|(_, mark)| mark.anchors())
@@ -123,7 +123,7 @@ impl Doc {
         if !body.state.removals.removed().within(&known) {
             return Err(ApplyError::Refused("a removal refers to an unknown event"));
         }
-        // For events that are here already, it may be forgotten that they were ended.
+        // Only new events are checked: the removals of known ones may have been garbage-collected.
         if !body.accounts_for(ordered, self.removals.removed()) {
             return Err(ApplyError::Refused("the delta lists events that have no effect"));
         }
@@ -147,9 +147,9 @@ fn references_are_known(ops: &[(Dot, Op<'_>)], text: Option<&Text>, gone: &DotRa
             }
             if span.replica == at.replica {
                 let own = own.get_or_init(|| Body::characters(ops).united(gone.clone()));
-                return span.to < at.seq && Text::here_or_coming(text, span, own);
+                return span.to < at.seq && Text::has_all(text, span, own);
             }
-            let is_here = Text::here_or_coming(text, span, gone);
+            let is_here = Text::has_all(text, span, gone);
             named_last.set(is_here.then_some(span));
             is_here
         })

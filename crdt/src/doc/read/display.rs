@@ -11,7 +11,7 @@ use crate::doc::path::{ContainerType, Key, Name, Path};
 use crate::doc::state::container::Container;
 use crate::doc::{Doc, Scalar, Value};
 
-/// As JSON; in the long form (`{:#}`), one line for each place, with who wrote it.
+/// Writes JSON. The alternate form (`{:#}`) writes one line for each value, with its authors.
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -71,7 +71,7 @@ impl Lines<'_> {
         Ok(())
     }
 
-    /// What is at a place, after its name.
+    /// Writes the content of a container, after its name.
     fn place(&mut self, f: &mut Formatter<'_>, path: &Path, ty: ContainerType, depth: usize) -> fmt::Result {
         match (ty, self.doc.container(path.keys())) {
             (ContainerType::Text, _) => text(f, self.doc, path),

@@ -56,6 +56,15 @@ impl<'a> TreeView<'a> {
     }
 
     /// The parent of a node; `None` at the top, and for a node that is not shown.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// use crdt::tree::Position;
+    /// let chapter = doc.transact(0, |tx| tx.tree("book").create(None, Position::Last));
+    /// let section = doc.transact(1, |tx| tx.tree("book").create(Some(chapter), Position::Last));
+    /// assert_eq!(doc.tree("book").unwrap().parent(section), Some(chapter));
+    /// ```
     pub fn parent(&self, node: NodeId) -> Option<NodeId> {
         self.tree.parent(node)
     }

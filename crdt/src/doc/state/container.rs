@@ -151,7 +151,7 @@ containers! {
     Log(Log<Scalar>);
 }
 
-// A map has a node for each key, so anything larger than a register is boxed.
+// A map stores a container for each key, so anything larger than a register is boxed.
 const _: () = assert!(size_of::<Container>() <= 80);
 
 impl Container {

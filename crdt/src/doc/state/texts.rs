@@ -10,7 +10,8 @@ use crate::doc::path::Path;
 #[derive(Clone, Debug, Default)]
 pub(in crate::doc) struct Texts {
     all: SortedMap<Path, Text>,
-    /// Where the text edited last was; another one may have taken its place.
+    /// The position in `all` of the text that was edited last. It is only a hint: insertions may have shifted
+    /// it.
     last: (usize, usize),
 }
 

@@ -118,7 +118,7 @@ impl TreeState {
     }
 
     /// A node and its ancestors, innermost first.
-    pub(in crate::doc) fn way_up(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+    pub(in crate::doc) fn path_to_top(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         core::iter::once(node).chain(self.nodes.ancestors(node))
     }
 

@@ -14,16 +14,15 @@ use crate::doc::state::tree::Spot as NodeSpot;
 use crate::doc::{Doc, Scalar, read};
 use crate::text::{Cursor, Text};
 
-/// What reverts one edit. It refers to events, not to positions, so that it means the same whatever others did
-/// meanwhile.
+/// An edit that reverts another one. It refers to ids instead of positions, so it stays valid whatever other
+/// replicas do in the meantime.
 #[derive(Clone, PartialEq, Debug)]
 pub(in crate::doc) enum Inverse {
     /// Deletes those characters that are still there.
     Delete { path: Path, first: Dot, len: u64 },
     /// Inserts deleted text again at its old place; it counts as the same characters from then on.
     Insert { path: Path, first: Dot, left: Option<Dot>, text: String },
-    /// Marks a text: keys and values between anchors, with the names that the characters had when `at` was the next
-    /// event.
+    /// Adds marks. Their anchors use the ids that the characters had when `at` was the next event.
     Marks { path: Path, at: Dot, marks: Vec<(SmolStr, Scalar, Cursor, Cursor)> },
     /// Writes a register, or clears it.
     Put { path: Path, value: Option<Scalar> },
@@ -42,7 +41,7 @@ pub(in crate::doc) enum Inverse {
     /// Removes an element from a list.
     RemoveElement { list: Path, element: Dot },
     /// Inserts an element again at its old place; it counts as the same from then on. What was below it follows.
-    RestoreElement { list: Path, element: Dot, slot: Dot, left: Option<Dot>, holds: Holds },
+    RestoreElement { list: Path, element: Dot, slot: Dot, left: Option<Dot>, holds: ElementContent },
     /// Moves an element back to its old place.
     MoveBack { list: Path, element: Dot, slot: Dot, left: Option<Dot> },
     /// Puts a node of a tree at its old place, or in the trash.
@@ -84,14 +83,14 @@ fn cut(runs: impl IntoIterator<Item = Span>, at: Vec<usize>) -> Vec<Span> {
 
 /// What an element of a list holds from its first event on.
 #[derive(Clone, PartialEq, Debug)]
-pub(in crate::doc) enum Holds {
+pub(in crate::doc) enum ElementContent {
     Plain(Scalar),
     Container(ContainerType),
 }
 
 impl Inverse {
-    /// What restores the characters of a range that is about to be deleted. It is split where marks start and end, so
-    /// that each piece is again covered by the same marks.
+    /// The inverses that restore a range of text that is about to be deleted. The range is split at mark
+    /// boundaries, so that each part gets the same marks back.
     pub(in crate::doc) fn reinsert(
         text: &Text,
         index: Option<&Index>,
@@ -111,14 +110,14 @@ impl Inverse {
         pieces.collect::<Vec<_>>().into_iter()
     }
 
-    /// What restores everything visible at a place and below it; `None` if nothing is.
+    /// The inverse that restores all visible content at a path and below it; `None` if there is none.
     pub(in crate::doc) fn restore(doc: &Doc, path: &Path) -> Option<Inverse> {
         let mut all = Vec::new();
         restore_into(doc, path, &mut all);
         (!all.is_empty()).then_some(Inverse::All(all))
     }
 
-    /// What writes the current value of a leaf again.
+    /// The inverse that writes the current value of a leaf container again.
     pub(in crate::doc) fn rewrite(leaf: &Container, path: &Path) -> Option<Inverse> {
         let mut all = Vec::new();
         restore_leaf(leaf, path, &mut all);
@@ -230,25 +229,27 @@ fn restore_element_into(doc: &Doc, list: &Path, element: Dot, all: &mut Vec<Inve
     let name = Name::Item(element);
     let slot = doc.list(list).map_or(element, |list| list.slot(element));
     let (left, holds) = (doc.left_of(list, slot), held(doc, list, element));
-    let plain = matches!(holds, Holds::Plain(_));
+    let plain = matches!(holds, ElementContent::Plain(_));
     all.push(Inverse::RestoreElement { list: list.clone(), element, slot, left, holds });
     for key in Key::all_named(&name).filter(|key| !plain || key.ty != ContainerType::Register) {
         restore_into(doc, &list.child(key), all);
     }
 }
 
-fn held(doc: &Doc, list: &Path, element: Dot) -> Holds {
+fn held(doc: &Doc, list: &Path, element: Dot) -> ElementContent {
     if let Some(kind) = doc.container_kind(list, element) {
-        return Holds::Container(kind);
+        return ElementContent::Container(kind);
     }
     match doc.container(list.child(Key::item(element, ContainerType::Register)).keys()) {
-        Some(Container::Register(register)) => Holds::Plain(register.get().cloned().unwrap_or_default()),
-        _ => Holds::Plain(Scalar::Null),
+        Some(Container::Register(register)) => {
+            ElementContent::Plain(register.get().cloned().unwrap_or_default())
+        }
+        _ => ElementContent::Plain(Scalar::Null),
     }
 }
 
-/// What reverts a transaction, after the inverses of earlier transactions in the same step. Edits that continue each
-/// other share one inverse, so continuous typing takes no extra memory.
+/// The inverses of one undo step, oldest first. Edits that continue each other share one inverse, so
+/// continuous typing takes no extra memory.
 #[derive(Clone, Debug, Default)]
 pub(in crate::doc) struct Inverses {
     pub(super) all: Vec<Inverse>,

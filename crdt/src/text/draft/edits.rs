@@ -1,6 +1,6 @@
 //! [`Edits`]: the edits of a draft, stored by position in a few bytes each.
 
-/// What a step does at its position.
+/// What an edit does at its position.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(in crate::text) enum EditKind {
     /// Inserts characters.
@@ -33,29 +33,29 @@ impl Edit {
     }
 }
 
-/// The head of a step contains, below its length, its kind, and this bit if other events come before it.
+/// The head of an edit contains, below its length, its kind, and this bit if other events come before it.
 const GAP: u64 = 4;
 const BITS: u32 = 3;
 
-/// All steps but the last are encoded: the head, the number of other events before it, and the distance from the end
-/// of the previous step.
+/// All edits but the last are encoded: the head, the number of other events before it, and the distance from the end
+/// of the previous edit.
 #[derive(Clone, Debug, Default)]
 pub(in crate::text) struct Edits {
     bytes: Vec<u8>,
     last: Option<Edit>,
-    /// The first event of the last step.
+    /// The first event of the last edit.
     first: u64,
-    /// Where the step before the last ended, and the event after it.
+    /// Where the edit before the last ended, and the event after it.
     before: (usize, u64),
 }
 
 impl Edits {
-    /// The event after the last step.
+    /// The event after the last edit.
     pub(in crate::text) fn next(&self) -> u64 {
         self.first + self.last.map_or(0, |edit| edit.len)
     }
 
-    /// Extends the last step, an insertion, if one at `pos` continues it.
+    /// Extends the last edit, an insertion, if one at `pos` continues it.
     pub(in crate::text) fn type_more(&mut self, first: u64, pos: usize, len: u64) -> bool {
         let next = self.next();
         let Some(last) = &mut self.last else { return false };
@@ -64,7 +64,7 @@ impl Edits {
         goes_on
     }
 
-    /// Extends the last step, a deletion, if one at `pos` continues it.
+    /// Extends the last edit, a deletion, if one at `pos` continues it.
     pub(in crate::text) fn delete_more(&mut self, first: u64, pos: usize, len: u64) -> bool {
         if self.next() != first {
             return false;
@@ -79,7 +79,7 @@ impl Edits {
         goes_on
     }
 
-    /// Appends a step whose first event is `first`.
+    /// Appends an edit whose first event is `first`.
     pub(in crate::text) fn push(&mut self, first: u64, edit: Edit) {
         if let Some(last) = &mut self.last {
             let types_back = edit.kind == EditKind::Insert
@@ -104,7 +104,7 @@ impl Edits {
         self.first = first;
     }
 
-    /// All steps, each with its first event.
+    /// All edits, each with its first event.
     pub(in crate::text) fn iter(&self) -> impl Iterator<Item = (u64, Edit)> + '_ {
         let mut bytes = self.bytes.as_slice();
         let (mut place, mut next) = (0_usize, 0);

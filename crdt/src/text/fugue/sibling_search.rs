@@ -11,7 +11,7 @@ use crate::text::sequence::Place;
 use crate::text::sequence::chunk::{Id, small};
 
 /// The linear scan switches to a binary search after this many runs, where both cost about the same.
-pub(in crate::text) const MANY: usize = small(32, 1);
+pub(in crate::text) const MAX_LINEAR_SCAN: usize = small(32, 1);
 
 impl Core {
     /// Where a right child of `left` goes, at or after a given place.
@@ -23,7 +23,7 @@ impl Core {
         right: Option<Id>,
     ) -> Place {
         let to = right.and_then(|right| self.sequence.find(right));
-        self.by_halves(from, to, left, |core, ancestors, neighbour, other| {
+        self.binary_search(from, to, left, |core, ancestors, neighbour, other| {
             // What is below no child comes after everything that is.
             let child = core.right_child_above(ancestors, neighbour, left, other);
             child.is_some_and(|child| core.stands_before(child, first, right))
@@ -39,7 +39,7 @@ impl Core {
         left: Option<Id>,
         right: Id,
     ) -> Place {
-        self.by_halves(from, Some(to), Some(right), |core, ancestors, neighbour, other| {
+        self.binary_search(from, Some(to), Some(right), |core, ancestors, neighbour, other| {
             // What is below no child comes before everything that is.
             let child = core.left_child_above(ancestors, neighbour, [left, Some(right)], other);
             child.is_none_or(|child| core.dot(child) < core.dot(first))
@@ -48,7 +48,7 @@ impl Core {
 
     /// The place behind everything that comes before the new character. `before` decides that for a character, given
     /// the insertion of `neighbour`.
-    fn by_halves(
+    fn binary_search(
         &mut self,
         from: Place,
         to: Option<Place>,

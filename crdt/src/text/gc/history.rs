@@ -34,6 +34,7 @@ pub(in crate::text) struct Forgotten {
     pub(in crate::text) expired: DotRanges,
 }
 
+/// The horizon for one replica.
 #[derive(Clone, Debug, Default)]
 struct ReplicaHorizon {
     /// The last forgotten event.
@@ -161,7 +162,8 @@ impl Core {
     }
 }
 
-/// Consecutive characters, all visible or all deleted; all but the first were inserted right after the previous one.
+/// A maximal run of adjacent characters with consecutive ids, all visible or all deleted. Each but the first
+/// was inserted directly after the previous one.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::text) struct Piece {
     pub(in crate::text) first: Id,
@@ -216,8 +218,8 @@ impl Ends {
     }
 }
 
-/// The places of the characters, and the operations of `spans`, the events that are not forgotten. `anchors` are the
-/// characters that marks name.
+/// Encodes the order of the characters, and the operations in `spans`, the events above the horizon.
+/// `anchors` are the characters to which marks are anchored.
 pub(in crate::text) fn encode(
     core: &Core,
     spans: &[Span],
@@ -263,7 +265,7 @@ pub(in crate::text) fn decode(
     core.rebuild(&pieces, visible);
     // Many may have deleted the same characters, which are looked up once.
     let gone: DotRanges = ops.iter().filter_map(|(_, op)| op.targets()).collect();
-    let is_here = |span| core.here_or_coming(span, &DotRanges::new());
+    let is_here = |span| core.has_all(span, &DotRanges::new());
     if !gone.iter_ranges().all(is_here) || !ops.iter().all(|(_, op)| core.accepts(op, &gone)) {
         return Err(r.invalid("a text edit refers to an unknown character"));
     }

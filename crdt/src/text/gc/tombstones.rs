@@ -27,19 +27,20 @@ use crate::text::sequence::Stretch;
 use crate::text::sequence::chunk::Id;
 
 impl Text {
-    /// The characters that may expire. Costs the runs and the remembered operations; a text that is still as read
-    /// from a file has none.
+    /// The tombstones that may now expire. Scans all runs and the remaining operations. Empty for a text that
+    /// has not been edited or collected since it was loaded.
     pub(crate) fn expirable(&self) -> DotRanges {
         let core = &self.materialized().core;
         core.deleted_for_good().without(&core.forgotten.expired)
     }
 
-    /// Whether a character is still here though a forgotten event has ended it.
+    /// Whether a character is a tombstone that is still kept, although its expiry event has been
+    /// garbage-collected.
     pub(crate) fn is_expired(&self, dot: Dot) -> bool {
         self.core().forgotten.expired.contains(dot)
     }
 
-    /// Whether there is any such character.
+    /// Whether there is any tombstone for which [`is_expired`](Self::is_expired) holds.
     pub(crate) fn has_expired(&self) -> bool {
         !self.core().forgotten.expired.is_empty()
     }
@@ -65,7 +66,7 @@ impl Core {
         all.flat_map(|span| self.ops(span)).map(|(_, op)| op)
     }
 
-    /// The deleted characters whose insertion and deletions are all forgotten.
+    /// The tombstones whose insertion and deletions have all been garbage-collected.
     fn deleted_for_good(&self) -> DotRanges {
         let forgotten = |run: Stretch| {
             let span = self.span(run.first, run.len as u64);
@@ -98,7 +99,8 @@ impl Core {
         }
     }
 
-    /// The characters that may still be named, in order; `anchors` are those that marks name.
+    /// The characters that must be kept, in order, because an edit may still refer to them. `anchors` are
+    /// those to which marks are anchored.
     pub(in crate::text) fn needed(&self, anchors: &DotRanges) -> Vec<Piece> {
         let all = history::pieces(self);
         if self.forgotten.expired.is_empty() {

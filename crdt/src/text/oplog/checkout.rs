@@ -8,8 +8,8 @@ use crate::text::core::Core;
 use crate::text::sequence::chunk::Id;
 
 impl Text {
-    /// The text at the time when exactly the events of `version` had been seen; `None` if the document has
-    /// [forgotten](crate::Doc::forget) events. Costs the history.
+    /// Returns the text as it was at `version`; `None` if any of the document's history has been
+    /// [garbage-collected](crate::Doc::forget). Takes time proportional to the text's history.
     ///
     /// ```
     /// use crdt::{Doc, ReplicaId, Replicated};

@@ -36,7 +36,7 @@ pub(in crate::text) enum PendingEdit {
     Delete { pos: Option<usize>, place: Place, first: Id, len: usize, run: Range<u64> },
 }
 
-/// How the characters of an open insertion are ordered.
+/// How the characters of a pending insertion are ordered.
 #[derive(Clone, Debug)]
 pub(in crate::text) enum Typed {
     /// Each comes after the previous one; their text is the end of the log's text, from this byte on.
@@ -45,10 +45,10 @@ pub(in crate::text) enum Typed {
     Backwards(String),
 }
 
-/// The maximum number of open characters typed forwards: finding a place behind them means counting them.
+/// The maximum number of pending characters typed forwards: finding a place behind them means counting them.
 const MAX_FORWARDS: usize = small(MAX_BYTES, 256);
 
-/// The maximum number of open characters typed backwards: each one moves their text.
+/// The maximum number of pending characters typed backwards: each one moves their text.
 const MAX_BACK: usize = small(256, 6);
 
 impl PendingEdit {
@@ -65,7 +65,7 @@ impl PendingEdit {
         }
     }
 
-    /// The sequence with the open edit.
+    /// The sequence with the pending edit.
     pub(in crate::text) fn view<'a>(&'a self, core: &'a Core) -> View<'a> {
         let at = self.pos(core);
         match *self {
@@ -86,7 +86,7 @@ impl PendingEdit {
         }
     }
 
-    /// The character at an offset in an open insertion.
+    /// The character at an offset in a pending insertion.
     fn character(&self, inside: usize) -> Id {
         match self {
             PendingEdit::Insert { first, typed: Typed::Forwards(_), .. } => first.plus(inside as u64),
@@ -95,7 +95,7 @@ impl PendingEdit {
         }
     }
 
-    /// The offset of a character in an open insertion.
+    /// The offset of a character in a pending insertion.
     fn inside(&self, id: Id) -> Option<usize> {
         let PendingEdit::Insert { first, len, typed, .. } = self else { return None };
         let n = id.seq.wrapping_sub(first.seq);
@@ -138,14 +138,14 @@ impl PendingEdit {
         let pos = core.sequence.position(place);
         match pos.checked_sub(view.at) {
             None => Some((pos, visible)),
-            // A deleted character has no position of its own: it may still come before an open insertion.
+            // A deleted character has no position of its own: it may still come before a pending insertion.
             Some(0) if self.stands_behind(core, place) => Some((pos, visible)),
             Some(inside) if inside < view.removed => Some((view.at, false)),
             Some(_) => Some((pos + view.len - view.removed, visible)),
         }
     }
 
-    /// Whether an open insertion comes after a character.
+    /// Whether a pending insertion comes after a character.
     fn stands_behind(&self, core: &Core, of: Place) -> bool {
         matches!(self, PendingEdit::Insert { place, .. } if core.sequence.place_order(of, *place).is_lt())
     }
@@ -167,7 +167,7 @@ impl PendingEdit {
 
     // ---- editing ----
 
-    /// Inserts for one replica: continues the open run, or opens a new one.
+    /// Inserts for one replica: continues the pending run, or starts a new one.
     pub(in crate::text) fn insert(&mut self, core: &mut Core, at: Dot, pos: usize, text: &str, chars: usize) {
         let replica = core.replicas.intern(at.replica);
         if let PendingEdit::Insert { pos: Some(start), first, len, left, typed, .. } = self
@@ -195,7 +195,7 @@ impl PendingEdit {
         *self = PendingEdit::Insert { pos: Some(pos), place, first, len: chars, left, right, typed };
     }
 
-    /// Deletes for one replica: continues the open deletion, or opens a new one.
+    /// Deletes for one replica: continues the pending deletion, or starts a new one.
     pub(in crate::text) fn delete(&mut self, core: &mut Core, at: Dot, pos: usize, n: usize) {
         let at = Id::new(core.replicas.intern(at.replica), at.seq);
         if self.delete_more(core, at, pos, n) {
@@ -234,7 +234,7 @@ impl PendingEdit {
 
     // ---- what others did ----
 
-    /// Applies another replica's operation: continues the open edit, or opens a new one. Returns `None` and leaves
+    /// Applies another replica's operation: continues the pending edit, or starts a new one. Returns `None` and leaves
     /// the text unchanged if it names characters that are not here.
     pub(in crate::text) fn take(
         &mut self,
@@ -276,7 +276,7 @@ impl PendingEdit {
         Some(())
     }
 
-    /// The patch of an operation that continued or began the open edit, `from` characters behind its place.
+    /// The patch of an operation that continued or began the pending edit, `from` characters behind its place.
     fn patch(&self, core: &Core, op: &Op<'_>, from: usize) -> Option<TextPatch> {
         match (self, op) {
             (PendingEdit::Insert { place, first, len, typed, .. }, Op::Insert { text, .. }) => {
@@ -294,7 +294,7 @@ impl PendingEdit {
         }
     }
 
-    /// Continues the open edit, if the operation does; returns how far behind its place the operation is.
+    /// Continues the pending edit, if the operation does; returns how far behind its place the operation is.
     fn take_more(&mut self, core: &mut Core, at: Dot, op: &Op<'_>) -> Option<usize> {
         match (self, op) {
             (
@@ -345,7 +345,7 @@ impl PendingEdit {
         }
     }
 
-    /// Merges the open edit into the characters.
+    /// Merges the pending edit into the characters.
     pub(in crate::text) fn settle(&mut self, core: &mut Core) {
         match std::mem::take(self) {
             PendingEdit::None => {}

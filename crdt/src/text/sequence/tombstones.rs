@@ -41,7 +41,7 @@ impl Text {
     /// The visible characters of a span, if all of it is here. Costs the runs, and the characters found.
     pub(crate) fn visible_within(&self, span: Span) -> Vec<Dot> {
         let core = self.core();
-        let here = core.here_or_coming(span, &DotRanges::new());
+        let here = core.has_all(span, &DotRanges::new());
         let Some(replica) = core.replicas.get(span.replica).filter(|_| here) else { return Vec::new() };
         let (mut visible, mut seq) = (Vec::new(), span.after + 1);
         while seq <= span.to {

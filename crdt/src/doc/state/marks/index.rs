@@ -117,14 +117,14 @@ impl<'a> Placed<'a> {
 /// Marks that start next to each other, or blocks of them.
 #[derive(Clone, Debug)]
 struct Block {
-    holds: Holds,
+    entries: Entries,
     /// The furthest end of its marks.
     reach: Cursor,
 }
 
 /// Sorted by start.
 #[derive(Clone, Debug)]
-enum Holds {
+enum Entries {
     Marks(Vec<MarkEntry>),
     /// None of them is empty.
     Blocks(Vec<Block>),
@@ -150,11 +150,11 @@ impl Index {
         placed.sort_by(|a, b| a.start.cmp(&b.start, text));
         let last = placed.iter().map(|placed| placed.mark.stamp).max().unwrap_or_default();
         let made = |placed: &Placed<'_>| (placed.dot, Arc::clone(placed.mark));
-        let marks = placed.chunks(MAX_BLOCK).map(|marks| Holds::Marks(marks.iter().map(made).collect()));
+        let marks = placed.chunks(MAX_BLOCK).map(|marks| Entries::Marks(marks.iter().map(made).collect()));
         let mut blocks: Vec<Block> = marks.map(|marks| Block::of(marks, text)).collect();
         while blocks.len() > 1 {
             let above =
-                blocks.chunks(MAX_BLOCK).map(|blocks| Block::of(Holds::Blocks(blocks.to_vec()), text));
+                blocks.chunks(MAX_BLOCK).map(|blocks| Block::of(Entries::Blocks(blocks.to_vec()), text));
             blocks = above.collect();
         }
         Index { root: blocks.pop().unwrap_or_default(), last }
@@ -176,7 +176,7 @@ impl Index {
         self.last.observe(mark.stamp);
         if let Some(rest) = self.root.insert(made, (start, end), text) {
             let first = std::mem::take(&mut self.root);
-            self.root = Block::of(Holds::Blocks(vec![first, rest]), text);
+            self.root = Block::of(Entries::Blocks(vec![first, rest]), text);
         }
     }
 
@@ -229,13 +229,13 @@ impl Index {
 /// An empty block.
 impl Default for Block {
     fn default() -> Self {
-        Block { holds: Holds::Marks(Vec::new()), reach: Cursor::new(None, Side::After) }
+        Block { entries: Entries::Marks(Vec::new()), reach: Cursor::new(None, Side::After) }
     }
 }
 
 impl Block {
-    fn of(holds: Holds, text: &Text) -> Block {
-        let mut block = Block { holds, ..Block::default() };
+    fn of(entries: Entries, text: &Text) -> Block {
+        let mut block = Block { entries, ..Block::default() };
         block.measure(text);
         block
     }
@@ -244,31 +244,31 @@ impl Block {
     fn measure(&mut self, text: &Text) {
         let start = Cursor::new(None, Side::After);
         let further = |a: Cursor, b: Cursor| if is_before(&a, &b, text) { b } else { a };
-        self.reach = match &self.holds {
-            Holds::Marks(marks) => marks.iter().map(|(_, mark)| mark.end).fold(start, further),
-            Holds::Blocks(blocks) => blocks.iter().map(|block| block.reach).fold(start, further),
+        self.reach = match &self.entries {
+            Entries::Marks(marks) => marks.iter().map(|(_, mark)| mark.end).fold(start, further),
+            Entries::Blocks(blocks) => blocks.iter().map(|block| block.reach).fold(start, further),
         };
     }
 
     fn len(&self) -> usize {
-        match &self.holds {
-            Holds::Marks(marks) => marks.len(),
-            Holds::Blocks(blocks) => blocks.len(),
+        match &self.entries {
+            Entries::Marks(marks) => marks.len(),
+            Entries::Blocks(blocks) => blocks.len(),
         }
     }
 
     fn iter(&self) -> Box<dyn Iterator<Item = &MarkEntry> + '_> {
-        match &self.holds {
-            Holds::Marks(marks) => Box::new(marks.iter()),
-            Holds::Blocks(blocks) => Box::new(blocks.iter().flat_map(Block::iter)),
+        match &self.entries {
+            Entries::Marks(marks) => Box::new(marks.iter()),
+            Entries::Blocks(blocks) => Box::new(blocks.iter().flat_map(Block::iter)),
         }
     }
 
     /// Compares the start of its first mark with a place.
     fn starts(&self, at: &Rank, text: &Text) -> Ordering {
-        match &self.holds {
-            Holds::Marks(marks) => marks.first().map_or(Ordering::Less, |mark| starts(mark, at, text)),
-            Holds::Blocks(blocks) => blocks.first().map_or(Ordering::Less, |block| block.starts(at, text)),
+        match &self.entries {
+            Entries::Marks(marks) => marks.first().map_or(Ordering::Less, |mark| starts(mark, at, text)),
+            Entries::Blocks(blocks) => blocks.first().map_or(Ordering::Less, |block| block.starts(at, text)),
         }
     }
 
@@ -278,12 +278,12 @@ impl Block {
         if Rank::of(&self.reach, text).is_none_or(|reach| reach.cmp(end, text).is_lt()) {
             self.reach = made.1.end;
         }
-        match &mut self.holds {
-            Holds::Marks(marks) => {
+        match &mut self.entries {
+            Entries::Marks(marks) => {
                 let place = marks.partition_point(|mark| starts(mark, start, text).is_lt());
                 marks.insert(place, made);
             }
-            Holds::Blocks(blocks) => {
+            Entries::Blocks(blocks) => {
                 let place = blocks.partition_point(|block| block.starts(start, text).is_lt()).max(1);
                 let rest = blocks.get_mut(place - 1).and_then(|block| block.insert(made, at, text));
                 if let Some(rest) = rest {
@@ -294,9 +294,9 @@ impl Block {
         if self.len() <= MAX_BLOCK {
             return None;
         }
-        let rest = match &mut self.holds {
-            Holds::Marks(marks) => Holds::Marks(marks.split_off(MAX_BLOCK / 2)),
-            Holds::Blocks(blocks) => Holds::Blocks(blocks.split_off(MAX_BLOCK / 2)),
+        let rest = match &mut self.entries {
+            Entries::Marks(marks) => Entries::Marks(marks.split_off(MAX_BLOCK / 2)),
+            Entries::Blocks(blocks) => Entries::Blocks(blocks.split_off(MAX_BLOCK / 2)),
         };
         self.measure(text);
         Some(Block::of(rest, text))
@@ -304,12 +304,12 @@ impl Block {
 
     /// Removes a mark that starts at a place; returns whether it was here.
     fn remove(&mut self, dot: Dot, start: &Rank, text: &Text) -> bool {
-        let was_here = match &mut self.holds {
-            Holds::Marks(marks) => {
+        let was_here = match &mut self.entries {
+            Entries::Marks(marks) => {
                 let place = marks.iter().position(|(other, _)| *other == dot);
                 place.map(|place| marks.remove(place)).is_some()
             }
-            Holds::Blocks(blocks) => {
+            Entries::Blocks(blocks) => {
                 // Several blocks may have marks that start there.
                 let first = blocks.partition_point(|block| block.starts(start, text).is_lt()).max(1) - 1;
                 let last = blocks.partition_point(|block| block.starts(start, text).is_le());
@@ -331,13 +331,13 @@ impl Block {
         if Rank::of(&self.reach, text).is_none_or(|reach| reach.cmp(from, text).is_lt()) {
             return;
         }
-        match &self.holds {
-            Holds::Marks(marks) => {
+        match &self.entries {
+            Entries::Marks(marks) => {
                 let placed = marks.iter().filter_map(|made| Placed::new(made, text));
                 let starting = placed.take_while(|placed| placed.start.cmp(to, text).is_le());
                 found.extend(starting.filter(|placed| placed.end.cmp(from, text).is_ge()));
             }
-            Holds::Blocks(blocks) => {
+            Entries::Blocks(blocks) => {
                 let starting = blocks.partition_point(|block| block.starts(to, text).is_le());
                 blocks.iter().take(starting).for_each(|block| block.touching(from, to, text, found));
             }
