@@ -1,153 +1,104 @@
-//! The commands, and which module runs each.
+//! The command line: subcommands, exit codes, and dispatch to the module that implements each command.
 
 mod access;
+mod client;
 mod convergence;
 mod daemon;
 mod edit;
+mod editor;
 mod inspect;
 mod json;
 mod log;
+mod path;
+mod session;
+mod values;
+mod watch;
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::bail;
-use clap::{Args as ClapArgs, Parser, Subcommand};
-use sync_daemon::{AccessToken, Credentials};
+use clap::{Parser, Subcommand};
 
+use crate::harness::{chaos, demo, soak};
 use crate::output::{self, WriteError};
+use crate::signal;
+use client::Unreachable;
 
-/// Done.
-pub(crate) const DONE: u8 = 0;
-/// The command failed, and an error says why.
+/// The command succeeded.
+pub(crate) const SUCCESS: u8 = 0;
+/// The command failed and printed an error.
 pub(crate) const FAILED: u8 = 1;
-/// The command line is wrong.
+/// The command line is invalid.
 const USAGE: u8 = 2;
-/// Peers do not agree, or not all of them could be compared.
+/// The daemons have not converged, or not all of them could be compared.
 pub(crate) const NOT_CONVERGED: u8 = 3;
 /// The daemon cannot be reached.
-pub(crate) const UNREACHABLE: u8 = 4;
-/// The daemon does not have the requested write yet.
-const NOT_YET: u8 = 5;
-/// The reader of the output has gone away. Shells report the same code for SIGPIPE.
+const UNREACHABLE: u8 = 4;
+/// The write that `get --covers` waited for did not arrive in time.
+const WRITE_NOT_RECEIVED: u8 = 5;
+/// A second signal cut the daemon's shutdown short. Shells report the same code for SIGINT.
+const INTERRUPTED: u8 = 130;
+/// Standard output is a pipe that was closed. Shells report the same code for SIGPIPE.
 const CLOSED_PIPE: u8 = 141;
 
-/// Syncs documents between peers in any topology, and stores them
+const AFTER_HELP: &str = "\
+Examples:
+  sync-daemon run                        Start a daemon on 127.0.0.1:7420
+  sync-daemon put notes/a title=hello    Write to a document
+  sync-daemon get notes/a                Read it back
+  sync-daemon demo                       Watch five daemons sync and recover from faults
+
+Exit codes:
+  0  Success
+  1  Error
+  2  Invalid command line
+  3  The daemons have not converged
+  4  The daemon is unreachable
+  5  The write that `get --covers` waited for did not arrive in time";
+
+/// A server that stores CRDT documents and syncs them with apps and other daemons over WebSocket
 #[derive(Debug, Parser)]
-#[command(
-    version,
-    arg_required_else_help = true,
-    after_help = "Start with:\n  \
-        sync-daemon demo                                  see five daemons at work\n  \
-        sync-daemon run                                   run one here, on 127.0.0.1:7420\n  \
-        sync-daemon put notes/a title=hello               write to it\n  \
-        sync-daemon get notes/a                           read it\n\n\
-        Exit codes: 0 success, 1 failure, 2 wrong usage, 3 not converged, 4 daemon unreachable,\n5 write not there yet."
-)]
+#[command(version, arg_required_else_help = true, after_help = AFTER_HELP)]
 pub(crate) struct Args {
     #[command(subcommand)]
     command: Command,
 }
 
+// `--help` lists the commands in this order.
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Watch daemons at work: several real processes, with real edits and real faults
-    Demo(crate::harness::demo::DemoArgs),
-    /// Run daemons under load and faults for a long time, and check that no durable edit is lost
-    Soak(crate::harness::soak::SoakArgs),
-    /// Make each disk operation of a daemon fail, fill its disk, drop its packets, shift its clock
-    Chaos(crate::harness::chaos::ChaosArgs),
-    /// Make an editing trace for the demo from the revisions of a file
-    #[command(hide = true)]
-    MakeTrace(crate::harness::demo::MakeArgs),
-    /// Run a daemon
+    /// Start a daemon in the foreground
     Run(Box<daemon::RunArgs>),
-    /// Create an access token for daemons that run with --keys
-    AccessToken(access::TokenArgs),
-    /// Show the state of a daemon, or whether a whole network agrees
+    /// Show the status of a daemon, or check that a cluster has converged
     Status(inspect::StatusArgs),
-    /// List a daemon's documents
+    /// List the documents on a daemon
     Docs(inspect::DocsArgs),
-    /// Print a document or a part of it, as JSON
+    /// Print a document, or one value in it
     Get(inspect::GetArgs),
     /// Print changes to a document as they happen
-    Watch(edit::WatchArgs),
-    /// Write values to a document
-    Put(edit::PutArgs),
+    Watch(watch::WatchArgs),
+    /// Set values in a document
+    Put(values::PutArgs),
     /// Remove values from a document
-    Rm(edit::RmArgs),
-    /// Edit a text in a document, with options or in $EDITOR
+    Rm(values::RmArgs),
+    /// Edit a text field of a document
     Edit(edit::EditArgs),
-    /// Delete a document everywhere, for good
+    /// Permanently delete a document from all daemons and apps
     Delete(inspect::DeleteArgs),
+    /// Create an access token for daemons that run with --keys
+    AccessToken(access::TokenArgs),
+    /// Run a local cluster and watch it sync edits and recover from faults
+    Demo(demo::DemoArgs),
+    /// Test a local cluster under sustained load and random faults
+    Soak(soak::SoakArgs),
+    /// Test crash safety by injecting disk, network and clock faults
+    Chaos(chaos::ChaosArgs),
+    /// Create an editing trace for `demo` from the revisions of a file
+    #[command(hide = true)]
+    MakeTrace(demo::MakeArgs),
 }
 
-/// Which daemon to talk to.
-#[derive(Clone, Debug, ClapArgs)]
-pub(crate) struct To {
-    /// Address of the daemon: host:port or wss://host
-    #[arg(long = "to", value_name = "ADDRESS", default_value = "127.0.0.1:7420", env = "SYNC_TO")]
-    address: String,
-    #[command(flatten)]
-    credentials: CredentialArgs,
-    /// How many seconds to wait for the daemon and its answer
-    #[arg(long, value_name = "SECONDS", default_value_t = 10.0)]
-    timeout: f64,
-}
-
-/// The access token to show to daemons, and which certificates to trust.
-#[derive(Clone, Debug, ClapArgs)]
-pub(crate) struct CredentialArgs {
-    /// Access token for daemons that require one. Safer in the environment, where other users cannot see it
-    #[arg(long, value_name = "TOKEN", env = "SYNC_ACCESS_TOKEN", hide_env_values = true)]
-    access_token: Option<String>,
-    /// Also trust the certificate authorities in this PEM file
-    #[arg(long, value_name = "FILE", env = "SYNC_CA")]
-    ca: Option<PathBuf>,
-}
-
-impl From<CredentialArgs> for Credentials {
-    fn from(args: CredentialArgs) -> Self {
-        Credentials { access_token: args.access_token.as_deref().map(AccessToken::from), authority: args.ca }
-    }
-}
-
-impl To {
-    /// `host:port`, however the address was given.
-    fn host(&self) -> &str {
-        host(&self.address)
-    }
-
-    fn credentials(&self) -> Credentials {
-        self.credentials.clone().into()
-    }
-
-    /// The same without the access token, for daemons that must not see it.
-    fn without_token(&self) -> To {
-        let credentials = CredentialArgs { access_token: None, ..self.credentials.clone() };
-        To { credentials, ..self.clone() }
-    }
-
-    /// The same options for the daemon at another address.
-    fn at(&self, address: &str) -> To {
-        To { address: address.to_owned(), ..self.clone() }
-    }
-
-    fn has_token(&self) -> bool {
-        self.credentials.access_token.is_some()
-    }
-
-    fn within(&self) -> Duration {
-        Duration::try_from_secs_f64(self.timeout).unwrap_or(Duration::from_secs(10))
-    }
-}
-
-fn host(address: &str) -> &str {
-    let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
-    rest.split_once('/').map_or(rest, |(host, _)| host)
-}
-
-/// A duration such as 500ms, 30s or 10m.
+/// Parses a duration such as 500ms, 30s or 10m.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let units = [("ms", 0.001), ("s", 1.0), ("m", 60.0), ("h", 3_600.0), ("d", 86_400.0)];
     let seconds = units.into_iter().find_map(|(unit, seconds)| {
@@ -155,34 +106,30 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
         Some(n * seconds)
     });
     let duration = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    duration.ok_or_else(|| format!("{text:?} is not a duration: write 500ms, 30s, 10m, 2h or 30d"))
-}
-
-/// The daemon cannot be reached, which has its own exit code.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot reach the daemon at {host}")]
-struct Unreachable {
-    host: String,
-    source: Option<anyhow::Error>,
+    duration.ok_or_else(|| {
+        format!(
+            "{text:?} is not a duration: expected a number and a unit, such as 500ms, 30s, 10m, 2h or 30d"
+        )
+    })
 }
 
 /// Runs a command and returns its exit code.
 pub(crate) async fn run(args: Args) -> u8 {
     let result = match args.command {
-        Command::Demo(args) => unless_stopped(crate::harness::demo::run(args)).await,
-        Command::Soak(args) => unless_stopped(crate::harness::soak::run(args)).await,
-        Command::Chaos(args) => unless_stopped(crate::harness::chaos::run(args)).await,
-        Command::MakeTrace(args) => crate::harness::demo::make(&args),
         Command::Run(args) => daemon::run(*args).await,
-        Command::AccessToken(args) => access::token(args),
         Command::Status(args) => inspect::status(args).await,
         Command::Docs(args) => inspect::docs(args).await,
         Command::Get(args) => inspect::get(args).await,
-        Command::Watch(args) => edit::watch(args).await,
-        Command::Put(args) => edit::put(args).await,
-        Command::Rm(args) => edit::rm(args).await,
+        Command::Watch(args) => watch::watch(args).await,
+        Command::Put(args) => values::put(args).await,
+        Command::Rm(args) => values::rm(args).await,
         Command::Edit(args) => edit::edit(args).await,
         Command::Delete(args) => inspect::delete(args).await,
+        Command::AccessToken(args) => access::token(args),
+        Command::Demo(args) => until_interrupted(demo::run(args)).await,
+        Command::Soak(args) => until_interrupted(soak::run(args)).await,
+        Command::Chaos(args) => until_interrupted(chaos::run(args)).await,
+        Command::MakeTrace(args) => demo::make(&args),
     };
     result.unwrap_or_else(|error| report(&error))
 }
@@ -199,9 +146,10 @@ fn report(error: &anyhow::Error) -> u8 {
 /// Prints the help, the version or a usage error, and returns the exit code.
 pub(crate) fn print_usage(usage: &clap::Error) -> u8 {
     if !usage.use_stderr() {
-        return usage.print().map_or_else(|error| report(&WriteError::from(error).into()), |()| DONE);
+        return usage.print().map_or_else(|error| report(&WriteError::from(error).into()), |()| SUCCESS);
     }
-    // The error may quote an argument, whose escape sequences could not be told from the colours.
+    // The error may quote an argument. Escape sequences in it would look like those of clap's colours, so
+    // such an error is printed without colours and escaped.
     if std::env::args_os().any(|arg| arg.to_string_lossy().contains(output::is_control)) {
         output::diagnostic(usage.render().to_string().trim_end());
     } else {
@@ -210,25 +158,10 @@ pub(crate) fn print_usage(usage: &clap::Error) -> u8 {
     USAGE
 }
 
-/// Does work that starts daemons. Dropping it ends them, and removes their data.
-async fn unless_stopped(work: impl Future<Output = anyhow::Result<u8>>) -> anyhow::Result<u8> {
+/// Runs a test harness. A shutdown signal drops it, which kills its daemons and removes their data.
+async fn until_interrupted(harness: impl Future<Output = anyhow::Result<u8>>) -> anyhow::Result<u8> {
     tokio::select! {
-        result = work => result,
-        _ = stopped() => bail!("interrupted"),
+        result = harness => result,
+        _ = signal::shutdown() => bail!("interrupted"),
     }
-}
-
-/// Waits for Ctrl-C or, on Unix, SIGTERM.
-async fn stopped() -> std::io::Result<()> {
-    #[cfg(unix)]
-    {
-        use tokio::signal::unix::{SignalKind, signal};
-        let mut terminate = signal(SignalKind::terminate())?;
-        tokio::select! {
-            result = tokio::signal::ctrl_c() => result,
-            _ = terminate.recv() => Ok(()),
-        }
-    }
-    #[cfg(not(unix))]
-    tokio::signal::ctrl_c().await
 }

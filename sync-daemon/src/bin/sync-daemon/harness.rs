@@ -1,4 +1,5 @@
-//! The commands that run clusters of real daemons under faults: `demo`, `soak` and `chaos`.
+//! The test harnesses `demo`, `soak` and `chaos`, which run real daemons as child processes and inject
+//! faults.
 
 pub(crate) mod chaos;
 pub(crate) mod cluster;

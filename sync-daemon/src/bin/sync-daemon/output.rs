@@ -1,5 +1,7 @@
-//! Everything that commands print. Text from users and daemons is escaped so that it cannot control a terminal, and a failed
-//! write is an error rather than a panic.
+//! Printing to standard output and standard error.
+//!
+//! Text from users and daemons is escaped so that it cannot control a terminal, and a failed write is an
+//! error rather than a panic.
 
 use std::fmt::{self, Write as _};
 use std::io::{self, IsTerminal, Write};
@@ -31,8 +33,18 @@ impl WriteError {
     }
 }
 
-/// Whether a terminal would act on this character rather than show it: C0, DEL, C1, the bidirectional controls, and the line
-/// and paragraph separators.
+/// Whether standard error is a terminal that understands ANSI escape sequences.
+pub(crate) fn stderr_supports_ansi() -> bool {
+    // A Windows console prints escape sequences literally until it is told to interpret them.
+    #[cfg(windows)]
+    if anstyle_query::windows::enable_ansi_colors() != Some(true) {
+        return false;
+    }
+    io::stderr().is_terminal()
+}
+
+/// Whether a terminal would act on this character rather than show it: C0, DEL, C1, the bidirectional
+/// controls, and the line and paragraph separators.
 pub(crate) fn is_control(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
@@ -43,7 +55,7 @@ pub(crate) fn escape(text: &str) -> String {
     replace(text, is_control, |out, c| write!(out, "{}", c.escape_default()))
 }
 
-/// The same for text of several lines, whose line breaks and tabs stay.
+/// Like [`escape`], but keeps line breaks and tabs.
 pub(crate) fn escape_lines(text: &str) -> String {
     let is_unsafe = |c: char| is_control(c) && c != '\n' && c != '\t';
     replace(&text.replace("\r\n", "\n"), is_unsafe, |out, c| write!(out, "{}", c.escape_default()))
@@ -82,7 +94,8 @@ pub(crate) fn line(text: &str) -> Result<(), WriteError> {
     write_line(&escape(text))
 }
 
-/// Prints a text that the user asked for as data. It is escaped for a terminal, but a pipe or file gets it unchanged.
+/// Prints a text that the user asked for as data. It is escaped for a terminal, but a pipe or file gets it
+/// unchanged.
 pub(crate) fn data(text: &str) -> Result<(), WriteError> {
     if io::stdout().is_terminal() { write_line(&escape_lines(text)) } else { write_line(text) }
 }

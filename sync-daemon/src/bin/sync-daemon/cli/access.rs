@@ -1,4 +1,4 @@
-//! `access-token`: creates keys, and tokens signed with them.
+//! The `access-token` command, and creating, reading and reloading the key file.
 
 use std::convert::Infallible;
 use std::io::{self, Write};
@@ -12,35 +12,43 @@ use sync_daemon::{BadKeys, Grant, Keys, wall_clock_ms};
 use crate::output::{errln, outln};
 
 /// How often to check whether the key file has changed.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  \
-    sync-daemon access-token --keys keys --write '*' --for 30d          # for you\n  \
-    sync-daemon access-token --keys keys --daemon                       # for the other daemons\n  \
-    sync-daemon access-token --keys keys --read 'news/*' --write notes/a --write 'draft/*' --for 12h\n\n\
-    A token is a JSON Web Token (HS256). An app's backend can sign its own with any JWT library and the same key, which is the line in that file:\n  \
-    jwt.sign({ sub: 'ada', write: ['notes/ada/*'] }, key, { expiresIn: '12h' })")]
+#[command(after_help = r#"Examples:
+  # Full access for 30 days
+  sync-daemon access-token --keys keys --write "*" --for 30d
+
+  # A token for other daemons to connect with
+  sync-daemon access-token --keys keys --daemon
+
+  # Read everything under news/ and write one document, for 12 hours
+  sync-daemon access-token --keys keys --read "news/*" --write notes/a --for 12h
+
+Tokens are JSON Web Tokens (HS256). Your backend can issue them with any JWT library, using a line of
+the key file as the secret:
+  jwt.sign({ sub: 'ada', write: ['notes/ada/*'] }, key, { expiresIn: '12h' })"#)]
 pub(crate) struct TokenArgs {
-    /// File with the key to sign with, which daemons use too (`run --keys`); created if missing
+    /// Key file to sign with, the same as for `run --keys`. Created with a new key if it does not exist
     #[arg(long, value_name = "FILE", env = "SYNC_KEYS")]
     keys: PathBuf,
-    /// Allow reading this document, or with * at the end all documents whose names start like this; repeatable
-    #[arg(long, value_name = "NAME")]
+    /// Grant read access to a document. A trailing * matches all names with that prefix. Can be repeated
+    #[arg(long, value_name = "PATTERN")]
     read: Vec<String>,
-    /// Allow reading and writing, in the same way; repeatable
-    #[arg(long, value_name = "NAME")]
+    /// Grant read and write access, with the same patterns as --read. Can be repeated
+    #[arg(long, value_name = "PATTERN")]
     write: Vec<String>,
-    /// Allow another daemon to connect; without --read and --write it may carry all documents
+    /// Allow the holder to connect as a daemon. Without --read or --write, this grants access to all
+    /// documents
     #[arg(long)]
     daemon: bool,
-    /// How long the token is valid, such as 12h or 30d [default: forever]
-    #[arg(long = "for", value_name = "TIME", value_parser = super::duration)]
-    lasts: Option<Duration>,
-    /// Name of the token's holder, for people to read
+    /// Lifetime of the token, such as 12h or 30d [default: never expires]
+    #[arg(long = "for", value_name = "DURATION", value_parser = super::duration)]
+    lifetime: Option<Duration>,
+    /// Display name of the token's holder (the `sub` claim)
     #[arg(long = "sub", value_name = "NAME")]
     sub: Option<String>,
-    /// Make the token valid only at daemons that run with this --audience
+    /// Restrict the token to daemons that run with this --audience (the `aud` claim)
     #[arg(long, value_name = "NAME", env = "SYNC_AUDIENCE")]
     audience: Option<String>,
 }
@@ -50,20 +58,21 @@ pub(crate) fn token(args: TokenArgs) -> anyhow::Result<u8> {
     grant.daemon = args.daemon;
     if grant.read.is_empty() && grant.write.is_empty() {
         if !args.daemon {
-            bail!("say what the token allows, such as --read 'news/*' or --write '*'");
+            bail!("the token would grant no access: pass --read, --write or --daemon");
         }
         grant.write = vec!["*".to_owned()];
     }
-    grant.exp = args.lasts.map(|lasts| wall_clock_ms() / 1_000 + lasts.as_secs());
+    grant.exp = args.lifetime.map(|lifetime| wall_clock_ms() / 1_000 + lifetime.as_secs());
     if !args.keys.exists() {
-        make(&args.keys).with_context(|| format!("cannot create the key file {}", args.keys.display()))?;
-        errln!("created {} with a new key; run daemons with --keys {0}", args.keys.display());
+        create_key_file(&args.keys)
+            .with_context(|| format!("cannot create the key file {}", args.keys.display()))?;
+        errln!("created the key file {}; start your daemons with --keys {0}", args.keys.display());
     }
     outln!("{}", with_audience(read(&args.keys)?, args.audience.as_deref()).sign(&grant)?)?;
-    Ok(super::DONE)
+    Ok(super::SUCCESS)
 }
 
-/// Gives keys an audience, unless it is missing or empty, as an unset variable in a template is.
+/// Sets the audience of `keys`. An empty one is ignored, because templates expand unset variables to that.
 pub(super) fn with_audience(keys: Keys, audience: Option<&str>) -> Keys {
     match audience.map(str::trim) {
         None | Some("") => keys,
@@ -72,7 +81,7 @@ pub(super) fn with_audience(keys: Keys, audience: Option<&str>) -> Keys {
 }
 
 /// Reads a file in UTF-8, or in UTF-16 with a byte order mark, which Windows PowerShell writes.
-fn read_text(path: &Path) -> io::Result<String> {
+pub(super) fn read_text(path: &Path) -> io::Result<String> {
     let bytes = std::fs::read(path)?;
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| match bytes.as_chunks() {
         (pairs, []) => char::decode_utf16(pairs.iter().copied().map(unit)).map(Result::ok).collect(),
@@ -83,19 +92,19 @@ fn read_text(path: &Path) -> io::Result<String> {
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
         _ => String::from_utf8(bytes).ok(),
     };
-    let not_text = || io::Error::new(io::ErrorKind::InvalidData, "it is not text in UTF-8");
+    let not_text = || io::Error::new(io::ErrorKind::InvalidData, "the file is not UTF-8 or UTF-16 text");
     text.filter(|text| !text.contains('\0')).ok_or_else(not_text)
 }
 
 /// Reads a key file.
 pub(super) fn read(path: &Path) -> anyhow::Result<Keys> {
     let text = read_text(path).with_context(|| format!("cannot read the key file {}", path.display()))?;
-    text.parse().with_context(|| format!("in the key file {}", path.display()))
+    text.parse().with_context(|| format!("invalid key file {}", path.display()))
 }
 
 /// Re-reads a key file whenever it changes.
-pub(super) async fn follow(path: PathBuf, keys: Keys) -> Infallible {
-    let changed = || Some(std::fs::metadata(&path).and_then(|about| about.modified()).ok());
+pub(super) async fn reload_on_change(path: PathBuf, keys: Keys) -> Infallible {
+    let changed = || Some(std::fs::metadata(&path).and_then(|metadata| metadata.modified()).ok());
     // Whether the file exists and has keys in it.
     let has_keys = || match read_text(&path) {
         Ok(text) => !matches!(text.parse::<Keys>(), Err(BadKeys::None)),
@@ -104,30 +113,31 @@ pub(super) async fn follow(path: PathBuf, keys: Keys) -> Infallible {
     // The file may have changed since it was first read.
     let (mut last, mut had_keys) = (None, true);
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let now = changed();
         if now != last {
             match read(&path) {
                 Ok(new) => {
                     keys.replace(&new);
                     if last.is_some() {
-                        tracing::info!("the keys have changed");
+                        tracing::info!("reloaded the key file");
                     }
                     (last, had_keys) = (now, true);
                 }
-                // The file may be half written, but not for long.
+                // The file may be empty for a moment while it is rewritten, so revoke only on the second
+                // poll.
                 Err(_) if !had_keys && !has_keys() => {
                     keys.revoke_all();
                     last = now;
                     tracing::warn!(
-                        "all keys were removed: no connection is accepted until the file has a key again"
+                        "the key file is missing or has no keys; rejecting all connections until a key is added"
                     );
                 }
                 Err(error) => {
                     had_keys = has_keys();
                     tracing::warn!(
                         error = format!("{error:#}"),
-                        "the changed keys cannot be used: the old ones stay in use"
+                        "cannot reload the key file; keeping the previous keys"
                     );
                 }
             }
@@ -135,8 +145,9 @@ pub(super) async fn follow(path: PathBuf, keys: Keys) -> Infallible {
     }
 }
 
-/// Creates a file with a new key, readable only by its owner.
-fn make(path: &Path) -> io::Result<()> {
+/// Creates a file with a new key. On Unix only its owner can read it; on Windows it inherits the permissions
+/// of its directory.
+fn create_key_file(path: &Path) -> io::Result<()> {
     let mut options = std::fs::OpenOptions::new();
     options.write(true).create_new(true);
     #[cfg(unix)]
@@ -148,15 +159,15 @@ fn make(path: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// A key that was removed while a daemon started stayed valid forever; and once all keys had been removed, any half-written file
-    /// revoked them again.
+    /// A key that was removed while a daemon started stayed valid forever; and once all keys had been
+    /// removed, any half-written file revoked them again.
     #[tokio::test(start_paused = true)]
     async fn keys_are_those_of_the_file() {
         let dir = tempfile::tempdir().unwrap();
         let (path, mut at) = (dir.path().join("keys"), std::time::SystemTime::UNIX_EPOCH);
         let mut write = |text: &str| {
             std::fs::write(&path, text).unwrap();
-            at += LOOK_EVERY;
+            at += POLL_INTERVAL;
             std::fs::File::options().append(true).open(&path).unwrap().set_modified(at).unwrap();
         };
         let [old, new] = [(); 2].map(|()| Keys::generate().unwrap());
@@ -164,17 +175,17 @@ mod tests {
         let of_new = sign(&new.parse().unwrap());
         let keys: Keys = old.parse().unwrap();
         write(&new);
-        tokio::spawn(follow(path.clone(), keys.clone()));
-        tokio::time::sleep(LOOK_EVERY * 3 / 2).await;
+        tokio::spawn(reload_on_change(path.clone(), keys.clone()));
+        tokio::time::sleep(POLL_INTERVAL * 3 / 2).await;
         assert_eq!(sign(&keys), of_new);
         for _ in 0..2 {
             write("");
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             assert_eq!(sign(&keys), of_new, "the file may be half written");
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             assert_ne!(sign(&keys), of_new, "all keys were removed");
             write(&new);
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             assert_eq!(sign(&keys), of_new);
         }
     }

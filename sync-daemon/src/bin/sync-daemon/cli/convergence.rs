@@ -1,18 +1,18 @@
-//! `status --cluster`: finds the daemons of a cluster, and decides whether all of them have the same documents.
+//! `status --cluster`: discovers the daemons of a cluster and checks that they have converged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use sync_daemon::{LinkStatus, Status};
 
-use super::inspect::{Refused, ask, ask_within};
-use super::{DONE, NOT_CONVERGED, To};
+use super::client::{Client, Refused};
+use super::{NOT_CONVERGED, SUCCESS};
 use crate::output::{self, WriteError, outln};
 
 /// A daemon that has answered.
 struct Member {
-    /// How to ask it again.
-    to: To,
+    /// The client for further requests to this daemon.
+    client: Client,
     status: Status,
 }
 
@@ -26,10 +26,10 @@ struct Survey {
     problems: Vec<String>,
 }
 
-/// Surveys the cluster of the daemon at `to`, prints the verdict, and returns the exit code.
-pub(super) async fn check(to: &To, share_token: bool, json: bool) -> anyhow::Result<u8> {
-    let first = Member { to: to.clone(), status: ask(to).await? };
-    let others = if share_token { to.clone() } else { to.without_token() };
+/// Surveys the cluster of the daemon at `client`, prints the verdict, and returns the exit code.
+pub(super) async fn check(client: &Client, share_token: bool, json: bool) -> anyhow::Result<u8> {
+    let first = Member { client: client.clone(), status: client.status().await? };
+    let others = if share_token { client.clone() } else { client.without_token() };
     let mut survey = Survey::discover(first, &others).await;
     survey.check_size();
     survey.check_configured_peers(&others).await;
@@ -50,12 +50,12 @@ pub(super) async fn check(to: &To, share_token: bool, json: bool) -> anyhow::Res
     } else {
         survey.print()?;
     }
-    Ok(if converged { DONE } else { NOT_CONVERGED })
+    Ok(if converged { SUCCESS } else { NOT_CONVERGED })
 }
 
 impl Survey {
     /// Asks the neighbours of `first`, their neighbours, and so on.
-    async fn discover(first: Member, others: &To) -> Survey {
+    async fn discover(first: Member, others: &Client) -> Survey {
         let mut seen = BTreeSet::from([first.status.id.clone()]);
         let mut survey = Survey { members: Vec::new(), unreachable: BTreeSet::new(), problems: Vec::new() };
         let mut found = vec![first];
@@ -63,7 +63,7 @@ impl Survey {
             let links = found.iter().flat_map(|member| daemon_links(&member.status));
             let links: Vec<LinkStatus> = links.filter(|link| seen.insert(link.id.clone())).cloned().collect();
             survey.members.append(&mut found);
-            let answers = join_all(links.iter().map(|link| ask_neighbour(link, others))).await;
+            let answers = join_all(links.iter().map(|link| query_neighbour(link, others))).await;
             for (link, answer) in links.into_iter().zip(answers) {
                 match answer {
                     Ok(member) => found.push(member),
@@ -97,12 +97,15 @@ impl Survey {
         }
     }
 
-    /// A configured peer without a connection is a missing daemon, unless its address leads to a member. That is the case
-    /// when one link of a ring is down, or when all daemons share one list of peers and so each lists itself.
-    async fn check_configured_peers(&mut self, others: &To) {
+    /// A configured peer without a connection is a missing daemon, unless its address leads to a member. That
+    /// is the case when one link of a ring is down, or when all daemons share one list of peers and so each
+    /// lists itself.
+    async fn check_configured_peers(&mut self, others: &Client) {
         let down = self.statuses().flat_map(|status| &status.peers).filter(|peer| !peer.connected);
         let urls: BTreeSet<&str> = down.map(|peer| peer.url.as_str()).collect();
-        let ids = join_all(urls.iter().map(async |url| Some(ask(&others.at(url)).await.ok()?.id))).await;
+        let ids =
+            join_all(urls.iter().map(async |url| Some(others.with_address(url).status().await.ok()?.id)))
+                .await;
         let ids: BTreeMap<&str, Option<String>> = urls.into_iter().zip(ids).collect();
         let is_member = |url: &str| {
             ids.get(url).is_some_and(|id| self.statuses().any(|status| Some(&status.id) == id.as_ref()))
@@ -138,15 +141,16 @@ impl Survey {
         }
     }
 
-    /// Whether daemons that carry the same documents have the same versions of them. Fingerprints cover all documents,
-    /// even if there are too many to list.
+    /// Whether daemons that carry the same documents have the same versions of them. Fingerprints cover all
+    /// documents, even if there are too many to list.
     async fn documents_agree(&self) -> anyhow::Result<bool> {
         let prefixes: BTreeSet<&String> = self.statuses().flat_map(|status| &status.prefixes).collect();
         for prefix in prefixes {
             let mut fingerprints = BTreeSet::new();
-            for Member { to, status } in self.members.iter().filter(|m| carries_all_of(&m.status, prefix)) {
+            for Member { client, status } in self.members.iter().filter(|m| carries_all_of(&m.status, prefix))
+            {
                 let is_all = status.prefixes == [prefix.as_str()] && status.names.is_empty();
-                let part = if is_all { None } else { Some(ask_within(to, prefix, 0).await?) };
+                let part = if is_all { None } else { Some(client.status_of_prefix(prefix, 0).await?) };
                 fingerprints.insert(part.as_ref().unwrap_or(status).fingerprint.clone());
             }
             if fingerprints.len() > 1 {
@@ -159,12 +163,13 @@ impl Survey {
         }
     }
 
-    /// Compares the documents that an embedded daemon carries by name, which no fingerprint of a prefix covers.
+    /// Compares the documents that an embedded daemon carries by name, which no fingerprint of a prefix
+    /// covers.
     async fn named_documents_agree(&self) -> anyhow::Result<bool> {
         for doc in self.statuses().flat_map(|status| &status.names).collect::<BTreeSet<_>>() {
             let mut digests = BTreeSet::new();
             for member in self.members.iter().filter(|member| carries(&member.status, doc)) {
-                let part = ask_within(&member.to, doc, usize::MAX).await?;
+                let part = member.client.status_of_prefix(doc, usize::MAX).await?;
                 let digest = digest(&part, doc);
                 anyhow::ensure!(digest.is_some() || lists_all(&part), "too many names start with {doc}");
                 digests.insert(digest.map(str::to_owned));
@@ -190,11 +195,11 @@ impl Survey {
     fn print(&self) -> Result<(), WriteError> {
         if let Some(docs) = self.listed_documents() {
             let names = self.statuses().map(|status| status.name.as_str());
-            let header: Vec<&str> = ["document"].into_iter().chain(names).chain(["", "behind by"]).collect();
+            let header: Vec<&str> = ["document"].into_iter().chain(names).chain(["state", "lag"]).collect();
             output::table(&header, docs.into_iter().map(|doc| self.row(doc)))?;
         } else {
             let row = |s: &Status| vec![s.name.clone(), s.documents.to_string(), s.fingerprint.clone()];
-            output::table(&["daemon", "documents", "digest of all"], self.statuses().map(row))?;
+            output::table(&["daemon", "documents", "fingerprint"], self.statuses().map(row))?;
         }
         for problem in &self.problems {
             outln!("{problem}")?;
@@ -219,17 +224,17 @@ impl Survey {
 }
 
 /// Asks the daemon at the other end of a link. The error describes the problem.
-async fn ask_neighbour(link: &LinkStatus, others: &To) -> Result<Member, String> {
+async fn query_neighbour(link: &LinkStatus, others: &Client) -> Result<Member, String> {
     let LinkStatus { name, address, .. } = link;
     if address.is_empty() {
         return Err(format!("cannot ask {name}: it does not listen on any address"));
     }
-    let to = others.at(address);
-    let why = match ask(&to).await {
-        Ok(status) if status.id == link.id => return Ok(Member { to, status }),
+    let client = others.with_address(address);
+    let why = match client.status().await {
+        Ok(status) if status.id == link.id => return Ok(Member { client, status }),
         // From here, an address may lead elsewhere: to this machine, or to a proxy.
         Ok(status) => format!("another daemon, {}, answers at that address", status.name),
-        Err(error) if error.downcast_ref().is_some_and(Refused::is_unauthorized) && !to.has_token() => {
+        Err(error) if error.downcast_ref().is_some_and(Refused::is_unauthorized) && !client.has_token() => {
             "it requires an access token, which is sent to other daemons only with --share-token".to_owned()
         }
         Err(error) => error.root_cause().to_string(),
@@ -268,7 +273,7 @@ mod tests {
     #[derive(Parser)]
     struct Flags {
         #[command(flatten)]
-        to: To,
+        client: Client,
     }
 
     /// Daemons with equal versions counted as converged, even if one could not read or save its documents.
@@ -276,7 +281,7 @@ mod tests {
     async fn a_damaged_daemon_is_a_problem() {
         let healthy = Peer::start(PeerConfig::new("n1")).await.unwrap().status().await.unwrap();
         let problems = |damage: fn(&mut Status)| {
-            let mut member = Member { to: Flags::parse_from(["status"]).to, status: healthy.clone() };
+            let mut member = Member { client: Flags::parse_from(["status"]).client, status: healthy.clone() };
             damage(&mut member.status);
             let mut survey = Survey { members: vec![member], unreachable: BTreeSet::new(), problems: vec![] };
             survey.check_health();

@@ -1,163 +1,129 @@
-//! `status`, `docs`, `get` and `delete`: reads what a daemon has, and deletes documents.
+//! The commands that use only the HTTP API: `status`, `docs`, `get` and `delete`.
 
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Args;
 use hyper::{Method, StatusCode};
-use sync_daemon::{Compaction, DocStatus, LinkStatus, Status, Token, http};
+use sync_daemon::{Compaction, DocStatus, LinkStatus, Token, http};
 
+use super::client::Client;
 use super::convergence::{self, carries_all_of};
-use super::edit::pointer;
-use super::{DONE, NOT_YET, To, Unreachable};
+use super::path::to_pointer;
+use super::{SUCCESS, WRITE_NOT_RECEIVED};
 use crate::output::{self, errln, escape, outln};
 
-/// How long a daemon may take to answer after the time that it was told to wait.
-const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+/// The extra time that a daemon gets to respond after it has waited for a write.
+const RESPONSE_GRACE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Args)]
-#[command(
-    after_help = "With --cluster, the exit code is 3 if daemons that carry a document have different versions of it, if a \
-    daemon is missing or does not answer, or if one has a failed store, a dead task or quarantined documents. \
-    Daemons that do not carry a document have an empty cell in its row."
-)]
+#[command(after_help = "\
+Examples:
+  sync-daemon status
+  sync-daemon status --cluster --to 127.0.0.1:7421
+
+With --cluster, the table shows the digest of each document on each daemon. A cell is empty if the daemon \
+does not replicate that document. The exit code is 3 if:
+  - two daemons have different versions of a document,
+  - a daemon is missing or unreachable, or
+  - a daemon has a failed store, a crashed task or quarantined documents.")]
 pub(crate) struct StatusArgs {
-    #[command(flatten)]
-    to: To,
-    /// Ask all daemons that can be found from this one, and show whether they agree
+    /// Query every daemon that is reachable through this one, and check that they have converged
     #[arg(long)]
     cluster: bool,
-    /// Send the access token to all of them. Their addresses come from the daemons themselves, so use this only if nobody else can
-    /// connect a daemon
+    /// Send the access token to every daemon that --cluster discovers. Daemons report their own addresses, so
+    /// use this only if you trust everyone who can add a daemon
     #[arg(long, requires = "cluster")]
     share_token: bool,
-    /// Print JSON
+    /// Print the status as JSON
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    client: Client,
 }
 
 #[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  sync-daemon docs
+  sync-daemon docs notes/ --json")]
 pub(crate) struct DocsArgs {
-    /// List only documents whose names start with this
-    #[arg(value_name = "PREFIX", default_value = "")]
-    within: String,
-    #[command(flatten)]
-    to: To,
-    /// Print JSON
+    /// List only documents whose names start with this prefix
+    #[arg(default_value = "", hide_default_value = true)]
+    prefix: String,
+    /// Print the list as JSON
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    client: Client,
 }
 
 #[derive(Debug, Args)]
-#[command(after_help = "Examples:\n  sync-daemon get notes/a\n  sync-daemon get notes/a title\n  \
-    sync-daemon get notes/a --covers WRITE --to 127.0.0.1:7421   # wait for a write made elsewhere\n\n\
-    With --covers, the exit code is 5 if the write has not arrived in time.\n\n\
-    A text is printed unchanged to a pipe or file, and with its control characters escaped to a terminal.")]
+#[command(after_help = "\
+Examples:
+  sync-daemon get notes/a
+  sync-daemon get notes/a title
+  sync-daemon get notes/a --covers TOKEN --to 127.0.0.1:7421
+
+Strings are printed without quotes, and all other values as JSON. Control characters in a string are \
+escaped on a terminal, but written unchanged to a pipe or file.")]
 pub(crate) struct GetArgs {
-    /// The document
+    /// Name of the document
     doc: String,
-    /// The part of it to print: name, map/name, or a JSON pointer such as /list/0
-    #[arg(value_name = "NAME")]
+    /// Value to print: key, map/key, or a JSON Pointer such as /list/0 [default: the whole document]
+    #[arg(value_name = "PATH")]
     part: Option<String>,
-    /// Wait until the daemon has this write, for at most --timeout seconds or a minute. WRITE is a token that `put`, `rm` or `edit`
-    /// printed, at any daemon
-    #[arg(long, value_name = "WRITE")]
+    /// Wait until the daemon has received a write, given the token that `put`, `rm` or `edit` printed for it
+    /// on any daemon. Exits with code 5 after --timeout seconds (at most 60)
+    #[arg(long, value_name = "TOKEN")]
     covers: Option<Token>,
-    #[command(flatten)]
-    to: To,
-    /// Print JSON, with strings in quotes
+    /// Print strings as JSON too, with quotes
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    client: Client,
 }
 
 #[derive(Debug, Args)]
-#[command(
-    after_help = "All daemons and apps delete the document as soon as they hear of it, with anything written to it until then.\n\
-    Its name cannot be used again."
-)]
+#[command(after_help = "\
+Example:
+  sync-daemon delete notes/a
+
+The deletion replicates to all daemons and apps, and also discards concurrent edits. It cannot be undone, \
+and the name cannot be used again. To remove values and keep the document, use `rm`.")]
 pub(crate) struct DeleteArgs {
-    /// The document
+    /// Name of the document
     doc: String,
     #[command(flatten)]
-    to: To,
-}
-
-/// A daemon has answered a request for its status with an error.
-#[derive(Debug, thiserror::Error)]
-#[error("the daemon at {host} refused: {reason}")]
-pub(super) struct Refused {
-    host: String,
-    status: StatusCode,
-    reason: String,
-}
-
-impl Refused {
-    pub(super) fn is_unauthorized(&self) -> bool {
-        self.status == StatusCode::UNAUTHORIZED
-    }
-}
-
-/// Asks a daemon for its status.
-pub(super) async fn ask(to: &To) -> anyhow::Result<Status> {
-    ask_for(to, "/v1/status").await
-}
-
-/// The same, only about documents whose names start with `prefix`, and with at most `list` of them listed.
-pub(super) async fn ask_within(to: &To, prefix: &str, list: usize) -> anyhow::Result<Status> {
-    ask_for(to, &format!("/v1/status?list={list}&within={}", http::encode_percent(prefix))).await
-}
-
-async fn ask_for(to: &To, path: &str) -> anyhow::Result<Status> {
-    let (status, mut body) = request(to, Method::GET, path, to.within()).await?;
-    // A daemon with a dead lane cannot collect its status, but its readiness check names the cause.
-    if status == StatusCode::SERVICE_UNAVAILABLE
-        && let Ok((StatusCode::SERVICE_UNAVAILABLE, cause)) =
-            request(to, Method::GET, "/readyz", to.within()).await
-    {
-        body = cause;
-    }
-    if !status.is_success() {
-        bail!(Refused { host: to.address.clone(), status, reason: escape(body.trim()) });
-    }
-    serde_json::from_str(&body).with_context(|| format!("{} did not answer like a sync-daemon", to.address))
-}
-
-/// Returns the status and body of a daemon's answer.
-async fn request(
-    to: &To,
-    method: Method,
-    path: &str,
-    within: Duration,
-) -> Result<(StatusCode, String), Unreachable> {
-    let answer = http::ask(&to.credentials(), &to.address, method, path, within).await;
-    answer.map_err(|error| Unreachable { host: to.host().to_owned(), source: Some(error) })
+    client: Client,
 }
 
 pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     if args.cluster {
-        return convergence::check(&args.to, args.share_token, args.json).await;
+        return convergence::check(&args.client, args.share_token, args.json).await;
     }
-    let first = ask(&args.to).await?;
+    let status = args.client.status().await?;
     if args.json {
-        output::json(&first)?;
-        return Ok(DONE);
+        output::json(&status)?;
+        return Ok(SUCCESS);
     }
-    let store = if first.store == "ok" && !first.quarantined.is_empty() { "damaged" } else { &first.store };
-    outln!("{} at {}, up {} s, store {store}", first.name, first.address, first.uptime_ms / 1000)?;
-    if !carries_all_of(&first, "") {
-        outln!("carries only {}", [&*first.prefixes, &*first.names].concat().join(", "))?;
+    let store =
+        if status.store == "ok" && !status.quarantined.is_empty() { "damaged" } else { &status.store };
+    outln!("{} at {}, uptime {} s, store {store}", status.name, status.address, status.uptime_ms / 1000)?;
+    if !carries_all_of(&status, "") {
+        outln!("replicates only: {}", [&*status.prefixes, &*status.names].concat().join(", "))?;
     }
-    if let Some(failure) = &first.failure {
-        outln!("needs a restart: {failure}")?;
+    if let Some(failure) = &status.failure {
+        outln!("restart required: {failure}")?;
     }
-    for peer in first.peers.iter().filter(|peer| !peer.connected) {
+    for peer in status.peers.iter().filter(|peer| !peer.connected) {
         outln!("{peer}")?;
     }
-    for what in &first.quarantined {
-        outln!("in quarantine: {what}")?;
+    for what in &status.quarantined {
+        outln!("quarantined: {what}")?;
     }
-    for what in &first.early {
-        outln!("held back until this machine's clock catches up: {what}")?;
+    for what in &status.early {
+        outln!("delayed by clock skew until the daemon's clock catches up: {what}")?;
     }
     let row = |link: &LinkStatus| {
         vec![
@@ -169,81 +135,81 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
             format!("{} B", link.traffic.bytes_in),
         ]
     };
-    output::table(&["peer", "role", "address", "behind", "sent", "received"], first.links.iter().map(row))?;
+    output::table(&["peer", "role", "address", "behind", "sent", "received"], status.links.iter().map(row))?;
     let mib = |bytes: usize| bytes.div_ceil(1 << 20);
     outln!(
-        "{} documents, {} of them in memory: about {} MiB{}",
-        first.documents,
-        first.in_memory,
-        mib(first.memory_bytes),
-        if first.cache_bytes == usize::MAX {
+        "{} documents, {} in memory, using about {} MiB{}",
+        status.documents,
+        status.in_memory,
+        mib(status.memory_bytes),
+        if status.cache_bytes == usize::MAX {
             String::new()
         } else {
-            format!(" of {}", mib(first.cache_bytes))
+            format!(" of the {} MiB cache", mib(status.cache_bytes))
         }
     )?;
-    if first.compaction.done > 0 || first.compaction.waiting > 0 {
-        let Compaction { waiting, done, bytes_before, bytes_after } = first.compaction;
-        outln!("compacted {done} documents, {bytes_before} B to {bytes_after} B; {waiting} to go")?;
+    if status.compaction.done > 0 || status.compaction.waiting > 0 {
+        let Compaction { waiting, done, bytes_before, bytes_after } = status.compaction;
+        outln!("compacted {done} documents from {bytes_before} B to {bytes_after} B; {waiting} pending")?;
     }
-    Ok(DONE)
+    Ok(SUCCESS)
 }
 
 pub(crate) async fn docs(args: DocsArgs) -> anyhow::Result<u8> {
-    let status = ask_within(&args.to, &args.within, usize::MAX).await?;
+    let status = args.client.status_of_prefix(&args.prefix, usize::MAX).await?;
     if status.docs.len() < status.documents {
         errln!(
-            "showing {} of {} documents: give a PREFIX to see others",
+            "showing {} of {} documents; pass a PREFIX to narrow the list",
             status.docs.len(),
             status.documents
         );
     }
     if args.json {
         output::json(&status.docs)?;
-        return Ok(DONE);
+        return Ok(SUCCESS);
     }
     let row = |doc: &DocStatus| {
         let (events, durable) = (doc.events.to_string(), doc.durable.to_string());
         vec![doc.name.clone(), doc.kind.clone(), events, durable, doc.digest.clone()]
     };
     output::table(&["document", "kind", "events", "durable", "digest"], status.docs.iter().map(row))?;
-    Ok(DONE)
+    Ok(SUCCESS)
 }
 
 pub(crate) async fn delete(args: DeleteArgs) -> anyhow::Result<u8> {
     let path = format!("/v1/doc/{}", http::encode_percent(&args.doc));
-    let (status, body) = request(&args.to, Method::DELETE, &path, args.to.within()).await?;
+    let (status, body) = args.client.request(Method::DELETE, &path, args.client.timeout()).await?;
     if !status.is_success() {
         bail!("{}: {}", escape(&args.doc), escape(body.trim()));
     }
-    let deleted = format!("deleted {}, {} at {}", args.doc, body.trim(), args.to.host());
+    let deleted = format!("deleted {}, {} at {}", args.doc, body.trim(), args.client.host());
     output::line(&deleted).context(escape(&deleted))?;
-    Ok(DONE)
+    Ok(SUCCESS)
 }
 
 pub(crate) async fn get(args: GetArgs) -> anyhow::Result<u8> {
-    let (mut path, within) = (format!("/v1/doc/{}", http::encode_percent(&args.doc)), args.to.within());
+    let (mut path, timeout) = (format!("/v1/doc/{}", http::encode_percent(&args.doc)), args.client.timeout());
     if let Some(token) = &args.covers {
         let token = http::encode_percent(&token.to_string());
-        path = format!("{path}?covers={token}&wait={}", within.as_secs_f64());
+        path = format!("{path}?covers={token}&wait={}", timeout.as_secs_f64());
     }
-    // The daemon itself waits for that long, and then answers.
-    let longer = if args.covers.is_some() { ANSWER_WITHIN } else { Duration::ZERO };
-    let (status, body) = request(&args.to, Method::GET, &path, within + longer).await?;
+    // With `--covers`, the daemon may use up the whole timeout before it responds.
+    let grace = if args.covers.is_some() { RESPONSE_GRACE } else { Duration::ZERO };
+    let (status, body) = args.client.request(Method::GET, &path, timeout + grace).await?;
     if args.covers.is_some() && status == StatusCode::SERVICE_UNAVAILABLE {
         errln!("error: {}: {}", args.doc, body.trim());
-        return Ok(NOT_YET);
+        return Ok(WRITE_NOT_RECEIVED);
     }
     if !status.is_success() {
         bail!("{}: {}", escape(&args.doc), escape(body.trim()));
     }
     let value = super::json::parse_document(&body)?;
     let part = args.part.as_deref().unwrap_or_default();
-    let pointer = if part.is_empty() || part.starts_with('/') { part.to_owned() } else { pointer(part) };
-    let Some(part) = value.pointer(&pointer) else { bail!("{} has nothing at {part}", args.doc) };
+    let pointer = if part.is_empty() || part.starts_with('/') { part.to_owned() } else { to_pointer(part) };
+    let Some(part) = value.pointer(&pointer) else { bail!("{} has no value at {part}", args.doc) };
     match part {
         serde_json::Value::String(text) if !args.json => output::data(text)?,
         part => output::json(part)?,
     }
-    Ok(DONE)
+    Ok(SUCCESS)
 }

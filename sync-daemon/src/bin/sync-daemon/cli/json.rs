@@ -1,10 +1,11 @@
-//! Parses documents that are nested more deeply than the 128 levels that `serde_json` allows by default.
+//! A JSON parser for documents that are nested deeper than the 128 levels `serde_json` allows by default.
 
 use anyhow::ensure;
 use serde::Deserialize;
 use serde_json::{Deserializer, Value};
 
-/// The deepest nesting that is parsed, which bounds the stack. It is above the depth of any document that a daemon shows.
+/// The deepest nesting that is parsed, which bounds the stack. It is above the depth of any document that a
+/// daemon shows.
 const MAX_DEPTH: usize = 3000;
 
 /// Parses a document as the HTTP API returns it.

@@ -1,9 +1,10 @@
-//! The daemon's log. One thread writes it, so that a full disk or a pipe that nobody reads costs log lines and nothing else.
+//! The daemon's log output.
 //!
-//! `tracing-appender` works the same way, but does not count the lines that are lost to write errors.
+//! A dedicated thread writes the log, so a full disk or a stalled pipe drops log lines but never blocks the
+//! daemon. `tracing-appender` works the same way, but does not count the lines lost to write errors.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -20,9 +21,9 @@ use crate::output;
 /// How many bytes of log lines may wait for the output. Further lines are dropped.
 const MAX_QUEUED: usize = 1 << 20;
 /// How often a quiet daemon tries to report dropped lines.
-const RETRY_EVERY: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the last lines may take to be written when the daemon ends.
-const FLUSH_WITHIN: Duration = Duration::from_secs(2);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause before writing again to a non-blocking output that is full.
 const PAUSE_WHEN_FULL: Duration = Duration::from_millis(10);
 
@@ -63,7 +64,7 @@ impl Log {
         let subscriber = tracing_subscriber::fmt()
             .with_env_filter(filter)
             .with_writer(move || writer.clone())
-            .with_ansi(io::stderr().is_terminal());
+            .with_ansi(output::stderr_supports_ansi());
         match format {
             LogFormat::Text => subscriber.fmt_fields(EscapedFields).init(),
             LogFormat::Json => subscriber.json().init(),
@@ -114,7 +115,7 @@ impl Log {
     }
 }
 
-/// When dropped, waits until the queued lines are written, but no longer than [`FLUSH_WITHIN`].
+/// When dropped, waits until the queued lines are written, but no longer than [`FLUSH_TIMEOUT`].
 #[derive(Debug)]
 pub(super) struct FlushGuard(mpsc::Sender<Entry>);
 
@@ -122,7 +123,7 @@ impl Drop for FlushGuard {
     fn drop(&mut self) {
         let (reply, flushed) = mpsc::channel();
         let _ = self.0.send(Entry::Flush(reply));
-        let _ = flushed.recv_timeout(FLUSH_WITHIN);
+        let _ = flushed.recv_timeout(FLUSH_TIMEOUT);
     }
 }
 
@@ -178,7 +179,7 @@ struct Sink<W> {
 impl<W: Write> Sink<W> {
     fn run(mut self, entries: &mpsc::Receiver<Entry>) {
         loop {
-            let entry = entries.recv_timeout(RETRY_EVERY);
+            let entry = entries.recv_timeout(RETRY_INTERVAL);
             self.report_dropped();
             match entry {
                 Ok(Entry::Line(line)) => {

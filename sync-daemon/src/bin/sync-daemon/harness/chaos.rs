@@ -1,5 +1,5 @@
-//! `chaos`: injects faults into real daemons at every point where data could be lost. What was reported durable must be there
-//! afterwards.
+//! The `chaos` command: injects faults into real daemons at every point where data could be lost, and checks
+//! that every acknowledged edit survives.
 
 mod cluster;
 mod limits;
@@ -9,7 +9,7 @@ mod target;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 use tokio::process::{Child, Command};
@@ -17,54 +17,65 @@ use tokio::process::{Child, Command};
 use crate::output::{self, WriteError, errln, outln};
 
 #[derive(Debug, Args)]
-#[command(
-    after_help = "Attacks that lack a tool or a permission are skipped, with a message: sigkill, eio and enospc need strace; \
-    disk-full must be allowed to mount a file system; packet-loss, to create a network namespace; clocks needs faketime.\n\n\
-    Each point of the first five attacks is a daemon with its own directory. A fault hits it at one system call or size limit \
-    while a client writes. Then it is restarted without faults: it must start, and have every acknowledged edit in full, and \
-    no others.\n\n\
-    Exit codes: 0 nothing was lost, 1 something was lost or a daemon did not restart."
-)]
+#[command(after_help = "\
+Examples:
+  sync-daemon chaos
+  sync-daemon chaos eio enospc --every 10
+
+The first five attacks test one daemon at many fault points, each a system call or a size limit. At each \
+point, a client writes until the fault occurs. The daemon is then restarted without faults. It must start, \
+and have every acknowledged edit, no partial transaction, and nothing that was never written.
+
+Most attacks require Linux, and none runs on Windows. An attack is skipped, with a message, if a requirement \
+is missing:
+  sigkill, eio, enospc   strace
+  disk-full              permission to mount a file system
+  packet-loss            permission to create a network namespace, and nft or iptables
+  clocks                 faketime
+
+Exit codes:
+  0  No data was lost (skipped attacks do not count as failures)
+  1  Data was lost, a daemon did not restart, or the test could not run")]
 pub(crate) struct ChaosArgs {
-    /// The attacks to run; by default all
+    /// Attacks to run [default: all]
     #[arg(value_enum, value_name = "ATTACK")]
     attacks: Vec<Attack>,
-    /// The number of edits the client makes in each run
-    #[arg(long, default_value_t = 25)]
+    /// Number of edits per fault point, for sigkill, eio and enospc
+    #[arg(long, value_name = "N", default_value_t = 25)]
     edits: u64,
-    /// Inject a fault only at every Nth disk operation
+    /// Test only every Nth fault point
     #[arg(long, value_name = "N", default_value_t = 1)]
     every: usize,
-    /// How long each attack on a cluster lasts, in seconds
+    /// Duration of each cluster attack, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     seconds: u64,
-    /// Print the result as JSON
+    /// Print the results as JSON
     #[arg(long)]
     json: bool,
-    /// Print only the result
+    /// Do not show progress
     #[arg(long)]
     quiet: bool,
 }
 
-/// A kind of attack.
+/// A kind of fault to inject.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Attack {
-    /// The daemon is killed at its nth disk operation: write, sync, rename or truncation
+    /// Kill the daemon at each write, sync, rename and truncation in turn
     Sigkill,
-    /// The nth disk operation fails with an I/O error
+    /// Fail each disk operation in turn with an I/O error
     Eio,
-    /// The nth disk operation fails because the disk is full
+    /// Fail each disk operation in turn with "no space left on device"
     Enospc,
-    /// A write stops halfway because a file may not grow, for many sizes
+    /// Cut a write short with a file size limit, for a range of limits
     ShortWrite,
-    /// The daemon's file system is full
+    /// Fill up the daemon's file system
     DiskFull,
-    /// A cluster with kills, pauses, and links that are cut, silent or slow
+    /// Run a cluster with kills, pauses, and cut, stalled or slow links
     Cluster,
-    /// A cluster on a network that drops 5% of the packets
+    /// Run a cluster on a network that drops 5% of packets
     PacketLoss,
-    /// A cluster with clocks that are years apart
+    /// Run a cluster whose clocks are years apart
     Clocks,
 }
 
@@ -74,7 +85,8 @@ struct Tally {
     /// Why it was skipped.
     skipped: Option<String>,
     points: usize,
-    /// The number of points where the fault took effect: the daemon stopped, or reported that its store had failed.
+    /// The number of points where the fault took effect: the daemon stopped, or reported that its store had
+    /// failed.
     hit: usize,
     /// Edits that were reported durable and looked for afterwards.
     durable: u64,
@@ -88,19 +100,19 @@ impl Tally {
     }
 
     /// Adds the result of one point.
-    fn add(&mut self, name: &str, lived: anyhow::Result<target::Lived>) {
+    fn add(&mut self, name: &str, outcome: anyhow::Result<target::RunOutcome>) {
         self.points += 1;
-        match lived {
-            Ok(lived) => {
-                self.hit += usize::from(lived.hit);
-                self.durable += lived.durable;
+        match outcome {
+            Ok(outcome) => {
+                self.hit += usize::from(outcome.hit);
+                self.durable += outcome.durable;
             }
             Err(error) => self.failures.push(format!("{name}: {error:#}")),
         }
     }
 
     /// An attack proves nothing if no fault took effect, or nothing had become durable.
-    fn concluded(mut self) -> Self {
+    fn finish(mut self) -> Self {
         if self.points > 0 && (self.hit == 0 || self.durable == 0) {
             self.failures.push("nothing was tested: no fault took effect, or nothing was durable".to_owned());
         }
@@ -117,6 +129,7 @@ struct Row {
 }
 
 pub(crate) async fn run(args: ChaosArgs) -> anyhow::Result<u8> {
+    ensure!(cfg!(unix), "`chaos` does not run on Windows; most of its attacks require Linux");
     let attacks = if args.attacks.is_empty() { Attack::value_variants() } else { &args.attacks };
     let mut rows = Vec::new();
     for &attack in attacks {
@@ -127,13 +140,13 @@ pub(crate) async fn run(args: ChaosArgs) -> anyhow::Result<u8> {
             Attack::Enospc => syscalls::sweep(&args, "error=ENOSPC").await?,
             Attack::ShortWrite => limits::short_writes(&args).await?,
             Attack::DiskFull => limits::disk_full(&args).await?,
-            Attack::Cluster => cluster::cluster(&args).await?,
+            Attack::Cluster => cluster::random_faults(&args).await?,
             Attack::PacketLoss => cluster::packet_loss(&args).await?,
-            Attack::Clocks => cluster::clocks(&args).await?,
+            Attack::Clocks => cluster::clock_skew(&args).await?,
         };
-        let row = Row { attack, seconds: started.elapsed().as_secs_f64(), tally: tally.concluded() };
+        let row = Row { attack, seconds: started.elapsed().as_secs_f64(), tally: tally.finish() };
         if !args.json {
-            say(&row)?;
+            print_row(&row)?;
         }
         rows.push(row);
     }
@@ -141,10 +154,10 @@ pub(crate) async fn run(args: ChaosArgs) -> anyhow::Result<u8> {
         output::json(&rows)?;
     }
     let good = rows.iter().all(|row| row.tally.failures.is_empty());
-    Ok(if good { crate::cli::DONE } else { crate::cli::FAILED })
+    Ok(if good { crate::cli::SUCCESS } else { crate::cli::FAILED })
 }
 
-fn say(row: &Row) -> Result<(), WriteError> {
+fn print_row(row: &Row) -> Result<(), WriteError> {
     let name = row.attack.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
     let Tally { skipped, points, hit, durable, failures } = &row.tally;
     if let Some(why) = skipped {
@@ -152,7 +165,7 @@ fn say(row: &Row) -> Result<(), WriteError> {
         return Ok(());
     }
     outln!(
-        "{name:12} {points:>5} points, {hit:>5} hit, {durable:>7} edits reported durable, {} failures, {:.1} s",
+        "{name:12} {points:>5} fault points, {hit:>5} triggered, {durable:>7} durable edits checked, {} failures, {:.1} s",
         failures.len(),
         row.seconds
     )?;
@@ -170,18 +183,20 @@ fn progress(args: &ChaosArgs, what: &str) {
 
 /// A process and all its children, killed when this is dropped.
 #[derive(Debug)]
-struct Group(Child);
+struct ProcessGroup(Child);
 
-impl Group {
-    fn start(mut command: Command) -> anyhow::Result<Group> {
-        command.stdin(Stdio::null()).process_group(0).kill_on_drop(true);
+impl ProcessGroup {
+    fn start(mut command: Command) -> anyhow::Result<ProcessGroup> {
+        #[cfg(unix)]
+        command.process_group(0);
+        command.stdin(Stdio::null()).kill_on_drop(true);
         command
             .spawn()
-            .map(Group)
+            .map(ProcessGroup)
             .with_context(|| format!("cannot start {:?}", command.as_std().get_program()))
     }
 
-    /// Kills them all, and returns once the first one has ended.
+    /// Kills the group and waits for its leader to exit.
     async fn end(mut self) {
         self.kill();
         let _ = self.0.wait().await;
@@ -196,19 +211,19 @@ impl Group {
     }
 }
 
-impl Drop for Group {
+impl Drop for ProcessGroup {
     fn drop(&mut self) {
         self.kill();
     }
 }
 
 /// A directory for one point, removed when dropped.
-fn temporary() -> std::io::Result<tempfile::TempDir> {
+fn temp_dir() -> std::io::Result<tempfile::TempDir> {
     tempfile::Builder::new().prefix("sync-daemon-chaos-").tempdir()
 }
 
 /// Whether a program is installed.
-async fn has(program: &str, argument: &str) -> bool {
+async fn is_installed(program: &str, argument: &str) -> bool {
     let mut command = Command::new(program);
     command.arg(argument).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     let done = tokio::time::timeout(Duration::from_secs(10), command.status()).await;
@@ -217,32 +232,33 @@ async fn has(program: &str, argument: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::AsyncReadExt;
-
     use super::*;
 
     /// An interrupt ended strace, but the daemon under it kept running.
+    #[cfg(unix)]
     #[tokio::test]
-    async fn what_a_process_has_started_ends_with_it() {
+    async fn dropping_a_process_group_kills_its_children() {
+        use tokio::io::AsyncReadExt;
+
         let mut command = Command::new("sh");
         command.args(["-c", "sleep 600 & echo started; wait"]).stdout(Stdio::piped());
-        let mut group = Group::start(command).unwrap();
-        let mut said = group.0.stdout.take().unwrap();
-        assert_eq!(said.read_u8().await.unwrap(), b's');
+        let mut group = ProcessGroup::start(command).unwrap();
+        let mut stdout = group.0.stdout.take().unwrap();
+        assert_eq!(stdout.read_u8().await.unwrap(), b's');
         drop(group);
         // Both processes hold the pipe, so it closes when both have ended.
-        let rest = tokio::time::timeout(Duration::from_secs(60), said.read_to_end(&mut Vec::new())).await;
+        let rest = tokio::time::timeout(Duration::from_secs(60), stdout.read_to_end(&mut Vec::new())).await;
         assert!(rest.is_ok(), "the child is still running");
     }
 
     /// Every daemon of an attack failed to start, and that counted as faults that were survived.
     #[test]
     fn an_attack_that_tries_nothing_fails() {
-        let lived = |durable| Ok(target::Lived { hit: true, durable });
+        let outcome = |durable| Ok(target::RunOutcome { hit: true, durable });
         for (durable, failures) in [(0, 1), (1, 0)] {
             let mut tally = Tally::default();
-            tally.add("a point", lived(durable));
-            assert_eq!(tally.concluded().failures.len(), failures);
+            tally.add("a point", outcome(durable));
+            assert_eq!(tally.finish().failures.len(), failures);
         }
     }
 }

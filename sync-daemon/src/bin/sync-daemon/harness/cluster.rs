@@ -1,4 +1,5 @@
-//! Real daemons in child processes, linked through proxies, for the demo and the soak test.
+//! A local cluster for `demo` and `soak`. Each daemon is a child process that runs this same executable, and
+//! each link goes through a proxy that can inject network faults.
 
 mod proxy;
 pub(crate) mod topology;
@@ -15,10 +16,12 @@ use crdt::{ReplicaId, VersionVector};
 use sync_daemon::{Status, Token, free_address, http};
 use tokio::process::{Child, Command};
 
+pub(crate) use proxy::LinkCondition;
 use proxy::Proxy;
-pub(crate) use proxy::Weather;
 
-const START_WITHIN: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long dropping a cluster waits for its killed daemons to exit.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The name of a daemon's log file, in its directory.
 const LOG: &str = "log";
 /// The file extension of the directory that has a backup of a daemon's store.
@@ -31,27 +34,27 @@ pub(crate) struct Member {
     pub(crate) address: SocketAddr,
     dir: PathBuf,
     peers: Vec<String>,
-    /// How far off its clock is.
+    /// The offset of its clock, in the notation of `faketime`.
     clock: Option<&'static str>,
     child: Option<Child>,
     /// Traffic of its earlier processes, as last reported before they ended.
-    past: Traffic,
+    past_traffic: Traffic,
 }
 
 impl Member {
     /// Fails if the daemon has ended without being killed since the last call.
-    pub(crate) fn must_run(&mut self) -> anyhow::Result<()> {
+    pub(crate) fn check_running(&mut self) -> anyhow::Result<()> {
         if let Some(child) = &mut self.child
             && let Some(status) = child.try_wait()?
         {
             self.child = None;
-            bail!("{} ended by itself with {status}: {}", self.name, self.last_words());
+            bail!("{} ended by itself with {status}: {}", self.name, self.log_tail());
         }
         Ok(())
     }
 
     /// The last lines of its log.
-    fn last_words(&self) -> String {
+    fn log_tail(&self) -> String {
         let log = std::fs::read_to_string(self.dir.join(LOG)).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
         lines.get(lines.len().saturating_sub(5)..).unwrap_or_default().join(" | ")
@@ -68,11 +71,11 @@ pub(crate) struct Edge {
 
 impl Edge {
     pub(crate) fn is_up(&self) -> bool {
-        self.proxy.weather() != Weather::Cut
+        self.proxy.condition() != LinkCondition::Cut
     }
 
-    pub(crate) fn set(&self, weather: Weather) {
-        self.proxy.set(weather);
+    pub(crate) fn set(&self, condition: LinkCondition) {
+        self.proxy.set(condition);
     }
 }
 
@@ -102,7 +105,11 @@ impl Cluster {
             let name = format!("n{}", i + 1);
             let dir = dir.join(&name);
             // Its documents would not be the ones that this run expects.
-            ensure!(!dir.exists(), "{} exists from an earlier run: use another directory", dir.display());
+            ensure!(
+                !dir.exists(),
+                "{} already exists from an earlier run; remove it or choose another --keep directory",
+                dir.display()
+            );
             cluster.members.push(Member {
                 name,
                 address: *address,
@@ -110,11 +117,11 @@ impl Cluster {
                 peers: Vec::new(),
                 clock: clocks.iter().cycle().nth(i).copied(),
                 child: None,
-                past: Traffic::default(),
+                past_traffic: Traffic::default(),
             });
         }
         for &(a, b) in edges {
-            let proxy = Proxy::start(addresses[b]).await.context("cannot make a link")?;
+            let proxy = Proxy::start(addresses[b]).await.context("cannot start the proxy for a link")?;
             cluster.members[a].peers.push(format!("ws://{}", proxy.address()));
             cluster.edges.push(Edge { a, b, proxy });
         }
@@ -132,10 +139,10 @@ impl Cluster {
         std::fs::create_dir_all(&member.dir)?;
         let log = std::fs::OpenOptions::new().create(true).append(true).open(member.dir.join(LOG))?;
         let mut command = daemon(&[], &member.name, member.address, &member.dir)?;
-        if let (Some(wrong), Some(library)) = (member.clock, &self.faketime) {
+        if let (Some(offset), Some(library)) = (member.clock, &self.faketime) {
             // Fake only the time of day: a wrong clock does not change how long a second is.
             command.envs([
-                ("FAKETIME", wrong),
+                ("FAKETIME", offset),
                 ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
                 ("LD_PRELOAD", library),
                 // Accept all timestamps, as peers without a limit do.
@@ -163,8 +170,8 @@ impl Cluster {
                 return Ok(());
             }
             let ended = member.child.as_mut().and_then(|child| child.try_wait().ok().flatten());
-            if ended.is_some() || started.elapsed() > START_WITHIN {
-                bail!("{} did not start: {}", member.name, member.last_words());
+            if ended.is_some() || started.elapsed() > START_TIMEOUT {
+                bail!("{} did not start: {}", member.name, member.log_tail());
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -177,24 +184,26 @@ impl Cluster {
     pub(crate) fn set_link(&self, a: usize, b: usize, up: bool) -> anyhow::Result<()> {
         let edge = self.edges.iter().find(|e| (e.a, e.b) == (a, b) || (e.a, e.b) == (b, a));
         let edge = edge.with_context(|| format!("there is no link between n{} and n{}", a + 1, b + 1))?;
-        edge.set(if up { Weather::Fine } else { Weather::Cut });
+        edge.set(if up { LinkCondition::Healthy } else { LinkCondition::Cut });
         Ok(())
     }
 
     pub(crate) fn heal_all(&self) {
-        self.edges.iter().for_each(|edge| edge.set(Weather::Fine));
+        for edge in &self.edges {
+            edge.set(LinkCondition::Healthy);
+        }
     }
 
     /// Fails if a daemon has ended without being killed. It can then be restarted.
-    pub(crate) fn must_run(&mut self) -> anyhow::Result<()> {
-        self.members.iter_mut().try_for_each(Member::must_run)
+    pub(crate) fn check_running(&mut self) -> anyhow::Result<()> {
+        self.members.iter_mut().try_for_each(Member::check_running)
     }
 
-    /// Kills a daemon with SIGKILL, so that it cannot write anything more.
+    /// Kills a daemon without warning (SIGKILL, or `TerminateProcess` on Windows).
     pub(crate) async fn kill(&mut self, i: usize) -> anyhow::Result<()> {
-        self.members[i].must_run()?;
+        self.members[i].check_running()?;
         if let Ok(status) = self.status(i).await {
-            self.members[i].past += status.daemon_traffic;
+            self.members[i].past_traffic += status.daemon_traffic;
         }
         match self.members[i].child.take() {
             Some(mut child) => Ok(child.kill().await?),
@@ -222,7 +231,7 @@ impl Cluster {
         Ok(true)
     }
 
-    /// Pauses a process, or resumes it. While paused, it is silent and its sockets stay open.
+    /// Pauses a process, or resumes it. Its sockets stay open while it is paused. Unix only.
     pub(crate) async fn pause(&self, i: usize, paused: bool) -> anyhow::Result<()> {
         let Some(pid) = self.pid(i) else { bail!("n{} is not running", i + 1) };
         let signal = if paused { "-STOP" } else { "-CONT" };
@@ -237,7 +246,7 @@ impl Cluster {
 
     pub(crate) async fn restart(&mut self, i: usize) -> anyhow::Result<()> {
         if self.is_alive(i) {
-            bail!("n{} is running", i + 1);
+            bail!("n{} is already running", i + 1);
         }
         self.spawn(i)?;
         self.wait_ready(i).await
@@ -253,7 +262,7 @@ impl Cluster {
     pub(crate) async fn traffic(&self) -> anyhow::Result<Traffic> {
         let mut all = Traffic::default();
         for i in 0..self.members.len() {
-            all += self.members[i].past;
+            all += self.members[i].past_traffic;
             if self.is_alive(i) {
                 all += self.status(i).await?.daemon_traffic;
             }
@@ -262,7 +271,7 @@ impl Cluster {
     }
 
     /// The last errors in the daemons' logs, to help find out why something went wrong.
-    pub(crate) fn complaints(&self) -> Vec<String> {
+    pub(crate) fn recent_errors(&self) -> Vec<String> {
         let of = |member: &Member| {
             let log = std::fs::read_to_string(member.dir.join(LOG)).unwrap_or_default();
             let errors = log.lines().rev().filter(|line| line.contains(" ERROR ")).take(5);
@@ -298,21 +307,35 @@ impl Cluster {
     }
 }
 
-/// The command line of a daemon, with `before` in front of it. It inherits the log level from the environment, but no other
-/// setting.
+impl Drop for Cluster {
+    /// Waits for the daemons to exit, because Windows cannot remove their directories while files are open.
+    fn drop(&mut self) {
+        let mut children: Vec<Child> =
+            self.members.iter_mut().filter_map(|member| member.child.take()).collect();
+        for child in &mut children {
+            let _ = child.start_kill();
+        }
+        let deadline = Instant::now() + EXIT_TIMEOUT;
+        for child in &mut children {
+            while matches!(child.try_wait(), Ok(None)) && Instant::now() < deadline {
+                std::thread::sleep(Duration::from_millis(5));
+            }
+        }
+    }
+}
+
+/// Builds the command that starts a daemon, under `wrapper` (such as `strace`) unless that is empty. The
+/// daemon inherits `SYNC_LOG` from the environment, but no other setting.
 pub(crate) fn daemon(
-    before: &[OsString],
+    wrapper: &[OsString],
     name: &str,
     address: SocketAddr,
     dir: &Path,
 ) -> std::io::Result<Command> {
     let exe = std::env::current_exe()?.into_os_string();
-    let mut words = before.iter().cloned().chain([exe]);
-    let mut command = Command::new(words.next().unwrap_or_default());
-    command
-        .args(words)
-        .args(["run", "--name", name, "--listen", &address.to_string(), "--data-dir"])
-        .arg(dir);
+    let mut argv = wrapper.iter().cloned().chain([exe]);
+    let mut command = Command::new(argv.next().unwrap_or_default());
+    command.args(argv).args(["run", "--name", name, "--listen", &address.to_string(), "--data-dir"]).arg(dir);
     for (name, _) in std::env::vars_os() {
         if name.as_encoded_bytes().starts_with(b"SYNC_") && name != "SYNC_LOG" {
             command.env_remove(name);
@@ -335,12 +358,14 @@ pub(crate) fn copy_store(from: &Path, to: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Finds the faketime library. The `faketime` program itself would run between us and the daemon, and receive our signals.
+/// Finds the faketime library. The `faketime` program itself would run between us and the daemon, and receive
+/// our signals.
 async fn faketime() -> anyhow::Result<String> {
+    ensure!(cfg!(target_os = "linux"), "--clocks is only supported on Linux");
     let output = Command::new("faketime").args(["-f", "+0s", "printenv", "LD_PRELOAD"]).output().await;
-    let output = output.context("cannot fake clocks: is faketime installed?")?;
+    let output = output.context("cannot run faketime, which --clocks requires")?;
     let library = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-    ensure!(!library.is_empty(), "cannot fake clocks: faketime did not report the path of its library");
+    ensure!(!library.is_empty(), "faketime did not report the path of its library");
     Ok(library)
 }
 
@@ -358,6 +383,7 @@ mod tests {
     }
 
     /// A daemon that had crashed was restarted, and the soak test did not notice.
+    #[cfg(unix)]
     #[tokio::test]
     async fn a_daemon_that_ended_by_itself_is_no_daemon_to_kill() {
         let mut child = Command::new("true").spawn().unwrap();
@@ -369,13 +395,13 @@ mod tests {
             peers: Vec::new(),
             clock: None,
             child: Some(child),
-            past: Traffic::default(),
+            past_traffic: Traffic::default(),
         };
         let mut cluster = Cluster { members: vec![member], edges: Vec::new(), options: &[], faketime: None };
         let seen = cluster.kill(0).await.unwrap_err();
         assert!(seen.to_string().contains("ended by itself"), "{seen}");
         assert!(
-            !cluster.is_alive(0) && cluster.must_run().is_ok(),
+            !cluster.is_alive(0) && cluster.check_running().is_ok(),
             "it is reported once, and can be restarted"
         );
     }

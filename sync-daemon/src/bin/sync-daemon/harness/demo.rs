@@ -1,4 +1,7 @@
-//! `demo`: runs real daemons in a graph, makes real edits and faults, and reports the result.
+//! The `demo` command: starts a local cluster, runs a script of edits and faults, and checks convergence.
+//!
+//! The default trace is compiled into the program and the daemons are copies of the running executable, so
+//! the demo needs no files besides its temporary directory.
 
 mod observe;
 mod report;
@@ -29,62 +32,65 @@ pub(crate) use trace::{MakeArgs, make};
 use tui::{Screen, View};
 use write::{Typist, Writer, fill_form};
 
-/// How often the picture is redrawn and the curves are sampled.
+/// How often the live view is redrawn and progress is sampled.
 const TICK: Duration = Duration::from_millis(100);
 /// How often the next part of the trace is typed, if it is typed at a fixed rate.
 const PACE: Duration = Duration::from_millis(25);
 /// How long the nodes may take to agree at the end, in addition to what the script allows.
-const SETTLE_WITHIN: Duration = Duration::from_secs(120);
-/// How long an author waits for what they had seen. What they cannot type without it is typed later, when the fault is over.
-const SEEN_WITHIN: Duration = Duration::from_secs(2);
-/// The maximum number of rounds of edits before quiet ones are measured.
-const MOST_ROUNDS: usize = 10;
+const CONVERGE_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long an author waits for the edits that its next transaction depends on. If a fault delays them
+/// longer, the replay resumes in a later step.
+const DEPENDENCY_TIMEOUT: Duration = Duration::from_secs(2);
+/// The maximum number of warm-up rounds before single edits are measured.
+const MAX_WARMUP_ROUNDS: usize = 10;
 /// How long a single edit may take to reach all nodes.
-const QUIET_WITHIN: Duration = Duration::from_secs(20);
+const SINGLE_EDIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Args)]
 #[command(after_help = script::HELP)]
 pub(crate) struct DemoArgs {
-    /// pair, line, ring, star, tree, mesh, or random:K for a random graph with mean degree K
+    /// How the daemons are linked: pair, line, ring, star, tree, mesh, or random:K for a random graph with K
+    /// links per daemon on average
     #[arg(long, default_value = "ring")]
     topology: String,
-    /// The number of daemons [default: 5, or 2 for a pair]
-    #[arg(long)]
+    /// Number of daemons, from 2 to 64 [default: 5, or 2 for a pair]
+    #[arg(long, value_name = "N")]
     nodes: Option<usize>,
-    /// An editing trace in the public JSON format, plain or gzipped [default: the history of some files of this project]
+    /// Editing trace to replay, in the JSON format of the editing-traces data sets, optionally gzipped
+    /// [default: a built-in trace]
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
-    /// What to do, see below
+    /// Edits and faults to run; see "Script commands" below
     #[arg(long, default_value = script::DEFAULT)]
     script: String,
-    /// Edits of the trace per second; 0 for as fast as possible [default: 2000 for the built-in trace, else 0]
-    #[arg(long)]
+    /// Replay speed in edits per second, or 0 for unlimited [default: 2000, or 0 with --trace]
+    #[arg(long, value_name = "N")]
     rate: Option<f64>,
-    /// Edits per second to the form at each other daemon
-    #[arg(long, default_value_t = 50.0)]
+    /// Edits per second that a client of each daemon except n1 makes to a shared form during the replay
+    #[arg(long, value_name = "N", default_value_t = 50.0)]
     form_rate: f64,
-    /// The seed for random graphs and edits
+    /// Seed for random topologies and edits
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Print the figures as JSON
-    #[arg(long)]
+    /// Print the results as JSON
+    #[arg(long, help_heading = "Output")]
     json: bool,
-    /// Write an HTML page with diagrams and figures
-    #[arg(long, value_name = "FILE")]
+    /// Write an HTML report with charts to this file
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
     report: Option<PathBuf>,
-    /// Print one line per step instead of the live picture
-    #[arg(long)]
+    /// Print one line per step instead of the live view
+    #[arg(long, help_heading = "Output")]
     plain: bool,
-    /// Print only the result
-    #[arg(long)]
+    /// Do not show progress
+    #[arg(long, help_heading = "Output")]
     quiet: bool,
-    /// Keep the daemons' data and logs in this directory
-    #[arg(long, value_name = "DIR")]
+    /// Keep the daemons' data and logs in this directory [default: a temporary directory]
+    #[arg(long, value_name = "DIR", help_heading = "Output")]
     keep: Option<PathBuf>,
 }
 
-/// What the steps share with the task that draws and samples.
-struct Stage {
+/// The state that the script shares with the task that draws the live view.
+struct ViewState {
     phase: String,
     alive: Vec<bool>,
     links: Vec<(usize, usize, bool)>,
@@ -96,7 +102,7 @@ struct Demo {
     writers: Vec<Writer>,
     _observers: Vec<Observer>,
     record: SharedRecord,
-    stage: Arc<Mutex<Stage>>,
+    view_state: Arc<Mutex<ViewState>>,
     trace: Trace,
     typist: Typist,
     /// How much of the trace has been typed, in percent and in transactions.
@@ -127,7 +133,7 @@ pub(crate) async fn run(args: DemoArgs) -> anyhow::Result<u8> {
     } else {
         &args.script
     };
-    let script = fit(usable, &edges);
+    let script = adapt_script(usable, &edges);
     let steps = script::parse(&script, nodes)?;
     let trace = Trace::read(args.trace.as_deref())?;
     let described = format!(
@@ -156,11 +162,11 @@ pub(crate) async fn run(args: DemoArgs) -> anyhow::Result<u8> {
     } else {
         summary.print()?;
     }
-    Ok(if summary.converged { crate::cli::DONE } else { crate::cli::NOT_CONVERGED })
+    Ok(if summary.converged { crate::cli::SUCCESS } else { crate::cli::NOT_CONVERGED })
 }
 
 /// The default script cuts the link between n1 and n2; in a graph without that link, the first one.
-fn fit(script: &str, edges: &[(usize, usize)]) -> String {
+fn adapt_script(script: &str, edges: &[(usize, usize)]) -> String {
     let linked = edges.iter().any(|edge| matches!(edge, (0, 1) | (1, 0)));
     match edges.first() {
         Some((a, b)) if !linked && script == script::DEFAULT => {
@@ -189,7 +195,7 @@ impl Demo {
             observers.push(Observer::start(node, address.clone(), &docs, record.clone()).await?);
             writers.push(Writer::start(node, address, &docs, record.clone()).await?);
         }
-        let stage = Stage {
+        let view_state = ViewState {
             phase: "starting".into(),
             alive: vec![true; nodes],
             links: edges.iter().map(|(a, b)| (*a, *b, true)).collect(),
@@ -201,7 +207,7 @@ impl Demo {
             writers,
             _observers: observers,
             record,
-            stage: Arc::new(Mutex::new(stage)),
+            view_state: Arc::new(Mutex::new(view_state)),
             trace,
             typist,
             typed: 0.0,
@@ -224,8 +230,8 @@ impl Demo {
     /// Draws and samples until it is aborted.
     fn tick(&self, places: Vec<(f64, f64)>, mut screen: Screen) -> (Arc<Mutex<Vec<Sample>>>, JoinHandle<()>) {
         let samples = Arc::new(Mutex::new(Vec::new()));
-        let (out, record, stage, started) =
-            (Arc::clone(&samples), self.record.clone(), Arc::clone(&self.stage), self.started);
+        let (out, record, view_state, started) =
+            (Arc::clone(&samples), self.record.clone(), Arc::clone(&self.view_state), self.started);
         let task = tokio::spawn(async move {
             let mut tick = tokio::time::interval(TICK);
             let mut before = 0;
@@ -239,15 +245,15 @@ impl Demo {
                 let rate = (edits - before) as f64 / TICK.as_secs_f64();
                 before = edits;
                 {
-                    let stage = stage.lock().unwrap_or_else(PoisonError::into_inner);
-                    screen.show(&View {
-                        places: &places,
+                    let view_state = view_state.lock().unwrap_or_else(PoisonError::into_inner);
+                    screen.draw(&View {
+                        positions: &places,
                         names: (1..=places.len()).map(|n| format!("n{n}")).collect(),
-                        alive: stage.alive.clone(),
-                        links: stage.links.clone(),
-                        known: known.clone(),
+                        alive: view_state.alive.clone(),
+                        links: view_state.links.clone(),
+                        received: known.clone(),
                         total: written,
-                        phase: stage.phase.clone(),
+                        phase: view_state.phase.clone(),
                         rate,
                     });
                 }
@@ -259,10 +265,10 @@ impl Demo {
     }
 
     fn phase(&self, phase: &str) {
-        let mut stage = self.stage.lock().unwrap_or_else(PoisonError::into_inner);
-        stage.phase = phase.to_owned();
-        stage.alive = (0..self.cluster.members.len()).map(|node| self.cluster.is_alive(node)).collect();
-        stage.links = self.cluster.edges.iter().map(|edge| (edge.a, edge.b, edge.is_up())).collect();
+        let mut view_state = self.view_state.lock().unwrap_or_else(PoisonError::into_inner);
+        view_state.phase = phase.to_owned();
+        view_state.alive = (0..self.cluster.members.len()).map(|node| self.cluster.is_alive(node)).collect();
+        view_state.links = self.cluster.edges.iter().map(|edge| (edge.a, edge.b, edge.is_up())).collect();
     }
 
     fn mark(&mut self, what: String) {
@@ -273,7 +279,7 @@ impl Demo {
         match step {
             Step::Quiet { count } => self.measure_quiet(count).await?,
             Step::Write { node, count } => {
-                self.phase(&format!("n{} makes {count} edits", node + 1));
+                self.phase(&format!("writing {count} edits to n{}", node + 1));
                 let writer = self.writers.get(node).context("no such node")?.clone();
                 for i in 0..count {
                     let key = format!("w{i}");
@@ -282,11 +288,11 @@ impl Demo {
                         .await?;
                 }
             }
-            Step::Replay { percent } => self.replay(percent, SEEN_WITHIN).await?,
+            Step::Replay { percent } => self.replay(percent, DEPENDENCY_TIMEOUT).await?,
             Step::Cut { a, b } => {
                 self.cluster.set_link(a, b, false)?;
                 self.mark(format!("cut n{} n{}", a + 1, b + 1));
-                self.phase(&format!("the link between n{} and n{} is cut", a + 1, b + 1));
+                self.phase(&format!("cut the link between n{} and n{}", a + 1, b + 1));
             }
             Step::Heal { link } => {
                 match link {
@@ -294,18 +300,18 @@ impl Demo {
                     None => self.cluster.heal_all(),
                 }
                 self.mark("heal".to_owned());
-                self.phase("healed");
+                self.phase("restored the network");
                 self.watch_catch_up("healing", (0..self.cluster.members.len()).collect());
             }
             Step::Kill { node } => {
                 self.cluster.kill(node).await?;
                 self.mark(format!("kill n{}", node + 1));
-                self.phase(&format!("n{} is killed", node + 1));
+                self.phase(&format!("killed n{}", node + 1));
             }
             Step::Restart { node } => {
                 self.cluster.restart(node).await?;
                 self.mark(format!("restart n{}", node + 1));
-                self.phase(&format!("n{} is back", node + 1));
+                self.phase(&format!("restarted n{}", node + 1));
                 self.watch_catch_up(&format!("restarting n{}", node + 1), vec![node]);
             }
             Step::Wait(time) => {
@@ -314,17 +320,17 @@ impl Demo {
             }
             Step::Expect { within } => {
                 self.stop_forms().await?;
-                self.phase("waiting for all nodes to agree");
+                self.phase("waiting for the daemons to converge");
                 if !self.wait_all(within).await {
-                    self.failures.push(format!("not converged within {within:?}: {}", self.who_is_behind()));
+                    self.failures.push(format!("not converged within {within:?}: {}", self.describe_lag()));
                 }
             }
         }
         Ok(())
     }
 
-    /// Types a part of the trace, while the writers at all other daemons edit the form. They continue afterwards. Stops early if what
-    /// an author had seen does not arrive `within` this time.
+    /// Types a part of the trace, while the writers at all other daemons edit the form. They continue
+    /// afterwards. Stops early if what an author had seen does not arrive `within` this time.
     async fn replay(&mut self, percent: f64, within: Duration) -> anyhow::Result<()> {
         if self.forms.is_empty() && self.form_rate > 0.0 {
             self.stop_forms.send_replace(false); // even without receivers
@@ -342,8 +348,8 @@ impl Demo {
         }
         self.typed = (self.typed + percent).min(100.0);
         let until = (self.trace.txns.len() as f64 * self.typed / 100.0).round() as usize;
-        let note = self.stage.lock().unwrap_or_else(PoisonError::into_inner).phase.clone();
-        self.phase(&format!("replaying up to {:.0} %", self.typed));
+        let note = self.view_state.lock().unwrap_or_else(PoisonError::into_inner).phase.clone();
+        self.phase(&format!("replaying the trace up to {:.0}%", self.typed));
         let mut pace = tokio::time::interval(PACE);
         while self.done < until {
             let share = (self.rate * PACE.as_secs_f64()).ceil() as usize;
@@ -363,9 +369,9 @@ impl Demo {
     /// Makes edits one at a time, waits until each has reached all nodes, and counts content frames.
     async fn measure_quiet(&mut self, count: usize) -> anyhow::Result<()> {
         let nodes = self.writers.len();
-        self.phase("forming trees: each node makes edits until none arrives twice");
+        self.phase("warming up: building the broadcast trees");
         let mut before = self.cluster.traffic().await?;
-        for round in 0..MOST_ROUNDS {
+        for round in 0..MAX_WARMUP_ROUNDS {
             for node in 0..nodes {
                 if !self.single_edit(node).await? {
                     return Ok(());
@@ -380,7 +386,7 @@ impl Demo {
                 break;
             }
         }
-        self.phase(&format!("{count} single edits"));
+        self.phase(&format!("measuring {count} single edits"));
         let first = lock(&self.record).latencies.len();
         for i in 0..count {
             if !self.single_edit(i % nodes).await? {
@@ -412,13 +418,14 @@ impl Demo {
         Ok(())
     }
 
-    /// Makes an edit and waits until all nodes have it. `false` if that takes too long, which the result then says.
+    /// Makes an edit and waits until all nodes have it. `false` if that takes too long, which the result then
+    /// says.
     async fn single_edit(&mut self, node: usize) -> anyhow::Result<bool> {
         let writer = self.writers.get(node).context("no such node")?;
         writer.edit(&self.form, 1, |doc, now| doc.transact(now, |tx| tx.counter("quiet").add(1))).await?;
-        let arrived = self.wait_all(QUIET_WITHIN).await;
+        let arrived = self.wait_all(SINGLE_EDIT_TIMEOUT).await;
         if !arrived {
-            self.failures.push(format!("a single edit did not arrive: {}", self.who_is_behind()));
+            self.failures.push(format!("a single edit did not arrive: {}", self.describe_lag()));
         }
         Ok(arrived)
     }
@@ -430,7 +437,7 @@ impl Demo {
         until_known(&self.record, nodes.collect(), &target, within).await.is_some()
     }
 
-    fn who_is_behind(&self) -> String {
+    fn describe_lag(&self) -> String {
         let record = lock(&self.record);
         let nodes = (0..self.cluster.members.len()).filter(|node| !record.covers(*node, &record.written));
         let behind =
@@ -447,7 +454,7 @@ impl Demo {
             (record.written.clone(), record.total().saturating_sub(least))
         };
         self.catch_ups.push(tokio::spawn(async move {
-            let took = until_known(&record, nodes, &target, SETTLE_WITHIN).await;
+            let took = until_known(&record, nodes, &target, CONVERGE_TIMEOUT).await;
             CatchUp { after, events_behind, ms: took.map(|took| took.as_secs_f64() * 1000.0) }
         }));
     }
@@ -467,25 +474,25 @@ impl Demo {
         self.phase("finishing the trace");
         self.cluster.heal_all();
         for node in 0..self.cluster.members.len() {
-            let ended = self.cluster.members[node].must_run().err();
+            let ended = self.cluster.members[node].check_running().err();
             self.failures.extend(ended.map(|ended| ended.to_string()));
             if !self.cluster.is_alive(node) {
                 self.cluster.restart(node).await?;
             }
         }
         if self.typed > 0.0 {
-            self.replay(100.0, SETTLE_WITHIN).await?;
+            self.replay(100.0, CONVERGE_TIMEOUT).await?;
         }
         let votes = self.stop_forms().await?;
-        match tokio::time::timeout(SETTLE_WITHIN, self.flush()).await {
+        match tokio::time::timeout(CONVERGE_TIMEOUT, self.flush()).await {
             Ok(flushed) => flushed?,
             Err(_) => self.failures.push("not all edits became durable".to_owned()),
         }
-        self.phase("checking");
-        if !self.wait_all(SETTLE_WITHIN).await {
-            self.failures.push(format!("not converged: {}", self.who_is_behind()));
+        self.phase("verifying the documents on every daemon");
+        if !self.wait_all(CONVERGE_TIMEOUT).await {
+            self.failures.push(format!("not converged: {}", self.describe_lag()));
         }
-        self.cluster.must_run()?;
+        self.cluster.check_running()?;
         let losses = self.losses().await?;
         if losses > 0 {
             self.failures.push(format!(
@@ -535,8 +542,8 @@ impl Demo {
         Ok(())
     }
 
-    /// How many documents, counted at each daemon, lack some of what was written, according to the daemons. All of it has been
-    /// acknowledged as durable by now.
+    /// How many documents, counted at each daemon, lack some of what was written, according to the daemons.
+    /// All of it has been acknowledged as durable by now.
     async fn losses(&self) -> anyhow::Result<u64> {
         let (written, mut losses) = (lock(&self.record).written.clone(), 0);
         for node in 0..self.cluster.members.len() {

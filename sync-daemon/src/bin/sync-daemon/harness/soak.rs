@@ -1,7 +1,8 @@
-//! `soak`: runs real daemons under load and faults for any length of time.
+//! The `soak` command: runs a local cluster under load and random faults for a given time.
 //!
-//! At the end, every daemon must have everything that was reported durable, all must agree, and memory must not have grown.
-//! Writers store nothing on disk and restart all the time, so only the daemons have their durable edits.
+//! At the end, the daemons must have converged, each must have every edit that was acknowledged as durable,
+//! and memory use must not have grown. The writers have no storage and restart often, so they cannot resend
+//! an edit that a daemon has lost.
 
 mod faults;
 mod ledger;
@@ -11,12 +12,13 @@ mod report;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use anyhow::{Context, ensure};
 use clap::Args;
 
 use crate::harness::cluster::topology::Topology;
-use crate::harness::cluster::{Cluster, Weather};
+use crate::harness::cluster::{Cluster, LinkCondition};
 use faults::Faults;
-use ledger::Shared;
+use ledger::SharedLedger;
 use report::{Report, Samples};
 
 /// How often faults begin and end.
@@ -24,60 +26,70 @@ const TICK: Duration = Duration::from_millis(100);
 /// How often memory is measured.
 const SAMPLE: Duration = Duration::from_secs(2);
 /// How long the daemons may take to agree once the faults have ended.
-const SETTLE_WITHIN: Duration = Duration::from_secs(120);
+const CONVERGE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Less than all documents need, so that they are unloaded and loaded again during the faults, and memory use must stay flat.
+/// A cache that is too small for all documents, so that they are evicted and reloaded during the faults.
 const OPTIONS: [&str; 2] = ["--cache-mb", "8"];
 /// The clock offsets, in the notation of `faketime`.
 const CLOCKS: [&str; 5] = ["+0s", "+10y", "-10y", "+1h", "-3d"];
 
 #[derive(Debug, Args)]
-#[command(
-    after_help = "Faults: SIGKILL and restart of any daemon but the first; SIGSTOP and SIGCONT; links that are cut, slow, or silent in \
-    one or both directions. At the end, some daemons get an old copy of their store back. Then all are killed, and each must have \
-    everything on its own disk.\n\n\
-    Exit codes: 0 nothing is missing, 1 something is missing or memory grew, 3 not converged."
-)]
+#[command(after_help = "\
+Example:
+  sync-daemon soak --for 2h --topology mesh --svg memory.svg
+
+The test kills and restarts daemons (except n1), pauses them, and cuts, throttles or stalls links in one or \
+both directions. At the end it restores some daemons from an old backup and waits for them to catch up. It \
+then restarts every daemon in isolation and checks that each has all acknowledged edits on its own disk.
+
+Requires Linux or macOS. Memory use is measured only on Linux.
+
+Exit codes:
+  0  No data was lost
+  1  Data was lost, memory use grew, or the test could not run
+  3  The daemons did not converge")]
 pub(crate) struct SoakArgs {
     /// How long to run, such as 30s, 10m or 2h
-    #[arg(long = "for", value_name = "TIME", default_value = "1m", value_parser = crate::cli::duration)]
+    #[arg(long = "for", value_name = "DURATION", default_value = "1m", value_parser = crate::cli::duration)]
     time: Duration,
-    /// The number of daemons
-    #[arg(long, default_value_t = 5)]
+    /// Number of daemons, from 2 to 64
+    #[arg(long, value_name = "N", default_value_t = 5)]
     nodes: usize,
-    /// line, ring, star, tree, mesh, or random:K
+    /// How the daemons are linked: line, ring, star, tree, mesh, or random:K for a random graph with K links
+    /// per daemon on average
     #[arg(long, default_value = "ring")]
     topology: String,
-    /// The number of documents at a time; each minute brings new ones
-    #[arg(long, default_value_t = 20)]
+    /// Number of documents being edited; the writers move to new ones every minute
+    #[arg(long, value_name = "N", default_value_t = 20)]
     docs: usize,
-    /// Edits per second, of all writers together
-    #[arg(long, default_value_t = 200.0)]
+    /// Total edits per second
+    #[arg(long, value_name = "N", default_value_t = 200.0)]
     rate: f64,
-    /// Faults per minute; 0 for none
-    #[arg(long, default_value_t = 40.0)]
+    /// Faults per minute, or 0 for none
+    #[arg(long, value_name = "N", default_value_t = 40.0)]
     faults: f64,
-    /// Set the daemons' clocks years apart; needs faketime
+    /// Skew the daemons' clocks by up to ten years. Requires Linux and faketime
     #[arg(long)]
     clocks: bool,
-    /// The seed for random faults and edits
+    /// Seed for random faults and edits
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Print the figures as JSON
-    #[arg(long)]
+    /// Print the results as JSON
+    #[arg(long, help_heading = "Output")]
     json: bool,
-    /// Write a diagram of memory use over time, as SVG
-    #[arg(long, value_name = "FILE")]
+    /// Write an SVG chart of memory use over time to this file
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
     svg: Option<PathBuf>,
-    /// Keep the daemons' data and logs in this directory
-    #[arg(long, value_name = "DIR")]
+    /// Keep the daemons' data and logs in this directory [default: a temporary directory]
+    #[arg(long, value_name = "DIR", help_heading = "Output")]
     keep: Option<PathBuf>,
-    /// Print only the result
-    #[arg(long)]
+    /// Do not show progress
+    #[arg(long, help_heading = "Output")]
     quiet: bool,
 }
 
 pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<u8> {
+    ensure!(cfg!(unix), "`soak` requires Linux or macOS, because it pauses daemons with SIGSTOP");
     let topology: Topology = args.topology.parse()?;
     let mut rng = fastrand::Rng::with_seed(args.seed);
     let edges = topology.edges(args.nodes, &mut rng)?;
@@ -86,7 +98,7 @@ pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<u8> {
     let clocks: &[&str] = if args.clocks { &CLOCKS } else { &[] };
     let mut cluster = Cluster::start(args.nodes, &edges, &dir, &OPTIONS, clocks).await?;
     let started = Instant::now();
-    let ledger = Shared::default();
+    let ledger = SharedLedger::default();
     let addresses: Vec<String> =
         cluster.members.iter().map(|member| format!("ws://{}", member.address)).collect();
     let load =
@@ -94,17 +106,17 @@ pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<u8> {
     let (mut faults, mut samples) = (Faults::new(args.faults, args.seed), Samples::default());
     let mut tick = tokio::time::interval(TICK);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let (mut sampled, mut told) = (started, started);
+    let (mut sampled, mut reported) = (started, started);
     while started.elapsed() < args.time {
         tick.tick().await;
-        cluster.must_run()?;
+        cluster.check_running()?;
         faults.step(&mut cluster, started.elapsed()).await?;
         if sampled.elapsed() >= SAMPLE {
             sampled = Instant::now();
             samples.take(&cluster, started.elapsed());
         }
-        if !args.quiet && told.elapsed() >= Duration::from_secs(5) {
-            told = Instant::now();
+        if !args.quiet && reported.elapsed() >= Duration::from_secs(5) {
+            reported = Instant::now();
             crate::output::errln!("{}", report::progress(started.elapsed(), &ledger, &faults, &samples));
         }
     }
@@ -116,25 +128,28 @@ pub(crate) async fn run(args: SoakArgs) -> anyhow::Result<u8> {
         faults.restore(&mut cluster).await?;
         settled = settle(&cluster).await.map(|then| then.max(first));
     }
-    cluster.must_run()?;
+    cluster.check_running()?;
     if settled.is_some() {
-        restart_alone(&mut cluster).await?;
+        restart_isolated(&mut cluster).await?;
     }
     let mut missing = ledger.check(&cluster).await?;
     if settled.is_none() || !missing.is_empty() {
-        missing.extend(cluster.complaints());
+        missing.extend(cluster.recent_errors());
     }
     let report = Report::new(&args, written, &ledger, &faults, &samples, settled, missing);
     if let Some(path) = &args.svg {
-        std::fs::write(path, samples.svg(&faults))?;
+        std::fs::write(path, samples.svg(&faults))
+            .with_context(|| format!("cannot write {}", path.display()))?;
     }
     report.print(args.json)?;
     Ok(report.exit_code())
 }
 
 /// Kills all daemons and restarts them without links, so that each has only what is on its own disk.
-async fn restart_alone(cluster: &mut Cluster) -> anyhow::Result<()> {
-    cluster.edges.iter().for_each(|edge| edge.set(Weather::Cut));
+async fn restart_isolated(cluster: &mut Cluster) -> anyhow::Result<()> {
+    for edge in &cluster.edges {
+        edge.set(LinkCondition::Cut);
+    }
     for node in 0..cluster.members.len() {
         cluster.kill(node).await?;
         cluster.restart(node).await?;
@@ -145,7 +160,7 @@ async fn restart_alone(cluster: &mut Cluster) -> anyhow::Result<()> {
 /// Waits until all daemons have the same version of every document on disk; returns how long that took.
 async fn settle(cluster: &Cluster) -> Option<Duration> {
     let started = Instant::now();
-    while started.elapsed() < SETTLE_WITHIN {
+    while started.elapsed() < CONVERGE_TIMEOUT {
         let mut all = Vec::new();
         for i in 0..cluster.members.len() {
             match cluster.status(i).await {

@@ -1,14 +1,15 @@
-//! Limits on file sizes, and full file systems: writes end halfway.
+//! The `short-write` and `disk-full` attacks, which make a write fail partway through.
 
 use std::path::Path;
 use std::process::Stdio;
 
 use tokio::process::Command;
 
-use super::target::{Lived, Subject, Wrapper};
-use super::{ChaosArgs, Tally, progress, temporary};
+use super::target::{RunOutcome, Target, Wrapper};
+use super::{ChaosArgs, Tally, progress, temp_dir};
 
-/// File size limits, in blocks of the shell: a store begins with files of 1 MiB, which grow with edits of this size.
+/// File size limits, in blocks of the shell: a store begins with files of 1 MiB, which grow with edits of
+/// this size.
 const BLOCKS: std::ops::Range<u64> = 2_100..9_000;
 /// Disk sizes: a store begins with three files.
 const DISK_KIB: std::ops::Range<usize> = 3_000..12_000;
@@ -16,17 +17,18 @@ const PADDING: usize = 64 << 10;
 /// More edits than fit.
 const UNTIL_FULL: u64 = 1_000;
 
-/// Limits the size of the daemon's files: the write that crosses the limit is done in part, and the next one fails.
+/// Limits the size of the daemon's files: the write that crosses the limit is done in part, and the next one
+/// fails.
 pub(super) async fn short_writes(args: &ChaosArgs) -> anyhow::Result<Tally> {
     let mut tally = Tally::default();
     for blocks in BLOCKS.step_by(140 * args.every.max(1)) {
         // Ignore the signal, so that the write returns an error.
         let script = format!("trap '' XFSZ; ulimit -f {blocks}; exec \"$@\"");
-        let words = ["sh", "-c", &script, "sh"].map(Into::into).to_vec();
-        let dir = temporary()?;
-        let mut subject = Subject::new(dir.path())?.padded(PADDING);
-        let lived = subject.live(&Wrapper { words, calls: None }, UNTIL_FULL).await;
-        tally.add(&format!("files of at most {blocks} blocks"), lived);
+        let argv = ["sh", "-c", &script, "sh"].map(Into::into).to_vec();
+        let dir = temp_dir()?;
+        let mut target = Target::new(dir.path())?.with_padding(PADDING);
+        let outcome = target.run_and_verify(&Wrapper { argv, strace_log: None }, UNTIL_FULL).await;
+        tally.add(&format!("files of at most {blocks} blocks"), outcome);
     }
     Ok(tally)
 }
@@ -35,23 +37,23 @@ pub(super) async fn short_writes(args: &ChaosArgs) -> anyhow::Result<Tally> {
 pub(super) async fn disk_full(args: &ChaosArgs) -> anyhow::Result<Tally> {
     let mut tally = Tally::default();
     for kib in DISK_KIB.step_by(512 * args.every.max(1)) {
-        let dir = temporary()?;
+        let dir = temp_dir()?;
         let Some(disk) = Disk::mount(dir.path(), kib).await else {
             return Ok(Tally::skipped("no permission to mount a file system"));
         };
-        progress(args, &format!("a disk of {kib} KiB"));
+        progress(args, &format!("filling a disk of {kib} KiB"));
         tally.add(&format!("a disk of {kib} KiB"), fill(&disk).await);
     }
     Ok(tally)
 }
 
 /// Writes until the disk is full, makes it larger, and checks what is there.
-async fn fill(disk: &Disk<'_>) -> anyhow::Result<Lived> {
-    let mut subject = Subject::new(disk.0)?.padded(PADDING);
-    let lived = subject.suffer(&Wrapper::default(), UNTIL_FULL).await?;
+async fn fill(disk: &Disk<'_>) -> anyhow::Result<RunOutcome> {
+    let mut target = Target::new(disk.0)?.with_padding(PADDING);
+    let outcome = target.run_workload(&Wrapper::default(), UNTIL_FULL).await?;
     anyhow::ensure!(mount(disk.0, "remount,size=256m").await, "cannot make the disk larger");
-    subject.check().await?;
-    Ok(lived)
+    target.verify().await?;
+    Ok(outcome)
 }
 
 /// A file system in memory, unmounted when dropped.

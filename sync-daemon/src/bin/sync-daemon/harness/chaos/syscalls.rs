@@ -1,46 +1,48 @@
-//! Injects a fault at the nth disk operation, for every n, with `strace`.
+//! The `sigkill`, `eio` and `enospc` attacks, which use `strace` to inject a fault at each disk operation in
+//! turn.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 
-use super::target::{Lived, Subject, Wrapper};
-use super::{ChaosArgs, Tally, has, progress, temporary};
+use super::target::{RunOutcome, Target, Wrapper};
+use super::{ChaosArgs, Tally, is_installed, progress, temp_dir};
 
 /// All system calls with which a store changes the disk. Sockets and logs use others.
 const CALLS: [&str; 5] = ["pwrite64", "fdatasync", "fsync", "ftruncate", "rename"];
-/// The total payload of a run: enough that the log is moved into the tables several times. `strace` counts the calls of each
-/// thread separately, and the thread that opens a store makes more calls than one such move.
+/// The total payload of a run: enough that the log is moved into the tables several times. `strace` counts
+/// the calls of each thread separately, and the thread that opens a store makes more calls than one such
+/// move.
 const PADDING: usize = 9 << 19;
 
 /// Injects the fault at every call of each kind: while a store is created, then at each file of a used one.
 pub(super) async fn sweep(args: &ChaosArgs, fault: &str) -> anyhow::Result<Tally> {
-    if !has("strace", "-V").await {
+    if !is_installed("strace", "-V").await {
         return Ok(Tally::skipped("strace is not installed"));
     }
-    let [first, second] = [temporary()?, temporary()?];
+    let [first, second] = [temp_dir()?, temp_dir()?];
     let padding = PADDING / args.edits.max(1) as usize;
-    let new = Subject::new(first.path())?.padded(padding);
-    let mut used = Subject::new(second.path())?.padded(padding);
-    used.suffer(&Wrapper::default(), args.edits).await?;
-    let mut places = vec![Place { store: &new, file: None }];
-    for entry in std::fs::read_dir(used.data())? {
-        places.push(Place { store: &used, file: Some(entry?.file_name()) });
+    let new = Target::new(first.path())?.with_padding(padding);
+    let mut used = Target::new(second.path())?.with_padding(padding);
+    used.run_workload(&Wrapper::default(), args.edits).await?;
+    let mut sites = vec![FaultSite { store: &new, file: None }];
+    for entry in std::fs::read_dir(used.data_dir())? {
+        sites.push(FaultSite { store: &used, file: Some(entry?.file_name()) });
     }
     let mut tally = Tally::default();
-    for place in places {
-        let counts = match place.count(args).await {
+    for site in sites {
+        let counts = match site.count(args).await {
             Err(error) if tally.points == 0 => {
                 return Ok(Tally::skipped(format!("strace does not work here: {error:#}")));
             }
             counts => counts?,
         };
         for (call, most) in counts {
-            progress(args, &format!("{fault} at {call} 1 to {most} of {place}"));
+            progress(args, &format!("injecting {fault} into {call} calls 1 to {most} on {site}"));
             for n in (1..=most).step_by(args.every.max(1)) {
                 let inject = format!("inject={call}:{fault}:when={n}");
-                let (lived, _) = place.live(args, &["-e", &inject]).await?;
-                tally.add(&format!("{fault} at {call} {n} of {place}"), lived);
+                let (outcome, _) = site.run_and_verify(args, &["-e", &inject]).await?;
+                tally.add(&format!("{fault} at {call} {n} of {site}"), outcome);
             }
         }
     }
@@ -52,41 +54,43 @@ pub(super) async fn sweep(args: &ChaosArgs, fault: &str) -> anyhow::Result<Tally
 }
 
 /// Where calls are counted and fail.
-struct Place<'a> {
+struct FaultSite<'a> {
     /// The initial content of the daemon's directory.
-    store: &'a Subject,
+    store: &'a Target,
     /// The only file to watch; `None` for all.
     file: Option<OsString>,
 }
 
-impl Place<'_> {
-    /// Runs a daemon under `strace`, which logs the calls; returns the result and how often each call happened.
-    async fn live(
+impl FaultSite<'_> {
+    /// Runs a daemon under `strace`, which logs the calls; returns the result and how often each call
+    /// happened.
+    async fn run_and_verify(
         &self,
         args: &ChaosArgs,
         options: &[&str],
-    ) -> anyhow::Result<(anyhow::Result<Lived>, Counts)> {
-        let dir = temporary()?;
-        let (mut subject, noted) = (self.store.copy(dir.path())?, dir.path().join("calls"));
+    ) -> anyhow::Result<(anyhow::Result<RunOutcome>, Counts)> {
+        let dir = temp_dir()?;
+        let (mut target, log) = (self.store.copy(dir.path())?, dir.path().join("calls"));
         let trace = format!("trace={}", CALLS.join(","));
-        let mut words: Vec<OsString> = ["strace", "-f", "-q", "-e", &trace, "-o"].map(Into::into).to_vec();
-        words.push(noted.clone().into());
-        words.extend(options.iter().map(Into::into));
+        let mut argv: Vec<OsString> = ["strace", "-f", "-q", "-e", &trace, "-o"].map(Into::into).to_vec();
+        argv.push(log.clone().into());
+        argv.extend(options.iter().map(Into::into));
         if let Some(file) = &self.file {
-            words.extend(["-P".into(), subject.data().join(file).into()]);
+            argv.extend(["-P".into(), target.data_dir().join(file).into()]);
         }
-        let lived = subject.live(&Wrapper { words, calls: Some(noted.clone()) }, args.edits).await;
-        Ok((lived, busiest(&noted)?))
+        let outcome =
+            target.run_and_verify(&Wrapper { argv, strace_log: Some(log.clone()) }, args.edits).await;
+        Ok((outcome, busiest(&log)?))
     }
 
     /// Counts how often each call happens without a fault.
     async fn count(&self, args: &ChaosArgs) -> anyhow::Result<Counts> {
-        let (lived, counts) = self.live(args, &[]).await?;
-        lived.map(|_| counts)
+        let (outcome, counts) = self.run_and_verify(args, &[]).await?;
+        outcome.map(|_| counts)
     }
 }
 
-impl std::fmt::Display for Place<'_> {
+impl std::fmt::Display for FaultSite<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match &self.file {
             Some(file) => write!(f, "{}", file.display()),

@@ -1,4 +1,5 @@
-//! One daemon, one client that writes to it, and a check of what is there after a fault.
+//! The target of the single-daemon attacks. It runs a daemon under a fault while a client writes to it, then
+//! restarts the daemon and verifies its data.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -13,21 +14,21 @@ use serde_json::Value;
 use sync_daemon::{Outcome, Peer, PeerConfig, WriteConcern, http};
 use tokio::process::Child;
 
-use super::Group;
+use super::ProcessGroup;
 use crate::harness::cluster;
 
 /// How long a daemon may take to start without a fault.
-const START_WITHIN: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long an edit may take to become durable before the client asks whether the store has failed.
-const DURABLE_WITHIN: Duration = Duration::from_secs(10);
+const ACK_TIMEOUT: Duration = Duration::from_secs(10);
 /// How soon a daemon must report that its disk has failed.
-const TELL_WITHIN: Duration = Duration::from_secs(3);
+const FAILURE_REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 const DOC: &str = "chaos/a";
 
 /// The result of a run with a fault.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Lived {
+pub(super) struct RunOutcome {
     /// Whether the fault took effect: the daemon stopped, or reported that nothing becomes durable.
     pub(super) hit: bool,
     /// Edits that were reported durable in this run.
@@ -37,23 +38,25 @@ pub(super) struct Lived {
 /// How a daemon is started.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Wrapper {
-    /// The words before the daemon's own command line.
-    pub(super) words: Vec<OsString>,
+    /// The program that runs the daemon, such as `strace`, and its arguments. Empty to run the daemon
+    /// directly.
+    pub(super) argv: Vec<OsString>,
     /// Where `strace` logs the daemon's calls.
-    pub(super) calls: Option<PathBuf>,
+    pub(super) strace_log: Option<PathBuf>,
 }
 
 impl Wrapper {
     /// Whether a call failed because of the injected fault.
-    fn has_harmed(&self) -> bool {
-        let calls = self.calls.as_ref().and_then(|calls| std::fs::read_to_string(calls).ok());
-        calls.is_some_and(|calls| calls.contains("(INJECTED)"))
+    fn fault_was_injected(&self) -> bool {
+        let strace_log =
+            self.strace_log.as_ref().and_then(|strace_log| std::fs::read_to_string(strace_log).ok());
+        strace_log.is_some_and(|strace_log| strace_log.contains("(INJECTED)"))
     }
 }
 
-/// A directory used by one daemon after another.
+/// A data directory that successive daemons use, and the edits that were written to it.
 #[derive(Clone, Debug)]
-pub(super) struct Subject {
+pub(super) struct Target {
     dir: PathBuf,
     address: SocketAddr,
     /// The payload of an edit, in bytes.
@@ -62,14 +65,14 @@ pub(super) struct Subject {
     durable: BTreeSet<u64>,
 }
 
-impl Subject {
+impl Target {
     pub(super) fn new(dir: &Path) -> anyhow::Result<Self> {
         let address = sync_daemon::free_address()?;
-        Ok(Subject { dir: dir.to_owned(), address, padding: 0, written: 0, durable: BTreeSet::new() })
+        Ok(Target { dir: dir.to_owned(), address, padding: 0, written: 0, durable: BTreeSet::new() })
     }
 
     /// Sets the payload of each edit, in bytes.
-    pub(super) fn padded(mut self, bytes: usize) -> Self {
+    pub(super) fn with_padding(mut self, bytes: usize) -> Self {
         self.padding = bytes;
         self
     }
@@ -77,42 +80,46 @@ impl Subject {
     /// Copies everything to another directory.
     pub(super) fn copy(&self, dir: &Path) -> anyhow::Result<Self> {
         let address = sync_daemon::free_address()?;
-        let copy = Subject { dir: dir.to_owned(), address, ..self.clone() };
-        if self.data().exists() {
-            cluster::copy_store(&self.data(), &copy.data())?;
+        let copy = Target { dir: dir.to_owned(), address, ..self.clone() };
+        if self.data_dir().exists() {
+            cluster::copy_store(&self.data_dir(), &copy.data_dir())?;
         }
         Ok(copy)
     }
 
-    pub(super) fn data(&self) -> PathBuf {
+    pub(super) fn data_dir(&self) -> PathBuf {
         self.dir.join("data")
     }
 
-    /// Runs a daemon with a fault while a client writes to it, then one without, and checks what that one has.
-    pub(super) async fn live(&mut self, wrapper: &Wrapper, edits: u64) -> anyhow::Result<Lived> {
-        let lived = self.suffer(wrapper, edits).await?;
-        self.check().await?;
-        Ok(lived)
+    /// Runs the workload under a fault, and then verifies the data.
+    pub(super) async fn run_and_verify(
+        &mut self,
+        wrapper: &Wrapper,
+        edits: u64,
+    ) -> anyhow::Result<RunOutcome> {
+        let outcome = self.run_workload(wrapper, edits).await?;
+        self.verify().await?;
+        Ok(outcome)
     }
 
     /// Runs a daemon with a fault while a client writes to it, then stops it.
-    pub(super) async fn suffer(&mut self, wrapper: &Wrapper, edits: u64) -> anyhow::Result<Lived> {
+    pub(super) async fn run_workload(&mut self, wrapper: &Wrapper, edits: u64) -> anyhow::Result<RunOutcome> {
         let before = self.durable.len();
         let mut daemon = self.start(wrapper)?;
         let hit = self.write(&mut daemon.0, edits, wrapper).await;
         daemon.end().await;
-        Ok(Lived { hit: hit?, durable: (self.durable.len() - before) as u64 })
+        Ok(RunOutcome { hit: hit?, durable: (self.durable.len() - before) as u64 })
     }
 
-    fn start(&self, wrapper: &Wrapper) -> anyhow::Result<Group> {
-        let mut command = cluster::daemon(&wrapper.words, "subject", self.address, &self.data())?;
+    fn start(&self, wrapper: &Wrapper) -> anyhow::Result<ProcessGroup> {
+        let mut command = cluster::daemon(&wrapper.argv, "target", self.address, &self.data_dir())?;
         command.env("SYNC_LOG", "error").stdout(Stdio::null()).stderr(Stdio::null());
-        Group::start(command)
+        ProcessGroup::start(command)
     }
 
     /// Writes until everything is durable or the fault takes effect; returns whether it did.
     async fn write(&mut self, child: &mut Child, edits: u64, wrapper: &Wrapper) -> anyhow::Result<bool> {
-        if !self.ready(child).await? {
+        if !self.wait_ready(child).await? {
             return Ok(true);
         }
         let daemon = format!("ws://{}", self.address);
@@ -133,11 +140,11 @@ impl Subject {
         }
         peer.shutdown().await;
         // The writes to the tables that follow the last edit may also have failed.
-        let asked = Instant::now();
-        while !hit && wrapper.has_harmed() {
-            hit = self.says_it_failed().await || child.try_wait()?.is_some();
+        let started = Instant::now();
+        while !hit && wrapper.fault_was_injected() {
+            hit = self.reports_failure().await || child.try_wait()?.is_some();
             ensure!(
-                hit || asked.elapsed() < TELL_WITHIN,
+                hit || started.elapsed() < FAILURE_REPORT_TIMEOUT,
                 "a disk operation failed, but the daemon does not report it"
             );
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -145,11 +152,12 @@ impl Subject {
         Ok(hit)
     }
 
+    /// Writes one transaction and waits until it is durable. Returns `true` if the store fails instead.
     async fn edit(&mut self, peer: &Peer) -> anyhow::Result<bool> {
         let doc: DocId = DOC.parse()?;
         self.written += 1;
         let (n, padding) = (self.written, "x".repeat(self.padding));
-        let pair = move |doc: &mut crdt::Doc, now| {
+        let transaction = move |doc: &mut crdt::Doc, now| {
             doc.transact(now, |tx| {
                 if !padding.is_empty() {
                     tx.map("padding").put(&n.to_string(), padding.as_str());
@@ -158,8 +166,8 @@ impl Subject {
                 tx.map("right").put(&n.to_string(), true);
             });
         };
-        let written = peer.edit(&doc, pair).await?.version;
-        let asked = Instant::now();
+        let written = peer.edit(&doc, transaction).await?.version;
+        let started = Instant::now();
         loop {
             let outcome =
                 peer.wait_for(&doc, &written, WriteConcern::Local, Duration::from_millis(200)).await?;
@@ -167,27 +175,30 @@ impl Subject {
                 self.durable.insert(n);
                 return Ok(false);
             }
-            if self.says_it_failed().await {
-                let took = asked.elapsed();
-                ensure!(took < TELL_WITHIN, "it took {took:?} to report that its store has failed");
+            if self.reports_failure().await {
+                let elapsed = started.elapsed();
+                ensure!(
+                    elapsed < FAILURE_REPORT_TIMEOUT,
+                    "it took {elapsed:?} to report that its store has failed"
+                );
                 return Ok(true);
             }
             ensure!(
-                asked.elapsed() < DURABLE_WITHIN,
-                "an edit was neither durable nor refused after {DURABLE_WITHIN:?}"
+                started.elapsed() < ACK_TIMEOUT,
+                "an edit was neither durable nor refused after {ACK_TIMEOUT:?}"
             );
         }
     }
 
-    async fn says_it_failed(&self) -> bool {
+    async fn reports_failure(&self) -> bool {
         let answer = http::get(&self.address.to_string(), "/readyz", Duration::from_secs(1)).await;
         answer.is_ok_and(|(status, _)| status.as_u16() == 503)
     }
 
     /// Waits until it accepts connections; `false` if it stops instead.
-    async fn ready(&self, child: &mut Child) -> anyhow::Result<bool> {
+    async fn wait_ready(&self, child: &mut Child) -> anyhow::Result<bool> {
         let started = Instant::now();
-        while started.elapsed() < START_WITHIN {
+        while started.elapsed() < START_TIMEOUT {
             if http::get(&self.address.to_string(), "/healthz", Duration::from_secs(2)).await.is_ok() {
                 return Ok(true);
             }
@@ -196,12 +207,12 @@ impl Subject {
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        bail!("it did not accept connections within {START_WITHIN:?}")
+        bail!("it did not accept connections within {START_TIMEOUT:?}")
     }
 
-    /// Checks what a daemon without a fault finds in the directory.
-    pub(super) async fn check(&self) -> anyhow::Result<()> {
-        self.wait_until_gone().await?;
+    /// Restarts the daemon without faults and checks that it has every durable edit and no partial one.
+    pub(super) async fn verify(&self) -> anyhow::Result<()> {
+        self.wait_for_exit().await?;
         let mut daemon = self.start(&Wrapper::default())?;
         let found = self.read(&mut daemon.0).await;
         daemon.end().await;
@@ -219,22 +230,22 @@ impl Subject {
     }
 
     /// Waits until the address is free: then the killed process is gone, and its locks with it.
-    async fn wait_until_gone(&self) -> anyhow::Result<()> {
+    async fn wait_for_exit(&self) -> anyhow::Result<()> {
         let started = Instant::now();
         while let Err(error) = std::net::TcpListener::bind(self.address) {
-            ensure!(started.elapsed() < START_WITHIN, "the killed daemon still listens: {error}");
+            ensure!(started.elapsed() < START_TIMEOUT, "the killed daemon still listens: {error}");
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         Ok(())
     }
 
     async fn read(&self, child: &mut Child) -> anyhow::Result<Value> {
-        ensure!(self.ready(child).await?, "it did not restart");
+        ensure!(self.wait_ready(child).await?, "it did not restart");
         let host = self.address.to_string();
-        let (status, ready) = http::get(&host, "/readyz", START_WITHIN).await?;
+        let (status, ready) = http::get(&host, "/readyz", START_TIMEOUT).await?;
         ensure!(status.is_success() && !ready.contains("quarantine"), "it restarted, but: {}", ready.trim());
         let path = format!("/v1/doc/{}", http::encode_percent(DOC));
-        let (status, body) = http::get(&host, &path, START_WITHIN).await?;
+        let (status, body) = http::get(&host, &path, START_TIMEOUT).await?;
         Ok(if status.is_success() { serde_json::from_str(&body)? } else { Value::Null })
     }
 }

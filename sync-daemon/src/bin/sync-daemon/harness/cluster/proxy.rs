@@ -1,4 +1,4 @@
-//! A TCP relay between two processes that simulates network faults.
+//! A TCP proxy between two daemons that can cut, stall or throttle their connections.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,13 +9,13 @@ use tokio::sync::watch;
 
 /// The condition of a link.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Weather {
+pub(crate) enum LinkCondition {
     /// Everything passes at once.
-    Fine,
+    Healthy,
     /// All connections are closed, new ones too.
     Cut,
     /// Connections stay open, but nothing passes in either direction.
-    Silent,
+    Stalled,
     /// Nothing passes from the side that dialed, only to it.
     OneWay,
     /// At most this many bytes pass per second.
@@ -26,7 +26,7 @@ pub(crate) enum Weather {
 #[derive(Debug)]
 pub(crate) struct Proxy {
     address: SocketAddr,
-    weather: watch::Sender<Weather>,
+    condition: watch::Sender<LinkCondition>,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -34,21 +34,21 @@ impl Proxy {
     pub(crate) async fn start(target: SocketAddr) -> std::io::Result<Proxy> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
-        let (weather, state) = watch::channel(Weather::Fine);
+        let (condition, state) = watch::channel(LinkCondition::Healthy);
         let task = tokio::spawn(accept(listener, target, state));
-        Ok(Proxy { address, weather, task })
+        Ok(Proxy { address, condition, task })
     }
 
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 
-    pub(crate) fn weather(&self) -> Weather {
-        *self.weather.borrow()
+    pub(crate) fn condition(&self) -> LinkCondition {
+        *self.condition.borrow()
     }
 
-    pub(crate) fn set(&self, weather: Weather) {
-        self.weather.send_replace(weather);
+    pub(crate) fn set(&self, condition: LinkCondition) {
+        self.condition.send_replace(condition);
     }
 }
 
@@ -58,48 +58,49 @@ impl Drop for Proxy {
     }
 }
 
-async fn accept(listener: TcpListener, target: SocketAddr, weather: watch::Receiver<Weather>) {
+async fn accept(listener: TcpListener, target: SocketAddr, condition: watch::Receiver<LinkCondition>) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
             tokio::time::sleep(Duration::from_millis(50)).await;
             continue;
         };
-        if *weather.borrow() != Weather::Cut {
-            tokio::spawn(relay(stream, target, weather.clone()));
+        if *condition.borrow() != LinkCondition::Cut {
+            tokio::spawn(relay(stream, target, condition.clone()));
         }
     }
 }
 
-async fn relay(near: TcpStream, target: SocketAddr, mut weather: watch::Receiver<Weather>) {
-    let Ok(far) = TcpStream::connect(target).await else { return };
-    let _ = (near.set_nodelay(true), far.set_nodelay(true));
-    let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
-    let there = carry(near_in, far_out, weather.clone(), true);
-    let back = carry(far_in, near_out, weather.clone(), false);
+async fn relay(client: TcpStream, target: SocketAddr, mut condition: watch::Receiver<LinkCondition>) {
+    let Ok(server) = TcpStream::connect(target).await else { return };
+    let _ = (client.set_nodelay(true), server.set_nodelay(true));
+    let ((client_in, client_out), (server_in, server_out)) = (client.into_split(), server.into_split());
+    let upstream = forward(client_in, server_out, condition.clone(), true);
+    let downstream = forward(server_in, client_out, condition.clone(), false);
     tokio::select! {
-        _ = async { tokio::join!(there, back) } => {}
-        _ = weather.wait_for(|weather| *weather == Weather::Cut) => {}
+        _ = async { tokio::join!(upstream, downstream) } => {}
+        _ = condition.wait_for(|condition| *condition == LinkCondition::Cut) => {}
     }
 }
 
 /// Relays one direction until its sender closes it.
-async fn carry(
+async fn forward(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
-    mut weather: watch::Receiver<Weather>,
-    dialled: bool,
+    mut condition: watch::Receiver<LinkCondition>,
+    is_upstream: bool,
 ) {
     let mut buffer = vec![0; 16 << 10];
     loop {
-        let most = if matches!(*weather.borrow(), Weather::Slow(_)) { 1 << 10 } else { buffer.len() };
-        let Ok(n @ 1..) = from.read(buffer.get_mut(..most).unwrap_or_default()).await else { break };
-        let open = weather.wait_for(|weather| match weather {
-            Weather::Silent => false,
-            Weather::OneWay => !dialled,
+        let limit =
+            if matches!(*condition.borrow(), LinkCondition::Slow(_)) { 1 << 10 } else { buffer.len() };
+        let Ok(n @ 1..) = from.read(buffer.get_mut(..limit).unwrap_or_default()).await else { break };
+        let open = condition.wait_for(|condition| match condition {
+            LinkCondition::Stalled => false,
+            LinkCondition::OneWay => !is_upstream,
             _ => true,
         });
-        let Ok(now) = open.await.map(|weather| *weather) else { break };
-        if let Weather::Slow(bytes) = now {
+        let Ok(now) = open.await.map(|condition| *condition) else { break };
+        if let LinkCondition::Slow(bytes) = now {
             tokio::time::sleep(Duration::from_secs_f64(n as f64 / f64::from(bytes.max(1)))).await;
         }
         if to.write_all(buffer.get(..n).unwrap_or_default()).await.is_err() {
@@ -136,18 +137,18 @@ mod tests {
         let mut held = TcpStream::connect(proxy.address()).await.unwrap();
         held.write_all(&[1]).await.unwrap();
         assert_eq!(held.read_u8().await.unwrap(), 1);
-        proxy.set(Weather::Cut);
+        proxy.set(LinkCondition::Cut);
         assert!(held.read_u8().await.is_err(), "the cut ends it");
         assert!(talk().await.is_err());
-        proxy.set(Weather::Fine);
+        proxy.set(LinkCondition::Healthy);
         assert_eq!(talk().await.unwrap(), 7);
         // While one direction is blocked nothing arrives; what was sent meanwhile arrives afterwards.
         let mut held = TcpStream::connect(proxy.address()).await.unwrap();
-        proxy.set(Weather::OneWay);
+        proxy.set(LinkCondition::OneWay);
         held.write_all(&[9]).await.unwrap();
         let silence = tokio::time::timeout(Duration::from_millis(50), held.read_u8()).await;
         assert!(silence.is_err());
-        proxy.set(Weather::Slow(1_000_000));
+        proxy.set(LinkCondition::Slow(1_000_000));
         assert_eq!(held.read_u8().await.unwrap(), 9);
     }
 }

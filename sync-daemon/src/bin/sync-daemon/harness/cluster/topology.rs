@@ -1,4 +1,4 @@
-//! Which nodes are linked, and where each is drawn.
+//! Cluster topologies: the links between nodes, and a layout for drawing them.
 
 use std::str::FromStr;
 
@@ -49,8 +49,8 @@ impl std::fmt::Display for Topology {
 impl Topology {
     /// The links between `n` nodes, each listed once. The graph is connected.
     pub(crate) fn edges(self, n: usize, rng: &mut fastrand::Rng) -> anyhow::Result<Vec<(usize, usize)>> {
-        ensure!((2..=64).contains(&n), "the number of nodes must be between 2 and 64");
-        ensure!(self != Topology::Pair || n == 2, "a pair has 2 nodes");
+        ensure!((2..=64).contains(&n), "--nodes must be between 2 and 64");
+        ensure!(self != Topology::Pair || n == 2, "--topology pair requires exactly 2 nodes");
         Ok(match self {
             Topology::Pair | Topology::Line => (1..n).map(|i| (i - 1, i)).collect(),
             Topology::Ring if n == 2 => vec![(0, 1)],

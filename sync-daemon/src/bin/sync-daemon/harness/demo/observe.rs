@@ -1,4 +1,5 @@
-//! Observes what each node knows: one client per daemon, and a record of when each write was made and received.
+//! Measures replication in the demo. A read-only client on each daemon records when each write arrives there,
+//! which gives the progress of every daemon and the latency of every write.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,7 +18,7 @@ pub(crate) struct Record {
     /// Everything that writers have written.
     pub(crate) written: BTreeMap<DocId, VersionVector>,
     /// For each document and author, the writes that some node has not received yet.
-    open: BTreeMap<(DocId, ReplicaId), Open>,
+    in_flight: BTreeMap<(DocId, ReplicaId), InFlight>,
     /// How long writes took to reach nodes other than the writer's, in microseconds.
     pub(crate) latencies: Vec<u64>,
     pub(crate) edits: u64,
@@ -25,13 +26,13 @@ pub(crate) struct Record {
 
 /// One author's writes, in order, and how many of them each node has received.
 #[derive(Debug, Default)]
-struct Open {
+struct InFlight {
     /// The last event of each write, when it was written, and at which node.
     writes: VecDeque<(u64, Instant, usize)>,
     /// How many writes have been removed from the front.
-    gone: usize,
+    removed: usize,
     /// How many writes each node has received, including removed ones.
-    heard: Vec<usize>,
+    received: Vec<usize>,
 }
 
 pub(crate) type SharedRecord = Arc<Mutex<Record>>;
@@ -50,30 +51,30 @@ impl Record {
     pub(crate) fn wrote(&mut self, doc: &DocId, author: ReplicaId, to: u64, node: usize, edits: u64) {
         self.edits += edits;
         self.written.entry(doc.clone()).or_default().advance(author, to);
-        let open = self.open.entry((doc.clone(), author)).or_default();
-        open.heard.resize(self.known.len(), 0);
-        open.writes.push_back((to, Instant::now(), node));
+        let in_flight = self.in_flight.entry((doc.clone(), author)).or_default();
+        in_flight.received.resize(self.known.len(), 0);
+        in_flight.writes.push_back((to, Instant::now(), node));
     }
 
-    fn heard(&mut self, node: usize, doc: &DocId, version: &VersionVector) {
+    fn received(&mut self, node: usize, doc: &DocId, version: &VersionVector) {
         let now = Instant::now();
         if let Some(known) = self.known.get_mut(node) {
             known.entry(doc.clone()).or_default().merge(version);
         }
         for (author, to) in version.iter() {
-            let Some(open) = self.open.get_mut(&(doc.clone(), author)) else { continue };
-            let Some(heard) = open.heard.get_mut(node) else { continue };
+            let Some(in_flight) = self.in_flight.get_mut(&(doc.clone(), author)) else { continue };
+            let Some(received) = in_flight.received.get_mut(node) else { continue };
             while let Some((_, at, origin)) =
-                open.writes.get(*heard - open.gone).filter(|write| write.0 <= to)
+                in_flight.writes.get(*received - in_flight.removed).filter(|write| write.0 <= to)
             {
                 if *origin != node {
                     self.latencies.push(now.duration_since(*at).as_micros() as u64);
                 }
-                *heard += 1;
+                *received += 1;
             }
-            let least = open.heard.iter().min().copied().unwrap_or(0);
-            open.writes.drain(..least - open.gone);
-            open.gone = least;
+            let least = in_flight.received.iter().min().copied().unwrap_or(0);
+            in_flight.writes.drain(..least - in_flight.removed);
+            in_flight.removed = least;
         }
     }
 
@@ -130,13 +131,13 @@ impl Observer {
                 match events.recv().await {
                     Ok(Event::Changed { doc, novel, .. }) => {
                         let version = novel.iter().map(|span| (span.replica, span.to)).collect();
-                        lock(&record).heard(node, &doc, &version);
+                        lock(&record).received(node, &doc, &version);
                     }
                     Ok(_) => {}
                     Err(RecvError::Lagged(_)) => {
                         for doc in &docs {
                             let Ok(version) = reader.version(doc).await else { return };
-                            lock(&record).heard(node, doc, &version);
+                            lock(&record).received(node, doc, &version);
                         }
                     }
                     Err(RecvError::Closed) => return,

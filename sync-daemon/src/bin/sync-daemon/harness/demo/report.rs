@@ -1,4 +1,4 @@
-//! The result: a table, JSON, and an HTML file with diagrams.
+//! The results of the demo, as a table, as JSON, or as an HTML page with charts.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -63,30 +63,27 @@ impl Summary {
         let ms = |value: Option<f64>| value.map_or("-".to_owned(), |ms| format!("{ms:.1} ms"));
         let mut rows = vec![
             ("edits".to_owned(), format!("{} ({} events)", self.edits, self.events)),
-            ("time".to_owned(), format!("{:.1} s", self.seconds)),
+            ("duration".to_owned(), format!("{:.1} s", self.seconds)),
         ];
         if let Some(quiet) = &self.quiet {
             let excess = quiet.reason_for_excess.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
             let frames = format!("{:.2}, minimum {}{excess}", quiet.frames_per_edit, quiet.least);
-            rows.push((format!("content frames per edit, {} single edits", quiet.edits), frames));
+            rows.push((format!("deltas sent per edit ({} single edits)", quiet.edits), frames));
             let times = format!("p50 {}, p99 {}", ms(quiet.latency_p50_ms), ms(quiet.latency_p99_ms));
-            rows.push(("single edits: from the writer to every other node".to_owned(), times));
+            rows.push(("latency (single edits)".to_owned(), times));
         }
-        rows.push(("content frames per edit, whole run".to_owned(), format!("{:.3}", self.frames_per_edit)));
-        rows.push(("bytes between daemons per edit".to_owned(), format!("{:.1}", self.bytes_per_edit)));
+        rows.push(("deltas sent per edit (whole run)".to_owned(), format!("{:.3}", self.frames_per_edit)));
+        rows.push(("bytes sent per edit (whole run)".to_owned(), format!("{:.1}", self.bytes_per_edit)));
         let times = format!("p50 {}, p99 {}", ms(self.latency_p50_ms), ms(self.latency_p99_ms));
-        rows.push(("all edits, including during faults".to_owned(), times));
+        rows.push(("latency (whole run, including faults)".to_owned(), times));
         for catch_up in &self.catch_ups {
             let took =
-                catch_up.ms.map_or("not caught up".to_owned(), |ms| format!("caught up in {ms:.0} ms"));
+                catch_up.ms.map_or("did not catch up".to_owned(), |ms| format!("caught up in {ms:.0} ms"));
             let behind = format!("{} events behind, {took}", catch_up.events_behind);
             rows.push((format!("after {}", catch_up.after), behind));
         }
-        rows.push(("content frames with nothing new".to_owned(), self.duplicates.to_string()));
-        rows.push((
-            "documents that lack acknowledged events, counted at each daemon".to_owned(),
-            self.losses.to_string(),
-        ));
+        rows.push(("duplicate deltas received".to_owned(), self.duplicates.to_string()));
+        rows.push(("replicas missing acknowledged edits".to_owned(), self.losses.to_string()));
         rows
     }
 
@@ -126,9 +123,9 @@ impl Summary {
             "<!doctype html><html lang=en><meta charset=utf-8><meta name=viewport content=\"width=device-width\">\
              <title>sync-daemon demo</title><style>{STYLE}</style><main>\
              <h1>{} daemons, {}</h1><p>{}</p><p class={state}><strong>{}</strong></p>\
-             <h2>The graph</h2>{}<h2>What each node knew</h2>{}\
-             <p class=note>Each curve is one node: the events it had at that time. The grey area shows the events \
-             written by then. Vertical lines mark the faults.</p><h2>Figures</h2><table>{rows}</table></main></html>",
+             <h2>Topology</h2>{}<h2>Replication progress</h2>{}\
+             <p class=note>Each line shows how many events one daemon had received. The grey area shows the events \
+             written by then. Vertical lines mark the faults.</p><h2>Results</h2><table>{rows}</table></main></html>",
             self.nodes,
             escape(&self.topology),
             escape(&self.trace),
@@ -191,7 +188,7 @@ fn curves(samples: &[Sample], marks: &[(Duration, String)]) -> String {
     let x = |at: Duration| left + width * at.as_secs_f64() / end;
     let y = |n: u64| top + height - height * n as f64 / most as f64;
     let mut svg = String::from(
-        "<svg viewBox=\"0 0 800 350\" role=img aria-label=\"events known by each node over time\">",
+        "<svg viewBox=\"0 0 800 350\" role=img aria-label=\"events received by each daemon over time\">",
     );
     let mut area = format!("M{left} {} ", top + height);
     samples.iter().for_each(|s| {

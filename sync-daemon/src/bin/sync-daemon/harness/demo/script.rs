@@ -1,4 +1,4 @@
-//! The script of the demo, such as `quiet 20; replay 50; cut n1 n2; replay 50; heal; expect converged 30s`.
+//! The parser for demo scripts, such as `replay 50; cut n1 n2; replay 50; heal; expect converged 30s`.
 
 use std::time::Duration;
 
@@ -8,15 +8,24 @@ use anyhow::{Context, Error, bail, ensure};
 pub(crate) const DEFAULT: &str = "quiet 20; replay 30; cut n1 n2; replay 20; heal; replay 10; kill n3; replay 20; \
      restart n3; replay 20; expect converged 60s";
 
-/// The commands, for `--help`.
-pub(crate) const HELP: &str = "Scripts are commands separated by semicolons:\n  \
-    write n1 100             a client of n1 makes 100 edits\n  \
-    quiet 20                 make 20 edits, one at a time, and count the content frames of each\n  \
-    replay 50                type 50 percent of the trace, while others edit the form\n  \
-    cut n1 n2 | heal n1 n2   cut or restore a link; heal alone restores all\n  \
-    kill n3 | restart n3     SIGKILL a daemon; restart it with its data\n  \
-    wait 500ms               do nothing\n  \
-    expect converged 5s      fail unless all nodes agree within 5 seconds";
+/// The end of `demo --help`.
+pub(crate) const HELP: &str = r#"Examples:
+  sync-daemon demo
+  sync-daemon demo --topology mesh --nodes 8 --report demo.html
+  sync-daemon demo --topology pair --script "cut n1 n2; write n1 100; heal; expect converged 5s"
+
+Script commands (separated by semicolons; the daemons are named n1, n2, ...):
+  write n1 100          Make 100 edits through a client of n1
+  quiet 20              Make 20 edits one at a time, and measure their latency and traffic
+  replay 50             Replay the next 50% of the trace while other clients edit a form
+  cut n1 n2             Cut the link between two daemons
+  heal [n1 n2]          Restore one link, or all links
+  kill n3               Kill a daemon without a graceful shutdown
+  restart n3            Restart a killed daemon from its data directory
+  wait 500ms            Pause the script
+  expect converged 5s   Fail unless all daemons converge within 5 seconds
+
+The exit code is 3 if the daemons do not converge or an edit is lost."#;
 
 /// A command; nodes count from 0.
 #[derive(Clone, Debug, PartialEq)]
@@ -36,7 +45,7 @@ pub(crate) enum Step {
 pub(crate) fn parse(script: &str, nodes: usize) -> anyhow::Result<Vec<Step>> {
     let commands = script.split(';').map(str::trim).filter(|command| !command.is_empty());
     commands
-        .map(|command| step(command, nodes).with_context(|| format!("in the script, at {command:?}")))
+        .map(|command| step(command, nodes).with_context(|| format!("invalid script command {command:?}")))
         .collect()
 }
 
@@ -44,7 +53,7 @@ fn step(command: &str, nodes: usize) -> anyhow::Result<Step> {
     let node = |word: &str| -> anyhow::Result<usize> {
         let number = word.trim_start_matches(['n', 'N']).parse::<usize>();
         let number = number.ok().filter(|number| (1..=nodes).contains(number));
-        Ok(number.with_context(|| format!("{word:?} is not a node: there are n1 to n{nodes}"))? - 1)
+        Ok(number.with_context(|| format!("{word:?} is not a node: expected n1 to n{nodes}"))? - 1)
     };
     let count = |word: &str| word.parse::<usize>().with_context(|| format!("{word:?} is not a number"));
     let duration = |word: &str| crate::cli::duration(word).map_err(Error::msg);
@@ -53,8 +62,8 @@ fn step(command: &str, nodes: usize) -> anyhow::Result<Step> {
         ["write", who, n] => Step::Write { node: node(who)?, count: count(n)? },
         ["quiet", n] => Step::Quiet { count: count(n)? },
         ["replay", percent] => {
-            let percent: f64 = percent.trim_end_matches('%').parse().context("not a percentage")?;
-            ensure!((0.0..=100.0).contains(&percent), "a percentage is between 0 and 100");
+            let percent: f64 = percent.trim_end_matches('%').parse().context("expected a percentage")?;
+            ensure!((0.0..=100.0).contains(&percent), "the percentage must be between 0 and 100");
             Step::Replay { percent }
         }
         ["cut", a, b] => Step::Cut { a: node(a)?, b: node(b)? },
@@ -64,7 +73,7 @@ fn step(command: &str, nodes: usize) -> anyhow::Result<Step> {
         ["restart", who] => Step::Restart { node: node(who)? },
         ["wait", time] => Step::Wait(duration(time)?),
         ["expect", "converged", time] => Step::Expect { within: duration(time)? },
-        _ => bail!("unknown command; see demo --help"),
+        _ => bail!("unknown command; see `sync-daemon demo --help`"),
     })
 }
 
@@ -84,7 +93,7 @@ mod tests {
     #[test]
     fn errors_point_at_the_word() {
         let error = |script| format!("{:#}", parse(script, 3).unwrap_err());
-        assert!(error("cut n1 n9").contains("\"n9\" is not a node: there are n1 to n3"));
+        assert!(error("cut n1 n9").contains("\"n9\" is not a node: expected n1 to n3"));
         assert!(error("wait 5").contains("\"5\" is not a duration"));
         assert!(error("dance").contains("unknown command"));
     }

@@ -1,4 +1,6 @@
-//! Editing traces in the public JSON format, plain or gzip, sequential or concurrent.
+//! Reads and creates editing traces: recorded keystrokes in the JSON format of the editing-traces data sets.
+//!
+//! A trace is sequential (one author) or concurrent, and may be gzipped.
 
 use std::io::Read;
 use std::path::Path;
@@ -7,31 +9,28 @@ use anyhow::{Context, bail, ensure};
 use serde::Deserialize;
 
 /// The built-in trace: how files of this project were written.
-const SHIPPED: &[u8] = include_bytes!("../../../../../traces/own.json.gz");
+const BUILT_IN: &[u8] = include_bytes!("../../../../../traces/own.json.gz");
 /// The maximum size of a trace, uncompressed.
 const MAX_BYTES: u64 = 1 << 30;
 
-/// Successive revisions of a file, typed out, are a trace like the built-in one:
-///
-/// ```sh
-/// dir=$(mktemp -d) n=1000 # four digits each, so that `*` sorts them
-/// for r in $(git log --reverse --format=%h -- crdt/src/codec.rs); do
-///     n=$((n + 1)); git show $r:crdt/src/codec.rs > $dir/$n
-/// done
-/// sync-daemon make-trace --out trace.json.gz $dir/*
-/// ```
 #[derive(Debug, clap::Args)]
+#[command(after_help = r#"Example, from the Git history of a file:
+  dir=$(mktemp -d) n=1000    # four digits, so that * sorts the files in order
+  for r in $(git log --reverse --format=%h -- README.md); do
+      n=$((n + 1)); git show $r:README.md > $dir/$n
+  done
+  sync-daemon make-trace --out trace.json.gz $dir/*"#)]
 pub(crate) struct MakeArgs {
-    /// The revisions of one file, oldest first
+    /// Revisions of one file, oldest first
     #[arg(required = true, value_name = "FILE")]
     revisions: Vec<std::path::PathBuf>,
-    /// Where to write the trace, as gzip
-    #[arg(long)]
+    /// File to write the gzipped trace to
+    #[arg(long, value_name = "FILE")]
     out: std::path::PathBuf,
 }
 
-/// Types one revision after the other: text missing from the next one is deleted at once, new text is typed character by
-/// character.
+/// Types one revision after the other: text missing from the next one is deleted at once, new text is typed
+/// character by character.
 pub(crate) fn make(args: &MakeArgs) -> anyhow::Result<u8> {
     let mut now = String::new();
     let mut txns = Vec::new();
@@ -48,8 +47,8 @@ pub(crate) fn make(args: &MakeArgs) -> anyhow::Result<u8> {
         flate2::write::GzEncoder::new(std::fs::File::create(&args.out)?, flate2::Compression::best());
     serde_json::to_writer(&mut gz, &trace)?;
     gz.finish()?;
-    crate::output::outln!("{count} transactions in {}", args.out.display())?;
-    Ok(crate::cli::DONE)
+    crate::output::outln!("wrote {count} transactions to {}", args.out.display())?;
+    Ok(crate::cli::SUCCESS)
 }
 
 fn type_over(before: &str, after: &str, txns: &mut Vec<(usize, usize, String)>) {
@@ -99,11 +98,11 @@ impl Trace {
     /// Reads a trace from a file, or the built-in one.
     pub(crate) fn read(path: Option<&Path>) -> anyhow::Result<Trace> {
         match path {
-            None => Self::parse(SHIPPED),
+            None => Self::parse(BUILT_IN),
             Some(path) => {
                 let bytes = std::fs::read(path)
                     .with_context(|| format!("cannot read the trace {}", path.display()))?;
-                Self::parse(&bytes).with_context(|| format!("in the trace {}", path.display()))
+                Self::parse(&bytes).with_context(|| format!("invalid trace {}", path.display()))
             }
         }
     }
@@ -111,21 +110,24 @@ impl Trace {
     fn parse(bytes: &[u8]) -> anyhow::Result<Trace> {
         let mut text = Vec::new();
         if bytes.starts_with(&[0x1f, 0x8b]) {
-            flate2::read::GzDecoder::new(bytes).take(MAX_BYTES).read_to_end(&mut text).context("not gzip")?;
+            flate2::read::GzDecoder::new(bytes)
+                .take(MAX_BYTES)
+                .read_to_end(&mut text)
+                .context("invalid gzip data")?;
         } else {
             text.extend_from_slice(bytes);
         }
-        ensure!((text.len() as u64) < MAX_BYTES, "it is longer than {MAX_BYTES} bytes");
+        ensure!((text.len() as u64) < MAX_BYTES, "the trace exceeds the limit of {MAX_BYTES} bytes");
         let trace: Trace = serde_json::from_slice(&text).context("not an editing trace")?;
         trace.check()?;
         Ok(trace)
     }
 
     fn check(&self) -> anyhow::Result<()> {
-        ensure!(!self.txns.is_empty(), "it has no transactions");
+        ensure!(!self.txns.is_empty(), "the trace has no transactions");
         for (i, txn) in self.txns.iter().enumerate() {
             if let Some(parent) = txn.parents.iter().find(|parent| **parent >= i) {
-                bail!("transaction {i} depends on {parent}, which is not before it");
+                bail!("transaction {i} depends on transaction {parent}, which does not precede it");
             }
         }
         Ok(())
@@ -161,10 +163,10 @@ mod tests {
     fn bad_traces_say_what_is_wrong() {
         let error = |bytes: &[u8]| format!("{:#}", Trace::parse(bytes).unwrap_err());
         assert!(error(b"{").contains("not an editing trace"));
-        assert!(error(&[0x1f, 0x8b, 0]).contains("not gzip"));
+        assert!(error(&[0x1f, 0x8b, 0]).contains("invalid gzip data"));
         assert!(error(br#"{"endContent":"","txns":[]}"#).contains("no transactions"));
         let ahead = br#"{"endContent":"","txns":[{"patches":[],"parents":[0]}]}"#;
-        assert!(error(ahead).contains("not before it"));
+        assert!(error(ahead).contains("does not precede it"));
         let crowd = br#"{"endContent":"","txns":[{"patches":[],"agent":18446744073709551615}]}"#;
         assert!(error(crowd).contains("not an editing trace"));
     }

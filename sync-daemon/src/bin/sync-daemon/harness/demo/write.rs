@@ -1,4 +1,4 @@
-//! Writers: clients of different daemons that replay a trace or edit a form.
+//! The demo's workload: clients that replay an editing trace or make random edits to a shared form.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use super::trace::Trace;
 /// How many transactions a writer makes in one step.
 const BATCH: usize = 64;
 /// How many edits a writer may make that its daemon has not yet acknowledged as durable.
-const AHEAD: usize = 4096;
+const MAX_UNACKED: usize = 4096;
 
 /// How long a writer that is that far ahead waits for its daemon before it continues.
-const HOLD_AT_MOST: Duration = Duration::from_secs(2);
+const ACK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A client that writes.
 #[derive(Clone, Debug)]
@@ -82,7 +82,7 @@ impl Writer {
 /// Replays a trace, part by part.
 pub(crate) enum Typist {
     /// One writer types everything.
-    One { writer: Writer, done: usize, safe: VersionVector, since_safe: usize },
+    One { writer: Writer, done: usize, checkpoint: VersionVector, since_checkpoint: usize },
     /// One writer per author, with a document of its own that has seen exactly what the author had seen.
     Each { authors: Vec<Author>, done: usize, versions: Vec<VersionVector>, last: Vec<VersionVector> },
 }
@@ -92,8 +92,8 @@ pub(crate) struct Author {
     doc: Doc,
 }
 
-/// The replica that author `n` writes as. Replicas sort like the authors in the recording, since their order decides where
-/// concurrent insertions at one position go.
+/// The replica that author `n` writes as. Replicas sort like the authors in the recording, since their order
+/// decides where concurrent insertions at one position go.
 fn author_id(session: u128, n: usize) -> ReplicaId {
     ReplicaId::from_u128((session & !0xffff) | n as u128)
 }
@@ -102,9 +102,17 @@ impl Typist {
     pub(crate) fn new(trace: &Trace, writers: &[Writer]) -> anyhow::Result<Typist> {
         let first = writers.first().context("there are no writers")?.clone();
         if !trace.is_concurrent() {
-            return Ok(Typist::One { writer: first, done: 0, safe: VersionVector::new(), since_safe: 0 });
+            return Ok(Typist::One {
+                writer: first,
+                done: 0,
+                checkpoint: VersionVector::new(),
+                since_checkpoint: 0,
+            });
         }
-        ensure!(trace.start_content.is_empty(), "cannot replay a concurrent trace that starts with text");
+        ensure!(
+            trace.start_content.is_empty(),
+            "cannot replay a concurrent trace whose startContent is not empty"
+        );
         let session = Uuid::now_v7().as_u128();
         let authors = (0..trace.agents()).zip(writers.iter().cycle());
         let authors: Vec<Author> = authors
@@ -114,8 +122,8 @@ impl Typist {
         Ok(Typist::Each { authors, done: 0, versions: Vec::new(), last })
     }
 
-    /// Types until `until` transactions of the trace are done, and returns how many are. These are fewer if what the next author
-    /// had seen does not reach that author `within` this time.
+    /// Types until `until` transactions of the trace are done, and returns how many are. These are fewer if
+    /// what the next author had seen does not reach that author `within` this time.
     pub(crate) async fn replay(
         &mut self,
         trace: &Trace,
@@ -124,7 +132,7 @@ impl Typist {
         within: Duration,
     ) -> anyhow::Result<usize> {
         match self {
-            Typist::One { writer, done, safe, since_safe } => {
+            Typist::One { writer, done, checkpoint, since_checkpoint } => {
                 if *done == 0 && !trace.start_content.is_empty() {
                     let start = trace.start_content.clone();
                     writer
@@ -148,13 +156,13 @@ impl Typist {
                             .for_each(|patches| doc.transact(now, |tx| apply(&mut tx.text("text"), patches)));
                     };
                     let version = writer.edit(id, (end - *done) as u64, type_in).await?;
-                    *since_safe += end - *done;
+                    *since_checkpoint += end - *done;
                     *done = end;
-                    if *since_safe >= AHEAD {
+                    if *since_checkpoint >= MAX_UNACKED {
                         // If its daemon is down, a writer continues all the same, as an app would.
-                        let durable = writer.peer.wait_durable(id, safe);
-                        let _ = tokio::time::timeout(HOLD_AT_MOST, durable).await;
-                        (*safe, *since_safe) = (version, 0);
+                        let durable = writer.peer.wait_durable(id, checkpoint);
+                        let _ = tokio::time::timeout(ACK_TIMEOUT, durable).await;
+                        (*checkpoint, *since_checkpoint) = (version, 0);
                     }
                 }
                 Ok(*done)
@@ -188,8 +196,8 @@ impl Typist {
     }
 }
 
-/// Replays the first transactions of `range`, as far as one author made them; returns where the next author's begin. That is the
-/// start if what the author had seen does not arrive `within` this time.
+/// Replays the first transactions of `range`, as far as one author made them; returns where the next author's
+/// begin. That is the start if what the author had seen does not arrive `within` this time.
 async fn step(
     trace: &Trace,
     id: &DocId,
@@ -207,19 +215,23 @@ async fn step(
         let seen = txn.parents.iter().filter_map(|parent| versions.get(*parent));
         let seen = seen.fold(VersionVector::new(), |all, version| all.merged(version));
         let mine = last.get_mut(usize::from(agent)).context("unknown author")?;
-        ensure!(seen.covers(mine), "author {agent} has not seen its own earlier edits (transaction {next})");
+        ensure!(
+            seen.covers(mine),
+            "invalid trace: transaction {next} does not follow the earlier edits of its author {agent}"
+        );
         if !author.doc.version().covers(&seen) {
             if next > at {
                 break;
             }
-            // What this author had seen of the others arrives over the network; nothing beyond that is applied.
+            // What this author had seen of the others arrives over the network; nothing beyond that is
+            // applied.
             match tokio::time::timeout(within, author.writer.peer.wait_covers(id, &seen)).await {
                 Ok(arrived) => arrived?,
                 Err(_) => break,
             }
             let (since, until) = (author.doc.version().clone(), seen.clone());
-            let news = author.writer.peer.read(id, move |doc| doc.delta_between(&since, &until)).await?;
-            author.doc.apply(&news.context("the document is not here")?)?;
+            let missing = author.writer.peer.read(id, move |doc| doc.delta_between(&since, &until)).await?;
+            author.doc.apply(&missing.context("the writer has not loaded the document")?)?;
         }
         let now = sync_daemon::wall_clock_ms();
         author.doc.transact(now, |tx| apply(&mut tx.text("text"), &txn.patches));

@@ -1,9 +1,9 @@
-//! The faults: when each begins and ends.
+//! The soak test's random fault schedule: kills, pauses, and link failures.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::harness::cluster::{Cluster, Weather};
+use crate::harness::cluster::{Cluster, LinkCondition};
 
 #[derive(Clone, Copy, Debug)]
 enum Fault {
@@ -12,8 +12,8 @@ enum Fault {
     Link(usize),
 }
 
-/// Chooses faults at random; at most a third of the nodes is down at a time. The first node is never killed, so that its memory
-/// shows whether a long-running daemon grows.
+/// Chooses faults at random; at most a third of the nodes is down at a time. The first node is never killed,
+/// so that its memory shows whether a long-running daemon grows.
 #[derive(Debug)]
 pub(super) struct Faults {
     rng: fastrand::Rng,
@@ -75,10 +75,10 @@ impl Faults {
             }
             Fault::Paused(node) => cluster.pause(node, true).await?,
             Fault::Link(link) => cluster.edges[link].set(match kind {
-                4 => Weather::Cut,
-                5 => Weather::Silent,
-                6 => Weather::OneWay,
-                _ => Weather::Slow(self.rng.u32(2_000..50_000)),
+                4 => LinkCondition::Cut,
+                5 => LinkCondition::Stalled,
+                6 => LinkCondition::OneWay,
+                _ => LinkCondition::Slow(self.rng.u32(2_000..50_000)),
             }),
         }
         *self.counts.entry(name).or_default() += 1;
@@ -94,7 +94,8 @@ impl Faults {
         Ok(())
     }
 
-    /// Gives every third daemon, but never the first, its store from when it was first killed; the others have what it lost.
+    /// Gives every third daemon, but never the first, its store from when it was first killed; the others
+    /// have what it lost.
     pub(super) async fn restore(&mut self, cluster: &mut Cluster) -> anyhow::Result<()> {
         for node in (1..cluster.members.len()).step_by(3) {
             if cluster.restore(node).await? {
@@ -109,7 +110,7 @@ async fn end(cluster: &mut Cluster, fault: Fault) -> anyhow::Result<()> {
     match fault {
         Fault::Killed(node) => cluster.restart(node).await?,
         Fault::Paused(node) => cluster.pause(node, false).await?,
-        Fault::Link(link) => cluster.edges[link].set(Weather::Fine),
+        Fault::Link(link) => cluster.edges[link].set(LinkCondition::Healthy),
     }
     Ok(())
 }

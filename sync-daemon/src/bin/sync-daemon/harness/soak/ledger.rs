@@ -1,4 +1,5 @@
-//! Records what was written and what was reported durable, and checks that it is there.
+//! Records which edits were written and which were acknowledged as durable, and checks the daemons against
+//! that.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,33 +19,34 @@ struct Account {
     votes: (i64, i64),
 }
 
-/// Edits since the writer's last restart that are not durable yet: the last event of each, its slot, its vote.
-type Open = BTreeMap<(DocId, ReplicaId), Vec<(u64, i64, i64)>>;
+/// Edits since the writer's last restart that are not durable yet: the last event of each, its slot, its
+/// vote.
+type Unacked = BTreeMap<(DocId, ReplicaId), Vec<(u64, i64, i64)>>;
 
 #[derive(Debug, Default)]
 struct Ledger {
     accounts: BTreeMap<(DocId, usize), Account>,
-    open: Open,
+    unacked: Unacked,
     /// The events that were reported durable.
     durable: BTreeMap<DocId, VersionVector>,
     /// Deletions: the author, the event, and whether it was reported durable.
     deletions: BTreeMap<DocId, (ReplicaId, u64, bool)>,
     edits: u64,
     durable_edits: u64,
-    lives: u64,
+    writers_started: u64,
 }
 
 /// The ledger, shared by all writers.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Shared(Arc<Mutex<Ledger>>);
+pub(super) struct SharedLedger(Arc<Mutex<Ledger>>);
 
-impl Shared {
+impl SharedLedger {
     fn lock(&self) -> std::sync::MutexGuard<'_, Ledger> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn born(&self) {
-        self.lock().lives += 1;
+    pub(super) fn writer_started(&self) {
+        self.lock().writers_started += 1;
     }
 
     /// Records an edit that ends with event `to` of `author`.
@@ -54,7 +56,7 @@ impl Shared {
         let account = ledger.accounts.entry((doc.clone(), writer)).or_default();
         account.slot.0 = slot;
         account.votes.0 += vote;
-        ledger.open.entry((doc.clone(), author)).or_default().push((to, slot, vote));
+        ledger.unacked.entry((doc.clone(), author)).or_default().push((to, slot, vote));
     }
 
     /// Records that event `to` of `author` deleted a document.
@@ -76,8 +78,8 @@ impl Shared {
         if let Some((by, deletion, durable)) = ledger.deletions.get_mut(doc) {
             *durable |= *by == author && *deletion <= to;
         }
-        let Some(open) = ledger.open.get_mut(&(doc.clone(), author)) else { return };
-        let done: Vec<_> = open.extract_if(.., |(end, ..)| *end <= to).collect();
+        let Some(unacked) = ledger.unacked.get_mut(&(doc.clone(), author)) else { return };
+        let done: Vec<_> = unacked.extract_if(.., |(end, ..)| *end <= to).collect();
         ledger.durable_edits += done.len() as u64;
         let account = ledger.accounts.entry((doc.clone(), writer)).or_default();
         for (_, slot, vote) in &done {
@@ -92,15 +94,16 @@ impl Shared {
     /// The number of edits, of durable edits, and of writers started.
     pub(super) fn counts(&self) -> (u64, u64, u64) {
         let ledger = self.lock();
-        (ledger.edits, ledger.durable_edits, ledger.lives)
+        (ledger.edits, ledger.durable_edits, ledger.writers_started)
     }
 
     /// What any daemon lacks, or has although nobody wrote it.
     pub(super) async fn check(&self, cluster: &Cluster) -> anyhow::Result<Vec<String>> {
         let accounts = self.lock().accounts.clone();
         let docs: std::collections::BTreeSet<DocId> = accounts.keys().map(|(doc, _)| doc.clone()).collect();
-        let owed = |doc: &DocId| accounts.iter().any(|((id, _), account)| id == doc && account.slot.1 > 0);
-        let mut wrong = Vec::new();
+        let has_durable_edits =
+            |doc: &DocId| accounts.iter().any(|((id, _), account)| id == doc && account.slot.1 > 0);
+        let mut problems = Vec::new();
         let (deletions, durable) = {
             let ledger = self.lock();
             (ledger.deletions.clone(), ledger.durable.clone())
@@ -108,7 +111,7 @@ impl Shared {
         for (doc, _) in deletions.iter().filter(|(_, (.., durable))| *durable) {
             for node in 0..cluster.members.len() {
                 if cluster.document(node, doc.as_str()).await.is_ok() {
-                    wrong.push(format!("{}: {doc} was deleted, but is there", cluster.members[node].name));
+                    problems.push(format!("{}: {doc} was deleted, but is there", cluster.members[node].name));
                 }
             }
         }
@@ -119,28 +122,28 @@ impl Shared {
                 let value = match cluster.document(node, doc.as_str()).await {
                     Ok(value) => value,
                     // The writer stopped before any daemon had it.
-                    Err(_) if !owed(&doc) => Value::Null,
+                    Err(_) if !has_durable_edits(&doc) => Value::Null,
                     Err(error) => {
-                        wrong.push(format!("{name}: {doc}: {error}"));
+                        problems.push(format!("{name}: {doc}: {error}"));
                         continue;
                     }
                 };
                 if let Some(durable) = durable.get(&doc)
                     && !cluster.covers(node, doc.as_str(), durable).await?
                 {
-                    wrong.push(format!("{name}: {doc} lacks durable events"));
+                    problems.push(format!("{name}: {doc} lacks durable events"));
                 }
                 let mine = accounts.iter().filter(|((id, _), _)| *id == doc);
-                wrong.extend(
+                problems.extend(
                     missing(&value, mine.map(|((_, writer), account)| (*writer, account)))
                         .map(|what| format!("{name}: {doc}: {what}")),
                 );
                 if first.get_or_insert_with(|| value.clone()) != &value {
-                    wrong.push(format!("{name}: {doc} differs from n1"));
+                    problems.push(format!("{name}: {doc} differs from n1"));
                 }
             }
         }
-        Ok(wrong)
+        Ok(problems)
     }
 }
 
@@ -150,12 +153,12 @@ fn missing<'a>(
     accounts: impl Iterator<Item = (usize, &'a Account)> + 'a,
 ) -> impl Iterator<Item = String> + 'a {
     let (mut least, mut most) = (0, 0);
-    let mut wrong = Vec::new();
+    let mut problems = Vec::new();
     for (writer, account) in accounts {
         let slot = value["slots"][format!("w{writer}")].as_i64().unwrap_or(-1);
         let durable = if account.slot.1 == 0 { -1 } else { account.slot.1 };
         if slot < durable || slot > account.slot.0 {
-            wrong.push(format!(
+            problems.push(format!(
                 "slot {writer} is {slot}, but {durable} was durable and {} written",
                 account.slot.0
             ));
@@ -165,9 +168,9 @@ fn missing<'a>(
     }
     let votes = value["votes"].as_i64().unwrap_or(0);
     if votes < least || votes > most {
-        wrong.push(format!("there are {votes} votes, but {least} were durable and {most} written"));
+        problems.push(format!("there are {votes} votes, but {least} were durable and {most} written"));
     }
-    wrong.into_iter()
+    problems.into_iter()
 }
 
 #[cfg(test)]
@@ -176,7 +179,7 @@ mod tests {
 
     #[test]
     fn what_is_missing_is_named() {
-        let ledger = Shared::default();
+        let ledger = SharedLedger::default();
         let (doc, author): (DocId, _) = ("soak/1".parse().unwrap(), ReplicaId::from_u128(7));
         ledger.wrote(&doc, 0, author, 2, 1, 5);
         ledger.wrote(&doc, 0, author, 4, 2, 5);

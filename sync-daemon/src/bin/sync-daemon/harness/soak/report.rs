@@ -1,4 +1,4 @@
-//! Memory use over time, and the result.
+//! Samples the daemons' memory use during the soak test, and prints the results.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -8,12 +8,12 @@ use serde::Serialize;
 
 use super::SoakArgs;
 use super::faults::Faults;
-use super::ledger::Shared;
+use super::ledger::SharedLedger;
 use crate::harness::cluster::Cluster;
 use crate::output::{self, outln};
 
-/// By the end of a run, memory may have grown by an eighth plus this much. Without a leak it went from 31 to 35 MiB in five minutes,
-/// and from 37 to 39 in thirty.
+/// By the end of a run, memory may have grown by an eighth plus this much. Without a leak it went from 31 to
+/// 35 MiB in five minutes, and from 37 to 39 in thirty.
 const SLACK_KIB: u64 = 2 << 10;
 /// Shorter runs cannot show growth.
 const LONG_ENOUGH: Duration = Duration::from_secs(300);
@@ -39,8 +39,8 @@ impl Samples {
         self.all.iter().flat_map(|(_, kib)| kib.iter().flatten()).max().copied().unwrap_or(0)
     }
 
-    /// The maximum of the first daemon, in the first and in the last third of the run. The others are killed and start over each
-    /// time.
+    /// The maximum of the first daemon, in the first and in the last third of the run. The others are killed
+    /// and start over each time.
     fn thirds(&self) -> [u64; 2] {
         let n = self.all.len();
         let most = |part: &[(Duration, Vec<Option<u64>>)]| {
@@ -103,7 +103,7 @@ fn has_grown([first, last]: [u64; 2]) -> bool {
     last > first + first / 8 + SLACK_KIB
 }
 
-/// Reads the resident memory of a process from the system.
+/// Reads the resident memory of a process. Returns `None` on systems without `/proc`.
 fn resident_kib(pid: u32) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
@@ -115,12 +115,13 @@ fn listed(counts: &BTreeMap<&'static str, u64>) -> String {
     if all.is_empty() { "none".into() } else { all.join(", ") }
 }
 
-/// Prints a line of progress.
-pub(super) fn progress(at: Duration, ledger: &Shared, faults: &Faults, samples: &Samples) -> String {
+/// Formats a progress line.
+pub(super) fn progress(at: Duration, ledger: &SharedLedger, faults: &Faults, samples: &Samples) -> String {
     let (edits, durable, lives) = ledger.counts();
     let (seconds, mib) = (at.as_secs(), samples.last_max() as f64 / 1024.0);
+    let memory = if mib > 0.0 { format!("; largest daemon: {mib:.1} MiB") } else { String::new() };
     format!(
-        "{}:{:02}  {edits} edits, {durable} durable, {lives} writers started; {}; at most {mib:.1} MiB",
+        "{}:{:02}  {edits} edits, {durable} durable, {lives} writers started; faults: {}{memory}",
         seconds / 60,
         seconds % 60,
         listed(&faults.counts)
@@ -152,7 +153,7 @@ impl Report {
     pub(super) fn new(
         args: &SoakArgs,
         edits: u64,
-        ledger: &Shared,
+        ledger: &SharedLedger,
         faults: &Faults,
         samples: &Samples,
         settled: Option<Duration>,
@@ -190,7 +191,7 @@ impl Report {
             return Ok(());
         }
         outln!(
-            "{} daemons ({}), {} documents at a time, {} s, seed {}",
+            "{} daemons ({}), {} active documents, {} s, seed {}",
             self.nodes,
             self.topology,
             self.docs,
@@ -198,28 +199,33 @@ impl Report {
             self.seed
         )?;
         outln!(
-            "edits      {}, {} of them reported durable before their writer stopped; {} writers started",
+            "edits      {} written, {} acknowledged as durable; {} writers started",
             self.edits,
             self.durable,
             self.lives
         )?;
-        outln!("deletions  {} documents, reported durable", self.deletions)?;
+        outln!("deletions  {} acknowledged as durable", self.deletions)?;
         outln!("faults     {}", listed(&self.faults))?;
         match self.settled_after_seconds {
-            Some(time) => outln!("agreed     {time:.1} s after the last fault")?,
-            None => outln!("agreed     not within {} s", super::SETTLE_WITHIN.as_secs())?,
+            Some(time) => outln!("converged  {time:.1} s after the last fault")?,
+            None => outln!("converged  not within {} s", super::CONVERGE_TIMEOUT.as_secs())?,
         }
         let mib = |kib| kib as f64 / 1024.0;
         let (first, last) = (mib(self.memory_kib_first_third), mib(self.memory_kib_last_third));
         let most = mib(self.memory_kib_most_of_any);
         let verdict = match self.memory_grew {
-            None => "run too short to tell",
+            None => "run too short to detect a leak",
             Some(true) => "GREW",
-            Some(false) => "flat",
+            Some(false) => "stable",
         };
-        outln!(
-            "memory     n1, never killed: at most {first:.1} MiB in the first third, {last:.1} in the last: {verdict}; any daemon: {most:.1}"
-        )?;
+        if self.memory_kib_most_of_any == 0 {
+            outln!("memory     not measured on this system")?;
+        } else {
+            outln!(
+                "memory     n1 peaked at {first:.1} MiB in the first third and {last:.1} MiB in the last: {verdict}"
+            )?;
+            outln!("           the largest daemon peaked at {most:.1} MiB")?;
+        }
         for what in self.missing.iter().take(20) {
             outln!("MISSING    {what}")?;
         }
@@ -235,7 +241,7 @@ impl Report {
             Report { missing, memory_grew, .. } if !missing.is_empty() || *memory_grew == Some(true) => {
                 crate::cli::FAILED
             }
-            _ => crate::cli::DONE,
+            _ => crate::cli::SUCCESS,
         }
     }
 }

@@ -1,0 +1,153 @@
+//! The flags of `run` and their help text.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use clap::Args;
+use crdt::sync::DocId;
+
+use crate::cli::client::CredentialArgs;
+use crate::cli::log::LogFormat;
+
+const NETWORK: &str = "Network";
+const STORAGE: &str = "Storage";
+const REPLICATION: &str = "Replication";
+const SECURITY: &str = "Authentication and TLS";
+const YJS: &str = "Yjs";
+
+const AFTER_HELP: &str = r#"Examples:
+  # Start a daemon on 127.0.0.1:7420
+  sync-daemon run
+
+  # Start a second daemon that syncs with the first
+  sync-daemon run --name n2 --listen 127.0.0.1:7421 --data-dir n2 --peer ws://127.0.0.1:7420
+
+  # Accept connections from other machines, with access tokens and TLS
+  sync-daemon run --listen 0.0.0.0:7420 --host sync.example --keys keys \
+    --tls-cert cert.pem --tls-key key.pem
+
+Configuration file:
+  Flags override environment variables, which override the file. Its keys are named like the flags,
+  except for the lists `peers`, `origins` and `hosts`. --in-memory and --log-format are flags only.
+
+  name = "n2"
+  listen = "127.0.0.1:7421"
+  data-dir = "n2"
+  peers = ["ws://127.0.0.1:7420"]
+  origins = ["https://notes.example"]
+
+Automerge and Yjs clients connect to the same port:
+  new WebSocketClientAdapter("ws://127.0.0.1:7420/automerge-repo")
+  new WebsocketProvider("ws://127.0.0.1:7420/yjs", "notes", new Y.Doc())
+  new HocuspocusProvider({ url: "ws://127.0.0.1:7420/hocuspocus", name: "notes" })
+
+Logs go to standard error. SYNC_LOG sets the level: error, warn, info (the default), debug or trace.
+Ctrl-C or SIGTERM shuts the daemon down gracefully; a second signal exits immediately."#;
+
+// Settings that the configuration file can also provide have no clap default, which would override the file.
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+pub(crate) struct RunArgs {
+    /// Display name of this daemon [default: the host name if known, else "daemon"]
+    #[arg(long, env = "SYNC_NAME")]
+    pub(super) name: Option<String>,
+    /// Read settings from a TOML file
+    #[arg(long, value_name = "FILE", env = "SYNC_CONFIG")]
+    pub(super) config: Option<PathBuf>,
+    /// Print the effective configuration, without secrets, and exit
+    #[arg(long)]
+    pub(super) print_config: bool,
+    /// Log format
+    #[arg(long, value_name = "FORMAT", value_enum, default_value_t = LogFormat::Text)]
+    pub(super) log_format: LogFormat,
+
+    /// IP address and port for WebSocket and HTTP connections [default: 127.0.0.1:7420]
+    #[arg(long, value_name = "ADDRESS", env = "SYNC_LISTEN", help_heading = NETWORK)]
+    pub(super) listen: Option<SocketAddr>,
+    /// Accept HTTP API requests for this host name. IP addresses and localhost are always accepted. Can be
+    /// repeated
+    #[arg(long = "host", value_name = "NAME", env = "SYNC_HOSTS", value_delimiter = ',', help_heading = NETWORK)]
+    pub(super) hosts: Vec<String>,
+    /// Allow browsers to connect from this origin, such as https://notes.example. Can be repeated [default:
+    /// none]
+    #[arg(long = "origin", value_name = "ORIGIN", env = "SYNC_ORIGINS", value_delimiter = ',')]
+    #[arg(help_heading = NETWORK)]
+    pub(super) origins: Vec<String>,
+    /// Maximum number of connections per IP address. Local connections, such as those of a reverse proxy, are
+    /// exempt [default: 1000]
+    #[arg(long, value_name = "N", env = "SYNC_MAX_PER_ADDRESS", help_heading = NETWORK)]
+    pub(super) max_per_address: Option<usize>,
+
+    /// Directory to store documents in [default: sync-daemon in $XDG_DATA_HOME, else in $HOME/.local/share,
+    /// else in %APPDATA% on Windows]
+    #[arg(long, value_name = "DIR", env = "SYNC_DATA_DIR", help_heading = STORAGE)]
+    pub(super) data_dir: Option<PathBuf>,
+    /// Size of the document cache, in MiB. Documents that do not fit are loaded from disk on demand. The
+    /// database uses up to 25% more for its own cache [default: 256]
+    #[arg(long, value_name = "MIB", env = "SYNC_CACHE_MB", help_heading = STORAGE)]
+    pub(super) cache_mb: Option<usize>,
+    /// Store nothing on disk, for testing. Overrides --data-dir. Documents are lost on exit, and `put`
+    /// applies a write but fails because it is not durable
+    #[arg(long, help_heading = STORAGE)]
+    pub(super) in_memory: bool,
+
+    /// Sync with the daemon at ws://host:port or wss://host, reconnecting as needed. Can be repeated
+    #[arg(long = "peer", value_name = "URL", env = "SYNC_PEERS", value_delimiter = ',')]
+    #[arg(help_heading = REPLICATION)]
+    pub(super) peers: Vec<String>,
+    /// Replicate only documents whose names start with this prefix, such as notes/. Other documents are
+    /// neither accepted nor relayed; any already on disk are kept, but not served. Can be repeated [default:
+    /// all documents]
+    #[arg(long, value_name = "PREFIX", env = "SYNC_ONLY", value_delimiter = ',', value_parser = prefix)]
+    #[arg(help_heading = REPLICATION)]
+    pub(super) only: Vec<String>,
+    /// Total number of daemons, from 1 to 1000. Required for `--disks majority` and `--disks all`, which
+    /// count even the daemons that do not replicate the document
+    #[arg(long, value_name = "N", env = "SYNC_CLUSTER_SIZE", help_heading = REPLICATION)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
+    pub(super) cluster_size: Option<u16>,
+    /// Maximum clock skew, in seconds. An edit stamped further in the future is delayed until the local clock
+    /// catches up [default: 60]
+    #[arg(long, value_name = "SECONDS", env = "SYNC_MAX_DRIFT_S", help_heading = REPLICATION)]
+    pub(super) max_drift_s: Option<u64>,
+    /// Secret shared by your daemons that lets them compare documents with an eighth of the traffic. It
+    /// grants no access. Prefer the environment variable or the configuration file
+    #[arg(long, value_name = "SECRET", env = "SYNC_FLEET_SECRET", hide_env_values = true)]
+    #[arg(help_heading = REPLICATION)]
+    pub(super) fleet_secret: Option<String>,
+    #[command(flatten, next_help_heading = REPLICATION)]
+    pub(super) credentials: CredentialArgs,
+
+    /// Require access tokens signed with a key in this file (see `access-token`). The file is reloaded when
+    /// it changes; removing a key revokes its tokens [default: no authentication]
+    #[arg(long, value_name = "FILE", env = "SYNC_KEYS", help_heading = SECURITY)]
+    pub(super) keys: Option<PathBuf>,
+    /// Name of this service in access tokens. A token with an `aud` claim is accepted only if the claim
+    /// contains this name. Requires --keys
+    #[arg(long, value_name = "NAME", env = "SYNC_AUDIENCE", help_heading = SECURITY)]
+    pub(super) audience: Option<String>,
+    /// Require TLS, using the certificate chain in this PEM file. The file is reloaded when it changes
+    #[arg(long, value_name = "FILE", env = "SYNC_TLS_CERT", requires = "tls_key", help_heading = SECURITY)]
+    pub(super) tls_cert: Option<PathBuf>,
+    /// PEM file with the private key for --tls-cert
+    #[arg(long, value_name = "FILE", env = "SYNC_TLS_KEY", requires = "tls_cert", help_heading = SECURITY)]
+    pub(super) tls_key: Option<PathBuf>,
+    /// Allow a non-loopback --listen address without --keys (anyone can read and write all documents) or
+    /// without TLS (traffic is not encrypted)
+    #[arg(long, help_heading = SECURITY)]
+    pub(super) insecure: bool,
+
+    /// Send deleted content to Yjs clients of documents with this prefix, such as yjs/history/. Needed by
+    /// apps that show snapshots (gc: false). Can be repeated
+    #[arg(long, value_name = "PREFIX", env = "SYNC_YJS_KEEP_DELETED", value_delimiter = ',')]
+    #[arg(help_heading = YJS)]
+    pub(super) yjs_keep_deleted: Vec<String>,
+}
+
+/// Parses a prefix of document names, which must itself be a valid name.
+pub(super) fn prefix(text: &str) -> Result<String, String> {
+    match text.parse::<DocId>() {
+        Ok(name) => Ok(name.to_string()),
+        Err(_) => Err("expected the beginning of a document's name, such as notes/".to_owned()),
+    }
+}
