@@ -13,17 +13,18 @@ use crate::util::sorted_map::GallopCursor;
 
 pub use ranges::DotRanges;
 
-/// Which events have been seen, in any order: a [`VersionVector`] for those without gaps before them, and
-/// [`DotRanges`] for the rest.
+/// The set of events that a replica has seen, in any order. It consists of a [`VersionVector`] for the events
+/// with no gap before them, and [`DotRanges`] for the rest.
 ///
 /// Common mistakes:
-/// - *[`version`](Self::version) is not all that was seen.* It ends before the first gap of each replica; what came early is
-///   [`beyond`](Self::beyond) it. Whether an event was seen, [`contains`](Self::contains) says.
-/// - *Who asks a peer for all since `version()` is sent again what lies beyond the gaps.* That does no harm, as nothing counts
-///   twice; it only takes longer.
-/// - *Seen does not mean still there.* What an event wrote may have been removed. It is the other way round: an event that was
-///   seen, and of which nothing is there, was removed.
-/// - *So an event is added together with what it wrote*, never before: until then it would count as removed.
+/// - *[`version`](Self::version) does not include every event seen.* It stops at each replica's first gap.
+///   Events that arrived out of order are in [`beyond`](Self::beyond). Use [`contains`](Self::contains) to
+///   test for an event.
+/// - *Requesting a delta since `version()` fetches the events beyond the gaps again.* This is harmless,
+///   because duplicates are ignored, but it takes longer.
+/// - *An event that was seen is not necessarily live.* Its value may have been removed. In fact, that is how
+///   a removal is represented: the event is in the context, but its value is not in the store.
+/// - *Add an event together with its value, never before it.* Otherwise, the event counts as removed.
 ///
 /// ```
 /// use crdt::context::CausalContext;
@@ -42,17 +43,17 @@ pub struct CausalContext {
 }
 
 impl CausalContext {
-    /// Nothing has been seen.
+    /// Creates an empty context.
     pub const fn new() -> Self {
         CausalContext { version: VersionVector::new(), beyond: DotRanges::new() }
     }
 
-    /// The events without gaps before them.
+    /// Returns the events that have no gap before them.
     pub fn version(&self) -> &VersionVector {
         &self.version
     }
 
-    /// The events after a gap.
+    /// Returns the events that come after a gap.
     ///
     /// ```
     /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
@@ -66,7 +67,7 @@ impl CausalContext {
         &self.beyond
     }
 
-    /// Whether an event has been seen.
+    /// Returns `true` if the event has been seen.
     ///
     /// ```
     /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
@@ -117,7 +118,7 @@ impl CausalContext {
         }
     }
 
-    /// Adds everything that another context has seen (the join).
+    /// Adds all events of `other` (the join).
     ///
     /// ```
     /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
@@ -144,7 +145,7 @@ impl CausalContext {
         all
     }
 
-    /// What both have seen (the intersection). `O(ranges · log ranges)`.
+    /// Returns the events that are in both contexts (the intersection), in `O(ranges · log ranges)` time.
     ///
     /// ```
     /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
@@ -157,7 +158,8 @@ impl CausalContext {
         self.iter_ranges().flat_map(|span| other.parts(span)).collect()
     }
 
-    /// What has been seen here but not in `other` (the difference), as runs. `O(ranges · log ranges)`.
+    /// Iterates over the runs of events that are in this context but not in `other` (the difference), in
+    /// `O(ranges · log ranges)` time.
     ///
     /// ```
     /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
@@ -180,7 +182,7 @@ impl CausalContext {
         })
     }
 
-    /// Whether this contains everything that another context has seen. Also `>=`.
+    /// Returns `true` if this context contains every event of `other`. This is the same as `self >= other`.
     ///
     /// ```
     /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
@@ -199,7 +201,7 @@ impl CausalContext {
         (first.after < first.to).then_some(first).into_iter().chain(self.beyond.parts(span))
     }
 
-    /// Everything that has been seen, as runs.
+    /// Iterates over all events in the context, as runs.
     pub fn iter_ranges(&self) -> impl Iterator<Item = Span> + '_ {
         let base = self.version.iter().map(|(replica, to)| Span { replica, after: 0, to });
         base.chain(self.beyond.iter_ranges())

@@ -9,32 +9,41 @@ use crate::clock::id::{Dot, ReplicaId};
 use crate::clock::version::{VersionVector, causal_order};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 
-/// One value of a key-value store: its siblings, each with its dot, and what the store has seen of it.
+/// The state of one key in a key-value store: its concurrent values (*siblings*), each tagged with a dot, and
+/// a version vector of the writes that the store has seen.
 ///
-/// A client reads the values and the context, and writes with that context: the write replaces exactly what
-/// the client had read. The server that takes the write names it, so clients need no ids and vectors grow
-/// with servers only. A plain version vector per value cannot tell two writes apart that came through one
-/// server with the same context (*sibling explosion*, or loss); the dot can.
+/// A client reads the values together with the context, and passes that context back when it writes. The
+/// write replaces exactly the values that the client had read. The server that accepts the write assigns its
+/// dot, so clients need no ids and the vector grows only with the number of servers.
 ///
-/// | write | written concurrently | the value |
+/// A plain version vector per value cannot distinguish two writes that went through the same server with the
+/// same context, which leads to *sibling explosion* or lost writes. The dot distinguishes them.
+///
+/// | Write | Concurrent write | Result |
 /// |---|---|---|
 /// | `x`, having read nothing | `y`, having read nothing | siblings `x` and `y` |
 /// | `z`, having read `x` and `y` | – | `z` |
 /// | `z`, having read `x` | `y` | siblings `y` and `z` |
 ///
-/// What people get wrong:
-/// - *The context is that of the read.* A client that writes with the server's newest context, not with what it had
-///   read, silently replaces what it never saw; one that writes with none makes a sibling of each of its own writes.
-/// - *The server names the write, not the client.* With an id for each client vectors grow for ever.
-/// - *Merging siblings is the app's*: two carts are joined, two prices are not. Until someone writes, all are kept.
-/// - *A removal is a write that has a context, too*: [`discard`](Self::discard) leaves what came meanwhile.
-/// - *Neither values nor contexts say which is newer*: `x` written twice is two events, and a removal is none, so that one who removed
-///   has the context of one who did not. Ask [`causal_cmp`](Self::causal_cmp). More siblings are not newer: a write replaces many.
-/// - *Two servers' values may be concurrent though neither has siblings*: of `x` here and `y` there, written apart, `causal_cmp` is
-///   `None`; only [`merge`](Self::merge) shows that they are siblings.
+/// Common mistakes:
+/// - *Write with the context of your read.* A client that uses the server's newest context instead silently
+///   overwrites values that it never saw. A client that uses an empty context adds a sibling with every
+///   write.
+/// - *Use the server's id for a write, not the client's.* With one id per client, vectors grow without bound.
+/// - *Your app must merge siblings.* Two shopping carts can be combined, but two prices cannot. All siblings
+///   are kept until a write replaces them.
+/// - *A removal needs a context too.* [`discard`](Self::discard) keeps the values written since the read.
+/// - *Neither values nor contexts tell which state is newer.* Writing `x` twice creates two events. A removal
+///   creates none, so the context is the same before and after it. More siblings do not mean newer either,
+///   because one write can replace many. Use [`causal_cmp`](Self::causal_cmp).
+/// - *Two servers can be concurrent even if each has only one value.* If they accepted `x` and `y`
+///   independently, `causal_cmp` returns `None`, and the values appear as siblings only after a
+///   [`merge`](Self::merge).
 ///
-/// `O(siblings + servers)`. Source: Preguiça and others, "Dotted version vectors", 2010; Almeida and others,
-/// "Scalable and accurate causality tracking for eventually consistent stores", 2014.
+/// Operations cost `O(siblings + servers)`.
+///
+/// Sources: Preguiça and others, "Dotted version vectors", 2010; Almeida and others, "Scalable and accurate
+/// causality tracking for eventually consistent stores", 2014.
 ///
 /// ```
 /// use crdt::dvv::DottedVersionVector;
@@ -64,22 +73,23 @@ impl<T> Default for DottedVersionVector<T> {
 }
 
 impl<T: Clone> DottedVersionVector<T> {
-    /// No value.
+    /// Creates an empty state with no values.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The values: none, one, or all that are concurrent.
+    /// Iterates over the values. There are several if they were written concurrently, and none if the key is
+    /// empty.
     pub fn values(&self) -> impl Iterator<Item = &T> {
         self.siblings.iter().map(|(_, value)| value)
     }
 
-    /// What a client that reads now has seen; it gives this back with its write.
+    /// Returns the causal context of a read. The client passes it back with its next write.
     pub fn context(&self) -> &VersionVector {
         &self.seen
     }
 
-    /// Takes a client's write, at `server`: it replaces what `context` has seen.
+    /// Applies a client's write at `server`. The new value replaces the values that `context` covers.
     ///
     /// ```
     /// use crdt::dvv::DottedVersionVector;
@@ -88,8 +98,8 @@ impl<T: Clone> DottedVersionVector<T> {
     /// let mut value = DottedVersionVector::new();
     /// value.write(s, &VersionVector::new(), "x");
     /// let read = value.context().clone();
-    /// value.write(s, &VersionVector::new(), "y"); // by one who had read nothing
-    /// value.write(s, &read, "z"); // by one who had read x
+    /// value.write(s, &VersionVector::new(), "y"); // from a client that had read nothing
+    /// value.write(s, &read, "z"); // from a client that had read x
     /// assert_eq!(value.values().collect::<Vec<_>>(), [&"y", &"z"]);
     /// ```
     pub fn write(&mut self, server: ReplicaId, context: &VersionVector, value: T) {
@@ -100,7 +110,7 @@ impl<T: Clone> DottedVersionVector<T> {
         self.siblings.sort_unstable_by_key(|(dot, _)| *dot);
     }
 
-    /// Takes a client's removal: what `context` has seen goes.
+    /// Applies a client's removal, which drops the values that `context` covers.
     ///
     /// ```
     /// use crdt::dvv::DottedVersionVector;
@@ -110,7 +120,7 @@ impl<T: Clone> DottedVersionVector<T> {
     /// value.write(s, &VersionVector::new(), "x");
     /// let read = value.context().clone();
     /// value.write(t, &read, "y");
-    /// value.discard(&read); // of what is here, "y" was not read
+    /// value.discard(&read); // the client had not read "y"
     /// assert_eq!(value.values().collect::<Vec<_>>(), [&"y"]);
     /// ```
     pub fn discard(&mut self, context: &VersionVector) {
@@ -119,8 +129,10 @@ impl<T: Clone> DottedVersionVector<T> {
         self.seen.merge(context);
     }
 
-    /// How this stands to what another server has of the same value: `Less` when the other knows all that is known here and more,
-    /// `None` when each knows something the other does not. `O(siblings + servers)`.
+    /// Compares this state with another server's state of the same key, in `O(siblings + servers)` time.
+    ///
+    /// Returns `Less` if `other` has seen everything that this state has and more, and `None` if the two are
+    /// concurrent.
     ///
     /// ```
     /// use core::cmp::Ordering;
@@ -131,7 +143,7 @@ impl<T: Clone> DottedVersionVector<T> {
     /// here.write(s, &VersionVector::new(), "x");
     /// let mut there = here.clone();
     /// assert_eq!(here.causal_cmp(&there), Some(Ordering::Equal));
-    /// there.write(t, &there.context().clone(), "x"); // the same again, and yet later
+    /// there.write(t, &there.context().clone(), "x"); // the same value, but a later write
     /// assert_eq!(here.causal_cmp(&there), Some(Ordering::Less));
     /// here.write(s, &here.context().clone(), "z");
     /// assert_eq!(here.causal_cmp(&there), None); // one value each, and they are siblings
@@ -140,7 +152,8 @@ impl<T: Clone> DottedVersionVector<T> {
         causal_order(self.covers(other), other.covers(self))
     }
 
-    /// Whether all that another server knows of the value is known here, removals too, so that merging it changes nothing.
+    /// Returns `true` if this state reflects every write and removal in `other`, so that merging `other`
+    /// would change nothing.
     ///
     /// ```
     /// use crdt::dvv::DottedVersionVector;
@@ -150,7 +163,7 @@ impl<T: Clone> DottedVersionVector<T> {
     /// here.write(s, &VersionVector::new(), "x");
     /// let mut there = here.clone();
     /// there.discard(&here.context().clone());
-    /// assert_eq!(here.context(), there.context()); // a removal is no event
+    /// assert_eq!(here.context(), there.context()); // a removal creates no event
     /// assert!(there.covers(&here) && !here.covers(&there));
     /// ```
     pub fn covers(&self, other: &Self) -> bool {
@@ -159,7 +172,8 @@ impl<T: Clone> DottedVersionVector<T> {
             && self.siblings.iter().all(|(dot, _)| has(*dot) || !other.seen.contains(*dot))
     }
 
-    /// Takes in what another server has: siblings that both have, and those that one has not seen.
+    /// Merges another server's state. A sibling is kept if both sides have it, or if one side has not seen it
+    /// yet.
     ///
     /// ```
     /// use crdt::dvv::DottedVersionVector;

@@ -2,29 +2,30 @@
 
 use core::fmt;
 
-/// A point in time that never contradicts causality: 48 bits for milliseconds since 1970 and a 16-bit counter
-/// (Kulkarni and others 2014).
+/// A hybrid logical clock timestamp, which never contradicts causality. It has 48 bits for milliseconds since
+/// the Unix epoch and a 16-bit counter (Kulkarni and others, 2014).
 ///
-/// If event `e` was seen before `f` was written, then `stamp(e) < stamp(f)`, whatever the clocks showed. Different
-/// replicas may produce equal stamps: break ties by [`ReplicaId`](crate::ReplicaId).
+/// If event `e` was seen before `f` was written, then `stamp(e) < stamp(f)`, regardless of the wall clocks.
+/// Different replicas may produce equal timestamps, so break ties by [`ReplicaId`](crate::ReplicaId).
 ///
 /// Common mistakes:
-/// - *A stamp gives an order, not a cause.* `stamp(e) < stamp(f)` does not mean that `e` was seen before `f`: use a
-///   [`VersionVector`](crate::VersionVector) for that.
-/// - *[Observe](Self::observe) incoming stamps before the next [tick](Self::tick).* Otherwise an answer may be
-///   stamped before its question.
-/// - *One clock that runs years ahead affects everybody*: later writes must beat its stamps, so all clocks follow it.
-///   Hold such stamps back until their time has come, using [`is_ahead_of`](Self::is_ahead_of) with a drift of a
-///   minute. Do not reject or change them for good: then replicas diverge. A `sync::Node` does this if it is told the
-///   time; without one, use [`Replicated::apply_until`](crate::Replicated::apply_until) for documents.
-/// - *The clock is part of the state.* A process must restore it after a restart, in case the wall clock was set
-///   back.
+/// - *Timestamp order does not imply causality.* `stamp(e) < stamp(f)` does not mean that `e` was seen before
+///   `f`. Use a [`VersionVector`](crate::VersionVector) for that.
+/// - *[Observe](Self::observe) incoming timestamps before the next [tick](Self::tick).* Otherwise, a reply
+///   may get an earlier timestamp than the message that it answers.
+/// - *One clock that runs years ahead affects every replica.* Later writes must exceed its timestamps, so all
+///   clocks follow it. Hold such events back until their time has come, using
+///   [`is_ahead_of`](Self::is_ahead_of) with a drift of one minute. Do not reject them permanently or alter
+///   them, or replicas will diverge. A `sync::Node` holds them back if it is given the current time. For
+///   documents without a node, use [`Replicated::apply_until`](crate::Replicated::apply_until).
+/// - *The clock is part of the state.* A process must restore it after a restart, in case the wall clock was
+///   set back.
 ///
 /// ```
 /// use crdt::Hlc;
 /// let mut mine = Hlc::ZERO;
 /// let first = mine.tick(1_000);
-/// let seen = Hlc::new(9_000, 3); // a stamp from a replica whose clock runs ahead
+/// let seen = Hlc::new(9_000, 3); // from a replica whose clock runs ahead
 /// mine.observe(seen);
 /// assert!(mine.tick(1_001) > seen && seen > first);
 /// ```
@@ -32,15 +33,16 @@ use core::fmt;
 pub struct Hlc(u64);
 
 impl Hlc {
-    /// Precedes every other stamp.
+    /// The earliest timestamp.
     pub const ZERO: Hlc = Hlc(0);
 
-    /// The stamp for `millis` since 1970 (only 48 bits are kept) and a counter.
+    /// Creates a timestamp from milliseconds since the Unix epoch and a counter. Only the low 48 bits of
+    /// `millis` are kept.
     pub const fn new(millis: u64, counter: u16) -> Self {
         Hlc((millis & 0xffff_ffff_ffff) << 16 | counter as u64)
     }
 
-    /// From its 64 bits.
+    /// Creates a timestamp from its 64-bit representation.
     ///
     /// ```
     /// # use crdt::Hlc;
@@ -51,7 +53,7 @@ impl Hlc {
         Hlc(bits)
     }
 
-    /// Its 64 bits, which compare like the stamps.
+    /// Returns the 64-bit representation, which sorts in the same order as the timestamps.
     ///
     /// ```
     /// # use crdt::Hlc;
@@ -62,7 +64,7 @@ impl Hlc {
         self.0
     }
 
-    /// Milliseconds since 1970.
+    /// Returns the milliseconds since the Unix epoch.
     ///
     /// ```
     /// # use crdt::Hlc;
@@ -72,8 +74,8 @@ impl Hlc {
         self.0 >> 16
     }
 
-    /// Advances to a stamp after all seen so far, at `now_ms` or later, and returns it. After 65,536 events in one
-    /// millisecond, it uses the next one.
+    /// Advances the clock and returns a timestamp that is later than all seen so far, and not before
+    /// `now_ms`. After 65,536 ticks in one millisecond, the counter carries over into the next millisecond.
     ///
     /// ```
     /// use crdt::Hlc;
@@ -86,19 +88,20 @@ impl Hlc {
         *self
     }
 
-    /// Records a stamp that was seen, so that the next [`tick`](Self::tick) comes after it.
+    /// Records a received timestamp, so that the next [`tick`](Self::tick) comes after it.
     ///
     /// ```
     /// use crdt::Hlc;
     /// let mut clock = Hlc::ZERO;
-    /// clock.observe(Hlc::new(9, 0)); // the stamp of a question
-    /// assert!(clock.tick(1) > Hlc::new(9, 0)); // the answer is later
+    /// clock.observe(Hlc::new(9, 0)); // the timestamp of a received message
+    /// assert!(clock.tick(1) > Hlc::new(9, 0)); // the reply is later
     /// ```
     pub fn observe(&mut self, seen: Hlc) {
         self.0 = self.0.max(seen.0);
     }
 
-    /// Whether the stamp is more than `drift_ms` after `now_ms`: if so, accept its event later.
+    /// Returns `true` if the timestamp is more than `drift_ms` after `now_ms`. If so, hold its event back and
+    /// apply it later.
     ///
     /// ```
     /// use crdt::Hlc;

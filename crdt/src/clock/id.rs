@@ -9,11 +9,10 @@ use core::str::FromStr;
 
 use uuid::Uuid;
 
-/// Names one writer, as long as its sequence of events is unbroken.
+/// The id of one writer. It is valid as long as the writer's sequence of events is unbroken.
 ///
-/// A replica is one run of one writer: a store that was restored from a backup, cloned, or not closed cleanly needs a
-/// new id. Ids are compared by their bytes. This order breaks ties between concurrent writes, so the result is the
-/// same on every replica.
+/// A store that was restored from a backup, cloned, or not closed cleanly needs a new id. Ids are compared by
+/// their bytes. This order breaks ties between concurrent writes, so the result is the same on every replica.
 ///
 /// This crate generates no random numbers: the caller chooses the id.
 ///
@@ -26,7 +25,7 @@ use uuid::Uuid;
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ReplicaId([u8; 16]);
 
-/// By the bytes, compared as one number, because every search compares ids.
+/// Orders ids by their bytes. They are compared as one number for speed, because every search compares ids.
 impl Ord for ReplicaId {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
@@ -42,7 +41,7 @@ impl PartialOrd for ReplicaId {
 }
 
 impl ReplicaId {
-    /// The smallest id: a bound for searches, never that of a writer.
+    /// The smallest id. Use it as a bound in searches, never as the id of a writer.
     pub const MIN: ReplicaId = ReplicaId([0; 16]);
 
     /// Wraps 16 bytes.
@@ -67,7 +66,7 @@ impl ReplicaId {
         ReplicaId(n.to_be_bytes())
     }
 
-    /// The 16 bytes.
+    /// Returns the 16 bytes of the id.
     ///
     /// ```
     /// # use crdt::ReplicaId;
@@ -77,7 +76,7 @@ impl ReplicaId {
         &self.0
     }
 
-    /// A short form for people: the last 4 bytes in hexadecimal.
+    /// Returns a short form for display: the last 4 bytes in hexadecimal.
     ///
     /// ```
     /// # use crdt::ReplicaId;
@@ -113,7 +112,7 @@ impl fmt::Debug for ReplicaId {
     }
 }
 
-/// Why a text is not a replica id.
+/// The error returned when a string cannot be parsed as a replica id.
 ///
 /// ```
 /// use crdt::{BadReplicaId, ReplicaId};
@@ -124,19 +123,19 @@ impl fmt::Debug for ReplicaId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum BadReplicaId {
-    /// It does not have 32 hexadecimal digits.
+    /// The string does not have 32 hexadecimal digits.
     Length {
-        /// How many it has.
+        /// The number of digits found.
         digits: usize,
     },
-    /// It contains a character that is neither a hexadecimal digit nor a hyphen.
+    /// The string contains a character that is neither a hexadecimal digit nor a hyphen.
     Digit {
         /// The character.
         found: char,
         /// Its byte offset.
         at: usize,
     },
-    /// Its hyphens are not after 8, 12, 16 and 20 digits.
+    /// The hyphens are not after 8, 12, 16 and 20 digits.
     Hyphens,
 }
 
@@ -170,13 +169,16 @@ impl FromStr for ReplicaId {
     }
 }
 
-/// One event: the `seq`-th thing that `replica` wrote, counting from 1 without gaps.
+/// The id of an event: the replica that wrote it and a sequence number. Each replica numbers its events from
+/// 1 without gaps.
 ///
 /// Common mistakes:
-/// - *The order of dots is not time.* They are sorted by replica first, so only of one replica's events is the lesser the earlier.
-///   For time there is [`Hlc`](crate::Hlc); what had seen what, a [`VersionVector`](crate::VersionVector) says.
-/// - *It names what was done, not where.* Writing the same place again is another event, with another dot.
-/// - *No two events may have the same dot.* A copied file, or a restored backup, goes on under a new [`ReplicaId`].
+/// - *Dots are not ordered by time.* They sort by replica first, so a smaller dot is earlier only within one
+///   replica. Use an [`Hlc`](crate::Hlc) for time and a [`VersionVector`](crate::VersionVector) for
+///   causality.
+/// - *A dot identifies an edit, not a location.* Writing the same key again is a new event with a new dot.
+/// - *No two events may have the same dot.* A copied file or a restored backup must continue under a new
+///   [`ReplicaId`].
 ///
 /// ```
 /// use crdt::{Dot, ReplicaId};
@@ -185,9 +187,9 @@ impl FromStr for ReplicaId {
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Dot {
-    /// Who wrote it.
+    /// The replica that wrote the event.
     pub replica: ReplicaId,
-    /// Its number at that replica, from 1.
+    /// The sequence number of the event at that replica, starting at 1.
     pub seq: u64,
 }
 
@@ -196,13 +198,13 @@ impl Dot {
     /// numbers, so that counting never overflows.
     pub const MAX_SEQ: u64 = 1 << 62;
 
-    /// The event `seq` of `replica`.
+    /// Creates the id of event number `seq` of `replica`.
     pub const fn new(replica: ReplicaId, seq: u64) -> Self {
         Dot { replica, seq }
     }
 }
 
-/// By replica, then by number. Usually both events are from the same replica.
+/// Orders dots by replica, then by sequence number. The usual case of equal replicas is tested first.
 impl Ord for Dot {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
@@ -227,14 +229,14 @@ impl fmt::Debug for Dot {
     }
 }
 
-/// In full: `REPLICA-SEQ`.
+/// Formats the dot as `REPLICA-SEQ`, with the full replica id.
 impl fmt::Display for Dot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.replica, self.seq)
     }
 }
 
-/// The events `after + 1 ..= to` of one replica; never empty.
+/// A run of consecutive events of one replica, numbered `after + 1 ..= to`. A span is never empty.
 ///
 /// ```
 /// use crdt::{ReplicaId, Span};
@@ -243,7 +245,7 @@ impl fmt::Display for Dot {
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Span {
-    /// Who wrote the events.
+    /// The replica that wrote the events.
     pub replica: ReplicaId,
     /// The last event before the span; 0 if it starts with the replica's first event.
     pub after: u64,
@@ -259,7 +261,7 @@ impl From<Dot> for Span {
 }
 
 impl Span {
-    /// The number of events in the span.
+    /// Returns the number of events in the span.
     #[allow(clippy::len_without_is_empty)] // a span is never empty
     pub const fn len(&self) -> u64 {
         self.to.saturating_sub(self.after)

@@ -8,21 +8,24 @@ use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::util::sorted_map::{GallopCursor, is_small_batch};
 
-/// For each replica, the number of its last event that has been seen; all earlier ones have been seen, too.
+/// A version vector: for each replica, the sequence number of the latest event seen. All earlier events of
+/// that replica have been seen too.
 ///
-/// Ordered by causality through [`PartialOrd`]: `a < b` if `b` has seen everything that `a` has and more, `None` if
-/// each has seen something that the other lacks. Comparing and merging cost `O(replicas)`.
+/// [`PartialOrd`] gives the causal order: `a < b` if `b` has seen everything that `a` has and more. If each
+/// has seen an event that the other lacks, they are concurrent and `partial_cmp` returns `None`. Comparing
+/// and merging take `O(replicas)` time.
 ///
 /// Common mistakes:
-/// - *`!(a <= b)` does not mean `a > b`.* They may be concurrent: match on `partial_cmp`, or use
+/// - *`!(a <= b)` does not mean `a > b`.* The vectors may be concurrent. Match on `partial_cmp`, or use
 ///   [`covers`](Self::covers).
-/// - *A vector cannot have gaps.* If events arrive in any order, use a
-///   [`CausalContext`](crate::context::CausalContext): raising an entry past a gap claims that the events in the gap
-///   were seen.
-/// - *An id belongs to one writer, and is used once.* If a copied file or a restored backup continues under its old
-///   id, two events get the same name, and vectors compare wrongly for ever. Use a new id.
-/// - *It counts events, not time.* A greater sum, or a longer vector, does not mean later.
-/// - *The [`meet`](Self::meet) is what both have seen*; it need not be a version that ever existed.
+/// - *A vector cannot have gaps.* Raising an entry past a gap claims that the events in the gap were seen. If
+///   events arrive out of order, use a [`CausalContext`](crate::context::CausalContext).
+/// - *An id belongs to one writer and must not be reused.* If a copied file or a restored backup continues
+///   under its old id, two events get the same dot, and vectors compare incorrectly from then on. Use a new
+///   id.
+/// - *A vector counts events, not time.* A greater sum or a longer vector does not mean later.
+/// - *The [`meet`](Self::meet) contains the events that both have seen.* It need not be a version that any
+///   replica ever had.
 ///
 /// ```
 /// use crdt::{Dot, ReplicaId, VersionVector};
@@ -41,12 +44,13 @@ pub struct VersionVector {
 }
 
 impl VersionVector {
-    /// Nothing has been seen.
+    /// Creates an empty version vector.
     pub const fn new() -> Self {
         VersionVector { entries: Vec::new() }
     }
 
-    /// The last event seen of `replica`; 0 if none. `O(log replicas)`.
+    /// Returns the sequence number of the latest event seen from `replica`, or 0 if there is none. Takes
+    /// `O(log replicas)` time.
     ///
     /// ```
     /// use crdt::{Dot, ReplicaId, VersionVector};
@@ -61,7 +65,7 @@ impl VersionVector {
         }
     }
 
-    /// Whether the event has been seen.
+    /// Returns `true` if the event has been seen.
     ///
     /// ```
     /// use crdt::{Dot, ReplicaId, VersionVector};
@@ -78,7 +82,7 @@ impl VersionVector {
         GallopCursor::new(&self.entries)
     }
 
-    /// Whether nothing has been seen.
+    /// Returns `true` if no event has been seen.
     ///
     /// ```
     /// # use crdt::{ReplicaId, VersionVector};
@@ -91,12 +95,12 @@ impl VersionVector {
         self.entries.is_empty()
     }
 
-    /// The number of replicas with events that have been seen.
+    /// Returns the number of replicas from which events have been seen.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// The total number of events that have been seen.
+    /// Returns the total number of events that have been seen.
     ///
     /// ```
     /// # use crdt::{ReplicaId, VersionVector};
@@ -107,7 +111,7 @@ impl VersionVector {
         self.entries.iter().fold(0, |n, e| n.saturating_add(e.1))
     }
 
-    /// The replicas with their last seen events, ordered by replica.
+    /// Iterates over the replicas and their latest sequence numbers, in order of replica id.
     ///
     /// ```
     /// # use crdt::{ReplicaId, VersionVector};
@@ -232,14 +236,14 @@ impl VersionVector {
         self.entries = all;
     }
 
-    /// Like [`merge`](Self::merge), by value.
+    /// Like [`merge`](Self::merge), but consumes `self` and returns the result.
     #[must_use]
     pub fn merged(mut self, other: &VersionVector) -> Self {
         self.merge(other);
         self
     }
 
-    /// What both have seen (the meet).
+    /// Returns the events that both vectors have seen (the meet, or pointwise minimum).
     ///
     /// ```
     /// use crdt::{ReplicaId, VersionVector};
@@ -253,7 +257,7 @@ impl VersionVector {
         self.iter().map(|(r, seq)| (r, seq.min(other.get(r)))).collect()
     }
 
-    /// Whether everything that `other` has seen has been seen here.
+    /// Returns `true` if this vector contains every event of `other`.
     ///
     /// ```
     /// use crdt::{ReplicaId, VersionVector};
@@ -268,7 +272,7 @@ impl VersionVector {
         other.iter().all(|(r, seq)| here.get(&r).is_some_and(|seen| *seen >= seq))
     }
 
-    /// The events seen here that `other` lacks, ordered by replica.
+    /// Iterates over the runs of events that this vector contains and `other` lacks, in order of replica id.
     ///
     /// ```
     /// use crdt::{ReplicaId, VersionVector};

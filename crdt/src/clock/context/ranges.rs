@@ -34,12 +34,12 @@ type Run = (u64, u64);
 type Runs = SmallVec<[Run; 1]>;
 
 impl DotRanges {
-    /// The empty set.
+    /// Creates an empty set.
     pub const fn new() -> Self {
         DotRanges { ranges: SmallVec::new_const() }
     }
 
-    /// Whether nothing is in the set.
+    /// Returns `true` if the set has no dots.
     ///
     /// ```
     /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
@@ -53,7 +53,7 @@ impl DotRanges {
         self.ranges.is_empty()
     }
 
-    /// The number of dots in the set.
+    /// Returns the number of dots in the set.
     ///
     /// ```
     /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
@@ -70,7 +70,7 @@ impl DotRanges {
         self.ranges.iter().map(|(_, runs)| runs.len()).sum()
     }
 
-    /// Whether a dot is in the set. `O(log ranges)`.
+    /// Returns `true` if the set contains `dot`, in `O(log ranges)` time.
     ///
     /// ```
     /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
@@ -120,8 +120,11 @@ impl DotRanges {
         }
     }
 
-    /// Adds a run of dots, and merges it with the ranges that it touches. `O(log ranges)` after all others of its replica; a run
-    /// before others moves them, so [collect](FromIterator) many that come in any order, and [add them at once](Self::extend).
+    /// Adds a run of dots, and merges it with the ranges that it touches.
+    ///
+    /// This takes `O(log ranges)` time if the run comes after all other runs of its replica. Otherwise, the
+    /// later runs have to be shifted. To add many unordered runs, [collect](FromIterator) them into a set and
+    /// pass that to [`extend`](Self::extend).
     ///
     /// ```
     /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
@@ -198,7 +201,7 @@ impl DotRanges {
         runs.iter().skip(from).take_while(move |r| r.0 < span.to).map(part)
     }
 
-    /// The dots that are in both sets (the intersection). `O(ranges · log ranges)`.
+    /// Returns the dots that are in both sets (the intersection), in `O(ranges · log ranges)` time.
     ///
     /// ```
     /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
@@ -225,14 +228,14 @@ impl DotRanges {
         left
     }
 
-    /// The runs of dots, sorted by replica and number.
+    /// Iterates over the runs of dots, sorted by replica and sequence number.
     pub fn iter_ranges(&self) -> impl Iterator<Item = Span> + '_ {
         self.ranges.iter().flat_map(|(replica, ranges)| {
             ranges.iter().map(|&(after, to)| Span { replica: *replica, after, to })
         })
     }
 
-    /// Whether `version` has seen every dot of the set.
+    /// Returns `true` if `version` contains every dot of the set.
     ///
     /// ```
     /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
@@ -245,7 +248,7 @@ impl DotRanges {
         self.iter_ranges().all(|span| version.get(span.replica) >= span.to)
     }
 
-    /// Whether every dot of a run is in the set.
+    /// Returns `true` if the set contains every dot of `span`.
     ///
     /// ```
     /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
@@ -259,7 +262,7 @@ impl DotRanges {
             || self.run_from(Dot::new(span.replica, span.after + 1)).is_some_and(|end| end >= span.to)
     }
 
-    /// Whether the sets share a dot. `O(ranges · log ranges)`.
+    /// Returns `true` if the sets have a dot in common, in `O(ranges · log ranges)` time.
     ///
     /// ```
     /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
@@ -329,7 +332,7 @@ fn extend_runs(runs: &mut Runs, other: &Runs) {
     }
 }
 
-/// In any order; they may overlap. `O(n log n)`.
+/// Collects spans in `O(n log n)` time. They may overlap and come in any order.
 impl FromIterator<Span> for DotRanges {
     fn from_iter<I: IntoIterator<Item = Span>>(spans: I) -> Self {
         let mut spans: SmallVec<[Span; 4]> = spans.into_iter().collect();
@@ -340,7 +343,7 @@ impl FromIterator<Span> for DotRanges {
     }
 }
 
-/// In any order, with possible duplicates. `O(n log n)`.
+/// Collects dots in `O(n log n)` time. They may repeat and come in any order.
 impl FromIterator<Dot> for DotRanges {
     fn from_iter<I: IntoIterator<Item = Dot>>(dots: I) -> Self {
         let run = |dot: Dot| Span { replica: dot.replica, after: dot.seq.saturating_sub(1), to: dot.seq };

@@ -18,9 +18,9 @@ use super::{Total, Totals};
 /// leaves that replica's whole total in place. Adding takes `O(log replicas)` time and reading takes `O(1)`.
 /// Totals saturate at `u64::MAX`.
 ///
-/// Sources: Shapiro and others, "A comprehensive study of convergent and commutative replicated data types",
-/// 2011. For a clear that removes only what it has seen: Baquero, Almeida, Lerche, "The problem with embedded
-/// CRDT counters and a solution", 2016.
+/// Sources: Shapiro and others, "A comprehensive study of convergent and commutative replicated data
+/// types", 2011. For a clear that removes only what it has seen: Baquero, Almeida, Lerche, "The problem with
+/// embedded CRDT counters and a solution", 2016.
 ///
 /// ```
 /// use crdt::counter::GCounter;
