@@ -10,8 +10,8 @@ use crate::clock::id::{Dot, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 
-/// An operation with its event, what its author had seen before it, and when it was made: what *tagged causal
-/// broadcast* carries.
+/// An operation tagged with its event id, its causal past and its timestamp. This is the message of *tagged
+/// causal broadcast*.
 ///
 /// ```
 /// use crdt::oplog::{Add, PoLog};
@@ -24,17 +24,18 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Tagged<O> {
-    /// The event.
+    /// The id of the event.
     pub dot: Dot,
-    /// What the author had seen; of the author itself exactly the events before this one.
+    /// The events that the author had seen. Of the author's own events, it contains exactly those before this
+    /// one.
     pub past: VersionVector,
-    /// When it was made, by the author's clock.
+    /// The time of the operation, according to the author's clock.
     pub stamp: Hlc,
-    /// What was done.
+    /// The operation itself.
     pub op: O,
 }
 
-/// Why an operation was not taken. The buffer is as it was.
+/// The error returned when an operation is rejected. The buffer is unchanged.
 ///
 /// ```
 /// use crdt::causal::{CausalBuffer, ReceiveError, Tagged};
@@ -62,10 +63,12 @@ messages! { ReceiveError {
     Self::Invalid => "the operation does not follow its author's previous event; nothing was applied",
 } }
 
-/// Operations that came early, in bounded space.
+/// A bounded buffer that holds out-of-order operations until their dependencies have been delivered.
 ///
-/// `O(log n)` for each operation and for each time that it waits, plus the replicas in its past. Source: Birman,
-/// Schiper, Stephenson, "Lightweight causal and atomic group multicast", 1991.
+/// Receiving an operation takes `O(log n)` time plus the number of replicas in its causal past, and the same
+/// again each time it has to wait for a dependency.
+///
+/// Source: Birman, Schiper, Stephenson, "Lightweight causal and atomic group multicast", 1991.
 ///
 /// ```
 /// use crdt::causal::{CausalBuffer, Tagged};
@@ -78,11 +81,11 @@ messages! { ReceiveError {
 ///     op: seq,
 /// };
 /// let mut buffer = CausalBuffer::new(100);
-/// assert!(buffer.receive(op(2))?.is_empty()); // early: it waits
-/// assert_eq!(buffer.missing()[0].to, 1); // what to ask for
+/// assert!(buffer.receive(op(2))?.is_empty()); // out of order, so it waits
+/// assert_eq!(buffer.missing()[0].to, 1); // the event to request
 /// let delivered: Vec<u64> = buffer.receive(op(1))?.into_iter().map(|tagged| tagged.op).collect();
 /// assert_eq!(delivered, [1, 2]);
-/// assert!(buffer.receive(op(1))?.is_empty()); // twice is once
+/// assert!(buffer.receive(op(1))?.is_empty()); // a duplicate is ignored
 /// # Ok::<(), crdt::causal::ReceiveError>(())
 /// ```
 #[derive(Clone, PartialEq, Debug)]
@@ -95,7 +98,7 @@ pub struct CausalBuffer<O> {
 }
 
 impl<O> CausalBuffer<O> {
-    /// A buffer in which at most `limit` operations wait.
+    /// Creates a buffer that holds at most `limit` waiting operations.
     pub fn new(limit: usize) -> Self {
         CausalBuffer { seen: VersionVector::new(), waiting: BTreeMap::new(), blocked: BTreeMap::new(), limit }
     }
@@ -105,7 +108,7 @@ impl<O> CausalBuffer<O> {
         CausalBuffer { seen, ..Self::new(limit) }
     }
 
-    /// Which operations have been delivered.
+    /// Returns the version of the operations that have been delivered.
     ///
     /// ```
     /// # use crdt::causal::{CausalBuffer, Tagged};
@@ -122,7 +125,7 @@ impl<O> CausalBuffer<O> {
         &self.seen
     }
 
-    /// How many operations wait.
+    /// Returns the number of operations that are waiting for dependencies.
     ///
     /// ```
     /// # use crdt::causal::{CausalBuffer, Tagged};
@@ -138,7 +141,8 @@ impl<O> CausalBuffer<O> {
         self.waiting.len()
     }
 
-    /// Takes an operation, in whatever order; returns those that can be delivered now, in causal order.
+    /// Receives an operation, and returns the operations that can now be delivered, in causal order.
+    /// Operations may arrive in any order.
     ///
     /// # Errors
     /// See [`ReceiveError`].
@@ -149,7 +153,7 @@ impl<O> CausalBuffer<O> {
     /// # let a = ReplicaId::from_u128(1);
     /// # let op = |seq| Tagged { dot: Dot::new(a, seq), past: [(a, seq - 1)].into_iter().filter(|p| p.1 > 0).collect(), stamp: Hlc::ZERO, op: seq };
     /// let mut buffer = CausalBuffer::new(10);
-    /// assert_eq!(buffer.receive(op(2))?.len(), 0); // its cause has not come
+    /// assert_eq!(buffer.receive(op(2))?.len(), 0); // its dependency is missing
     /// assert_eq!(buffer.receive(op(1))?.len(), 2); // now both can be delivered
     /// # Ok::<(), crdt::causal::ReceiveError>(())
     /// ```
@@ -178,7 +182,7 @@ impl<O> CausalBuffer<O> {
         Ok(delivered)
     }
 
-    /// Drops the operations that wait: they are as if they had not come.
+    /// Drops all waiting operations, as if they had never arrived.
     ///
     /// ```
     /// # use crdt::causal::{CausalBuffer, Tagged};
@@ -196,7 +200,7 @@ impl<O> CausalBuffer<O> {
         self.blocked.clear();
     }
 
-    /// The events that operations wait for and that have not come, as runs.
+    /// Returns the runs of events that waiting operations depend on and that have not arrived.
     pub fn missing(&self) -> Vec<Span> {
         let mut wanted = VersionVector::new();
         self.waiting.values().for_each(|op| wanted.merge(&op.past));

@@ -49,13 +49,14 @@ use crate::traits::OpCrdt;
 pub use grow::{Insert, MaxWrite, MinWrite, TwoPhaseOp};
 pub use keyed::{LwwMapOp, LwwSetOp, MapOp};
 
-/// An operation of a pure op-based type: what makes it redundant, and what a log of them means.
+/// An operation of a pure operation-based CRDT. The trait defines when an operation becomes redundant, and
+/// how a log of operations evaluates to a value.
 ///
 /// ```
 /// use crdt::oplog::{PoLog, PureOp};
 /// use crdt::ReplicaId;
 ///
-/// /// The greatest number wins: what is less no longer matters.
+/// /// The greatest bid wins, so smaller bids become redundant.
 /// #[derive(Clone, PartialEq, Debug)]
 /// struct Bid(u64);
 ///
@@ -75,32 +76,36 @@ pub use keyed::{LwwMapOp, LwwSetOp, MapOp};
 /// assert_eq!((log.value(), log.len()), (Some(7), 1));
 /// ```
 pub trait PureOp: Clone + PartialEq + Debug {
-    /// What the log shows.
+    /// The value that a log of these operations evaluates to.
     type Value;
 
-    /// Whether this operation no longer matters once `newer` has come, whose author had seen it.
+    /// Returns `true` if `newer`, whose author had seen this operation, makes this operation redundant.
     fn is_overridden_by(&self, newer: &Self) -> bool;
 
-    /// Whether it has done all it does when it has overridden others, so that it need not be kept.
+    /// Returns `true` if the only effect of this operation is to override earlier ones, so that the log need
+    /// not store it.
     fn is_done_at_once(&self) -> bool {
         false
     }
 
-    /// What the operations mean that still matter, given in the order of their stamps and events.
+    /// Computes the value from the operations that are not redundant. They are given in order of timestamp,
+    /// then of event id.
     fn eval<'a>(ops: impl Iterator<Item = &'a Self>) -> Self::Value
     where
         Self: 'a;
 
-    /// As few operations as mean the same as these, which are causally stable: whatever comes from now on has seen them.
-    /// `others` are those besides that still matter; they are later by their stamps, and may be concurrent. By itself this
-    /// leaves all, as is right where each adds to the value.
+    /// Reduces the causally stable operations in `stable` to as few as possible with the same meaning.
+    ///
+    /// Every future operation will have seen those in `stable`. `others` holds the remaining operations of
+    /// the log, which have later timestamps and may be concurrent with the stable ones. The default
+    /// implementation keeps all operations, which is correct if each one contributes to the value.
     fn compact(stable: Vec<Self>, _others: &[&Self]) -> Vec<Self> {
         stable
     }
 }
 
-/// A replica of a pure op-based type: the operations that still matter, in bounded space while others are
-/// missing.
+/// A replica of a pure operation-based CRDT, stored as a partially ordered log (PO-Log) of the operations
+/// that are not redundant. Operations that arrive before their dependencies wait in a bounded buffer.
 ///
 /// ```
 /// use crdt::oplog::{AwSetOp, PoLog};
@@ -130,18 +135,20 @@ pub struct PoLog<O: PureOp> {
 }
 
 impl<O: PureOp> PoLog<O> {
-    /// An empty replica that writes as `author`, and lets at most `limit` operations wait for others.
+    /// Creates an empty replica that writes as `author`. At most `limit` operations can wait for
+    /// dependencies.
     pub fn new(author: ReplicaId, limit: usize) -> Self {
         let buffer = CausalBuffer::new(limit);
         PoLog { author, clock: Hlc::ZERO, buffer, stable: Vec::new(), ops: BTreeMap::new() }
     }
 
-    /// What has been seen.
+    /// Returns the version of the operations that have been applied.
     pub fn version(&self) -> &VersionVector {
         self.buffer.seen()
     }
 
-    /// The operations that came early: what waits for others, and for which.
+    /// Returns the buffer of out-of-order operations, which tells how many are waiting and which events they
+    /// need.
     ///
     /// ```
     /// # use crdt::oplog::{Add, PoLog};
@@ -156,9 +163,12 @@ impl<O: PureOp> PoLog<O> {
         &self.buffer
     }
 
-    /// Drops the operations that came early. Who forgets by [`Leases`](crate::lease::Leases) does so before each
-    /// [report](crate::lease::Leases::report), which promises to take nothing more from those that are out: what waits is in no
-    /// report, and would be taken later. It is sent again by whoever may still send it.
+    /// Drops the operations that are waiting for dependencies.
+    ///
+    /// If you use [`Leases`](crate::lease::Leases) for garbage collection, call this before each
+    /// [report](crate::lease::Leases::report). A report promises to accept nothing more from replicas that
+    /// have been excluded. A waiting operation is not part of the report, so applying it later would break
+    /// that promise. Replicas that are still allowed to send the dropped operations will send them again.
     ///
     /// ```
     /// # use crdt::oplog::{Add, PoLog};
@@ -175,12 +185,12 @@ impl<O: PureOp> PoLog<O> {
         self.buffer.drop_waiting();
     }
 
-    /// How many operations are kept.
+    /// Returns the number of operations in the log.
     pub fn len(&self) -> usize {
         self.stable.len() + self.ops.len()
     }
 
-    /// Whether no operation matters any more.
+    /// Returns `true` if the log holds no operations.
     ///
     /// ```
     /// # use crdt::{ReplicaId, oplog::{AwSetOp, PoLog}};
@@ -193,20 +203,20 @@ impl<O: PureOp> PoLog<O> {
         self.len() == 0
     }
 
-    /// What the operations mean. `O(n log n)`.
+    /// Computes the current value, in `O(n log n)` time.
     pub fn value(&self) -> O::Value {
         let mut ops: Vec<_> = self.ops.iter().map(|(dot, (stamp, op))| (*stamp, *dot, op)).collect();
         ops.sort_unstable_by_key(|(stamp, dot, _)| (*stamp, *dot));
         O::eval(self.stable.iter().chain(ops.into_iter().map(|(_, _, op)| op)))
     }
 
-    /// Does something here; returns what others must take.
+    /// Applies a local operation, and returns the tagged operation to send to the other replicas.
     ///
     /// ```
     /// # use crdt::oplog::{Add, PoLog};
     /// # use crdt::{ReplicaId, traits::OpCrdt};
     /// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-    /// let op = a.apply(0, Add(2)); // done here; send it to all others
+    /// let op = a.apply(0, Add(2)); // applied locally; send it to all others
     /// b.effect(&op)?;
     /// assert_eq!((a.value(), b.value()), (2, 2));
     /// # Ok::<(), crdt::causal::ReceiveError>(())
@@ -218,13 +228,16 @@ impl<O: PureOp> PoLog<O> {
         tagged
     }
 
-    /// Drops the events and stamps of operations that are causally stable, and those operations that are redundant by that: see
-    /// [`MatrixClock::stable`](crate::matrix::MatrixClock::stable). What is left of the stable ones is what their value takes. One
-    /// whose stamp is later than that of one that is not stable waits for that, as of these the order may matter. The value stays
-    /// the same.
+    /// Compacts the causally stable operations, without changing the value. Get `stable` from
+    /// [`MatrixClock::stable`](crate::matrix::MatrixClock::stable).
     ///
-    /// One that was not counted, and has not seen them all, cannot get them any more: what comes waits there for ever. It is to
-    /// go on with a [fork](Self::fork) of another.
+    /// Stable operations lose their event ids and timestamps, and only those that the value needs are kept. A
+    /// stable operation is not compacted while an unstable one has an earlier timestamp, because their order
+    /// may matter.
+    ///
+    /// A replica that was not counted in `stable` and lacks some of the compacted operations can no longer
+    /// get them, so later operations wait in its buffer forever. It must continue from a [fork](Self::fork)
+    /// of another replica.
     ///
     /// ```
     /// # use crdt::oplog::{Add, PoLog};
@@ -247,11 +260,11 @@ impl<O: PureOp> PoLog<O> {
         self.stable = O::compact(core::mem::take(&mut self.stable), &others);
     }
 
-    /// A copy that writes as `author`, which must be new, without the operations that wait for others.
+    /// Returns a copy that writes as `author`, which must be a new id. Waiting operations are not copied.
     ///
-    /// This is also the way back for one that was away for so long that it is not counted any more, as
-    /// [`Leases::is_out`](crate::lease::Leases::is_out) tells it: it joins under a new id with a copy of a member's log, and makes anew
-    /// what it did and could not send.
+    /// This is also how a replica rejoins after it was offline for so long that it has been excluded, as
+    /// reported by [`Leases::is_out`](crate::lease::Leases::is_out). It joins under a new id with a copy of a
+    /// member's log, and then repeats the edits that it could not send.
     ///
     /// ```
     /// use crdt::lease::Leases;
@@ -266,7 +279,7 @@ impl<O: PureOp> PoLog<O> {
     /// log.compact(&leases.stable(log.version())); // nobody has the first operation any more
     ///
     /// late.effect(&log.apply(0, Add(2)))?;
-    /// assert_eq!((late.value(), late.buffer().waiting()), (0, 1)); // it waits for the first, in vain
+    /// assert_eq!((late.value(), late.buffer().waiting()), (0, 1)); // it waits forever for the first
     /// at_late.merge(&leases)?;
     /// assert!(at_late.is_out(lost));
     /// let at_late = leases.invite(new)?;
@@ -309,7 +322,7 @@ impl<O: PureOp> OpCrdt for PoLog<O> {
     }
 }
 
-/// Adds to a counter.
+/// An operation that adds to a counter.
 ///
 /// ```
 /// use crdt::oplog::{Add, PoLog};
@@ -319,7 +332,7 @@ impl<O: PureOp> OpCrdt for PoLog<O> {
 /// n.apply(0, Add(2));
 /// n.apply(0, Add(-5));
 /// n.compact(&n.version().clone());
-/// assert_eq!((n.value(), n.len()), (-3, 1)); // stable additions are one
+/// assert_eq!((n.value(), n.len()), (-3, 1)); // stable additions are combined
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Add(pub i64);
@@ -354,7 +367,7 @@ fn within_i64(n: i128) -> i64 {
     n.clamp(i64::MIN.into(), i64::MAX.into()) as i64
 }
 
-/// Edits an add-wins set.
+/// An operation on an add-wins set.
 ///
 /// ```
 /// use crdt::oplog::{AwSetOp, PoLog};
@@ -369,11 +382,11 @@ fn within_i64(n: i128) -> i64 {
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum AwSetOp<E> {
-    /// Puts a member in.
+    /// Inserts a member.
     Insert(E),
-    /// Takes a member out, as far as it was seen in.
+    /// Removes a member. Concurrent insertions are not affected.
     Remove(E),
-    /// Takes all members out that were seen in.
+    /// Removes all members. Concurrent insertions are not affected.
     Clear,
 }
 
@@ -408,7 +421,7 @@ impl<E: Ord + Clone + Debug> PureOp for AwSetOp<E> {
     }
 }
 
-/// Edits a remove-wins set.
+/// An operation on a remove-wins set.
 ///
 /// ```
 /// use crdt::oplog::{RwSetOp, PoLog};
@@ -423,9 +436,9 @@ impl<E: Ord + Clone + Debug> PureOp for AwSetOp<E> {
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RwSetOp<E> {
-    /// Puts a member in, over all removals that were seen.
+    /// Inserts a member, overriding the removals that the author had seen.
     Insert(E),
-    /// Takes a member out, over concurrent insertions too.
+    /// Removes a member, overriding concurrent insertions too.
     Remove(E),
 }
 
@@ -469,7 +482,7 @@ impl<E: Ord + Clone + Debug> PureOp for RwSetOp<E> {
         }))
     }
 
-    /// A removal stays while there is an insertion for it to win over that may not be stable.
+    /// Keeps a removal as long as it may have to win over an insertion that is not stable yet.
     fn compact(stable: Vec<Self>, others: &[&Self]) -> Vec<Self> {
         let open: BTreeSet<&E> = others.iter().map(|op| op.member()).collect();
         let (mut left, done): (Vec<_>, Vec<_>) =
@@ -479,7 +492,7 @@ impl<E: Ord + Clone + Debug> PureOp for RwSetOp<E> {
     }
 }
 
-/// Raises or lowers a flag in which enabling wins.
+/// An operation on an enable-wins flag.
 ///
 /// ```
 /// use crdt::oplog::{EwFlagOp, PoLog};
@@ -494,9 +507,9 @@ impl<E: Ord + Clone + Debug> PureOp for RwSetOp<E> {
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum EwFlagOp {
-    /// Raises it.
+    /// Enables the flag.
     Enable,
-    /// Lowers it, as far as it was seen raised.
+    /// Disables the flag. Concurrent enables are not affected.
     Disable,
 }
 
@@ -521,7 +534,7 @@ impl PureOp for EwFlagOp {
     }
 }
 
-/// Raises or lowers a flag in which disabling wins.
+/// An operation on a disable-wins flag.
 ///
 /// ```
 /// use crdt::oplog::{DwFlagOp, PoLog};
@@ -536,9 +549,9 @@ impl PureOp for EwFlagOp {
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DwFlagOp {
-    /// Raises it, over all lowerings that were seen.
+    /// Enables the flag, overriding the disables that the author had seen.
     Enable,
-    /// Lowers it, over concurrent raisings too.
+    /// Disables the flag, overriding concurrent enables too.
     Disable,
 }
 
@@ -558,7 +571,7 @@ impl PureOp for DwFlagOp {
         raised && !lowered
     }
 
-    /// A lowering stays while there is a raising for it to win over that may not be stable.
+    /// Keeps a disable as long as it may have to win over an enable that is not stable yet.
     fn compact(stable: Vec<Self>, others: &[&Self]) -> Vec<Self> {
         match (others.is_empty(), Self::eval(stable.iter())) {
             (true, true) => vec![DwFlagOp::Enable],
@@ -568,7 +581,7 @@ impl PureOp for DwFlagOp {
     }
 }
 
-/// Writes a register in which the later stamp wins.
+/// A write to a last-writer-wins register.
 ///
 /// ```
 /// use crdt::oplog::{LwwWrite, PoLog};
@@ -602,7 +615,7 @@ impl<T: Clone + PartialEq + Debug> PureOp for LwwWrite<T> {
     }
 }
 
-/// Writes a register that keeps all concurrent values.
+/// A write to a multi-value register, which keeps all concurrent values.
 ///
 /// ```
 /// use crdt::oplog::{MvWrite, PoLog};
@@ -632,7 +645,7 @@ impl<T: Clone + PartialEq + Debug> PureOp for MvWrite<T> {
     }
 }
 
-/// Appends to a log.
+/// An operation that appends an entry to a log.
 ///
 /// ```
 /// use crdt::oplog::{Append, PoLog};

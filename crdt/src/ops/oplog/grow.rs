@@ -6,7 +6,7 @@ use core::fmt::Debug;
 
 use super::{PureOp, inserted_without_removed};
 
-/// Puts a member into a set that only grows.
+/// An operation that inserts a member into a grow-only set.
 ///
 /// ```
 /// use crdt::oplog::{Insert, PoLog};
@@ -39,7 +39,7 @@ impl<E: Ord + Clone + Debug> PureOp for Insert<E> {
     }
 }
 
-/// Edits a set in which what was removed never comes back.
+/// An operation on a two-phase set, in which removal is permanent.
 ///
 /// ```
 /// use crdt::oplog::{PoLog, TwoPhaseOp};
@@ -47,15 +47,15 @@ impl<E: Ord + Clone + Debug> PureOp for Insert<E> {
 /// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
 /// b.effect(&a.apply(0, TwoPhaseOp::Insert("x")))?;
 /// b.effect(&a.apply(0, TwoPhaseOp::Remove("x")))?;
-/// b.apply(0, TwoPhaseOp::Insert("x")); // too late, for good
+/// b.apply(0, TwoPhaseOp::Insert("x")); // no effect: the removal is permanent
 /// assert!(!b.value().contains("x"));
 /// # Ok::<(), crdt::causal::ReceiveError>(())
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum TwoPhaseOp<E> {
-    /// Puts a member in, unless it was ever removed.
+    /// Inserts a member, unless it has ever been removed.
     Insert(E),
-    /// Takes a member out for good.
+    /// Removes a member permanently.
     Remove(E),
 }
 
@@ -80,7 +80,7 @@ impl<E: Ord + Clone + Debug> PureOp for TwoPhaseOp<E> {
         }))
     }
 
-    /// Removals stay for good.
+    /// Keeps removals forever.
     fn compact(stable: Vec<Self>, _: &[&Self]) -> Vec<Self> {
         let members = Self::eval(stable.iter()).into_iter().map(TwoPhaseOp::Insert);
         let removed = stable.iter().filter_map(|op| match op {
@@ -92,7 +92,7 @@ impl<E: Ord + Clone + Debug> PureOp for TwoPhaseOp<E> {
     }
 }
 
-/// Writes a register that keeps the greatest value.
+/// A write to a register that keeps the greatest value.
 ///
 /// ```
 /// use crdt::oplog::{MaxWrite, PoLog};
@@ -125,7 +125,7 @@ impl<T: Ord + Clone + Debug> PureOp for MaxWrite<T> {
     }
 }
 
-/// Writes a register that keeps the least value.
+/// A write to a register that keeps the least value.
 ///
 /// ```
 /// use crdt::oplog::{MinWrite, PoLog};

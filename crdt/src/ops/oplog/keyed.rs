@@ -6,7 +6,7 @@ use core::fmt::Debug;
 
 use super::PureOp;
 
-/// Edits a set in which for each member the later stamp wins.
+/// An operation on a last-writer-wins set. For each member, the operation with the latest timestamp wins.
 ///
 /// ```
 /// use crdt::oplog::{LwwSetOp, PoLog};
@@ -20,9 +20,9 @@ use super::PureOp;
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LwwSetOp<E> {
-    /// Puts a member in.
+    /// Inserts a member.
     Insert(E),
-    /// Takes a member out.
+    /// Removes a member.
     Remove(E),
 }
 
@@ -50,13 +50,13 @@ impl<E: Ord + Clone + Debug> PureOp for LwwSetOp<E> {
         last.into_iter().filter(|(_, is_in)| *is_in).map(|(member, _)| member.clone()).collect()
     }
 
-    /// All others are later, so a removal has nothing left to win over.
+    /// Drops stable removals. All other operations are later, so a removal has nothing left to win over.
     fn compact(stable: Vec<Self>, _: &[&Self]) -> Vec<Self> {
         Self::eval(stable.iter()).into_iter().map(LwwSetOp::Insert).collect()
     }
 }
 
-/// Edits a map in which for each key the later stamp wins.
+/// An operation on a last-writer-wins map. For each key, the operation with the latest timestamp wins.
 ///
 /// ```
 /// use crdt::oplog::{LwwMapOp, PoLog};
@@ -70,9 +70,9 @@ impl<E: Ord + Clone + Debug> PureOp for LwwSetOp<E> {
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LwwMapOp<K, T> {
-    /// Writes the value under a key.
+    /// Sets the value of a key.
     Put(K, T),
-    /// Takes a key out.
+    /// Removes a key.
     Remove(K),
 }
 
@@ -101,14 +101,14 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> PureOp for LwwMapOp<K
         last.into_iter().filter_map(|(key, value)| Some((key.clone(), value?.clone()))).collect()
     }
 
-    /// All others are later, so a removal has nothing left to win over.
+    /// Drops stable removals. All other operations are later, so a removal has nothing left to win over.
     fn compact(stable: Vec<Self>, _: &[&Self]) -> Vec<Self> {
         Self::eval(stable.iter()).into_iter().map(|(key, value)| LwwMapOp::Put(key, value)).collect()
     }
 }
 
-/// Edits a map whose values have operations of their own. A key under which only removals stand is shown until they are
-/// [compacted](crate::oplog::PoLog::compact).
+/// An operation on a map whose values are operation-based CRDTs. A key whose value holds only removals stays
+/// visible until they are [compacted](crate::oplog::PoLog::compact).
 ///
 /// ```
 /// use crdt::oplog::{AwSetOp, MapOp, PoLog};
@@ -118,14 +118,14 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> PureOp for LwwMapOp<K
 /// let removed = a.apply(0, MapOp::Remove("tags"));
 /// b.apply(0, MapOp::Update("tags", AwSetOp::Insert("y"))); // concurrently
 /// b.effect(&removed)?;
-/// assert_eq!(b.value()["tags"], ["y"].into()); // what the removal had not seen stays
+/// assert_eq!(b.value()["tags"], ["y"].into()); // the concurrent insertion survives
 /// # Ok::<(), crdt::causal::ReceiveError>(())
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum MapOp<K, O> {
-    /// Does something with the value under a key.
+    /// Applies an operation to the value of a key.
     Update(K, O),
-    /// Takes a key out, with all that was done under it and seen.
+    /// Removes a key, together with all operations on its value that the author had seen.
     Remove(K),
 }
 

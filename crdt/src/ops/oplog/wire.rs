@@ -80,8 +80,10 @@ const MAGIC: &[u8; 4] = b"CRDO";
 const FORMAT: u8 = 1;
 
 impl<O: PureOp> PoLog<O> {
-    /// The log as bytes for a file: a header, the state, a checksum. Without the operations that wait for others: they are sent
-    /// again by whoever may still send them.
+    /// Serializes the log as a snapshot, which consists of a header, the state and a checksum.
+    ///
+    /// Operations that are waiting for dependencies are not saved. Replicas that are still allowed to send
+    /// them will send them again.
     ///
     /// ```
     /// use crdt::oplog::{AwSetOp, PoLog};
@@ -99,11 +101,13 @@ impl<O: PureOp> PoLog<O> {
         seal_compact(*MAGIC, FORMAT, &State(self))
     }
 
-    /// Reads what [`save`](Self::save) wrote; writes from now on as `author`, which must be new unless this is the only copy, and
-    /// lets at most `limit` operations wait for others.
+    /// Loads a snapshot written by [`save`](Self::save).
+    ///
+    /// The replica writes as `author`, which must be a new id unless this is the only copy of the log. At
+    /// most `limit` operations can wait for dependencies.
     ///
     /// # Errors
-    /// For bytes that are damaged, of something else, or of a newer format.
+    /// Returns an error if the bytes are corrupt, are not a saved log, or use a newer format.
     pub fn load(bytes: &[u8], author: ReplicaId, limit: usize) -> Result<Self, DecodeError>
     where
         O: Decode,
