@@ -31,21 +31,23 @@ use crate::doc::{Lineage, Scalar, Value};
 const ACTORS: Uuid = Uuid::from_u128(0x6f0c_5f3e_1d1b_4d52_9a57_30c7_0b1e_64a1);
 const FORMAT: u8 = 1;
 
-/// A document of the `automerge` crate.
+/// A replicated Automerge document, which wraps a document of the `automerge` crate.
 ///
 /// Text positions count characters (Unicode scalar values), whatever features the `automerge` crate was
 /// built with.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | put a key | put that key | one wins, the same everywhere; `get_all` has both |
-/// | increment a counter | increment it | the sum |
-/// | insert in a list or text | insert at that place | both |
+/// | put a key | put the same key | the same value wins on every replica; `get_all` returns both |
+/// | increment a counter | increment the same counter | the sum |
+/// | insert in a list or text | insert at the same position | both insertions |
 /// | delete a key or an element | put it | B's value |
-/// | delete an object | edit within it | it is gone |
+/// | delete an object | edit inside it | the object is deleted |
 ///
-/// What it costs is what automerge costs; a difference costs its changes. Source: the `automerge` crate, whose rules these
-/// are; Kleppmann, Beresford, "A conflict-free replicated JSON datatype", 2017.
+/// Operations cost the same as in Automerge. The cost of a delta is proportional to the changes in it.
+///
+/// Sources: the merge rules are those of the `automerge` crate. See also Kleppmann, Beresford, "A
+/// conflict-free replicated JSON datatype", 2017.
 ///
 /// ```
 /// use automerge::transaction::Transactable;
@@ -113,7 +115,7 @@ fn guarded<T>(run: impl FnOnce() -> Result<T, String>) -> Result<T, ApplyError> 
 }
 
 impl AutomergeDoc {
-    /// An empty document that writes as `author`. No other replica may write as `author`, ever.
+    /// Creates an empty document that writes as `author`. No other replica may ever write under the same id.
     pub fn new(author: ReplicaId) -> Self {
         AutomergeDoc {
             doc: empty(author),
@@ -127,11 +129,11 @@ impl AutomergeDoc {
         }
     }
 
-    /// Reads a document that automerge saved; writes from now on as `author`.
+    /// Loads a document in Automerge's file format. Later edits are written as `author`.
     ///
     /// # Errors
-    /// [`ApplyError::Invalid`] for bytes that are not automerge's or too big for what they are;
-    /// [`ApplyError::Engine`] for those that automerge cannot read.
+    /// Returns [`ApplyError::Invalid`] if the bytes are not in Automerge's format, or would expand beyond the
+    /// limits for their size. Returns [`ApplyError::Engine`] if Automerge cannot load them.
     ///
     /// ```
     /// # use automerge::{ReadDoc, ROOT, transaction::Transactable};
@@ -140,7 +142,7 @@ impl AutomergeDoc {
     /// # let id = ReplicaId::from_u128;
     /// let mut doc = AutomergeDoc::new(id(1));
     /// doc.edit(|doc| doc.put(ROOT, "title", "hello")).unwrap();
-    /// let mut copy = AutomergeDoc::load(&doc.save()?, id(2))?; // two that write, so two ids
+    /// let mut copy = AutomergeDoc::load(&doc.save()?, id(2))?; // each writer needs its own id
     /// copy.edit(|doc| doc.put(ROOT, "title", "hello again")).unwrap();
     /// doc.apply(&copy.delta_since(doc.version()))?;
     /// assert_eq!(doc.automerge().get(ROOT, "title").unwrap().unwrap().0.to_str(), Some("hello again"));
@@ -158,7 +160,7 @@ impl AutomergeDoc {
         Ok(loaded)
     }
 
-    /// Makes another replica the author of what is written from now on; see [`AutomergeDoc::new`].
+    /// Sets the author of later edits. The rule for ids in [`AutomergeDoc::new`] applies.
     ///
     /// ```
     /// # use automerge::{ReadDoc, ROOT, transaction::Transactable};
@@ -175,10 +177,12 @@ impl AutomergeDoc {
         self.doc.set_actor(ActorId::from(author.as_bytes()));
     }
 
-    /// The document in automerge's own form, after making sure that it reads back as it is.
+    /// Saves the document in Automerge's file format, and verifies that the result loads back to the same
+    /// state.
     ///
     /// # Errors
-    /// [`ApplyError::Engine`] when what automerge writes does not read back: keep the changes then.
+    /// Returns [`ApplyError::Engine`] if the verification fails. In that case, store the individual changes
+    /// instead.
     ///
     /// ```
     /// # use automerge::{ReadDoc, ROOT, transaction::Transactable};
@@ -187,7 +191,7 @@ impl AutomergeDoc {
     /// # let id = ReplicaId::from_u128;
     /// let mut doc = AutomergeDoc::new(id(1));
     /// doc.edit(|doc| doc.put(ROOT, "title", "hello")).unwrap();
-    /// let file = automerge::AutoCommit::load(&doc.save()?).unwrap(); // any automerge reads it
+    /// let file = automerge::AutoCommit::load(&doc.save()?).unwrap(); // a standard Automerge file
     /// assert!(file.get(ROOT, "title").unwrap().is_some());
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
@@ -203,12 +207,12 @@ impl AutomergeDoc {
         })
     }
 
-    /// The document, to read it.
+    /// Returns the underlying Automerge document, for reading.
     pub fn automerge(&self) -> &AutoCommit {
         &self.doc
     }
 
-    /// What it shows, as plain data. What stands below 64 levels is left out.
+    /// Returns the content as plain data. Objects nested more than 64 levels deep are shown as null.
     ///
     /// ```
     /// # use automerge::{ObjType, ROOT, transaction::Transactable};
@@ -242,7 +246,8 @@ impl AutomergeDoc {
         }
     }
 
-    /// Edits the document; what `edit` leaves open is committed.
+    /// Edits the document and returns the closure's result. Any operations that the closure leaves
+    /// uncommitted are committed afterwards.
     ///
     /// ```
     /// # use automerge::{ReadDoc, ROOT, transaction::Transactable};

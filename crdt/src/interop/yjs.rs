@@ -53,17 +53,19 @@ use update::{Blocks, Update};
 
 const FORMAT: u8 = 1;
 
-/// A document of Yjs.
+/// A replicated Yjs document.
 ///
-/// | A | B, concurrently | both |
+/// | Replica A | Replica B, concurrently | Merged result |
 /// |---|---|---|
-/// | insert in a text or an array | insert at that place | both |
-/// | put a key | put that key | one wins, the same everywhere |
-/// | delete a key or an element | edit below it | it is gone |
+/// | insert in a text or an array | insert at the same position | both insertions |
+/// | put a key | put the same key | the same value wins on every replica |
+/// | delete a key or an element | edit inside it | it is deleted |
 ///
-/// Taking an update costs what is in it, `O(log n)` for each item; a difference costs what is in that, and a look at the items of
-/// the clients that have news. Deleted content is kept. Source: the rules are those of Yjs 13 (Nicolaescu, Jahns, Derntl, Klamma,
-/// "Near Real-Time Peer-to-Peer Shared Editing on Extensible Data Types", 2016).
+/// Applying an update takes `O(log n)` time for each item in it. The cost of a delta is proportional to its
+/// content, plus a search in the items of each client that has new events. Deleted content is kept.
+///
+/// Source: the merge rules are those of Yjs 13 (Nicolaescu, Jahns, Derntl, Klamma, "Near Real-Time
+/// Peer-to-Peer Shared Editing on Extensible Data Types", 2016).
 ///
 /// ```
 /// use crdt::yjs::YjsDoc;
@@ -86,7 +88,8 @@ pub struct YjsDoc {
 }
 
 impl YjsDoc {
-    /// An empty document; what is deleted becomes an event of `author`. No other replica may be it, ever.
+    /// Creates an empty document that records deletions as events of `author`. No other replica may ever use
+    /// the same id.
     pub fn new(author: ReplicaId) -> Self {
         YjsDoc {
             author,
@@ -98,13 +101,14 @@ impl YjsDoc {
         }
     }
 
-    /// Makes another replica the author of what is deleted from now on; see [`YjsDoc::new`].
+    /// Sets the replica id under which later deletions are recorded. The rule for ids in [`YjsDoc::new`]
+    /// applies.
     ///
     /// ```
     /// # use crdt::{ReplicaId, Replicated, yjs::YjsDoc};
     /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
     /// doc.set_author(ReplicaId::from_u128(2));
-    /// doc.take(&[1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 1, 11, 1, 0, 1])?; // written, and deleted again
+    /// doc.take(&[1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 1, 11, 1, 0, 1])?; // inserted, then deleted
     /// assert_eq!(doc.version().get(ReplicaId::from_u128(2)), 1);
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
@@ -112,18 +116,20 @@ impl YjsDoc {
         self.author = author;
     }
 
-    /// Takes an update as Yjs makes them (version 1). Whether all of it could be taken: if not, something that comes before has
-    /// not come yet, and the client is to be [asked](Message::Ask) for what is missing here.
+    /// Applies as much as possible of a Yjs update in the version 1 encoding.
+    ///
+    /// Returns `true` if the whole update was applied. Otherwise, earlier events are missing, and you should
+    /// [request](Message::Ask) them from the client.
     ///
     /// # Errors
-    /// [`ApplyError::Invalid`] for what is no such update, [`ApplyError::Refused`] when more clients wrote than a document may
-    /// have; nothing has changed then.
+    /// Returns [`ApplyError::Invalid`] if the bytes are not a valid update, and [`ApplyError::Refused`] if
+    /// the document would have too many clients. In both cases, the document is unchanged.
     ///
     /// ```
     /// # use crdt::{ReplicaId, yjs::YjsDoc};
     /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
     /// let (a, b) = ([1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 0], [1, 1, 11, 1, 0x84, 11, 0, 1, b'B', 0]);
-    /// assert!(!doc.take(&b)?); // B stands behind A
+    /// assert!(!doc.take(&b)?); // B depends on A
     /// assert!(doc.take(&a)? && doc.take(&b)?);
     /// assert_eq!(doc.value().to_string(), r#"{"t":"AB"}"#);
     /// # Ok::<(), crdt::ApplyError>(())
@@ -132,11 +138,13 @@ impl YjsDoc {
         self.integrate(Update::read(update)?)
     }
 
-    /// Applies all of an update, or nothing: `false` if it builds on or deletes something that is not here yet. Unlike
-    /// [`take`](Self::take), this never leaves a part of a transaction in the document.
+    /// Applies an update atomically. Returns `false` and changes nothing if the update depends on or deletes
+    /// content that has not arrived yet.
+    ///
+    /// Unlike [`take`](Self::take), this never leaves part of a transaction in the document.
     ///
     /// # Errors
-    /// As for [`take`](Self::take).
+    /// Returns the same errors as [`take`](Self::take).
     ///
     /// ```
     /// # use crdt::{ReplicaId, Replicated, yjs::YjsDoc};
@@ -152,11 +160,11 @@ impl YjsDoc {
         self.take_reaching(update, &VersionVector::new())
     }
 
-    /// As [`take_whole`](Self::take_whole), but only if the document then has everything in `version`, such as the state vector of
-    /// the client that sent the update.
+    /// Like [`take_whole`](Self::take_whole), but applies the update only if the document then covers
+    /// `version`, such as the state vector of the client that sent the update.
     ///
     /// # Errors
-    /// As for [`take`](Self::take).
+    /// Returns the same errors as [`take`](Self::take).
     ///
     /// ```
     /// # use crdt::{ReplicaId, Replicated, yjs::YjsDoc};
@@ -202,10 +210,10 @@ impl YjsDoc {
         Ok(whole)
     }
 
-    /// Whether all that is in an update is here already.
+    /// Returns `true` if the document already contains everything in the update.
     ///
     /// # Errors
-    /// [`ApplyError::Invalid`] for what is no such update.
+    /// Returns [`ApplyError::Invalid`] if the bytes are not a valid update.
     ///
     /// ```
     /// # use crdt::{ReplicaId, yjs::YjsDoc};
@@ -223,22 +231,24 @@ impl YjsDoc {
             && deleted.iter_ranges().all(|span| self.deleted.contains_span(span)))
     }
 
-    /// What one at `since` lacks, as an update of Yjs. It includes deleted content, which clients with `gc: false` need for
-    /// snapshots; for all others use [`live_update_since`](Self::live_update_since).
+    /// Returns a Yjs update with everything that a replica at version `since` lacks.
+    ///
+    /// The update includes deleted content, which clients with `gc: false` need for snapshots. For all other
+    /// clients, use [`live_update_since`](Self::live_update_since).
     ///
     /// ```
     /// # use crdt::{ReplicaId, Replicated, yjs::YjsDoc};
     /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
     /// doc.take(&[1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 0])?;
-    /// assert_eq!(doc.update_since(doc.version()), [0, 0]); // nothing
+    /// assert_eq!(doc.update_since(doc.version()), [0, 0]); // an empty update
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn update_since(&self, since: &VersionVector) -> Vec<u8> {
         self.update_between(since, &self.version)
     }
 
-    /// What one at `since` lacks, as an update of Yjs with only the lengths of deleted content. Yjs itself sends the same after
-    /// its garbage collection.
+    /// Returns a Yjs update with everything that a replica at version `since` lacks, but with deleted content
+    /// replaced by its length. Yjs itself sends the same after its garbage collection.
     ///
     /// ```
     /// # use crdt::{ReplicaId, VersionVector, yjs::YjsDoc};
@@ -252,8 +262,10 @@ impl YjsDoc {
         Update::write(&redact::redact(blocks, &self.deleted), deleted.iter_ranges())
     }
 
-    /// What one at `since` lacks of what there was at `until`, as an update of Yjs. Unless the document once had the version
-    /// `until`, the update may end in the middle of a transaction, and must not be sent to an editor.
+    /// Returns a Yjs update with the events that are in `until` but not in `since`.
+    ///
+    /// Unless the document was once at version `until`, the update may end in the middle of a transaction,
+    /// and must not be sent to an editor.
     ///
     /// ```
     /// # use crdt::{ReplicaId, Replicated, VersionVector, yjs::YjsDoc};
@@ -289,8 +301,9 @@ impl YjsDoc {
     /// without marks and embeds. Where that would omit attributes or children, as with Lexical, Slate and Yjs 14, the type is shown as
     /// `{"name", "attrs", "children"}`. Types are shown to a depth of 512.
     ///
-    /// Costs all that was ever written, and the square of how many wrote at one place at once. Where that is more than a second or so, it shows
-    /// nothing, which is null: clients of Yjs cannot open such a document either.
+    /// The cost is proportional to everything ever written, and quadratic in the number of concurrent
+    /// insertions at one position. If that would take more than about a second, the result is null. Yjs
+    /// clients cannot open such a document either.
     pub fn value(&self) -> Value {
         view::View::of(self).map_or_else(|| Scalar::Null.into(), |view| view.value())
     }
@@ -359,8 +372,8 @@ impl Replicated for YjsDoc {
         Delta::from_writer(spans, w)
     }
 
-    /// First what was written, then what was deleted of it. Steps cut through transactions; a `sync::Node` uses them only for a
-    /// difference that an older peer cannot take at once.
+    /// Steps through the insertions first, then through the deletions. A step can split a transaction, so a
+    /// `sync::Node` uses steps only for a delta that an older peer cannot accept at once.
     fn step(&self, since: &VersionVector, events: u64) -> VersionVector {
         let (mut until, mut left) = (since.meet(&self.version), events.max(1));
         let spans: Vec<Span> = self.version.since(since).collect();

@@ -50,9 +50,9 @@ const MAX_EPHEMERAL: usize = 256 << 10;
 /// Where sessions are mapped from (UUID version 5).
 const SESSIONS: Uuid = Uuid::from_u128(0x2b9e_61d4_7c03_4f58_8a1d_95e2_3f70_c6b8);
 
-/// A client violated the protocol; nothing was applied.
+/// The error returned when a client violates the protocol; nothing was applied.
 ///
-/// Send it an [error message](error), then close the connection.
+/// Send the client an [error message](error), then close the connection.
 ///
 /// ```
 /// use crdt::automerge::repo::Session;
@@ -76,7 +76,7 @@ impl From<minicbor::decode::Error> for Fault {
     }
 }
 
-/// The message that says why a connection is going to be closed.
+/// Encodes an error message, which tells the client why the connection is about to be closed.
 ///
 /// ```
 /// let message = crdt::automerge::repo::error("the daemon stops");
@@ -86,7 +86,7 @@ pub fn error(why: &str) -> Vec<u8> {
     Frame { kind: "error", message: Some(why), ..Frame::default() }.encode()
 }
 
-/// What a client sent.
+/// The outcome of receiving a message from a client.
 ///
 /// ```
 /// # use crdt::automerge::repo::{Event, Session};
@@ -97,34 +97,36 @@ pub fn error(why: &str) -> Vec<u8> {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Event {
-    /// It said who it is. Nothing proves it.
+    /// The client has joined. Its peer id is not authenticated.
     Joined {
-        /// Its name.
+        /// The peer id that the client claims.
         peer: String,
-        /// What it is to be told.
+        /// The message to send to the client.
         reply: Vec<u8>,
     },
-    /// Something about a document: now [`Session::news`] is to be taken, and [`Session::reply`] sent.
+    /// The client sent a sync message or a request for a document. Apply the result of [`Session::news`],
+    /// then send the result of [`Session::reply`].
     Sync {
         /// The document.
         doc: DocId,
     },
-    /// A message for all others who have a document open, such as where a cursor is. It is not kept.
+    /// A message for all other clients that have the document open, such as a cursor position. It is not
+    /// stored.
     Ephemeral(Ephemeral),
     /// The message exceeds a limit and was dropped. The connection continues.
     OverLimit {
-        /// Which limit, for the log.
+        /// A description of the limit, for logging.
         reason: String,
-        /// What the client is to be told, if it waits for an answer.
+        /// The message to send to the client, if it is waiting for an answer.
         reply: Option<Vec<u8>>,
     },
-    /// It goes.
+    /// The client is leaving.
     Left,
-    /// Nothing that anything is to be done about.
+    /// The message requires no action.
     Other,
 }
 
-/// A message that is passed on and not kept.
+/// An ephemeral message, which is forwarded to other clients and never stored.
 ///
 /// ```
 /// # use crdt::automerge::repo::Ephemeral;
@@ -134,20 +136,21 @@ pub enum Event {
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ephemeral {
-    /// The document that it is about.
+    /// The document that the message is about.
     pub doc: DocId,
-    /// The peer that said it; others pass it on.
+    /// The id of the peer that wrote the message, which need not be the peer that forwarded it.
     pub author: String,
-    /// A life of that peer.
+    /// The id of the author's session, which identifies one run of that peer.
     pub session: String,
-    /// Grows from message to message in a session.
+    /// A counter that increases with each message of the session.
     pub count: u64,
-    /// What the app said, in CBOR.
+    /// The app's payload, encoded as CBOR.
     pub data: Vec<u8>,
 }
 
 impl Ephemeral {
-    /// This life of its author, as who is present in the document.
+    /// Returns a replica id derived from the author and the session, which identifies them in the document's
+    /// presence.
     ///
     /// ```
     /// # use crdt::automerge::repo::Ephemeral;
@@ -162,7 +165,7 @@ impl Ephemeral {
         Uuid::new_v5(&SESSIONS, &[self.author.as_bytes(), &[0xff], self.session.as_bytes()].concat()).into()
     }
 
-    /// Its bytes, for another daemon.
+    /// Encodes the message, for forwarding to another daemon.
     ///
     /// ```
     /// # use crdt::automerge::repo::Ephemeral;
@@ -174,10 +177,10 @@ impl Ephemeral {
         self.frame().encode()
     }
 
-    /// Reads what [`encode`](Self::encode) wrote, or a client.
+    /// Decodes a message written by [`encode`](Self::encode) or by a client.
     ///
     /// # Errors
-    /// [`Fault`] for anything else.
+    /// Returns a [`Fault`] if the bytes are not a valid ephemeral message.
     pub fn decode(bytes: &[u8]) -> Result<Self, Fault> {
         Self::of(&Frame::decode(bytes)?)
     }
@@ -207,7 +210,8 @@ impl Ephemeral {
     }
 }
 
-/// One connection of an automerge-repo client. The module's page shows how a document gets to it.
+/// The server's state for one connection of an automerge-repo client. The module documentation shows how to
+/// send a document to the client.
 ///
 /// ```
 /// # use crdt::automerge::repo::{Event, Session};
@@ -240,7 +244,7 @@ struct Open {
 }
 
 impl Session {
-    /// A connection on which nothing was said; `me` is what the client is told to talk to.
+    /// Creates the session for a new connection. `me` is the peer id that the server announces to the client.
     pub fn new(me: &str) -> Self {
         Session { me: me.to_owned(), storage: None, peer: None, docs: BTreeMap::new(), waiting: 0 }
     }
@@ -260,7 +264,8 @@ impl Session {
         Session { storage: Some(id.to_owned()), ..self }
     }
 
-    /// Takes the storage id back, because something cannot be saved. Returns the message that tells the client, if it had one.
+    /// Withdraws the storage id, for use when saving has failed. Returns the message that informs the client,
+    /// or `None` if no storage id was set.
     ///
     /// ```
     /// # use crdt::automerge::repo::Session;
@@ -277,16 +282,16 @@ impl Session {
         Frame { kind: "peer", speaks: Some(true), storage: self.storage.as_deref(), ..self.frame() }.encode()
     }
 
-    /// Takes a message of the client.
+    /// Handles a message from the client.
     ///
     /// # Errors
-    /// [`Fault`]: the connection is to be closed.
+    /// Returns a [`Fault`] if the client violated the protocol. Close the connection in that case.
     ///
     /// ```
     /// # use crdt::automerge::repo::{Event, Session};
     /// // {"type": "leave", "senderId": "ann"}
     /// let leave = b"\xa2\x64type\x65leave\x68senderId\x63ann";
-    /// assert!(Session::new("daemon").receive(leave).is_err()); // it never came
+    /// assert!(Session::new("daemon").receive(leave).is_err()); // the client has not joined
     /// ```
     pub fn receive(&mut self, message: &[u8]) -> Result<Event, Fault> {
         let frame = Frame::decode(message)?;
@@ -351,16 +356,18 @@ impl Session {
         }
     }
 
-    /// What the client has sent that a document lacks. It is to be [applied](crate::Replicated::apply) before the reply.
+    /// Returns a delta of the changes that the client has sent and that `doc` lacks, if there are any.
+    /// [Apply](crate::Replicated::apply) it before you reply.
     ///
     /// # Errors
-    /// See [`ApplyError`]: what came cannot be taken, now or later. See [`give_up`](Self::give_up).
+    /// Returns an [`ApplyError`] if the client's changes cannot be accepted, now or later. See
+    /// [`give_up`](Self::give_up).
     ///
     /// ```
     /// # use crdt::automerge::{AutomergeDoc, repo::Session};
     /// # use crdt::ReplicaId;
     /// let doc = AutomergeDoc::new(ReplicaId::from_u128(1));
-    /// assert_eq!(Session::new("daemon").news(&"automerge:x".parse()?, &doc)?, None); // it said nothing
+    /// assert_eq!(Session::new("daemon").news(&"automerge:x".parse()?, &doc)?, None); // nothing received
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn news(&mut self, id: &DocId, doc: &AutomergeDoc) -> Result<Option<Delta>, ApplyError> {
@@ -380,8 +387,8 @@ impl Session {
         self.waiting = self.waiting - before + open.waiting;
     }
 
-    /// How many bytes are kept for the client: changes that cannot be taken yet, as they build on others that it has not sent,
-    /// and what it says that it has, where that is long.
+    /// Returns the number of bytes buffered for the client. This counts the changes whose dependencies the
+    /// client has not sent yet, and the client's sync state where that is large.
     ///
     /// ```
     /// # use crdt::automerge::repo::Session;
@@ -391,11 +398,13 @@ impl Session {
         self.waiting
     }
 
-    /// What the client is to be told of a document now, if anything: after what it said, and when the document has changed.
-    /// It counts as told: if it cannot be sent, the connection has to end.
+    /// Returns the next sync message about a document, if the client needs one. Call this after a message
+    /// from the client, and whenever the document has changed.
+    ///
+    /// The message counts as sent. If you cannot send it, close the connection.
     ///
     /// # Errors
-    /// [`ApplyError::Engine`]: automerge failed, and the connection has to end.
+    /// Returns [`ApplyError::Engine`] if Automerge fails. Close the connection in that case.
     ///
     /// ```
     /// # use automerge::{ROOT, transaction::Transactable};
@@ -405,7 +414,7 @@ impl Session {
     /// let mut doc = AutomergeDoc::new(ReplicaId::from_u128(1));
     /// doc.edit(|doc| doc.put(ROOT, "title", "hello")).unwrap();
     /// assert!(session.reply(&id, &mut doc)?.is_some());
-    /// assert!(session.reply(&id, &mut doc)?.is_none()); // it was told all
+    /// assert!(session.reply(&id, &mut doc)?.is_none()); // nothing more to send
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn reply(&mut self, id: &DocId, doc: &mut AutomergeDoc) -> Result<Option<Vec<u8>>, ApplyError> {
@@ -447,16 +456,17 @@ impl Session {
         self.only_tell(id);
     }
 
-    /// What the client is to be told of news about a document, if anything. As with a [`reply`](Self::reply), it counts as told.
+    /// Returns the sync message that delivers a document's latest changes, if the client needs them. As with
+    /// [`reply`](Self::reply), the message counts as sent.
     ///
     /// # Errors
-    /// [`Behind`]: the client may lack more, and a reply is to be made.
+    /// Returns [`Behind`] if the client may also lack earlier changes. Call `reply` instead.
     ///
     /// ```
     /// # use crdt::automerge::{AutomergeDoc, repo::{News, Session}};
     /// # use crdt::{ReplicaId, VersionVector};
     /// let news = News::of(&mut AutomergeDoc::new(ReplicaId::from_u128(1)), &VersionVector::new());
-    /// assert_eq!(Session::new("daemon").tell(&"automerge:x".parse()?, &news), Ok(None)); // it does not have it open
+    /// assert_eq!(Session::new("daemon").tell(&"automerge:x".parse()?, &news), Ok(None)); // not open
     /// # Ok::<(), crdt::sync::BadDocId>(())
     /// ```
     pub fn tell(&mut self, id: &DocId, news: &News) -> Result<Option<Vec<u8>>, Behind> {
@@ -468,7 +478,8 @@ impl Session {
         Ok(data.map(|data| Frame { kind: "sync", doc: name(id), data: Some(data), ..self.frame() }.encode()))
     }
 
-    /// Whether the client asked for a document that was not here, and waits for an answer.
+    /// Returns `true` if the client has requested a document that was not available, and is still waiting for
+    /// an answer.
     ///
     /// ```
     /// # use crdt::automerge::repo::Session;
@@ -478,7 +489,8 @@ impl Session {
         self.docs.get(id).is_some_and(|open| open.asks)
     }
 
-    /// The answer that a document is not here, for who [asks](Self::asks). Should it come, it is sent all the same.
+    /// Returns the `doc-unavailable` message for a client that is [waiting](Self::asks) for a document, or
+    /// `None` if it is not waiting. If the document arrives later, it is still sent.
     ///
     /// ```
     /// # use crdt::automerge::repo::Session;
@@ -490,7 +502,8 @@ impl Session {
         Some(Frame { kind: "doc-unavailable", doc: name(id), ..self.frame() }.encode())
     }
 
-    /// Says nothing more about a document: what the client has of it and what is here cannot be one.
+    /// Stops syncing a document with this client. Use this when the client's copy cannot be merged with the
+    /// local one.
     ///
     /// ```
     /// # use crdt::automerge::{AutomergeDoc, repo::Session};
@@ -505,12 +518,13 @@ impl Session {
         self.waiting -= before.map_or(0, |open| open.waiting);
     }
 
-    /// What another said, for this client; `None` when it said it itself, or does not have the document open.
+    /// Encodes an ephemeral message for forwarding to this client. Returns `None` if the client is its
+    /// author, or does not have the document open.
     ///
     /// ```
     /// # use crdt::automerge::repo::{Ephemeral, Session};
     /// let said = Ephemeral { doc: "automerge:x".parse()?, author: "ann".into(), session: "s".into(), count: 1, data: vec![0xf6] };
-    /// assert_eq!(Session::new("daemon").pass_on(&said), None); // nobody is there
+    /// assert_eq!(Session::new("daemon").pass_on(&said), None); // the document is not open
     /// # Ok::<(), crdt::sync::BadDocId>(())
     /// ```
     pub fn pass_on(&self, said: &Ephemeral) -> Option<Vec<u8>> {

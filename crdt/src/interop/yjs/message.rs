@@ -14,7 +14,8 @@ use super::block;
 /// again. Each takes some bytes here, and may take one there.
 const MAX_PARTS: usize = 2 * MAX_CLIENTS;
 
-/// What one client says of itself to all others, such as where its cursor is. It is not kept.
+/// The awareness (presence) state of one client, such as its cursor position. It is sent to all other clients
+/// and never stored.
 ///
 /// ```
 /// use crdt::yjs::{Awareness, Message};
@@ -25,16 +26,16 @@ const MAX_PARTS: usize = 2 * MAX_CLIENTS;
 /// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Awareness {
-    /// The client.
+    /// The Yjs client id.
     pub client: u64,
-    /// Grows with all that it says.
+    /// A counter that increases with each state that the client publishes.
     pub clock: u64,
-    /// What it says, in JSON; `None` when it has gone.
+    /// The state as JSON, or `None` if the client has left.
     pub state: Option<String>,
 }
 
 impl Awareness {
-    /// The client as a replica: as that it also writes.
+    /// Returns the client's replica id, which is also the id under which its edits are recorded.
     ///
     /// ```
     /// # use crdt::{ReplicaId, Replicated, yjs::{Awareness, YjsDoc}};
@@ -49,7 +50,7 @@ impl Awareness {
     }
 }
 
-/// A message of the provider y-websocket, as it has the protocols `y-sync` and `y-awareness`.
+/// A message of the y-websocket provider, which uses the `y-sync` and `y-awareness` protocols.
 ///
 /// ```
 /// use crdt::yjs::Message;
@@ -60,27 +61,29 @@ impl Awareness {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Message<'a> {
-    /// The sender has so much of the document, and wants the rest (step 1).
+    /// Sync step 1: the sender's state vector, which requests everything that it lacks.
     Ask(VersionVector),
-    /// The answer: an update with all that the other lacks (step 2). A client counts as synced with its first.
+    /// Sync step 2: an update with everything that the receiver lacks. A client considers itself synced once
+    /// it has received the first one.
     Answer(Cow<'a, [u8]>),
-    /// An update.
+    /// A document update.
     Update(Cow<'a, [u8]>),
-    /// What clients say of themselves.
+    /// The awareness states of some clients.
     Awareness(Vec<Awareness>),
-    /// The sender wants to hear what clients say of themselves.
+    /// A request for the awareness states of all clients.
     AskAwareness,
 }
 
 impl<'a> Message<'a> {
-    /// Reads the messages in a frame, mostly one. What comes after one of an unknown kind is passed by.
+    /// Decodes the messages in a frame, usually just one. A message of an unknown type is ignored, along with
+    /// the rest of the frame.
     ///
     /// # Errors
-    /// For what is no such message.
+    /// Returns an error if a message is malformed, or if the frame has too many messages and clients.
     ///
     /// ```
     /// # use crdt::yjs::Message;
-    /// assert_eq!(Message::read(&[0, 2, 2, 0, 0])?, [Message::Update([0, 0][..].into())]); // an empty one
+    /// assert_eq!(Message::read(&[0, 2, 2, 0, 0])?, [Message::Update([0, 0][..].into())]); // an empty update
     /// assert!(Message::read(&[0, 2, 200]).is_err());
     /// # Ok::<(), crdt::codec::DecodeError>(())
     /// ```
@@ -104,7 +107,7 @@ impl<'a> Message<'a> {
         Ok(messages)
     }
 
-    /// The message as a frame of its own.
+    /// Encodes the message as a frame of its own.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut w = Writer::new();
         match self {
@@ -145,7 +148,8 @@ impl<'a> Message<'a> {
     }
 }
 
-/// A frame of the Hocuspocus provider, whose connections may be about many documents: each frame names one.
+/// A frame of the Hocuspocus provider. One connection can carry many documents, so each frame names its
+/// document.
 ///
 /// ```
 /// use crdt::yjs::{Hocuspocus, Message};
@@ -157,21 +161,21 @@ impl<'a> Message<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Hocuspocus<'a> {
-    /// The client wants to open the document, and shows this access token.
+    /// The client asks to open the document, and presents this access token.
     Token(&'a [u8]),
     /// The client has closed the document.
     Close,
-    /// Something for extensions of the server.
+    /// A stateless message, which is meant for server extensions.
     Stateless,
-    /// What [`Message::read`] reads.
+    /// Sync or awareness messages. Decode them with [`Message::read`].
     Messages(&'a [u8]),
 }
 
 impl<'a> Hocuspocus<'a> {
-    /// Reads a frame: the name of its document, as the client wrote it, and what it says.
+    /// Decodes a frame into the name of its document, exactly as the client wrote it, and its content.
     ///
     /// # Errors
-    /// For a frame without a whole name, or a token that is cut off.
+    /// Returns an error if the document name or the token is truncated.
     ///
     /// ```
     /// # use crdt::yjs::Hocuspocus;
