@@ -12,6 +12,9 @@ use crate::net::tls::Certificate;
 
 /// The configuration of a [`Peer`](crate::Peer).
 ///
+/// Start from [`new`](Self::new) for a daemon or [`app`](Self::app) for a client, and set the fields that
+/// should differ.
+///
 /// ```
 /// use sync_daemon::PeerConfig;
 /// let config = PeerConfig { data_dir: Some("data".into()), ..PeerConfig::new("kitchen") };
@@ -19,43 +22,54 @@ use crate::net::tls::Certificate;
 /// ```
 #[derive(Clone, Debug)]
 pub struct PeerConfig {
-    /// A name for people to read.
+    /// A human-readable name, which appears in the logs and the status of other peers.
     pub name: String,
-    /// Whether it is a daemon, which passes on documents for others, or a client, such as an app.
+    /// Whether this peer is a daemon, which relays documents for others, or a client, such as an app.
     pub role: Role,
-    /// Which documents it wants to receive. A daemon carries these and no others: it accepts no others from its peers and refuses
-    /// to edit them. If its store has others from earlier, they stay there unserved until the daemon is started with them
-    /// again. A document reaches all daemons that carry it and are connected through daemons that carry it.
+    /// The documents that this peer replicates.
+    ///
+    /// A daemon *carries* exactly these: it accepts no other documents from its peers, and refuses to edit
+    /// them. Other documents that are already in its store stay there, but are not served until the daemon is
+    /// restarted with an interest that includes them. A document travels only through daemons that carry it.
     pub interest: Interest,
-    /// The address to listen on; `None` to accept no connections. Port 0 picks a free port.
+    /// The address to listen on, or `None` to accept no connections. Port 0 picks a free port.
     pub listen: Option<SocketAddr>,
-    /// Allow listening beyond this machine without keys (anyone can read and write everything) or without TLS (others can read
-    /// the traffic).
+    /// Allows listening on a non-loopback address without both [`keys`](Self::keys) and [`tls`](Self::tls).
+    /// Without keys, anyone can read and write every document. Without TLS, others can read the traffic.
     pub insecure: bool,
-    /// Accept only connections with an access token signed by one of these keys, and allow only what it [grants](crate::Grant).
-    /// Without keys, anyone who connects may do everything.
+    /// The keys that verify access tokens. With keys, every connection needs a token signed by one of them,
+    /// and may do only what the token [grants](crate::Grant). Without keys, anyone who connects may do
+    /// everything.
     pub keys: Option<Keys>,
-    /// Accept only TLS connections, with this certificate.
+    /// The server certificate. If it is set, the peer accepts only TLS connections.
     pub tls: Option<Certificate>,
     /// The peers to stay connected to, as `ws://host:port` or `wss://host`.
     pub peers: Vec<String>,
-    /// The access token to show to these peers, and which certificates to trust.
+    /// The access token to send to these peers, and the certificate authority to trust.
     pub credentials: Credentials,
-    /// A secret shared by a fleet of daemons. They compare their documents by sketch, which takes fewer bytes.
+    /// A secret that a group of daemons shares. Daemons with the same secret use sketches for anti-entropy,
+    /// which take fewer bytes.
     pub fleet: Option<Fleet>,
-    /// How many daemons the whole network has. [`WriteConcern::Majority`](crate::WriteConcern::Majority) and `All` then refer to
-    /// all of them, wherever they are, even for a document that fewer carry. With `None` they refer to the daemons that this peer
-    /// is linked to.
+    /// The number of daemons in the whole network. If it is set,
+    /// [`WriteConcern::Majority`](crate::WriteConcern::Majority) and `All` refer to this number, even for a
+    /// document that fewer daemons carry. Otherwise they refer to the daemons that this peer is linked to.
     pub cluster_size: Option<usize>,
-    /// Where to store documents; `None` to keep them in memory only, so that nothing becomes durable.
+    /// The directory in which documents are stored. With `None` they are kept in memory only, and nothing
+    /// becomes durable on this peer.
     pub data_dir: Option<PathBuf>,
-    /// About how many bytes documents may take in memory. Beyond that, the least recently used ones stay only in the store,
-    /// except those that an app has subscribed to, takes patches of, or can undo edits in.
+    /// The approximate memory limit for documents, in bytes. The default is 256 MiB.
+    ///
+    /// Above the limit, the least recently used documents are evicted, and loaded from the store when they
+    /// are needed. A document is never evicted while an app observes it, takes its patches, or can undo edits
+    /// in it.
     pub cache_bytes: usize,
-    /// How far ahead of this machine's clock the timestamps of others may be. Edits that are further ahead are held back until the
-    /// clock gets there ([`Event::Early`](crate::Event::Early)); [`Duration::MAX`] means no limit.
+    /// The maximum clock skew: how far ahead of this machine's clock a timestamp may be. Later edits are held
+    /// back until the clock catches up ([`Event::Early`](crate::Event::Early)). The default is one minute,
+    /// and [`Duration::MAX`] turns the check off.
+    #[doc(alias = "max_clock_skew")]
     pub max_drift: Duration,
-    /// The web pages that may connect, by origin, such as `https://notes.example`; others are refused.
+    /// The origins of the web pages that may connect, such as `https://notes.example`. Other pages are
+    /// refused.
     pub origins: Vec<String>,
     /// Host names that HTTP requests may use for this peer, besides its IP addresses and `localhost`.
     pub hosts: Vec<String>,
@@ -63,16 +77,17 @@ pub struct PeerConfig {
     pub max_connections: usize,
     /// The maximum number of connections from one address. Connections from this machine are exempt, as a proxy may run there.
     pub max_connections_per_address: usize,
-    /// How many new connections may catch up at the same time; others wait.
+    /// How many new connections may do their initial sync at the same time. Further ones wait.
     pub max_arriving: usize,
-    /// How many new connections may wait; others are told to retry, each after a different delay.
+    /// How many new connections may wait for their initial sync. Further ones are told to retry, with
+    /// staggered delays.
     pub max_waiting: usize,
-    /// The longest pause between two attempts to reach a peer.
+    /// The maximum delay between two attempts to connect to a peer.
     pub dial_backoff_max: Duration,
 }
 
 impl PeerConfig {
-    /// A daemon that keeps documents in memory only, has no peers and does not listen. Set the fields that should differ.
+    /// A daemon that keeps documents in memory only, has no peers, and does not listen.
     pub fn new(name: &str) -> Self {
         PeerConfig {
             name: name.to_owned(),
@@ -99,13 +114,13 @@ impl PeerConfig {
         }
     }
 
-    /// An app that is linked to one daemon and wants these documents.
+    /// A client that connects to one daemon and subscribes to the documents in `interest`.
     ///
     /// ```
     /// use crdt::sync::{Interest, Role};
     /// use sync_daemon::PeerConfig;
     /// let notes = Interest { prefixes: vec!["notes/".into()], names: vec![] };
-    /// // With a data directory the app can also start offline with what it had.
+    /// // With a data directory, the app keeps its documents across restarts.
     /// let config = PeerConfig { data_dir: Some("data".into()), ..PeerConfig::app("notes", "ws://127.0.0.1:7420", notes) };
     /// assert_eq!(config.role, Role::Client);
     /// ```

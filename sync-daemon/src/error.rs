@@ -14,7 +14,7 @@ pub enum StartError {
     Listen {
         /// The address.
         address: SocketAddr,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// The address can be reached from other machines, and the configuration neither protects nor explicitly allows that.
@@ -31,7 +31,7 @@ pub enum StartError {
     DataDir {
         /// The directory.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// Another process has the store open.
@@ -40,12 +40,13 @@ pub enum StartError {
         /// The store's file.
         path: PathBuf,
     },
-    /// The store cannot be opened. Its file was not changed.
+    /// The store cannot be opened: it is damaged, it has a newer format, or it contains Yjs or Automerge
+    /// documents and the `gateways` feature is off. Its file was not changed.
     #[error("cannot open the store {}: {reason}; the file was not changed", path.display())]
     Store {
         /// The store's file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         reason: String,
     },
     /// A certificate or its key cannot be used.
@@ -53,18 +54,18 @@ pub enum StartError {
     Certificate {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// The interest has more names and prefixes than a peer can have.
+    /// The interest exceeds the limit on names and prefixes.
     #[error(
         "too many names and prefixes in the interest: use one prefix for many documents instead of their names"
     )]
     TooManyInterests,
-    /// A peer's address that is not of the form `ws://host:port` or `wss://host`.
-    #[error("{address:?} is not the address of a peer: expected ws://host:port or wss://host")]
+    /// A peer's address is not of the form `ws://host:port` or `wss://host`.
+    #[error("{address:?} is not a valid peer address: expected ws://host:port or wss://host")]
     Address {
-        /// What was given.
+        /// The invalid address.
         address: String,
     },
 }
@@ -87,7 +88,7 @@ pub enum PeerError {
     Edit(#[from] crdt::doc::EditError),
     /// No daemon that this peer is linked to carries the document. Edits stay here and count as
     /// [unsynced](crate::Progress::unsynced) until one does.
-    #[error("no linked daemon carries this document, but only {carried}; edits to it are kept here")]
+    #[error("no linked daemon carries this document (they carry {carried}); edits to it stay on this peer")]
     NotCarried {
         /// What these daemons carry.
         carried: String,
@@ -95,28 +96,28 @@ pub enum PeerError {
     /// This peer may read the document but not write to it. Edits stay here and count as [unsynced](crate::Progress::unsynced)
     /// until it may.
     #[error(
-        "no linked daemon accepts edits to this document from this peer, but only to {writable}; they are kept here"
+        "this peer may not write to this document (it may write to {writable}); its edits stay on this peer"
     )]
     ReadOnly {
         /// What this peer may write to.
         writable: String,
     },
     /// The app's closure panicked while it edited the document. What it had written before is kept and replicated.
-    #[error("the edit panicked; what it had written before is kept")]
+    #[error("the edit panicked; the changes that it made before the panic are kept")]
     Panicked,
     /// The document is not of the kind that this call needs.
-    #[error("the document is of another kind; it was not changed")]
+    #[error("the document is of a different kind; it was not changed")]
     OtherKind,
-    /// The interest has reached its limit of some thousand names and prefixes. Give these documents a common prefix and subscribe
-    /// to that.
+    /// The interest has reached its limit of a few thousand names and prefixes. Give the documents a common
+    /// prefix, and subscribe to that.
     #[error(
         "too many names and prefixes in the interest: subscribe to one prefix for many documents instead of their names"
     )]
     TooManyInterests,
     /// This daemon has no data directory: edits are in memory and replicated, but never durable here.
-    #[error("this daemon has no data directory, so nothing becomes durable here; edits are in memory only")]
+    #[error("this daemon has no data directory, so it cannot make edits durable; edits are in memory only")]
     NoStore,
-    /// The store has failed, so nothing becomes durable here any more. The peer continues in memory.
+    /// The store has failed, and edits are no longer saved to disk. The peer keeps running in memory.
     #[error("the store has failed: {0}")]
     Store(String),
 }

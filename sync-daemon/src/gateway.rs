@@ -1,15 +1,21 @@
-//! Clients of other libraries, which speak their own protocols, each on its own path.
+//! Gateways for the clients of other libraries: y-websocket, Hocuspocus and automerge-repo. Each speaks its
+//! own protocol on its own path.
 //!
-//! Such a client is not a link of the node: its changes are applied like an import, and go to the disk and to peers from there.
-//! Changes to a document are encoded once for all clients that have it open; a slow client is owed a single difference instead.
-//! While a client does not read, nothing is read from it.
+//! A gateway client is not a link of the sync node. Its changes are applied like local edits, and reach the
+//! disk and other peers from there. Each change to a document is encoded once for all clients that have the
+//! document open. A client that falls behind gets one delta with everything it missed, and nothing is read
+//! from a client that does not read.
+//!
+//! The rest of the crate uses only what this module re-exports from `routes`. Without the `gateways` feature,
+//! `gateway/disabled.rs` provides the same names.
 
-pub(crate) mod admit;
-pub(crate) mod automerge_repo;
+mod admit;
+mod automerge_repo;
 mod fanout;
-pub(crate) mod hocuspocus;
+mod hocuspocus;
+mod routes;
 mod throttle;
-pub(crate) mod yjs;
+mod yjs;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,13 +27,15 @@ use tokio::io::AsyncRead;
 use tokio::sync::oneshot;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
-use crate::lane::driver::{Condition, Driver};
+use crate::lane::driver::Driver;
+use crate::lane::waiters::Condition;
 use crate::net::conn::{Code, End, Incoming, Refusal};
 use crate::peer::WeakPeer;
+pub(crate) use routes::{Gateways, connect_automerge_repo, connect_hocuspocus, connect_y_websocket};
 use throttle::warn_throttled;
 
 /// The longest message: a whole document may come in one.
-pub(crate) const MAX_MESSAGE: usize = MAX_TRANSFER + (64 << 10);
+const MAX_MESSAGE: usize = MAX_TRANSFER + (64 << 10);
 /// How many bytes of received messages are processed at once: many updates cost little more than one.
 const AT_ONCE: usize = 64 << 10;
 /// How long other daemons have to provide a document before the client is told that there is none.
@@ -51,7 +59,7 @@ async fn close<R: AsyncRead + Unpin>(incoming: Incoming<R>, client: &str, end: E
 }
 
 /// Closes the connection of a y-websocket client that may not open its room.
-pub(crate) async fn refuse<R: AsyncRead + Unpin>(incoming: Incoming<R>, refusal: Refusal) {
+async fn refuse<R: AsyncRead + Unpin>(incoming: Incoming<R>, refusal: Refusal) {
     tokio::time::sleep(REFUSAL_DELAY).await;
     close(incoming, "y-websocket", Err(refusal)).await;
 }
@@ -59,11 +67,13 @@ pub(crate) async fn refuse<R: AsyncRead + Unpin>(incoming: Incoming<R>, refusal:
 fn log_refusal(client: &str, refusal: &Refusal) {
     let reason = refusal.reason();
     match refusal.code() {
-        Code::Stopping | Code::Retry | Code::Expired => tracing::debug!(client, reason, "a client may retry"),
-        Code::Invalid | Code::OverLimit | Code::NoRoom => {
-            warn_throttled!(client, reason, "refused what a client sent, as it is invalid or over a limit");
+        Code::Stopping | Code::Retry | Code::Expired => {
+            tracing::debug!(client, reason, "closed a client's connection; it may retry")
         }
-        _ => warn_throttled!(client, reason, "refused a client access to a document"),
+        Code::Invalid | Code::OverLimit | Code::NoRoom => {
+            warn_throttled!(client, reason, "rejected a client's message that is invalid or exceeds a limit");
+        }
+        _ => warn_throttled!(client, reason, "denied a client access to a document"),
     }
 }
 
@@ -82,7 +92,8 @@ async fn show(peer: &WeakPeer, doc: &DocId, all: Vec<Shown>) -> Vec<u64> {
     shown.await.unwrap_or_default()
 }
 
-/// Notifies once a condition holds, which is made from the document as it is now.
+/// Returns a receiver that fires once a condition holds. `condition` builds it from the document's current
+/// state.
 async fn when(
     peer: &WeakPeer,
     doc: &DocId,

@@ -1,14 +1,16 @@
-//! Documents are spread over lanes, so that cores work in parallel and a busy document delays only its own lane.
+//! Lanes: the shards of a peer. Documents are partitioned over lanes by the hash of their names, so that
+//! cores work in parallel and a busy document delays only its own lane.
 //!
-//! A lane is a complete [`Node`](crdt::sync::Node) in its own task, with its own documents, links, trees and timers. Lanes share
-//! the sockets, the disk and the replica id, and hold shared locks only briefly. A document's name determines its lane in the
-//! same way everywhere, so each lane of a peer talks only to the same lane of other peers. A WebSocket message has frames of one
-//! lane, and the lane's number in its last byte.
+//! A lane is a complete [`Node`](crdt::sync::Node) in its own task, the [`driver`], with its own documents,
+//! links, gossip trees and timers. Lanes share the sockets, the store and the replica id, and hold shared
+//! locks only briefly. Every peer computes the same lane for a name, so a lane talks only to the same lane of
+//! other peers. A WebSocket message contains frames of one lane, and its last byte is the lane's number.
 //!
-//! The side that dialed starts to use a lane once it has something to say there: a client that wants one document opens that
-//! document's lane, and lane 0, in which peers introduce themselves.
+//! The dialing side opens a lane on a connection only when it has something to send there. A client that
+//! wants one document opens that document's lane, and lane 0, which carries the handshake.
 
 pub(crate) mod driver;
+pub(crate) mod waiters;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -23,14 +25,14 @@ use crate::lane::driver::Command;
 pub(crate) const LANES: usize = 8;
 /// How many bytes of messages a lane may hold, from all connections together, from reading them until their content is with the
 /// store. All lanes together hold at most 64 MiB, however many connections there are and however slow the disk is.
-pub(crate) const IN_HAND: usize = 8 << 20;
+pub(crate) const MAX_INFLIGHT_BYTES: usize = 8 << 20;
 
 /// How many bytes of messages from one connection may wait for a lane; a larger single message may wait too. Requests from others
 /// then wait only for these, and not for everything that one connection sends.
-const AHEAD: usize = 32 << 10;
+const MAX_QUEUED_BYTES: usize = 32 << 10;
 
 /// Deltas of at least this many bytes are applied outside their lane, as that may take milliseconds, or even seconds.
-pub(crate) const ASIDE_BYTES: usize = 128 << 10;
+pub(crate) const OFFLOAD_BYTES: usize = 128 << 10;
 
 /// The lane of a document: the last byte of each message about it.
 ///
@@ -70,7 +72,7 @@ pub(crate) struct Queue(Arc<Semaphore>);
 
 impl Default for Queue {
     fn default() -> Self {
-        Queue(Arc::new(Semaphore::new(AHEAD)))
+        Queue(Arc::new(Semaphore::new(MAX_QUEUED_BYTES)))
     }
 }
 
@@ -80,19 +82,19 @@ pub(crate) struct WeakLanes(Weak<Inner>);
 
 impl Lanes {
     pub(crate) fn new(senders: Vec<mpsc::Sender<Command>>) -> Self {
-        let room = senders.iter().map(|_| Arc::new(Semaphore::new(IN_HAND))).collect();
+        let room = senders.iter().map(|_| Arc::new(Semaphore::new(MAX_INFLIGHT_BYTES))).collect();
         Lanes(Arc::new(Inner { senders, room, next_link: AtomicU64::new(1) }))
     }
 
     /// Passes a message to a lane; `false` if the lane is gone. Waits while the lane holds too much, with connections taking
     /// turns, or while too much of this connection waits. The wait always ends, as a lane itself waits only for the disk, never
     /// for a connection or another lane.
-    pub(crate) async fn bring(&self, number: usize, link: LinkId, bytes: Bytes, queue: &Queue) -> bool {
+    pub(crate) async fn deliver(&self, number: usize, link: LinkId, bytes: Bytes, queue: &Queue) -> bool {
         let (Some(lane), Some(room)) = (self.get(number), self.0.room.get(number)) else { return false };
-        let [ahead, size] = [AHEAD, IN_HAND].map(|most| bytes.len().min(most) as u32);
-        let Ok(turn) = Arc::clone(&queue.0).acquire_many_owned(ahead).await else { return false };
-        let Ok(room) = Arc::clone(room).acquire_many_owned(size).await else { return false };
-        lane.send(Command::Message { link, bytes, room, turn }).await.is_ok()
+        let [ahead, size] = [MAX_QUEUED_BYTES, MAX_INFLIGHT_BYTES].map(|most| bytes.len().min(most) as u32);
+        let Ok(queued) = Arc::clone(&queue.0).acquire_many_owned(ahead).await else { return false };
+        let Ok(inflight) = Arc::clone(room).acquire_many_owned(size).await else { return false };
+        lane.send(Command::Message { link, bytes, inflight, queued }).await.is_ok()
     }
 
     /// How many more bytes a lane can hold.

@@ -1,17 +1,20 @@
-//! A peer that stores documents and keeps them in sync with other peers, as a library; the `sync-daemon` program is built on it.
+//! Stores CRDT documents and keeps them in sync over WebSocket. This is the library behind the `sync-daemon`
+//! program.
 //!
-//! A [`Peer`] has documents, a durable store, and links to other peers. An app embeds one to work offline and sync with a daemon:
+//! A [`Peer`] holds documents, saves them to disk, and replicates them to the peers that it is linked to. It
+//! runs either as a *daemon*, which relays documents for others, or as a *client* inside an app. An app can
+//! edit while it is offline, and its edits merge with everyone else's when it reconnects.
 //!
 //! ```
 //! use crdt::sync::{DocId, Interest};
 //! use sync_daemon::{Peer, PeerConfig};
 //!
 //! # tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap().block_on(async {
-//! // A daemon in this process, on a free port, in memory only.
+//! // Start a daemon in this process, on a free port and without a data directory.
 //! let daemon = Peer::start(PeerConfig { listen: Some("127.0.0.1:0".parse()?), ..PeerConfig::new("daemon") }).await?;
 //! let address = format!("ws://{}", daemon.local_addr().unwrap());
 //!
-//! // An app that wants one document. It can edit before it is connected.
+//! // Start an app that subscribes to one document. It can edit before it has connected.
 //! let note: DocId = "notes/shopping".parse()?;
 //! let app = Peer::start(PeerConfig::app("app", &address, Interest::one(note.clone()))).await?;
 //! let written = app.transact(&note, |tx| tx.text("body").insert(0, "milk")).await?;
@@ -25,23 +28,41 @@
 //! # }).unwrap();
 //! ```
 //!
-//! | I want to | use |
+//! | To | use |
 //! |---|---|
 //! | edit and read a document | [`Peer::transact`], [`Peer::edit`], [`Peer::read`] |
-//! | hear about changes | [`Peer::events`], [`Peer::patches`] |
-//! | know that an edit is safe | [`Peer::wait_durable`], [`Peer::wait_for`] |
-//! | know that another user has received it | [`Peer::wait_seen`] |
+//! | be notified of changes | [`Peer::events`], [`Peer::patches`] |
+//! | wait until an edit is on disk | [`Peer::wait_durable`], [`Peer::wait_for`] |
+//! | wait until another user has an edit | [`Peer::wait_seen`] |
 //! | show "offline" or "syncing" | [`Peer::progress`] |
-//! | show who is here | [`Peer::set_presence`], [`Peer::presence`] |
-//! | work offline, also after a restart | [`PeerConfig::data_dir`] |
-//! | let in only users that I know | [`PeerConfig::keys`], [`Keys`], [`Grant`] |
+//! | show who is online | [`Peer::set_presence`], [`Peer::presence`] |
+//! | keep offline edits across restarts | [`PeerConfig::data_dir`] |
+//! | authenticate users | [`PeerConfig::keys`], [`Keys`], [`Grant`] |
 //!
-//! What a document can hold, and how to undo edits in it, is in [`crdt::Doc`].
+//! See [`crdt::Doc`] for the types that a document can contain, and for undo and history.
+//!
+//! # Features
+//!
+//! | feature | default | enables |
+//! |---|---|---|
+//! | `cli` | yes | the `sync-daemon` program; implies `gateways` |
+//! | `gateways` | yes | Yjs and Automerge documents, and the endpoints for their clients |
+//! | `simulation` | no | simulated sockets, clocks and disks, for testing this crate |
+//!
+//! An app that only embeds a [`Peer`] can set `default-features = false`. Such a peer answers the gateway
+//! endpoints with status 501. It does not store, relay or acknowledge Yjs and Automerge documents, and
+//! reports each one that it is offered as [`Event::Refused`]. If its data directory already contains one,
+//! [`Peer::start`] fails and leaves the directory unchanged.
+
+// Some helpers in the shared modules have callers only in the gateways.
+#![cfg_attr(not(feature = "gateways"), allow(dead_code))]
 
 mod api;
 mod auth;
 mod config;
 mod error;
+mod event;
+#[cfg_attr(not(feature = "gateways"), path = "gateway/disabled.rs")]
 mod gateway;
 mod lane;
 mod net;
@@ -60,13 +81,14 @@ mod supervisor;
 pub use auth::{AccessToken, BadGrant, BadKeys, Grant, Keys};
 pub use config::PeerConfig;
 pub use error::{PeerError, StartError};
-pub use lane::driver::Event;
+pub use event::Event;
 #[doc(hidden)] // for tests and benchmarks
 pub use lane::lane;
 pub use net::dial::Credentials;
 pub use net::tls::Certificate;
 pub use options::PeerOptions;
-pub use peer::write_concern::{BadToken, Outcome, Token, WriteConcern};
+pub use peer::version_token::{BadToken, BadToken as BadVersionToken, Token, Token as VersionToken};
+pub use peer::write_concern::{Outcome, WriteConcern};
 pub use peer::{Peer, Written};
 #[doc(hidden)] // for tests and benchmarks
 pub use platform::free_address;

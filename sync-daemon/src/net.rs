@@ -6,4 +6,4 @@ pub(crate) mod conn;
 pub(crate) mod dial;
 pub(crate) mod listener;
 pub(crate) mod tls;
-mod upgrade;
+pub(crate) mod upgrade;

@@ -1,37 +1,45 @@
-//! [`Peer`]: the handle that apps use.
+//! [`Peer`]: the handle through which an app uses a running peer.
+//!
+//! Most methods send a closure to the driver of the document's lane, and wait for its result.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use crdt::doc::{AnyDoc, Patch, Rescue};
-use crdt::sync::{Config, DocId, Interest, Kind, Lane, MAX_INTERESTS, Millis, Node, OpenError, Role};
+use crdt::sync::{Config, DocId, Interest, Kind, Millis, OpenError, Role};
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinHandle;
 
 use crate::auth::AccessToken;
-use crate::config::PeerConfig;
-use crate::error::{PeerError, StartError};
-use crate::lane::driver::{Command, Driver, EVENTS, Event, INPUTS, Work};
-use crate::lane::{self, LANES, Lanes};
-use crate::net::dial::{self, Dialer, Target};
-use crate::net::listener::{self, Gate};
+use crate::error::PeerError;
+use crate::event::Event;
+use crate::lane::driver::{Command, Driver, Work};
+use crate::lane::{self, Lanes};
+use crate::net::dial::Dialer;
 use crate::options::PeerOptions;
-use crate::peer::write_concern::Token;
-use crate::platform::{self, TcpListener};
+use crate::platform;
 use crate::status::{self, PeerStatus, Progress, Status};
-use crate::store::{Opened, Shared, Store};
+use crate::store::StoreState;
 use crate::supervisor::Supervisor;
+use version_token::Token;
 
 mod edit;
+mod restore;
 mod start;
+pub(crate) mod version_token;
 mod wait;
 pub(crate) mod write_concern;
 
-/// A running peer: documents, a store, and links to other peers. Clones are cheap handles to the same peer, which stops when the
-/// last one is dropped.
+/// A running peer, with its documents, its store and its links to other peers.
 ///
-/// The [front page](crate) has an example with two.
+/// Cloning a `Peer` is cheap and gives another handle to the same peer. The peer stops when the last handle
+/// is dropped. Call [`shutdown`](Self::shutdown) to also wait until all edits are on disk.
+///
+/// The closures that you pass to [`transact`](Self::transact) and [`read`](Self::read) run on the peer's own
+/// tasks, so they should not block.
+///
+/// The [crate documentation](crate) has an example with a daemon and an app.
 #[derive(Clone, Debug)]
 pub struct Peer(Arc<Inner>);
 
@@ -48,7 +56,7 @@ struct Inner {
     supervisor: Supervisor,
     lanes: Lanes,
     /// The state of the store, which can be read without waiting for a lane.
-    store: Option<Arc<Shared>>,
+    store: Option<Arc<StoreState>>,
     /// Closed when all lanes have ended and all writes are on disk.
     running: watch::Receiver<()>,
     events: broadcast::Sender<Event>,
@@ -56,7 +64,7 @@ struct Inner {
     listening: Mutex<Option<JoinHandle<()>>>,
 }
 
-/// A peer that may have stopped.
+/// A handle that does not keep the peer running.
 #[derive(Clone, Debug)]
 pub(crate) struct WeakPeer(Weak<Inner>);
 
@@ -69,135 +77,21 @@ impl WeakPeer {
 /// The result of an edit.
 #[derive(Clone, Debug)]
 pub struct Written<R> {
-    /// What the edit's closure returned.
+    /// The value that the edit's closure returned.
     pub value: R,
-    /// The document's version after the edit: a peer that covers this version has the edit.
+    /// The document's version after the edit. Any peer whose version covers this one has the edit.
     pub version: VersionVector,
 }
 
 impl<R> Written<R> {
-    /// The version as text, for a reader elsewhere that must see this edit.
+    /// The version as a [`Token`], with which a reader on another peer can wait for this edit.
     pub fn token(&self) -> Token {
         Token::from(&self.version)
     }
 }
 
 impl Peer {
-    /// Starts a peer. Each start writes as a new replica, so that two edits can never get the same id, even after a restored backup
-    /// or with a copied data directory.
-    ///
-    /// # Errors
-    /// See [`StartError`].
-    pub async fn start(config: PeerConfig) -> Result<Peer, StartError> {
-        Peer::start_with(config, PeerOptions::default()).await
-    }
-
-    /// Starts a peer as [`start`](Self::start) does, with further options.
-    ///
-    /// # Errors
-    /// See [`StartError`].
-    pub async fn start_with(config: PeerConfig, options: PeerOptions) -> Result<Peer, StartError> {
-        let targets = config.peers.iter().map(|peer| Target::parse(peer)).collect::<Result<Vec<_>, _>>()?;
-        let dialer = Dialer::new(&config.credentials, &targets)?;
-        let gate = Gate::new(&config)?;
-        let listener = match config.listen {
-            Some(address) => Some(listen(address, config.insecure || gate.is_closed()).await?),
-            None => None,
-        };
-        let parts = (0..LANES).map(|number| lane::part(&config.interest, number));
-        if parts.map(|part| part.prefixes.len() + part.names.len()).any(|wanted| wanted > MAX_INTERESTS) {
-            return Err(StartError::TooManyInterests);
-        }
-        let address = listener.as_ref().and_then(|listener| listener.local_addr().ok());
-        let opened = match config.data_dir.clone() {
-            Some(dir) => Some(Store::open_apart(dir, config.cache_bytes).await?),
-            None => None,
-        };
-        let id = match &opened {
-            Some(opened) if config.role == Role::Daemon => platform::new_daemon(opened.id),
-            // No other peer counts an app's disk, and readers of a document need not learn which edits came from one device.
-            _ => platform::new_identity(),
-        };
-        let cache_bytes = if opened.is_some() { (config.cache_bytes / LANES).max(1) } else { usize::MAX };
-        let (senders, inputs): (Vec<_>, Vec<_>) = (0..LANES).map(|_| mpsc::channel(INPUTS)).unzip();
-        let common = Config {
-            address: address.map(|address| gate.url(address)).unwrap_or_default(),
-            interest: config.interest.clone(),
-            cache_bytes,
-            aside_bytes: lane::ASIDE_BYTES,
-            max_drift: u64::try_from(config.max_drift.as_millis()).unwrap_or(u64::MAX),
-            fleet: config.fleet,
-            ..Config::new(id, &config.name, config.role)
-        };
-        let mut nodes: Vec<Node<AnyDoc>> = (0..LANES)
-            .map(|number| {
-                let interest = lane::part(&common.interest, number);
-                let lane = Some(Lane { number: number as u8, of: LANES as u8 });
-                Node::new(Config { interest, lane, ..common.clone() }, fastrand::u64(..))
-            })
-            .collect();
-        let (store, threads, outboxes) = match opened {
-            Some(Opened { store, threads, .. }) => {
-                let outboxes = start::park(&store, &common, &mut nodes)?;
-                (Some(store), Some(threads), outboxes)
-            }
-            None => Default::default(),
-        };
-        let events = broadcast::channel(EVENTS).0;
-        let supervisor = store.as_ref().map(|store| store.shared.supervisor()).unwrap_or_default();
-        let mut drivers = JoinSet::new();
-        let lanes = nodes.into_iter().zip(inputs).zip(&senders).zip(outboxes).enumerate();
-        for (number, (((node, inputs), commands), outbox)) in lanes {
-            let (store, events) = (store.clone(), events.clone());
-            let commands = commands.downgrade();
-            let driver = Driver::new(number, node, store, targets.len(), commands, events, outbox);
-            drivers.spawn(supervisor.watch(format!("lane {number}"), driver.run(inputs)));
-        }
-        let store = store.map(|store| store.shared);
-        let (still, running) = watch::channel(());
-        tokio::spawn(async move {
-            while drivers.join_next().await.is_some() {}
-            if let Some(threads) = threads {
-                threads.ended().await;
-            }
-            drop(still);
-        });
-        let lanes = Lanes::new(senders);
-        let mut peers = Vec::new();
-        for target in targets {
-            let (dialer, lanes, events) = (dialer.clone(), lanes.downgrade(), events.clone());
-            let (report, status) = watch::channel(target.status());
-            peers.push(status);
-            let name = format!("the dialer of peer {}", peers.len());
-            let task = dial::keep(target, dialer, config.dial_backoff_max, lanes, events, report);
-            tokio::spawn(supervisor.watch(name, task));
-        }
-        let listening = Mutex::new(None);
-        let cluster_size = config.cluster_size;
-        let inner = Inner {
-            config: common,
-            options,
-            address,
-            cluster_size,
-            dialer,
-            peers,
-            supervisor,
-            lanes,
-            store,
-            running,
-            events,
-            listening,
-        };
-        let peer = Peer(Arc::new(inner));
-        if let Some(listener) = listener {
-            let task = listener::accept(listener, gate, peer.downgrade());
-            let task = tokio::spawn(peer.supervisor().watch("the accept loop".to_owned(), task));
-            *peer.listening() = Some(task);
-        }
-        Ok(peer)
-    }
-
-    /// The replica that this peer writes as.
+    /// The replica id under which this peer makes its edits. It is new at every start.
     pub fn id(&self) -> ReplicaId {
         self.0.config.id
     }
@@ -210,15 +104,15 @@ impl Peer {
         &self.0.options
     }
 
-    /// The address that it listens on, if any.
+    /// The address that this peer listens on, if any.
     pub fn local_addr(&self) -> Option<SocketAddr> {
         self.0.address
     }
 
-    /// Sets the access token to show from the next connection on. A daemon closes a connection when its token expires, and
-    /// [`Event::TurnedAway`] then tells the app to get a new one.
+    /// Sets the access token for future connections. A daemon closes a connection when its token expires, and
+    /// [`Event::TurnedAway`] then tells the app to fetch a new one.
     pub fn set_access_token(&self, token: Option<AccessToken>) {
-        self.0.dialer.show(token);
+        self.0.dialer.set_token(token);
     }
 
     fn listening(&self) -> std::sync::MutexGuard<'_, Option<JoinHandle<()>>> {
@@ -272,7 +166,8 @@ impl Peer {
         run(self.0.lanes.of(doc), work, |work| Command::On { doc: doc.clone(), work }).await
     }
 
-    /// Reads a document; `None` if this peer does not have it or it is of another kind.
+    /// Calls `read` with a document, and returns its result. Returns `None` if this peer does not have the
+    /// document, or if it is not a [`Doc`].
     ///
     /// # Errors
     /// [`PeerError::Stopped`].
@@ -285,7 +180,8 @@ impl Peer {
         self.with_doc(doc, move |driver, _| driver.node.doc(&id).and_then(AnyDoc::as_doc).map(read)).await
     }
 
-    /// Opens a document, so that this peer requests it from others. One that it does not have is created empty.
+    /// Opens a document, which makes this peer request it from other peers. If this peer does not have the
+    /// document yet, it starts with an empty one.
     ///
     /// # Errors
     /// See [`PeerError`].
@@ -295,13 +191,17 @@ impl Peer {
         Ok(())
     }
 
-    /// Recovers edits that exist only here, in a document so far behind that it cannot be merged any more ([`Event::Refused`]).
-    /// Returns the edits, for review, and the document as the other peer has it. `None` if no peer has sent such a document
-    /// since this peer started, or if it did not fit in memory. Changes nothing.
+    /// Prepares to rebase local edits that can no longer be merged, because the other peers have
+    /// garbage-collected the history that the edits depend on ([`Event::Refused`]).
     ///
-    /// To continue, [`Rescue::apply`] the edits and [apply](Self::apply) the resulting document to a new peer with an empty data
-    /// directory, which gets its other documents from its peers. Once the document is [durable](Self::wait_durable) there, the
-    /// old directory can be deleted. The old peer cannot continue with it, as it would use ids of earlier edits again.
+    /// Returns the local edits, for review, together with the other peer's snapshot of the document. Returns
+    /// `None` if no peer has sent such a snapshot since this peer started, or if the snapshot did not fit in
+    /// memory. This call changes nothing.
+    ///
+    /// To continue, call [`Rescue::apply`], and [apply](Self::apply) the resulting document to a new peer
+    /// with an empty data directory. The new peer gets its other documents from the network. Once the
+    /// document is [durable](Self::wait_durable) there, you can delete the old directory. The old peer cannot
+    /// take the rebased document, because it would reuse the ids of its earlier edits.
     ///
     /// ```no_run
     /// # use sync_daemon::{Peer, PeerConfig, PeerError};
@@ -324,6 +224,7 @@ impl Peer {
     /// # Errors
     /// [`PeerError::Stopped`]; [`PeerError::OtherKind`] if it is not a [`Doc`]; [`PeerError::Apply`] if the other peer sent
     /// something that is not a valid document.
+    #[doc(alias = "rebase")]
     pub async fn rescue(&self, doc: &DocId) -> Result<Option<Rescue>, PeerError> {
         let id = doc.clone();
         let found = self.with_doc(doc, move |driver, _| {
@@ -336,9 +237,10 @@ impl Peer {
         found.await?
     }
 
-    /// Deletes a document of any kind, here and at all other peers as soon as they hear of it ([`Event::Deleted`]). What others write
-    /// in it until then is deleted too, and its name cannot be used again. Returns the version to pass to
-    /// [`wait_durable`](Self::wait_durable); `None` if there is nothing to delete.
+    /// Deletes a document of any kind. The deletion replicates to all other peers ([`Event::Deleted`]).
+    ///
+    /// Concurrent edits are deleted too, and the name can never be used again. Returns the version to pass to
+    /// [`wait_durable`](Self::wait_durable), or `None` if there was nothing to delete.
     ///
     /// ```
     /// use sync_daemon::{Peer, PeerConfig, PeerError};
@@ -364,9 +266,11 @@ impl Peer {
         self.with(doc, delete).await
     }
 
-    /// Takes out a deleted document as it last was here, so that an app can copy edits that nobody else has into another document.
-    /// Works once for each document. `None` for a daemon, for a document that this peer deleted itself while it was not in
-    /// memory, and after sixteen more deletions.
+    /// Returns the last local state of a deleted document, so that an app can copy unsynced edits into
+    /// another document.
+    ///
+    /// The state can be taken only once. Returns `None` on a daemon, if this peer deleted the document while
+    /// it was not in memory, and after sixteen further deletions.
     ///
     /// # Errors
     /// [`PeerError::Stopped`].
@@ -381,7 +285,7 @@ impl Peer {
         kind.is_ok_and(|kind| kind == Some(Kind::DELETED))
     }
 
-    /// The version of a document; empty if this peer does not have it.
+    /// The version of a document. It is empty if this peer does not have the document.
     ///
     /// # Errors
     /// [`PeerError::Stopped`].
@@ -391,11 +295,12 @@ impl Peer {
         Ok(self.with(doc, version).await?.unwrap_or_default())
     }
 
-    /// Adds documents to those that this app wants to receive. What a daemon carries cannot change while it runs.
+    /// Subscribes an app to more documents. A daemon's interest is fixed while it runs.
     ///
     /// # Errors
-    /// [`PeerError::Stopped`]; [`OpenError::NotCarried`] for a daemon that does not carry all of these;
-    /// [`PeerError::TooManyInterests`] for thousands of names or prefixes, of which only some were added.
+    /// [`PeerError::Stopped`]; [`OpenError::NotCarried`] on a daemon that does not already carry all of these
+    /// documents; [`PeerError::TooManyInterests`] if the limit on names and prefixes was reached, in which
+    /// case only some were added.
     pub async fn subscribe(&self, interest: Interest) -> Result<(), PeerError> {
         if self.0.config.role == Role::Daemon {
             let carried = self.0.config.interest.includes_all(&interest);
@@ -411,7 +316,8 @@ impl Peer {
         if all { Ok(()) } else { Err(PeerError::TooManyInterests) }
     }
 
-    /// Sets what others see as this peer's presence in a document, such as a user's name and cursor, up to 128 KiB; `None` removes it.
+    /// Sets this peer's presence in a document: ephemeral data of up to 128 KiB, such as a user's name and
+    /// cursor. `None` removes it.
     ///
     /// # Errors
     /// [`PeerError::Stopped`].
@@ -420,7 +326,7 @@ impl Peer {
         self.with(doc, move |driver, now| driver.node.set_presence(now, &id, value)).await
     }
 
-    /// All peers that are present in a document, this one included, with what each has set.
+    /// The presence of every peer in a document, including this one.
     ///
     /// # Errors
     /// [`PeerError::Stopped`].
@@ -429,18 +335,21 @@ impl Peer {
         self.with(doc, move |driver, _| driver.node.presence(&id)).await
     }
 
-    /// Everything that happens from now on. A receiver that falls thousands of events behind is told how many it missed
-    /// ([`RecvError::Lagged`](broadcast::error::RecvError)) and should then read its documents again.
+    /// Subscribes to this peer's [`Event`]s, from now on.
+    ///
+    /// A receiver that falls thousands of events behind gets
+    /// [`RecvError::Lagged`](broadcast::error::RecvError), and should then read its documents again.
     pub fn events(&self) -> broadcast::Receiver<Event> {
         self.0.events.subscribe()
     }
 
-    /// Whether this peer is connected, and how many of its edits have not reached others yet. Goes through all documents.
+    /// Reports whether this peer is connected, and how many of its edits have not reached other peers yet.
+    /// The cost grows with the number of documents.
     ///
     /// # Errors
     /// [`PeerError::Stopped`].
     pub async fn progress(&self) -> Result<Progress, PeerError> {
-        Ok(status::progress(&self.with_each(|driver| driver.standing()).await?))
+        Ok(status::progress(&self.with_each(|driver| driver.progress()).await?))
     }
 
     /// Whether documents are stored at all.
@@ -454,15 +363,20 @@ impl Peer {
     /// [`PeerError::Stopped`].
     pub async fn store_failure(&self) -> Result<Option<String>, PeerError> {
         let stopped = self.is_stopped();
-        if stopped { Err(PeerError::Stopped) } else { Ok(self.0.store.as_ref().and_then(|s| s.failure())) }
+        if stopped {
+            Err(PeerError::Stopped)
+        } else {
+            Ok(self.0.store.as_ref().and_then(|store| store.health().failure()))
+        }
     }
 
     /// The documents that could not be read from the store, and why.
     pub(crate) fn quarantined(&self) -> Vec<String> {
-        self.0.store.as_ref().map(|store| store.quarantined()).unwrap_or_default()
+        self.0.store.as_ref().map(|store| store.health().quarantined()).unwrap_or_default()
     }
 
-    /// What other peers have changed in a document since the last call. The first call returns nothing and starts the recording.
+    /// The changes that other peers have made to a document since the last call. The first call starts the
+    /// recording and returns no patches.
     ///
     /// # Errors
     /// [`PeerError::Stopped`].
@@ -481,10 +395,11 @@ impl Peer {
     /// # Errors
     /// [`PeerError::Stopped`].
     pub async fn status(&self) -> Result<Status, PeerError> {
-        self.status_within("", status::LISTED).await
+        self.status_within("", status::DEFAULT_LISTED).await
     }
 
-    /// The same, about the documents whose names start with `prefix`. Lists at most `list` of them.
+    /// Like [`status`](Self::status), for the documents whose names start with `prefix`. Lists at most `list`
+    /// of them.
     pub(crate) async fn status_within(&self, prefix: &str, list: usize) -> Result<Status, PeerError> {
         let prefix: Arc<str> = prefix.into();
         let all = self.with_each(move |driver| driver.status(&prefix, list)).await?;
@@ -494,7 +409,8 @@ impl Peer {
         });
         let whole = whole.ok_or(PeerError::Stopped)?;
         let store = self.0.store.as_deref();
-        let failed = store.and_then(Shared::failure).map(|reason| format!("failed: {reason}"));
+        let failed =
+            store.and_then(|store| store.health().failure()).map(|reason| format!("failed: {reason}"));
         let fine = if store.is_some() { "ok" } else { "memory" };
         Ok(Status {
             cluster_size: self.0.cluster_size,
@@ -502,13 +418,13 @@ impl Peer {
             failure: self.supervisor().death().map(ToString::to_string),
             peers: self.0.peers.iter().map(|peer| peer.borrow().clone()).collect(),
             quarantined: self.quarantined(),
-            compaction: store.map(Shared::compaction).unwrap_or_default(),
+            compaction: store.map(StoreState::compaction).unwrap_or_default(),
             ..whole
         })
     }
 
-    /// Stops the peer: it accepts no more connections, saves all writes, and closes its links. When this returns, its address and
-    /// data directory can be used again.
+    /// Stops the peer: it stops accepting connections, saves all edits, and closes its links. When this
+    /// returns, the address and the data directory are free for reuse.
     pub async fn shutdown(&self) {
         self.supervisor().stopping();
         let listening = self.listening().take();
@@ -542,7 +458,7 @@ impl Drop for Inner {
     }
 }
 
-/// Runs `work` in a driver, when the `command` made of it says.
+/// Sends `work` to a driver, wrapped in the given kind of `command`, and waits for its result.
 async fn run<R: Send + 'static>(
     lane: Option<&mpsc::Sender<Command>>,
     work: impl FnOnce(&mut Driver, Millis) -> R + Send + 'static,
@@ -555,16 +471,10 @@ async fn run<R: Send + 'static>(
     answer.await.map_err(|_| PeerError::Stopped)
 }
 
-async fn listen(address: SocketAddr, insecure: bool) -> Result<TcpListener, StartError> {
-    if !address.ip().is_loopback() && !insecure {
-        return Err(StartError::Exposed { address });
-    }
-    platform::listen(address).await.map_err(|source| StartError::Listen { address, source })
-}
-
 #[cfg(all(test, not(feature = "simulation")))]
 mod tests {
     use super::*;
+    use crate::PeerConfig;
 
     #[tokio::test]
     async fn a_dead_store_thread_fails_the_store_and_the_peer() {

@@ -1,6 +1,9 @@
-//! What a peer needs from its machine: sockets, time and identities. With the feature `simulation` these belong to a simulated
-//! machine, and so does the disk (`store/testing/sim_disk.rs`).
+//! What a peer needs from its machine: sockets, directories, time and unique ids.
+//!
+//! With the `simulation` feature these belong to a simulated machine, and so does the disk
+//! (`store/testing/sim_disk.rs`).
 
+pub(crate) mod fs;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 
@@ -24,7 +27,7 @@ use tokio::sync::Semaphore;
 const BACKLOG: u32 = 4096;
 
 /// Runs long work in a separate thread, at most one per processor at a time. `None` if it panicked.
-pub(crate) async fn beside<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -> Option<R> {
+pub(crate) async fn offload<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -> Option<R> {
     #[cfg(feature = "simulation")]
     return Some(work());
     #[cfg(not(feature = "simulation"))]

@@ -9,14 +9,14 @@ use crate::lane::LANES;
 use crate::store::Compaction;
 
 /// How many documents are listed by default. Their versions may have to be read from disk while others wait.
-pub(crate) const LISTED: usize = 1_000;
+pub(crate) const DEFAULT_LISTED: usize = 1_000;
 /// The maximum number of documents that a request can ask for.
-pub(crate) const MOST_LISTED: usize = 10_000;
+pub(crate) const MAX_LISTED: usize = 10_000;
 
 /// A few documents may all be in one lane, so each lane lists up to this many of them.
 const EVEN: usize = 64;
 
-/// A peer, its links and its documents.
+/// A report on a peer, its links and its documents. `GET /v1/status` returns it as JSON.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Status {
     /// The peer's replica id, which is new at each start.
@@ -63,7 +63,7 @@ pub struct Status {
     /// About how many bytes these take.
     #[serde(default)]
     pub memory_bytes: usize,
-    /// How many bytes they may take before some are dropped from memory.
+    /// The memory limit above which documents are evicted.
     #[serde(default)]
     pub cache_bytes: usize,
     /// Events that are not on this peer's disk.
@@ -74,7 +74,7 @@ pub struct Status {
     pub fingerprint: String,
     #[serde(skip)]
     pub(crate) hash: u64,
-    /// The progress of compaction, which joins the deltas of documents that have many.
+    /// The progress of compaction, which replaces a document's many deltas with one snapshot.
     #[serde(default)]
     pub compaction: Compaction,
     /// Its documents, sorted by name. At most 1,000 are listed, unless a request asks for more.
@@ -131,8 +131,9 @@ pub struct Progress {
     /// edits that came from others or that a daemon has ever confirmed to be on its disk; it remembers these in its store, so
     /// the number is also right after a restart offline.
     pub unsynced: u64,
-    /// How many of these wait in vain, as no linked daemon carries their documents. They stay here until one does;
-    /// [`Peer::wait_synced`](crate::Peer::wait_synced) tells what is carried instead.
+    /// How many of the unsynced edits cannot be sent, because no linked daemon carries their documents. They
+    /// stay on this peer until one does. The error of [`Peer::wait_synced`](crate::Peer::wait_synced) says
+    /// what the daemons carry.
     pub stranded: u64,
     /// Edits here that are not known to be on any disk, neither this peer's own nor that of a linked peer. A client does not
     /// count edits that came from others.
@@ -141,7 +142,7 @@ pub struct Progress {
 
 /// The sync state of one lane.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Standing {
+pub(crate) struct LaneProgress {
     /// Whether there is a connection.
     pub(crate) connected: bool,
     /// Whether a peer has introduced itself in this lane.
@@ -154,7 +155,7 @@ pub(crate) struct Standing {
 }
 
 /// Combines the states of all lanes.
-pub(crate) fn progress(lanes: &[Standing]) -> Progress {
+pub(crate) fn progress(lanes: &[LaneProgress]) -> Progress {
     let unsynced = lanes.iter().map(|lane| lane.unsynced).sum();
     let stranded = lanes.iter().map(|lane| lane.stranded).sum();
     let undurable = lanes.iter().map(|lane| lane.undurable).sum();
@@ -217,7 +218,7 @@ pub struct DocStatus {
     pub kind: String,
     /// How many events it has.
     pub events: u64,
-    /// How many of them are safe on this peer's disk.
+    /// How many of its events are on this peer's disk.
     pub durable: u64,
     /// A short digest of its version. It is equal on peers that have the same document.
     pub digest: String,
@@ -245,7 +246,7 @@ impl Status {
         }
         self.links.sort_by_key(|link| link.link);
         self.early.extend(other.early);
-        self.early.truncate(LISTED);
+        self.early.truncate(DEFAULT_LISTED);
         self.docs.extend(other.docs);
         self.docs.sort_by(|a, b| a.name.cmp(&b.name));
         self.docs.truncate(list);
@@ -268,8 +269,8 @@ fn all() -> Vec<String> {
     vec![String::new()]
 }
 
-/// Describes an interest to people.
-pub(crate) fn in_words(interest: &Interest) -> String {
+/// Describes an interest in words, for messages.
+pub(crate) fn describe(interest: &Interest) -> String {
     let prefixes = interest.prefixes.iter().map(|prefix| format!("documents starting with {prefix:?}"));
     let all: Vec<String> = prefixes.chain(interest.names.iter().map(|name| format!("{name:?}"))).collect();
     if all.is_empty() { "nothing".to_owned() } else { all.join(", ") }

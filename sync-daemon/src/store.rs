@@ -1,13 +1,19 @@
-//! Deltas on disk: a file of tables and a log, with group commits. `sync-daemon/docs/store.md` describes every table.
+//! The store: documents on disk, as a write-ahead log in front of a redb database. `docs/store.md` specifies
+//! the files and tables.
 //!
-//! One thread writes all records that arrived during the last commit to the log; only after the fsync are they reported durable.
-//! The log has two halves. When one is full, the thread switches to the other, and a second thread moves the full one into the
-//! tables, where nobody waits for it. A third thread joins the deltas of documents that have many, and passes each result to the
-//! second one, which writes it in short transactions. Others read documents. The first disk error is final: the store then saves
-//! and acknowledges nothing more, and reports that; the peer continues in memory.
+//! | thread | module | job |
+//! |---|---|---|
+//! | writer | [`wal::writer`] | appends records to the log in group commits, and reports them durable after the fsync |
+//! | checkpointer | [`checkpoint`] | moves a full half of the log into the tables, and installs snapshots |
+//! | compactor | [`compact`] | merges the many deltas of a document into a snapshot |
+//! | readers | [`reader`] | load documents on demand, from the tables and the [`memtable`] |
 //!
-//! The content of a document is read when it is needed. Every row and record has a checksum. A document that cannot be read is
-//! quarantined and counts as absent, so that peers send it again; damage to the tables themselves makes a start rebuild them.
+//! The first disk error is final. After it the store saves and acknowledges nothing more, and the peer keeps
+//! running in memory.
+//!
+//! Every row and record has a checksum. A document that cannot be read is quarantined and treated as absent,
+//! so that peers send it again. If the tables themselves are damaged, the next start rebuilds them
+//! ([`recovery`]).
 
 use std::path::{Path, PathBuf};
 #[cfg(not(feature = "simulation"))]
@@ -40,6 +46,9 @@ mod catalogue;
 mod checkpoint;
 mod compact;
 mod files;
+mod health;
+mod kinds;
+mod memtable;
 mod outbox;
 mod reader;
 mod recovery;
@@ -49,9 +58,9 @@ mod tables;
 pub(crate) mod testing;
 mod wal;
 
-pub(crate) use outbox::Notes;
-pub use state::Compaction;
-pub(crate) use state::Shared;
+pub use compact::Compaction;
+pub(crate) use outbox::OutboxState;
+pub(crate) use state::StoreState;
 
 /// How many records may wait for the disk, and how many bytes of them. Each lane has an eighth of both, so that a busy document
 /// delays no other lane: when a lane has used its part, it has to wait.
@@ -61,7 +70,7 @@ const QUEUE_BYTES: usize = 64 << 20;
 const PAGES: (usize, usize) = (4 << 20, 64 << 20);
 /// How often simulated threads look for work.
 #[cfg(feature = "simulation")]
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How many documents are read at once.
 #[cfg(not(feature = "simulation"))]
 const READERS: usize = 2;
@@ -76,8 +85,8 @@ pub(crate) struct Record {
     pub(crate) delta: Arc<Delta>,
 }
 
-/// The kind of records that are [`Notes`] about a document.
-const NOTES: Kind = Kind(u8::MAX);
+/// The kind of a record that updates a document's [`OutboxState`].
+const OUTBOX: Kind = Kind(u8::MAX);
 /// The kind of records that quarantine a document: what is stored of it no longer counts. The spans are the version that it had,
 /// and the body is the reason.
 const RESET: Kind = Kind(u8::MAX - 1);
@@ -85,7 +94,7 @@ const RESET: Kind = Kind(u8::MAX - 1);
 impl Record {
     /// Whether it is part of the document.
     fn is_content(&self) -> bool {
-        self.kind != NOTES && self.kind != RESET
+        self.kind != OUTBOX && self.kind != RESET
     }
 
     fn version(&self) -> VersionVector {
@@ -93,23 +102,23 @@ impl Record {
     }
 }
 
-/// A task for the writing thread.
+/// A task for the writer thread.
 #[derive(Debug)]
 enum Task {
-    Keep(Record, Option<OwnedSemaphorePermit>),
+    Append(Record, Option<OwnedSemaphorePermit>),
     /// Store a [`RESET`] and the whole document in one commit.
     Rewrite([Record; 2]),
-    /// Pass a job on to the thread that writes the tables, after what was sent before it.
-    Pass(Job),
+    /// Forward a job to the checkpointer, after the records that were sent before it.
+    Forward(Job),
 }
 
 impl Task {
     /// The records to store.
     fn records(&self) -> &[Record] {
         match self {
-            Task::Keep(record, _) => std::slice::from_ref(record),
+            Task::Append(record, _) => std::slice::from_ref(record),
             Task::Rewrite(records) => records,
-            Task::Pass(_) => &[],
+            Task::Forward(_) => &[],
         }
     }
 }
@@ -120,8 +129,8 @@ pub(crate) struct Listed {
     pub(crate) doc: DocId,
     pub(crate) kind: Kind,
     pub(crate) version: VersionVector,
-    /// What an app has [noted](Store::keep_notes) about it.
-    pub(crate) notes: Notes,
+    /// The [saved](Store::append_outbox) state of an app's outbox for this document.
+    pub(crate) outbox: OutboxState,
 }
 
 /// A document and the size of its deltas, in bytes; `None` if it is unreadable.
@@ -142,13 +151,13 @@ type Running = std::thread::JoinHandle<()>;
 #[cfg(feature = "simulation")]
 type Running = tokio::task::JoinHandle<()>;
 
-/// A handle to the threads.
+/// A handle to an open store.
 #[derive(Clone, Debug)]
 pub(crate) struct Store {
     tasks: mpsc::Sender<Task>,
     /// For each lane, how many more bytes of records may wait.
     room: [Arc<Semaphore>; LANES],
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) state: Arc<StoreState>,
     requests: threads::Sender<Request>,
     db: Arc<Database>,
 }
@@ -159,12 +168,12 @@ pub(crate) struct Threads {
     running: Vec<Running>,
     /// Closed after the threads have ended.
     db: Arc<Database>,
-    shared: Arc<Shared>,
+    state: Arc<StoreState>,
 }
 
 impl Store {
     /// Opens or creates the store in a directory without blocking the caller's thread. `cache_bytes` is the memory for documents.
-    pub(crate) async fn open_apart(dir: PathBuf, cache_bytes: usize) -> Result<Opened, StartError> {
+    pub(crate) async fn open_async(dir: PathBuf, cache_bytes: usize) -> Result<Opened, StartError> {
         // A simulated machine has only one thread.
         if cfg!(feature = "simulation") {
             return Self::open_for(&dir, cache_bytes);
@@ -183,7 +192,12 @@ impl Store {
         let options = Options { pages: (cache_bytes / 4).clamp(least, most), ..Options::default() };
         #[cfg(feature = "simulation")]
         if cfg!(not(test)) {
-            return Self::open_in(&crate::platform::simulation::disk(dir), dir, options, Shared::default());
+            return Self::open_in(
+                &crate::platform::simulation::disk(dir),
+                dir,
+                options,
+                StoreState::default(),
+            );
         }
         files::create_directory(dir)
             .map_err(|source| StartError::DataDir { path: dir.to_owned(), source })?;
@@ -191,7 +205,7 @@ impl Store {
     }
 
     fn open_with(dir: &Path, options: Options) -> Result<Opened, StartError> {
-        let open = || Self::open_in(dir, dir, options, Shared::in_directory(dir.to_owned()));
+        let open = || Self::open_in(dir, dir, options, StoreState::in_directory(dir.to_owned()));
         let was_requested = dir.has(files::REBUILD);
         // A database that is too large to be verified as a whole may turn out to be damaged while the log is moved into it.
         open().or_else(|error| if !was_requested && dir.has(files::REBUILD) { open() } else { Err(error) })
@@ -201,55 +215,63 @@ impl Store {
         files: &(impl Directory + ?Sized),
         dir: &Path,
         options: Options,
-        shared: Shared,
+        state: StoreState,
     ) -> Result<Opened, StartError> {
-        let (path, shared) = (dir.join(files::TABLES), Arc::new(shared));
-        let opened = files::open(files, options, &shared).map_err(|error| {
+        let (path, state) = (dir.join(files::TABLES), Arc::new(state));
+        let opened = files::open(files, options, &state).map_err(|error| {
             match error.downcast_ref::<DatabaseError>() {
                 Some(DatabaseError::DatabaseAlreadyOpen) => StartError::InUse { path: path.clone() },
                 _ => StartError::Store { path: path.clone(), reason: error.to_string() },
             }
         });
         let (db, halves) = opened?;
-        Self::start(db, halves, shared, path).inspect(|_| files::started(files))
+        Self::start(db, halves, state, path).inspect(|_| files::started(files))
     }
 
     /// Opens a store on any backend, to inject faults at every write.
     #[cfg(test)]
     pub(crate) fn on_backend(backend: impl StorageBackend, halves: Halves) -> Result<Opened, StartError> {
-        let (path, shared) = (PathBuf::from("backend"), Arc::default());
+        let (path, state) = (PathBuf::from("backend"), Arc::default());
         let is_new = backend.len().unwrap() == 0;
-        let db = files::database(Box::new(backend), 1 << 20, &shared).unwrap();
+        let db = files::database(Box::new(backend), 1 << 20, &state).unwrap();
         if is_new {
             tables::prepare(&db).unwrap();
         }
-        Self::start(db, halves, shared, path)
+        Self::start(db, halves, state, path)
     }
 
-    fn start(db: Database, halves: Halves, shared: Arc<Shared>, path: PathBuf) -> Result<Opened, StartError> {
+    fn start(
+        db: Database,
+        halves: Halves,
+        state: Arc<StoreState>,
+        path: PathBuf,
+    ) -> Result<Opened, StartError> {
         let failed = |error: Error| StartError::Store { path: path.clone(), reason: error.to_string() };
-        let (writer, mut mover) =
-            Writer::open(db, halves, LOG_BYTES, Arc::clone(&shared)).map_err(|error| {
-                shared.fail_in_tables(&error);
-                failed(shared.failure().map_or(error, Error::from))
+        let (writer, mut checkpointer) =
+            Writer::open(db, halves, LOG_BYTES, Arc::clone(&state)).map_err(|error| {
+                state.fail_in_tables(&error);
+                failed(state.health().failure().map_or(error, Error::from))
             })?;
-        let (id, db) = (mover.id, Arc::clone(&mover.db));
-        let reader = Reader::new(Arc::clone(&db), Arc::clone(&shared));
+        let (id, db) = (checkpointer.id, Arc::clone(&checkpointer.db));
+        let reader = Reader::new(Arc::clone(&db), Arc::clone(&state));
         let (tasks, queue) = mpsc::channel(QUEUE);
         let (requests, to_read) = threads::channel::<Request>();
-        let compactor = compact::Compactor::new(&mut mover, tasks.downgrade());
+        let compactor = compact::Compactor::new(&mut checkpointer, tasks.downgrade());
         #[cfg(not(feature = "simulation"))]
         let threads = {
             let to_read = Arc::new(Mutex::new(to_read));
-            let mut jobs: Vec<Box<dyn FnOnce() + Send>> =
-                vec![Box::new(|| compactor.run()), Box::new(|| mover.run()), Box::new(|| writer.run(queue))];
+            let mut jobs: Vec<Box<dyn FnOnce() + Send>> = vec![
+                Box::new(|| compactor.run()),
+                Box::new(|| checkpointer.run()),
+                Box::new(|| writer.run(queue)),
+            ];
             for _ in 0..READERS {
                 let (reader, to_read, tasks) = (reader.clone(), Arc::clone(&to_read), tasks.downgrade());
                 jobs.push(Box::new(move || reader.run(&to_read, &tasks)));
             }
             let spawn = |job: Box<dyn FnOnce() + Send>| {
-                let shared = Arc::clone(&shared);
-                std::thread::Builder::new().name("store".into()).spawn(move || shared.supervise(job))
+                let state = Arc::clone(&state);
+                std::thread::Builder::new().name("store".into()).spawn(move || state.supervise(job))
             };
             let threads = jobs.into_iter().map(spawn).collect::<Result<_, _>>();
             threads.map_err(|error| failed(error.into()))?
@@ -257,28 +279,30 @@ impl Store {
         #[cfg(feature = "simulation")]
         let threads = vec![
             tokio::spawn(compactor.run_simulated()),
-            tokio::spawn(mover.run_simulated()),
+            tokio::spawn(checkpointer.run_simulated()),
             tokio::spawn(writer.run_simulated(queue)),
             tokio::spawn(reader.run_simulated(to_read, tasks.downgrade())),
         ];
         let room = std::array::from_fn(|_| Arc::new(Semaphore::new(QUEUE_BYTES / LANES)));
-        let threads = Threads { running: threads, db: Arc::clone(&db), shared: Arc::clone(&shared) };
-        Ok(Opened { store: Store { tasks, room, shared, requests, db }, id, threads })
+        let threads = Threads { running: threads, db: Arc::clone(&db), state: Arc::clone(&state) };
+        Ok(Opened { store: Store { tasks, room, state, requests, db }, id, threads })
     }
 
-    /// Stores a record. Waits only if the disk is hundreds of records or 8 MiB of this lane behind.
-    pub(crate) async fn keep(&self, record: Record) {
+    /// Queues a record for the write-ahead log. Waits only if the disk is hundreds of records, or 8 MiB,
+    /// behind this lane.
+    pub(crate) async fn append(&self, record: Record) {
         // Small records count as more, so that each lane has room in the queue.
         let bytes = record.delta.body.len().clamp(QUEUE_BYTES / QUEUE, QUEUE_BYTES / LANES) as u32;
         let Some(room) = self.room.get(usize::from(lane(&record.doc))) else { return };
         let Ok(room) = Arc::clone(room).acquire_many_owned(bytes).await else { return };
         // The thread does not end before this sender is dropped.
-        let _ = self.tasks.send(Task::Keep(record, Some(room))).await;
+        let _ = self.tasks.send(Task::Append(record, Some(room))).await;
     }
 
-    /// Adds to the notes about a document. They reach the disk a little later, without an fsync of their own.
-    pub(crate) async fn keep_notes(&self, doc: DocId, notes: &Notes) {
-        self.keep(Record { doc, kind: NOTES, delta: Arc::new(notes.to_delta()) }).await;
+    /// Queues an update to a document's outbox state. It reaches the disk with the next fsync, and causes
+    /// none itself.
+    pub(crate) async fn append_outbox(&self, doc: DocId, outbox: &OutboxState) {
+        self.append(Record { doc, kind: OUTBOX, delta: Arc::new(outbox.to_delta()) }).await;
     }
 
     /// Quarantines a document whose stored content is unreadable, and stores it again from `whole`, its copy in memory. The
@@ -286,24 +310,26 @@ impl Store {
     pub(crate) async fn rewrite(&self, whole: Record, why: &str) {
         let report = Report::new(why, whole.version());
         let reset = report.to_record(whole.doc.clone());
-        self.shared.report(whole.doc.to_string(), report);
+        self.state.health().report(whole.doc.to_string(), report);
         let _ = self.tasks.send(Task::Rewrite([reset, whole])).await;
     }
 
-    /// Notes that a lane has everything that another daemon has, which is all that can be done about a loss in unknown documents.
-    pub(crate) async fn caught_up(&self, lane: usize) {
-        if self.shared.catch_up(lane) {
+    /// Records that a lane has everything that another daemon has. Nothing more can be done about a loss in
+    /// unknown documents.
+    pub(crate) async fn mark_caught_up(&self, lane: usize) {
+        if self.state.health().mark_caught_up(lane) {
             tracing::warn!(
-                "the damaged store again has everything that its peers have; only edits that never reached a peer can be lost"
+                "the damaged store has caught up with its peers; only edits that never reached a peer can be lost"
             );
-            let _ = self.tasks.send(Task::Pass(Job::CaughtUp)).await;
+            let _ = self.tasks.send(Task::Forward(Job::CaughtUp)).await;
         }
     }
 
     /// Lists all documents that the store had when it was opened.
     pub(crate) fn list(&self, each: &mut dyn FnMut(Listed)) -> Result<(), StartError> {
-        let mut tell =
-            |doc, row: tables::Row, notes| each(Listed { doc, kind: row.kind, version: row.version, notes });
+        let mut tell = |doc, row: tables::Row, outbox| {
+            each(Listed { doc, kind: row.kind, version: row.version, outbox })
+        };
         reading(|| tables::list(&self.db, &mut tell)).map_err(|error| self.failed_at_start(error))
     }
 
@@ -315,14 +341,17 @@ impl Store {
 
     /// The error for a start that cannot read the tables.
     pub(crate) fn failed_at_start(&self, error: impl Into<Error>) -> StartError {
-        self.shared.fail_in_tables(&error.into());
-        StartError::Store { path: files::TABLES.into(), reason: self.shared.failure().unwrap_or_default() }
+        self.state.fail_in_tables(&error.into());
+        StartError::Store {
+            path: files::TABLES.into(),
+            reason: self.state.health().failure().unwrap_or_default(),
+        }
     }
 
     /// The store's documents of a lane, for the lane's node.
     pub(crate) fn catalogue(&self, lane: usize, config: &Config) -> Arc<dyn Catalogue> {
-        let (db, shared) = (Arc::clone(&self.db), Arc::clone(&self.shared));
-        Arc::new(catalogue::Lookup { db, shared, lane: lane as u8, config: config.clone() })
+        let (db, state) = (Arc::clone(&self.db), Arc::clone(&self.state));
+        Arc::new(catalogue::StoreCatalogue { db, state, lane: lane as u8, config: config.clone() })
     }
 
     /// Reads a document on another thread. Its author is the nil id, which never writes. If the document cannot be read, it is
@@ -331,7 +360,8 @@ impl Store {
         self.read_at_least(doc, VersionVector::new())
     }
 
-    /// The same, and a document that lacks something of the `expected` version counts as unreadable.
+    /// Like [`read`](Self::read), but a document that does not cover the `expected` version counts as
+    /// unreadable.
     pub(crate) fn read_at_least(&self, doc: DocId, expected: VersionVector) -> oneshot::Receiver<Read> {
         let (tell, told) = oneshot::channel();
         // The threads do not end before this sender is dropped.
@@ -358,9 +388,9 @@ impl Opened {
 impl Threads {
     /// Waits until all records are committed and the threads have ended. All [`Store`] handles must be dropped.
     pub(crate) async fn ended(self) {
-        let Threads { running: threads, db, shared } = self;
+        let Threads { running: threads, db, state } = self;
         let close = move || {
-            if shared.failure().is_some() {
+            if state.health().has_failed() {
                 tables::panic_guard::abandon(db)
             } else {
                 tables::panic_guard::close(db)
@@ -369,7 +399,9 @@ impl Threads {
         #[cfg(not(feature = "simulation"))]
         {
             let join = move || {
-                threads.into_iter().for_each(|thread| drop(thread.join()));
+                for thread in threads {
+                    let _ = thread.join();
+                }
                 close();
             };
             let _ = tokio::task::spawn_blocking(join).await;

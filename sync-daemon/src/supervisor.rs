@@ -68,7 +68,7 @@ impl Supervisor {
 
     fn record(&self, death: Death) {
         let _ = self.0.first_death.set(death.clone());
-        tracing::error!(cause = %death, "this peer no longer works fully and needs a restart");
+        tracing::error!(cause = %death, "a task of this peer has died; the peer needs a restart");
     }
 
     /// Announces that the peer is stopping, so that its tasks may return.

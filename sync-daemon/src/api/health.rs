@@ -1,42 +1,41 @@
-//! The health checks `/healthz` and `/readyz`.
+//! The health checks, `GET /healthz` and `GET /readyz`.
 
 use hyper::StatusCode;
 
-use crate::net::listener::{Reply, text};
+use super::Request;
+use super::response::{Response, text, unavailable};
 use crate::peer::Peer;
 
-/// The answer of `/healthz`, which fails once a task or thread of the peer has died.
-pub(crate) fn live(peer: &Peer) -> Reply {
-    match peer.supervisor().death() {
-        Some(death) => unavailable(&death.summary()),
+/// `/healthz` fails once a task or thread of the peer has died.
+pub(super) async fn live(request: Request) -> Response {
+    match request.peer().supervisor().death() {
+        Some(death) => unavailable(death.summary()),
         None => text(StatusCode::OK, "ok\n"),
     }
 }
 
-/// The answer of `/readyz`, which also fails once the store has. The names of quarantined documents and the message of a
-/// panic are included only if the client may see all `names`.
-pub(crate) async fn ready(peer: &Peer, names: bool) -> Reply {
+/// `/readyz` also fails once the store has failed, and reports quarantined documents.
+pub(super) async fn ready(request: Request) -> Response {
+    let peer = request.peer();
+    // Document names and panic messages are only for clients that may read everything.
+    let show_details = request.may_read_all() && request.is_allowed_host();
     if let Some(death) = peer.supervisor().death() {
-        return unavailable(&if names { death.to_string() } else { death.summary() });
+        return unavailable(if show_details { death.to_string() } else { death.summary() });
     }
     match peer.store_failure().await {
-        Ok(None) => text(StatusCode::OK, &summary(peer, names)),
-        Ok(Some(reason)) => unavailable(&format!("the store has failed: {reason}")),
-        Err(error) => unavailable(&error.to_string()),
+        Ok(None) => text(StatusCode::OK, &summary(peer, show_details)),
+        Ok(Some(reason)) => unavailable(format!("the store has failed: {reason}")),
+        Err(error) => unavailable(error),
     }
 }
 
-fn unavailable(cause: &str) -> Reply {
-    text(StatusCode::SERVICE_UNAVAILABLE, &format!("{cause}\n"))
-}
-
-fn summary(peer: &Peer, names: bool) -> String {
-    let what = peer.quarantined();
-    if what.is_empty() {
+fn summary(peer: &Peer, show_names: bool) -> String {
+    let quarantined = peer.quarantined();
+    if quarantined.is_empty() {
         return if peer.has_store() { "ok\n" } else { "ok, in memory only\n" }.to_owned();
     }
-    let names = if names { format!(":\n{}", what.join("\n")) } else { String::new() };
-    format!("ok, except for damage in quarantine ({} reported){names}\n", what.len())
+    let names = if show_names { format!(":\n{}", quarantined.join("\n")) } else { String::new() };
+    format!("ok, except for damage in quarantine ({} reported){names}\n", quarantined.len())
 }
 
 #[cfg(test)]

@@ -1,22 +1,33 @@
-//! [`Status`] as counters and gauges for a monitoring system, in the Prometheus text format.
+//! `GET /metrics`: the peer's [`Status`] as counters and gauges, in the Prometheus text format.
 
 use std::fmt::Write;
 
 use crdt::sync::Traffic;
 
+use super::Request;
+use super::response::{self, Response};
 use crate::status::Status;
+
+const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// Reads one figure from the traffic of a role.
 type Read = fn(&Traffic) -> u64;
 
-/// The response to a scrape of `/metrics`.
-pub(crate) fn of(status: &Status) -> String {
+pub(super) async fn get(request: Request) -> Response {
+    let prefix = request.query("within").unwrap_or_default();
+    match request.peer().status_within(&prefix, 0).await {
+        Ok(status) => response::ok(CONTENT_TYPE, render(&status)),
+        Err(error) => response::unavailable(error),
+    }
+}
+
+fn render(status: &Status) -> String {
     let mut text = String::new();
     let failed = u64::from(status.store.starts_with("failed"));
     let disconnected = status.peers.iter().filter(|peer| !peer.connected).count();
     for (name, help, value) in [
         ("uptime_seconds", "Seconds since the daemon started.", status.uptime_ms / 1000),
-        ("store_failed", "1 if the store has failed and saves nothing any more.", failed),
+        ("store_failed", "1 if the store has failed and no longer saves edits.", failed),
         (
             "task_failed",
             "1 if a task or thread has died and the daemon needs a restart.",
@@ -25,7 +36,7 @@ pub(crate) fn of(status: &Status) -> String {
         ("peers_disconnected", "Configured peers without a connection.", disconnected as u64),
         ("documents", "Documents that this daemon has.", status.documents as u64),
         ("documents_in_memory", "Documents in memory.", status.in_memory as u64),
-        ("documents_memory_bytes", "Approximate memory of these documents.", status.memory_bytes as u64),
+        ("documents_memory_bytes", "Approximate memory used by documents.", status.memory_bytes as u64),
         ("documents_to_compact", "Documents waiting for compaction.", status.compaction.waiting as u64),
         (
             "documents_quarantined",
@@ -61,9 +72,9 @@ pub(crate) fn of(status: &Status) -> String {
         let _ = writeln!(text, "sync_daemon_link_behind_events_max{{role=\"{role}\"}} {most}");
     }
     let both_ways: [(&str, &str, [Read; 2]); 3] = [
-        ("bytes_total", "Bytes of messages.", [|t| t.bytes_in, |t| t.bytes_out]),
-        ("deltas_total", "Content frames.", [|t| t.deltas_in, |t| t.deltas_out]),
-        ("control_frames_total", "All other frames.", [|t| t.control_in, |t| t.control_out]),
+        ("bytes_total", "Bytes of sync messages.", [|t| t.bytes_in, |t| t.bytes_out]),
+        ("deltas_total", "Frames that carry a delta.", [|t| t.deltas_in, |t| t.deltas_out]),
+        ("control_frames_total", "Frames that carry no delta.", [|t| t.control_in, |t| t.control_out]),
     ];
     for (name, help, reads) in both_ways {
         head(&mut text, name, "counter", help);
@@ -76,7 +87,7 @@ pub(crate) fn of(status: &Status) -> String {
     }
     let inward: [(&str, &str, Read); 2] = [
         ("events_in_total", "New events received.", |t| t.events_in),
-        ("duplicates_in_total", "Content frames received that had nothing new.", |t| t.duplicates_in),
+        ("duplicates_in_total", "Deltas received that contained no new events.", |t| t.duplicates_in),
     ];
     for (name, help, read) in inward {
         head(&mut text, name, "counter", help);

@@ -2,7 +2,7 @@
 
 use data_encoding::{BASE64_NOPAD, HEXLOWER_PERMISSIVE};
 
-use super::{BadKeys, LEAST_KEY};
+use super::keys::{BadKeys, MIN_KEY_BYTES};
 
 /// Text that identifies a kind of public material anywhere in a line. Each is too long, or has too much punctuation, to
 /// occur in a random secret.
@@ -54,7 +54,7 @@ pub(super) fn secrets(text: &str) -> Result<Vec<&str>, BadKeys> {
     {
         return Err(BadKeys::NotSecret { line, what });
     }
-    if let Some(&(line, _)) = lines.iter().find(|(_, line)| line.len() < LEAST_KEY) {
+    if let Some(&(line, _)) = lines.iter().find(|(_, line)| line.len() < MIN_KEY_BYTES) {
         return Err(BadKeys::Short { line });
     }
     if lines.is_empty() { Err(BadKeys::None) } else { Ok(lines.into_iter().map(|(_, line)| line).collect()) }

@@ -6,10 +6,10 @@ use crate::net::conn::{Code, Refusal};
 use crate::peer::Peer;
 
 /// The prefix that turns the name of a room into the name of its document.
-const PREFIX: &str = "yjs/";
+pub(super) const PREFIX: &str = "yjs/";
 
 /// The document of a room, if a client with this access may open it here.
-pub(crate) async fn room(peer: &Peer, access: &Access, room: &str) -> Result<DocId, Refusal> {
+pub(super) async fn room(peer: &Peer, access: &Access, room: &str) -> Result<DocId, Refusal> {
     let doc: DocId = format!("{PREFIX}{room}").parse().map_err(|error| match error {
         BadDocId::TooLong { .. } => {
             let (bytes, most) = (room.len(), DocId::MAX_BYTES - PREFIX.len());

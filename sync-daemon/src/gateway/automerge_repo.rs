@@ -26,12 +26,12 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 
-use super::fanout::Told;
+use super::fanout::EncodedUpdate;
 use super::throttle::warn_throttled;
 use super::{AT_ONCE, SEARCH, when_saved};
-use crate::lane::ASIDE_BYTES;
+use crate::lane::OFFLOAD_BYTES;
 use crate::lane::driver::Driver;
-use crate::net::budget::{Pool, Share};
+use crate::net::budget::{Budget, Permit};
 use crate::net::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
 use crate::peer::{Peer, WeakPeer};
 use crate::platform;
@@ -40,19 +40,19 @@ pub(crate) use rooms::Rooms;
 use rooms::{Change, SHOWN, Saved};
 
 /// How many bytes all connections together may keep of changes whose dependencies are missing, and of what clients say they have.
-static WAITING: Pool = Pool::new(4 * MAX_TRANSFER);
+static WAITING: Budget = Budget::new(4 * MAX_TRANSFER);
 /// For how many authors per connection messages are also passed on as presence, for older daemons.
 const MAX_SPEAKERS: usize = 16;
 
 const OTHER: ApplyError = ApplyError::Refused("it is not an automerge document here, or it was deleted");
 const CLOSED: ApplyError = ApplyError::Refused("the document cannot be opened");
 const TOO_MUCH: ApplyError =
-    ApplyError::Refused("too many changes with missing dependencies, or too long lists of what clients have");
+    ApplyError::Refused("too many changes with missing dependencies, or too much sync state from clients");
 
 /// What a connection waits for, besides messages.
 enum Wake {
     /// A document has changed, or changes were missed. The receiver will get more.
-    News(DocId, broadcast::Receiver<Told<Change>>, Result<Told<Change>, RecvError>),
+    News(DocId, broadcast::Receiver<EncodedUpdate<Change>>, Result<EncodedUpdate<Change>, RecvError>),
     /// Nobody provided the document in time.
     Missing(DocId),
 }
@@ -93,7 +93,7 @@ pub(crate) async fn serve<R>(
         unsent_bytes: 0,
         open: BTreeSet::new(),
         has_joined: false,
-        waiting: WAITING.share(),
+        waiting: WAITING.permit(),
         authors: BTreeMap::new(),
     };
     let mut incoming = Incoming::new(ws);
@@ -122,8 +122,8 @@ struct Client {
     open: BTreeSet<DocId>,
     /// Whether it has identified itself.
     has_joined: bool,
-    /// The share for what is kept of what the client said.
-    waiting: Share,
+    /// The permit for the memory that the client's sync state and pending changes use.
+    waiting: Permit,
     /// The authors that spoke recently over this connection, and when.
     authors: BTreeMap<ReplicaId, Instant>,
 }
@@ -148,9 +148,9 @@ impl Client {
                 first = incoming.next(), if has_room => {
                     let (due, end) = self.hear_all(&mut session, first, incoming).await;
                     let has_asked = !due.is_empty();
-                    session = self.sync(session, due, Some(incoming.take_share())).await?;
+                    session = self.sync(session, due, Some(incoming.take_permit())).await?;
                     if has_asked {
-                        self.wire.has_arrived();
+                        self.wire.release_admission();
                     }
                     if let Some(end) = end {
                         return end;
@@ -203,7 +203,7 @@ impl Client {
                 Err(end) => return (due, Some(end)),
             };
             size += message.len();
-            let long = message.len() >= ASIDE_BYTES;
+            let long = message.len() >= OFFLOAD_BYTES;
             let taken = match receive(&self.wire, session, message).await {
                 Ok(Event::Sync { doc }) if self.wire.access().reads(&doc) => {
                     *due.entry(doc).or_default() |= long;
@@ -289,7 +289,7 @@ impl Client {
     }
 
     /// Waits for the next change of a document.
-    fn listen(&self, doc: DocId, mut news: broadcast::Receiver<Told<Change>>) {
+    fn listen(&self, doc: DocId, mut news: broadcast::Receiver<EncodedUpdate<Change>>) {
         self.wakes.push(Box::pin(async move {
             let told = news.recv().await;
             Wake::News(doc, news, told)
@@ -312,19 +312,19 @@ impl Client {
     }
 
     /// Exchanges messages between the client and these documents; the flag says whether a document got a long message. What the
-    /// client wrote is applied even if it no longer reads the answers. `share` belongs to the last message, the only one that may
+    /// client wrote is applied even if it no longer reads the answers. `permit` belongs to the last message, the only one that may
     /// be long.
     async fn sync(
         &mut self,
         mut session: Session,
         due: BTreeMap<DocId, bool>,
-        mut share: Option<Share>,
+        mut permit: Option<Permit>,
     ) -> Result<Session, Refusal> {
         let mut told = Ok(());
         for (doc, long) in due {
             let talk = self.exchange(session, &doc, long).await?;
             session = talk.session;
-            share = share.filter(|_| !long);
+            permit = permit.filter(|_| !long);
             if told.is_ok() {
                 told = self.answer(&mut session, doc, talk.is_saved, talk.reply).await;
             }
@@ -355,17 +355,17 @@ impl Client {
         is_saved: bool,
         reply: Result<Option<Vec<u8>>, ApplyError>,
     ) -> Result<(), Refusal> {
-        let reply = if self.waiting.hold(session.waiting()) { reply } else { Err(TOO_MUCH) };
+        let reply = if self.waiting.resize(session.waiting()) { reply } else { Err(TOO_MUCH) };
         let reply = match reply {
             Ok(reply) => reply,
             Err(ApplyError::Engine(why)) => return Err(format!("{doc}: {why}").into()),
             Err(error) => {
                 if error != OTHER {
-                    warn_throttled!(%doc, %error, "a document did not accept what an automerge-repo client sent");
+                    warn_throttled!(%doc, %error, "rejected changes from an automerge-repo client");
                 }
                 let missing = session.unavailable(&doc);
                 session.give_up(&doc);
-                self.waiting.hold(session.waiting());
+                self.waiting.resize(session.waiting());
                 missing
             }
         };
@@ -387,7 +387,7 @@ impl Client {
 
 /// Lets a session process a message. A long one is decoded on another thread, since that may take seconds.
 async fn receive(wire: &Arc<Wire>, session: &mut Session, message: Bytes) -> Result<Event, Refusal> {
-    if message.len() < ASIDE_BYTES {
+    if message.len() < OFFLOAD_BYTES {
         return session.receive(&message).map_err(|fault| Code::Invalid.because(fault));
     }
     let (mut taken, wire) = (std::mem::replace(session, Session::new("")), Arc::clone(wire));
@@ -401,7 +401,7 @@ async fn receive(wire: &Arc<Wire>, session: &mut Session, message: Bytes) -> Res
         }
         (taken, event)
     };
-    let (taken, event) = platform::beside(receive)
+    let (taken, event) = platform::offload(receive)
         .await
         .ok_or_else(|| Code::Invalid.because("a message could not be decoded"))?;
     *session = taken;

@@ -18,42 +18,42 @@ const MAX_WAITING: usize = 16;
 pub(super) const FOR_ALL: usize = 64 << 10;
 
 /// An encoded change, or `None` if each client needs its own message.
-pub(super) type Told<N> = Option<Arc<N>>;
+pub(super) type EncodedUpdate<N> = Option<Arc<N>>;
 
 /// Encodes what a document has gained since a version.
 pub(super) type Make<N> = fn(&mut AnyDoc, &VersionVector) -> Option<N>;
 
 /// Publishes the changes of a document until dropped, or until the peer stops.
 #[derive(Debug)]
-pub(super) struct Teller<N> {
+pub(super) struct Publisher<N> {
     /// Only the task holds a strong sender, so that all listeners notice when the peer has stopped.
-    told: broadcast::WeakSender<Told<N>>,
+    updates: broadcast::WeakSender<EncodedUpdate<N>>,
     _task: JoinSet<()>,
 }
 
-impl<N: Send + Sync + 'static> Teller<N> {
+impl<N: Send + Sync + 'static> Publisher<N> {
     pub(super) fn of(peer: &WeakPeer, doc: &DocId, make: Make<N>) -> Self {
         let (sender, mut task) = (broadcast::Sender::new(MAX_WAITING), JoinSet::new());
-        let told = sender.downgrade();
-        task.spawn(tell(peer.clone(), doc.clone(), sender, make));
-        Teller { told, _task: task }
+        let updates = sender.downgrade();
+        task.spawn(publish(peer.clone(), doc.clone(), sender, make));
+        Publisher { updates, _task: task }
     }
 
     /// All changes from now on. A client that reads the document after this call misses nothing.
-    pub(super) fn listen(&self) -> broadcast::Receiver<Told<N>> {
-        self.told.upgrade().map_or_else(|| broadcast::channel(1).1, |told| told.subscribe())
+    pub(super) fn listen(&self) -> broadcast::Receiver<EncodedUpdate<N>> {
+        self.updates.upgrade().map_or_else(|| broadcast::channel(1).1, |updates| updates.subscribe())
     }
 }
 
-async fn tell<N: Send + Sync + 'static>(
+async fn publish<N: Send + Sync + 'static>(
     peer: WeakPeer,
     doc: DocId,
-    told: broadcast::Sender<Told<N>>,
+    updates: broadcast::Sender<EncodedUpdate<N>>,
     make: Make<N>,
 ) {
     let Some(mut has) = version(&peer, &doc).await else { return };
     // Some clients may have missed earlier changes.
-    let _ = told.send(None);
+    let _ = updates.send(None);
     while changed(&peer, &doc, has.total()).await {
         let Some(here) = peer.upgrade() else { return };
         let ((answer, made), id, since) = (oneshot::channel(), doc.clone(), has.clone());
@@ -72,7 +72,7 @@ async fn tell<N: Send + Sync + 'static>(
             Ok((news, now)) => (news, Some(now)),
             Err(_) => (None, version(&peer, &doc).await),
         };
-        let _ = told.send(news);
+        let _ = updates.send(news);
         has = now.unwrap_or_default();
     }
 }

@@ -20,8 +20,8 @@ use tokio_tungstenite::WebSocketStream;
 use super::yjs::{self, Rooms, Source, Way};
 use super::{admit, log_refusal};
 use crate::auth::{Granted, Keys};
-use crate::net::admission::Arrivals;
-use crate::net::budget::Share;
+use crate::net::admission::Admission;
+use crate::net::budget::Permit;
 use crate::net::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
 use crate::peer::WeakPeer;
 
@@ -58,7 +58,7 @@ pub(crate) async fn serve<R>(
     peer: WeakPeer,
     rooms: Arc<Rooms>,
     keys: Option<Keys>,
-    arrivals: Arrivals,
+    admission: Admission,
 ) where
     R: AsyncRead + Send + Unpin,
 {
@@ -69,7 +69,7 @@ pub(crate) async fn serve<R>(
         peer,
         rooms,
         keys,
-        arrivals,
+        admission,
         open: BTreeMap::new(),
         room: Arc::new(Semaphore::new(MAX_WAITING_BYTES)),
         talks: JoinSet::new(),
@@ -85,7 +85,7 @@ struct Client {
     peer: WeakPeer,
     rooms: Arc<Rooms>,
     keys: Option<Keys>,
-    arrivals: Arrivals,
+    admission: Admission,
     /// The client's open documents, by the names that it uses for them.
     open: BTreeMap<Vec<u8>, Open>,
     /// Room for queued messages.
@@ -104,7 +104,7 @@ struct Open {
 type Waiting = (Bytes, Room);
 
 /// Room in the connection's queue, and in the memory for long messages of all connections.
-type Room = (OwnedSemaphorePermit, Share);
+type Room = (OwnedSemaphorePermit, Permit);
 
 /// The client's messages about one document.
 struct About {
@@ -130,7 +130,7 @@ impl Source for About {
         }
     }
 
-    fn is_done(&mut self) {
+    fn mark_processed(&mut self) {
         self.room = None;
     }
 
@@ -151,7 +151,7 @@ impl Client {
             tokio::select! {
                 frame = incoming.next() => match frame {
                     Ok(Some(frame)) if frame == PONG => {}
-                    Ok(Some(frame)) => self.hear(&frame, incoming.take_share()).await?,
+                    Ok(Some(frame)) => self.hear(&frame, incoming.take_permit()).await?,
                     Ok(None) => {}
                     Err(end) => return end,
                 },
@@ -185,10 +185,10 @@ impl Client {
         Ok(self.way_to(name).send(&says(DENIED, refusal.reason())).await?)
     }
 
-    async fn hear(&mut self, frame: &Bytes, share: Share) -> Result<(), Refusal> {
+    async fn hear(&mut self, frame: &Bytes, permit: Permit) -> Result<(), Refusal> {
         let (name, said) = Hocuspocus::read(frame).map_err(|error| Code::Invalid.because(error))?;
         if name.len() > MAX_ANSWERED_NAME {
-            return Err(Code::Invalid.because("a document name that is too long"));
+            return Err(Code::Invalid.because("the document name is too long"));
         }
         match said {
             Hocuspocus::Token(token) => self.admit(name.to_vec(), token).await?,
@@ -201,7 +201,7 @@ impl Client {
                 if let Some(open) = self.open.get(name) {
                     let bytes = messages.len().min(MAX_WAITING_BYTES) as u32;
                     if let Ok(room) = Arc::clone(&self.room).acquire_many_owned(bytes).await {
-                        let waiting = (frame.slice_ref(messages), (room, share));
+                        let waiting = (frame.slice_ref(messages), (room, permit));
                         let _ = open.messages.send(waiting).await; // an ended exchange reports the reason itself
                     }
                 }
@@ -219,8 +219,8 @@ impl Client {
             Err(refusal) if refusal.code() == Code::Stopping => return Err(refusal),
             Err(refusal) => return self.deny(&name, &refusal).await,
         };
-        if self.way.wire.meet() {
-            self.way.wire.arrive(&self.arrivals).await;
+        if self.way.wire.mark_identified() {
+            self.way.wire.wait_for_admission(&self.admission).await;
         }
         let may = if granted.access.writes(&doc) { "read-write" } else { "readonly" };
         way.send(&says(ADMITTED, may)).await?;

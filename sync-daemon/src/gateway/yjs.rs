@@ -25,9 +25,9 @@ use tokio::sync::{Mutex, Semaphore, oneshot};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_tungstenite::WebSocketStream;
 
-use super::fanout::{FOR_ALL, Told};
+use super::fanout::{EncodedUpdate, FOR_ALL};
 use super::{AT_ONCE, when_saved};
-use crate::lane::ASIDE_BYTES;
+use crate::lane::OFFLOAD_BYTES;
 use crate::lane::driver::Driver;
 use crate::net::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
 use crate::peer::WeakPeer;
@@ -86,7 +86,7 @@ pub(super) trait Source: Send {
     fn next(&mut self) -> impl Future<Output = Result<Option<Bytes>, End>> + Send;
 
     /// The last message was processed, and no longer takes up room.
-    fn is_done(&mut self);
+    fn mark_processed(&mut self);
 
     /// Whether the client may write to a document. By default, that depends on the token of its connection.
     fn may_write(&self, wire: &Wire, doc: &DocId) -> bool {
@@ -99,8 +99,8 @@ impl<R: AsyncRead + Send + Unpin> Source for Incoming<R> {
         Incoming::next(self)
     }
 
-    fn is_done(&mut self) {
-        self.take_share();
+    fn mark_processed(&mut self) {
+        self.take_permit();
     }
 }
 
@@ -167,7 +167,7 @@ impl Client<'_> {
         &self,
         source: &mut impl Source,
         seat: &mut Seat,
-        mut news: broadcast::Receiver<Told<News>>,
+        mut news: broadcast::Receiver<EncodedUpdate<News>>,
     ) -> End {
         let (mut session, mut inputs) = (Session::new(self.deleted, !self.way.name.is_empty()), Vec::new());
         let loading = Loading::of(self.peer, self.doc).await?;
@@ -182,13 +182,13 @@ impl Client<'_> {
             }
             let reply;
             (session, reply) = exchange(self.peer, self.doc, session, std::mem::take(&mut inputs)).await?;
-            source.is_done(); // does not wait for the client to read the answer
+            source.mark_processed(); // does not wait for the client to read the answer
             if let Some(end) = ended {
                 return end;
             }
             session = self.reply(session, reply).await?;
             if session.is_synced() {
-                self.way.wire.has_arrived();
+                self.way.wire.release_admission();
             }
             let acks = session.take_acks();
             if !acks.is_empty() {
@@ -355,7 +355,7 @@ fn exchange_in(
         let _ = answer.send(handle(&mut YjsDoc::new(ReplicaId::MIN)));
         return Ok(());
     };
-    let is_long = written >= ASIDE_BYTES || asks && version.total() >= ASIDE_EVENTS;
+    let is_long = written >= OFFLOAD_BYTES || asks && version.total() >= ASIDE_EVENTS;
     let work = move |lent: &mut Lent<AnyDoc>| {
         lent.edit(|doc| match (doc.kind(), doc.as_yjs_mut()) {
             (_, Some(doc)) => handle(doc),

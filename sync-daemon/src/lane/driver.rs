@@ -1,8 +1,9 @@
-//! The driver: the one task that owns the documents and links of a lane. It takes inputs and carries out outputs.
+//! The driver: the task that owns the documents and links of one lane. It feeds inputs to the lane's
+//! [`Node`], and carries out the node's outputs.
 //!
-//! Nothing else touches the lane's [`Node`]. Connections pass in messages through a queue that is limited in number and in bytes,
-//! so a connection that sends too much has to wait. There is no outgoing queue: a connection that can send asks for a message,
-//! and gets the difference that it is owed at that moment.
+//! Nothing else touches the node. Connections pass messages in through a queue that is bounded in count and
+//! in bytes, which applies backpressure to a connection that sends too much. There is no outgoing queue: when
+//! a socket is writable, the driver asks the node for the delta that the peer lacks at that moment.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,12 +11,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crdt::doc::AnyDoc;
-use crdt::sync::{Broadcast, DocId, Input, Kind, LinkId, Millis, Node, Output, PeerInfo, Role};
-use crdt::{Delta, ReplicaId, Replicated, Span, VersionVector};
+use crdt::sync::{Broadcast, DocId, Input, Kind, LinkId, Millis, Node, Output, Role};
+use crdt::{Delta, ReplicaId, Replicated};
 use tokio::sync::{OwnedSemaphorePermit, broadcast, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
+use super::waiters::{Condition, Waiters};
+use crate::event::Event;
 use crate::net::conn::Wire;
 use crate::platform;
 use crate::store::{Read, Record, Store};
@@ -25,125 +28,24 @@ mod outbox;
 mod repair;
 mod replication_status;
 
-use offload::Worked;
+use offload::{Finished, SlowDocs};
 pub(crate) use outbox::Outbox;
 use repair::Repair;
 
-/// How many inputs may wait for the driver before senders have to wait.
-pub(crate) const INPUTS: usize = 1024;
-/// How many events a slow listener may fall behind before it misses some.
-pub(crate) const EVENTS: usize = 4096;
+/// How many commands may be queued for the driver before senders have to wait.
+pub(crate) const COMMAND_QUEUE: usize = 1024;
 /// After this many inputs in a row, or this much time, outputs are carried out and other lanes get their turn.
 const BURST: usize = 64;
 const BURST_TIME: Duration = Duration::from_millis(5);
-/// With waiters for at least this many documents, waiters that have given up are removed.
-const SWEEP_AT: usize = 1024;
 
-/// Something that happened in a peer.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub enum Event {
-    /// A document has new events.
-    Changed {
-        /// The document.
-        doc: DocId,
-        /// The events.
-        novel: Vec<Span>,
-        /// The link that they came over; `None` if they were written here.
-        from: Option<LinkId>,
-    },
-    /// A document was [deleted](crate::Peer::delete), here or elsewhere, with everything written in it.
-    /// [`Peer::take_deleted`](crate::Peer::take_deleted) returns it as it last was here.
-    Deleted {
-        /// The document.
-        doc: DocId,
-    },
-    /// A peer has connected and introduced itself.
-    Connected {
-        /// The link.
-        link: LinkId,
-        /// The peer.
-        peer: PeerInfo,
-    },
-    /// A link is gone.
-    Disconnected {
-        /// The link.
-        link: LinkId,
-    },
-    /// A daemon refuses this peer, or cannot prove its identity. This peer continues to retry now and then. Waiting does not
-    /// help, but a new token may ([`Peer::set_access_token`](crate::Peer::set_access_token)).
-    TurnedAway {
-        /// The daemon's address.
-        peer: String,
-        /// Why.
-        reason: String,
-    },
-    /// Everything that a peer had of a document when it connected is here.
-    Synced {
-        /// The link.
-        link: LinkId,
-        /// The document.
-        doc: DocId,
-    },
-    /// The document here cannot take what a peer sent for it, and was not changed. Other documents are not affected. If this peer
-    /// was offline for too long, [`Peer::rescue`](crate::Peer::rescue) recovers its edits. Reported once per link.
-    Refused {
-        /// The link.
-        link: LinkId,
-        /// The document.
-        doc: DocId,
-        /// Why.
-        reason: String,
-    },
-    /// A peer sent edits whose timestamps are further ahead of this machine's clock than
-    /// [`PeerConfig::max_drift`](crate::PeerConfig::max_drift): the author's clock is wrong, or this machine's. These edits, and
-    /// edits that depend on them, are held back until the clock gets there; everything else continues. Reported once per author
-    /// and document.
-    Early {
-        /// The link.
-        link: LinkId,
-        /// The document.
-        doc: DocId,
-        /// The author of the edits.
-        author: ReplicaId,
-        /// How far ahead the latest of them is.
-        ahead: Duration,
-    },
-    /// A peer has confirmed that events are safe on its disk.
-    Acked {
-        /// The link.
-        link: LinkId,
-        /// The document.
-        doc: DocId,
-        /// The version that is safe there.
-        version: VersionVector,
-    },
-    /// Events are safe on this peer's disk.
-    Durable {
-        /// The document.
-        doc: DocId,
-        /// The version that is safe here.
-        version: VersionVector,
-    },
-    /// A peer's presence has changed.
-    Presence {
-        /// The document.
-        doc: DocId,
-        /// The peer.
-        from: ReplicaId,
-        /// What its app has set; `None` if it has left.
-        value: Option<Vec<u8>>,
-    },
-}
-
-/// Work to do with the node.
+/// A closure that runs in the driver.
 pub(crate) type Work = Box<dyn FnOnce(&mut Driver, Millis) + Send>;
 
 /// An input for the driver.
 pub(crate) enum Command {
-    /// Do this between two inputs.
+    /// Run a closure.
     Run(Work),
-    /// Do this once the document is in memory.
+    /// Run a closure once the document is in memory.
     On {
         doc: DocId,
         work: Work,
@@ -153,9 +55,10 @@ pub(crate) enum Command {
         doc: DocId,
         read: Read,
     },
-    /// Work on a document outside the lane has ended.
-    Back(Box<Worked>),
-    /// There is a new connection. If it was dialed here, it may stay silent until there is something to say in this lane.
+    /// Offloaded work on a document has finished.
+    Offloaded(Box<Finished>),
+    /// A connection was opened. If this peer dialed it, the lane starts to use it only when it has something
+    /// to send.
     LinkUp {
         link: LinkId,
         dialed: bool,
@@ -167,17 +70,17 @@ pub(crate) enum Command {
     Message {
         link: LinkId,
         bytes: Bytes,
-        /// Its share of what the lane may hold.
-        room: OwnedSemaphorePermit,
-        /// Its share of what may wait from one connection.
-        turn: OwnedSemaphorePermit,
+        /// The message's part of the lane's in-flight limit.
+        inflight: OwnedSemaphorePermit,
+        /// The message's part of its connection's queue limit.
+        queued: OwnedSemaphorePermit,
     },
-    /// The connection's socket has room again, and there was a message to send.
-    Free {
+    /// The connection's socket is writable again, and the lane was waiting to send.
+    Writable {
         link: LinkId,
     },
-    /// Is there anything to send on this link?
-    Owes {
+    /// Asks whether the lane has anything to send on this link.
+    HasPending {
         link: LinkId,
         reply: oneshot::Sender<bool>,
     },
@@ -191,49 +94,34 @@ struct Connection {
     dialed: bool,
 }
 
-/// A condition about a document, checked again after each change of it until it holds.
-pub(crate) type Condition = Box<dyn Fn(&Driver) -> bool + Send>;
-
-/// A task that waits for a condition about a document.
-struct Waiter {
-    condition: Condition,
-    answer: oneshot::Sender<()>,
-}
-
-/// Owner of the node.
+/// The owner of a lane's node.
 pub(crate) struct Driver {
     /// The number of its lane.
     lane: usize,
     pub(crate) node: Node<AnyDoc>,
     store: Option<Store>,
     /// Work on documents that are being read from the store.
-    parked_work: BTreeMap<DocId, Vec<Work>>,
+    waiting_for_load: BTreeMap<DocId, Vec<Work>>,
     /// How many peers this one is configured to stay connected to.
-    targets: usize,
+    configured_peers: usize,
     outbox: Outbox,
     connections: BTreeMap<LinkId, Connection>,
-    /// Connections on which this lane has not said anything yet.
-    silent: BTreeSet<LinkId>,
+    /// Connections that this lane has not started to use.
+    unopened: BTreeSet<LinkId>,
+    /// Links that have something to send.
     ready: BTreeSet<LinkId>,
-    /// The deltas of this burst, which the store gets at its end.
+    /// The deltas of the current burst of commands, which go to the store when it ends.
     to_store: BTreeMap<DocId, (Kind, Vec<Arc<Delta>>)>,
-    /// The room taken by messages whose content is not with the store yet.
-    in_hand: Option<OwnedSemaphorePermit>,
+    /// The in-flight permits of messages whose content has not been passed to the store yet.
+    inflight_permit: Option<OwnedSemaphorePermit>,
     /// A buffer for messages to a socket, reused.
     scratch: Vec<u8>,
     started: Instant,
-    pub(crate) events: broadcast::Sender<Event>,
+    events: broadcast::Sender<Event>,
     /// Receives the broadcasts of other daemons. Unlike a listener to events, it cannot fall behind.
     pub(crate) on_broadcast: Option<Box<dyn Fn(Broadcast) + Send>>,
-    waiting: BTreeMap<DocId, Vec<Waiter>>,
-    /// At how many documents to remove waiters that have given up.
-    sweep_at: usize,
-    /// Documents in which the last operation was slow.
-    slow: BTreeSet<DocId>,
-    /// Documents whose waiters should check their conditions again.
-    touched: BTreeSet<DocId>,
-    /// Whether all waiters should check again, as links have changed or the store has failed.
-    all_touched: bool,
+    waiters: Waiters,
+    slow_docs: SlowDocs,
     store_failed: bool,
     repair: Repair,
     commands: mpsc::WeakSender<Command>,
@@ -244,7 +132,7 @@ impl Driver {
         lane: usize,
         node: Node<AnyDoc>,
         store: Option<Store>,
-        targets: usize,
+        configured_peers: usize,
         commands: mpsc::WeakSender<Command>,
         events: broadcast::Sender<Event>,
         outbox: Outbox,
@@ -253,23 +141,20 @@ impl Driver {
             lane,
             node,
             store,
-            parked_work: BTreeMap::new(),
-            targets,
+            waiting_for_load: BTreeMap::new(),
+            configured_peers,
             outbox,
             connections: BTreeMap::new(),
-            silent: BTreeSet::new(),
+            unopened: BTreeSet::new(),
             ready: BTreeSet::new(),
             to_store: BTreeMap::new(),
-            in_hand: None,
+            inflight_permit: None,
             scratch: Vec::new(),
             started: Instant::now(),
             events,
             on_broadcast: None,
-            waiting: BTreeMap::new(),
-            sweep_at: SWEEP_AT,
-            slow: BTreeSet::new(),
-            touched: BTreeSet::new(),
-            all_touched: false,
+            waiters: Waiters::default(),
+            slow_docs: SlowDocs::default(),
             store_failed: false,
             repair: Repair::new(),
             commands,
@@ -282,13 +167,13 @@ impl Driver {
 
     /// Runs until it is told to stop or the last handle to the peer is dropped.
     pub(crate) async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
-        let (lane, store) = (self.lane, self.store.as_ref().map(|store| Arc::clone(&store.shared)));
+        let (lane, store) = (self.lane, self.store.as_ref().map(|store| Arc::clone(&store.state)));
         loop {
-            let deadline = self.node.next_deadline().into_iter().chain(self.outbox.record_at).min();
+            let deadline = self.node.next_deadline().into_iter().chain(self.outbox.flush_at()).min();
             let sleep = deadline.map(|at| at.saturating_sub(self.now()).min(3_600_000));
             let committed = async {
                 match &store {
-                    Some(shared) => shared.changed(lane).await,
+                    Some(state) => state.changed(lane).await,
                     None => std::future::pending().await,
                 }
             };
@@ -308,29 +193,29 @@ impl Driver {
             for left in (0..BURST).rev() {
                 match next {
                     Some(Command::Stop) => return self.stop().await,
-                    Some(command) => self.command(command),
+                    Some(command) => self.handle_command(command),
                     None => break,
                 }
                 let more = left > 0 && began.elapsed() < BURST_TIME;
                 next = more.then(|| commands.try_recv().ok()).flatten();
             }
-            self.take_durable();
+            self.handle_durable();
             let now = self.now();
             if self.node.next_deadline().is_some_and(|at| at <= now) {
                 self.node.handle(now, Input::Wake);
             }
-            self.speak(now);
-            self.carry_out().await;
+            self.open_links_if_needed(now);
+            self.flush().await;
             if began.elapsed() >= BURST_TIME {
                 tokio::task::yield_now().await;
             }
         }
     }
 
-    fn command(&mut self, command: Command) {
+    fn handle_command(&mut self, command: Command) {
         let now = self.now();
         match command {
-            Command::Run(work) => self.work(now, work),
+            Command::Run(work) => self.run_work(now, work),
             Command::On { doc, work } => self.work_on(now, doc, work),
             Command::Loaded { doc, read } => {
                 let author = self.node.config().id;
@@ -339,38 +224,38 @@ impl Driver {
                     (*read, bytes)
                 });
                 if read.is_none() {
-                    self.note_unreadable(&doc);
+                    self.mark_unreadable(&doc);
                 }
                 self.node.loaded(now, &doc, read);
-                self.go_on(now, doc);
+                self.resume_waiting(now, doc);
             }
-            Command::Back(worked) => self.take_back(now, *worked),
+            Command::Offloaded(finished) => self.finish_work(now, *finished),
             Command::LinkUp { link, dialed, wire } => {
                 self.connections.insert(link, Connection { wire, dialed });
-                self.silent.insert(link);
+                self.unopened.insert(link);
                 if !dialed {
-                    self.open(now, link);
+                    self.open_link(now, link);
                 }
             }
             Command::LinkDown { link } => {
                 self.node.handle(now, Input::LinkDown { link });
-                self.forget(link);
+                self.remove_link(link);
             }
-            Command::Message { link, bytes, room, turn } => {
-                drop(turn);
-                match &mut self.in_hand {
-                    Some(taken) => taken.merge(room),
-                    none => *none = Some(room),
+            Command::Message { link, bytes, inflight, queued } => {
+                drop(queued);
+                match &mut self.inflight_permit {
+                    Some(taken) => taken.merge(inflight),
+                    none => *none = Some(inflight),
                 }
-                self.open(now, link);
+                self.open_link(now, link);
                 self.node.handle(now, Input::Frame { link, bytes: bytes.into() });
             }
-            Command::Free { link } => {
+            Command::Writable { link } => {
                 if self.connections.contains_key(&link) {
                     self.ready.insert(link);
                 }
             }
-            Command::Owes { link, reply } => {
+            Command::HasPending { link, reply } => {
                 let _ = reply.send(self.connections.contains_key(&link) && self.node.owes(link));
             }
             Command::Stop => {}
@@ -384,12 +269,14 @@ impl Driver {
 
     #[cfg(test)]
     pub(crate) fn fail_store(&self) {
-        self.store.iter().for_each(|store| store.shared.fail("as it was told to".to_owned()));
+        if let Some(store) = &self.store {
+            store.state.fail("injected by a test".to_owned());
+        }
     }
 
     /// Starts to use a connection in this lane, if it has not yet.
-    fn open(&mut self, now: Millis, link: LinkId) {
-        if self.silent.remove(&link) {
+    fn open_link(&mut self, now: Millis, link: LinkId) {
+        if self.unopened.remove(&link) {
             let dialed = self.connections.get(&link).is_some_and(|connection| connection.dialed);
             self.node.handle(now, Input::LinkUp { link, dialed });
             if let Some(connection) = self.connections.get(&link) {
@@ -398,81 +285,85 @@ impl Driver {
         }
     }
 
-    /// Starts to use all connections once this lane has something to say.
-    fn speak(&mut self, now: Millis) {
-        if self.silent.is_empty() {
+    /// Starts to use all connections once this lane has something to send or request.
+    fn open_links_if_needed(&mut self, now: Millis) {
+        if self.unopened.is_empty() {
             return;
         }
         let config = self.node.config();
         let wants = !config.interest.prefixes.is_empty() || !config.interest.names.is_empty();
         if self.lane == 0 || config.role == Role::Daemon || wants || self.node.versions().next().is_some() {
-            self.silent.clone().into_iter().for_each(|link| self.open(now, link));
+            for link in self.unopened.clone() {
+                self.open_link(now, link);
+            }
         }
     }
 
     /// Does the work that waited for a document which is now in memory.
-    fn go_on(&mut self, now: Millis, doc: DocId) {
+    fn resume_waiting(&mut self, now: Millis, doc: DocId) {
         self.check_restored(&doc);
-        for work in self.parked_work.remove(&doc).unwrap_or_default() {
+        for work in self.waiting_for_load.remove(&doc).unwrap_or_default() {
             self.work_on(now, doc.clone(), work);
         }
-        self.touched.insert(doc);
+        self.waiters.mark_changed(doc);
     }
 
     /// Does work on a document, now or once it was read from the store.
     fn work_on(&mut self, now: Millis, doc: DocId, work: Work) {
         if self.node.ensure(&doc) {
-            self.work(now, work);
+            self.run_work(now, work);
         } else {
-            self.parked_work.entry(doc).or_default().push(work);
+            self.waiting_for_load.entry(doc).or_default().push(work);
         }
     }
 
     /// An app's closure may panic, which must not stop everything else.
-    fn work(&mut self, now: Millis, work: Work) {
+    fn run_work(&mut self, now: Millis, work: Work) {
         let run = std::panic::AssertUnwindSafe(|| work(self, now));
         if std::panic::catch_unwind(run).is_err() {
             tracing::error!("an app's closure panicked");
         }
     }
 
-    fn take_durable(&mut self) {
+    fn handle_durable(&mut self) {
         let Some(store) = &self.store else { return };
         let now = self.now();
-        if !self.store_failed && store.shared.failure().is_some() {
-            (self.store_failed, self.all_touched) = (true, true);
+        if !self.store_failed && store.state.health().has_failed() {
+            self.store_failed = true;
+            self.waiters.mark_all_changed();
         }
-        for (doc, version) in store.shared.take_durable(self.lane) {
+        for (doc, version) in store.state.take_durable(self.lane) {
             let _ = self.events.send(Event::Durable { doc: doc.clone(), version: version.clone() });
-            self.touched.insert(doc.clone());
+            self.waiters.mark_changed(doc.clone());
             self.node.handle(now, Input::Durable { doc: doc.clone(), version });
             self.check_restored(&doc);
         }
     }
 
-    /// Carries out the node's outputs, and sends what is owed on links whose sockets have room.
-    async fn carry_out(&mut self) {
-        self.take_outputs();
+    /// Carries out the node's outputs, transmits on writable links, passes new deltas to the store, and wakes
+    /// waiters.
+    async fn flush(&mut self) {
+        self.handle_outputs();
         // Try each write now. If each counted as a step of this task, the runtime would put off most of them.
         tokio::task::unconstrained(async { self.transmit() }).await;
-        self.take_outputs();
+        self.handle_outputs();
         let to_store = std::mem::take(&mut self.to_store);
         if let Some(store) = &self.store {
             for (doc, (kind, deltas)) in to_store {
-                for delta in self.joined(&doc, deltas) {
-                    store.keep(Record { doc: doc.clone(), kind, delta }).await;
+                for delta in self.coalesce(&doc, deltas) {
+                    store.append(Record { doc: doc.clone(), kind, delta }).await;
                 }
             }
         }
         self.repair().await;
-        self.in_hand = None;
-        if self.outbox.record_at.is_some_and(|at| at <= self.now()) {
-            self.record_notes().await;
+        self.inflight_permit = None;
+        if self.outbox.flush_at().is_some_and(|at| at <= self.now()) {
+            self.flush_outbox().await;
         }
-        self.answer();
+        self.wake_waiters();
     }
 
-    /// Sends a message on each link that is owed one and whose socket has room.
+    /// Sends one message on each link that has pending work and a writable socket.
     fn transmit(&mut self) {
         let now = self.now();
         for link in std::mem::take(&mut self.ready) {
@@ -481,14 +372,15 @@ impl Driver {
             if let Some(message) = self.node.poll_transmit(now, link) {
                 wire.send(self.lane, &message, &mut self.scratch);
             }
-            // If more is owed, the link has its next turn after the others, or when its socket has room again.
+            // If more is pending, the link gets another turn after the others, or when its socket is writable
+            // again.
             if self.node.owes(link) && wire.has_room(self.lane) {
                 self.ready.insert(link);
             }
         }
     }
 
-    fn take_outputs(&mut self) {
+    fn handle_outputs(&mut self) {
         while let Some(broadcast) = self.node.poll_broadcast() {
             if let Some(deliver) = &self.on_broadcast {
                 deliver(broadcast);
@@ -500,7 +392,7 @@ impl Driver {
                     self.ready.insert(link);
                 }
                 Output::Load { doc } => self.load(doc),
-                Output::Aside { .. } => self.carry_out_aside(),
+                Output::Aside { .. } => self.offload_next(),
                 Output::Store { doc, kind, delta } => {
                     let (known, deltas) = self.to_store.entry(doc).or_insert((kind, Vec::new()));
                     if std::mem::replace(known, kind) != kind {
@@ -513,8 +405,8 @@ impl Driver {
                     self.close(link, CloseCode::Policy, reason);
                 }
                 Output::Refused { link, doc, reason } => {
-                    tracing::error!(link = link.0, %doc, %reason, "a document cannot take what a peer sent for it");
-                    // Nobody has to listen.
+                    tracing::error!(link = link.0, %doc, %reason, "rejected a delta from a peer; the document is unchanged");
+                    // An error only means that there is no subscriber.
                     let _ = self.events.send(Event::Refused { link, doc, reason });
                 }
                 Output::Early { link, doc, author, ahead } => {
@@ -523,7 +415,7 @@ impl Driver {
                         "edits with timestamps ahead of this machine's clock are held back until it catches up");
                     let _ = self.events.send(Event::Early { link, doc, author, ahead });
                 }
-                output => self.tell(output),
+                output => self.publish(output),
             }
         }
     }
@@ -543,28 +435,15 @@ impl Driver {
         });
     }
 
-    /// Answers waiters whose conditions now hold.
-    fn answer(&mut self) {
-        let touched = std::mem::take(&mut self.touched);
-        let docs: Vec<DocId> = if std::mem::take(&mut self.all_touched) {
-            self.waiting.keys().cloned().collect()
-        } else {
-            touched.into_iter().filter(|doc| self.waiting.contains_key(doc)).collect()
-        };
-        for doc in docs {
-            let mut waiters = self.waiting.remove(&doc).unwrap_or_default();
-            let met = waiters.extract_if(.., |waiter| (waiter.condition)(self) || waiter.answer.is_closed());
-            for waiter in met {
-                let _ = waiter.answer.send(());
-            }
-            if !waiters.is_empty() {
-                self.waiting.insert(doc, waiters);
-            }
-        }
+    fn wake_waiters(&mut self) {
+        // The conditions borrow the whole driver, so the waiters leave it while they are checked.
+        let mut waiters = std::mem::take(&mut self.waiters);
+        waiters.wake(self);
+        self.waiters = waiters;
     }
 
-    /// Joins the deltas of a burst, so that the disk takes one record and not thousands.
-    fn joined(&self, doc: &DocId, deltas: Vec<Arc<Delta>>) -> Vec<Arc<Delta>> {
+    /// Merges the deltas of a burst, so that the store gets one record instead of thousands.
+    fn coalesce(&self, doc: &DocId, deltas: Vec<Arc<Delta>>) -> Vec<Arc<Delta>> {
         let Some(held) = self.node.doc(doc).filter(|_| deltas.len() > 1) else { return deltas };
         let mut after: BTreeMap<ReplicaId, u64> = BTreeMap::new();
         for span in deltas.iter().flat_map(|delta| &delta.spans) {
@@ -576,19 +455,20 @@ impl Driver {
         vec![Arc::new(held.delta_since(&before.collect()))]
     }
 
-    fn tell(&mut self, output: Output) {
+    /// Marks the waiters that an output affects, and sends the matching [`Event`] to the app.
+    fn publish(&mut self, output: Output) {
         match &output {
             Output::Changed { doc, .. }
             | Output::Deleted { doc }
             | Output::Synced { doc, .. }
             | Output::Acked { doc, .. }
             | Output::Answered { doc, .. } => {
-                self.touched.insert(doc.clone());
+                self.waiters.mark_changed(doc.clone());
             }
-            Output::Hello { .. } => self.all_touched = true,
+            Output::Hello { .. } => self.waiters.mark_all_changed(),
             Output::InStep { .. } => {
-                self.all_touched = true;
-                self.repair.note_in_step();
+                self.waiters.mark_all_changed();
+                self.repair.mark_in_sync();
             }
             _ => {}
         }
@@ -596,15 +476,15 @@ impl Driver {
             Output::Changed { doc, novel, from } => {
                 if from.is_some() {
                     // The sender has everything that these authors wrote before.
-                    self.note_elsewhere(&doc, novel.iter().map(|span| (span.replica, span.to)));
+                    self.mark_replicated(&doc, novel.iter().map(|span| (span.replica, span.to)));
                 } else {
-                    self.note_edit(&doc, &novel);
+                    self.record_edit(&doc, &novel);
                 }
                 Event::Changed { doc, novel, from }
             }
             Output::Deleted { doc } => Event::Deleted { doc },
             Output::Hello { link, peer } => {
-                if !self.connections.get(&link).is_some_and(|connection| connection.wire.meet()) {
+                if !self.connections.get(&link).is_some_and(|connection| connection.wire.mark_identified()) {
                     return;
                 }
                 tracing::info!(link = link.0, peer = %peer.name, "connected");
@@ -612,13 +492,13 @@ impl Driver {
             }
             Output::Synced { link, doc } => Event::Synced { link, doc },
             Output::Acked { link, doc, version } => {
-                self.note_elsewhere(&doc, version.iter());
+                self.mark_replicated(&doc, version.iter());
                 Event::Acked { link, doc, version }
             }
             Output::Presence { doc, from, value } => Event::Presence { doc, from, value },
             _ => return,
         };
-        // Nobody has to listen.
+        // An error only means that there is no subscriber.
         let _ = self.events.send(event);
     }
 
@@ -626,44 +506,35 @@ impl Driver {
         if let Some(connection) = self.connections.get(&link) {
             connection.wire.close(code, &reason);
         }
-        self.forget(link);
+        self.remove_link(link);
     }
 
-    fn forget(&mut self, link: LinkId) {
+    fn remove_link(&mut self, link: LinkId) {
         self.ready.remove(&link);
-        self.silent.remove(&link);
-        self.all_touched = true;
-        if self.connections.remove(&link).is_some_and(|connection| connection.wire.part()) {
+        self.unopened.remove(&link);
+        self.waiters.mark_all_changed();
+        if self.connections.remove(&link).is_some_and(|connection| connection.wire.mark_disconnected()) {
             tracing::info!(link = link.0, "disconnected");
             let _ = self.events.send(Event::Disconnected { link });
         }
     }
 
-    /// Answers once a condition holds. Only changes of this document, changes of links, or a failure of the store may make it
-    /// true.
-    pub(crate) fn when(&mut self, doc: DocId, condition: Condition, answer: oneshot::Sender<()>) {
+    /// Sends `reply` as soon as `condition` holds.
+    pub(crate) fn when(&mut self, doc: DocId, condition: Condition, reply: oneshot::Sender<()>) {
         if condition(self) {
-            let _ = answer.send(());
-            return;
+            let _ = reply.send(());
+        } else {
+            self.waiters.add(doc, condition, reply);
         }
-        if self.waiting.len() >= self.sweep_at {
-            self.waiting.retain(|_, waiters| waiters.iter().any(|waiter| !waiter.answer.is_closed()));
-            self.sweep_at = SWEEP_AT.max(2 * self.waiting.len());
-        }
-        let waiters = self.waiting.entry(doc).or_default();
-        if waiters.len() == waiters.capacity() {
-            waiters.retain(|waiter| !waiter.answer.is_closed());
-        }
-        waiters.push(Waiter { condition, answer });
     }
 
     async fn stop(mut self) {
-        self.carry_out().await;
-        self.record_notes().await;
+        self.flush().await;
+        self.flush_outbox().await;
         let links: Vec<LinkId> = self.connections.keys().copied().collect();
-        links
-            .into_iter()
-            .for_each(|link| self.close(link, CloseCode::Away, "the peer is shutting down".to_owned()));
+        for link in links {
+            self.close(link, CloseCode::Away, "the peer is shutting down".to_owned());
+        }
     }
 }
 
@@ -673,10 +544,10 @@ mod tests {
 
     use super::*;
 
-    /// A lane releases the room of messages once their content is with the store, as more passes through here than it may hold at
-    /// once.
+    /// A lane must release the permits of messages once their content is with the store. This test sends more
+    /// than the in-flight limit.
     #[tokio::test]
-    async fn a_lane_gives_back_what_it_has_taken_in_hand() {
+    async fn a_lane_releases_its_inflight_permits() {
         let dir = tempfile::tempdir().unwrap();
         let listen = Some("127.0.0.1:0".parse().unwrap());
         let config = PeerConfig { data_dir: Some(dir.path().into()), listen, ..PeerConfig::new("daemon") };
@@ -684,7 +555,7 @@ mod tests {
         let peers = vec![format!("ws://{}", daemon.local_addr().unwrap())];
         let other = Peer::start(PeerConfig { peers, ..PeerConfig::new("other") }).await.unwrap();
         let (note, mut sent) = ("notes/a".parse::<DocId>().unwrap(), 0);
-        while sent <= lane::IN_HAND {
+        while sent <= lane::MAX_INFLIGHT_BYTES {
             // Random text, which does not compress.
             let text: String = std::iter::repeat_with(fastrand::alphanumeric).take(1 << 20).collect();
             let write = move |doc: &mut crdt::Doc, now| doc.transact(now, |tx| tx.put("x", &*text));
@@ -694,7 +565,7 @@ mod tests {
         }
         // The last part is durable before the lane has ended its turn.
         let number = usize::from(lane(&note));
-        while daemon.lanes().unwrap().room(number) < lane::IN_HAND {
+        while daemon.lanes().unwrap().room(number) < lane::MAX_INFLIGHT_BYTES {
             daemon.version(&note).await.unwrap();
         }
     }
@@ -702,7 +573,7 @@ mod tests {
     /// An operation that took seconds in one document, such as a client's first upload of a large one, delayed an eighth of all
     /// documents.
     #[tokio::test]
-    async fn others_in_a_lane_go_on_while_a_document_is_worked_on() {
+    async fn offloaded_work_does_not_block_the_lane() {
         let peer = Peer::start(PeerConfig::new("daemon")).await.unwrap();
         let mut names = (0..).map(|n| format!("notes/{n}").parse::<DocId>().unwrap());
         let large = names.next().unwrap();
@@ -728,18 +599,5 @@ mod tests {
         }
         drop(end);
         assert_eq!(waits.await.unwrap().version.total(), 3);
-    }
-
-    /// Clients ask for documents that nobody has, and leave.
-    #[tokio::test]
-    async fn who_went_is_not_waited_for() {
-        let peer = Peer::start(PeerConfig::new("daemon")).await.unwrap();
-        let ask = |driver: &mut Driver, _| {
-            for n in 0..4 * SWEEP_AT {
-                driver.when(format!("none/{n}").parse().unwrap(), Box::new(|_| false), oneshot::channel().0);
-            }
-            driver.waiting.len()
-        };
-        assert!(peer.with_doc(&"none/0".parse().unwrap(), ask).await.unwrap() <= SWEEP_AT);
     }
 }

@@ -1,4 +1,4 @@
-//! One connection.
+//! One WebSocket connection: reading its messages, and enforcing its timeouts and size limits.
 //!
 //! Incoming messages go to their lane. Lanes write outgoing messages into the socket themselves, so that a message costs one
 //! system call and no task switch. What the socket does not take waits here, at most one message per lane, until the connection's
@@ -23,8 +23,8 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 
 use crate::lane::driver::Command;
 use crate::lane::{LANES, Lanes};
-use crate::net::admission::Arrival;
-use crate::net::budget::{Pool, Share};
+use crate::net::admission::Ticket;
+use crate::net::budget::{Budget, Permit};
 
 mod frame_tracker;
 mod refusal;
@@ -51,13 +51,13 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// Bytes that may be read ahead without counting as an unfinished message.
 const READ_AHEAD: u64 = 16 << 10;
 /// The longest message from a client that has not shown an access token yet.
-const FROM_STRANGERS: u64 = 64 << 10;
+const MAX_UNAUTHENTICATED_MESSAGE: u64 = 64 << 10;
 /// What all connections together may hold of messages longer than our own, while they arrive and are processed: clients of other
 /// libraries send whole documents in one message. When little is left, the message that began to arrive first is given up.
-static LONG: Pool = Pool::new(8 * crdt::sync::MAX_TRANSFER);
-/// When a new connection is first checked for having arrived; then after twice as long, and so on.
+static LARGE_MESSAGES: Budget = Budget::new(8 * crdt::sync::MAX_TRANSFER);
+/// When a new connection is first checked for having finished its initial sync. The interval then doubles.
 const FIRST_LOOK: Duration = Duration::from_millis(20);
-/// How long a silent connection keeps its place among the arriving ones; real clients speak at once.
+/// How long a silent connection keeps its admission slot. Real clients send at once.
 const SILENT_AT_MOST: Duration = Duration::from_millis(500);
 /// How long a new connection may take to identify itself.
 const HELLO_WITHIN: Duration = Duration::from_secs(5);
@@ -85,41 +85,42 @@ pub(crate) type Reader = Box<dyn AsyncRead + Send + Unpin>;
 /// else.
 #[derive(Debug)]
 pub(crate) struct Pipe<R> {
-    /// `None` once the connection goes on in another pipe.
+    /// `None` once the connection has moved to another pipe.
     inner: Option<Take<R>>,
     /// Of a client; a dialed peer sends no longer messages than our own.
     frames: Option<Frames>,
     read: u64,
-    /// The bytes read when the last message was complete, and the share held for a long one, until the next is requested.
+    /// The bytes read when the last message was complete, and the permit for a large message, which is held
+    /// until the next one is requested.
     whole: u64,
-    long: Share,
+    long: Permit,
     wire: Arc<Wire>,
 }
 
 impl<R: AsyncRead> Pipe<R> {
     pub(crate) fn new(inner: R, wire: Arc<Wire>) -> Self {
         let frames = (!wire.is_dialed()).then(Frames::default);
-        Pipe { inner: Some(inner.take(0)), frames, read: 0, whole: 0, long: LONG.share(), wire }
+        Pipe { inner: Some(inner.take(0)), frames, read: 0, whole: 0, long: LARGE_MESSAGES.permit(), wire }
     }
 }
 
 impl<R> Pipe<R> {
-    /// Notes that a message is complete.
-    fn is_whole(&mut self) {
+    /// Records that a message is complete.
+    fn mark_complete(&mut self) {
         self.whole = self.read;
-        self.long.is_whole();
+        self.long.mark_complete();
     }
 
-    /// The pipe in which the connection goes on.
-    fn go_on(&mut self) -> Self {
+    /// Moves the connection into a new pipe.
+    fn take_connection(&mut self) -> Self {
         let (inner, frames) = (self.inner.take(), Some(Frames::default()));
-        let long = std::mem::replace(&mut self.long, LONG.share());
+        let long = std::mem::replace(&mut self.long, LARGE_MESSAGES.permit());
         Pipe { inner, frames, read: self.read, whole: self.whole, long, wire: Arc::clone(&self.wire) }
     }
 
     /// Accounts for the received part of a long message.
     fn hold(&mut self) {
-        self.long.hold(self.beyond());
+        self.long.resize(self.beyond());
     }
 
     /// How much longer the received part of a message is than our own messages.
@@ -127,7 +128,7 @@ impl<R> Pipe<R> {
         (self.part() as usize).saturating_sub(MAX_MESSAGE)
     }
 
-    /// Notes that this many bytes belonged to a control frame.
+    /// Records that this many bytes belonged to a control frame.
     fn skip(&mut self, bytes: u64) {
         self.whole = self.read.min(self.whole + bytes);
     }
@@ -151,7 +152,7 @@ impl<R: AsyncRead + Unpin> AsyncRead for Pipe<R> {
         let new = buf.filled().get(before..).unwrap_or_default();
         frames.iter_mut().for_each(|frames| frames.read(new));
         self.read += new.len() as u64;
-        let too_long = self.part() > FROM_STRANGERS && self.wire.is_stranger();
+        let too_long = self.part() > MAX_UNAUTHENTICATED_MESSAGE && self.wire.is_unauthenticated();
         let beyond = self.beyond();
         if too_long || !self.long.grow(beyond, cx.waker()) {
             return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
@@ -180,13 +181,10 @@ impl<R: Unpin> AsyncWrite for Pipe<R> {
     }
 }
 
-/// Serves a connection until either side ends it. `arrival` is its place among the arriving ones; a dialed connection has none.
-pub(crate) async fn serve<R>(
-    ws: WebSocketStream<Pipe<R>>,
-    dialed: bool,
-    arrival: Option<Arrival>,
-    lanes: Lanes,
-) where
+/// Serves a link until either side closes it. `ticket` is its admission slot, which a dialed connection does
+/// not need.
+pub(crate) async fn serve<R>(ws: WebSocketStream<Pipe<R>>, dialed: bool, ticket: Option<Ticket>, lanes: Lanes)
+where
     R: AsyncRead + Unpin,
 {
     let (wire, link) = (Arc::clone(&ws.get_ref().wire), lanes.new_link());
@@ -211,31 +209,31 @@ pub(crate) async fn serve<R>(
             end.unwrap_or_else(|refusal| refusal.to_string())
         }
         reason = &mut flushing => reason,
-        never = arrive(link, &wire, &lanes, arrival) => match never {},
+        never = watch_handshake(link, &wire, &lanes, ticket) => match never {},
     };
-    tracing::debug!(link = link.0, reason, "connection over");
+    tracing::debug!(link = link.0, reason, "a connection ended");
     for lane in lanes.all() {
         let _ = lane.send(Command::LinkDown { link }).await;
     }
 }
 
-/// Watches a new connection: releases its place once it has arrived or takes too long, and closes it if it does not identify
-/// itself in time.
-async fn arrive(link: LinkId, wire: &Wire, lanes: &Lanes, arrival: Option<Arrival>) -> Infallible {
+/// Watches a new connection: releases its admission slot once its initial sync is done or takes too long, and
+/// closes it if the peer does not identify itself in time.
+async fn watch_handshake(link: LinkId, wire: &Wire, lanes: &Lanes, ticket: Option<Ticket>) -> Infallible {
     let opened = Instant::now();
     let mut pause = FIRST_LOOK;
-    while arrival.is_some() && opened.elapsed() + pause < HELLO_WITHIN {
+    while ticket.is_some() && opened.elapsed() + pause < HELLO_WITHIN {
         tokio::time::sleep(pause).await;
         pause *= 2;
         let arriving =
-            if wire.is_known() { owes(link, lanes).await } else { opened.elapsed() < SILENT_AT_MOST };
+            if wire.is_identified() { owes(link, lanes).await } else { opened.elapsed() < SILENT_AT_MOST };
         if !arriving {
             break;
         }
     }
-    drop(arrival);
+    drop(ticket);
     tokio::time::sleep_until(opened + HELLO_WITHIN).await;
-    if !wire.is_known() {
+    if !wire.is_identified() {
         wire.close(CloseCode::Policy, "the peer did not identify itself in time");
     }
     std::future::pending().await
@@ -245,7 +243,7 @@ async fn arrive(link: LinkId, wire: &Wire, lanes: &Lanes, arrival: Option<Arriva
 async fn owes(link: LinkId, lanes: &Lanes) -> bool {
     for lane in lanes.all() {
         let (reply, owes) = oneshot::channel();
-        if lane.send(Command::Owes { link, reply }).await.is_ok() && owes.await.unwrap_or(false) {
+        if lane.send(Command::HasPending { link, reply }).await.is_ok() && owes.await.unwrap_or(false) {
             return true;
         }
     }
@@ -271,7 +269,7 @@ pub(crate) struct Incoming<R> {
 
 impl<R: AsyncRead + Unpin> Incoming<R> {
     pub(crate) fn new(mut ws: WebSocketStream<Pipe<R>>) -> Self {
-        ws.get_mut().is_whole(); // the bytes so far were the handshake
+        ws.get_mut().mark_complete(); // the bytes so far were the handshake
         let now = Instant::now();
         let mut look = tokio::time::interval_at(now + LOOK_EVERY, LOOK_EVERY);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -279,25 +277,25 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
         Incoming { ws, wire, read, heard: now, pinged: now, begun: None, megabyte: (0, now), look }
     }
 
-    /// Takes over the share held for the last message; otherwise it is released when the next one is requested.
-    pub(crate) fn take_share(&mut self) -> Share {
+    /// Takes the permit of the last message. Otherwise it is released when the next message is requested.
+    pub(crate) fn take_permit(&mut self) -> Permit {
         let pipe = self.ws.get_mut();
         if pipe.long.is_growing() {
-            return LONG.share(); // it is for the next message
+            return LARGE_MESSAGES.permit(); // it is for the next message
         }
-        let share = std::mem::replace(&mut pipe.long, LONG.share());
+        let permit = std::mem::replace(&mut pipe.long, LARGE_MESSAGES.permit());
         pipe.hold(); // part of the next message may be here
-        share
+        permit
     }
 
     /// After a long message, replaces the WebSocket layer: it would keep the buffer of its longest frame.
     async fn shrink(&mut self, received: usize) -> Result<(), End> {
         let Some(frames) = &self.ws.get_ref().frames else { return Ok(()) };
         if frames.end_long() {
-            let (settings, pipe) = (*self.ws.get_config(), self.ws.get_mut().go_on());
+            let (settings, pipe) = (*self.ws.get_config(), self.ws.get_mut().take_connection());
             self.ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings)).await; // never waits
         } else if received as u64 > 2 * frame_tracker::LONG {
-            return Err(Err("messages came before the handshake was over".to_owned().into()));
+            return Err(Err("messages arrived before the handshake was complete".to_owned().into()));
         }
         Ok(())
     }
@@ -335,10 +333,10 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
             }
             let message = match next {
                 None if self.wire.is_stuck() => {
-                    return Err(Ok("the peer read nothing for too long".to_owned()));
+                    return Err(Ok("the peer stopped reading".to_owned()));
                 }
                 None if self.heard.elapsed() > DEAD_AFTER => {
-                    return Err(Ok("the peer was silent for too long".to_owned()));
+                    return Err(Ok("the peer stopped responding".to_owned()));
                 }
                 None => {
                     if self.pinged.elapsed() >= PING_EVERY {
@@ -351,7 +349,7 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
                 Some(Some(Err(Error::ConnectionClosed))) => return Err(Ok("closed".to_owned())),
                 Some(Some(Err(Error::Capacity(error)))) => return Err(Err(Code::OverLimit.because(error))),
                 Some(Some(Err(Error::Io(error)))) if error.kind() == std::io::ErrorKind::OutOfMemory => {
-                    return Err(Err(Code::NoRoom.because("there is no room for so long a message now")));
+                    return Err(Err(Code::NoRoom.because("the message is too large to accept right now")));
                 }
                 Some(Some(Err(error))) => return Err(Ok(error.to_string())),
                 Some(Some(Ok(message))) => Some(message),
@@ -359,7 +357,7 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
             match &message {
                 Some(Message::Binary(bytes)) => {
                     self.begun = None;
-                    self.ws.get_mut().is_whole();
+                    self.ws.get_mut().mark_complete();
                     self.shrink(bytes.len()).await?;
                 }
                 Some(Message::Ping(payload) | Message::Pong(payload)) => {
@@ -420,7 +418,7 @@ where
         let (Some(lane), Some(open), Some(queue)) =
             (lanes.get(number), open.get_mut(number), queues.get_mut(number))
         else {
-            return Err("a message for no lane".to_owned().into());
+            return Err("a message has no lane number, or an invalid one".to_owned().into());
         };
         bytes.truncate(bytes.len() - 1);
         if !std::mem::replace(open, true) {
@@ -429,7 +427,7 @@ where
                 return Ok("stopped".to_owned());
             }
         }
-        if !lanes.bring(number, link, bytes, queue.get_or_insert_default()).await {
+        if !lanes.deliver(number, link, bytes, queue.get_or_insert_default()).await {
             return Ok("stopped".to_owned());
         }
     }
@@ -446,7 +444,7 @@ mod tests {
     use super::sender::{BINARY, CLOSE};
     use super::*;
     use crate::auth::Granted;
-    use crate::lane::IN_HAND;
+    use crate::lane::MAX_INFLIGHT_BYTES;
 
     /// A frame from a client, masked with zeros.
     fn frame(first: u8, payload: &[u8]) -> Vec<u8> {
@@ -462,7 +460,7 @@ mod tests {
     async fn a_lane_hears_of_room_whoever_made_it() {
         let (near, mut far) = tokio::io::duplex(64);
         let (read, write) = tokio::io::split(near);
-        let wire = Wire::taken(Box::new(write), Granted::everything());
+        let wire = Wire::accepted(Box::new(write), Granted::everything());
         let mut pipe = Pipe::new(read, Arc::clone(&wire));
         let (commands, mut inputs) = mpsc::channel(8);
         let lanes = Lanes::new(vec![commands]);
@@ -474,7 +472,7 @@ mod tests {
         tokio::io::AsyncReadExt::read_exact(&mut far, &mut [0; 64]).await.unwrap();
         pipe.flush().await.unwrap();
         assert!(flushing.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
-        assert!(matches!(inputs.try_recv(), Ok(Command::Free { link: LinkId(1) })));
+        assert!(matches!(inputs.try_recv(), Ok(Command::Writable { link: LinkId(1) })));
         assert!(wire.has_room(0));
     }
 
@@ -489,7 +487,7 @@ mod tests {
         for _ in 0..2 {
             let (near, mut far) = tokio::io::duplex(1 << 16);
             let (read, write) = tokio::io::split(near);
-            let pipe = Pipe::new(read, Wire::taken(Box::new(write), Granted::everything()));
+            let pipe = Pipe::new(read, Wire::accepted(Box::new(write), Granted::everything()));
             let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await;
             tokio::spawn(serve(ws, false, None, lanes.clone()));
             far_ends.push(tokio::spawn(async move {
@@ -504,22 +502,22 @@ mod tests {
         // Once a lane has looked at a message, the next one of that connection may come. The room stays taken until the content
         // is on disk.
         let look = |command| match command {
-            Command::Message { link, bytes, room, .. } => Some((link, bytes, room)),
+            Command::Message { link, bytes, inflight, .. } => Some((link, bytes, inflight)),
             _ => None,
         };
         let (mut held, mut came) = (Vec::new(), BTreeMap::new());
-        for turn in 0..IN_HAND >> 20 {
+        for turn in 0..MAX_INFLIGHT_BYTES >> 20 {
             // The paused clock only advances when nothing else can run.
             tokio::time::sleep(Duration::from_millis(1)).await;
             let next: Vec<Command> = std::iter::from_fn(|| inputs.try_recv().ok()).collect();
             let before = held.len();
             held.extend(next.into_iter().filter_map(look));
-            let one_each = if turn < IN_HAND >> 21 { 2 } else { 0 };
+            let one_each = if turn < MAX_INFLIGHT_BYTES >> 21 { 2 } else { 0 };
             assert_eq!(held.len() - before, one_each, "one connection does not block the other");
         }
         assert_eq!(
             held.iter().map(|(_, bytes, _)| bytes.len()).sum::<usize>().div_ceil(1 << 20),
-            IN_HAND >> 20
+            MAX_INFLIGHT_BYTES >> 20
         );
         while came.values().sum::<usize>() < 2 * EACH {
             if held.is_empty() {
@@ -531,7 +529,7 @@ mod tests {
                 *next += 1;
             }
         }
-        assert_eq!((came.len(), lanes.room(0)), (2, IN_HAND));
+        assert_eq!((came.len(), lanes.room(0)), (2, MAX_INFLIGHT_BYTES));
     }
 
     /// Connections end when their access token expires, whatever is sent on them.
@@ -539,7 +537,7 @@ mod tests {
     async fn a_connection_ends_with_its_access_token() {
         let (near, mut far) = tokio::io::duplex(1 << 20);
         let (read, write) = tokio::io::split(near);
-        let pipe = Pipe::new(read, Wire::taken(Box::new(write), Granted::until(1)));
+        let pipe = Pipe::new(read, Wire::accepted(Box::new(write), Granted::until(1)));
         let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await;
         serve(ws, false, None, Lanes::new(vec![])).await;
         let mut said = Vec::new();
@@ -556,10 +554,10 @@ mod tests {
         for (granted, heard) in [(Granted::default(), false), (Granted::everything(), true)] {
             let (near, mut far) = tokio::io::duplex(1 << 20);
             let (read, write) = tokio::io::split(near);
-            let pipe = Pipe::new(read, Wire::taken(Box::new(write), granted));
+            let pipe = Pipe::new(read, Wire::accepted(Box::new(write), granted));
             let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await;
             let mut incoming = Incoming::new(ws);
-            for (size, heard) in [(100, true), (2 * FROM_STRANGERS as usize, heard)] {
+            for (size, heard) in [(100, true), (2 * MAX_UNAUTHENTICATED_MESSAGE as usize, heard)] {
                 far.write_all(&frame(BINARY, &vec![0; size])).await.unwrap();
                 let next = incoming.next().await;
                 assert_eq!(matches!(next, Ok(Some(message)) if message.len() == size), heard);
@@ -572,7 +570,7 @@ mod tests {
     async fn a_long_message_that_stalls_ends_soon() {
         let (near, mut far) = tokio::io::duplex(1 << 20);
         let (read, write) = tokio::io::split(near);
-        let pipe = Pipe::new(read, Wire::taken(Box::new(write), Granted::everything()));
+        let pipe = Pipe::new(read, Wire::accepted(Box::new(write), Granted::everything()));
         let settings = settings_for(crdt::sync::MAX_TRANSFER);
         let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings)).await;
         let (mut incoming, began) = (Incoming::new(ws), Instant::now());
@@ -595,7 +593,7 @@ mod tests {
     async fn a_long_message_counts_until_the_next_is_asked_for() {
         let (near, mut far) = tokio::io::duplex(1 << 20);
         let (read, write) = tokio::io::split(near);
-        let pipe = Pipe::new(read, Wire::taken(Box::new(write), Granted::everything()));
+        let pipe = Pipe::new(read, Wire::accepted(Box::new(write), Granted::everything()));
         let settings = settings_for(crdt::sync::MAX_TRANSFER);
         let mut incoming =
             Incoming::new(WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings)).await);
@@ -615,7 +613,7 @@ mod tests {
         const LONG: usize = frame_tracker::LONG as usize;
         let (near, mut far) = tokio::io::duplex(1 << 20);
         let (read, write) = tokio::io::split(near);
-        let pipe = Pipe::new(read, Wire::taken(Box::new(write), Granted::everything()));
+        let pipe = Pipe::new(read, Wire::accepted(Box::new(write), Granted::everything()));
         let mut incoming =
             Incoming::new(WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await);
         let sizes = [1, 1 << 20, 2, 100_000, 3];
@@ -644,7 +642,7 @@ mod tests {
     async fn a_long_message_that_began_with_the_request_ends_the_connection() {
         let (near, mut far) = tokio::io::duplex(1 << 20);
         let (read, write) = tokio::io::split(near);
-        let pipe = Pipe::new(read, Wire::taken(Box::new(write), Granted::everything()));
+        let pipe = Pipe::new(read, Wire::accepted(Box::new(write), Granted::everything()));
         let mut begun = frame(BINARY, &[7; 200_000]);
         let rest = begun.split_off(10);
         let ws = WebSocketStream::from_partially_read(pipe, begun, Role::Server, Some(settings())).await;
@@ -657,7 +655,7 @@ mod tests {
     async fn who_is_there_and_says_nothing_stays() {
         let (near, mut far) = tokio::io::duplex(1 << 20);
         let (read, write) = tokio::io::split(near);
-        let pipe = Pipe::new(read, Wire::taken(Box::new(write), Granted::everything()));
+        let pipe = Pipe::new(read, Wire::accepted(Box::new(write), Granted::everything()));
         let mut incoming =
             Incoming::new(WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await);
         for _ in 0..4 * 60 * 24 {
@@ -674,11 +672,11 @@ mod tests {
     async fn who_takes_next_to_nothing_is_sent_away() {
         let (near, mut far) = tokio::io::duplex(64);
         let (read, write) = tokio::io::split(near);
-        let wire = Wire::taken(Box::new(write), Granted::everything());
+        let wire = Wire::accepted(Box::new(write), Granted::everything());
         let pipe = Pipe::new(read, Arc::clone(&wire));
         let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await;
         let (commands, mut inputs) = mpsc::channel(8);
-        assert!(wire.meet());
+        assert!(wire.mark_identified());
         wire.send(0, &[7; 100_000], &mut Vec::new());
         tokio::spawn(serve(ws, true, None, Lanes::new(vec![commands])));
         assert!(matches!(inputs.recv().await, Some(Command::LinkUp { .. })));
@@ -701,7 +699,7 @@ mod tests {
     async fn a_message_that_is_begun_must_be_finished() {
         let (near, mut far) = tokio::io::duplex(1 << 20);
         let (read, write) = tokio::io::split(near);
-        let pipe = Pipe::new(read, Wire::taken(Box::new(write), Granted::everything()));
+        let pipe = Pipe::new(read, Wire::accepted(Box::new(write), Granted::everything()));
         let ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings())).await;
         let (commands, mut inputs) = mpsc::channel(8);
         tokio::spawn(serve(ws, false, None, Lanes::new(vec![commands])));
@@ -712,7 +710,7 @@ mod tests {
             far.write_all(&frame(0x82, &[0; 40_000])).await.unwrap();
             let mut next = inputs.recv().await;
             if let Some(Command::LinkUp { wire, .. }) = &next {
-                assert!(wire.meet());
+                assert!(wire.mark_identified());
                 next = inputs.recv().await;
             }
             assert!(matches!(next, Some(Command::Message { .. })));

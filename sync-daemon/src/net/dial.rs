@@ -1,4 +1,4 @@
-//! Keeps a link to a peer: dials, and dials again after a growing pause with jitter.
+//! Outgoing connections: dials each configured peer, and reconnects with exponential backoff and jitter.
 
 use std::io;
 use std::path::PathBuf;
@@ -16,8 +16,8 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 
 use crate::auth::AccessToken;
 use crate::error::StartError;
+use crate::event::Event;
 use crate::lane::WeakLanes;
-use crate::lane::driver::Event;
 use crate::net::conn::{self, Pipe, Reader, Wire, Writer};
 use crate::net::tls;
 use crate::platform::TcpStream;
@@ -113,7 +113,7 @@ impl Dialer {
     }
 
     /// Uses another token from now on.
-    pub(crate) fn show(&self, token: Option<AccessToken>) {
+    pub(crate) fn set_token(&self, token: Option<AccessToken>) {
         *self.token.lock().unwrap_or_else(PoisonError::into_inner) = token;
     }
 
@@ -135,7 +135,10 @@ impl Dialer {
         };
         let Some(Connector(tls)) = &self.tls else { return Err(io::ErrorKind::Unsupported.into()) };
         let told = |error: io::Error| {
-            io::Error::new(error.kind(), format!("no TLS connection, or an untrusted certificate: {error}"))
+            io::Error::new(
+                error.kind(),
+                format!("the TLS handshake failed, or the certificate is not trusted: {error}"),
+            )
         };
         let (read, write) = tokio::io::split(tls.connect(name.clone(), stream).await.map_err(told)?);
         Ok((Box::new(read), Box::new(write)))
@@ -151,7 +154,7 @@ impl Dialer {
 }
 
 /// Keeps a link to a peer until this one is stopped, and keeps its `status` up to date.
-pub(crate) async fn keep(
+pub(crate) async fn stay_connected(
     target: Target,
     dialer: Dialer,
     longest: Duration,
@@ -176,14 +179,14 @@ pub(crate) async fn keep(
             Ok(Err(error)) => {
                 drop(lanes);
                 tracing::debug!(peer = %target.url, %error, "cannot connect");
-                report(Some(turned_away(&error).unwrap_or_else(|| error.to_string())));
-                if let Some(told) = come_again(&error) {
+                report(Some(refusal_reason(&error).unwrap_or_else(|| error.to_string())));
+                if let Some(told) = retry_after(&error) {
                     tokio::time::sleep(told.min(longest)).await;
                     continue;
                 }
-                if let Some(reason) = turned_away(&error) {
+                if let Some(reason) = refusal_reason(&error) {
                     if said != reason {
-                        tracing::warn!(peer = %target.url, %reason, "access denied, or untrusted certificate");
+                        tracing::warn!(peer = %target.url, %reason, "a peer denied access, or its certificate is not trusted");
                         said.clone_from(&reason);
                     }
                     let _ = events.send(Event::TurnedAway { peer: target.url.clone(), reason });
@@ -191,7 +194,7 @@ pub(crate) async fn keep(
             }
             Err(_) => {
                 drop(lanes);
-                tracing::debug!(peer = %target.url, "cannot connect in time");
+                tracing::debug!(peer = %target.url, "timed out while connecting");
                 report(Some(format!("no answer within {CONNECT_WITHIN:?}")));
             }
         }
@@ -205,7 +208,7 @@ pub(crate) async fn keep(
 }
 
 /// The delay that a busy peer asked for.
-fn come_again(error: &Error) -> Option<Duration> {
+fn retry_after(error: &Error) -> Option<Duration> {
     let Error::Http(reply) = error else { return None };
     let seconds = reply.headers().get("retry-after")?.to_str().ok()?.parse::<u64>().ok()?;
     Some(Duration::from_secs(seconds.clamp(1, AGAIN_AT_MOST)).mul_f64(1.0 + fastrand::f64() / 4.0))
@@ -213,7 +216,7 @@ fn come_again(error: &Error) -> Option<Duration> {
 
 /// Why the peer refuses this one, or cannot prove its identity: waiting does not help. A proxy whose daemon is restarting answers
 /// 502, which is not a refusal.
-fn turned_away(error: &Error) -> Option<String> {
+fn refusal_reason(error: &Error) -> Option<String> {
     match error {
         Error::Http(reply) if reply.status().is_client_error() => {
             let said = reply.body().as_deref().and_then(|body| std::str::from_utf8(body).ok()).map(str::trim);
@@ -234,7 +237,7 @@ mod tests {
     fn only_who_is_refused_is_turned_away() {
         let said = |status, said: &str| {
             let reply = Response::builder().status(status).body(Some(said.into())).unwrap();
-            turned_away(&Error::Http(Box::new(reply)))
+            refusal_reason(&Error::Http(Box::new(reply)))
         };
         assert_eq!(said(401, "the token has expired\n").as_deref(), Some("the token has expired"));
         assert_eq!(said(403, "").as_deref(), Some("403 Forbidden"));
@@ -246,7 +249,7 @@ mod tests {
     fn a_peer_has_one_come_again_neither_at_once_nor_never() {
         for (told, least, most) in [(0, 1, 2), (7, 7, 9), (u64::MAX, 3600, 4500)] {
             let reply = Response::builder().status(503).header(header::RETRY_AFTER, told);
-            let again = come_again(&Error::Http(Box::new(reply.body(None).unwrap()))).unwrap();
+            let again = retry_after(&Error::Http(Box::new(reply.body(None).unwrap()))).unwrap();
             assert!((least..=most).contains(&again.as_secs()), "{told}: {again:?}");
         }
     }

@@ -106,7 +106,7 @@ fn provider() -> Arc<CryptoProvider> {
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, StartError> {
     let all = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let all = all.map_err(|why| unusable(path, why))?;
-    if all.is_empty() { Err(unusable(path, "there is no certificate in it")) } else { Ok(all) }
+    if all.is_empty() { Err(unusable(path, "the file contains no certificate")) } else { Ok(all) }
 }
 
 fn unusable(path: &Path, why: impl ToString) -> StartError {

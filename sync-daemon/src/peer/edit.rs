@@ -11,8 +11,10 @@ use crate::lane::driver::Driver;
 use crate::platform;
 
 impl Peer {
-    /// Edits a document in one transaction. A document that this peer does not have is created. The edit is on its way to disk and
-    /// to other peers when this returns; [`wait_durable`](Self::wait_durable) tells when it is safe.
+    /// Edits a document in one transaction, and creates the document if this peer does not have it.
+    ///
+    /// When this returns, the edit is visible locally, and is being saved and replicated in the background.
+    /// Use [`wait_durable`](Self::wait_durable) to wait until it is on disk.
     ///
     /// ```
     /// use sync_daemon::{Peer, PeerConfig};
@@ -34,8 +36,9 @@ impl Peer {
     /// ```
     ///
     /// # Errors
-    /// [`PeerError::Edit`] if a part of the edit that cannot be divided, such as one value, takes more than [`MAX_TRANSFER`]
-    /// bytes; see [`PeerError`] for the others. Nothing was written, except what `edit` wrote before it panicked.
+    /// [`PeerError::Edit`] if an indivisible part of the edit, such as one value, is larger than
+    /// [`MAX_TRANSFER`] bytes. See [`PeerError`] for the other errors. The document is unchanged, except that
+    /// a panic in `edit` keeps what was written before it.
     pub async fn transact<R: Send + 'static>(
         &self,
         doc: &DocId,
@@ -44,14 +47,16 @@ impl Peer {
         self.edit(doc, move |doc, now| doc.transact(now, edit)).await
     }
 
-    /// As [`transact`](Self::transact), for edits that need the whole document, such as [undo](crdt::doc::UndoManager). `edit` gets
-    /// the document and the time in milliseconds, which [`Doc::transact`] takes. The document's subscribers are called after
-    /// `edit` has returned, and only if the edit is accepted.
+    /// Like [`transact`](Self::transact), for edits that need the whole document, such as
+    /// [undo](crdt::doc::UndoManager).
+    ///
+    /// `edit` receives the document and the current time in milliseconds, to pass to [`Doc::transact`]. The
+    /// document's subscribers are called after `edit` has returned, and only if the edit is accepted.
     ///
     /// # Errors
-    /// [`PeerError::Edit`] if `edit` writes more than [`MAX_TRANSFER`] bytes that cannot be divided, or puts another document
-    /// in the place of this one, such as a backup. See [`PeerError`] for the others. Nothing was written, except
-    /// what `edit` wrote before it panicked.
+    /// [`PeerError::Edit`] if an indivisible part of the edit is larger than [`MAX_TRANSFER`] bytes, or if
+    /// `edit` replaces the document with another one, such as a backup. See [`PeerError`] for the other
+    /// errors. The document is unchanged, except that a panic in `edit` keeps what was written before it.
     pub async fn edit<R: Send + 'static>(
         &self,
         doc: &DocId,
@@ -63,10 +68,11 @@ impl Peer {
         Ok(Written { value, version: written.version })
     }
 
-    /// As [`edit`](Self::edit), for a document of any kind.
+    /// Like [`edit`](Self::edit), for a document of any kind.
     ///
     /// # Errors
-    /// See [`PeerError`]. Nothing was written, except what `edit` wrote before it panicked.
+    /// See [`PeerError`]. The document is unchanged, except that a panic in `edit` keeps what was written
+    /// before it.
     pub async fn edit_any<R: Send + 'static>(
         &self,
         doc: &DocId,
@@ -86,11 +92,12 @@ impl Peer {
         written.await.map_err(|_| PeerError::Stopped)?
     }
 
-    /// Applies a delta that came some other way: from an import, or from an app that has documents of its own.
+    /// Applies a delta from outside the sync protocol, such as an import. It is saved and replicated like an
+    /// edit.
     ///
     /// # Errors
-    /// [`PeerError::Edit`] if what is new in the delta cannot be divided into steps of at most [`MAX_TRANSFER`] bytes; see
-    /// [`PeerError`] for the others. Nothing changed.
+    /// [`PeerError::Edit`] if the new part of the delta cannot be split into steps of at most
+    /// [`MAX_TRANSFER`] bytes. See [`PeerError`] for the other errors. The document is unchanged.
     pub async fn apply(&self, doc: &DocId, kind: Kind, delta: Delta) -> Result<Applied, PeerError> {
         if delta.encoded_len() > MAX_TRANSFER {
             // Whether it can be divided shows only once it is applied, so it may have to be rolled back.

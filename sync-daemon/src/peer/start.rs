@@ -1,120 +1,151 @@
-//! At the start: tells the node of each lane which documents the store has.
+//! Starting a peer: binding its port, opening its store, and spawning its lanes and dialers.
+
+use std::sync::{Arc, Mutex};
 
 use crdt::doc::AnyDoc;
-use crdt::sync::reconcile::Total;
-use crdt::sync::{Catalogue, Config, Interest, Node, Role};
+use crdt::sync::{Config, Lane, MAX_INTERESTS, Node, Role};
+use tokio::sync::{broadcast, mpsc, watch};
+use tokio::task::JoinSet;
 
+use super::{Inner, Peer, restore};
+use crate::config::PeerConfig;
 use crate::error::StartError;
-use crate::lane::driver::Outbox;
-use crate::lane::{LANES, lane};
-use crate::status;
-use crate::store::{Listed, Store};
+use crate::event::{EVENT_BUFFER, Event};
+use crate::lane::driver::{COMMAND_QUEUE, Driver};
+use crate::lane::{self, LANES, Lanes};
+use crate::net::dial::{self, Dialer, Target};
+use crate::net::listener::{self, Listener};
+use crate::options::PeerOptions;
+use crate::platform;
+use crate::store::{Opened, Store};
+use crate::supervisor::Supervisor;
 
-/// Returns, by lane, what an app has noted about its edits.
-pub(super) fn park(
-    store: &Store,
+impl Peer {
+    /// Starts a peer on the current Tokio runtime.
+    ///
+    /// The peer gets a new replica id at every start. Two edits therefore never have the same id, even after
+    /// a backup was restored or a data directory was copied.
+    ///
+    /// # Errors
+    /// See [`StartError`].
+    pub async fn start(config: PeerConfig) -> Result<Peer, StartError> {
+        Peer::start_with(config, PeerOptions::default()).await
+    }
+
+    /// Like [`start`](Self::start), with additional options.
+    ///
+    /// # Errors
+    /// See [`StartError`].
+    pub async fn start_with(config: PeerConfig, options: PeerOptions) -> Result<Peer, StartError> {
+        let targets = config.peers.iter().map(|peer| Target::parse(peer)).collect::<Result<Vec<_>, _>>()?;
+        let dialer = Dialer::new(&config.credentials, &targets)?;
+        let listener = Listener::bind(&config).await?;
+        let parts = (0..LANES).map(|number| lane::part(&config.interest, number));
+        if parts.map(|part| part.prefixes.len() + part.names.len()).any(|wanted| wanted > MAX_INTERESTS) {
+            return Err(StartError::TooManyInterests);
+        }
+        let opened = match config.data_dir.clone() {
+            Some(dir) => Some(Store::open_async(dir, config.cache_bytes).await?),
+            None => None,
+        };
+
+        let address = listener.as_ref().and_then(Listener::local_addr);
+        let url = address.map(|address| listener::advertised_url(&config, address)).unwrap_or_default();
+        let node_config = node_config(&config, url, opened.as_ref().map(|opened| opened.id));
+        let store = opened.as_ref().map(|opened| Arc::clone(&opened.store.state));
+        let supervisor = store.as_ref().map(|store| store.supervisor()).unwrap_or_default();
+        let events = broadcast::channel(EVENT_BUFFER).0;
+        let (lanes, running) = spawn_lanes(&node_config, opened, targets.len(), &events, &supervisor)?;
+
+        let mut peers = Vec::new();
+        for target in targets {
+            let (dialer, lanes, events) = (dialer.clone(), lanes.downgrade(), events.clone());
+            let (report, status) = watch::channel(target.status());
+            peers.push(status);
+            let task = dial::stay_connected(target, dialer, config.dial_backoff_max, lanes, events, report);
+            tokio::spawn(supervisor.watch(format!("the dialer of peer {}", peers.len()), task));
+        }
+
+        let peer = Peer(Arc::new(Inner {
+            config: node_config,
+            options,
+            address,
+            cluster_size: config.cluster_size,
+            dialer,
+            peers,
+            supervisor,
+            lanes,
+            store,
+            running,
+            events,
+            listening: Mutex::new(None),
+        }));
+        if let Some(listener) = listener {
+            let task = peer.supervisor().watch("the accept loop".to_owned(), listener.run(peer.downgrade()));
+            *peer.listening() = Some(tokio::spawn(task));
+        }
+        Ok(peer)
+    }
+}
+
+/// The configuration that the nodes of all lanes share. `store_id` is `None` for a peer without a store.
+fn node_config(config: &PeerConfig, url: String, store_id: Option<u64>) -> Config {
+    let id = match store_id {
+        Some(store_id) if config.role == Role::Daemon => platform::new_daemon(store_id),
+        // An app's id does not name its store: no other peer counts an app's disk, and readers of a document
+        // need not learn which edits came from one device.
+        _ => platform::new_identity(),
+    };
+    Config {
+        address: url,
+        interest: config.interest.clone(),
+        // Without a store, an evicted document would be lost.
+        cache_bytes: if store_id.is_some() { (config.cache_bytes / LANES).max(1) } else { usize::MAX },
+        aside_bytes: lane::OFFLOAD_BYTES,
+        max_drift: u64::try_from(config.max_drift.as_millis()).unwrap_or(u64::MAX),
+        fleet: config.fleet,
+        ..Config::new(id, &config.name, config.role)
+    }
+}
+
+/// Spawns the driver of each lane. The returned channel closes once all drivers and the store have ended.
+fn spawn_lanes(
     config: &Config,
-    nodes: &mut [Node<AnyDoc>],
-) -> Result<[Outbox; LANES], StartError> {
-    // An app goes through all its documents whenever it reports its progress, so their names stay in memory.
-    if config.role == Role::Daemon && by_sums(store, config, nodes)? {
-        return Ok(Default::default());
-    }
-    let (mut outboxes, mut left_out) = (<[Outbox; LANES]>::default(), 0);
-    store.list(&mut |Listed { doc, kind, version, notes }| {
-        let lane = usize::from(lane(&doc));
-        let (Some(node), Some(outbox)) = (nodes.get_mut(lane), outboxes.get_mut(lane)) else { return };
-        if config.carries(&doc) {
-            outbox.load(&doc, notes);
-            node.park(doc, kind, version);
-        } else {
-            left_out += 1;
+    opened: Option<Opened>,
+    configured_peers: usize,
+    events: &broadcast::Sender<Event>,
+    supervisor: &Supervisor,
+) -> Result<(Lanes, watch::Receiver<()>), StartError> {
+    let new_node = |number| {
+        let interest = lane::part(&config.interest, number);
+        let lane = Some(Lane { number: number as u8, of: LANES as u8 });
+        Node::new(Config { interest, lane, ..config.clone() }, fastrand::u64(..))
+    };
+    let mut nodes: Vec<Node<AnyDoc>> = (0..LANES).map(new_node).collect();
+    let (store, threads, outboxes) = match opened {
+        Some(Opened { store, threads, .. }) => {
+            let outboxes = restore::register_documents(&store, config, &mut nodes)?;
+            (Some(store), Some(threads), outboxes)
         }
-    })?;
-    warn_of(left_out, config);
-    Ok(outboxes)
-}
+        None => Default::default(),
+    };
 
-/// Gives a daemon's nodes their catalogues, and the sums of their documents. Returns `false`, and gives no sums, if the documents
-/// are to be listed.
-fn by_sums(store: &Store, config: &Config, nodes: &mut [Node<AnyDoc>]) -> Result<bool, StartError> {
-    // Only daemons that both carry everything compare sketches.
-    let everything = Interest::everything();
-    let carries_all = config.interest.includes_all(&everything);
-    let mut sketches = store.sketches(config.fleet.filter(|_| carries_all))?.into_iter();
-    let (mut stored, mut carried) = (0, Vec::new());
-    for (number, node) in nodes.iter_mut().enumerate() {
-        let catalogue = store.catalogue(number, config);
-        let totals = |of| totals(&*catalogue, of).map_err(|error| store.failed_at_start(error));
-        stored += count(&totals(&everything)?.unwrap_or_default());
-        carried.extend(totals(&config.interest)?);
-        node.set_catalogue(catalogue);
+    let (mut drivers, mut senders) = (JoinSet::new(), Vec::new());
+    for (number, (node, outbox)) in nodes.into_iter().zip(outboxes).enumerate() {
+        let (sender, commands) = mpsc::channel(COMMAND_QUEUE);
+        let (store, events) = (store.clone(), events.clone());
+        let driver = Driver::new(number, node, store, configured_peers, sender.downgrade(), events, outbox);
+        drivers.spawn(supervisor.watch(format!("lane {number}"), driver.run(commands)));
+        senders.push(sender);
     }
-    // If the names fit in memory, load them now: going through the documents then takes a fraction of a second.
-    if carried.len() < nodes.len() || nodes.iter().all(|node| node.has_room_for(stored / LANES)) {
-        return Ok(false);
-    }
-    warn_of(stored.saturating_sub(carried.iter().map(|totals| count(totals)).sum()), config);
-    nodes.iter_mut().zip(carried).for_each(|(node, totals)| node.park_all(totals, sketches.next()));
-    Ok(true)
-}
 
-/// The totals of the documents within an interest; `None` unless it consists of large folders.
-fn totals(catalogue: &dyn Catalogue, of: &Interest) -> std::io::Result<Option<Vec<(u64, Total)>>> {
-    let each = of.outermost().into_iter().map(|prefix| catalogue.totals(prefix, &[]));
-    let each = each.collect::<Result<Option<Vec<_>>, _>>()?;
-    Ok(each.filter(|_| of.names.is_empty()).map(|each| each.concat()))
-}
-
-fn count(totals: &[(u64, Total)]) -> usize {
-    totals.iter().map(|(_, total)| total.count).sum()
-}
-
-fn warn_of(left_out: usize, config: &Config) {
-    if left_out > 0 {
-        let carried = status::in_words(&config.interest);
-        tracing::warn!(left_out, %carried, "some stored documents are not among those carried: they stay in the store and are not served");
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crdt::sync::{DocId, Fleet};
-
-    use super::*;
-    use crate::{Peer, PeerConfig};
-
-    /// Without room for names a daemon starts from sums, if it has them for all that it carries.
-    #[tokio::test]
-    async fn a_daemon_that_starts_from_sums_has_what_one_has_that_lists_its_documents() {
-        let dir = tempfile::tempdir().unwrap();
-        let carried: [&[&str]; 4] = [&[""], &["a/"], &["a/x/", "b:", "a/"], &["a/", "b"]];
-        for (round, prefixes) in carried.into_iter().enumerate() {
-            let start = async |cache_bytes| {
-                let prefixes = prefixes.iter().map(ToString::to_string).collect();
-                let (interest, fleet) = (Interest { prefixes, names: vec![] }, Some(Fleet::of("secret")));
-                let data_dir = Some(dir.path().into());
-                Peer::start(PeerConfig { data_dir, cache_bytes, interest, fleet, ..PeerConfig::new("n1") })
-                    .await
-                    .unwrap()
-            };
-            let has = async |peer: Peer| {
-                let status = peer.status().await.unwrap();
-                peer.shutdown().await;
-                (status.documents, status.fingerprint)
-            };
-            let peer = start(1).await;
-            let names =
-                (0..10 + round).flat_map(|n| ["a/", "a/x/", "b:", "c"].map(|folder| format!("{folder}{n}")));
-            for doc in
-                names.map(|name| name.parse::<DocId>().unwrap()).filter(|doc| peer.config().carries(doc))
-            {
-                peer.transact(&doc, move |tx| tx.put("round", round as i64)).await.unwrap();
-            }
-            let written = has(peer).await;
-            assert_eq!(written.0, [40, 22, 36, 39][round]);
-            assert_eq!(has(start(1).await).await, written, "{prefixes:?} from sums");
-            assert_eq!(has(start(1 << 30).await).await, written, "{prefixes:?} listed");
+    let (still_running, running) = watch::channel(());
+    tokio::spawn(async move {
+        while drivers.join_next().await.is_some() {}
+        if let Some(threads) = threads {
+            threads.ended().await;
         }
-    }
+        drop(still_running);
+    });
+    Ok((Lanes::new(senders), running))
 }

@@ -1,4 +1,4 @@
-//! Waiting until others have an edit, or until it is safe.
+//! The methods of [`Peer`] that wait until an edit has been replicated or is durable.
 
 use std::time::Duration;
 
@@ -11,21 +11,22 @@ use super::Peer;
 use crate::error::PeerError;
 use crate::lane::driver::Driver;
 use crate::peer::write_concern::{Outcome, WriteConcern};
-use crate::store::Shared;
+use crate::store::StoreState;
 
-/// How long linked daemons have to say that an edit is safe before others are asked.
+/// How long to wait for acknowledgements from linked daemons before querying the rest of the network.
 const LINKED: Duration = Duration::from_millis(250);
 
-/// Whether these events are here and no linked daemon is known to have them: then one of them must accept them from this peer.
+/// Whether this peer has these events and no linked daemon is known to. They can then only leave this peer if
+/// a daemon accepts its writes.
 fn is_only_here(driver: &Driver, doc: &DocId, events: &VersionVector) -> bool {
     let covers = |version: Option<&VersionVector>| version.is_some_and(|version| version.covers(events));
     let mut daemons = driver.node.links().filter(|(_, peer, _)| peer.role == Role::Daemon);
     covers(driver.node.version(doc)) && !daemons.any(|(link, ..)| covers(driver.node.peer_version(link, doc)))
 }
 
-/// Why nothing more becomes durable in this peer's own store, if so.
-fn failure(store: &Shared) -> Option<PeerError> {
-    store.failure().map(PeerError::Store)
+/// The error to return if the store has failed.
+fn failure(store: &StoreState) -> Option<PeerError> {
+    store.health().failure().map(PeerError::Store)
 }
 
 impl Peer {
@@ -40,10 +41,11 @@ impl Peer {
         answer.await.map_err(|_| PeerError::Stopped)
     }
 
-    /// Waits until this peer has these events of a document.
+    /// Waits until this peer's copy of a document includes `version`.
     ///
     /// # Errors
     /// [`PeerError::Stopped`].
+    #[doc(alias = "wait_for_version")]
     pub async fn wait_covers(&self, doc: &DocId, version: &VersionVector) -> Result<(), PeerError> {
         let (id, version) = (doc.clone(), version.clone());
         let covers =
@@ -51,8 +53,8 @@ impl Peer {
         self.when(doc, covers).await
     }
 
-    /// Waits for a condition that another peer makes true, about a document as such or about what is `written` to it. Fails once no
-    /// daemon that an app is linked to can make it true.
+    /// Waits for a condition that depends on another peer. Fails once none of an app's daemons carries the
+    /// document or, if the app has `written` to it, accepts its edits.
     async fn when_carried(
         &self,
         doc: &DocId,
@@ -73,7 +75,8 @@ impl Peer {
         }
     }
 
-    /// Waits until a peer is connected and everything it had of a document is here.
+    /// Waits until a peer is connected, and this peer has received everything that the other had of a
+    /// document.
     ///
     /// # Errors
     /// [`PeerError::Stopped`]; [`PeerError::NotCarried`] when an app is connected to all its daemons and none carries the document.
@@ -84,8 +87,10 @@ impl Peer {
         self.when_carried(doc, false, synced).await
     }
 
-    /// Waits until these events of a document are safe: for a daemon on its own disk, for an app on the disk of a daemon that it
-    /// is connected to, or was when the app wrote them.
+    /// Waits until `version` of a document is durable.
+    ///
+    /// For a daemon, that means on its own disk. For an app, it means on the disk of a daemon that the app is
+    /// connected to, or that acknowledged the app's edits earlier.
     ///
     /// # Errors
     /// [`PeerError::Stopped`]; [`PeerError::Store`] when a daemon's store has failed or cannot read the document;
@@ -105,9 +110,11 @@ impl Peer {
         store.and_then(|store| failure(store)).map_or(Ok(()), Err)
     }
 
-    /// Waits until events of a document are as safe as `concern` asks, for at most `timeout`. Events that are still pending then
-    /// continue to replicate. If `concern` asks for more disks than this peer is linked to, or linked daemons do not confirm soon,
-    /// daemons further away are asked too.
+    /// Waits at most `timeout` until `version` of a document satisfies a write concern.
+    ///
+    /// After a timeout the result is [`Outcome::Pending`], and the edits continue to replicate. Daemons
+    /// beyond the linked ones are queried too if `concern` asks for more disks than this peer is linked to,
+    /// or if the linked daemons are slow to acknowledge.
     ///
     /// ```
     /// use std::time::Duration;
@@ -126,10 +133,10 @@ impl Peer {
     /// ```
     ///
     /// # Errors
-    /// [`PeerError::Stopped`]. When the events are not that safe and waiting cannot help: [`PeerError::NotCarried`] as for
-    /// [`wait_synced`](Self::wait_synced); [`PeerError::ReadOnly`] when only this peer has them and no daemon accepts them;
-    /// [`PeerError::Store`] when [`WriteConcern::Local`] asks for this peer's own disk, and its store has failed or cannot read the
-    /// document.
+    /// [`PeerError::Stopped`]. If the concern is not met and waiting cannot help: [`PeerError::NotCarried`]
+    /// as for [`wait_synced`](Self::wait_synced); [`PeerError::ReadOnly`] if only this peer has the edits and
+    /// no daemon accepts them; [`PeerError::Store`] if [`WriteConcern::Local`] asks for this peer's own disk
+    /// and its store has failed.
     pub async fn wait_for(
         &self,
         doc: &DocId,
@@ -145,9 +152,9 @@ impl Peer {
             }
             known => known.unwrap_or(concern),
         };
-        let safety = |asked| {
+        let durability = |asked| {
             let (id, wanted) = (doc.clone(), version.clone());
-            move |driver: &Driver| driver.safety(&id, &wanted, asked)
+            move |driver: &Driver| driver.durability(&id, &wanted, asked)
         };
         let (id, wanted) = (doc.clone(), version.clone());
         let own = self.0.store.clone().filter(|_| concern == WriteConcern::Local);
@@ -160,14 +167,15 @@ impl Peer {
             None => None,
         };
         let met = |asked, timeout| {
-            let (safety, hopeless) = (safety(asked), hopeless.clone());
-            let over = move |driver: &Driver| concern.is_met(&safety(driver)) || hopeless(driver).is_some();
+            let (durability, hopeless) = (durability(asked), hopeless.clone());
+            let over =
+                move |driver: &Driver| concern.is_met(&durability(driver)) || hopeless(driver).is_some();
             tokio::time::timeout(timeout, self.when(doc, over))
         };
         let mut asked = None;
         if let WriteConcern::N(disks) = concern {
             // Usually the linked daemons are enough, and confirm soon.
-            let linked = safety(None);
+            let linked = durability(None);
             let linked = self.with(doc, move |driver, _| linked(driver).disks).await?;
             let soon = if disks <= linked { LINKED.min(timeout) } else { Duration::ZERO };
             if met(None, soon).await.is_err() {
@@ -177,22 +185,26 @@ impl Peer {
         if let Ok(stopped) = met(asked, timeout.saturating_sub(started.elapsed())).await {
             stopped?;
         }
-        let safety = safety(asked);
+        let durability = durability(asked);
         let end = self.with(doc, move |driver, _| {
-            let safety = safety(driver);
-            asked.into_iter().for_each(|question| driver.node.withdraw(question));
-            let met = concern.is_met(&safety);
+            let durability = durability(driver);
+            if let Some(question) = asked {
+                driver.node.withdraw(question);
+            }
+            let met = concern.is_met(&durability);
             let error = if met { None } else { hopeless(driver) };
-            error.map_or(Ok((safety, met)), Err)
+            error.map_or(Ok((durability, met)), Err)
         });
-        let (safety, met) = end.await??;
-        let by = safety.everybody();
+        let (durability, met) = end.await??;
+        let by = durability.all_replicas();
         Ok(if met { Outcome::Acked { by } } else { Outcome::Pending { by } })
     }
 
-    /// Waits until one given peer, anywhere in the network, has these events, for at most `timeout`; `false` when it has not
-    /// confirmed that by then. `by` is the peer's current [`id`](Self::id), which also appears in its presence and as the author of
-    /// what it writes. This is how an app learns that another has received an edit.
+    /// Waits at most `timeout` until a particular peer, anywhere in the network, has received `version` of a
+    /// document. Returns `false` if that peer has not confirmed it in time. Use this for delivery receipts.
+    ///
+    /// `by` is the other peer's current [`id`](Self::id), which also appears in its presence and as the
+    /// author of its edits.
     ///
     /// ```
     /// use std::time::Duration;
@@ -230,7 +242,8 @@ impl Peer {
         seen.map_or(Ok(false), |met| met.map(|()| true))
     }
 
-    /// Asks the network who has these events. The question expires soon after `timeout`, even if nobody withdraws it.
+    /// Sends an acknowledgement query through the network, and returns its id. The query expires soon after
+    /// `timeout`, even if it is never withdrawn.
     async fn ask(
         &self,
         doc: &DocId,
@@ -250,10 +263,11 @@ impl Peer {
 #[cfg(test)]
 mod tests {
     use crdt::doc::AnyDoc;
-    use crdt::sync::{Config, Input, Interest, LinkId, Node};
+    use crdt::sync::{Config, Document, Input, Interest, Kind, LinkId, Node};
+    use crdt::{Applied, ApplyError, Delta, Replicated};
 
     use super::*;
-    use crate::{PeerConfig, platform};
+    use crate::{Event, PeerConfig, platform};
 
     /// A distant daemon confirmed an edit, restarted while a peer was waiting for more disks, and confirmed it again as a new
     /// replica: its one disk was counted twice.
@@ -289,9 +303,12 @@ mod tests {
         says(again.id()).await;
         first.wait_durable(&note, &written.version).await.unwrap();
         let (id, version) = (note.clone(), written.version.clone());
-        let safety =
-            first.with(&note, move |driver, _| driver.safety(&id, &version, Some(asked))).await.unwrap();
-        assert!(WriteConcern::N(3).is_met(&safety) && !WriteConcern::N(4).is_met(&safety), "{safety:?}");
+        let durability =
+            first.with(&note, move |driver, _| driver.durability(&id, &version, Some(asked))).await.unwrap();
+        assert!(
+            WriteConcern::N(3).is_met(&durability) && !WriteConcern::N(4).is_met(&durability),
+            "{durability:?}"
+        );
     }
 
     /// An app that was not connected any more waited for what a daemon had confirmed to it.
@@ -351,10 +368,77 @@ mod tests {
                 daemon.handle(now, Input::Durable { doc: doc.clone(), version: version.clone() });
                 while carry(&mut daemon, &mut driver.node) {}
             }
-            driver.safety(&doc, &version, None)
+            driver.durability(&doc, &version, None)
         };
-        let safety = peer.with(&note, link_daemons).await.unwrap();
-        assert!(WriteConcern::N(2).is_met(&safety) && !WriteConcern::N(3).is_met(&safety), "{safety:?}");
-        assert_eq!(safety.disks, 2, "one daemon does not carry it");
+        let durability = peer.with(&note, link_daemons).await.unwrap();
+        assert!(
+            WriteConcern::N(2).is_met(&durability) && !WriteConcern::N(3).is_met(&durability),
+            "{durability:?}"
+        );
+        assert_eq!(durability.disks, 2, "one daemon does not carry it");
+    }
+
+    /// A document that claims to be of the kind in its first field.
+    struct Relabelled(Kind, crdt::Doc);
+
+    impl Replicated for Relabelled {
+        fn version(&self) -> &VersionVector {
+            self.1.version()
+        }
+
+        fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta {
+            self.1.delta_between(since, until)
+        }
+
+        fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
+            self.1.apply(delta)
+        }
+    }
+
+    impl Document for Relabelled {
+        fn create(kind: Kind, author: ReplicaId) -> Option<Self> {
+            Some(Relabelled(kind, crdt::Doc::new(author)))
+        }
+
+        fn kind(&self) -> Kind {
+            self.0
+        }
+    }
+
+    /// This is what a build without `gateways` does with the Yjs and Automerge documents of its peers.
+    #[tokio::test]
+    async fn a_document_of_a_missing_kind_is_refused_and_never_acknowledged() {
+        let dir = tempfile::tempdir().unwrap();
+        let config = PeerConfig { data_dir: Some(dir.path().into()), ..PeerConfig::new("daemon") };
+        let peer = Peer::start(config).await.unwrap();
+        let kinds = [Kind::AUTOMERGE, Kind::YJS, Kind(99)].into_iter();
+        for kind in kinds.filter(|kind| AnyDoc::create(*kind, ReplicaId::MIN).is_none()) {
+            let name: DocId = format!("foreign/{}", kind.0).parse().unwrap();
+            let (doc, link, mut events) = (name.clone(), LinkId(kind.0.into()), peer.events());
+            let offer = move |driver: &mut Driver, start| {
+                let config = Config::new(platform::new_daemon(7), "sender", Role::Daemon);
+                let mut sender = Node::<Relabelled>::new(config, 1);
+                sender.edit(start, &doc, kind, |doc| doc.1.transact(0, |tx| tx.put("x", 1))).unwrap();
+                sender.handle(start, Input::LinkUp { link, dialed: true });
+                driver.node.handle(start, Input::LinkUp { link, dialed: false });
+                // Long enough for several rounds of anti-entropy.
+                for now in (start..start + 120_000).step_by(250) {
+                    sender.handle(now, Input::Wake);
+                    driver.node.handle(now, Input::Wake);
+                    while let Some(bytes) = sender.poll_transmit(now, link) {
+                        driver.node.handle(now, Input::Frame { link, bytes });
+                    }
+                    while let Some(bytes) = driver.node.poll_transmit(now, link) {
+                        sender.handle(now, Input::Frame { link, bytes });
+                    }
+                }
+                (sender.links().count(), sender.peer_durable(link, &doc).map_or(0, VersionVector::total))
+            };
+            assert_eq!(peer.with(&name, offer).await.unwrap(), (1, 0), "still linked, nothing acknowledged");
+            let refused = async { while !matches!(events.recv().await.unwrap(), Event::Refused { .. }) {} };
+            tokio::time::timeout(Duration::from_secs(30), refused).await.unwrap();
+        }
+        let status = peer.status().await.unwrap();
+        assert_eq!((status.documents, status.quarantined.len()), (0, 0));
     }
 }

@@ -1,13 +1,9 @@
-//! How safe an edit must be, how safe it is, and tokens for reads that must see it.
+//! [`WriteConcern`]: on how many disks an edit must be before it counts as written.
 
-use std::fmt;
-use std::str::FromStr;
+use crdt::ReplicaId;
 
-use crdt::{ReplicaId, VersionVector};
-use thiserror::Error;
-
-/// Where an edit must be before it counts as written. Each write chooses between asynchronous, semi-synchronous and synchronous
-/// replication; the system has no mode for it.
+/// How widely an edit must be stored before it counts as written. This lets each write choose between
+/// asynchronous, semi-synchronous and synchronous replication.
 ///
 /// Only disks count, and only after an fsync: this peer's own, if it has a store, and those of daemons. A daemon that restarts
 /// still counts once, as its store has an id. Copies of a store share that id and count as one disk, even on different machines,
@@ -37,12 +33,12 @@ pub enum WriteConcern {
 /// An edit never fails: this peer has it, and continues to send it to others after the wait is over.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Outcome {
-    /// The edit is as safe as requested.
+    /// The write concern was met.
     Acked {
         /// The peers that have it on disk.
         by: Vec<ReplicaId>,
     },
-    /// The edit was not that safe in time. It continues to replicate.
+    /// The write concern was not met in time. The edit continues to replicate.
     Pending {
         /// The peers that have it on disk so far.
         by: Vec<ReplicaId>,
@@ -50,7 +46,7 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// Whether the edit is as safe as requested.
+    /// Whether the write concern was met.
     ///
     /// ```
     /// use sync_daemon::Outcome;
@@ -61,9 +57,9 @@ impl Outcome {
     }
 }
 
-/// On which disks events are, and on how many they could be.
+/// Which disks have a version of a document, and how many disks there are.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub(crate) struct Safety {
+pub(crate) struct Durability {
     /// Whether the events are in memory.
     pub(crate) here: bool,
     /// Whether they are on this peer's own disk, if it has one.
@@ -92,89 +88,25 @@ impl WriteConcern {
         }
     }
 
-    pub(crate) fn is_met(self, safety: &Safety) -> bool {
-        let safe = safety.by.len();
-        safety.here
+    pub(crate) fn is_met(self, durability: &Durability) -> bool {
+        let safe = durability.by.len();
+        durability.here
             && match self {
                 WriteConcern::Memory => true,
-                WriteConcern::Local => safety.own.unwrap_or(safe >= 1),
-                WriteConcern::N(n) => safe + safety.beyond.len() >= n,
-                WriteConcern::Majority => safe > safety.disks / 2,
-                WriteConcern::All => safe >= safety.disks.max(1),
+                WriteConcern::Local => durability.own.unwrap_or(safe >= 1),
+                WriteConcern::N(n) => safe + durability.beyond.len() >= n,
+                WriteConcern::Majority => safe > durability.disks / 2,
+                WriteConcern::All => safe >= durability.disks.max(1),
             }
     }
 }
 
-impl Safety {
-    /// All peers that have them on disk, in order.
-    pub(crate) fn everybody(self) -> Vec<ReplicaId> {
+impl Durability {
+    /// All peers that have the version on disk, sorted by id.
+    pub(crate) fn all_replicas(self) -> Vec<ReplicaId> {
         let mut by = [self.by, self.beyond].concat();
         by.sort_unstable();
         by
-    }
-}
-
-/// A version as text. Pass it from a peer that wrote to one that reads, and the read can wait until it sees that write.
-///
-/// ```
-/// use crdt::{ReplicaId, VersionVector};
-/// use sync_daemon::Token;
-/// let version: VersionVector = [(ReplicaId::from_u128(7), 3)].into_iter().collect();
-/// let token = Token::from(version);
-/// assert_eq!(token.to_string(), "00000000-0000-0000-0000-000000000007:3");
-/// assert_eq!(token.to_string().parse(), Ok(token));
-/// assert!("7:3".parse::<Token>().is_err());
-/// ```
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Token(VersionVector);
-
-/// The text is not a token.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
-#[error("not a write token: expected replica:events,replica:events")]
-#[non_exhaustive]
-pub struct BadToken;
-
-impl Token {
-    /// The version to wait for.
-    pub fn version(&self) -> &VersionVector {
-        &self.0
-    }
-}
-
-impl From<VersionVector> for Token {
-    fn from(version: VersionVector) -> Self {
-        Token(version)
-    }
-}
-
-impl From<&VersionVector> for Token {
-    fn from(version: &VersionVector) -> Self {
-        Token(version.clone())
-    }
-}
-
-impl fmt::Display for Token {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (n, (replica, seq)) in self.0.iter().enumerate() {
-            let comma = if n == 0 { "" } else { "," };
-            write!(f, "{comma}{replica}:{seq}")?;
-        }
-        Ok(())
-    }
-}
-
-impl FromStr for Token {
-    type Err = BadToken;
-
-    fn from_str(s: &str) -> Result<Self, BadToken> {
-        let entry = |part: &str| {
-            let (replica, seq) = part.split_once(':')?;
-            let seq: u64 = seq.parse().ok().filter(|seq| (1..=crdt::Dot::MAX_SEQ).contains(seq))?;
-            Some((replica.parse::<ReplicaId>().ok()?, seq))
-        };
-        let parts = s.split(',').filter(|_| !s.is_empty());
-        let entries = parts.map(entry).collect::<Option<Vec<_>>>().ok_or(BadToken)?;
-        Ok(Token(entries.into_iter().collect()))
     }
 }
 
@@ -182,17 +114,18 @@ impl FromStr for Token {
 mod tests {
     use super::*;
 
-    fn safety(disks: usize, safe: u128) -> Safety {
+    fn durability(disks: usize, safe: u128) -> Durability {
         let by = (0..safe).map(ReplicaId::from_u128).collect();
-        Safety { here: true, own: None, by, disks, beyond: vec![] }
+        Durability { here: true, own: None, by, disks, beyond: vec![] }
     }
 
     #[test]
     fn distant_disks_count_only_towards_a_number() {
-        let safety = Safety { beyond: vec![ReplicaId::from_u128(9)], ..safety(3, 1) };
-        let met = [WriteConcern::N(2), WriteConcern::Majority, WriteConcern::All].map(|c| c.is_met(&safety));
+        let durability = Durability { beyond: vec![ReplicaId::from_u128(9)], ..durability(3, 1) };
+        let met =
+            [WriteConcern::N(2), WriteConcern::Majority, WriteConcern::All].map(|c| c.is_met(&durability));
         assert_eq!(met, [true, false, false]);
-        assert_eq!(safety.everybody(), [0, 9].map(ReplicaId::from_u128));
+        assert_eq!(durability.all_replicas(), [0, 9].map(ReplicaId::from_u128));
     }
 
     #[test]
@@ -209,25 +142,14 @@ mod tests {
             (All, 0, 1),
         ] {
             for safe in 0..=4 {
-                let met = concern.is_met(&safety(disks, safe));
+                let met = concern.is_met(&durability(disks, safe));
                 assert_eq!(met, safe >= enough, "{concern:?} of {disks}, on {safe}");
             }
-            assert!(!concern.is_met(&Safety { here: false, ..safety(disks, 4) }));
+            assert!(!concern.is_met(&Durability { here: false, ..durability(disks, 4) }));
         }
         // The disk of another peer does not count as this peer's own.
         for own in [false, true] {
-            assert_eq!(WriteConcern::Local.is_met(&Safety { own: Some(own), ..safety(2, 1) }), own);
+            assert_eq!(WriteConcern::Local.is_met(&Durability { own: Some(own), ..durability(2, 1) }), own);
         }
-    }
-
-    #[test]
-    fn text_that_is_not_a_token_is_refused() {
-        let id = ReplicaId::from_u128(7);
-        assert_eq!("".parse(), Ok(Token::default()));
-        for text in ["x", ",", &format!("{id}"), &format!("{id}:0"), &format!("{id}:-1"), &format!("{id}:1,")]
-        {
-            assert_eq!(text.parse::<Token>(), Err(BadToken), "{text}");
-        }
-        assert_eq!(format!("{id}:{}", u64::MAX).parse::<Token>(), Err(BadToken));
     }
 }

@@ -1,4 +1,4 @@
-//! Answers a lane's questions about documents that are not in memory: their versions, from the tables and the log.
+//! The catalogue: looks up the names and versions of evicted documents, in the tables and the memtable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -9,22 +9,22 @@ use crdt::sync::reconcile::{Item, Total, VersionHash};
 use crdt::sync::{Catalogue, Config, DocId, Entry, Page};
 use redb::{Database, ReadableDatabase};
 
-use super::state::Logged;
+use super::memtable::Logged;
 use super::tables::fingerprints;
 use super::tables::{self, Found, INDEX};
-use super::{Error, RESET, Shared, reading};
+use super::{Error, RESET, StoreState, reading};
 use crate::lane::lane;
 
 /// The documents in the store that a lane serves.
 #[derive(Debug)]
-pub(super) struct Lookup {
+pub(super) struct StoreCatalogue {
     pub(super) db: Arc<Database>,
-    pub(super) shared: Arc<Shared>,
+    pub(super) state: Arc<StoreState>,
     pub(super) lane: u8,
     pub(super) config: Config,
 }
 
-impl Lookup {
+impl StoreCatalogue {
     fn serves(&self, doc: &DocId) -> bool {
         lane(doc) == self.lane && self.config.carries(doc)
     }
@@ -56,31 +56,31 @@ impl Lookup {
     /// Reads something. The first disk error is final.
     fn read<R>(&self, work: impl FnOnce() -> Result<R, Error>) -> io::Result<R> {
         reading(work).map_err(|error| {
-            self.shared.fail_in_tables(&error);
+            self.state.fail_in_tables(&error);
             io::Error::other(error)
         })
     }
 }
 
-impl Catalogue for Lookup {
+impl Catalogue for StoreCatalogue {
     fn find(&self, doc: &DocId) -> io::Result<Option<Entry>> {
         if !self.serves(doc) {
             return Ok(None);
         }
-        let logged = self.shared.logged(doc).map(|logged| (doc.clone(), logged));
+        let logged = self.state.memtable().get(doc).map(|logged| (doc.clone(), logged));
         let row = || Ok(Vec::from_iter(tables::find(&self.db, doc)?));
         self.read(|| Ok(self.join(logged.into_iter().collect(), row)?.pop()))
     }
 
     fn between(&self, prefix: &str, places: RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
         let there = |doc: &DocId| places.contains(&doc.place()) && doc.as_str().starts_with(prefix);
-        let logged = self.shared.all_logged(self.lane, there);
+        let logged = self.state.memtable().select(self.lane, there);
         self.read(|| self.join(logged, || tables::between(&self.db, self.lane, prefix, places)))
     }
 
     fn beginning(&self, prefix: &str, after: &str) -> io::Result<Page> {
         let from_there = |doc: &DocId| doc.as_str().starts_with(prefix) && doc.as_str() > after;
-        let mut logged = self.shared.all_logged(self.lane, from_there);
+        let mut logged = self.state.memtable().select(self.lane, from_there);
         self.read(|| {
             let (rows, next) = tables::beginning(&self.db, self.lane, prefix, after)?;
             if let Some(last) = &next {
@@ -93,7 +93,7 @@ impl Catalogue for Lookup {
     fn totals(&self, prefix: &str, but: &[&DocId]) -> io::Result<Option<Vec<(u64, Total)>>> {
         let inside = |doc: &DocId| lane(doc) == self.lane && doc.as_str().starts_with(prefix);
         let (logged, but) =
-            (self.shared.all_logged(self.lane, inside), BTreeSet::from_iter(but.iter().copied()));
+            (self.state.memtable().select(self.lane, inside), BTreeSet::from_iter(but.iter().copied()));
         // These do not count as they are in the tables.
         let changed: BTreeSet<DocId> = logged.keys().chain(but.iter().copied()).cloned().collect();
         let mut totals = None;
@@ -195,7 +195,7 @@ mod tests {
             assert_eq!(opened.docs().len(), if round == 0 { 0 } else { 300 });
             for n in 0..20 {
                 for (doc, content) in &mut docs {
-                    opened.store.keep(Record { doc: doc.clone(), ..record(content, n) }).await;
+                    opened.store.append(Record { doc: doc.clone(), ..record(content, n) }).await;
                 }
             }
             let last = docs.last().unwrap().1.version().clone();
@@ -222,10 +222,10 @@ mod tests {
         let config = Config::new(id(1), "n1", Role::Daemon);
         let opened = Store::open(dir.path()).unwrap();
         let mut doc = crdt::Doc::new(id(1));
-        opened.store.keep(record(&mut doc, 1)).await;
+        opened.store.append(record(&mut doc, 1)).await;
         let spans = vec![crdt::Span { replica: id(2), after: 0, to: 1 }];
         let delta = Arc::new(crdt::Delta { spans, ..crdt::Delta::default() });
-        opened.store.keep(Record { kind: Kind::DELETED, delta, doc: "d".parse().unwrap() }).await;
+        opened.store.append(Record { kind: Kind::DELETED, delta, doc: "d".parse().unwrap() }).await;
         committed(&opened.store).await;
         while all(&opened.store, &config).first().is_none_or(|(_, kind, _)| *kind != Kind::DELETED) {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -237,11 +237,11 @@ mod tests {
         assert_eq!(all(&opened.store, &Config { interest: notes, ..config.clone() }), []);
         let deleted = all(&opened.store, &config);
         let other = Record { doc: "other".parse().unwrap(), ..record(&mut crdt::Doc::new(id(1)), 1) };
-        opened.store.keep(other.clone()).await;
+        opened.store.append(other.clone()).await;
         while all(&opened.store, &config) == deleted {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        opened.store.shared.quarantine(other.doc.clone(), Report::new("as a test", other.version()));
+        opened.store.state.quarantine(other.doc.clone(), Report::new("as a test", other.version()));
         assert_eq!(all(&opened.store, &config), deleted);
         assert!(has_totals(&opened.store, &config, ""));
     }
@@ -261,9 +261,9 @@ mod tests {
                 right.get_mut(usize::from(lane(&doc))).into_iter().for_each(|sketch| sketch.add(item));
             }
             assert!(opened.store.sketches(fleet).unwrap() == right, "start {n}");
-            opened.store.keep(record(&mut doc, n)).await;
+            opened.store.append(record(&mut doc, n)).await;
             let name = format!("new/{n}").parse().unwrap();
-            opened.store.keep(Record { doc: name, ..record(&mut crdt::Doc::new(id(2)), n) }).await;
+            opened.store.append(Record { doc: name, ..record(&mut crdt::Doc::new(id(2)), n) }).await;
             opened.close().await;
         }
     }

@@ -1,8 +1,9 @@
-//! The thread that writes the tables: it moves full halves of the log, and stores joined deltas.
+//! The checkpointer thread, the only writer of the tables. It moves full halves of the write-ahead log into
+//! the tables, and installs the snapshots that compaction produces.
 //!
-//! Moving the log comes first. Everything else is done in short transactions in between, so that commits do not wait long.
-//! Meanwhile, they continue in the other half. A half belongs to the writing thread, or to this one while it is being moved; it
-//! is handed back only once all its records are safe in the tables.
+//! Checkpoints have priority. Everything else is done in short transactions between them, so that commits
+//! never wait long. A half of the log belongs either to the writer thread or to this one, which hands it back
+//! only when all its records are durable in the tables.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, mpsc as threads};
@@ -13,64 +14,64 @@ use redb::Database;
 use super::compact::install::{Replacement, STEP_BYTES};
 use super::recovery::quarantine;
 use super::tables::panic_guard::abandon;
-use super::tables::{self, Moved};
+use super::tables::{self, Checkpointed};
 use super::wal::replay;
-use super::wal::{Generations, Halves, Log};
-use super::{Error, Record, Shared, compact, guarded};
+use super::wal::{Generations, Halves, WalFile};
+use super::{Error, Record, StoreState, compact, guarded};
 
-/// A task.
+/// A job for the checkpointer.
 #[derive(Debug)]
 pub(super) enum Job {
     /// Move half of the log into the tables.
-    Move(Log, Vec<Record>),
-    /// Replace many deltas with one; `None` if they could not be joined.
-    Replace(Option<compact::Joined>),
+    Checkpoint(WalFile, Vec<Record>),
+    /// Replace a document's deltas with a snapshot. `None` if compaction failed.
+    Replace(Option<compact::Snapshot>),
     /// Remove the report about a loss in unknown documents.
     CaughtUp,
 }
 
-/// The thread that writes the tables.
+/// The state of the checkpointer thread.
 #[derive(Debug)]
-pub(super) struct Mover {
+pub(super) struct Checkpointer {
     pub(super) db: Arc<Database>,
     /// The permanent number of the store.
     pub(super) id: u64,
-    pub(super) shared: Arc<Shared>,
+    pub(super) state: Arc<StoreState>,
     pub(super) jobs: threads::Receiver<Job>,
-    /// Takes back halves of the log that have been moved.
-    emptied: threads::Sender<Log>,
+    /// Returns checkpointed halves of the log to the writer.
+    emptied: threads::Sender<WalFile>,
     /// The generations of the halves of the log as stored in the tables, the older first.
     generations: Generations,
     to_compact: threads::Sender<DocId>,
     /// Taken by the compactor.
     pub(super) compacts: Option<threads::Receiver<DocId>>,
-    /// Documents whose deltas are being joined.
+    /// Documents that are being compacted.
     compacting: BTreeSet<DocId>,
-    /// Joined deltas to store; the first is in progress.
+    /// Snapshots to install. The first one is in progress.
     replacing: VecDeque<Replacement>,
     /// How many bytes of them to write in one transaction.
     pub(super) step_bytes: usize,
 }
 
 /// The parts of a newly opened store.
-pub(super) struct Begun {
-    pub(super) mover: Mover,
+pub(super) struct Started {
+    pub(super) checkpointer: Checkpointer,
     /// Both halves of the log, empty, in the order in which they will be written.
-    pub(super) halves: [Log; 2],
+    pub(super) halves: [WalFile; 2],
     pub(super) jobs: threads::Sender<Job>,
-    pub(super) emptied: threads::Receiver<Log>,
+    pub(super) emptied: threads::Receiver<WalFile>,
 }
 
-impl Mover {
+impl Checkpointer {
     /// Moves the log into the tables, and gets ready to write.
     pub(super) fn open(
         db: Database,
         halves: Halves,
         log_bytes: u64,
-        shared: Arc<Shared>,
-    ) -> Result<Begun, Error> {
+        state: Arc<StoreState>,
+    ) -> Result<Started, Error> {
         let start = || {
-            Ok((tables::id(&db)?, replay::start(&db, halves, log_bytes, &shared)?, tables::interrupted(&db)?))
+            Ok((tables::id(&db)?, replay::start(&db, halves, log_bytes, &state)?, tables::interrupted(&db)?))
         };
         let (id, (halves, generations), interrupted) = match guarded(start) {
             Ok(started) => started,
@@ -83,10 +84,10 @@ impl Mover {
         let (to_compact, compacts) = threads::channel();
         let (jobs, to_do) = threads::channel();
         let (empty, emptied) = threads::channel();
-        let mover = Mover {
+        let checkpointer = Checkpointer {
             db: Arc::new(db),
             id,
-            shared,
+            state,
             jobs: to_do,
             emptied: empty,
             generations,
@@ -96,7 +97,7 @@ impl Mover {
             replacing,
             step_bytes: STEP_BYTES,
         };
-        Ok(Begun { mover, halves, jobs, emptied })
+        Ok(Started { checkpointer, halves, jobs, emptied })
     }
 
     /// Runs until the writing thread has ended or the disk fails. In that case the writing thread gets no half back, and fails
@@ -121,7 +122,7 @@ impl Mover {
         loop {
             match self.jobs.try_recv() {
                 Err(threads::TryRecvError::Empty) if self.replacing.is_empty() => {
-                    tokio::time::sleep(super::LOOK_EVERY).await;
+                    tokio::time::sleep(super::POLL_INTERVAL).await;
                 }
                 Err(threads::TryRecvError::Disconnected) if self.replacing.is_empty() => return,
                 job => {
@@ -136,30 +137,30 @@ impl Mover {
 
     /// Does a job, if there is one, and part of the writes for compaction. Returns whether there is more to do.
     fn step(&mut self, job: Option<Job>) -> bool {
-        if self.shared.failure().is_none()
+        if !self.state.health().has_failed()
             && let Err(error) = guarded(|| self.work(job))
         {
-            self.shared.fail_in_tables(&error);
+            self.state.fail_in_tables(&error);
         }
-        self.shared.failure().is_none()
+        !self.state.health().has_failed()
     }
 
     fn work(&mut self, job: Option<Job>) -> Result<(), Error> {
         job.map_or(Ok(()), |job| self.carry_out(job))?;
         self.replace()?;
-        if self.replacing.is_empty() { tables::conclude(&self.db) } else { Ok(()) }
+        if self.replacing.is_empty() { tables::flush_freed_pages(&self.db) } else { Ok(()) }
     }
 
     pub(super) fn carry_out(&mut self, job: Job) -> Result<(), Error> {
         match job {
-            Job::Move(half, records) => self.put(half, &records),
-            Job::Replace(Some(joined)) => {
-                self.replacing.push_back(Replacement::new(joined));
+            Job::Checkpoint(half, records) => self.checkpoint(half, &records),
+            Job::Replace(Some(snapshot)) => {
+                self.replacing.push_back(Replacement::new(snapshot));
                 Ok(())
             }
             // The document stays in `compacting`, so that this is not tried again.
             Job::Replace(None) => {
-                self.shared.compaction_mut().waiting -= 1;
+                self.state.compaction_mut().waiting -= 1;
                 Ok(())
             }
             Job::CaughtUp => quarantine::change(&self.db, |tables| tables.remove(quarantine::UNKNOWN)),
@@ -167,39 +168,41 @@ impl Mover {
     }
 
     /// Moves half of the log into the tables, and hands it back.
-    fn put(&mut self, mut half: Log, records: &[Record]) -> Result<(), Error> {
+    fn checkpoint(&mut self, mut half: WalFile, records: &[Record]) -> Result<(), Error> {
         let generations = self.generations.advanced();
-        let Moved { long, mut deleted } = tables::put(&self.db, records.iter(), generations)?;
-        self.shared.works()?; // otherwise the records are only in the log
+        let Checkpointed { long, mut deleted } = tables::put(&self.db, records.iter(), generations)?;
+        self.state.health().check()?; // otherwise the records are only in the log
         // If its deltas are being replaced, that also removes them.
         deleted.retain(|number| self.replacing.iter().all(|replacement| replacement.number() != *number));
         self.replacing.extend(deleted.into_iter().map(Replacement::interrupted));
         self.generations = generations;
-        self.shared.end_moving();
+        self.state.memtable().drop_frozen();
         half.restart(generations.next, generations.turn)?;
         // The writing thread has ended if this was the last half.
         let _ = self.emptied.send(half);
-        long.into_iter().for_each(|doc| self.compact(doc));
+        for doc in long {
+            self.compact(doc);
+        }
         Ok(())
     }
 
-    /// Requests that the deltas of a document be joined.
+    /// Requests the compaction of a document.
     pub(super) fn compact(&mut self, doc: DocId) {
         if self.compacting.insert(doc.clone()) {
-            self.shared.compaction_mut().waiting += 1;
+            self.state.compaction_mut().waiting += 1;
             // The compactor ends only after this thread.
             let _ = self.to_compact.send(doc);
         }
     }
 
-    /// Continues to replace many deltas with one, by one transaction, if there is something to replace.
+    /// Runs one transaction of the snapshot installation that is in progress, if there is one.
     pub(super) fn replace(&mut self) -> Result<(), Error> {
         let Some(first) = self.replacing.front_mut() else { return Ok(()) };
         if first.step(&self.db, self.step_bytes)? {
-            let joined = self.replacing.pop_front().and_then(Replacement::done);
-            let Some(compact::Joined { doc, before, bytes, .. }) = joined else { return Ok(()) };
+            let snapshot = self.replacing.pop_front().and_then(Replacement::done);
+            let Some(compact::Snapshot { doc, before, bytes, .. }) = snapshot else { return Ok(()) };
             self.compacting.remove(&doc);
-            let mut compaction = self.shared.compaction_mut();
+            let mut compaction = self.state.compaction_mut();
             compaction.waiting -= 1;
             compaction.done += 1;
             compaction.bytes_before += before as u64;

@@ -1,7 +1,8 @@
-//! Compaction: joins the deltas of a document into one, on a separate thread.
+//! Compaction: a separate thread merges the deltas of a document into one snapshot.
 //!
-//! The result is read back and compared before anything is replaced. Then the thread that writes the tables stores it in short
-//! transactions ([`Replacement`](install::Replacement)); deltas that arrived meanwhile stay after the new one.
+//! The snapshot is loaded back and its version compared before anything is replaced. The checkpointer then
+//! [installs](install) it in short transactions. Deltas that arrive in the meantime stay, and follow the
+//! snapshot.
 
 pub(super) mod install;
 
@@ -13,13 +14,26 @@ use crdt::{Delta, ReplicaId, Replicated, VersionVector};
 use redb::{Database, ReadableDatabase};
 use tokio::sync::mpsc;
 
-use super::checkpoint::{Job, Mover};
-use super::tables::{self, Parts, Row};
-use super::{Error, Shared, Task, reading};
+use super::checkpoint::{Checkpointer, Job};
+use super::tables::{self, Loaded, Row};
+use super::{Error, StoreState, Task, reading};
 
-/// One delta that replaces those of a document up to number `last`.
+/// The progress of compaction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Compaction {
+    /// The number of documents that are waiting for compaction.
+    pub waiting: usize,
+    /// The number of compactions since the peer started.
+    pub done: u64,
+    /// The total size of the compacted deltas, in bytes.
+    pub bytes_before: u64,
+    /// The total size of the snapshots that replaced them, in bytes.
+    pub bytes_after: u64,
+}
+
+/// A snapshot of a document, which replaces its deltas up to number `last`.
 #[derive(Debug)]
-pub(super) struct Joined {
+pub(super) struct Snapshot {
     pub(super) doc: DocId,
     /// The document's number in the tables.
     pub(super) number: u64,
@@ -30,18 +44,18 @@ pub(super) struct Joined {
     pub(super) bytes: Vec<u8>,
 }
 
-/// The thread that joins deltas.
+/// The state of the compactor thread.
 pub(super) struct Compactor {
     db: Arc<Database>,
-    shared: Arc<Shared>,
+    state: Arc<StoreState>,
     queue: threads::Receiver<DocId>,
     tasks: mpsc::WeakSender<Task>,
 }
 
 impl Compactor {
-    pub(super) fn new(mover: &mut Mover, tasks: mpsc::WeakSender<Task>) -> Self {
-        let queue = mover.compacts.take().unwrap_or_else(|| threads::channel().1);
-        Compactor { db: Arc::clone(&mover.db), shared: Arc::clone(&mover.shared), queue, tasks }
+    pub(super) fn new(checkpointer: &mut Checkpointer, tasks: mpsc::WeakSender<Task>) -> Self {
+        let queue = checkpointer.compacts.take().unwrap_or_else(|| threads::channel().1);
+        Compactor { db: Arc::clone(&checkpointer.db), state: Arc::clone(&checkpointer.state), queue, tasks }
     }
 
     /// Runs until the thread that writes the tables has ended.
@@ -50,7 +64,7 @@ impl Compactor {
         while let Ok(doc) = self.queue.recv() {
             // A closing store does not need it.
             let Some(tasks) = self.tasks.upgrade() else { continue };
-            let _ = tasks.blocking_send(Task::Pass(Job::Replace(self.joined(doc))));
+            let _ = tasks.blocking_send(Task::Forward(Job::Replace(self.snapshot(doc))));
         }
     }
 
@@ -60,20 +74,20 @@ impl Compactor {
             match self.queue.try_recv() {
                 Ok(doc) => {
                     let Some(tasks) = self.tasks.upgrade() else { continue };
-                    let job = Job::Replace(self.joined(doc));
-                    let _ = tasks.send(Task::Pass(job)).await;
+                    let job = Job::Replace(self.snapshot(doc));
+                    let _ = tasks.send(Task::Forward(job)).await;
                 }
-                Err(threads::TryRecvError::Empty) => tokio::time::sleep(super::LOOK_EVERY).await,
+                Err(threads::TryRecvError::Empty) => tokio::time::sleep(super::POLL_INTERVAL).await,
                 Err(threads::TryRecvError::Disconnected) => return,
             }
         }
     }
 
-    /// `None` if the deltas cannot be joined and stay as they are.
-    fn joined(&self, doc: DocId) -> Option<Joined> {
-        let read = reading(|| read(&self.db, &doc)).inspect_err(|error| self.shared.suspect(&doc, error));
-        let joined = read.and_then(|(row, parts)| reading(|| join_parts(doc.clone(), &row, parts)));
-        joined
+    /// Returns `None` if the document cannot be compacted. Its deltas then stay as they are.
+    fn snapshot(&self, doc: DocId) -> Option<Snapshot> {
+        let read = reading(|| read(&self.db, &doc)).inspect_err(|error| self.state.mark_suspect(&doc, error));
+        let snapshot = read.and_then(|(row, parts)| reading(|| encode_snapshot(doc.clone(), &row, parts)));
+        snapshot
             .inspect_err(
                 |error| tracing::error!(%doc, %error, "cannot compact a document; its deltas stay separate"),
             )
@@ -81,31 +95,31 @@ impl Compactor {
     }
 }
 
-fn read(db: &Database, doc: &DocId) -> Result<(Row, Parts), Error> {
+fn read(db: &Database, doc: &DocId) -> Result<(Row, Loaded), Error> {
     let tx = db.begin_read()?;
     let row = tables::row_in(&tx, doc.as_str())?.ok_or("it is not in the index")?;
-    let parts = tables::parts_in(&tx, &row)?;
+    let parts = tables::load_in(&tx, &row)?;
     Ok((row, parts))
 }
 
-/// Reads a document and joins its deltas: for tests.
+/// Loads a document and makes a snapshot of it, for tests.
 #[cfg(any(test, feature = "simulation"))]
-pub(super) fn join(db: &Database, doc: DocId) -> Result<Joined, Error> {
+pub(super) fn snapshot(db: &Database, doc: DocId) -> Result<Snapshot, Error> {
     let (row, parts) = read(db, &doc)?;
-    join_parts(doc, &row, parts)
+    encode_snapshot(doc, &row, parts)
 }
 
-/// Joins the deltas of a document. It is an error if the result does not read back with the same version; that would be a bug,
-/// not a disk fault.
-fn join_parts(doc: DocId, row: &Row, parts: Parts) -> Result<Joined, Error> {
+/// Encodes a document as a snapshot. Fails if the snapshot does not load back to the same version, which
+/// would be a bug and not a disk fault.
+fn encode_snapshot(doc: DocId, row: &Row, parts: Loaded) -> Result<Snapshot, Error> {
     let bytes = parts.doc.delta_since(&VersionVector::new()).to_bytes();
-    let mut copy = AnyDoc::create(row.kind, ReplicaId::MIN).ok_or("of an unknown kind")?;
+    let mut copy = AnyDoc::create(row.kind, ReplicaId::MIN).ok_or("unknown kind of document")?;
     let whole = Delta::from_bytes(&bytes)?;
     copy.verify(&whole)?;
     copy.apply_stored(&whole)?;
     if copy.version() != parts.doc.version() {
-        return Err("the joined deltas do not read back correctly".into());
+        return Err("the snapshot does not load back to the same version".into());
     }
-    let Parts { last, deltas, bytes: before, .. } = parts;
-    Ok(Joined { doc, number: row.number, last, deltas, before, bytes })
+    let Loaded { last, deltas, bytes: before, .. } = parts;
+    Ok(Snapshot { doc, number: row.number, last, deltas, before, bytes })
 }

@@ -8,17 +8,19 @@ use std::sync::Arc;
 use redb::backends::FileBackend;
 use redb::{Database, DatabaseError, StorageBackend};
 
+use super::kinds::Kinds;
 use super::recovery::rebuild::{self, Target};
 use super::recovery::{migrate, quarantine};
 use super::tables::panic_guard::abandon;
 use super::tables::redb_file::Backend;
 use super::wal::{self, Halves, Header};
-use super::{Error, Shared, guarded, reading, tables};
+use super::{Error, StoreState, guarded, reading, tables};
+use crate::platform;
 
 /// The file of the tables.
 pub(super) const TABLES: &str = "store.redb";
 /// Its name while it is being created.
-const IN_THE_MAKING: &str = "store.new";
+const TEMPORARY: &str = "store.new";
 /// Its name when it is complete, and the damaged file that it replaces is being moved away.
 const READY: &str = "store.ready";
 /// The files of the log, one for each half.
@@ -62,11 +64,13 @@ pub(super) struct Options {
     pub(super) pages: usize,
     /// See [`VERIFIED_BYTES`].
     pub(super) verified_bytes: u64,
+    /// The kinds of document that can be read.
+    pub(super) kinds: Kinds,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Options { pages: 1 << 20, verified_bytes: VERIFIED_BYTES }
+        Options { pages: 1 << 20, verified_bytes: VERIFIED_BYTES, kinds: Kinds::of_this_build() }
     }
 }
 
@@ -74,7 +78,7 @@ impl Default for Options {
 pub(super) fn open(
     dir: &(impl Directory + ?Sized),
     options: Options,
-    shared: &Arc<Shared>,
+    state: &Arc<StoreState>,
 ) -> Result<(Database, Halves), Error> {
     // Two programs that create a store at the same time would remove each other's files.
     let _lock = dir.lock();
@@ -87,13 +91,13 @@ pub(super) fn open(
         return Err(format!("it is missing, although {log} is there; {ADVICE}").into());
     } else {
         build(dir, options, |_| Ok(()))?;
-        rename(dir, IN_THE_MAKING, TABLES)?;
+        rename(dir, TEMPORARY, TABLES)?;
     }
     let db = guarded(|| {
-        let db = database(dir.file(TABLES)?, options.pages, shared)?;
+        let db = database(dir.file(TABLES)?, options.pages, state)?;
         if dir.has(ACCEPT) {
             quarantine::dismiss_all(&db)?;
-            shared.works()?;
+            state.health().check()?;
             dir.remove(ACCEPT)?;
             dir.sync()?;
         }
@@ -115,20 +119,22 @@ fn inspect(dir: &(impl Directory + ?Sized), options: Options) -> Result<(), Erro
         // redb cannot open a file if its own bookkeeping is damaged, but that of the commit before may be intact. That commit
         // nearly always has the same documents; if not, the log is newer than it, and the loss is reported.
         Err(error) if is_damage(&error) && matches!(format(Commit::Previous), Ok(Some(tables::FORMAT))) => {
+            check_kinds(dir, options, Commit::Previous)?;
             return rebuild(dir, options, Commit::Previous, "its latest commit cannot be opened");
         }
         Err(error) => return Err(error),
     };
+    if let Some(format) = latest.filter(|format| *format > tables::FORMAT) {
+        let known = tables::FORMAT;
+        return Err(
+            format!("its format {format} is newer than {known}, the newest this program reads").into()
+        );
+    }
+    check_kinds(dir, options, Commit::Latest)?;
     let damage = match latest {
-        Some(format) if format > tables::FORMAT => {
-            let known = tables::FORMAT;
-            return Err(
-                format!("its format {format} is newer than {known}, the newest this program reads").into()
-            );
-        }
         Some(format) if format < tables::FORMAT => return upgrade(dir, options, format),
         None => Some("its format cannot be read".to_owned()),
-        Some(_) if dir.has(REBUILD) => Some(format!("the file {REBUILD} asks for it")),
+        Some(_) if dir.has(REBUILD) => Some(format!("the file {REBUILD} requests a rebuild")),
         Some(_) if len > options.verified_bytes && !dir.has(VERIFY) => {
             let _ = dir.file(VERIFY); // a full disk must not prevent the start
             None
@@ -140,7 +146,16 @@ fn inspect(dir: &(impl Directory + ?Sized), options: Options) -> Result<(), Erro
     damage.map_or(Ok(()), |reason| rebuild(dir, options, Commit::Latest, &reason))
 }
 
-/// Notes that a start has succeeded.
+/// Returns an error if the store has documents that this build cannot read.
+fn check_kinds(dir: &(impl Directory + ?Sized), options: Options, commit: Commit) -> Result<(), Error> {
+    if options.kinds.has_all() {
+        return Ok(());
+    }
+    let logs = logs(dir)?;
+    viewing(dir, options, commit, |db| options.kinds.check(db, &logs))
+}
+
+/// Records that a start has succeeded.
 pub(super) fn started(dir: &(impl Directory + ?Sized)) {
     if dir.has(VERIFY) {
         let _ = dir.remove(VERIFY); // otherwise the next start only takes longer
@@ -153,7 +168,7 @@ fn rebuild(
     commit: Commit,
     reason: &str,
 ) -> Result<(), Error> {
-    tracing::warn!(reason, "{TABLES} may be damaged, and is rebuilt from its intact rows");
+    tracing::warn!(reason, "{TABLES} may be damaged; rebuilding it from its intact rows");
     let owner = logs(dir)?.iter().find_map(|bytes| Header::read(bytes)).map(|header| header.store);
     let is_complete =
         viewing(dir, options, commit, |old| build(dir, options, |new| rebuild::salvage(old, new, owner)))?;
@@ -223,25 +238,25 @@ fn build<R>(
     options: Options,
     fill: impl FnOnce(&Target<'_>) -> Result<R, Error>,
 ) -> Result<R, Error> {
-    if dir.has(IN_THE_MAKING) {
-        dir.remove(IN_THE_MAKING)?;
+    if dir.has(TEMPORARY) {
+        dir.remove(TEMPORARY)?;
     }
-    let (file, shared) = (dir.file(IN_THE_MAKING)?, Arc::<Shared>::default());
+    let (file, state) = (dir.file(TEMPORARY)?, Arc::<StoreState>::default());
     let filled = guarded(|| {
-        let db = database(file, options.pages, &shared)?;
+        let db = database(file, options.pages, &state)?;
         tables::prepare(&db)?;
-        fill(&Target { db: &db, shared: &shared })
+        fill(&Target { db: &db, state: &state })
     });
-    let failed = |reason| Err(io::Error::other(format!("cannot write {IN_THE_MAKING}: {reason}")).into());
-    shared.failure().map_or(filled, failed).inspect_err(|_| drop(dir.remove(IN_THE_MAKING)))
+    let failed = |reason| Err(io::Error::other(format!("cannot write {TEMPORARY}: {reason}")).into());
+    state.health().failure().map_or(filled, failed).inspect_err(|_| drop(dir.remove(TEMPORARY)))
 }
 
 /// Puts the database that was built in the place of the old one. The old one is kept unless the new one `is_complete`.
 fn install(dir: &(impl Directory + ?Sized), is_complete: bool) -> Result<(), Error> {
     if is_complete {
-        return Ok(rename(dir, IN_THE_MAKING, TABLES)?);
+        return Ok(rename(dir, TEMPORARY, TABLES)?);
     }
-    rename(dir, IN_THE_MAKING, READY)?;
+    rename(dir, TEMPORARY, READY)?;
     Ok(replace_damaged(dir)?)
 }
 
@@ -287,9 +302,9 @@ fn logs(dir: &(impl Directory + ?Sized)) -> io::Result<[Vec<u8>; 2]> {
 pub(super) fn database(
     file: Box<dyn StorageBackend>,
     pages: usize,
-    shared: &Arc<Shared>,
+    state: &Arc<StoreState>,
 ) -> Result<Database, Error> {
-    let backend = Backend::new(file, Arc::clone(shared));
+    let backend = Backend::new(file, Arc::clone(state));
     Ok(Database::builder().set_cache_size(pages).create_with_backend(backend)?)
 }
 
@@ -309,10 +324,7 @@ pub(super) fn create_directory(dir: &Path) -> io::Result<()> {
     let dir = std::path::absolute(dir)?;
     let missing = dir.ancestors().take_while(|path| !path.exists()).count();
     dir.parent().map_or(Ok(()), std::fs::create_dir_all)?;
-    let mut make = std::fs::DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut make, 0o700); // other users must not read it
-    make.recursive(true).create(&dir)?; // it may exist already, or be created concurrently
+    platform::fs::create_private_directory(&dir)?;
     if dir.has(TABLES) {
         return Ok(());
     }
@@ -333,8 +345,7 @@ pub(super) fn create_directory(dir: &Path) -> io::Result<()> {
 
 impl Directory for Path {
     fn lock(&self) -> Option<std::fs::File> {
-        // Some file systems cannot lock directories.
-        std::fs::File::open(self).ok().filter(|dir| dir.lock().is_ok())
+        platform::fs::lock_directory(self)
     }
 
     fn has(&self, name: &str) -> bool {
@@ -357,6 +368,6 @@ impl Directory for Path {
     }
 
     fn sync(&self) -> io::Result<()> {
-        std::fs::File::open(self)?.sync_all()
+        platform::fs::sync_directory(self)
     }
 }

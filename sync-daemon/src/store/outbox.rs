@@ -1,4 +1,5 @@
-//! [`Notes`]: what an app knows of a document besides its content, so that it can say what is waiting after a restart.
+//! [`OutboxState`]: which of an app's edits to a document have not been replicated yet, and the tables that
+//! keep this across restarts.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,43 +11,43 @@ use super::Error;
 use super::tables::checksum::{Definition, Writable};
 use super::tables::{version_of, without_content};
 
-/// By name: what others have of a document.
+/// By name: the version of a document that other peers have.
 pub(super) const ELSEWHERE: Definition<&str, &[u8]> = Definition::new("elsewhere.checked");
-/// By name, author and the last of them: the last events of edits that others do not have.
+/// By name, author and last event: the final event of each edit that other peers do not have yet.
 pub(super) const EDITS: Definition<Key<'static>, &[u8]> = Definition::new("edits.checked");
 
 type Key<'a> = (&'a str, [u8; 16], u64);
 
-/// What others have of a document, and how the rest divides into edits.
+/// The version of a document that other peers have, and how the remaining events divide into edits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Notes {
+pub(crate) struct OutboxState {
     /// Events that came from others, or that a daemon has ever confirmed to be on its disk.
-    elsewhere: VersionVector,
+    remote_version: VersionVector,
     /// By author: the last event of each edit beyond these, in order.
     edits: BTreeMap<ReplicaId, VecDeque<u64>>,
 }
 
-impl Notes {
-    pub(crate) fn elsewhere(&self) -> &VersionVector {
-        &self.elsewhere
+impl OutboxState {
+    pub(crate) fn remote_version(&self) -> &VersionVector {
+        &self.remote_version
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.elsewhere.is_empty() && self.edits.is_empty()
+        self.remote_version.is_empty() && self.edits.is_empty()
     }
 
-    /// Others have these events.
-    pub(crate) fn is_elsewhere(&mut self, version: &VersionVector) {
-        self.elsewhere.merge(version);
+    /// Records that other peers have this version.
+    pub(crate) fn mark_replicated(&mut self, version: &VersionVector) {
+        self.remote_version.merge(version);
         self.edits.retain(|author, ends| {
-            ends.drain(..ends.partition_point(|end| *end <= self.elsewhere.get(*author)));
+            ends.drain(..ends.partition_point(|end| *end <= self.remote_version.get(*author)));
             !ends.is_empty()
         });
     }
 
-    /// An edit has ended with this event.
-    pub(crate) fn edited(&mut self, last: Dot) {
-        if last.seq > self.elsewhere.get(last.replica) {
+    /// Records a local edit that ends with this event.
+    pub(crate) fn record_edit(&mut self, last: Dot) {
+        if last.seq > self.remote_version.get(last.replica) {
             let ends = self.edits.entry(last.replica).or_default();
             ends.extend(Some(last.seq).filter(|_| ends.back().is_none_or(|end| *end < last.seq)));
         }
@@ -59,19 +60,20 @@ impl Notes {
         1 + self.edits.get(&events.replica).map_or(0, inside)
     }
 
-    /// As a record: its spans are what others have; its body has, for each author, the id and the ends.
+    /// Encodes the state as a log record. The spans are the remote version, and the body has each author's id
+    /// and the ends of its edits.
     pub(super) fn to_delta(&self) -> Delta {
         let mut w = Writer::new();
         for (author, ends) in &self.edits {
             w.raw(author.as_bytes());
             write_ends(&mut w, ends);
         }
-        Delta { body: w.into_body(), ..without_content(&self.elsewhere) }
+        Delta { body: w.into_body(), ..without_content(&self.remote_version) }
     }
 
-    /// Adds what a record says. Notes only count edits, so a damaged rest is left out.
+    /// Merges a log record. The state only serves to count edits, so a damaged remainder is skipped.
     pub(super) fn add(&mut self, delta: &Delta) {
-        self.is_elsewhere(&delta.spans.iter().map(|span| (span.replica, span.to)).collect());
+        self.mark_replicated(&delta.spans.iter().map(|span| (span.replica, span.to)).collect());
         let mut r = Reader::new(&delta.body, &[]);
         while let Some(author) = r.raw(16).ok().and_then(<[u8]>::first_chunk)
             && self.read_ends(&mut r, *author).is_ok()
@@ -82,41 +84,41 @@ impl Notes {
         let mut seq = 0_u64;
         for _ in 0..r.count(1)? {
             seq = seq.saturating_add(r.u64()?);
-            self.edited(Dot { replica: ReplicaId::from_bytes(author), seq });
+            self.record_edit(Dot { replica: ReplicaId::from_bytes(author), seq });
         }
         Ok(())
     }
 }
 
-/// Their number, and the distance of each from the one before.
+/// Writes the number of ends, and then the distance of each from the previous one.
 fn write_ends(w: &mut Writer, ends: &VecDeque<u64>) {
     w.u64(ends.len() as u64);
     let mut before = 0;
     ends.iter().for_each(|end| w.u64(end - std::mem::replace(&mut before, *end)));
 }
 
-/// The tables of notes in a write transaction.
+/// The outbox tables in a write transaction.
 pub(super) struct Tables<'tx> {
-    elsewhere: Writable<'tx, &'static str, &'static [u8]>,
+    remote_version: Writable<'tx, &'static str, &'static [u8]>,
     edits: Writable<'tx, Key<'static>, &'static [u8]>,
 }
 
 impl<'tx> Tables<'tx> {
     pub(super) fn open(tx: &'tx WriteTransaction) -> Result<Self, Error> {
-        Ok(Tables { elsewhere: ELSEWHERE.write(tx)?, edits: EDITS.write(tx)? })
+        Ok(Tables { remote_version: ELSEWHERE.write(tx)?, edits: EDITS.write(tx)? })
     }
 
-    /// Adds to the notes of a document, and removes the rows of edits that others have.
-    pub(super) fn add(&mut self, name: &str, mut notes: Notes) -> Result<(), Error> {
-        for (author, seq) in notes.elsewhere.iter() {
+    /// Merges new state into that of a document, and removes the rows of replicated edits.
+    pub(super) fn add(&mut self, name: &str, mut state: OutboxState) -> Result<(), Error> {
+        for (author, seq) in state.remote_version.iter() {
             let author = *author.as_bytes();
             self.edits.remove_range((name, author, 0)..=(name, author, seq))?;
         }
-        if let Some(before) = self.elsewhere.get(name)? {
-            notes.is_elsewhere(&version_of(before.value()).unwrap_or_default());
+        if let Some(before) = self.remote_version.get(name)? {
+            state.mark_replicated(&version_of(before.value()).unwrap_or_default());
         }
-        self.elsewhere.insert(name, &without_content(&notes.elsewhere).to_bytes()[..])?;
-        for (author, ends) in &notes.edits {
+        self.remote_version.insert(name, &without_content(&state.remote_version).to_bytes()[..])?;
+        for (author, ends) in &state.edits {
             let mut w = Writer::new();
             write_ends(&mut w, ends);
             let last = ends.back().copied().unwrap_or_default();
@@ -126,12 +128,12 @@ impl<'tx> Tables<'tx> {
     }
 }
 
-/// The notes of all documents, by name.
-pub(super) fn all(tx: &ReadTransaction) -> Result<BTreeMap<String, Notes>, Error> {
-    let mut all: BTreeMap<String, Notes> = BTreeMap::new();
+/// The outbox state of all documents, by name.
+pub(super) fn all(tx: &ReadTransaction) -> Result<BTreeMap<String, OutboxState>, Error> {
+    let mut all: BTreeMap<String, OutboxState> = BTreeMap::new();
     for entry in ELSEWHERE.read(tx)?.iter()? {
         let (name, version) = entry?;
-        all.entry(name.value().to_owned()).or_default().elsewhere =
+        all.entry(name.value().to_owned()).or_default().remote_version =
             version_of(version.value()).unwrap_or_default();
     }
     for entry in EDITS.read(tx)?.iter()? {
@@ -153,16 +155,16 @@ mod tests {
 
     const AUTHOR: ReplicaId = ReplicaId::from_u128(7);
 
-    fn notes(elsewhere: u64, ends: &[u64]) -> Notes {
-        let mut notes = Notes::default();
-        ends.iter().for_each(|end| notes.edited(Dot::new(AUTHOR, *end)));
-        notes.is_elsewhere(&[(AUTHOR, elsewhere)].into_iter().collect());
-        notes
+    fn state(remote_version: u64, ends: &[u64]) -> OutboxState {
+        let mut state = OutboxState::default();
+        ends.iter().for_each(|end| state.record_edit(Dot::new(AUTHOR, *end)));
+        state.mark_replicated(&[(AUTHOR, remote_version)].into_iter().collect());
+        state
     }
 
     #[test]
     fn an_edit_counts_while_any_of_its_events_waits() {
-        let edits = |after, to| notes(0, &[3, 4, 9]).edits_in(&Span { replica: AUTHOR, after, to });
+        let edits = |after, to| state(0, &[3, 4, 9]).edits_in(&Span { replica: AUTHOR, after, to });
         assert_eq!([edits(0, 9), edits(2, 9), edits(3, 9), edits(8, 9), edits(0, 2)], [3, 3, 2, 1, 1]);
         assert_eq!(edits(4, 20), 2, "where edits end was not noted before the program was killed");
     }
@@ -170,17 +172,17 @@ mod tests {
     #[test]
     fn rows_stay_until_others_have_all_their_edits() {
         let db = Database::builder().create_with_backend(InMemoryBackend::new()).unwrap();
-        let add = |more: Notes| {
-            let (tx, mut read) = (db.begin_write().unwrap(), Notes::default());
+        let add = |more: OutboxState| {
+            let (tx, mut read) = (db.begin_write().unwrap(), OutboxState::default());
             read.add(&Delta::from_bytes(&more.to_delta().to_bytes()).unwrap());
             Tables::open(&tx).unwrap().add("d", read).unwrap();
             tx.commit().unwrap();
             let tx = db.begin_read().unwrap();
             (all(&tx).unwrap().remove("d").unwrap(), EDITS.read(&tx).unwrap().len().unwrap())
         };
-        assert_eq!(add(notes(0, &[3, 4, 300])), (notes(0, &[3, 4, 300]), 1));
-        assert_eq!(add(notes(3, &[301])), (notes(3, &[4, 300, 301]), 2));
-        assert_eq!(add(notes(300, &[])), (notes(300, &[301]), 1));
-        assert_eq!(add(notes(301, &[])), (notes(301, &[]), 0));
+        assert_eq!(add(state(0, &[3, 4, 300])), (state(0, &[3, 4, 300]), 1));
+        assert_eq!(add(state(3, &[301])), (state(3, &[4, 300, 301]), 2));
+        assert_eq!(add(state(300, &[])), (state(300, &[301]), 1));
+        assert_eq!(add(state(301, &[])), (state(301, &[]), 0));
     }
 }

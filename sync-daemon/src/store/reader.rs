@@ -1,4 +1,5 @@
-//! The threads that read documents from the tables and the log, and quarantine those that cannot be read.
+//! The reader threads: they load documents from the tables and the memtable, and quarantine those that cannot
+//! be read.
 
 use std::sync::{Arc, mpsc as threads};
 #[cfg(not(feature = "simulation"))]
@@ -12,7 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::recovery::quarantine::Report;
 use super::tables::{self, Row};
-use super::{Error, RESET, Read, Shared, Task, reading};
+use super::{Error, RESET, Read, StoreState, Task, reading};
 
 /// A document to read, the version that it must have at least, and where to send it.
 #[derive(Debug)]
@@ -26,12 +27,12 @@ pub(super) struct Request {
 #[derive(Clone, Debug)]
 pub(super) struct Reader {
     db: Arc<Database>,
-    shared: Arc<Shared>,
+    state: Arc<StoreState>,
 }
 
 impl Reader {
-    pub(super) fn new(db: Arc<Database>, shared: Arc<Shared>) -> Self {
-        Reader { db, shared }
+    pub(super) fn new(db: Arc<Database>, state: Arc<StoreState>) -> Self {
+        Reader { db, state }
     }
 
     #[cfg(not(feature = "simulation"))]
@@ -62,7 +63,7 @@ impl Reader {
                     }
                     let _ = tell.send(read);
                 }
-                Err(threads::TryRecvError::Empty) => tokio::time::sleep(super::LOOK_EVERY).await,
+                Err(threads::TryRecvError::Empty) => tokio::time::sleep(super::POLL_INTERVAL).await,
                 Err(threads::TryRecvError::Disconnected) => return,
             }
         }
@@ -74,15 +75,15 @@ impl Reader {
             Ok(read) => return (Some(read), None),
             Err(error) => error,
         };
-        let logged = self.shared.logged(&doc).map(|logged| logged.version()).unwrap_or_default();
+        let logged = self.state.memtable().get(&doc).map(|logged| logged.version()).unwrap_or_default();
         let listed = reading(|| tables::find(&self.db, &doc)).ok().flatten().map(|(_, row)| row.version);
         let report = Report::new(error, expected.merged(&logged).merged(&listed.unwrap_or_default()));
-        (None, Some(Task::Keep(self.shared.quarantine(doc, report), None)))
+        (None, Some(Task::Append(self.state.quarantine(doc, report), None)))
     }
 
     fn read(&self, doc: &DocId, expected: &VersionVector) -> Result<(Box<AnyDoc>, usize), Error> {
         // Read the log first: what is moved into the tables meanwhile is then seen twice, rather than missed.
-        let logged = self.shared.logged(doc);
+        let logged = self.state.memtable().get(doc);
         // Read both in one transaction, because the deltas of a deleted document are soon removed.
         let tx = self.db.begin_read()?;
         let row = match (tables::row_in(&tx, doc.as_str())?, &logged) {
@@ -94,13 +95,13 @@ impl Reader {
             (Some(row), _) => row,
             (None, _) => return Err("it is not in the index".into()),
         };
-        let mut parts = tables::parts_in(&tx, &row)?;
+        let mut parts = tables::load_in(&tx, &row)?;
         for delta in logged.into_iter().flat_map(|logged| logged.deltas) {
             parts.weight += parts.doc.weight(&delta);
             parts.doc.apply_stored(&delta)?;
         }
         if row.kind != Kind::DELETED && !parts.doc.version().covers(expected) {
-            return Err("it is older than when it was stored".into());
+            return Err("it lacks edits that were stored earlier".into());
         }
         Ok((Box::new(parts.doc), parts.weight))
     }

@@ -1,4 +1,4 @@
-//! The tables of the store: what they contain, how they are read, and how records are moved into them.
+//! The tables in the redb database: their schema, the queries on them, and the transaction of a checkpoint.
 
 pub(super) mod checksum;
 pub(super) mod fingerprints;
@@ -15,10 +15,10 @@ use crdt::sync::{DocId, Document, Kind};
 use crdt::{Delta, ReplicaId, Replicated, Span, VersionVector};
 use redb::{Database, ReadTransaction, ReadableDatabase, ReadableTable, TableHandle, WriteTransaction};
 
-use super::outbox::{self, Notes};
+use super::outbox::{self, OutboxState};
 use super::recovery::quarantine::{self, Report};
 use super::wal::Generations;
-use super::{Error, NOTES, RESET, Record};
+use super::{Error, OUTBOX, RESET, Record};
 use crate::lane::lane;
 use checksum::{Checked, Definition};
 use fingerprints::Sums;
@@ -26,9 +26,11 @@ use fingerprints::Sums;
 pub(super) const META: Definition<&str, u64> = Definition::new("meta.checked");
 pub(super) const INDEX: Definition<&str, Value<'static>> = Definition::new("index.checked");
 pub(super) const DELTAS: Definition<(u64, u64), &[u8]> = Definition::new("deltas.checked");
-/// The joined delta of a document, in pieces. Key: document number, turn, piece number.
+/// The snapshot of a document, in pieces. The key is the document's number, the snapshot's serial number
+/// ("turn"), and the piece's number.
 pub(super) const PIECES: Definition<(u64, u64, u64), &[u8]> = Definition::new("pieces.checked");
-/// By document number: the valid turn of pieces, their number, and the last delta that they replace.
+/// By document number: the turn of the valid snapshot, its number of pieces, and the last delta that it
+/// replaces.
 pub(super) const WHOLE: Definition<u64, (u64, u64, u64)> = Definition::new("whole.checked");
 /// The names of all documents in the order in which peers compare them: by lane, and by [place](DocId::place).
 pub(super) const PLACES: Definition<(u8, u64, &str), ()> = Definition::new("places.checked");
@@ -48,12 +50,12 @@ pub(super) const COMPACTING: &str = "compacting";
 
 /// How many names are looked at in one go, while a lane waits.
 const LOOKED_AT_ONCE: usize = if cfg!(test) { 32 } else { 2048 };
-/// A document with at least this many deltas is compacted, once they outweigh its joined delta.
+/// A document with more deltas than this is compacted, once they are larger than its snapshot.
 const COMPACT_AFTER: u64 = 512;
 
 const UNKNOWN_KIND: &str = "unknown kind of document";
 /// `index` and `places` list the same documents, so each reveals a row that the other has lost.
-const LOST_ROW: &str = "the index has lost a document";
+const LOST_ROW: &str = "a document is missing from the index";
 
 /// An index row as stored: number, kind, next, deltas, first and tail bytes, version.
 pub(super) type Value<'a> = (u64, u8, u64, u64, u64, u64, &'a [u8]);
@@ -117,9 +119,9 @@ impl Row {
         }
         self.deltas += 1;
         self.next += 1;
-        spans.iter().for_each(|span| {
+        for span in spans {
             self.version.advance(span.replica, span.to);
-        });
+        }
     }
 
     /// Replaces several deltas, of `before` bytes in total, with one of this size.
@@ -129,7 +131,7 @@ impl Row {
         self.deltas = (self.deltas + 1).saturating_sub(deltas);
     }
 
-    /// Whether its deltas should be joined.
+    /// Whether the document should be compacted.
     pub(super) fn is_long(&self) -> bool {
         self.deltas > COMPACT_AFTER && self.tail_bytes > self.first_bytes
     }
@@ -147,7 +149,7 @@ pub(super) fn version_of(bytes: &[u8]) -> Result<VersionVector, Error> {
 
 /// A document read from its deltas.
 #[derive(Debug)]
-pub(super) struct Parts {
+pub(super) struct Loaded {
     pub(super) doc: AnyDoc,
     /// The number of deltas, and their size.
     pub(super) deltas: u64,
@@ -216,7 +218,7 @@ pub(super) fn format(db: &Database) -> Result<u64, Error> {
     if tx.list_tables()?.any(|table| table.name().ends_with(checksum::SUFFIX)) {
         return meta(db, FORMAT_KEY);
     }
-    Ok(tx.open_table(META.unchecked())?.get(FORMAT_KEY)?.ok_or("it names no format")?.value())
+    Ok(tx.open_table(META.unchecked())?.get(FORMAT_KEY)?.ok_or("it has no format number")?.value())
 }
 
 /// The index rows whose names begin with `prefix`.
@@ -235,14 +237,14 @@ pub(super) fn place_of(doc: &DocId) -> (u8, u64, &str) {
     (lane(doc), doc.place(), doc.as_str())
 }
 
-/// Lists all documents in a store, from the index alone, with the notes about them.
-pub(super) fn list(db: &Database, each: &mut dyn FnMut(DocId, Row, Notes)) -> Result<(), Error> {
+/// Lists all documents in a store, from the index alone, with their outbox state.
+pub(super) fn list(db: &Database, each: &mut dyn FnMut(DocId, Row, OutboxState)) -> Result<(), Error> {
     let tx = db.begin_read()?;
-    let (mut notes, mut listed) = (outbox::all(&tx)?, 0);
+    let (mut outbox, mut listed) = (outbox::all(&tx)?, 0);
     for found in rows(&INDEX.read(&tx)?, "")? {
         let (doc, row) = found?;
-        let notes = notes.remove(doc.as_str()).unwrap_or_default();
-        each(doc, row, notes);
+        let outbox = outbox.remove(doc.as_str()).unwrap_or_default();
+        each(doc, row, outbox);
         listed += 1;
     }
     if listed == PLACES.read(&tx)?.len()? { Ok(()) } else { Err(LOST_ROW.into()) }
@@ -269,8 +271,8 @@ pub(super) const DELETED: (u64, u64, u64) = (u64::MAX - 1, 0, u64::MAX);
 
 /// The result of moving records into the tables.
 #[derive(Debug, Default)]
-pub(super) struct Moved {
-    /// The documents whose deltas should be joined.
+pub(super) struct Checkpointed {
+    /// The documents that should be compacted.
     pub(super) long: Vec<DocId>,
     /// The numbers of documents that were deleted by this: their data is to be removed.
     pub(super) deleted: Vec<u64>,
@@ -283,25 +285,25 @@ struct Change {
     row: Option<Row>,
 }
 
-/// Moves records into the tables, and stores the generations of the log.
+/// Writes records into the tables and stores the log's new generations, in one transaction.
 pub(super) fn put<'a>(
     db: &Database,
     records: impl Iterator<Item = &'a Record>,
     Generations { older, next, turn }: Generations,
-) -> Result<Moved, Error> {
-    let (mut moved, mut next_number) = (Moved::default(), meta(db, NUMBER)?);
-    let mut notes: BTreeMap<&DocId, Notes> = BTreeMap::new();
+) -> Result<Checkpointed, Error> {
+    let (mut moved, mut next_number) = (Checkpointed::default(), meta(db, NUMBER)?);
+    let mut outbox: BTreeMap<&DocId, OutboxState> = BTreeMap::new();
     let mut changes: BTreeMap<&DocId, Change> = BTreeMap::new();
     let tx = begin(db)?;
     {
         let (mut index, mut deltas) = (INDEX.write(&tx)?, DELTAS.write(&tx)?);
         let (mut whole, mut places, mut meta) = (WHOLE.write(&tx)?, PLACES.write(&tx)?, META.write(&tx)?);
-        let (mut sums, mut noted) = (Sums::open(&tx)?, outbox::Tables::open(&tx)?);
+        let (mut sums, mut outbox_tables) = (Sums::open(&tx)?, outbox::Tables::open(&tx)?);
         let mut reports = quarantine::Tables::open(&tx)?;
         for record in records {
             let (doc, name) = (&record.doc, record.doc.as_str());
-            if record.kind == NOTES {
-                notes.entry(doc).or_default().add(&record.delta);
+            if record.kind == OUTBOX {
+                outbox.entry(doc).or_default().add(&record.delta);
                 continue;
             }
             let Change { row, .. } = match changes.entry(doc) {
@@ -346,12 +348,12 @@ pub(super) fn put<'a>(
                 return Err(LOST_ROW.into());
             }
             index.insert(doc.as_str(), row.value(&row.version_bytes()))?;
-            reports.settle(doc.as_str(), &row)?;
+            reports.release_if_restored(doc.as_str(), &row)?;
             moved.long.extend(row.is_long().then(|| doc.clone()));
         }
         sums.finish(&index)?;
-        for (doc, notes) in notes {
-            noted.add(doc.as_str(), notes)?;
+        for (doc, outbox) in outbox {
+            outbox_tables.add(doc.as_str(), outbox)?;
         }
         for (key, value) in [(LOG, older), (NEXT, next), (TURN, turn), (NUMBER, next_number)] {
             meta.insert(key, value)?;
@@ -363,7 +365,7 @@ pub(super) fn put<'a>(
 
 /// Finishes a series of transactions. After a commit, redb frees pages in a transaction that it does not write, and searches that
 /// one's pages whenever it reads a page from the file, which took a quarter of the time of lookups. An empty commit writes them.
-pub(super) fn conclude(db: &Database) -> Result<(), Error> {
+pub(super) fn flush_freed_pages(db: &Database) -> Result<(), Error> {
     Ok(begin(db)?.commit()?)
 }
 
@@ -441,17 +443,17 @@ pub(super) fn beginning(
     Ok((docs, None))
 }
 
-/// Like [`parts_in`]: for tests.
+/// Like [`load_in`]: for tests.
 #[cfg(any(test, feature = "simulation"))]
-pub(super) fn parts(db: &Database, row: &Row) -> Result<Parts, Error> {
-    parts_in(&db.begin_read()?, row)
+pub(super) fn load(db: &Database, row: &Row) -> Result<Loaded, Error> {
+    load_in(&db.begin_read()?, row)
 }
 
 /// Reads a document, with the nil id as its author.
-pub(super) fn parts_in(tx: &ReadTransaction, row: &Row) -> Result<Parts, Error> {
+pub(super) fn load_in(tx: &ReadTransaction, row: &Row) -> Result<Loaded, Error> {
     let doc = AnyDoc::create(row.kind, ReplicaId::MIN).ok_or(UNKNOWN_KIND)?;
-    let mut parts = Parts { doc, deltas: 0, bytes: 0, weight: 0, last: 0 };
-    let add = |parts: &mut Parts, bytes: &[u8]| -> Result<(), Error> {
+    let mut parts = Loaded { doc, deltas: 0, bytes: 0, weight: 0, last: 0 };
+    let add = |parts: &mut Loaded, bytes: &[u8]| -> Result<(), Error> {
         parts.deltas += 1;
         parts.bytes += bytes.len();
         let delta = Delta::from_bytes(bytes)?;
@@ -472,7 +474,7 @@ pub(super) fn parts_in(tx: &ReadTransaction, row: &Row) -> Result<Parts, Error> 
             found += 1;
         }
         if found != count {
-            return Err("pieces of its joined delta are missing".into());
+            return Err("parts of its snapshot are missing".into());
         }
         add(&mut parts, &bytes)?;
     }
@@ -482,7 +484,7 @@ pub(super) fn parts_in(tx: &ReadTransaction, row: &Row) -> Result<Parts, Error> 
         add(&mut parts, bytes.value())?;
     }
     if !parts.doc.version().covers(&row.version) {
-        return Err("deltas that the index counts are missing".into());
+        return Err("some of its deltas are missing".into());
     }
     if parts.deltas > 0 && parts.last >= row.next {
         return Err("its index row is older than its deltas".into());
@@ -491,7 +493,7 @@ pub(super) fn parts_in(tx: &ReadTransaction, row: &Row) -> Result<Parts, Error> 
 }
 
 /// Reads about this many bytes of what will be removed next for a document.
-pub(super) fn look(db: &Database, number: u64, mut bytes: usize) -> Result<(), Error> {
+pub(super) fn check_readable(db: &Database, number: u64, mut bytes: usize) -> Result<(), Error> {
     let tx = db.begin_read()?;
     let (pieces, deltas) = (PIECES.read(&tx)?, DELTAS.read(&tx)?);
     let pieces = pieces.range((number, 0, 0)..=(number, u64::MAX, u64::MAX))?.map(|row| row.map(|row| row.1));
@@ -527,7 +529,7 @@ pub(super) fn read_all(db: &Database) -> Result<(Vec<(DocId, AnyDoc)>, Vec<(Stri
     let (mut all, mut docs, mut quarantined) = (Vec::new(), Vec::new(), Vec::new());
     list(db, &mut |doc, row, _| all.push((doc, row)))?;
     for (doc, row) in all {
-        match parts(db, &row) {
+        match load(db, &row) {
             Ok(parts) => docs.push((doc, parts.doc)),
             Err(error) => quarantined.push((doc.to_string(), error.to_string())),
         }

@@ -6,6 +6,8 @@ pub(super) mod migration;
 #[cfg(test)]
 pub(super) mod damage;
 
+mod kinds;
+
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crdt::{ReplicaId, Replicated};
@@ -98,7 +100,7 @@ pub(super) async fn read(store: &Store, doc: &str) -> Read {
 }
 
 pub(super) async fn committed(store: &Store) {
-    store.shared.changed(usize::from(crate::lane(&"d".parse().unwrap()))).await;
+    store.state.changed(usize::from(crate::lane(&"d".parse().unwrap()))).await;
 }
 
 pub(super) fn record(doc: &mut crdt::Doc, n: i64) -> Record {
@@ -115,10 +117,10 @@ async fn a_lane_does_not_wait_for_what_another_one_stores() {
     let opened = Store::open(dir.path()).unwrap();
     let mut small = record(&mut crdt::Doc::new(id(1)), 1);
     let delta = Delta { body: vec![0; QUEUE_BYTES], ..(*small.delta).clone() };
-    opened.store.keep(Record { delta: delta.into(), ..small.clone() }).await;
+    opened.store.append(Record { delta: delta.into(), ..small.clone() }).await;
     small.doc = "a".parse().unwrap();
     assert_ne!(lane(&small.doc), lane(&"d".parse().unwrap()));
-    assert!(opened.store.keep(small).now_or_never().is_some());
+    assert!(opened.store.append(small).now_or_never().is_some());
     opened.close().await;
 }
 
@@ -142,7 +144,7 @@ async fn what_is_called_durable_is_there_after_opening_again() {
     let opened = Store::open(dir.path()).unwrap();
     // Enough to be compacted on the way.
     for n in 0..2_000 {
-        opened.store.keep(record(&mut doc, n)).await;
+        opened.store.append(record(&mut doc, n)).await;
     }
     let error = Store::open(dir.path()).unwrap_err();
     assert!(matches!(error, StartError::InUse { .. }), "{error}");
@@ -164,7 +166,7 @@ async fn a_document_may_have_any_number_of_writers() {
         let opened = Store::open(dir.path()).unwrap();
         let spans = (round * 40_000..(round + 1) * 40_000).map(event).collect();
         let delta = Arc::new(Delta { spans, ..Delta::default() });
-        opened.store.keep(Record { doc: "d".parse().unwrap(), kind: Kind::DELETED, delta }).await;
+        opened.store.append(Record { doc: "d".parse().unwrap(), kind: Kind::DELETED, delta }).await;
         opened.close().await;
     }
     let again = Store::open(dir.path()).unwrap();
@@ -182,7 +184,7 @@ async fn a_store_opens_after_a_kill_though_a_page_is_damaged() {
         let mut doc = crdt::Doc::new(id(1));
         doc.transact(0, |tx| tx.text("t").insert(0, text));
         let delta = Arc::new(doc.delta_since(&VersionVector::new()));
-        opened.store.keep(Record { doc: name.parse().unwrap(), kind: Kind::DOC, delta }).await;
+        opened.store.append(Record { doc: name.parse().unwrap(), kind: Kind::DOC, delta }).await;
     }
     opened.close().await;
     // As a crash leaves it.
@@ -212,14 +214,14 @@ async fn deltas_are_joined_while_more_come() {
     let mut doc = crdt::Doc::new(id(1));
     let opened = Store::open(dir.path()).unwrap();
     let mut written = 0;
-    while opened.store.shared.compaction().done < 2 {
+    while opened.store.state.compaction().done < 2 {
         for _ in 0..100 {
-            opened.store.keep(record(&mut doc, written)).await;
+            opened.store.append(record(&mut doc, written)).await;
             written += 1;
         }
         committed(&opened.store).await;
     }
-    let compaction = opened.store.shared.compaction();
+    let compaction = opened.store.state.compaction();
     assert!(compaction.bytes_before > 4 * compaction.bytes_after, "{compaction:?}");
     opened.close().await;
     let db = Database::open(dir.path().join("store.redb")).unwrap();
@@ -229,7 +231,7 @@ async fn deltas_are_joined_while_more_come() {
     // Each time, more than 512 became one; how many have arrived since depends on the load of the machine.
     assert!(row.deltas + 2 * 512 <= written as u64, "{row:?}");
     assert_eq!(row.next, written as u64);
-    let parts = tables::parts(&db, &row).unwrap();
+    let parts = tables::load(&db, &row).unwrap();
     assert_eq!(parts.doc.as_doc().unwrap().value(), doc.value());
 }
 
@@ -250,7 +252,7 @@ async fn what_is_larger_than_the_log_is_kept() {
     let mut last = VersionVector::new();
     for bytes in [10, 3 << 20, 10, 3 << 20, 3 << 20, 10] {
         let (record, version) = large(bytes);
-        opened.store.keep(record).await;
+        opened.store.append(record).await;
         committed(&opened.store).await;
         last = version;
     }
@@ -271,10 +273,10 @@ async fn what_is_in_the_log_is_read() {
     for round in 1..4 {
         let opened = Store::open(dir.path()).unwrap();
         for n in 0..50 {
-            opened.store.keep(record(&mut doc, n)).await;
+            opened.store.append(record(&mut doc, n)).await;
         }
         let name: DocId = "d".parse().unwrap();
-        while opened.store.shared.logged(&name).is_none_or(|logged| logged.deltas.len() < 50) {
+        while opened.store.state.memtable().get(&name).is_none_or(|logged| logged.deltas.len() < 50) {
             committed(&opened.store).await;
         }
         let (read, _) = read(&opened.store, "d").await.unwrap();
@@ -311,21 +313,21 @@ async fn the_first_error_of_the_disk_is_final() {
         let disk = || Failing { writes_left: Arc::clone(&left), ..Failing::default() };
         let opened = Store::on_backend(disk(), [Box::new(disk()), Box::new(disk())]).unwrap();
         let mut doc = crdt::Doc::new(id(1));
-        opened.store.keep(record(&mut doc, 0)).await;
+        opened.store.append(record(&mut doc, 0)).await;
         committed(&opened.store).await;
-        assert_eq!(opened.store.shared.take_all_durable().len(), 1);
+        assert_eq!(opened.store.state.take_all_durable().len(), 1);
         left.store(writes, Ordering::SeqCst);
         let mut acknowledged = 0;
-        while opened.store.shared.failure().is_none() {
-            opened.store.keep(record(&mut doc, 1)).await;
+        while opened.store.state.health().failure().is_none() {
+            opened.store.append(record(&mut doc, 1)).await;
             committed(&opened.store).await;
-            acknowledged += opened.store.shared.take_all_durable().len();
+            acknowledged += opened.store.state.take_all_durable().len();
         }
-        opened.store.keep(record(&mut doc, 2)).await;
-        let shared = Arc::clone(&opened.store.shared);
+        opened.store.append(record(&mut doc, 2)).await;
+        let state = Arc::clone(&opened.store.state);
         opened.close().await;
-        assert!(shared.take_all_durable().is_empty(), "nothing is acknowledged after a failure");
-        assert!(shared.failure().unwrap().contains("disk is full"));
+        assert!(state.take_all_durable().is_empty(), "nothing is acknowledged after a failure");
+        assert!(state.health().failure().unwrap().contains("disk is full"));
         assert!(acknowledged as u64 <= writes);
     }
 }
@@ -339,10 +341,10 @@ async fn what_was_there_is_read_when_the_disk_is_full() {
         let tables = Failing { writes_left: Arc::clone(&left), only_syncs, ..Failing::default() };
         let opened = Store::on_backend(tables, new_halves()).unwrap();
         let mut docs = Vec::new();
-        while opened.store.shared.failure().is_none() {
+        while opened.store.state.health().failure().is_none() {
             let name = docs.len().to_string();
             let (record, text) = noise(&name, 25_000);
-            opened.store.keep(record).await;
+            opened.store.append(record).await;
             docs.push((name, text));
             if docs.len() == 100 {
                 left.store(writes, Ordering::SeqCst); // more pages than the cache holds
@@ -371,24 +373,24 @@ async fn a_page_that_the_disk_does_not_give_costs_its_document_and_no_other() {
     };
     let opened = open();
     let (record, text) = noise("d", 25_000);
-    opened.store.keep(record).await;
-    opened.store.keep(noise("other", 25_000).0).await;
+    opened.store.append(record).await;
+    opened.store.append(noise("other", 25_000).0).await;
     opened.close().await;
     bad.lock().unwrap().push_str(&text[..16]);
     for _ in 0..3 {
         let opened = open();
         assert!(read(&opened.store, "d").await.is_none());
         assert!(read(&opened.store, "other").await.is_some());
-        opened.store.keep(noise("more", 25_000).0).await;
-        let shared = Arc::clone(&opened.store.shared);
+        opened.store.append(noise("more", 25_000).0).await;
+        let state = Arc::clone(&opened.store.state);
         opened.close().await;
-        assert_eq!(shared.failure(), None);
-        assert_eq!(shared.quarantined(), ["d: a bad sector"]);
+        assert_eq!(state.health().failure(), None);
+        assert_eq!(state.health().quarantined(), ["d: a bad sector"]);
     }
     // The fault passes, and no peer was needed.
     bad.lock().unwrap().clear();
     let opened = open();
-    assert_eq!(opened.store.shared.quarantined(), Vec::<String>::new());
+    assert_eq!(opened.store.state.health().quarantined(), Vec::<String>::new());
     let (back, _) = read(&opened.store, "d").await.unwrap();
     assert_eq!(back.as_doc().unwrap().text("t").unwrap().to_string(), text);
     opened.close().await;
@@ -400,8 +402,8 @@ async fn a_damaged_record_quarantines_its_document_alone() {
     let dir = tempfile::tempdir().unwrap();
     let opened = Store::open(dir.path()).unwrap();
     let (mut a, mut b) = (crdt::Doc::new(id(1)), crdt::Doc::new(id(1)));
-    opened.store.keep(record(&mut a, 1)).await;
-    opened.store.keep(Record { doc: "other".parse().unwrap(), ..record(&mut b, 1) }).await;
+    opened.store.append(record(&mut a, 1)).await;
+    opened.store.append(Record { doc: "other".parse().unwrap(), ..record(&mut b, 1) }).await;
     opened.close().await;
     let db = Database::create(dir.path().join("store.redb")).unwrap();
     let tx = tables::begin(&db).unwrap();
@@ -417,20 +419,20 @@ async fn a_damaged_record_quarantines_its_document_alone() {
     let again = Store::open(dir.path()).unwrap();
     assert_eq!(again.docs().len(), 1);
     assert_eq!(again.docs().first().unwrap().doc.as_str(), "other");
-    let quarantined = again.store.shared.quarantined();
+    let quarantined = again.store.state.health().quarantined();
     assert!(quarantined.first().unwrap().starts_with("d:"), "{quarantined:?}");
     // Other edits are stored, but the quarantine lasts until the lost ones are back.
     let mut anew = crdt::Doc::new(id(2));
-    again.store.keep(record(&mut anew, 2)).await;
+    again.store.append(record(&mut anew, 2)).await;
     again.close().await;
     let again = Store::open(dir.path()).unwrap();
-    assert_eq!(again.store.shared.quarantined(), quarantined);
+    assert_eq!(again.store.state.health().quarantined(), quarantined);
     assert_eq!(read(&again.store, "d").await.unwrap().0.version(), anew.version());
     let delta = Arc::new(a.delta_since(&VersionVector::new()));
-    again.store.keep(Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta }).await;
+    again.store.append(Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta }).await;
     again.close().await;
     let again = Store::open(dir.path()).unwrap();
-    assert_eq!(again.store.shared.quarantined(), Vec::<String>::new());
+    assert_eq!(again.store.state.health().quarantined(), Vec::<String>::new());
     assert_eq!(read(&again.store, "d").await.unwrap().0.version().total(), 2);
     again.close().await;
 }
@@ -458,15 +460,15 @@ async fn who_asks_a_strange_host_hears_no_names_of_documents_in_quarantine() {
     }
 }
 
-/// An index row with a wrong checksum costs its document, and damaged notes cost nothing.
+/// An index row with a wrong checksum costs its document, and a damaged outbox costs nothing.
 #[tokio::test]
 async fn a_damaged_row_quarantines_its_document_alone() {
     let dir = tempfile::tempdir().unwrap();
     let open_tables = || Database::create(dir.path().join(files::TABLES)).unwrap();
     let (mut a, mut b) = (crdt::Doc::new(id(1)), crdt::Doc::new(id(1)));
     let opened = Store::open(dir.path()).unwrap();
-    opened.store.keep(record(&mut a, 1)).await;
-    opened.store.keep(Record { doc: "other".parse().unwrap(), ..record(&mut b, 1) }).await;
+    opened.store.append(record(&mut a, 1)).await;
+    opened.store.append(Record { doc: "other".parse().unwrap(), ..record(&mut b, 1) }).await;
     opened.close().await;
     let db = open_tables();
     let tx = db.begin_write().unwrap();
@@ -475,17 +477,20 @@ async fn a_damaged_row_quarantines_its_document_alone() {
     tx.commit().unwrap();
     drop(db);
     let again = Store::open(dir.path()).unwrap();
-    let shared = Arc::clone(&again.store.shared);
+    let state = Arc::clone(&again.store.state);
     again.close().await;
-    assert_eq!((shared.failure(), shared.quarantined()), (None, vec!["d: its index row is damaged".into()]));
+    assert_eq!(
+        (state.health().failure(), state.health().quarantined()),
+        (None, vec!["d: its index row is damaged".into()])
+    );
     assert_eq!(tables::strays(&open_tables()).unwrap(), 0);
     let again = Store::open(dir.path()).unwrap();
     assert_eq!(again.docs().first().unwrap().doc.as_str(), "other");
     let mut anew = crdt::Doc::new(id(2));
-    again.store.keep(record(&mut anew, 1)).await;
+    again.store.append(record(&mut anew, 1)).await;
     again.close().await;
     let again = Store::open(dir.path()).unwrap();
-    assert_eq!(again.store.shared.quarantined(), Vec::<String>::new());
+    assert_eq!(again.store.state.health().quarantined(), Vec::<String>::new());
     assert_eq!(read(&again.store, "d").await.unwrap().0.version(), anew.version());
     assert!(read(&again.store, "other").await.is_some());
     again.close().await;
@@ -502,9 +507,9 @@ async fn a_damaged_page_costs_its_document_and_no_other() {
         doc.transact(0, |tx| tx.text("t").insert(0, &text));
         let delta = Arc::new(doc.delta_since(&VersionVector::new()));
         let opened = Store::open(dir.path()).unwrap();
-        opened.store.keep(Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta }).await;
+        opened.store.append(Record { doc: "d".parse().unwrap(), kind: Kind::DOC, delta }).await;
         let other = record(&mut crdt::Doc::new(id(1)), 1);
-        opened.store.keep(Record { doc: "other".parse().unwrap(), ..other }).await;
+        opened.store.append(Record { doc: "other".parse().unwrap(), ..other }).await;
         opened.close().await;
         let path = dir.path().join(files::TABLES);
         let mut file = std::fs::read(&path).unwrap();
@@ -516,14 +521,14 @@ async fn a_damaged_page_costs_its_document_and_no_other() {
             if deletes {
                 let spans = vec![crdt::Span { replica: id(2), after: 0, to: 1 }];
                 let delta = Arc::new(Delta { spans, ..Delta::default() });
-                opened.store.keep(Record { doc: "d".parse().unwrap(), kind: Kind::DELETED, delta }).await;
+                opened.store.append(Record { doc: "d".parse().unwrap(), kind: Kind::DELETED, delta }).await;
             } else {
                 assert!(read(&opened.store, "d").await.is_none());
             }
             assert!(read(&opened.store, "other").await.is_some());
-            let shared = Arc::clone(&opened.store.shared);
+            let state = Arc::clone(&opened.store.state);
             opened.close().await;
-            assert_eq!(shared.failure(), None);
+            assert_eq!(state.health().failure(), None);
         }
     }
 }
@@ -574,7 +579,7 @@ async fn a_burst_is_one_record_for_each_document() {
     assert_eq!(records, 2);
     for name in names {
         let row = tables::row(&db, name).unwrap().unwrap();
-        let doc = tables::parts(&db, &row).unwrap().doc;
+        let doc = tables::load(&db, &row).unwrap().doc;
         assert_eq!(doc.as_doc().unwrap().text("t").unwrap().to_string(), name.repeat(200));
     }
 }

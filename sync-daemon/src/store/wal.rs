@@ -1,13 +1,16 @@
-//! The log: the latest records, one after another, until they are moved into the tables.
+//! The write-ahead log: the file format of the latest records, which are not in the tables yet.
 //!
-//! A transaction on the tables writes a dozen pages all over their file; a commit to the log is one write and one fsync in space
-//! already allocated. The log has two halves, which are files of a fixed size. When one is full, writing continues in the other,
-//! while the full one is moved into the tables in one transaction and then reused. Each time it gets a new generation, a random
-//! number that is also in the tables. Records of other generations are leftovers, or bytes that somebody wrote into a document,
-//! and are ignored.
+//! A transaction on the tables writes a dozen pages all over their file, whereas a commit to the log is one
+//! write and one fsync into preallocated space. The log has two halves, each a file of fixed size. When one
+//! is full, writing continues in the other, while a checkpoint moves the full one into the tables so that it
+//! can be reused.
 //!
-//! After each fsync, the header of the half notes how far the records are durable. An invalid record before that point is
-//! damage. One after it was torn by a power cut before anyone was told that it is safe, and ends the log.
+//! Each reuse gives a half a new *generation*, a random number that the tables record too. Anything with
+//! another generation is a leftover record, or document content that imitates a record, and is ignored.
+//!
+//! After each fsync, the half's header records the offset up to which it is durable. An invalid record before
+//! that offset is damage. An invalid record after it is a torn write that was never acknowledged, and ends
+//! the log.
 
 pub(super) mod replay;
 pub(super) mod writer;
@@ -94,7 +97,7 @@ pub(super) fn contents(file: &dyn StorageBackend) -> io::Result<Vec<u8>> {
 
 /// Half of a log, open for writing.
 #[derive(Debug)]
-pub(super) struct Log {
+pub(super) struct WalFile {
     disk: Box<dyn StorageBackend>,
     header: Header,
     /// Where the next record goes, and the length of the file.
@@ -106,7 +109,7 @@ pub(super) struct Log {
     buffer: Vec<u8>,
 }
 
-impl Log {
+impl WalFile {
     /// Opens a half of the store with this id, extends it to its full size, and gives it a header unless it `has_header`. It
     /// must be [restarted](Self::restart) before it takes records.
     pub(super) fn open(
@@ -128,7 +131,7 @@ impl Log {
         if len < size || !has_header {
             disk.sync_data()?;
         }
-        Ok(Log { disk, header, at: START as u64, len: len.max(size), size, buffer: Vec::new() })
+        Ok(WalFile { disk, header, at: START as u64, len: len.max(size), size, buffer: Vec::new() })
     }
 
     /// Reuses the half, once all its records are in the tables.
@@ -196,7 +199,9 @@ pub(super) fn seal(out: &mut Vec<u8>, generation: u64, offset: u64, content: &[u
 
 fn label_sum(generation: u64, offset: u64, label: &[u8], body: usize) -> u32 {
     let mut sum = crc32fast::Hasher::new();
-    [generation, offset, body as u64].iter().for_each(|number| sum.update(&number.to_le_bytes()));
+    for number in [generation, offset, body as u64] {
+        sum.update(&number.to_le_bytes());
+    }
     sum.update(label);
     sum.finalize()
 }

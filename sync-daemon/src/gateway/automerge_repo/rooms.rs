@@ -18,9 +18,9 @@ use tokio::sync::broadcast::{self, error::RecvError};
 use tokio::time::Instant;
 
 use super::inbox::Inbox;
-use crate::gateway::fanout::{FOR_ALL, Teller, Told};
+use crate::gateway::fanout::{EncodedUpdate, FOR_ALL, Publisher};
 use crate::gateway::{Shown, show, when_saved};
-use crate::lane::driver::{self, Command, Driver};
+use crate::lane::driver::{Command, Driver};
 use crate::net::conn::Refusal;
 use crate::peer::WeakPeer;
 
@@ -85,7 +85,7 @@ struct Author {
 #[derive(Debug)]
 struct Room {
     open: Vec<Arc<Inbox>>,
-    news: Teller<Change>,
+    news: Publisher<Change>,
 }
 
 impl Rooms {
@@ -99,8 +99,8 @@ impl Rooms {
         peer: &WeakPeer,
         doc: &DocId,
         inbox: &Arc<Inbox>,
-    ) -> broadcast::Receiver<Told<Change>> {
-        let new = || Room { open: Vec::new(), news: Teller::of(peer, doc, Change::of) };
+    ) -> broadcast::Receiver<EncodedUpdate<Change>> {
+        let new = || Room { open: Vec::new(), news: Publisher::of(peer, doc, Change::of) };
         let mut inner = self.inner();
         let room = inner.rooms.entry(doc.clone()).or_insert_with(new);
         room.open.push(Arc::clone(inbox));
@@ -254,7 +254,7 @@ async fn carry(rooms: Arc<Rooms>, peer: WeakPeer) {
     loop {
         tokio::select! {
             event = events.recv() => match event {
-                Ok(driver::Event::Presence { doc, value: Some(value), .. }) => {
+                Ok(crate::Event::Presence { doc, value: Some(value), .. }) => {
                     unpack(&value).for_each(|message| rooms.receive(&doc, message));
                 }
                 Err(RecvError::Closed) => return,

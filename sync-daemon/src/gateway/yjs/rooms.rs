@@ -11,8 +11,8 @@ use tokio::task::JoinSet;
 use super::News;
 use super::awareness::{Board, Seat, follow};
 use super::session::Deleted;
-use crate::gateway::fanout::{Make, Teller, Told};
-use crate::lane::driver::Event;
+use crate::event::Event;
+use crate::gateway::fanout::{EncodedUpdate, Make, Publisher};
 use crate::peer::WeakPeer;
 
 /// The documents that clients have open.
@@ -26,7 +26,7 @@ pub(crate) struct Rooms {
 struct Room {
     /// How many connections have it open.
     open: usize,
-    news: Teller<News>,
+    news: Publisher<News>,
     board: Arc<Board>,
     _follows: JoinSet<()>,
 }
@@ -39,7 +39,7 @@ impl Room {
             Deleted::Omitted => |doc, since| News::of(doc, since, Deleted::Omitted),
             Deleted::Included => |doc, since| News::of(doc, since, Deleted::Included),
         };
-        Room { open: 0, news: Teller::of(peer, doc, make), board, _follows: follows }
+        Room { open: 0, news: Publisher::of(peer, doc, make), board, _follows: follows }
     }
 }
 
@@ -54,7 +54,7 @@ impl Rooms {
         peer: &WeakPeer,
         doc: &DocId,
         deleted: Deleted,
-    ) -> (Seat, broadcast::Receiver<Told<News>>) {
+    ) -> (Seat, broadcast::Receiver<EncodedUpdate<News>>) {
         if !self.carried.swap(true, Ordering::AcqRel)
             && let Some(peer) = peer.upgrade()
         {

@@ -308,7 +308,7 @@ impl Session {
         Ok(())
     }
 
-    /// Notes that the client has what it has just written, so that it is not sent its own events.
+    /// Records that the client has what it has just written, so that it is not sent its own events.
     fn note_written(&mut self, written: impl Iterator<Item = Span>) {
         let Some(has) = &mut self.has else { return };
         for span in written {

@@ -1,5 +1,8 @@
-//! Work on documents outside their lane, so that long operations do not delay the lane.
+//! Offloading: slow operations on a document run on a blocking thread, so that they do not delay its lane.
+//!
+//! The node lends the document out for the duration. Other work on that document waits until it is back.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
@@ -17,6 +20,28 @@ const SLOW: Duration = Duration::from_millis(1);
 /// How many slow documents are remembered.
 const MAX_SLOW: usize = 4096;
 
+/// The documents on which the last operation was slow.
+#[derive(Default)]
+pub(super) struct SlowDocs(BTreeSet<DocId>);
+
+impl SlowDocs {
+    fn contains(&self, id: &DocId) -> bool {
+        self.0.contains(id)
+    }
+
+    /// Records how long an operation on a document took.
+    fn record(&mut self, id: &DocId, took: Duration) {
+        if took < SLOW {
+            self.0.remove(id);
+        } else {
+            if self.0.len() >= MAX_SLOW {
+                self.0.clear();
+            }
+            self.0.insert(id.clone());
+        }
+    }
+}
+
 /// What to do after work on a document.
 enum After {
     /// Give the document back, then call this.
@@ -33,22 +58,22 @@ impl After {
     }
 }
 
-/// A document that comes back from work outside the lane.
-pub(crate) struct Worked {
+/// A lent document on which an operation has finished.
+pub(crate) struct Finished {
     lent: Lent<AnyDoc>,
     took: Duration,
     /// `None` when the work panicked.
     after: Option<After>,
 }
 
-impl Worked {
-    fn on(mut lent: Lent<AnyDoc>, work: impl FnOnce(&mut Lent<AnyDoc>) -> After) -> Worked {
+impl Finished {
+    fn on(mut lent: Lent<AnyDoc>, work: impl FnOnce(&mut Lent<AnyDoc>) -> After) -> Finished {
         let started = Instant::now();
         let after = catch_unwind(AssertUnwindSafe(|| work(&mut lent))).ok();
         if after.is_none() {
             tracing::error!(doc = %lent.id(), "an operation on a document panicked");
         }
-        Worked { lent, took: started.elapsed(), after }
+        Finished { lent, took: started.elapsed(), after }
     }
 }
 
@@ -80,8 +105,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Does work on a document in memory, and answers when the document is back. The work runs outside the lane if it takes
-    /// `long`, or if the last operation was slow.
+    /// Runs `work` on a document in memory, and answers when the node has the document back. The work is
+    /// offloaded if it is known to take `long`, or if the last operation on the document was slow.
     pub(crate) fn work_in<R: Send + 'static>(
         &mut self,
         now: Millis,
@@ -101,29 +126,29 @@ impl Driver {
         long: bool,
         work: impl FnOnce(&mut Lent<AnyDoc>) -> After + Send + 'static,
     ) {
-        if long || self.slow.contains(lent.id()) {
-            self.aside(lent, work);
+        if long || self.slow_docs.contains(lent.id()) {
+            self.offload(lent, work);
         } else {
-            self.take_back(now, Worked::on(lent, work));
+            self.finish_work(now, Finished::on(lent, work));
         }
     }
 
-    /// Runs what the node wants to have done outside the lane.
-    pub(super) fn carry_out_aside(&mut self) {
+    /// Offloads the next operation that the node has queued.
+    pub(super) fn offload_next(&mut self) {
         if let Some(lent) = self.node.next_aside() {
-            self.aside(lent, |lent| {
+            self.offload(lent, |lent| {
                 lent.work();
                 After::Call(Box::new(|| ()))
             });
         }
     }
 
-    fn aside(&self, lent: Lent<AnyDoc>, work: impl FnOnce(&mut Lent<AnyDoc>) -> After + Send + 'static) {
-        self.aside_once_ready(lent, std::future::ready(work));
+    fn offload(&self, lent: Lent<AnyDoc>, work: impl FnOnce(&mut Lent<AnyDoc>) -> After + Send + 'static) {
+        self.offload_when_ready(lent, std::future::ready(work));
     }
 
-    /// Runs work outside the lane, after waiting for what it needs.
-    fn aside_once_ready<W: FnOnce(&mut Lent<AnyDoc>) -> After + Send + 'static>(
+    /// Waits for the `work` future, and offloads the closure that it returns.
+    fn offload_when_ready<W: FnOnce(&mut Lent<AnyDoc>) -> After + Send + 'static>(
         &self,
         lent: Lent<AnyDoc>,
         work: impl Future<Output = W> + Send + 'static,
@@ -131,10 +156,10 @@ impl Driver {
         let commands = self.commands.clone();
         tokio::spawn(async move {
             let work = work.await;
-            let worked = platform::beside(move || Box::new(Worked::on(lent, work))).await;
+            let finished = platform::offload(move || Box::new(Finished::on(lent, work))).await;
             // A lane that has stopped does not take the document back.
-            if let (Some(worked), Some(commands)) = (worked, commands.upgrade()) {
-                let _ = commands.send(Command::Back(worked)).await;
+            if let (Some(finished), Some(commands)) = (finished, commands.upgrade()) {
+                let _ = commands.send(Command::Offloaded(finished)).await;
             }
         });
     }
@@ -143,7 +168,7 @@ impl Driver {
     fn roll_back(&self, lent: Lent<AnyDoc>, rollback: Rollback, refuse: Refuse) {
         let store = self.store.as_ref().filter(|_| rollback.needs_stored());
         let read = store.map(|store| store.read(lent.id().clone()));
-        self.aside_once_ready(lent, async move {
+        self.offload_when_ready(lent, async move {
             let stored = match read {
                 Some(read) => read.await.ok().flatten().map(|(doc, _)| *doc),
                 None => None,
@@ -151,39 +176,27 @@ impl Driver {
             move |lent: &mut Lent<AnyDoc>| match rollback.finish(lent, stored) {
                 Some(error) => refuse(error.into()),
                 None => {
-                    tracing::error!(doc = %lent.id(), "cannot read a document back after refusing an edit");
+                    tracing::error!(doc = %lent.id(), "cannot reload a document to roll back a rejected edit");
                     refuse(OpenError::Lost.into())
                 }
             }
         });
     }
 
-    /// Takes a document back, and does the work that waited for it.
-    pub(super) fn take_back(&mut self, now: Millis, worked: Worked) {
-        let Worked { lent, took, after } = worked;
+    /// Returns a document to the node, and resumes the work that waited for it.
+    pub(super) fn finish_work(&mut self, now: Millis, finished: Finished) {
+        let Finished { lent, took, after } = finished;
         let after = match after {
             Some(After::RollBack(rollback, refuse)) => return self.roll_back(lent, rollback, refuse),
             Some(After::Call(after)) => Some(after),
             None => None,
         };
         let id = lent.id().clone();
-        self.took(&id, took);
+        self.slow_docs.record(&id, took);
         self.node.give_back(now, lent);
         if let Some(after) = after {
             after();
         }
-        self.go_on(now, id);
-    }
-
-    /// Remembers whether the last operation on a document was slow.
-    fn took(&mut self, id: &DocId, took: Duration) {
-        if took < SLOW {
-            self.slow.remove(id);
-        } else {
-            if self.slow.len() >= MAX_SLOW {
-                self.slow.clear();
-            }
-            self.slow.insert(id.clone());
-        }
+        self.resume_waiting(now, id);
     }
 }

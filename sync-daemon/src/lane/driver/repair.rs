@@ -9,11 +9,11 @@ use crdt::{Replicated, VersionVector};
 use super::Driver;
 use crate::store::Record;
 
-/// What a lane has to remember about damage.
+/// The damage that a lane is repairing.
 #[derive(Debug, Default)]
 pub(super) struct Repair {
-    /// Documents that could not be read, with the number of this peer's own events in them. They are not edited here until those
-    /// are back, because two events must never share a name.
+    /// Documents that could not be loaded, with the number of this peer's own events in each. Local edits are
+    /// refused until those events are back, because a new event would otherwise reuse one of their ids.
     own_events: BTreeMap<DocId, u64>,
     /// Documents that compaction could not read, with the reasons, until they are in memory or in quarantine.
     suspects: BTreeMap<DocId, String>,
@@ -27,23 +27,23 @@ impl Repair {
         Repair { is_in_step: true, ..Repair::default() }
     }
 
-    pub(super) fn note_in_step(&mut self) {
+    pub(super) fn mark_in_sync(&mut self) {
         self.is_in_step = true;
     }
 }
 
 impl Driver {
-    /// Whether all that a document had is missing because its stored copy is damaged. It must not pass for one that never
-    /// existed, or for one that has only the edits made since.
+    /// Whether all of a document's earlier content is missing because its stored copy is damaged. Such a
+    /// document must not be served as if it did not exist, or as if it had only the edits made since.
     pub(crate) fn is_lost(&self, doc: &DocId) -> bool {
         let nothing = VersionVector::new();
         let version = self.node.version(doc).unwrap_or(&nothing);
         self.node.kind(doc) != Some(Kind::DELETED)
-            && self.store.as_ref().is_some_and(|store| store.shared.is_lost(doc, version))
+            && self.store.as_ref().is_some_and(|store| store.state.health().is_lost(doc, version))
     }
 
-    /// Notes that a document could not be read, before the node drops it.
-    pub(super) fn note_unreadable(&mut self, doc: &DocId) {
+    /// Records that a document could not be read, before the node drops it.
+    pub(super) fn mark_unreadable(&mut self, doc: &DocId) {
         let own = self.own_events(doc);
         let known = self.repair.own_events.entry(doc.clone()).or_default();
         *known = own.max(*known);
@@ -61,12 +61,14 @@ impl Driver {
             && self.node.allow_edits(doc)
         {
             self.repair.own_events.remove(doc);
-            self.node.doc_mut(doc).into_iter().for_each(|held| held.set_author(author));
+            if let Some(held) = self.node.doc_mut(doc) {
+                held.set_author(author);
+            }
         }
-        if let Some(store) = self.store.as_ref().filter(|store| store.shared.has_damage())
+        if let Some(store) = self.store.as_ref().filter(|store| store.state.health().has_damage())
             && let (Some(kind), Some(durable)) = (self.node.kind(doc), self.node.durable(doc))
         {
-            store.shared.settle(doc, kind, durable);
+            store.state.health().release_if_restored(doc, kind, durable);
         }
     }
 
@@ -74,7 +76,7 @@ impl Driver {
     /// Everything that the node has output must be with the store.
     pub(super) async fn repair(&mut self) {
         let Some(store) = &self.store else { return };
-        self.repair.suspects.extend(store.shared.take_suspects(self.lane));
+        self.repair.suspects.extend(store.state.take_suspects(self.lane));
         for (doc, why) in std::mem::take(&mut self.repair.suspects) {
             match (self.node.kind(&doc), self.node.doc(&doc)) {
                 (None | Some(Kind::DELETED), _) => {}
@@ -85,13 +87,16 @@ impl Driver {
                 (Some(_), None) => drop(self.repair.suspects.insert(doc, why)),
             }
         }
-        if std::mem::take(&mut self.repair.is_in_step) && store.shared.has_damage() && self.is_caught_up() {
-            store.caught_up(self.lane).await;
+        if std::mem::take(&mut self.repair.is_in_step)
+            && store.state.health().has_damage()
+            && self.is_caught_up()
+        {
+            store.mark_caught_up(self.lane).await;
         }
-        // One that is lent comes back by itself. One that is only on disk is read now, which quarantines it.
+        // A lent document comes back by itself. An evicted one is loaded now, which quarantines it.
         for doc in Vec::from_iter(self.repair.suspects.keys().cloned()) {
             self.node.ensure(&doc);
-            self.take_outputs();
+            self.handle_outputs();
         }
     }
 

@@ -1,4 +1,5 @@
-//! The sync state of a lane's documents: who has them, who carries them, and the lane's status.
+//! Queries about replication: which peers have a version, which daemons carry a document, and a lane's
+//! progress.
 
 use std::collections::BTreeSet;
 
@@ -7,20 +8,20 @@ use crdt::{Hlc, ReplicaId, VersionVector};
 
 use super::Driver;
 use crate::error::PeerError;
-use crate::peer::write_concern::Safety;
+use crate::peer::write_concern::Durability;
 use crate::platform;
-use crate::status::{self, Standing, Status};
+use crate::status::{self, LaneProgress, Status};
 use crate::store::Store;
 
 impl Driver {
     /// Whether other daemons may send missing documents: this peer is linked to one, or configured to be.
     pub(crate) fn has_daemons(&self) -> bool {
-        self.targets > 0 || self.node.links().any(|(_, peer, _)| peer.role == Role::Daemon)
+        self.configured_peers > 0 || self.node.links().any(|(_, peer, _)| peer.role == Role::Daemon)
     }
 
-    /// On which disks these events of a document are, and how many disks there are. `asked` is the number of the question about
-    /// them that was sent to the network.
-    pub(crate) fn safety(&self, doc: &DocId, wanted: &VersionVector, asked: Option<u64>) -> Safety {
+    /// Which disks have the `wanted` version of a document, and how many disks there are. `asked` is the id
+    /// of the acknowledgement query that was sent for it, if any.
+    pub(crate) fn durability(&self, doc: &DocId, wanted: &VersionVector, asked: Option<u64>) -> Durability {
         let covers = |version: Option<&VersionVector>| version.is_some_and(|version| version.covers(wanted));
         let daemons: Vec<(LinkId, ReplicaId)> = self
             .node
@@ -51,8 +52,8 @@ impl Driver {
         let here = covers(self.node.version(doc));
         let answers = asked.into_iter().flat_map(|question| self.node.answers(question));
         let beyond = answers.filter(is_new).collect();
-        let disks = (usize::from(own.is_some()) + self.targets + came).saturating_sub(strangers);
-        Safety { here, own, by, disks, beyond }
+        let disks = (usize::from(own.is_some()) + self.configured_peers + came).saturating_sub(strangers);
+        Durability { here, own, by, disks, beyond }
     }
 
     /// Whether these events of a document are on this peer's disk. Without a disk there is nothing to wait for. For a deleted document
@@ -67,7 +68,7 @@ impl Driver {
     /// For a client: whether these events are on the disk of a daemon. One that has confirmed its own edits may be gone since.
     pub(crate) fn is_confirmed(&self, doc: &DocId, version: &VersionVector) -> bool {
         let own = self.node.config().id;
-        let confirmed = self.outbox.elsewhere(doc).map_or(0, |version| version.get(own));
+        let confirmed = self.outbox.remote_version(doc).map_or(0, |version| version.get(own));
         let left = version.iter().filter(|(author, seq)| *author != own || *seq > confirmed);
         let left: VersionVector = left.collect();
         let covers = |safe: &VersionVector| safe.covers(&left);
@@ -77,7 +78,7 @@ impl Driver {
 
     /// Whether these events are on the disk or never will be, as the store has failed.
     pub(crate) fn is_decided(&self, doc: &DocId, version: &VersionVector) -> bool {
-        let lost = |store: &Store| store.shared.failure().is_some();
+        let lost = |store: &Store| store.state.health().has_failed();
         self.is_saved(doc, version) || self.store.as_ref().is_some_and(lost)
     }
 
@@ -93,22 +94,22 @@ impl Driver {
     /// configured daemons are linked.
     pub(crate) fn is_stranded(&self, doc: &DocId, written: bool) -> bool {
         let carried = self.carried(written);
-        let all = self.node.config().role == Role::Client && carried.len() >= self.targets.max(1);
+        let all = self.node.config().role == Role::Client && carried.len() >= self.configured_peers.max(1);
         all && !carried.iter().any(|interest| interest.includes(doc))
     }
 
     /// The error for a stranded document, which says what the daemons carry instead.
     pub(crate) fn stranded(&self, doc: &DocId, written: bool) -> Option<PeerError> {
         let words =
-            |written| self.carried(written).into_iter().map(status::in_words).collect::<Vec<_>>().join(", ");
+            |written| self.carried(written).into_iter().map(status::describe).collect::<Vec<_>>().join(", ");
         if self.is_stranded(doc, false) {
             return Some(PeerError::NotCarried { carried: words(false) });
         }
         (written && self.is_stranded(doc, true)).then(|| PeerError::ReadOnly { writable: words(true) })
     }
 
-    pub(crate) fn standing(&mut self) -> Standing {
-        self.take_outputs(); // edits are counted from these, and their authors have an answer before the burst ends
+    pub(crate) fn progress(&mut self) -> LaneProgress {
+        self.handle_outputs(); // edits are counted from these, and their authors have an answer before the burst ends
         let links: Vec<LinkId> = self.node.links().map(|(link, _, _)| link).collect();
         // Before the first comparison, missing documents are not known.
         let wanted = &self.node.config().interest;
@@ -121,7 +122,7 @@ impl Driver {
             let lacking = |have: &VersionVector| self.outbox.edits(name, version, have);
             let known = links.iter().filter_map(|link| self.node.peer_version(*link, name));
             let theirs = links.iter().filter_map(|link| self.node.peer_durable(*link, name));
-            let theirs = joined(theirs.chain(self.outbox.elsewhere(name)));
+            let theirs = joined(theirs.chain(self.outbox.remote_version(name)));
             let waits = lacking(&joined(known.chain([&theirs])));
             unsynced += waits;
             stranded += if waits > 0 && self.is_stranded(name, true) { waits } else { 0 };
@@ -130,7 +131,7 @@ impl Driver {
             all &= links.iter().any(|link| self.node.is_synced(*link, name));
         }
         let (connected, linked) = (!self.connections.is_empty(), !links.is_empty());
-        Standing { connected, linked, synced: all, unsynced, stranded, undurable }
+        LaneProgress { connected, linked, synced: all, unsynced, stranded, undurable }
     }
 
     /// The edits that are held back because their timestamps are ahead of the clock.
@@ -140,7 +141,7 @@ impl Driver {
             let ahead = stamp.millis().saturating_sub(wall).div_ceil(1_000);
             format!("{doc}: edits by {}, {ahead} s ahead", author.short())
         };
-        self.node.early().take(status::LISTED).map(said).collect()
+        self.node.early().take(status::DEFAULT_LISTED).map(said).collect()
     }
 
     /// The status of the lane, and of its documents whose names start with `prefix`. Lists its share of `list` documents.
@@ -175,7 +176,7 @@ mod tests {
                 let put = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", n));
                 driver.node.edit(now, &id, Kind::DOC, put).unwrap();
             }
-            driver.standing().unsynced
+            driver.progress().unsynced
         };
         assert_eq!(app.with_doc(&note, edit_and_ask).await.unwrap(), 3);
     }

@@ -17,7 +17,7 @@ use super::{LOOK_EVERY, SILENT_AT_MOST};
 use crate::auth::Granted;
 use crate::lane::Lanes;
 use crate::lane::driver::Command;
-use crate::net::admission::{Arrivals, Arriving};
+use crate::net::admission::{Admission, TimedTicket};
 
 /// A peer that reads less than [`LEAST_TAKEN`] bytes of its backlog in this time is dead, or makes others pay for the memory.
 const STUCK_AFTER: Duration = Duration::from_secs(45);
@@ -135,15 +135,18 @@ pub(crate) struct Wire {
     masks: Option<(RandomState, AtomicU64)>,
     /// What the peer may do.
     pub(super) granted: Granted,
-    known: AtomicBool,
-    gone: AtomicBool,
-    /// Its place among the arriving connections, if it is a client of another library.
-    arriving: Mutex<Option<Arriving>>,
+    identified: AtomicBool,
+    disconnected: AtomicBool,
+    /// The admission slot of a gateway client.
+    ticket: Mutex<Option<TimedTicket>>,
 }
 
 impl std::fmt::Debug for Wire {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Wire").field("known", &self.known).field("gone", &self.gone).finish_non_exhaustive()
+        f.debug_struct("Wire")
+            .field("known", &self.identified)
+            .field("gone", &self.disconnected)
+            .finish_non_exhaustive()
     }
 }
 
@@ -154,7 +157,7 @@ impl Wire {
     }
 
     /// The outgoing half of an accepted connection.
-    pub(crate) fn taken(sink: Writer, granted: Granted) -> Arc<Self> {
+    pub(crate) fn accepted(sink: Writer, granted: Granted) -> Arc<Self> {
         Self::new(sink, None, granted)
     }
 
@@ -176,22 +179,22 @@ impl Wire {
             out: Mutex::new(out),
             masks,
             granted,
-            known: AtomicBool::new(false),
-            gone: AtomicBool::new(false),
-            arriving: Mutex::default(),
+            identified: AtomicBool::new(false),
+            disconnected: AtomicBool::new(false),
+            ticket: Mutex::default(),
         })
     }
 
-    /// Waits for a place among the arriving connections. Keeps it until it [has arrived](Self::has_arrived) or was silent for too
-    /// long.
-    pub(crate) async fn arrive(&self, arrivals: &Arrivals) {
-        let place = arrivals.wait().await.map(|arrival| arrival.for_at_most(SILENT_AT_MOST));
-        *self.arriving.lock().unwrap_or_else(PoisonError::into_inner) = place;
+    /// Waits for an admission slot, and holds it until it is [released](Self::release_admission) or times
+    /// out.
+    pub(crate) async fn wait_for_admission(&self, admission: &Admission) {
+        let timed = admission.wait().await.map(|ticket| ticket.expire_after(SILENT_AT_MOST));
+        *self.ticket.lock().unwrap_or_else(PoisonError::into_inner) = timed;
     }
 
-    /// Releases the place: the client has received what it first asked for.
-    pub(crate) fn has_arrived(&self) {
-        self.arriving.lock().unwrap_or_else(PoisonError::into_inner).take();
+    /// Releases the admission slot, because the client has received what it first asked for.
+    pub(crate) fn release_admission(&self) {
+        self.ticket.lock().unwrap_or_else(PoisonError::into_inner).take();
     }
 
     pub(super) fn out(&self) -> MutexGuard<'_, Out> {
@@ -238,7 +241,7 @@ impl Wire {
         loop {
             match tokio::time::timeout(LOOK_EVERY, poll_fn(|cx| self.out().flush(cx))).await {
                 Ok(sent) => return sent.map_err(|error| error.to_string()),
-                Err(_) if self.is_stuck() => return Err("the peer read nothing for too long".to_owned()),
+                Err(_) if self.is_stuck() => return Err("the peer stopped reading".to_owned()),
                 Err(_) => {}
             }
         }
@@ -337,7 +340,7 @@ impl Wire {
                 Err(reason) => return reason,
             };
             for (number, lane) in lanes.all().enumerate().filter(|(number, _)| told & (1 << number) != 0) {
-                if lane.send(Command::Free { link }).await.is_err() {
+                if lane.send(Command::Writable { link }).await.is_err() {
                     return format!("lane {number} has stopped");
                 }
             }
@@ -354,22 +357,22 @@ impl Wire {
         self.out().stuck.is_some_and(|since| since.elapsed() > STUCK_AFTER)
     }
 
-    /// Notes that the peer has identified itself, which it does in each lane; returns whether that was the first time.
-    pub(crate) fn meet(&self) -> bool {
-        !self.known.swap(true, Ordering::AcqRel)
+    /// Records that the peer has identified itself, which it does in each lane; returns whether that was the first time.
+    pub(crate) fn mark_identified(&self) -> bool {
+        !self.identified.swap(true, Ordering::AcqRel)
     }
 
-    /// Notes that the connection is over; returns whether that is new.
-    pub(crate) fn part(&self) -> bool {
-        !self.gone.swap(true, Ordering::AcqRel)
+    /// Records that the connection is over; returns whether that is new.
+    pub(crate) fn mark_disconnected(&self) -> bool {
+        !self.disconnected.swap(true, Ordering::AcqRel)
     }
 
-    pub(super) fn is_known(&self) -> bool {
-        self.known.load(Ordering::Acquire)
+    pub(super) fn is_identified(&self) -> bool {
+        self.identified.load(Ordering::Acquire)
     }
 
-    /// Whether the peer has no rights yet.
-    pub(crate) fn is_stranger(&self) -> bool {
-        !self.is_known() && self.granted.access == Access::default()
+    /// Whether the peer has neither identified itself nor been granted any access.
+    pub(crate) fn is_unauthenticated(&self) -> bool {
+        !self.is_identified() && self.granted.access == Access::default()
     }
 }

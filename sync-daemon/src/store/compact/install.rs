@@ -1,12 +1,14 @@
-//! Replaces many deltas with one, a part in each transaction, so that nobody waits long for the tables.
+//! Installs a snapshot in place of a document's deltas, in several short transactions so that checkpoints are
+//! not delayed.
 //!
-//! The new delta is written in pieces, beside the old ones. The last transaction of these also writes a row that makes it valid.
-//! After that, the old deltas are removed, again a part at a time. After a power cut, exactly one of the two is valid and
-//! complete; the next start removes the other. Small replacements take a single transaction.
+//! The snapshot is written in pieces, next to the old deltas. The transaction with the last piece also writes
+//! the row that makes the snapshot valid. Then the old deltas are removed, again a part at a time. After a
+//! power cut exactly one of the two is valid and complete, and the next start removes the other. A small
+//! snapshot takes a single transaction.
 
 use redb::Database;
 
-use super::Joined;
+use super::Snapshot;
 use crate::store::recovery::quarantine::SET_ASIDE;
 use crate::store::tables::checksum::{Verified, Writable};
 use crate::store::tables::{self, COMPACTING, DELETED, DELTAS, INDEX, META, PIECES, Row, WHOLE};
@@ -19,12 +21,12 @@ const PIECE_BYTES: usize = (64 << 10) - 256;
 /// The minimum cost of removing a row, in bytes.
 const ROW_BYTES: usize = 256;
 
-/// A joined delta that is replacing others.
+/// The progress of installing one snapshot.
 #[derive(Debug)]
 pub(in crate::store) struct Replacement {
     /// The document's number in the tables.
     number: u64,
-    joined: Option<Joined>,
+    snapshot: Option<Snapshot>,
     /// How many pieces and bytes of it have been written.
     pieces: u64,
     written: usize,
@@ -33,13 +35,19 @@ pub(in crate::store) struct Replacement {
 }
 
 impl Replacement {
-    pub(in crate::store) fn new(joined: Joined) -> Self {
-        Replacement { number: joined.number, joined: Some(joined), pieces: 0, written: 0, counts: false }
+    pub(in crate::store) fn new(snapshot: Snapshot) -> Self {
+        Replacement {
+            number: snapshot.number,
+            snapshot: Some(snapshot),
+            pieces: 0,
+            written: 0,
+            counts: false,
+        }
     }
 
     /// A replacement that was interrupted, or a deleted document: only unused rows remain to be removed.
     pub(in crate::store) fn interrupted(number: u64) -> Self {
-        Replacement { number, joined: None, pieces: 0, written: 0, counts: true }
+        Replacement { number, snapshot: None, pieces: 0, written: 0, counts: true }
     }
 
     /// The document's number in the tables.
@@ -47,15 +55,15 @@ impl Replacement {
         self.number
     }
 
-    /// The joined delta.
-    pub(in crate::store) fn done(self) -> Option<Joined> {
-        self.joined
+    /// The snapshot that was installed, if any.
+    pub(in crate::store) fn done(self) -> Option<Snapshot> {
+        self.snapshot
     }
 
     /// Runs one transaction of about this many bytes. Returns whether it was the last one.
     pub(in crate::store) fn step(&mut self, db: &Database, bytes: usize) -> Result<bool, Error> {
-        if self.joined.is_none()
-            && let Err(error) = reading(|| tables::look(db, self.number, bytes))
+        if self.snapshot.is_none()
+            && let Err(error) = reading(|| tables::check_readable(db, self.number, bytes))
         {
             // An error within a transaction would make the store fail, at every start.
             tracing::error!(%error, "cannot remove the old data of a document; it stays in the file");
@@ -67,35 +75,37 @@ impl Replacement {
             let (mut index, mut deltas) = (INDEX.write(&tx)?, DELTAS.write(&tx)?);
             let (mut meta, aside) = (META.write(&tx)?, SET_ASIDE.write(&tx)?);
             let mut counts = whole.get(self.number)?.map(|row| row.value());
-            if let Some(joined) = self.joined.as_ref().filter(|_| !self.counts) {
-                // The document may have been deleted or quarantined since its deltas were joined.
+            if let Some(snapshot) = self.snapshot.as_ref().filter(|_| !self.counts) {
+                // The document may have been deleted or quarantined since the snapshot was made.
                 let is_this = |row: Verified<'_, tables::Value<'static>>| row.value().0 == self.number;
-                if aside.get(joined.doc.as_str())?.is_some_and(is_this) {
+                if aside.get(snapshot.doc.as_str())?.is_some_and(is_this) {
                     return Ok(true); // its old deltas stay as they are
                 }
-                let here = index.get(joined.doc.as_str())?.is_some_and(is_this);
+                let here = index.get(snapshot.doc.as_str())?.is_some_and(is_this);
                 counts = if here { counts } else { Some(DELETED) };
             }
             let is_deleted = counts == Some(DELETED);
             self.counts |= is_deleted;
             let (mut turn, _, mut last) = counts.unwrap_or_default();
             let (mut left, mut replaced) = (bytes.max(1), counts.is_some());
-            if let Some(joined) = self.joined.as_ref().filter(|_| !self.counts) {
-                while left > 0 && self.written < joined.bytes.len() {
-                    let end = joined.bytes.len().min(self.written + PIECE_BYTES.min(left));
-                    let piece = joined.bytes.get(self.written..end).unwrap_or_default();
+            if let Some(snapshot) = self.snapshot.as_ref().filter(|_| !self.counts) {
+                while left > 0 && self.written < snapshot.bytes.len() {
+                    let end = snapshot.bytes.len().min(self.written + PIECE_BYTES.min(left));
+                    let piece = snapshot.bytes.get(self.written..end).unwrap_or_default();
                     pieces.insert((self.number, turn + 1, self.pieces), piece)?;
                     left -= piece.len();
                     (self.written, self.pieces) = (end, self.pieces + 1);
                 }
-                if self.written == joined.bytes.len() {
-                    (turn, last, replaced) = (turn + 1, joined.last, true);
+                if self.written == snapshot.bytes.len() {
+                    (turn, last, replaced) = (turn + 1, snapshot.last, true);
                     whole.insert(self.number, (turn, self.pieces, last))?;
-                    let row =
-                        index.get(joined.doc.as_str())?.map(|value| Row::read(value.value())).transpose()?;
+                    let row = index
+                        .get(snapshot.doc.as_str())?
+                        .map(|value| Row::read(value.value()))
+                        .transpose()?;
                     let mut row = row.ok_or("a compacted document is not in the index")?;
-                    row.join(joined.deltas, joined.before, joined.bytes.len());
-                    index.insert(joined.doc.as_str(), row.value(&row.version_bytes()))?;
+                    row.join(snapshot.deltas, snapshot.before, snapshot.bytes.len());
+                    index.insert(snapshot.doc.as_str(), row.value(&row.version_bytes()))?;
                     self.counts = true;
                 }
             }
@@ -180,8 +190,8 @@ mod tests {
         }
         for _ in 0..2 {
             let mut version = write(1);
-            let joined = compact::join(&db, "d".parse().unwrap()).unwrap();
-            let (mut replacement, mut steps) = (Replacement::new(joined), 1);
+            let snapshot = compact::snapshot(&db, "d".parse().unwrap()).unwrap();
+            let (mut replacement, mut steps) = (Replacement::new(snapshot), 1);
             disk.largest_sync();
             while !replacement.step(&db, STEP).unwrap() {
                 steps += 1;
@@ -189,14 +199,14 @@ mod tests {
                     // New deltas stay, and readers always find everything.
                     version = write(1);
                     let row = tables::row(&db, "d").unwrap().unwrap();
-                    assert_eq!(*tables::parts(&db, &row).unwrap().doc.version(), version);
+                    assert_eq!(*tables::load(&db, &row).unwrap().doc.version(), version);
                 }
             }
             let largest = disk.largest_sync();
             assert!(largest < 4 * STEP, "{largest} bytes in one transaction");
             assert!(steps > 20, "{steps}");
             let row = tables::row(&db, "d").unwrap().unwrap();
-            let parts = tables::parts(&db, &row).unwrap();
+            let parts = tables::load(&db, &row).unwrap();
             assert_eq!((parts.deltas, parts.doc.version()), (row.deltas, &version));
             assert!(row.deltas < 12 && tables::strays(&db).unwrap() == 0, "{row:?}");
         }
@@ -220,10 +230,10 @@ mod tests {
         write("deleted", Kind::DOC);
         write("compacted", Kind::DOC);
         write("deleted", Kind::DELETED);
-        let mut joined = compact::join(&db, "compacted".parse().unwrap()).unwrap();
+        let mut snapshot = compact::snapshot(&db, "compacted".parse().unwrap()).unwrap();
         // Incompressible, so that it takes several transactions; it never becomes valid.
-        joined.bytes = vec![0; 10 * STEP];
-        assert!(!Replacement::new(joined).step(&db, STEP).unwrap());
+        snapshot.bytes = vec![0; 10 * STEP];
+        assert!(!Replacement::new(snapshot).step(&db, STEP).unwrap());
         // Each start has time for one transaction.
         for _ in 0..100 {
             if let Some(number) = tables::interrupted(&db).unwrap().first() {

@@ -56,10 +56,7 @@ pub(in crate::store) fn copy(old: &Database, logs: &[Vec<u8>; 2], new: &Target<'
         kept.into_iter().try_for_each(|(key, value)| value.map_or(Ok(()), |value| meta.push(key, value)))
     })?;
 
-    let mut scan = Scan::default();
-    for generation in [get(tables::LOG)?, get(tables::NEXT)?].into_iter().flatten() {
-        LOG_FILES.iter().zip(logs).for_each(|(file, bytes)| read_log(&mut scan, file, bytes, generation));
-    }
+    let mut scan = scan_logs(&old, logs)?;
     // A store got its id only after both halves had their full size.
     if get(tables::ID)?.is_some() && get(tables::NEXT)?.is_some() {
         for (file, _) in LOG_FILES.iter().zip(logs).filter(|(_, bytes)| (bytes.len() as u64) < wal::LOG_BYTES)
@@ -73,6 +70,30 @@ pub(in crate::store) fn copy(old: &Database, logs: &[Vec<u8>; 2], new: &Target<'
     tables::put(new.db, records.iter(), Generations::unused())?;
     reports.extend(lost);
     Ok(reports.is_empty())
+}
+
+/// Visits the name and kind of every document in the tables and the log of an old store.
+pub(in crate::store) fn each_kind(
+    old: &Database,
+    logs: &[Vec<u8>; 2],
+    visit: impl Fn(&str, Kind) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let old = old.begin_read()?;
+    each_row(&old, INDEX.unchecked(), |name, (_, kind, ..)| visit(name, Kind(kind)))?;
+    each_row(&old, DOCS_1, |name, (_, kind)| visit(name, Kind(kind)))?;
+    scan_logs(&old, logs)?.records.iter().try_for_each(|record| visit(record.doc.as_str(), record.kind))
+}
+
+/// Reads the records that are not in the tables yet.
+fn scan_logs(old: &ReadTransaction, logs: &[Vec<u8>; 2]) -> Result<Scan, Error> {
+    let (meta, mut scan) = (old.open_table(META.unchecked())?, Scan::default());
+    for key in [tables::LOG, tables::NEXT] {
+        let Some(generation) = meta.get(key)? else { continue };
+        for (file, bytes) in LOG_FILES.iter().zip(logs) {
+            read_log(&mut scan, file, bytes, generation.value());
+        }
+    }
+    Ok(scan)
 }
 
 /// Visits the rows of a table, if the format had it.

@@ -1,4 +1,4 @@
-//! The stored reports of damage: which documents have lost edits, why, and what has to arrive before they are whole again.
+//! The stored reports of damage: which documents have lost edits, why, and which version restores each.
 
 use crdt::sync::{DocId, Kind};
 use crdt::{Delta, VersionVector};
@@ -84,7 +84,7 @@ impl<'tx> Tables<'tx> {
     }
 
     /// Removes the report about a document, if this row restores it.
-    pub(in crate::store) fn settle(&mut self, name: &str, row: &Row) -> Result<(), Error> {
+    pub(in crate::store) fn release_if_restored(&mut self, name: &str, row: &Row) -> Result<(), Error> {
         if self.get(name)?.is_some_and(|report| report.is_restored_by(row.kind, &row.version)) {
             self.remove(name)?;
         }

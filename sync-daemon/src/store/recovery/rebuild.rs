@@ -16,7 +16,7 @@ use crate::store::tables::checksum::Definition;
 use crate::store::tables::fingerprints::{self, FOLDERS, SKETCHES, SUMS, Sums};
 use crate::store::tables::{self, DELTAS, INDEX, META, PIECES, PLACES, Row, WHOLE};
 use crate::store::wal::Generations;
-use crate::store::{Error, Shared, reading};
+use crate::store::{Error, StoreState, reading};
 
 /// How many bytes of rows are copied in one transaction.
 const BATCH_BYTES: usize = 8 << 20;
@@ -49,7 +49,7 @@ pub(in crate::store) fn verify(db: &mut Database) -> Result<(), Error> {
 pub(in crate::store) struct Target<'a> {
     pub(in crate::store) db: &'a Database,
     /// Learns of failed writes, which redb is not told about.
-    pub(in crate::store) shared: &'a Shared,
+    pub(in crate::store) state: &'a StoreState,
 }
 
 /// Rows on their way into a table of a [`Target`].
@@ -83,7 +83,7 @@ impl<K: Key + 'static, V: Value + 'static> Batch<'_, K, V> {
             tx.commit()?;
             self.bytes = 0;
         }
-        self.target.shared.works()
+        self.target.state.health().check()
     }
 }
 
@@ -127,7 +127,7 @@ impl Target<'_> {
                     }
                     Ok(())
                 });
-                self.shared.works()?;
+                self.state.health().check()?;
             }
             Ok(())
         })
@@ -143,7 +143,7 @@ impl Target<'_> {
         let (tx, mut unreadable) = (self.db.begin_read()?, BTreeMap::new());
         // The row of a deleted document is all there is to it.
         for (doc, row) in rows.iter().filter(|(doc, row)| row.kind != Kind::DELETED && suspect(doc)) {
-            if let Err(error) = reading(|| tables::parts_in(&tx, row)) {
+            if let Err(error) = reading(|| tables::load_in(&tx, row)) {
                 unreadable.insert(doc, (row, format!("its stored content is damaged: {error}")));
             }
         }

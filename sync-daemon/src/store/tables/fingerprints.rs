@@ -1,7 +1,8 @@
-//! What peers compare, kept beside the documents: totals of all of them and of large folders, and the sketches of a fleet.
+//! The range fingerprints and sketches that anti-entropy compares, stored next to the documents.
 //!
-//! They are written in the same transaction as the rows that they sum up, so neither a start nor a link has to look at each
-//! document. A *folder* is the start of a name up to a `/` or `:`; the empty one has all documents.
+//! They are updated in the same transaction as the rows that they summarize, so neither a start nor a new
+//! link has to look at every document. Fingerprints are kept for each large *folder*, which is a prefix of a
+//! name that ends in `/` or `:`. The empty folder contains all documents.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -217,7 +218,7 @@ pub(in crate::store) fn sketches(db: &Database, fleet: Option<Fleet>) -> Result<
         }
     }
     tx.commit()?;
-    tables::conclude(db)?;
+    tables::flush_freed_pages(db)?;
     Ok(made)
 }
 

@@ -18,7 +18,7 @@ pub(in crate::store) fn guarded<R>(work: impl FnOnce() -> Result<R, Error>) -> R
     let result = panic::catch_unwind(AssertUnwindSafe(work));
     GUARDED.set(before);
     result.unwrap_or_else(|panic| match panic.downcast::<std::io::Error>() {
-        Ok(error) => Err(error.to_string().into()), // see `backend::reading`
+        Ok(error) => Err(error.to_string().into()), // see `redb_file::reading`
         Err(_) => Err("a page of the database is damaged".into()),
     })
 }

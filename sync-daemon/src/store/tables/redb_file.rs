@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGua
 
 use redb::{BackendError, StorageBackend};
 
-use crate::store::{Error, Shared, guarded};
+use crate::store::{Error, StoreState, guarded};
 
 /// How many unsynced bytes to keep. Beyond that, they are synced before redb asks for it.
 const UNSYNCED_BYTES: usize = 8 << 20;
@@ -39,7 +39,7 @@ pub(in crate::store) fn reading<R>(work: impl FnOnce() -> Result<R, Error>) -> R
 #[derive(Debug)]
 pub(in crate::store) struct Backend {
     file: Box<dyn StorageBackend>,
-    shared: Arc<Shared>,
+    state: Arc<StoreState>,
     unsynced: RwLock<Unsynced>,
     /// Held during a sync, since each one forgets what was written before it.
     syncing: Mutex<()>,
@@ -56,8 +56,8 @@ struct Unsynced {
 }
 
 impl Backend {
-    pub(in crate::store) fn new(file: Box<dyn StorageBackend>, shared: Arc<Shared>) -> Self {
-        Backend { file, shared, unsynced: RwLock::default(), syncing: Mutex::default() }
+    pub(in crate::store) fn new(file: Box<dyn StorageBackend>, state: Arc<StoreState>) -> Self {
+        Backend { file, state, unsynced: RwLock::default(), syncing: Mutex::default() }
     }
 
     /// A view of a file: what redb writes stays in memory, as after a failure of the disk.
@@ -80,7 +80,7 @@ impl Backend {
         if len.is_none()
             && let Err(error) = work()
         {
-            self.shared.fail(error.to_string());
+            self.state.fail(error.to_string());
             let len = self.file.len()?;
             self.unsynced_mut().len.get_or_insert(len);
         }

@@ -96,10 +96,10 @@ fn fill_log(disk: &Disk, half: &str, records: &[u8]) {
 }
 
 fn open(disk: &Disk) -> Result<(Docs, Vec<(String, String)>), Error> {
-    let shared = Arc::default();
-    let (db, halves) = files::open(disk, Options::default(), &shared)?;
-    let (_, mover) = Writer::open(db, halves, 0, shared)?;
-    tables::read_all(&mover.db)
+    let state = Arc::default();
+    let (db, halves) = files::open(disk, Options::default(), &state)?;
+    let (_, checkpointer) = Writer::open(db, halves, 0, state)?;
+    tables::read_all(&checkpointer.db)
 }
 
 #[cfg(test)]
@@ -167,9 +167,9 @@ mod tests {
         fill_log(&disk, files::LOG_FILES[0], &log);
         fill_log(&disk, files::LOG_FILES[1], &sealed(NEWER, None));
 
-        let shared = Arc::default();
-        let (db, halves) = files::open(&disk, Options::default(), &shared).unwrap();
-        let (mut writer, mover) = Writer::open(db, halves, 1_000, shared).unwrap();
+        let state = Arc::default();
+        let (db, halves) = files::open(&disk, Options::default(), &state).unwrap();
+        let (mut writer, checkpointer) = Writer::open(db, halves, 1_000, state).unwrap();
         // By another author, and as long as the torn record.
         let mut elsewhere = Doc::new(ReplicaId::from_u128(8));
         elsewhere.transact(0, |tx| tx.put("n", 1));
@@ -177,7 +177,7 @@ mod tests {
         let new = Record { delta, ..second };
         assert_eq!(content(&new).len(), content(&first).len());
         writer.commit(vec![new]).unwrap();
-        drop((writer, mover));
+        drop((writer, checkpointer));
         let (docs, quarantined) = open(&disk).unwrap();
         assert_eq!(quarantined, []);
         assert_eq!(docs[0].1.version(), elsewhere.version());

@@ -83,10 +83,10 @@ impl Live {
         self.ledger.written.entry(id.clone()).or_default().merge(doc.version());
         let delta = Arc::new(doc.delta_since(&before));
         if self.rng.u8(0..8) == 0 {
-            let mut notes = Notes::default();
-            notes.is_elsewhere(&before);
-            notes.edited(Dot::new(author, doc.version().get(author)));
-            self.held.push(Record { doc: id.clone(), kind: NOTES, delta: Arc::new(notes.to_delta()) });
+            let mut outbox = OutboxState::default();
+            outbox.mark_replicated(&before);
+            outbox.record_edit(Dot::new(author, doc.version().get(author)));
+            self.held.push(Record { doc: id.clone(), kind: OUTBOX, delta: Arc::new(outbox.to_delta()) });
         }
         self.held.push(Record { doc: id, kind: Kind::DOC, delta });
     }
@@ -122,13 +122,13 @@ impl Live {
 
     /// Stores the edits, unless they have to wait for the tables.
     fn commit(&mut self) -> Result<bool, Error> {
-        self.writer.shared.works()?;
+        self.writer.state.health().check()?;
         if self.writer.must_wait(|| self.held.iter()) {
             return Ok(false);
         }
         let kept = self.writer.commit(std::mem::take(&mut self.held));
-        kept.inspect_err(|error| self.writer.shared.fail(error.to_string()))?;
-        for (id, version) in self.writer.shared.take_all_durable() {
+        kept.inspect_err(|error| self.writer.state.fail(error.to_string()))?;
+        for (id, version) in self.writer.state.take_all_durable() {
             self.ledger.durable.entry(id).or_default().merge(&version);
         }
         Ok(true)
@@ -136,7 +136,7 @@ impl Live {
 
     /// What the writing thread may do before any operation of the thread that writes the tables.
     fn commit_meanwhile(&mut self) {
-        if self.writer.shared.failure().is_some() || self.rng.u8(0..4) != 0 {
+        if self.writer.state.health().has_failed() || self.rng.u8(0..4) != 0 {
             return;
         }
         self.edit_some();
@@ -147,25 +147,30 @@ impl Live {
 /// Opens the store, checks its content, and writes until the power is cut. Returns whether it could be opened.
 fn live(disk: &Disk, ledger: &mut Ledger, round: u64, rng: &mut fastrand::Rng, story: &str) -> bool {
     let author = ReplicaId::from_u128(u128::from(round) + 1);
-    let shared = Arc::default();
-    let Ok((db, halves)) = files::open(disk, Options::default(), &shared) else { return false };
+    let state = Arc::default();
+    let Ok((db, halves)) = files::open(disk, Options::default(), &state) else { return false };
     // One or a few commits fill half of the log.
     let log_bytes = rng.u64(300..4_000);
-    let Ok((writer, mut mover)) = Writer::open(db, halves, log_bytes, shared) else { return false };
+    let Ok((writer, mut checkpointer)) = Writer::open(db, halves, log_bytes, state) else { return false };
     assert!(!disk.has("store.redb.damaged-1"), "{story}: a power cut was taken for damage");
-    let mut check = |doc: DocId, _: tables::Row, notes: Notes| {
+    let mut check = |doc: DocId, _: tables::Row, outbox: OutboxState| {
         let written = ledger.written.get(&doc).cloned().unwrap_or_default();
-        assert!(written.covers(notes.elsewhere()), "{story}: others have edits of {doc} that nobody made");
+        assert!(
+            written.covers(outbox.remote_version()),
+            "{story}: others have edits of {doc} that nobody made"
+        );
     };
-    if tables::list(&mover.db, &mut check).is_err() {
+    if tables::list(&checkpointer.db, &mut check).is_err() {
         return false;
     }
     // Now and then in a fleet: its sketches are larger than all else here.
-    if tables::fingerprints::sketches(&mover.db, (rng.u8(0..32) == 0).then(|| Fleet::of("fleet"))).is_err() {
+    if tables::fingerprints::sketches(&checkpointer.db, (rng.u8(0..32) == 0).then(|| Fleet::of("fleet")))
+        .is_err()
+    {
         return false;
     }
-    mover.step_bytes = rng.usize(300..10_000);
-    let Ok((docs, quarantined)) = tables::read_all(&mover.db) else { return false };
+    checkpointer.step_bytes = rng.usize(300..10_000);
+    let Ok((docs, quarantined)) = tables::read_all(&checkpointer.db) else { return false };
     ledger.check(&docs, &quarantined, story);
     let mut docs: BTreeMap<DocId, AnyDoc> = docs.into_iter().collect();
     docs.values_mut().for_each(|doc| doc.set_author(author));
@@ -176,30 +181,30 @@ fn live(disk: &Disk, ledger: &mut Ledger, round: u64, rng: &mut fastrand::Rng, s
     let other = Arc::clone(&live);
     disk.between(Some(Arc::new(move || other.lock().unwrap().commit_meanwhile())));
     let mut write = || -> Result<(), Error> {
-        let compacts = mover.compacts.take().unwrap();
+        let compacts = checkpointer.compacts.take().unwrap();
         for _ in 0..rng.usize(1..8) {
             live.lock().unwrap().edit_some();
             while !live.lock().unwrap().commit()? {
-                let job = mover.jobs.try_recv()?;
-                mover.carry_out(job)?;
+                let job = checkpointer.jobs.try_recv()?;
+                checkpointer.carry_out(job)?;
             }
             while rng.bool()
-                && let Ok(job) = mover.jobs.try_recv()
+                && let Ok(job) = checkpointer.jobs.try_recv()
             {
-                mover.carry_out(job)?;
-                mover.replace()?;
+                checkpointer.carry_out(job)?;
+                checkpointer.replace()?;
             }
             let any = named(rng.usize(0..3));
-            if rng.u8(0..4) == 0 && tables::row(&mover.db, any.as_str())?.is_some() {
-                mover.compact(any);
+            if rng.u8(0..4) == 0 && tables::row(&checkpointer.db, any.as_str())?.is_some() {
+                checkpointer.compact(any);
             }
             for doc in compacts.try_iter() {
                 // The document may have been deleted.
-                let joined = compact::join(&mover.db, doc).ok();
-                mover.carry_out(Job::Replace(joined))?;
+                let joined = compact::snapshot(&checkpointer.db, doc).ok();
+                checkpointer.carry_out(Job::Replace(joined))?;
             }
-            while mover.is_replacing() && rng.u8(0..8) != 0 {
-                mover.replace()?;
+            while checkpointer.is_replacing() && rng.u8(0..8) != 0 {
+                checkpointer.replace()?;
             }
         }
         Ok(())
@@ -224,14 +229,14 @@ pub(in crate::store) fn read_again(
     disk: &Disk,
     story: &str,
 ) -> Result<(Vec<(DocId, AnyDoc)>, Vec<(String, String)>), Error> {
-    let shared = Arc::default();
-    let (db, halves) = files::open(disk, Options::default(), &shared)?;
-    let (_, mut mover) = Writer::open(db, halves, 0, shared)?;
-    while mover.is_replacing() {
-        mover.replace()?;
+    let state = Arc::default();
+    let (db, halves) = files::open(disk, Options::default(), &state)?;
+    let (_, mut checkpointer) = Writer::open(db, halves, 0, state)?;
+    while checkpointer.is_replacing() {
+        checkpointer.replace()?;
     }
-    assert_eq!(tables::strays(&mover.db)?, 0, "{story}: unused rows stay on disk");
-    tables::read_all(&mover.db)
+    assert_eq!(tables::strays(&checkpointer.db)?, 0, "{story}: unused rows stay on disk");
+    tables::read_all(&checkpointer.db)
 }
 
 /// With the power on, a store opens, whatever happened before.

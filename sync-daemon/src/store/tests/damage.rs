@@ -42,19 +42,19 @@ impl Sample {
                 let before = doc.version().clone();
                 doc.transact(0, |tx| tx.put(&format!("{place}{round}"), &*format!("{place}-{n}-{round};")));
                 let (doc, delta) = (name.parse().unwrap(), doc.delta_since(&before).into());
-                store.keep(Record { doc, kind: Kind::DOC, delta }).await;
+                store.append(Record { doc, kind: Kind::DOC, delta }).await;
             }
         };
         let opened = Store::open(dir.path()).unwrap();
         write(&opened.store, 0..30, "tables").await;
         let delta = tables::without_content(&[(id(1), 1)].into_iter().collect()).into();
-        opened.store.keep(Record { doc: "gone".parse().unwrap(), kind: Kind::DELETED, delta }).await;
+        opened.store.append(Record { doc: "gone".parse().unwrap(), kind: Kind::DELETED, delta }).await;
         opened.close().await;
         let opened = Store::open(dir.path()).unwrap();
         write(&opened.store, 20..35, "log").await;
         let last = "docs/34".parse().unwrap();
-        while opened.store.shared.logged(&last).is_none_or(|logged| logged.deltas.len() < 2) {
-            opened.store.shared.changed(usize::from(lane(&last))).await;
+        while opened.store.state.memtable().get(&last).is_none_or(|logged| logged.deltas.len() < 2) {
+            opened.store.state.changed(usize::from(lane(&last))).await;
         }
         let sample = Sample {
             files: FILES.map(|file| std::fs::read(dir.path().join(file)).unwrap()),
@@ -111,8 +111,8 @@ impl Sample {
                 "{story}: {name}"
             );
         }
-        let reports = store.shared.quarantined();
-        for name in wrong.iter().filter(|_| store.shared.failure().is_none()) {
+        let reports = store.state.health().quarantined();
+        for name in wrong.iter().filter(|_| store.state.health().failure().is_none()) {
             let is_about =
                 |report: &String| report.starts_with(&format!("{name}: ")) || report.starts_with("(unknown");
             assert!(reports.iter().any(is_about), "{story}: {name} is lost silently; reports: {reports:?}");
@@ -124,8 +124,8 @@ impl Sample {
     /// Opens a directory, and returns the documents that are not right and the reports.
     async fn outcome(&self, dir: &Path, options: Options) -> (Vec<String>, Vec<String>) {
         let opened = Store::open_with(dir, options).unwrap();
-        let outcome = (self.check(&opened, "").await, opened.store.shared.quarantined());
-        assert_eq!(opened.store.shared.failure(), None);
+        let outcome = (self.check(&opened, "").await, opened.store.state.health().quarantined());
+        assert_eq!(opened.store.state.health().failure(), None);
         opened.close().await;
         outcome
     }
@@ -186,14 +186,14 @@ async fn flip_bits(options: Options, flips: u64) -> [u64; 3] {
                 }
             };
             lost = Some(sample.check(&opened, &story).await.len());
-            let shared = Arc::clone(&opened.store.shared);
+            let state = Arc::clone(&opened.store.state);
             opened.close().await;
             assert!(
-                options.verified_bytes == 0 || shared.failure().is_none(),
+                options.verified_bytes == 0 || state.health().failure().is_none(),
                 "{story}: {:?}",
-                shared.failure()
+                state.health().failure()
             );
-            if shared.failure().is_none() && !shared.has_damage() {
+            if state.health().failure().is_none() && !state.health().has_damage() {
                 break;
             }
         }
@@ -240,7 +240,7 @@ async fn a_damaged_value_costs_one_document_until_the_operator_accepts_the_loss(
         assert_eq!(dir.path().has("store.redb.damaged-1"), options.verified_bytes > 0);
         std::fs::write(dir.path().join(ACCEPT), "").unwrap();
         let opened = Store::open_with(dir.path(), options).unwrap();
-        assert!(!opened.store.shared.has_damage() && !dir.path().has(ACCEPT));
+        assert!(!opened.store.state.health().has_damage() && !dir.path().has(ACCEPT));
         opened.close().await;
     }
 }
@@ -302,7 +302,7 @@ async fn a_database_that_is_older_than_its_log_is_reported() {
     // This start moves the log into the tables, and a record then overwrites it.
     let opened = Store::open(dir.path()).unwrap();
     let delta = sample.docs["docs/0"].delta_since(&VersionVector::new()).into();
-    opened.store.keep(Record { doc: "docs/0".parse().unwrap(), kind: Kind::DOC, delta }).await;
+    opened.store.append(Record { doc: "docs/0".parse().unwrap(), kind: Kind::DOC, delta }).await;
     opened.close().await;
     std::fs::write(dir.path().join(TABLES), &sample.files[0]).unwrap();
     let (wrong, reports) = sample.outcome(dir.path(), Options::default()).await;
@@ -345,9 +345,9 @@ async fn a_rebuild_survives_a_power_cut_at_any_operation() {
         file.set_len(bytes.len() as u64).and_then(|()| file.write(0, &bytes)).unwrap();
     }
     let open = |disk: &Disk| {
-        let shared = Arc::default();
-        let (db, halves) = files::open(disk, Options::default(), &shared)?;
-        tables::read_all(&Writer::open(db, halves, LOG_BYTES, shared)?.1.db)
+        let state = Arc::default();
+        let (db, halves) = files::open(disk, Options::default(), &state)?;
+        tables::read_all(&Writer::open(db, halves, LOG_BYTES, state)?.1.db)
     };
     let mut operations = 0;
     loop {
@@ -380,7 +380,7 @@ async fn a_large_store_is_verified_on_request() {
     replace_in(dir.path(), TABLES, b"tables-7-1;", b"tables-9-1;");
     std::fs::write(dir.path().join(VERIFY), "").unwrap();
     let opened = Store::open_with(dir.path(), as_large()).unwrap();
-    assert!(opened.store.shared.quarantined()[0].starts_with("docs/7: ") && !dir.path().has(VERIFY));
+    assert!(opened.store.state.health().quarantined()[0].starts_with("docs/7: ") && !dir.path().has(VERIFY));
     opened.close().await;
 }
 
@@ -409,12 +409,15 @@ async fn damage_that_compaction_finds_is_repaired_from_memory() {
     while tables::row(&store.db, "d").unwrap().unwrap().number == row.number {
         put("large", large()).await;
     }
-    assert_eq!(store.shared.quarantined(), Vec::<String>::new());
+    assert_eq!(store.state.health().quarantined(), Vec::<String>::new());
     drop(store);
     peer.shutdown().await;
     let again = Store::open(dir.path()).unwrap();
     let (doc, _) = read(&again.store, "d").await.unwrap();
-    assert!(doc.as_doc().unwrap().value().to_string().contains("kept") && !again.store.shared.has_damage());
+    assert!(
+        doc.as_doc().unwrap().value().to_string().contains("kept")
+            && !again.store.state.health().has_damage()
+    );
     again.close().await;
 }
 
@@ -424,8 +427,8 @@ async fn the_longest_name_is_read_back_from_the_log() {
     let name = "n".repeat(DocId::MAX_BYTES);
     let opened = Store::open(dir.path()).unwrap();
     let (record, _) = noise(&name, 10);
-    opened.store.keep(record.clone()).await;
-    opened.store.shared.changed(usize::from(lane(&record.doc))).await;
+    opened.store.append(record.clone()).await;
+    opened.store.state.changed(usize::from(lane(&record.doc))).await;
     for file in FILES {
         std::fs::copy(dir.path().join(file), killed.path().join(file)).unwrap();
     }

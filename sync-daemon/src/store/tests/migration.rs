@@ -1,8 +1,6 @@
 //! Tests that stores of older versions can be opened and are upgraded.
 
-use automerge::transaction::Transactable;
 use crdt::Replicated;
-use crdt::sync::Document;
 use redb::{ReadableDatabase, TableDefinition};
 
 use super::{id, read, record};
@@ -25,6 +23,11 @@ fn log_record(generation: u64, record: &Record) -> Vec<u8> {
 /// Writes a store as a program of this format left it when it was killed. It has the document `in/d`, with a joined delta, two
 /// more in the tables, and one in each half of the log that the format had. Returns that document.
 fn write_store(dir: &(impl Directory + ?Sized), format: u64) -> crdt::Doc {
+    write_store_of_kind(dir, format, Kind::DOC)
+}
+
+/// Like [`write_store`], but the index gives the document this kind.
+pub(super) fn write_store_of_kind(dir: &(impl Directory + ?Sized), format: u64, kind: Kind) -> crdt::Doc {
     let mut doc = crdt::Doc::new(id(1));
     let edit = |doc: &mut crdt::Doc, n| Record { doc: "in/d".parse().unwrap(), ..record(doc, n) };
     (0..3).for_each(|n| drop(edit(&mut doc, n)));
@@ -34,7 +37,7 @@ fn write_store(dir: &(impl Directory + ?Sized), format: u64) -> crdt::Doc {
     {
         let (mut meta, mut deltas) =
             (tx.open_table(META.unchecked()).unwrap(), tx.open_table(DELTAS.unchecked()).unwrap());
-        let (mut row, bytes) = (Row::new(5, Kind::DOC), joined.to_bytes());
+        let (mut row, bytes) = (Row::new(5, kind), joined.to_bytes());
         if format < 5 {
             deltas.insert((5, 2), &bytes[..]).unwrap();
         } else {
@@ -49,7 +52,7 @@ fn write_store(dir: &(impl Directory + ?Sized), format: u64) -> crdt::Doc {
             row.add(delta.to_bytes().len(), &delta.spans);
         }
         if format == 1 {
-            tx.open_table(recovery::migrate::DOCS_1).unwrap().insert("in/d", (5, 0)).unwrap();
+            tx.open_table(recovery::migrate::DOCS_1).unwrap().insert("in/d", (5, kind.0)).unwrap();
         } else {
             tx.open_table(INDEX.unchecked())
                 .unwrap()
@@ -93,19 +96,23 @@ async fn stores_of_all_earlier_formats_are_upgraded() {
         let mut doc = write_store(dir.path(), format);
         for round in 0..2 {
             let opened = Store::open(dir.path()).unwrap();
-            assert_eq!(opened.store.shared.quarantined(), Vec::<String>::new(), "format {format}");
+            assert_eq!(opened.store.state.health().quarantined(), Vec::<String>::new(), "format {format}");
             assert_eq!(opened.id == 77, format == 8);
             let listed = opened.docs().remove(0);
             assert_eq!(listed.version, *doc.version(), "format {format}");
-            assert_eq!(listed.notes.elsewhere().total(), if format >= 5 { 5 } else { 0 });
+            assert_eq!(listed.outbox.remote_version().total(), if format >= 5 { 5 } else { 0 });
             let (stored, _) = read(&opened.store, "in/d").await.unwrap();
             assert_eq!(stored.as_doc().unwrap().value(), doc.value());
-            opened.store.keep(Record { doc: listed.doc, ..record(&mut doc, round) }).await;
+            opened.store.append(Record { doc: listed.doc, ..record(&mut doc, round) }).await;
             let new = format!("in/new{round}").parse().unwrap();
-            opened.store.keep(Record { doc: new, ..record(&mut crdt::Doc::new(id(2)), 0) }).await;
+            opened.store.append(Record { doc: new, ..record(&mut crdt::Doc::new(id(2)), 0) }).await;
             opened.close().await;
         }
-        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 3, "no other file stays");
+        assert_eq!(
+            std::fs::read_dir(dir.path()).unwrap().count(),
+            3 + usize::from(cfg!(windows)),
+            "no other file stays"
+        );
         let db = Database::open(dir.path().join(files::TABLES)).unwrap();
         assert_eq!((tables::format(&db).unwrap(), tables::strays(&db).unwrap()), (tables::FORMAT, 0));
         let totals =
@@ -158,7 +165,7 @@ async fn damage_in_a_log_of_an_earlier_format_is_reported_and_later_records_are_
     let opened = Store::open(dir.path()).unwrap();
     let names: Vec<String> = opened.docs().iter().map(|listed| listed.doc.to_string()).collect();
     assert_eq!(names, ["first", "in/d", "third"]);
-    assert!(opened.store.shared.quarantined()[0].contains("store.log2 is damaged"));
+    assert!(opened.store.state.health().quarantined()[0].contains("store.log2 is damaged"));
     opened.close().await;
 }
 
@@ -175,8 +182,12 @@ fn a_store_of_a_newer_format_is_refused() {
 }
 
 /// What earlier versions took from others and stored is judged by the rules of their time: a document that is refused would begin anew.
+#[cfg(feature = "gateways")]
 #[tokio::test]
 async fn what_earlier_versions_took_is_still_read() {
+    use automerge::transaction::Transactable;
+    use crdt::sync::Document;
+
     let replace = |delta: &mut Delta, old: &[u8], new: &[u8]| {
         let at = delta.body.windows(old.len()).position(|part| part == old).unwrap();
         delta.body.splice(at..at + old.len(), new.iter().copied());
@@ -215,7 +226,7 @@ async fn what_earlier_versions_took_is_still_read() {
     let names = ["yjs", "automerge", "doc"];
     for ((name, doc), delta) in names.iter().zip(&docs).zip([yjs, automerge, whole]) {
         let delta = Arc::new(delta);
-        opened.store.keep(Record { doc: name.parse().unwrap(), kind: doc.kind(), delta }).await;
+        opened.store.append(Record { doc: name.parse().unwrap(), kind: doc.kind(), delta }).await;
     }
     opened.close().await;
     let again = Store::open(dir.path()).unwrap();

@@ -1,4 +1,5 @@
-//! At the start: reads the log, reports what it has lost, and moves the rest into the tables.
+//! Replays the write-ahead log at startup: reports the records that are lost, and moves the rest into the
+//! tables.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,12 +10,12 @@ use crdt::sync::{DocId, Document, Kind};
 use crdt::{ReplicaId, Replicated, VersionVector};
 use redb::{Database, ReadTransaction, ReadableDatabase};
 
-use super::{Generations, Halves, Header, Log, Scan};
+use super::{Generations, Halves, Header, Scan, WalFile};
 use crate::store::files::{LOG_FILES, TABLES};
 use crate::store::recovery::quarantine::{self, Report, SET_ASIDE, UNKNOWN};
 use crate::store::tables::{self, Row};
 use crate::store::wal;
-use crate::store::{Error, RESET, Record, Shared, reading};
+use crate::store::{Error, RESET, Record, StoreState, reading};
 
 /// Moves the log into the tables. Returns its halves, empty and in the order in which they will be written, and their
 /// generations.
@@ -22,8 +23,8 @@ pub(in crate::store) fn start(
     db: &Database,
     halves: Halves,
     log_bytes: u64,
-    shared: &Shared,
-) -> Result<([Log; 2], Generations), Error> {
+    state: &StoreState,
+) -> Result<([WalFile; 2], Generations), Error> {
     let (id, stored) = (tables::id(db)?, tables::generations(db)?);
     let [first, second] = halves;
     let contents = [wal::contents(&*first)?, wal::contents(&*second)?];
@@ -31,12 +32,12 @@ pub(in crate::store) fn start(
     let (records, reports) = applicable(db, scan(&contents, headers, stored))?;
     if !reports.is_empty() {
         // Both come before the files are repaired, so that a crash cannot hide the loss.
-        LOG_FILES.iter().zip(&contents).for_each(|(name, bytes)| shared.keep_copy(name, bytes));
+        LOG_FILES.iter().zip(&contents).for_each(|(name, bytes)| state.keep_copy(name, bytes));
         report(db, &reports)?;
-        shared.works()?;
+        state.health().check()?;
     }
-    let mut first = Log::open(first, log_bytes, id, headers[0].is_some())?;
-    let mut second = Log::open(second, log_bytes, id, headers[1].is_some())?;
+    let mut first = WalFile::open(first, log_bytes, id, headers[0].is_some())?;
+    let mut second = WalFile::open(second, log_bytes, id, headers[1].is_some())?;
 
     // Choose new generations even for an empty log: complete records may follow one that was torn by a power cut, and would
     // count again after new ones.
@@ -47,12 +48,21 @@ pub(in crate::store) fn start(
     if !recovered.is_empty() {
         tables::put(db, recovered.iter(), generations)?;
     }
-    tables::conclude(db)?;
-    shared.works()?;
+    tables::flush_freed_pages(db)?;
+    state.health().check()?;
     first.restart(generations.older, generations.turn - 1)?;
     second.restart(generations.next, generations.turn)?;
-    quarantine::all(db)?.into_iter().for_each(|(name, report)| shared.report(name, report));
+    quarantine::all(db)?.into_iter().for_each(|(name, report)| state.health().report(name, report));
     Ok(([first, second], generations))
+}
+
+/// The records that [`start`] would find in the log, including damaged ones. Writes nothing.
+pub(in crate::store) fn pending(db: &Database, contents: &[Vec<u8>; 2]) -> impl Iterator<Item = Record> {
+    // If the tables have lost the generations, the headers decide, as they do after a rebuild.
+    let stored = reading(|| tables::generations(db)).unwrap_or(Generations { older: 0, next: 0, turn: 0 });
+    let Scan { records, damaged, .. } =
+        scan(contents, contents.each_ref().map(|bytes| Header::read(bytes)), stored);
+    records.into_iter().chain(damaged)
 }
 
 /// Reads the records that are not in the tables yet.
@@ -100,7 +110,7 @@ pub(in crate::store) fn applicable(db: &Database, scan: Scan) -> Result<(Vec<Rec
     let lacks = |record: &Record, why| (record.doc.to_string(), Report::new(why, record.version()));
     reports.extend(lost.map(|why| (UNKNOWN.to_owned(), Report::new(why, VersionVector::new()))));
     for record in damaged.iter().filter(|record| record.is_content()) {
-        reports.push(lacks(record, "a record of it in the log is damaged"));
+        reports.push(lacks(record, "one of its records in the log is damaged"));
     }
     let earlier = quarantine::all(db)?;
     let suspects: BTreeSet<String> = earlier.iter().chain(&reports).map(|(name, _)| name.clone()).collect();
@@ -115,7 +125,7 @@ pub(in crate::store) fn applicable(db: &Database, scan: Scan) -> Result<(Vec<Rec
         };
         let fits = state.take(record);
         if !fits {
-            reports.push(lacks(record, "edits of it in the log depend on edits that are lost"));
+            reports.push(lacks(record, "some of its edits in the log depend on lost edits"));
         }
         fits
     });
@@ -135,7 +145,7 @@ impl State {
         let read = || match tables::row_in(tx, doc.as_str())? {
             None => Ok(State::Absent),
             Some(row) if row.kind == Kind::DELETED => Ok(State::Unchecked),
-            Some(row) => Ok(State::Read(Box::new(tables::parts_in(tx, &row)?.doc))),
+            Some(row) => Ok(State::Read(Box::new(tables::load_in(tx, &row)?.doc))),
         };
         reading(read).unwrap_or(State::Unchecked)
     }
@@ -164,7 +174,7 @@ pub(in crate::store) fn report(db: &Database, reports: &Reports) -> Result<(), E
     quarantine::change(db, |tables| {
         for (name, report) in reports {
             tables.add(name, report)?;
-            tables::row_in(&tx, name)?.map_or(Ok(()), |row| tables.settle(name, &row))?;
+            tables::row_in(&tx, name)?.map_or(Ok(()), |row| tables.release_if_restored(name, &row))?;
         }
         Ok(())
     })
@@ -179,7 +189,7 @@ fn readable_again(db: &Database) -> Result<Vec<Record>, Error> {
         let now = tables::row_in(&tx, name)?;
         if now.is_none_or(|now| now.kind == row.kind && !now.version.covers(&row.version))
             && let Ok(doc) = name.parse()
-            && let Ok(parts) = reading(|| tables::parts_in(&tx, &row))
+            && let Ok(parts) = reading(|| tables::load_in(&tx, &row))
             && !parts.doc.version().is_empty()
         {
             tracing::info!(name, "a document in quarantine can be read again");

@@ -1,4 +1,4 @@
-//! The writing thread: makes all records that have arrived durable with one fsync.
+//! The writer thread: appends all waiting records to the write-ahead log with one fsync (group commit).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc as threads};
@@ -9,9 +9,9 @@ use crdt::sync::DocId;
 use redb::Database;
 use tokio::sync::mpsc;
 
-use super::{Halves, Log};
-use crate::store::checkpoint::{Begun, Job, Mover};
-use crate::store::{Error, NOTES, Record, Shared, Task, guarded};
+use super::{Halves, WalFile};
+use crate::store::checkpoint::{Checkpointer, Job, Started};
+use crate::store::{Error, OUTBOX, Record, StoreState, Task, guarded};
 
 /// The maximum number of records in a commit.
 const COMMIT_RECORDS: usize = 2048;
@@ -23,30 +23,30 @@ const LOG_RECORDS: usize = 4096;
 /// arrives after a longer pause does not wait.
 const COMMIT_EVERY: Duration = Duration::from_millis(5);
 
-/// The writing thread.
+/// The state of the writer thread.
 pub(in crate::store) struct Writer {
     /// The half of the log in use, and its records.
-    half: Log,
+    half: WalFile,
     logged: Vec<Record>,
-    /// The other half, unless it is being moved into the tables.
-    other: Option<Log>,
-    emptied: threads::Receiver<Log>,
+    /// The other half, unless it is being checkpointed.
+    other: Option<WalFile>,
+    emptied: threads::Receiver<WalFile>,
     jobs: threads::Sender<Job>,
-    pub(in crate::store) shared: Arc<Shared>,
+    pub(in crate::store) state: Arc<StoreState>,
 }
 
 impl Writer {
-    /// Moves the log into the tables, and gets ready to write.
+    /// Replays the log into the tables, and prepares both threads.
     pub(in crate::store) fn open(
         db: Database,
         halves: Halves,
         log_bytes: u64,
-        shared: Arc<Shared>,
-    ) -> Result<(Self, Mover), Error> {
-        let begun = Mover::open(db, halves, log_bytes, Arc::clone(&shared))?;
-        let Begun { mover, halves: [half, other], jobs, emptied } = begun;
-        let writer = Writer { half, logged: Vec::new(), other: Some(other), emptied, jobs, shared };
-        Ok((writer, mover))
+        state: Arc<StoreState>,
+    ) -> Result<(Self, Checkpointer), Error> {
+        let started = Checkpointer::open(db, halves, log_bytes, Arc::clone(&state))?;
+        let Started { checkpointer, halves: [half, other], jobs, emptied } = started;
+        let writer = Writer { half, logged: Vec::new(), other: Some(other), emptied, jobs, state };
+        Ok((writer, checkpointer))
     }
 
     #[cfg(feature = "simulation")]
@@ -55,8 +55,8 @@ impl Writer {
             tokio::time::sleep(COMMIT_EVERY + Duration::from_millis(fastrand::u64(0..60))).await;
             let tasks = gather(first, &mut queue);
             let records = || tasks.iter().flat_map(Task::records);
-            while self.must_wait(records) && self.shared.failure().is_none() {
-                tokio::time::sleep(crate::store::LOOK_EVERY).await;
+            while self.must_wait(records) && !self.state.health().has_failed() {
+                tokio::time::sleep(crate::store::POLL_INTERVAL).await;
             }
             self.write(tasks);
         }
@@ -76,20 +76,20 @@ impl Writer {
         self.end();
     }
 
-    /// Moves the log into the tables, so that the next start does not have to.
+    /// Requests a final checkpoint, so that the next start has nothing to replay.
     fn end(self) {
-        if !self.logged.is_empty() && self.shared.failure().is_none() {
-            let _ = self.jobs.send(Job::Move(self.half, self.logged));
+        if !self.logged.is_empty() && !self.state.health().has_failed() {
+            let _ = self.jobs.send(Job::Checkpoint(self.half, self.logged));
         }
     }
 
     /// Carries out tasks.
     fn write(&mut self, tasks: Vec<Task>) {
-        if self.shared.failure().is_none()
+        if !self.state.health().has_failed()
             && let Err(error) = guarded(|| self.carry_out(tasks))
         {
-            tracing::error!(%error, "the store has failed; nothing more becomes durable");
-            self.shared.fail(error.to_string());
+            tracing::error!(%error, "the store has failed; edits are no longer saved to disk");
+            self.state.fail(error.to_string());
         }
     }
 
@@ -97,13 +97,13 @@ impl Writer {
         let (mut batch, mut permits) = (Vec::new(), Vec::new());
         for task in tasks {
             match task {
-                Task::Keep(record, permit) => {
+                Task::Append(record, permit) => {
                     batch.push(record);
                     permits.push(permit);
                 }
                 Task::Rewrite(records) => batch.extend(records),
                 // If the other thread has ended, it has failed, and that is already noted.
-                Task::Pass(job) => drop(self.jobs.send(job)),
+                Task::Forward(job) => drop(self.jobs.send(job)),
             }
         }
         if batch.is_empty() { Ok(()) } else { self.commit(batch) }
@@ -119,15 +119,15 @@ impl Writer {
             self.switch()?;
             self.half.stage(batch.iter());
         }
-        // Notes need no sync of their own: the next one makes them safe, and they survive if only the
-        // program is killed.
+        // Outbox records need no fsync of their own. The next one covers them, and they survive a crash of
+        // the process anyway.
         self.half.write()?;
-        if batch.iter().any(|record| record.kind != NOTES) {
+        if batch.iter().any(|record| record.kind != OUTBOX) {
             self.half.sync()?;
         }
-        self.shared.note_logged(&batch);
+        self.state.memtable().insert(&batch);
         self.logged.append(&mut batch);
-        self.shared.note_durable(durable);
+        self.state.mark_durable(durable);
         Ok(())
     }
 
@@ -147,16 +147,16 @@ impl Writer {
         self.other.is_none() && !self.has_room(records)
     }
 
-    /// Switches to the other half of the log, and has the full one moved into the tables. Waits if the other one is still being
-    /// moved.
+    /// Switches to the other half of the log, and requests a checkpoint of the full one. Waits if the
+    /// previous checkpoint has not finished.
     fn switch(&mut self) -> Result<(), Error> {
         let other = match self.other.take() {
             Some(other) => other,
             None => self.emptied.recv().map_err(|_| "cannot write the tables")?,
         };
         let full = std::mem::replace(&mut self.half, other);
-        self.shared.begin_moving();
-        let _ = self.jobs.send(Job::Move(full, std::mem::take(&mut self.logged)));
+        self.state.memtable().freeze();
+        let _ = self.jobs.send(Job::Checkpoint(full, std::mem::take(&mut self.logged)));
         Ok(())
     }
 }

@@ -1,0 +1,127 @@
+//! `/v1/doc/NAME`: reading a document as JSON, and deleting it.
+
+use std::time::Duration;
+
+use crdt::doc::AnyDoc;
+use crdt::sync::{DocId, Document, Kind};
+use hyper::StatusCode;
+use tokio::sync::oneshot;
+
+use super::Request;
+use super::response::{self, Response, text};
+use crate::error::PeerError;
+use crate::lane::driver::Driver;
+use crate::net::budget::Budget;
+use crate::peer::version_token::Token;
+use crate::peer::write_concern::WriteConcern;
+use crate::status::describe;
+
+/// How long a request with `?covers=` waits by default, and at most.
+const DEFAULT_WAIT: Duration = Duration::from_secs(5);
+const MAX_WAIT: Duration = Duration::from_secs(60);
+
+static BUDGET: Budget = response::json_budget();
+
+/// Returns the document as JSON: 404 if it does not exist here, and 410 if it was deleted.
+///
+/// With `?covers=TOKEN`, first waits until the document includes the version in the [`Token`], for
+/// `&wait=SECONDS`. Answers 503 with `Retry-After` if the time runs out.
+pub(super) async fn get(request: Request) -> Response {
+    let id = match readable_doc(&request, request.tail()) {
+        Ok(id) => id,
+        Err(refusal) => return *refusal,
+    };
+    if let Some(refusal) = wait_until_covered(&request, &id).await {
+        return refusal;
+    }
+    let (doc, (reply, json)) = (id.clone(), oneshot::channel());
+    let to_json = |doc: &mut AnyDoc| (doc.kind() != Kind::DELETED).then(|| doc.value().to_string());
+    let start_reading = move |driver: &mut Driver, now| {
+        if driver.is_lost(&doc) {
+            return false;
+        }
+        // Converting a Yjs document is slow, because the order of its items has to be computed first.
+        let is_slow = driver.node.kind(&doc) == Some(Kind::YJS);
+        driver.work_in(now, &doc, is_slow, move |lent| lent.edit(to_json), reply);
+        true
+    };
+    match request.peer().with_doc(&id, start_reading).await {
+        Ok(true) => {}
+        Ok(false) => {
+            let body = "the stored document is damaged, and is in quarantine until a peer restores it\n";
+            return response::retry_after(5, body);
+        }
+        Err(error) => return response::unavailable(error),
+    }
+    match json.await {
+        Ok(Some(json)) => response::json(json, &BUDGET),
+        Ok(None) => gone(),
+        Err(_) => not_found(),
+    }
+}
+
+/// Handles `?covers=`. Returns the error response if the document does not reach that version in time.
+async fn wait_until_covered(request: &Request, id: &DocId) -> Option<Response> {
+    let token = match request.query("covers")?.parse::<Token>() {
+        Ok(token) => token,
+        Err(error) => return Some(text(StatusCode::BAD_REQUEST, &format!("{error}\n"))),
+    };
+    let wait = request.query("wait").and_then(|wait| Duration::try_from_secs_f64(wait.parse().ok()?).ok());
+    let wait = wait.unwrap_or(DEFAULT_WAIT).min(MAX_WAIT);
+    match request.peer().wait_for(id, token.version(), WriteConcern::Memory, wait).await {
+        Ok(outcome) if outcome.is_acked() => None,
+        Ok(_) => {
+            Some(response::retry_after(1, "the requested writes have not arrived yet; try again later\n"))
+        }
+        Err(error) => Some(response::unavailable(error)),
+    }
+}
+
+/// Deletes the document on every peer. Answers once the deletion is on this daemon's disk, if it has one.
+pub(super) async fn delete(request: Request) -> Response {
+    let id = match readable_doc(&request, request.tail()) {
+        Ok(id) => id,
+        Err(refusal) => return *refusal,
+    };
+    if !request.access().writes(&id) {
+        return text(StatusCode::FORBIDDEN, "you may read it but not delete it\n");
+    }
+    let peer = request.peer();
+    let deleted = match peer.delete(&id).await {
+        Ok(Some(version)) => peer.wait_durable(&id, &version).await,
+        Ok(None) if peer.is_deleted(&id).await => return gone(),
+        Ok(None) => return not_found(),
+        Err(error) => Err(error),
+    };
+    match deleted {
+        Ok(()) => text(StatusCode::OK, "durable\n"),
+        Err(PeerError::NoStore) => text(StatusCode::OK, "in memory only\n"),
+        Err(error) => response::unavailable(error),
+    }
+}
+
+/// Parses a document name, and checks that the client may read the document and that the daemon carries it.
+pub(crate) fn readable_doc(request: &Request, name: &str) -> Result<DocId, Box<Response>> {
+    let Ok(id) = name.parse::<DocId>() else {
+        return Err(Box::new(text(StatusCode::BAD_REQUEST, "not a document name\n")));
+    };
+    let (access, config) = (request.access(), request.peer().config());
+    let reason = if !access.reads(&id) {
+        format!("the access token does not allow this document; it allows {}\n", describe(&access.readable()))
+    } else if !config.carries(&id) {
+        // A client learns only about the documents that it may read.
+        let carried = describe(&config.interest.meet(&access.readable()));
+        format!("this daemon does not carry it, but only {carried}; ask another daemon\n")
+    } else {
+        return Ok(id);
+    };
+    Err(Box::new(text(StatusCode::MISDIRECTED_REQUEST, &reason)))
+}
+
+pub(crate) fn gone() -> Response {
+    text(StatusCode::GONE, "it was deleted\n")
+}
+
+fn not_found() -> Response {
+    text(StatusCode::NOT_FOUND, "no such document\n")
+}

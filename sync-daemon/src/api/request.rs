@@ -1,0 +1,157 @@
+//! [`Request`]: an HTTP request as a handler receives it.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use crdt::sync::{Access, Interest};
+use hyper::Method;
+use hyper::body::Incoming;
+
+use super::Api;
+use super::response::{self, Response};
+use crate::auth::{Denied, Granted, Keys};
+use crate::gateway::Gateways;
+use crate::net::admission::Admission;
+use crate::net::listener::ConnectionSlot;
+use crate::net::upgrade::{self, Socket};
+use crate::peer::Peer;
+
+/// An HTTP request, the peer that it is for, and the result of checking its access token.
+pub(crate) struct Request {
+    api: Arc<Api>,
+    http: hyper::Request<Incoming>,
+    slot: Arc<ConnectionSlot>,
+    peer: Peer,
+    tail: String,
+    granted: Result<Granted, Denied>,
+}
+
+impl Request {
+    pub(super) fn new(
+        api: Arc<Api>,
+        http: hyper::Request<Incoming>,
+        slot: Arc<ConnectionSlot>,
+        peer: Peer,
+        tail: &str,
+    ) -> Self {
+        let granted = api.policy.authenticate(&http);
+        Request { api, http, slot, peer, tail: decode_percent(tail), granted }
+    }
+
+    pub(crate) fn peer(&self) -> &Peer {
+        &self.peer
+    }
+
+    pub(super) fn method(&self) -> &Method {
+        self.http.method()
+    }
+
+    /// The part of the path that follows the route's prefix, percent-decoded.
+    pub(crate) fn tail(&self) -> &str {
+        &self.tail
+    }
+
+    /// The value of a query parameter, percent-decoded.
+    pub(crate) fn query(&self, name: &str) -> Option<String> {
+        query_parameter(self.http.uri().query()?, name)
+    }
+
+    /// What the client's access token grants, or why the token was rejected.
+    pub(crate) fn granted(&self) -> Result<&Granted, Denied> {
+        self.granted.as_ref().map_err(|denied| *denied)
+    }
+
+    /// The documents that the client may read and write. Without a valid token there are none.
+    pub(crate) fn access(&self) -> Cow<'_, Access> {
+        self.granted().map_or_else(|_| Cow::default(), |granted| Cow::Borrowed(&granted.access))
+    }
+
+    pub(crate) fn may_read_all(&self) -> bool {
+        self.access().readable().includes_all(&Interest::everything())
+    }
+
+    /// Whether the `Host` header names this daemon.
+    pub(crate) fn is_allowed_host(&self) -> bool {
+        self.api.policy.is_allowed_host(self.http.headers())
+    }
+
+    /// The keys that verify access tokens, if the daemon has any.
+    pub(crate) fn keys(&self) -> Option<&Keys> {
+        self.api.policy.keys()
+    }
+
+    pub(crate) fn admission(&self) -> &Admission {
+        &self.api.admission
+    }
+
+    pub(crate) fn gateways(&self) -> &Gateways {
+        &self.api.gateways
+    }
+
+    /// Whether the client asks for a WebSocket connection.
+    pub(crate) fn is_upgrade(&self) -> bool {
+        upgrade::is_requested(self.http.headers())
+    }
+
+    /// Accepts a WebSocket upgrade, and runs `serve` on the connection in a new task. The connection has the
+    /// permissions in `granted`.
+    pub(crate) fn upgrade<F: Future<Output = ()> + Send>(
+        self,
+        granted: Granted,
+        serve: impl FnOnce(Socket) -> F + Send + 'static,
+    ) -> Response {
+        let Some(handshake) = upgrade::handshake(self.http.headers()) else {
+            return response::upgrade_required();
+        };
+        if self.peer.is_stopped() {
+            return response::stopping();
+        }
+        let (upgraded, slot) = (hyper::upgrade::on(self.http), self.slot);
+        tokio::spawn(async move {
+            if let Some(socket) = upgraded.await.ok().and_then(|upgraded| Socket::new(upgraded, granted)) {
+                serve(socket).await;
+            }
+            drop(slot); // the connection counts towards the limits until here
+        });
+        handshake
+    }
+}
+
+pub(super) fn query_parameter(query: &str, name: &str) -> Option<String> {
+    let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
+    pairs.find(|(key, _)| *key == name).map(|(_, value)| decode_percent(value))
+}
+
+/// Decodes percent-encoding. Invalid escapes stay as they are, because browsers do not encode a lone `%`.
+fn decode_percent(s: &str) -> String {
+    let mut bytes = Vec::with_capacity(s.len());
+    let mut rest = s.as_bytes();
+    let digit = |b: u8| char::from(b).to_digit(16).map(|digit| digit as u8);
+    while let Some((first, after)) = rest.split_first() {
+        let escaped = match rest {
+            [b'%', high, low, after @ ..] => {
+                digit(*high).zip(digit(*low)).map(|of| (of.0 << 4 | of.1, after))
+            }
+            _ => None,
+        };
+        let (byte, after) = escaped.unwrap_or((*first, after));
+        bytes.push(byte);
+        rest = after;
+    }
+    String::from_utf8(bytes).unwrap_or_else(|_| s.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A y-websocket room named `100%` could not be opened.
+    #[test]
+    fn a_percent_sign_may_stand_alone() {
+        for (path, name) in
+            [("100%", "100%"), ("%", "%"), ("%zz%2", "%zz%2"), ("a%20b%C3%a9", "a bé"), ("50%ab", "50%ab")]
+        {
+            assert_eq!(decode_percent(path), name);
+        }
+    }
+}

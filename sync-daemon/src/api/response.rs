@@ -1,0 +1,122 @@
+//! The responses that handlers return.
+
+use std::fmt::Display;
+use std::time::{Duration, UNIX_EPOCH};
+
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::StatusCode;
+use hyper::header::{self, HeaderValue};
+
+use crate::auth::Denied;
+use crate::net::budget::{Budget, Permit};
+use crate::platform::wall_clock_ms;
+
+/// How many bytes of large JSON responses may wait for clients to read them, for each [`json_budget`].
+const MAX_UNREAD_BYTES: usize = 256 << 20;
+/// A response up to this length is not charged to a budget. The connection limit bounds their number.
+const SMALL_BODY: usize = 64 << 10;
+
+pub(crate) type Response = hyper::Response<Full<Bytes>>;
+
+/// A 200 response with this content type.
+pub(crate) fn ok(content_type: &'static str, body: impl Into<Bytes>) -> Response {
+    let mut response = Response::new(Full::new(body.into()));
+    response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
+    let now = UNIX_EPOCH + Duration::from_millis(wall_clock_ms());
+    if let Ok(date) = httpdate::fmt_http_date(now).try_into() {
+        response.headers_mut().insert(header::DATE, date);
+    }
+    response
+}
+
+/// A plain text response. By convention the body ends with a newline.
+pub(crate) fn text(status: StatusCode, body: &str) -> Response {
+    let mut response = ok("text/plain; charset=utf-8", body.to_owned());
+    *response.status_mut() = status;
+    response
+}
+
+/// A budget for the [`json`] responses of one route, so that slow readers of one cannot starve another.
+pub(super) const fn json_budget() -> Budget {
+    Budget::new(MAX_UNREAD_BYTES)
+}
+
+/// A JSON response, or 503 if too many large responses in `budget` are still waiting to be read.
+pub(super) fn json(body: String, budget: &'static Budget) -> Response {
+    match ChargedBody::charge(body, budget) {
+        Some(body) => ok("application/json", body),
+        None => retry_after(1, "too many large responses are in progress; try again later\n"),
+    }
+}
+
+/// A 503 response that tells the client after how many seconds to retry.
+pub(super) fn retry_after(seconds: u64, body: &str) -> Response {
+    let mut response = text(StatusCode::SERVICE_UNAVAILABLE, body);
+    response.headers_mut().insert(header::RETRY_AFTER, seconds.into());
+    response
+}
+
+pub(super) fn unavailable(cause: impl Display) -> Response {
+    text(StatusCode::SERVICE_UNAVAILABLE, &format!("{cause}\n"))
+}
+
+pub(super) fn stopping() -> Response {
+    unavailable("the daemon is stopping")
+}
+
+pub(crate) fn unauthorized(denied: Denied) -> Response {
+    let mut response = text(StatusCode::UNAUTHORIZED, &format!("{denied}\n"));
+    response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+    response
+}
+
+/// The response to a plain HTTP request for a WebSocket endpoint.
+pub(crate) fn upgrade_required() -> Response {
+    text(StatusCode::UPGRADE_REQUIRED, "this path is for WebSocket connections\n")
+}
+
+/// A large body, which is charged to a budget until it has been sent. There may be thousands of clients,
+/// and each may take minutes to read its response.
+struct ChargedBody {
+    body: String,
+    _permit: Permit,
+}
+
+impl ChargedBody {
+    /// Returns `None` if the budget is exhausted.
+    fn charge(body: String, budget: &'static Budget) -> Option<Bytes> {
+        if body.len() <= SMALL_BODY {
+            return Some(body.into());
+        }
+        let mut permit = budget.permit();
+        // The charge is capped so that a document larger than the budget can still be read.
+        let fits = permit.resize(body.len().min(MAX_UNREAD_BYTES / 2));
+        fits.then(|| Bytes::from_owner(ChargedBody { body, _permit: permit }))
+    }
+}
+
+impl AsRef<[u8]> for ChargedBody {
+    fn as_ref(&self) -> &[u8] {
+        self.body.as_bytes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Clients that requested a large document and did not read it could use up the memory, as each had its
+    /// own JSON. After that was limited, they could still keep others from reading small documents.
+    #[test]
+    fn unread_large_responses_share_a_budget() {
+        const LARGE: usize = SMALL_BODY + 1;
+        static BUDGET: Budget = Budget::new(2 * LARGE);
+        let large = || ChargedBody::charge("x".repeat(LARGE), &BUDGET);
+        let (first, second) = (large().unwrap(), large().unwrap());
+        assert_eq!((first.len(), large()), (LARGE, None));
+        assert!(ChargedBody::charge("x".repeat(SMALL_BODY), &BUDGET).is_some());
+        drop(second);
+        assert!(large().is_some());
+    }
+}

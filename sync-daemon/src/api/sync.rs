@@ -1,0 +1,22 @@
+//! `/sync`: the WebSocket endpoint for daemons and apps that speak the native sync protocol.
+
+use super::Request;
+use super::response::{self, Response};
+use crate::net::admission::RetryAfter;
+use crate::net::conn;
+
+/// Upgrades the connection to a link. Answers 503 with `Retry-After` while too many clients are connecting.
+pub(super) async fn connect(request: Request) -> Response {
+    let ticket = match request.admission().admit().await {
+        Ok(ticket) => ticket,
+        Err(RetryAfter { seconds }) => {
+            return response::retry_after(seconds, "too many clients are connecting; try again later\n");
+        }
+    };
+    let Some(lanes) = request.peer().lanes() else { return response::stopping() };
+    let granted = request.granted().cloned().unwrap_or_default();
+    request.upgrade(granted, |socket| async move {
+        let ws = socket.into_websocket(conn::settings()).await;
+        conn::serve(ws, false, Some(ticket), lanes).await;
+    })
+}

@@ -1,0 +1,100 @@
+//! The handlers of the gateways' routes: each upgrades a request to WebSocket and starts its protocol.
+
+use std::sync::Arc;
+
+use tokio_tungstenite::WebSocketStream;
+
+use super::{MAX_MESSAGE, admit, automerge_repo, hocuspocus, refuse, yjs};
+use crate::api::response::{self, Response};
+use crate::api::{self, Request, docs};
+use crate::auth::Granted;
+use crate::net::admission::Admission;
+use crate::net::conn::{self, Incoming, Pipe, Reader, Refusal, Wire};
+use crate::net::upgrade::Socket;
+
+/// The rooms in which the gateway clients of one peer meet. Both Yjs providers use the same rooms.
+#[derive(Debug, Default)]
+pub(crate) struct Gateways {
+    automerge_repo: Arc<automerge_repo::Rooms>,
+    yjs: Arc<yjs::Rooms>,
+}
+
+/// `/automerge-repo`. The upgrade succeeds even with a bad token, and the client is refused afterwards: in
+/// Node, any other response ends the client's program.
+pub(crate) async fn connect_automerge_repo(request: Request) -> Response {
+    let (peer, rooms) = (request.peer().downgrade(), Arc::clone(&request.gateways().automerge_repo));
+    let (admission, refusal) = (request.admission().clone(), request.granted().err().map(Refusal::from));
+    let granted = request.granted().cloned().unwrap_or_default();
+    request.upgrade(granted, |socket| async move {
+        let (ws, wire) = open_when_admitted(socket, &admission).await;
+        automerge_repo::serve(ws, wire, peer, rooms, refusal).await;
+    })
+}
+
+/// `/hocuspocus`. The client sends an access token for each document, and is admitted after the first one.
+pub(crate) async fn connect_hocuspocus(request: Request) -> Response {
+    let (peer, rooms) = (request.peer().downgrade(), Arc::clone(&request.gateways().yjs));
+    let (admission, keys) = (request.admission().clone(), request.keys().cloned());
+    let granted = if keys.is_some() { Granted::default() } else { Granted::everything() };
+    request.upgrade(granted, |socket| async move {
+        let (ws, wire) = open(socket).await;
+        hocuspocus::serve(ws, wire, peer, rooms, keys, admission).await;
+    })
+}
+
+/// `/yjs/ROOM`, for y-websocket. The room is the document `yjs/ROOM`.
+pub(crate) async fn connect_y_websocket(request: Request) -> Response {
+    if request.tail().is_empty() || !request.is_upgrade() {
+        return explain_room(&request).await;
+    }
+    let admitted = match request.granted() {
+        Ok(granted) => admit::room(request.peer(), &granted.access, request.tail())
+            .await
+            .map(|doc| (doc, granted.clone())),
+        Err(denied) => Err(denied.into()),
+    };
+    let (peer, rooms) = (request.peer().downgrade(), Arc::clone(&request.gateways().yjs));
+    let admission = request.admission().clone();
+    match admitted {
+        Ok((doc, granted)) => request.upgrade(granted, |socket| async move {
+            let (ws, wire) = open_when_admitted(socket, &admission).await;
+            yjs::serve(ws, wire, peer, rooms, doc).await;
+        }),
+        // A browser hides the status of a failed upgrade from the app, so the refusal is a close frame.
+        Err(refusal) => request.upgrade(Granted::default(), |socket| async move {
+            let (ws, _) = open(socket).await;
+            refuse(Incoming::new(ws), refusal).await;
+        }),
+    }
+}
+
+/// Answers a request that cannot become a connection to a room, with an HTTP status that says why.
+async fn explain_room(request: &Request) -> Response {
+    if let Err(denied) = request.granted() {
+        return response::unauthorized(denied);
+    }
+    if request.tail().is_empty() {
+        return api::no_route(request);
+    }
+    let doc = match docs::readable_doc(request, &format!("{}{}", admit::PREFIX, request.tail())) {
+        Ok(doc) => doc,
+        Err(refusal) => return *refusal,
+    };
+    if request.peer().is_deleted(&doc).await { docs::gone() } else { response::upgrade_required() }
+}
+
+type Connection = (WebSocketStream<Pipe<Reader>>, Arc<Wire>);
+
+async fn open(socket: Socket) -> Connection {
+    let wire = Arc::clone(socket.wire());
+    (socket.into_websocket(conn::settings_for(MAX_MESSAGE)).await, wire)
+}
+
+async fn open_when_admitted(socket: Socket, admission: &Admission) -> Connection {
+    // A client without a valid token must not take an admission slot from others.
+    let wire = Arc::clone(socket.wire());
+    if !wire.is_unauthenticated() {
+        wire.wait_for_admission(admission).await;
+    }
+    open(socket).await
+}
