@@ -93,7 +93,7 @@ fn seeds_get_past_the_readers() {
     }
     assert_eq!(
         applied("delta/nil-author"),
-        Err(ApplyError::Refused("events of the nil id, which never writes"))
+        Err(ApplyError::Refused("the nil replica id cannot be the author of events"))
     );
 
     for name in ["saved/pieces", "saved/piece-content"] {

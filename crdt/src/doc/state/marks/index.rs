@@ -132,7 +132,7 @@ enum Entries {
 
 /// A block with more entries than this is split. The `small-blocks` feature lowers the limit, so that tests
 /// with few marks still build a tree of several levels.
-const MAX_BLOCK: usize = if cfg!(feature = "small-blocks") { 4 } else { 16 };
+const MAX_BLOCK: usize = if cfg!(all(debug_assertions, feature = "small-blocks")) { 4 } else { 16 };
 
 /// The marks of a text, sorted by start, in a tree of blocks that know how far they reach. Finding the marks over a
 /// place costs `O(log m · log n)` for each of them, and the same if there are none, with `m` marks.
