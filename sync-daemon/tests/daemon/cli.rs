@@ -240,7 +240,7 @@ fn commands_that_are_shown_work() {
     };
     assert!(err(&shown("put")).contains("has the write in memory only"), "{said:?}");
     assert!(out(&shown("status")).contains("1 documents"), "{said:?}");
-    assert!(said.iter().any(|line| line.contains("look        http://localhost:")), "{said:?}");
+    assert!(said.iter().any(|line| line.contains("web UI      http://localhost:")), "{said:?}");
 }
 
 #[test]
