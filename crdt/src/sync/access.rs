@@ -5,8 +5,6 @@
 //! whether a document exists that it may not read. The peer is also told which documents it may write, so that it
 //! does not send what would be rejected.
 
-use crate::sync::frame::Frame;
-use crate::sync::link::{Fault, Link};
 use crate::sync::node::Node;
 use crate::sync::{DocId, Document, Interest, LinkId};
 
@@ -67,51 +65,6 @@ impl Access {
     }
 }
 
-/// Why the peer is not allowed to send a frame.
-pub(crate) enum Forbidden {
-    /// It is about a document that the peer must not know of.
-    Hidden,
-    /// It contains content for a document that the peer may not write.
-    Written(DocId),
-}
-
-impl Link {
-    /// Whether there is anything that the peer may not read or write. It may gain access later, and then comparisons
-    /// of what it could access before are not valid any more.
-    pub(crate) fn is_limited(&self) -> bool {
-        self.access.as_ref().is_some_and(|access| !access.write.includes_all(&Interest::everything()))
-    }
-
-    /// Whether the peer may be told of a document.
-    pub(crate) fn may_read(&self, doc: &DocId) -> bool {
-        self.accepts_name(doc) && self.access.as_ref().is_none_or(|access| access.reads(doc))
-    }
-
-    /// Whether the peer may change a document.
-    pub(crate) fn may_write(&self, doc: &DocId) -> bool {
-        self.access.as_ref().is_none_or(|access| access.writes(doc))
-    }
-
-    /// Why a frame is ignored, if it is: every frame about a document that the peer may not read, and content for one
-    /// that it may not write.
-    pub(crate) fn forbids(&self, frame: &Frame) -> Result<Option<Forbidden>, Fault> {
-        let (Some(access), Some(ix)) = (&self.access, frame.doc()) else { return Ok(None) };
-        let (doc, _) = self.doc_at(ix)?;
-        if !access.reads(&doc) {
-            return Ok(Some(Forbidden::Hidden));
-        } else if !frame.is_content() || access.writes(&doc) {
-            return Ok(None);
-        }
-        Ok(Some(Forbidden::Written(doc)))
-    }
-
-    /// The part of an interest, the peer's or our own, that applies on this link.
-    pub(crate) fn allowed(&self, interest: &Interest) -> Interest {
-        let readable = |access: &Access| interest.meet(&access.readable());
-        self.accepted_names(self.access.as_deref().map_or_else(|| interest.clone(), readable))
-    }
-}
-
 impl<D: Document> Node<D> {
     /// Limits what the peer on a link may do, for as long as the link lasts. Call it right after
     /// [`Input::LinkUp`](crate::sync::Input::LinkUp). The caller has to authenticate the peer: the protocol proves
@@ -144,8 +97,7 @@ impl<D: Document> Node<D> {
     /// ```
     pub fn limit(&mut self, link: LinkId, access: Access) {
         if let Some(link) = self.links.get_mut(&link).filter(|_| access != Access::everything()) {
-            link.tell_taken = access.write != access.readable();
-            link.access = Some(Box::new(access));
+            link.scope.limit(access);
         }
     }
 }
@@ -155,7 +107,7 @@ mod tests {
     use super::*;
     use crate::ReplicaId;
     use crate::doc::AnyDoc;
-    use crate::sync::frame::Hello;
+    use crate::sync::frame::{Frame, Hello};
     use crate::sync::{Config, Input, Kind, Output, Role};
 
     const LINK: LinkId = LinkId(1);

@@ -1,32 +1,38 @@
-//! [`Questions`]: who has these events? Asked over as many links as necessary, and answered along the same way.
+//! Acknowledgement queries: asking the whole network which peers have certain events.
 //!
-//! A node learns from Acks what its neighbours have safe, but nothing about the peers behind them. To make sure that
-//! an edit is on more disks than those of the neighbours, or has reached a certain peer, the node asks the network
-//! about that edit. Documents that nobody asks about cost no memory and no messages.
+//! Acks tell a node what is durable at its neighbours, but nothing about the peers behind them. To make sure that
+//! an edit is on more disks, or has reached a certain peer, the node sends a Question frame. Documents that nobody
+//! asks about cost no memory and no messages.
 //!
-//! A question floods the network. A node accepts it from the first link that brings it, so these links form a tree,
-//! and answers once for itself, as soon as the condition is met. Answers return along the tree. If one of its links
-//! breaks, they are lost, so the asking node repeats the question from time to time, in a new round with a new tree,
-//! and counts distinct peers, not answers. Nodes forget a question after a while. A question about `n` disks crosses
-//! at most `n` links at first: in a connected graph, at least `n` daemons are within that reach. Some of them may
-//! have no disk, so each new round doubles the reach (expanding ring search).
+//! A query floods the network. Each node accepts it from the first link that delivers it, so these links form a
+//! tree, and answers once, as soon as it has the events. Answers return along the tree and are lost if a link
+//! breaks. The asking node therefore repeats the query in rounds, each with a new tree, and counts distinct peers.
+//! Other nodes forget a query after a while.
+//!
+//! A query for `n` disks crosses at most `n` links at first, because a connected graph has at least `n` daemons
+//! within that reach. Some may have no disk, so each round doubles the reach (expanding ring search).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clock::id::ReplicaId;
 use crate::clock::version::VersionVector;
-use crate::sync::docs::slot::Held;
-use crate::sync::frame::{Entry, Frame};
+use crate::sync::docs::slot::DocSlot;
+use crate::sync::frame::{Frame, QueryFrame};
 use crate::sync::link::{Fault, Link};
 use crate::sync::node::Node;
-use crate::sync::quota::Shares;
-use crate::sync::{DocId, Document, Kind, LinkId, MAX_ANSWERS, MAX_QUESTIONED, Millis, Output, Role};
+use crate::sync::quota::Quota;
+use crate::sync::{DocId, Document, Kind, LinkId, Millis, Output, Role};
 
+/// The maximum size of the open queries from one link, in version entries.
+const MAX_QUERY_ENTRIES: usize = 65_536;
+/// The maximum number of questions or answers that wait on a link, and of answers counted for one query.
+pub(super) const MAX_ANSWERS: usize = 65_536;
 /// How long a node keeps a question of another, in ms.
-const KEPT: Millis = 20_000;
-/// After how long the asking node first repeats a question, in ms; the interval then doubles, up to `LATEST`.
-const AGAIN: Millis = 500;
-const LATEST: Millis = 8_000;
+const KEPT_FOR: Millis = 20_000;
+/// When the asking node first repeats a query, in ms. The interval then doubles.
+const FIRST_REPEAT: Millis = 500;
+/// The longest interval between rounds, in ms.
+const MAX_REPEAT: Millis = 8_000;
 
 /// Who should answer a question.
 ///
@@ -46,11 +52,11 @@ pub enum Whom {
 }
 
 /// The asking node, and the number that it gave the question.
-pub(crate) type Name = (ReplicaId, u64);
+type QueryId = (ReplicaId, u64);
 
 /// A question as one node stores it.
 #[derive(Clone, Debug)]
-pub(crate) struct Question {
+struct AckQuery {
     doc: DocId,
     /// The kind given by the asking node; `None` if that is this node.
     kind: Option<Kind>,
@@ -70,18 +76,18 @@ pub(crate) struct Question {
 
 /// The questions that a node was asked or has asked.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Questions {
-    all: BTreeMap<Name, Question>,
-    of_doc: BTreeSet<(DocId, Name)>,
-    due: BTreeSet<(Millis, Name)>,
+pub(crate) struct AckQueries {
+    all: BTreeMap<QueryId, AckQuery>,
+    of_doc: BTreeSet<(DocId, QueryId)>,
+    due: BTreeSet<(Millis, QueryId)>,
     /// The questions of each link, and their size in version entries, by who asked.
-    of_link: BTreeSet<(LinkId, Name)>,
-    asked: BTreeMap<LinkId, Shares>,
+    of_link: BTreeSet<(LinkId, QueryId)>,
+    asked: BTreeMap<LinkId, Quota>,
     last: u64,
 }
 
-impl Questions {
-    fn put(&mut self, name: Name, question: Question) {
+impl AckQueries {
+    fn put(&mut self, name: QueryId, question: AckQuery) {
         self.remove(name);
         self.of_doc.insert((question.doc.clone(), name));
         self.due.insert((question.due, name));
@@ -92,7 +98,7 @@ impl Questions {
         self.all.insert(name, question);
     }
 
-    fn remove(&mut self, name: Name) -> Option<Question> {
+    fn remove(&mut self, name: QueryId) -> Option<AckQuery> {
         let question = self.all.remove(&name)?;
         self.of_doc.remove(&(question.doc.clone(), name));
         self.due.remove(&(question.due, name));
@@ -108,19 +114,20 @@ impl Questions {
         Some(question)
     }
 
-    /// Makes room for more of what a replica asks over a link, if necessary by dropping questions of whoever asks most there.
+    /// Makes room for `more` entries of an asker on a link, by dropping queries of the replica that has most
+    /// there.
     fn make_room(&mut self, link: LinkId, asker: ReplicaId, more: usize) -> bool {
-        while let Some(asked) = self.asked.get(&link).filter(|asked| asked.all() + more > MAX_QUESTIONED) {
-            let Some(most) = asked.gives_way(asker, more, None) else { return false };
+        while let Some(asked) = self.asked.get(&link).filter(|asked| asked.all() + more > MAX_QUERY_ENTRIES) {
+            let Some(most) = asked.victim_for(asker, more, None) else { return false };
             let theirs = (link, (most, 0))..=(link, (most, u64::MAX));
             let Some((_, name)) = self.of_link.range(theirs).next().copied() else { return false };
             self.remove(name);
         }
-        more <= MAX_QUESTIONED
+        more <= MAX_QUERY_ENTRIES
     }
 
-    /// Those about a document that this node has not answered.
-    fn open(&self, doc: &DocId) -> Vec<Name> {
+    /// The queries about a document that this node has not answered.
+    fn unanswered(&self, doc: &DocId) -> Vec<QueryId> {
         if self.of_doc.is_empty() {
             return Vec::new();
         }
@@ -129,12 +136,29 @@ impl Questions {
         names.filter(|name| self.all.get(name).is_some_and(|question| !question.answered)).collect()
     }
 
+    /// Drops the queries that came over a closed link, and repeats our own soon, because answers may be lost.
+    pub(crate) fn handle_link_down(&mut self, now: Millis, link: LinkId, our_id: ReplicaId) {
+        let from = self.of_link.range((link, (ReplicaId::MIN, 0))..);
+        let theirs: Vec<QueryId> = from.take_while(|(of, _)| *of == link).map(|(_, name)| *name).collect();
+        for name in theirs {
+            self.remove(name);
+        }
+        let ours: Vec<QueryId> =
+            self.all.range((our_id, 0)..=(our_id, u64::MAX)).map(|(name, _)| *name).collect();
+        for name in ours {
+            if let Some(question) = self.remove(name) {
+                let due = question.due.min(now.saturating_add(FIRST_REPEAT));
+                self.put(name, AckQuery { due, ..question });
+            }
+        }
+    }
+
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
         self.due.first().map(|(due, _)| *due)
     }
 }
 
-impl Question {
+impl AckQuery {
     fn weight(&self) -> usize {
         1 + self.wanted.len()
     }
@@ -145,6 +169,41 @@ impl Question {
             Whom::Disks(links) => links,
             Whom::Peer(_) => usize::MAX,
         }
+    }
+}
+
+/// The Question and Answer frames to send on one link. What does not fit is sent in a later round.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LinkQueries {
+    questions: BTreeSet<QueryId>,
+    answers: BTreeSet<(QueryId, ReplicaId)>,
+}
+
+impl LinkQueries {
+    fn push_question(&mut self, name: QueryId) {
+        // An entry may outlive its query, so the set needs a limit of its own.
+        if self.questions.len() < MAX_ANSWERS {
+            self.questions.insert(name);
+        }
+    }
+
+    fn push_answer(&mut self, name: QueryId, by: ReplicaId) {
+        if self.answers.len() < MAX_ANSWERS {
+            self.answers.insert((name, by));
+        }
+    }
+
+    pub(crate) fn has_question(&self) -> bool {
+        !self.questions.is_empty()
+    }
+
+    pub(crate) fn has_answer(&self) -> bool {
+        !self.answers.is_empty()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn queued_questions(&self) -> usize {
+        self.questions.len()
     }
 }
 
@@ -190,24 +249,24 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn ask(&mut self, now: Millis, doc: &DocId, wanted: VersionVector, whom: Whom, until: Millis) -> u64 {
-        self.questions.last += 1;
-        let number = self.questions.last;
-        let question = Question {
+        self.queries.last += 1;
+        let number = self.queries.last;
+        let question = AckQuery {
             doc: doc.clone(),
             kind: None,
             wanted,
             whom,
             round: 0,
             from: None,
-            due: until.min(now.saturating_add(AGAIN)),
+            due: until.min(now.saturating_add(FIRST_REPEAT)),
             until,
             answered: true,
             by: BTreeSet::new(),
         };
         let name = (self.config.id, number);
-        self.questions.put(name, question);
-        self.pass_on(name);
-        self.stirred = true;
+        self.queries.put(name, question);
+        self.forward_query(name);
+        self.mark_links_dirty();
         number
     }
 
@@ -225,157 +284,153 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn withdraw(&mut self, question: u64) {
-        self.questions.remove((self.config.id, question));
+        self.queries.remove((self.config.id, question));
     }
 
     /// The peers that have answered a question of this node with yes, in order; none if there is no such question.
     /// See [`ask`](Self::ask).
     pub fn answers(&self, question: u64) -> impl Iterator<Item = ReplicaId> {
-        let question = self.questions.all.get(&(self.config.id, question));
+        let question = self.queries.all.get(&(self.config.id, question));
         question.into_iter().flat_map(|question| question.by.iter().copied())
     }
 
     /// Whether a question may go over a link: peers that do not carry a document know nothing about it.
-    fn concerns(&self, question: &Question, of: LinkId, link: &Link) -> bool {
-        let Some(peer) = link.peer.as_ref().filter(|_| question.from != Some(of)) else { return false };
+    fn may_forward(&self, question: &AckQuery, of: LinkId, link: &Link) -> bool {
+        let Some(peer) = link.handshake.peer().filter(|_| question.from != Some(of)) else { return false };
         let relays = question.from.is_none() || self.config.role == Role::Daemon;
         let about = question.whom == Whom::Peer(peer.id);
-        let carries = peer.role == Role::Daemon && link.peer_interest.includes(&question.doc);
-        relays && question.reach() > 0 && (about || carries) && link.may_read(&question.doc)
+        let carries = peer.role == Role::Daemon && link.scope.wants(&question.doc);
+        relays && question.reach() > 0 && (about || carries) && link.scope.may_read(&question.doc)
     }
 
-    /// Marks a question on all links that it may go over.
-    fn pass_on(&mut self, name: Name) {
-        let Some(question) = self.questions.all.get(&name) else { return };
-        let over = self.links.iter().filter(|(id, link)| self.concerns(question, *id, link));
+    /// Queues a query on all links that it may cross.
+    fn forward_query(&mut self, name: QueryId) {
+        let Some(question) = self.queries.all.get(&name) else { return };
+        let over = self.links.iter().filter(|(id, link)| self.may_forward(question, *id, link));
         let over: Vec<LinkId> = over.map(|(id, _)| id).collect();
         for id in over {
-            // A mark may outlive its question. If there is no room, the question will be repeated.
-            if let Some(link) = self.links.get_mut(&id).filter(|link| link.questions.len() < MAX_ANSWERS) {
-                link.questions.insert(name);
+            if let Some(link) = self.links.get_mut(&id) {
+                link.queries.push_question(name);
             }
         }
     }
 
-    /// Marks all questions that may go over a new link.
-    pub(crate) fn ask_again_on(&mut self, id: LinkId) {
+    /// Queues all queries that may cross a new link.
+    pub(crate) fn queue_all_queries(&mut self, id: LinkId) {
         let Some(link) = self.links.get(&id) else { return };
-        let all = self.questions.all.iter();
-        let names: BTreeSet<Name> =
-            all.filter(|(_, question)| self.concerns(question, id, link)).map(|(name, _)| *name).collect();
+        let all = self.queries.all.iter();
+        let names: BTreeSet<QueryId> =
+            all.filter(|(_, question)| self.may_forward(question, id, link)).map(|(name, _)| *name).collect();
         if let Some(link) = self.links.get_mut(&id) {
-            link.questions = names;
+            link.queries.questions = names;
         }
     }
 
-    /// The link is gone: questions that came over it cannot be answered, and answers to those sent over it may be
-    /// lost.
-    pub(crate) fn end_questions_of(&mut self, now: Millis, id: LinkId) {
-        let gone = self.questions.of_link.range((id, (ReplicaId::MIN, 0))..);
-        let gone: Vec<Name> = gone.take_while(|(link, _)| *link == id).map(|(_, name)| *name).collect();
-        gone.into_iter().for_each(|name| drop(self.questions.remove(name)));
-        let own = (self.config.id, 0)..=(self.config.id, u64::MAX);
-        let own: Vec<Name> = self.questions.all.range(own).map(|(name, _)| *name).collect();
-        for name in own {
-            if let Some(question) = self.questions.remove(name) {
-                let due = question.due.min(now.saturating_add(AGAIN));
-                self.questions.put(name, Question { due, ..question });
-            }
-        }
-    }
-
-    /// Forgets old questions of others, and repeats its own.
-    pub(crate) fn renew_questions(&mut self, now: Millis) {
-        while let Some((due, name)) = self.questions.due.first().copied().filter(|(due, _)| *due <= now) {
-            let Some(question) = self.questions.remove(name) else { return };
+    /// Drops expired queries, and starts the next round of this node's own.
+    pub(crate) fn repeat_queries(&mut self, now: Millis) {
+        while let Some((due, name)) = self.queries.due.first().copied().filter(|(due, _)| *due <= now) {
+            let Some(question) = self.queries.remove(name) else { return };
             if question.until > now {
                 let round = question.round + 1;
-                let later = AGAIN.saturating_mul(1 << round.min(10)).min(LATEST);
+                let later = FIRST_REPEAT.saturating_mul(1 << round.min(10)).min(MAX_REPEAT);
                 let due = due.max(now).saturating_add(later).min(question.until);
                 let whom = match question.whom {
                     Whom::Disks(links) => Whom::Disks(links.saturating_mul(2)),
                     peer @ Whom::Peer(_) => peer,
                 };
-                self.questions.put(name, Question { round, due, whom, ..question });
-                self.pass_on(name);
+                self.queries.put(name, AckQuery { round, due, whom, ..question });
+                self.forward_query(name);
             }
         }
     }
 
-    /// After a document changed or became safe: answers the questions that were waiting for this.
-    pub(crate) fn answer_about(&mut self, doc: &DocId) {
-        self.questions.open(doc).into_iter().for_each(|name| self.answer(name));
+    /// Answers the queries that were waiting for a document to change or become durable.
+    pub(crate) fn answer_queries_about(&mut self, doc: &DocId) {
+        for name in self.queries.unanswered(doc) {
+            self.answer(name);
+        }
     }
 
-    fn answer(&mut self, name: Name) {
-        let Some(question) = self.questions.all.get_mut(&name).filter(|question| !question.answered) else {
+    fn answer(&mut self, name: QueryId) {
+        let Some(question) = self.queries.all.get_mut(&name).filter(|question| !question.answered) else {
             return;
         };
         let empty = VersionVector::new();
-        let held = self.docs.get(&question.doc);
+        let slot = self.docs.get(&question.doc);
         let have = match question.whom {
-            Whom::Peer(peer) if peer == self.config.id => held.map_or(&empty, Held::version),
-            Whom::Disks(_) if self.config.role == Role::Daemon => held.map_or(&empty, Held::durable),
+            Whom::Peer(peer) if peer == self.config.id => slot.map_or(&empty, DocSlot::version),
+            Whom::Disks(_) if self.config.role == Role::Daemon => slot.map_or(&empty, DocSlot::durable),
             _ => return,
         };
         if have.covers(&question.wanted) {
             question.answered = true;
-            let from = question.from;
-            from.into_iter().for_each(|link| self.send_answer(link, name, self.config.id));
+            if let Some(link) = question.from {
+                self.send_answer(link, name, self.config.id);
+            }
         }
     }
 
-    fn send_answer(&mut self, to: LinkId, question: Name, by: ReplicaId) {
-        if let Some(link) = self.links.get_mut(&to).filter(|link| link.answers.len() < MAX_ANSWERS) {
-            link.answers.insert((question, by));
+    fn send_answer(&mut self, to: LinkId, question: QueryId, by: ReplicaId) {
+        if let Some(link) = self.links.get_mut(&to) {
+            link.queries.push_answer(question, by);
         }
     }
 
-    pub(crate) fn take_question(&mut self, now: Millis, id: LinkId, asked: &Asked) -> Result<(), Fault> {
+    pub(crate) fn handle_question(
+        &mut self,
+        now: Millis,
+        id: LinkId,
+        asked: &QueryFrame,
+    ) -> Result<(), Fault> {
         let Some(link) = self.links.get(&id) else { return Ok(()) };
-        let (doc, kind) = link.doc_at(asked.doc)?;
-        let (asker, wanted) = (link.replica_at(asked.asker)?, link.version_at(&asked.wanted)?);
+        let (doc, kind) = link.wire.doc_at(asked.doc)?;
+        let (asker, wanted) = (link.wire.replica_at(asked.asker)?, link.wire.decode_version(&asked.wanted)?);
         let whom = match asked.peer {
-            Some(peer) => Whom::Peer(link.replica_at(peer)?),
+            Some(peer) => Whom::Peer(link.wire.replica_at(peer)?),
             // This link was one of them.
             None => Whom::Disks(usize::try_from(asked.reach).unwrap_or(usize::MAX).saturating_sub(1)),
         };
-        // An app asks only for itself.
-        let stranger = link.peer.as_ref().is_some_and(|p| p.role == Role::Client && p.id != asker);
-        if stranger || asker == self.config.id || !self.accepts(id, &doc, kind) {
+        if !link.handshake.may_speak_for(asker) || asker == self.config.id || !self.admit_doc(id, &doc, kind)
+        {
             return Ok(());
         }
         let name = (asker, asked.number);
-        let question = Question {
+        let question = AckQuery {
             doc,
             kind: Some(kind),
             wanted,
             whom,
             round: asked.round,
             from: Some(id),
-            due: now.saturating_add(KEPT),
+            due: now.saturating_add(KEPT_FOR),
             until: 0,
             answered: false,
             by: BTreeSet::new(),
         };
-        let old = self.questions.all.get(&name);
+        let old = self.queries.all.get(&name);
         if old.is_some_and(|old| (old.round, old.reach()) >= (question.round, question.reach())) {
             return Ok(());
         }
-        let replaced = old.filter(|old| old.from == Some(id)).map_or(0, Question::weight);
-        if self.questions.make_room(id, asker, question.weight().saturating_sub(replaced)) {
-            self.questions.put(name, question);
+        let replaced = old.filter(|old| old.from == Some(id)).map_or(0, AckQuery::weight);
+        if self.queries.make_room(id, asker, question.weight().saturating_sub(replaced)) {
+            self.queries.put(name, question);
             self.answer(name);
-            self.pass_on(name);
+            self.forward_query(name);
         }
         Ok(())
     }
 
-    pub(crate) fn take_answer(&mut self, id: LinkId, asker: u64, number: u64, by: u64) -> Result<(), Fault> {
+    pub(crate) fn handle_answer(
+        &mut self,
+        id: LinkId,
+        asker: u64,
+        number: u64,
+        by: u64,
+    ) -> Result<(), Fault> {
         let Some(link) = self.links.get(&id) else { return Ok(()) };
-        let (name, by) = ((link.replica_at(asker)?, number), link.replica_at(by)?);
-        let client = link.peer.as_ref().filter(|peer| peer.role == Role::Client);
-        let Some(question) = self.questions.all.get_mut(&name) else { return Ok(()) };
+        let (name, by) = ((link.wire.replica_at(asker)?, number), link.wire.replica_at(by)?);
+        let client = link.handshake.peer().filter(|peer| peer.role == Role::Client);
+        let Some(question) = self.queries.all.get_mut(&name) else { return Ok(()) };
         let fits = match question.whom {
             Whom::Disks(_) => client.is_none() && by != name.0,
             Whom::Peer(peer) => by == peer && client.is_none_or(|client| client.id == peer),
@@ -395,44 +450,32 @@ impl<D: Document> Node<D> {
         Ok(())
     }
 
-    pub(crate) fn stage_question(&mut self, id: LinkId, name: Name) -> Result<(), Fault> {
-        let (Some(question), Some(link)) = (self.questions.all.get(&name), self.links.get_mut(&id)) else {
-            return Ok(());
-        };
+    pub(crate) fn stage_question(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        let Some(name) = link.queries.questions.pop_first() else { return Ok(()) };
+        let Some(question) = self.queries.all.get(&name) else { return Ok(()) };
         // A document that does not exist anywhere yet has no kind; it may have one when the question is repeated.
-        let held = self.docs.get(&question.doc).map(Held::kind);
-        let Some(kind) = held.or(question.kind) else { return Ok(()) };
-        let doc = link.doc_ix(&question.doc, kind)?;
-        let asker = link.replica_ix(name.0)?;
+        let slot = self.docs.get(&question.doc).map(DocSlot::kind);
+        let Some(kind) = slot.or(question.kind) else { return Ok(()) };
+        let doc = link.doc_index(&question.doc, kind)?;
+        let asker = link.wire.replica_index(name.0)?;
         let peer = match question.whom {
-            Whom::Peer(peer) => Some(link.replica_ix(peer)?),
+            Whom::Peer(peer) => Some(link.wire.replica_index(peer)?),
             Whom::Disks(_) => None,
         };
         let (number, round, reach) = (name.1, question.round, question.reach() as u64);
-        let wanted = link.version_ix(&question.wanted)?;
-        link.stage(&Frame::Question(Asked { doc, asker, number, round, reach, peer, wanted }));
+        let wanted = link.wire.encode_version(&question.wanted)?;
+        link.wire.stage(&Frame::Question(QueryFrame { doc, asker, number, round, reach, peer, wanted }));
         Ok(())
     }
 
-    pub(crate) fn stage_answer(&mut self, id: LinkId, (name, by): (Name, ReplicaId)) -> Result<(), Fault> {
+    pub(crate) fn stage_answer(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        let (asker, by) = (link.replica_ix(name.0)?, link.replica_ix(by)?);
-        link.stage(&Frame::Answer { asker, number: name.1, by });
+        let Some((name, by)) = link.queries.answers.pop_first() else { return Ok(()) };
+        let (asker, by) = (link.wire.replica_index(name.0)?, link.wire.replica_index(by)?);
+        link.wire.stage(&Frame::Answer { asker, number: name.1, by });
         Ok(())
     }
-}
-
-/// A question in a message.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Asked {
-    pub(crate) doc: u64,
-    pub(crate) asker: u64,
-    pub(crate) number: u64,
-    pub(crate) round: u64,
-    /// How many links it may cross, including the current one.
-    pub(crate) reach: u64,
-    pub(crate) peer: Option<u64>,
-    pub(crate) wanted: Vec<Entry>,
 }
 
 #[cfg(test)]
@@ -487,7 +530,7 @@ mod tests {
 
     #[test]
     fn a_link_may_have_so_many_questions_open_and_clients_ask_for_themselves() {
-        let asked = |number| Asked {
+        let asked = |number| QueryFrame {
             doc: 0,
             asker: 1,
             number,
@@ -497,31 +540,39 @@ mod tests {
             wanted: (0..4).map(|replica| (replica, 1)).collect(),
         };
         let mut node = met(Role::Client);
-        say(&mut node, &Frame::Question(Asked { asker: 2, ..asked(0) }));
-        assert_eq!(node.questions.all.len(), 0);
+        say(&mut node, &Frame::Question(QueryFrame { asker: 2, ..asked(0) }));
+        assert_eq!(node.queries.all.len(), 0);
         (0..20_000).for_each(|number| say(&mut node, &Frame::Question(asked(number))));
-        assert_eq!(node.questions.all.len(), MAX_QUESTIONED / 5);
+        assert_eq!(node.queries.all.len(), MAX_QUERY_ENTRIES / 5);
         // A repetition in the same round changes nothing; one in a later round replaces the earlier.
-        say(&mut node, &Frame::Question(Asked { round: 1, ..asked(0) }));
-        assert_eq!(node.questions.all.get(&(id(2), 0)).map(|question| question.round), Some(1));
-        assert_eq!(node.questions.asked.get(&LINK).map(Shares::all), Some(MAX_QUESTIONED / 5 * 5));
-        node.handle(KEPT, Input::Wake);
-        assert!(node.questions.all.is_empty() && node.questions.of_doc.is_empty());
-        assert!(node.questions.asked.is_empty() && node.questions.due.is_empty());
-        assert!(node.questions.of_link.is_empty());
+        say(&mut node, &Frame::Question(QueryFrame { round: 1, ..asked(0) }));
+        assert_eq!(node.queries.all.get(&(id(2), 0)).map(|question| question.round), Some(1));
+        assert_eq!(node.queries.asked.get(&LINK).map(Quota::all), Some(MAX_QUERY_ENTRIES / 5 * 5));
+        node.handle(KEPT_FOR, Input::Wake);
+        assert!(node.queries.all.is_empty() && node.queries.of_doc.is_empty());
+        assert!(node.queries.asked.is_empty() && node.queries.due.is_empty());
+        assert!(node.queries.of_link.is_empty());
     }
 
     /// Regression test: one app's questions took all room on the link between two daemons, so nobody else's were asked there.
     #[test]
     fn who_asks_most_gives_way_to_others() {
         let asked = |asker, number| {
-            Frame::Question(Asked { doc: 0, asker, number, round: 0, reach: 3, peer: None, wanted: vec![] })
+            Frame::Question(QueryFrame {
+                doc: 0,
+                asker,
+                number,
+                round: 0,
+                reach: 3,
+                peer: None,
+                wanted: vec![],
+            })
         };
         let mut node = met(Role::Daemon);
-        (0..=MAX_QUESTIONED as u64).for_each(|number| say(&mut node, &asked(2, number)));
-        assert_eq!(node.questions.all.len(), MAX_QUESTIONED);
+        (0..=MAX_QUERY_ENTRIES as u64).for_each(|number| say(&mut node, &asked(2, number)));
+        assert_eq!(node.queries.all.len(), MAX_QUERY_ENTRIES);
         (0..100).for_each(|number| say(&mut node, &asked(3, number)));
-        assert_eq!(node.questions.all.range((id(4), 0)..).count(), 100);
-        assert_eq!(node.questions.all.len(), MAX_QUESTIONED);
+        assert_eq!(node.queries.all.range((id(4), 0)..).count(), 100);
+        assert_eq!(node.queries.all.len(), MAX_QUERY_ENTRIES);
     }
 }

@@ -11,7 +11,7 @@ use crate::clock::id::ReplicaId;
 use crate::sync::frame::Frame;
 use crate::sync::link::{Fault, Link};
 use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Kind, LinkId, MAX_BROADCAST_BYTES, Output, Role};
+use crate::sync::{DocId, Document, Kind, LinkId, MAX_BROADCAST_BYTES, Millis, Output, Role};
 
 /// How many bytes of broadcasts may wait for one link, or for the shell; beyond that, the oldest are dropped.
 const MAX_BACKLOG_BYTES: usize = 8 << 20;
@@ -57,7 +57,7 @@ impl Broadcast {
 
 /// Waiting broadcasts, each with the number of links that it may still cross.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Backlog {
+struct Backlog {
     queue: VecDeque<(Broadcast, u8)>,
     bytes: usize,
     has_overflowed: bool,
@@ -113,9 +113,26 @@ impl Broadcasts {
     }
 }
 
-impl Link {
-    pub(crate) fn has_broadcasts(&self) -> bool {
-        self.broadcasts.as_ref().is_some_and(|backlog| !backlog.queue.is_empty())
+/// The broadcasts to send on one link. There is no backlog unless the peer is a daemon that supports them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LinkBroadcasts(Option<Box<Backlog>>);
+
+impl LinkBroadcasts {
+    pub(crate) fn enable(&mut self) {
+        self.0 = Some(Box::default());
+    }
+
+    /// Returns `true` the first time that older broadcasts had to be dropped.
+    fn push(&mut self, broadcast: &Broadcast, hops: u8) -> bool {
+        self.0.as_mut().is_some_and(|backlog| backlog.push(broadcast.clone(), hops))
+    }
+
+    pub(crate) fn has_work(&self) -> bool {
+        self.0.as_ref().is_some_and(|backlog| !backlog.queue.is_empty())
+    }
+
+    fn next(&mut self) -> Option<(Broadcast, u8)> {
+        self.0.as_mut()?.pop()
     }
 }
 
@@ -139,7 +156,7 @@ impl<D: Document> Node<D> {
         let is_new = broadcast.data.len() <= MAX_BROADCAST_BYTES && self.broadcasts.record(broadcast);
         if is_new {
             self.flood(broadcast, HOPS - 1, None);
-            self.stirred = true;
+            self.mark_links_dirty();
         }
         is_new
     }
@@ -169,18 +186,17 @@ impl<D: Document> Node<D> {
 
     fn flood(&mut self, broadcast: &Broadcast, hops: u8, from: Option<LinkId>) {
         let doc = &broadcast.doc;
-        let wants = |link: &Link| link.peer_interest.includes(doc) && link.may_read(doc);
+        let wants = |link: &Link| link.scope.wants(doc) && link.scope.may_read(doc);
         let links = self.links.daemons().filter(|(id, link)| Some(*id) != from && wants(link));
         for id in links.map(|(id, _)| id).collect::<Vec<_>>() {
-            let backlog = self.links.get_mut(&id).and_then(|link| link.broadcasts.as_mut());
-            if backlog.is_some_and(|backlog| backlog.push(broadcast.clone(), hops)) {
+            if self.links.get_mut(&id).is_some_and(|link| link.broadcasts.push(broadcast, hops)) {
                 let reason = "the link is too slow for the broadcasts; the oldest are dropped".to_owned();
                 self.outputs.push_back(Output::Refused { link: id, doc: doc.clone(), reason });
             }
         }
     }
 
-    pub(crate) fn take_broadcast(
+    pub(crate) fn handle_broadcast(
         &mut self,
         id: LinkId,
         [doc, author, number]: [u64; 3],
@@ -188,8 +204,8 @@ impl<D: Document> Node<D> {
         data: Vec<u8>,
     ) -> Result<(), Fault> {
         // Only daemons speak for others.
-        let Some(link) = self.links.get(&id).filter(|link| link.is_daemon()) else { return Ok(()) };
-        let broadcast = Broadcast::new(link.doc_at(doc)?.0, link.replica_at(author)?, number, data);
+        let Some(link) = self.links.get(&id).filter(|link| link.handshake.is_daemon()) else { return Ok(()) };
+        let broadcast = Broadcast::new(link.wire.doc_at(doc)?.0, link.wire.replica_at(author)?, number, data);
         if self.config.interest.includes(&broadcast.doc) && self.broadcasts.record(&broadcast) {
             if let Some(hops) = hops.checked_sub(1).filter(|_| self.config.role == Role::Daemon) {
                 self.flood(&broadcast, hops, Some(id));
@@ -199,13 +215,15 @@ impl<D: Document> Node<D> {
         Ok(())
     }
 
-    pub(crate) fn stage_broadcast(&mut self, id: LinkId) -> Result<(), Fault> {
-        let next = self.links.get_mut(&id).and_then(|link| link.broadcasts.as_mut()?.pop());
-        let Some((Broadcast { doc, author, number, data }, hops)) = next else { return Ok(()) };
-        let kind = self.links.get(&id).and_then(|link| self.kind_on(link, &doc)).unwrap_or(Kind::DOC);
+    pub(crate) fn stage_broadcast(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        let (doc, author) = (link.doc_ix(&doc, kind)?, link.replica_ix(author)?);
-        link.stage(&Frame::Broadcast { doc, author, number, hops, data: data.to_vec() });
+        let Some((Broadcast { doc, author, number, data }, hops)) = link.broadcasts.next() else {
+            return Ok(());
+        };
+        let kind = self.docs.kind(&doc).or_else(|| link.docs.kind(&doc)).unwrap_or(Kind::DOC);
+        let (doc, author) = (link.doc_index(&doc, kind)?, link.wire.replica_index(author)?);
+        let frame = Frame::Broadcast { doc, author, number, hops, data: data.to_vec() };
+        link.queue.record_ephemeral(link.wire.stage(&frame));
         Ok(())
     }
 }

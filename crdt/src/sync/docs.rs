@@ -1,13 +1,18 @@
-//! [`Docs`]: all documents of a node, by name and by prefix, and the index that finds differences from a peer.
+//! [`Docs`]: the table of a node's documents, by name and by prefix, with the index that anti-entropy
+//! compares.
 //!
-//! With a [`Catalogue`], documents that are on disk and not in use are not kept here; they are looked up when needed.
+//! A document is in one of three tiers: *resident* with its content, *evicted* with only its name and version
+//! in memory, or only on disk, where the [`Catalogue`] finds it. The first two are *here*.
 
+mod apply;
 pub(super) mod cache;
 pub(super) mod catalogue;
 pub(super) mod clock_skew;
 pub(super) mod delta_cache;
+mod lifecycle;
 pub(super) mod offload;
-pub(super) mod prefix_index;
+pub(super) mod pending;
+mod prefix_index;
 pub(super) mod slot;
 pub(super) mod tombstone;
 
@@ -16,16 +21,15 @@ use std::ops::Bound;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use crate::clock::version::VersionVector;
-use crate::sync::anti_entropy::reconcile::{Index, Item};
+use crate::sync::anti_entropy::reconcile::{Index, Item, Total};
 use crate::sync::docs::catalogue::{Catalogue, Entry, Page};
-use crate::sync::docs::prefix_index::Names;
-use crate::sync::docs::slot::Held;
+use crate::sync::docs::prefix_index::PrefixIndex;
+use crate::sync::docs::slot::DocSlot;
 use crate::sync::{DocId, Document, Interest, Kind};
 
 /// The kind assumed for a document that the disk could not report: no program has documents of this kind.
 const UNREADABLE: Kind = Kind(u8::MAX);
-/// One name may be kept for each so many bytes that documents in memory may take; names then use an eighth of that
-/// space.
+/// One name may be kept for each so many bytes of `Config::cache_bytes`. Names then take an eighth of that.
 const MEMORY_FOR_NAME: usize = 2560;
 /// With a small cache, names may use all of it, up to this many: a first sync then looks up each document only once.
 const FEW_NAMES: usize = 1024;
@@ -33,163 +37,207 @@ const MEMORY_FOR_FEW: usize = 128;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Docs<D> {
-    here: BTreeMap<DocId, Held<D>>,
+    here: BTreeMap<DocId, DocSlot<D>>,
     /// The same documents sorted by name, for peers that want a prefix.
-    names: Names,
+    names: PrefixIndex,
     /// All documents that have any content.
-    pub(crate) index: Index,
+    index: Index,
     disk: Option<Arc<dyn Catalogue>>,
-    /// What was looked up since the last [`settle`](Self::settle).
-    seen: Seen<D>,
-    /// How many documents may be kept by name alone.
-    most_names: usize,
-    /// The last document that was considered for removal when there were too many.
+    /// The documents found in the catalogue since the last [`trim_names`](Self::trim_names).
+    lookups: Lookups<D>,
+    /// How many evicted documents may keep their names in memory.
+    max_names: usize,
+    /// The clock hand for dropping names: the last document that was considered.
     hand: DocId,
 }
 
 impl<D> Default for Docs<D> {
     fn default() -> Self {
-        let (here, names, index, seen) = Default::default();
-        Docs { here, names, index, disk: None, seen, most_names: usize::MAX, hand: DocId::before([0; 2]) }
+        let (here, names, index, lookups) = Default::default();
+        Docs { here, names, index, disk: None, lookups, max_names: usize::MAX, hand: DocId::before([0; 2]) }
     }
 }
 
 impl<D: Document> Docs<D> {
     /// From now on, documents on disk are looked up there.
     pub(crate) fn set_catalogue(&mut self, disk: Arc<dyn Catalogue>, cache_bytes: usize) {
-        self.index.let_rest("", &disk);
+        self.index.allow_on_disk("", &disk);
         self.disk = Some(disk);
-        self.most_names = (cache_bytes / MEMORY_FOR_NAME).max(FEW_NAMES.min(cache_bytes / MEMORY_FOR_FEW));
+        self.max_names = (cache_bytes / MEMORY_FOR_NAME).max(FEW_NAMES.min(cache_bytes / MEMORY_FOR_FEW));
     }
 
     /// Whether this many more can be kept by name.
     pub(crate) fn has_room_for(&self, more: usize) -> bool {
-        more <= self.most_names.saturating_sub(self.here.len())
+        more <= self.max_names.saturating_sub(self.here.len())
     }
 
     /// The number of documents.
     pub(crate) fn len(&self) -> usize {
-        self.here.len() + self.index.resting()
+        self.here.len() + self.index.on_disk()
     }
 
-    pub(crate) fn get(&self, id: &DocId) -> Option<&Held<D>> {
-        self.find(id).map(|(_, held)| held)
+    pub(crate) fn get(&self, id: &DocId) -> Option<&DocSlot<D>> {
+        self.find(id).map(|(_, slot)| slot)
+    }
+
+    pub(crate) fn kind(&self, id: &DocId) -> Option<Kind> {
+        self.get(id).map(DocSlot::kind)
+    }
+
+    /// The index item of a document, unless it is empty.
+    pub(crate) fn item(&self, id: &DocId) -> Option<Item> {
+        self.get(id)?.item(id)
+    }
+
+    /// The index of all non-empty documents.
+    pub(crate) fn index(&self) -> &Index {
+        &self.index
+    }
+
+    /// Brings a document's index item up to date. Returns the old and the new item, unless it is empty.
+    fn reindex(&mut self, id: &DocId) -> Option<(Option<Item>, Item)> {
+        let item = self.item(id)?;
+        Some((self.index.replace(item), item))
+    }
+
+    /// Removes a document from the index, and returns its item.
+    fn unindex(&mut self, id: &DocId) -> Option<Item> {
+        self.load_name(id);
+        self.item(id).filter(|item| self.index.take(*item))
+    }
+
+    /// Indexes a document that is only on disk, without keeping its name.
+    fn add_on_disk(&mut self, item: Item) {
+        self.index.move_to_disk(item);
+    }
+
+    /// Does the same for whole buckets of documents.
+    fn add_on_disk_buckets(&mut self, totals: impl IntoIterator<Item = (u64, Total)>) {
+        self.index.add_on_disk_buckets(totals);
     }
 
     /// The version of a document; empty if there is none.
     pub(crate) fn version(&self, id: &DocId) -> &VersionVector {
         static NOTHING: VersionVector = VersionVector::new();
-        self.get(id).map_or(&NOTHING, Held::version)
+        self.get(id).map_or(&NOTHING, DocSlot::version)
     }
 
-    fn find(&self, id: &DocId) -> Option<(&DocId, &Held<D>)> {
+    fn find(&self, id: &DocId) -> Option<(&DocId, &DocSlot<D>)> {
         match self.here.get_key_value(id) {
-            None if self.index.rests_near(id.place()) => self.seen.find(id, || self.look_up(id)),
+            None if self.index.has_on_disk_near(id.place()) => self.lookups.find(id, || self.look_up(id)),
             found => found,
         }
     }
 
-    fn look_up(&self, id: &DocId) -> Option<Held<D>> {
+    fn look_up(&self, id: &DocId) -> Option<DocSlot<D>> {
         let found = self.disk.as_ref()?.find(id);
         let (_, kind, version) =
             found.unwrap_or_else(|_| Some((id.clone(), UNREADABLE, VersionVector::new())))?;
-        Some(Held::parked(kind, version))
+        Some(DocSlot::evicted(kind, version))
     }
 
     pub(crate) fn contains_key(&self, id: &DocId) -> bool {
         self.get(id).is_some()
     }
 
-    pub(crate) fn get_mut(&mut self, id: &DocId) -> Option<&mut Held<D>> {
-        self.take_in(id);
+    pub(crate) fn get_mut(&mut self, id: &DocId) -> Option<&mut DocSlot<D>> {
+        self.load_name(id);
         self.here.get_mut(id)
     }
 
-    /// Keeps the name of a document that was only on disk.
-    pub(crate) fn take_in(&mut self, id: &DocId) {
-        if !self.index.rests_near(id.place()) || self.here.contains_key(id) {
+    /// Moves the name and version of a document that was only on disk into memory.
+    pub(crate) fn load_name(&mut self, id: &DocId) {
+        if !self.index.has_on_disk_near(id.place()) || self.here.contains_key(id) {
             return;
         }
         self.get(id);
-        if let Some(held) = self.seen.take(id) {
-            self.wake(id.clone(), held);
+        if let Some(slot) = self.lookups.take(id) {
+            self.keep_name(id.clone(), slot);
         }
     }
 
-    fn wake(&mut self, id: DocId, held: Held<D>) {
-        held.item(&id).into_iter().for_each(|item| self.index.wake(item));
-        self.insert(id, held);
+    fn keep_name(&mut self, id: DocId, slot: DocSlot<D>) {
+        if let Some(item) = slot.item(&id) {
+            self.index.move_to_memory(item);
+        }
+        self.insert(id, slot);
     }
 
-    /// Inserts a document that was [taken in](Self::take_in), or is new.
-    pub(crate) fn insert(&mut self, id: DocId, held: Held<D>) -> Option<Held<D>> {
+    /// Inserts a document that is new or whose [name is loaded](Self::load_name).
+    pub(crate) fn insert(&mut self, id: DocId, slot: DocSlot<D>) -> Option<DocSlot<D>> {
         match self.here.entry(id) {
-            btree_map::Entry::Occupied(mut old) => Some(old.insert(held)),
+            btree_map::Entry::Occupied(mut old) => Some(old.insert(slot)),
             btree_map::Entry::Vacant(new) => {
                 self.names.insert(new.key());
-                new.insert(held);
+                new.insert(slot);
                 None
             }
         }
     }
 
-    pub(crate) fn remove(&mut self, id: &DocId) -> Option<Held<D>> {
+    pub(crate) fn remove(&mut self, id: &DocId) -> Option<DocSlot<D>> {
         self.names.remove(id);
         self.here.remove(id)
     }
 
-    /// Keeps only the name and version of a document in memory that is on disk at this version.
-    pub(crate) fn park(&mut self, id: &DocId, kind: Kind, version: VersionVector) {
-        self.here.insert(id.clone(), Held::parked(kind, version));
+    /// Drops the content of a document that is on disk at this version.
+    pub(crate) fn evict(&mut self, id: &DocId, kind: Kind, version: VersionVector) {
+        self.here.insert(id.clone(), DocSlot::evicted(kind, version));
     }
 
-    /// After each input: keeps the names that were looked up, if there is room, and leaves the rest to the disk.
-    /// `live` documents are in memory; `rests` is told of those that are left to the disk.
-    pub(crate) fn settle(&mut self, live: usize, mut rests: impl FnMut(&DocId, Item)) {
-        match self.seen.len() {
+    /// After each input: keeps the names that were looked up, and drops names while there are too many.
+    /// `resident` is the number of resident documents, and `moved` is told of each dropped name.
+    pub(crate) fn trim_names(&mut self, resident: usize, mut moved: impl FnMut(&DocId, Item)) {
+        match self.lookups.len() {
             0 => {}
-            seen if seen > self.most_names => self.seen = Seen::default(),
+            lookups if lookups > self.max_names => self.lookups = Lookups::default(),
             _ => {
-                let read = std::mem::take(&mut self.seen).all().filter(|(_, held)| held.kind() != UNREADABLE);
-                read.for_each(|(id, held)| self.wake(id, held));
+                let read =
+                    std::mem::take(&mut self.lookups).all().filter(|(_, slot)| slot.kind() != UNREADABLE);
+                for (id, slot) in read {
+                    self.keep_name(id, slot);
+                }
             }
         }
-        let over = self.here.len().saturating_sub(self.most_names.saturating_add(live));
+        let over = self.here.len().saturating_sub(self.max_names.saturating_add(resident));
         // At most half of the documents here are in memory, because one takes more space there than a name is
         // allowed.
         for _ in 0..2 * over {
             let after = (Bound::Excluded(&self.hand), Bound::Unbounded);
             let next = self.here.range(after).next().or(self.here.first_key_value());
             let Some(id) = next.map(|(id, _)| id.clone()) else { return };
-            self.rest(&id).into_iter().for_each(|item| rests(&id, item));
+            if let Some(item) = self.move_to_disk(&id) {
+                moved(&id, item);
+            }
             self.hand = id;
         }
     }
 
-    /// Leaves a document to the disk, if only its name is kept: the disk gives the same information. Returns its item
-    /// then.
-    fn rest(&mut self, id: &DocId) -> Option<Item> {
-        let held = self.here.get(id).filter(|held| held.is_parked())?;
+    /// Drops the name of an evicted document, which the catalogue also has, and returns its index item.
+    fn move_to_disk(&mut self, id: &DocId) -> Option<Item> {
+        let slot = self.here.get(id).filter(|slot| slot.is_evicted())?;
         debug_assert!(
-            held.version().is_empty()
-                || self.look_up(id).is_some_and(|on_disk| on_disk.item(id) == held.item(id)),
+            slot.version().is_empty()
+                || self.look_up(id).is_some_and(|on_disk| on_disk.item(id) == slot.item(id)),
             "{id} differs from its state on disk"
         );
-        self.remove(id)?.item(id).inspect(|item| self.index.rest(*item))
+        self.remove(id)?.item(id).inspect(|item| self.index.move_to_disk(*item))
     }
 
-    /// All documents: first those kept here, ordered by [`DocId`], then the others, in parts.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&DocId, &Held<D>)> {
+    /// All documents: first those that are here, ordered by [`DocId`], then those on disk, bucket by bucket.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&DocId, &DocSlot<D>)> {
         let rows = self.disk.iter().flat_map(|disk| {
-            self.index.resting_parts().flat_map(|part| disk.between("", part.places()).unwrap_or_default())
+            self.index
+                .on_disk_buckets()
+                .flat_map(|bucket| disk.between("", bucket.places()).unwrap_or_default())
         });
-        self.here.iter().chain(rows.filter_map(|row| self.other(row)))
+        self.here.iter().chain(rows.filter_map(|row| self.looked_up(row)))
     }
 
     /// A document that was read from disk, unless it is kept here.
-    fn other(&self, (id, kind, version): Entry) -> Option<(&DocId, &Held<D>)> {
-        let held = || self.seen.find(&id, || Some(Held::parked(kind, version)));
-        if self.here.contains_key(&id) { None } else { held() }
+    fn looked_up(&self, (id, kind, version): Entry) -> Option<(&DocId, &DocSlot<D>)> {
+        let slot = || self.lookups.find(&id, || Some(DocSlot::evicted(kind, version)));
+        if self.here.contains_key(&id) { None } else { slot() }
     }
 
     pub(crate) fn is_here(&self, id: &DocId) -> bool {
@@ -197,117 +245,125 @@ impl<D: Document> Docs<D> {
     }
 
     /// The documents kept here by name, in order.
-    pub(crate) fn here(&self) -> impl Iterator<Item = (&DocId, &Held<D>)> {
+    pub(crate) fn here(&self) -> impl Iterator<Item = (&DocId, &DocSlot<D>)> {
         self.here.iter()
     }
 
     #[cfg(feature = "testkit")]
-    pub(crate) fn here_mut(&mut self) -> impl Iterator<Item = &mut Held<D>> {
+    pub(crate) fn here_mut(&mut self) -> impl Iterator<Item = &mut DocSlot<D>> {
         self.here.values_mut()
     }
 
     /// The document that an item stands for.
-    pub(crate) fn named(&self, item: &Item) -> Option<DocId> {
+    pub(crate) fn doc_of(&self, item: &Item) -> Option<DocId> {
         let place = item.place();
         let mut there =
             self.here.range(DocId::before(item.key())..).take_while(|(id, _)| id.place() == place);
-        let here = there.find(|(id, held)| held.item(id).as_ref() == Some(item)).map(|(id, _)| id.clone());
+        let here = there.find(|(id, slot)| slot.item(id).as_ref() == Some(item)).map(|(id, _)| id.clone());
         here.or_else(|| {
-            let disk = self.disk.as_ref().filter(|_| self.index.rests_near(place))?;
+            let disk = self.disk.as_ref().filter(|_| self.index.has_on_disk_near(place))?;
             let mut rows = disk.between("", place..=place).unwrap_or_default().into_iter();
             let row = rows.find(|row| catalogue::item(row).as_ref() == Some(item))?;
-            self.other(row).map(|(id, _)| id.clone())
+            self.looked_up(row).map(|(id, _)| id.clone())
         })
     }
 
     /// The documents within an interest, in order. Costs the names in it and the documents with its prefixes, or
-    /// everything kept here if names are not [sorted](Self::keep_names).
-    pub(crate) fn within(&self, interest: &Interest) -> BTreeMap<&DocId, &Held<D>> {
+    /// everything kept here if names are not [sorted](Self::index_prefixes_for).
+    pub(crate) fn within(&self, interest: &Interest) -> BTreeMap<&DocId, &DocSlot<D>> {
         self.each_within(interest).collect()
     }
 
     /// The same as an iterator, with possible duplicates, for callers that do not need all of them.
-    pub(crate) fn each_within(&self, interest: &Interest) -> impl Iterator<Item = (&DocId, &Held<D>)> {
-        let resting = interest.prefixes.iter().flat_map(|prefix| self.resting_beginning(prefix));
-        let named = interest.names.iter().filter_map(|doc| self.find(doc));
-        named.chain(self.here_within(interest)).chain(resting.filter_map(|row| self.other(row)))
+    pub(crate) fn each_within(&self, interest: &Interest) -> impl Iterator<Item = (&DocId, &DocSlot<D>)> {
+        let on_disk = interest.prefixes.iter().flat_map(|prefix| self.on_disk_with_prefix(prefix));
+        let by_name = interest.names.iter().filter_map(|doc| self.find(doc));
+        by_name.chain(self.here_within(interest)).chain(on_disk.filter_map(|row| self.looked_up(row)))
     }
 
-    /// Those that are kept here by name.
-    pub(crate) fn here_within(&self, interest: &Interest) -> impl Iterator<Item = (&DocId, &Held<D>)> {
-        let named = interest.names.iter().filter_map(|doc| self.here.get_key_value(doc));
-        named.chain(interest.prefixes.iter().flat_map(|prefix| self.here_beginning(prefix)))
+    /// The documents within an interest that are here.
+    pub(crate) fn here_within(&self, interest: &Interest) -> impl Iterator<Item = (&DocId, &DocSlot<D>)> {
+        let by_name = interest.names.iter().filter_map(|doc| self.here.get_key_value(doc));
+        by_name.chain(interest.prefixes.iter().flat_map(|prefix| self.here_with_prefix(prefix)))
     }
 
     /// An index of the documents within an interest. Costs the same, but keeps nothing about documents on disk.
     pub(crate) fn index_of(&self, interest: &Interest) -> Index {
-        let mut part = self.begin_part(interest);
-        while !part.is_whole() {
-            self.look_further(&mut part);
+        let mut scoped = self.begin_scoped_index(interest);
+        while !scoped.is_complete() {
+            self.scan_next_page(&mut scoped);
         }
-        part.index
+        scoped.index
     }
 
     /// Starts an index of the documents within an interest: with the totals that the disk keeps for its prefixes; for
     /// the other ones with everything kept here, and as much of the disk as can be looked up at once.
-    pub(crate) fn begin_part(&self, interest: &Interest) -> Part {
-        let mut part = Part { index: Index::default(), rest: vec![], after: String::new() };
-        let disk = self.disk.as_ref().filter(|_| self.index.resting() > 0);
+    pub(crate) fn begin_scoped_index(&self, interest: &Interest) -> ScopedIndex {
+        let mut scoped = ScopedIndex { index: Index::default(), unscanned: vec![], after: String::new() };
+        let disk = self.disk.as_ref().filter(|_| self.index.on_disk() > 0);
         for prefix in interest.outermost() {
-            let mut listed = self.here_beginning(prefix);
+            let mut listed = self.here_with_prefix(prefix);
             if let Some(disk) = disk {
-                let unsettled = listed.iter().filter(|(_, held)| !held.is_settled());
+                let unsettled = listed.iter().filter(|(_, slot)| !slot.is_settled());
                 let unsettled: Vec<&DocId> = unsettled.map(|(doc, _)| *doc).collect();
                 if let Ok(Some(totals)) = disk.totals(prefix, &unsettled) {
-                    part.index.let_rest(prefix, disk);
-                    part.index.rest_parts(totals);
-                    listed.retain(|(_, held)| !held.is_settled());
+                    scoped.index.allow_on_disk(prefix, disk);
+                    scoped.index.add_on_disk_buckets(totals);
+                    listed.retain(|(_, slot)| !slot.is_settled());
                 } else {
-                    part.rest.push(prefix.to_owned());
+                    scoped.unscanned.push(prefix.to_owned());
                 }
             }
-            listed.into_iter().filter_map(|(doc, held)| held.item(doc)).for_each(|item| part.index.set(item));
+            for item in listed.into_iter().filter_map(|(doc, slot)| slot.item(doc)) {
+                scoped.index.set(item);
+            }
         }
         for doc in &interest.names {
-            let item = self.get(doc).and_then(|held| held.item(doc)).filter(|_| !part.index.may_rest(doc));
-            item.into_iter().for_each(|item| part.index.set(item));
+            let item =
+                self.get(doc).and_then(|slot| slot.item(doc)).filter(|_| !scoped.index.may_be_on_disk(doc));
+            if let Some(item) = item {
+                scoped.index.set(item);
+            }
         }
-        self.look_further(&mut part);
-        part
+        self.scan_next_page(&mut scoped);
+        scoped
     }
 
-    /// Looks up more for an unfinished index. The caller must apply changes made in the meantime.
-    pub(crate) fn look_further(&self, part: &mut Part) {
-        let Some(prefix) = part.rest.last() else { return };
-        let (rows, next) = self.on_disk(prefix, &part.after);
+    /// Adds one page of the catalogue to an incomplete index. The caller must apply changes made between
+    /// pages.
+    pub(crate) fn scan_next_page(&self, scoped: &mut ScopedIndex) {
+        let Some(prefix) = scoped.unscanned.last() else { return };
+        let (rows, next) = self.read_page(prefix, &scoped.after);
         for row in rows {
             // It may have been loaded since, and is newer then.
-            let here = self.here.get(&row.0).map(|held| held.item(&row.0));
-            here.unwrap_or_else(|| catalogue::item(&row)).into_iter().for_each(|item| part.index.set(item));
+            let here = self.here.get(&row.0).map(|slot| slot.item(&row.0));
+            if let Some(item) = here.unwrap_or_else(|| catalogue::item(&row)) {
+                scoped.index.set(item);
+            }
         }
         if next.is_none() {
-            part.rest.pop();
+            scoped.unscanned.pop();
         }
-        part.after = next.unwrap_or_default();
+        scoped.after = next.unwrap_or_default();
     }
 
-    fn on_disk(&self, prefix: &str, after: &str) -> Page {
+    fn read_page(&self, prefix: &str, after: &str) -> Page {
         self.disk.as_ref().and_then(|disk| disk.beginning(prefix, after).ok()).unwrap_or_default()
     }
 
     /// The documents kept here whose names start with `prefix`.
-    fn here_beginning(&self, prefix: &str) -> Vec<(&DocId, &Held<D>)> {
+    fn here_with_prefix(&self, prefix: &str) -> Vec<(&DocId, &DocSlot<D>)> {
         match self.names.beginning(prefix) {
             Some(found) => found.filter_map(|doc| self.here.get_key_value(doc)).collect(),
             None => self.here.iter().filter(|(doc, _)| doc.as_str().starts_with(prefix)).collect(),
         }
     }
 
-    /// Those that are only on disk.
-    fn resting_beginning(&self, prefix: &str) -> impl Iterator<Item = Entry> {
-        let mut next = (self.index.resting() > 0).then(String::new);
+    /// The documents that are only on disk and whose names start with `prefix`.
+    fn on_disk_with_prefix(&self, prefix: &str) -> impl Iterator<Item = Entry> {
+        let mut next = (self.index.on_disk() > 0).then(String::new);
         let pages = std::iter::from_fn(move || {
-            let (rows, more) = self.on_disk(prefix, &next.take()?);
+            let (rows, more) = self.read_page(prefix, &next.take()?);
             next = more;
             Some(rows)
         });
@@ -315,37 +371,42 @@ impl<D: Document> Docs<D> {
     }
 
     /// Sorts documents by name from now on, if this interest has prefixes.
-    pub(crate) fn keep_names(&mut self, interest: &Interest) {
+    pub(crate) fn index_prefixes_for(&mut self, interest: &Interest) {
         if interest.prefixes.iter().any(|prefix| !prefix.is_empty()) {
             self.names.keep(self.here.keys());
         }
     }
 }
 
-/// An index of a part of all documents, and what is still to be looked up for it.
+/// An index of the documents within an interest, which may still be incomplete.
 #[derive(Clone, Debug)]
-pub(crate) struct Part {
-    pub(crate) index: Index,
-    /// The prefixes that it still lacks; for the last of them, documents after this name.
-    rest: Vec<String>,
+pub(crate) struct ScopedIndex {
+    index: Index,
+    /// The prefixes still to be scanned. The last of them continues after the name in `after`.
+    unscanned: Vec<String>,
     after: String,
 }
 
-impl Part {
+impl ScopedIndex {
     /// Whether nothing is left to be looked up.
-    pub(crate) fn is_whole(&self) -> bool {
-        self.rest.is_empty()
+    pub(crate) fn is_complete(&self) -> bool {
+        self.unscanned.is_empty()
+    }
+
+    /// The index, if it is complete.
+    pub(crate) fn complete(&self) -> Option<&Index> {
+        self.is_complete().then_some(&self.index)
     }
 
     /// How many documents take memory in it.
     pub(crate) fn listed(&self) -> usize {
-        self.index.len() - self.index.resting()
+        self.index.len() - self.index.on_disk()
     }
 
     /// One of its documents has changed; `None` if it was or is without content.
-    pub(crate) fn change(&mut self, doc: &DocId, old: Option<Item>, new: Option<Item>) {
-        if let Some(old) = old.filter(|old| self.index.may_rest(doc) && !self.index.lists(old)) {
-            self.index.wake(old);
+    pub(crate) fn update(&mut self, doc: &DocId, old: Option<Item>, new: Option<Item>) {
+        if let Some(old) = old.filter(|old| self.index.may_be_on_disk(doc) && !self.index.lists(old)) {
+            self.index.move_to_memory(old);
         }
         match (old, new) {
             (_, Some(new)) => self.index.set(new),
@@ -355,48 +416,52 @@ impl Part {
     }
 
     /// One of its documents is only on disk from now on.
-    pub(crate) fn rest(&mut self, doc: &DocId, item: Item) {
-        if self.index.may_rest(doc) && self.index.lists(&item) {
-            self.index.rest(item);
+    pub(crate) fn move_to_disk(&mut self, doc: &DocId, item: Item) {
+        if self.index.may_be_on_disk(doc) && self.index.lists(&item) {
+            self.index.move_to_disk(item);
         }
     }
 }
 
-/// What was looked up. It can grow while its entries are borrowed.
+/// The results of catalogue lookups. It can grow through a shared reference while its entries are borrowed.
 #[derive(Debug)]
-struct Seen<D> {
+struct Lookups<D> {
     /// The number of each document.
     numbers: Mutex<BTreeMap<DocId, usize>>,
     /// The documents are in rows that never move, each with twice the capacity of the previous one.
     rows: [OnceLock<Row<D>>; 32],
 }
 
-type Row<D> = Box<[OnceLock<(DocId, Option<Held<D>>)>]>;
+type Row<D> = Box<[OnceLock<(DocId, Option<DocSlot<D>>)>]>;
 
-impl<D> Default for Seen<D> {
+impl<D> Default for Lookups<D> {
     fn default() -> Self {
-        Seen { numbers: Mutex::default(), rows: [const { OnceLock::new() }; 32] }
+        Lookups { numbers: Mutex::default(), rows: [const { OnceLock::new() }; 32] }
     }
 }
 
 /// The clone is empty: it can look everything up again.
-impl<D> Clone for Seen<D> {
+impl<D> Clone for Lookups<D> {
     fn clone(&self) -> Self {
-        Seen::default()
+        Lookups::default()
     }
 }
 
-impl<D> Seen<D> {
-    fn find(&self, id: &DocId, look_up: impl FnOnce() -> Option<Held<D>>) -> Option<(&DocId, &Held<D>)> {
+impl<D> Lookups<D> {
+    fn find(
+        &self,
+        id: &DocId,
+        look_up: impl FnOnce() -> Option<DocSlot<D>>,
+    ) -> Option<(&DocId, &DocSlot<D>)> {
         let mut numbers = self.numbers.lock().unwrap_or_else(PoisonError::into_inner);
         let next = numbers.len() + 1;
         let number = *numbers.entry(id.clone()).or_insert(next);
         drop(numbers);
         let row = number.ilog2() as usize;
         let room = || (0..1 << row).map(|_| OnceLock::new()).collect();
-        let seen = &self.rows[row % 32].get_or_init(room)[number - (1 << row)];
-        let (id, held) = seen.get_or_init(|| (id.clone(), look_up()));
-        Some((id, held.as_ref()?))
+        let lookups = &self.rows[row % 32].get_or_init(room)[number - (1 << row)];
+        let (id, slot) = lookups.get_or_init(|| (id.clone(), look_up()));
+        Some((id, slot.as_ref()?))
     }
 
     fn len(&mut self) -> usize {
@@ -404,16 +469,16 @@ impl<D> Seen<D> {
     }
 
     /// Removes an entry: for the rest of the input, the document is no longer only on disk.
-    fn take(&mut self, id: &DocId) -> Option<Held<D>> {
+    fn take(&mut self, id: &DocId) -> Option<DocSlot<D>> {
         let number = *self.numbers.get_mut().unwrap_or_else(PoisonError::into_inner).get(id)?;
         let row = number.ilog2() as usize;
         self.rows[row % 32].get_mut()?.get_mut(number - (1 << row))?.get_mut()?.1.take()
     }
 
     /// All that were there.
-    fn all(self) -> impl Iterator<Item = (DocId, Held<D>)> {
+    fn all(self) -> impl Iterator<Item = (DocId, DocSlot<D>)> {
         let rows = self.rows.into_iter().filter_map(OnceLock::into_inner);
-        let seen = rows.flat_map(|row| row.into_iter().filter_map(OnceLock::into_inner));
-        seen.filter_map(|(id, held)| Some((id, held?)))
+        let lookups = rows.flat_map(|row| row.into_iter().filter_map(OnceLock::into_inner));
+        lookups.filter_map(|(id, slot)| Some((id, slot?)))
     }
 }

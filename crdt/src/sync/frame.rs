@@ -1,52 +1,13 @@
-//! The frames of the protocol: `[type][length][body]`, one after another; a message contains one or more.
+//! The frames of the protocol and their encoding. `docs/formats.md` in the repository specifies the bytes.
 //!
-//! | type | frame | body |
-//! |---|---|---|
-//! | 0 | Hello | oldest, newest protocol, id (16 bytes), name, address, role, interest, required bits, optional bits (1: sketches, 2: Anew, 4: ranges of what both want, 8: frames 24 and 25, 16: digests that name their part, 32: long names and large presence, 64: frame 26, 128: large transfers and atomic delivery) |
-//! | 1 | Interest | prefixes, names |
-//! | 2 | DefineDoc | kind, name; takes the next index |
-//! | 3 | DefineReplica | 16 bytes; takes the next index |
-//! | 4 | Digest | 16 bytes, cursor or 0, 0, or 2 and 64 bytes (`sync/anti_entropy/sketch.rs`) |
-//! | 5 | Have | doc, entries: events the sender holds |
-//! | 6 | Want | doc, entries, counted from 0: send the events of these replicas from here on |
-//! | 7 | Delta | doc, spans (replica, after, length), other replicas; the rest is the body of the delta |
-//! | 8 | Fragment | doc, total, offset; the rest is a piece of a delta in its stand-alone form |
-//! | 9 | Ack | doc, entries: events safe on the sender's disk |
-//! | 10 | Prune | replica: do not send its events here any more |
-//! | 11 | Graft | replica: send its events here again |
-//! | 12 | Presence | doc, replica, clock, 0, or 1 and then the value |
-//! | 13 | Reconcile | information on a range of documents (`sync/anti_entropy/reconcile.rs`) |
-//! | 15 | More | from, count: send these cells |
-//! | 16 | Fed | moment: you have everything that changed here until then |
-//! | 17 | Cells | from; the rest is cells of 12 bytes (`sync/anti_entropy/sketch.rs`) |
-//! | 18 | Question | doc, asking replica, number, round, links to go, peer or none, entries: who has these (`sync/ack_query.rs`) |
-//! | 19 | Answer | replica that asked, its number, replica that has them |
-//! | 20 | Anew | nothing: the sender's indices of documents and replicas start again from 0 |
-//! | 21 | Resume | doc, total, offset, CRC-32 of the bytes before it: continue this transfer here (`sync/link/transfer.rs`) |
-//! | 22 | Safe | 16 bytes: all documents covered by this digest of yours are safe on the sender's disk |
-//! | 23 | Takes | like Interest: of what the sender wants, the documents for which it accepts your edits (`sync/access.rs`) |
-//! | 24 | Have | like 5, then for each entry how long ago the sender got that event, in steps of 5 ms, plus 1; 0 if unknown |
-//! | 25 | Presence | like 12, with the age of the value, in steps of 5 ms, after the clock |
-//! | 26 | Broadcast | doc, replica, number, links to go (a byte); the rest is the data (`sync/broadcast.rs`) |
-//! | 27 | LongInterest | like Interest, before Hello: the part of its interest with names over 128 bytes (`sync/link/legacy.rs`) |
-//!
-//! A message ends with the first frame that reaches 16 KiB in total, not counting Anew and definitions; a peer that
-//! sends more in one message is disconnected. A message contains at most one Interest and one Digest.
-//!
-//! In earlier versions, whose Hello has no optional bits, a Digest may have 1 and 64 numbers in place of the 2 and
-//! what follows it, and frame 14 had cells of 20 bytes. Such numbers are read but not used, and such cells are never
-//! sent. If either side is of an earlier version, the two compare by ranges.
-//!
-//! All numbers are varints; documents and replicas are indices into the dictionaries defined by the sender's
-//! `DefineDoc` and `DefineReplica` frames. Frames of unknown type are skipped.
+//! A message is one or more frames, each encoded as `[type][length][body]`. Frames of unknown type are
+//! skipped. Documents and replicas appear as indices into the sender's [dictionary](super::link::wire).
 
 use crate::clock::id::{Dot, ReplicaId};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::delta::Delta;
-use crate::sync::ack_query::Asked;
 use crate::sync::anti_entropy::reconcile::Message;
 use crate::sync::anti_entropy::sketch::{CELLS, Cell, Estimate};
-use crate::sync::link::transfer::Offer;
 use crate::sync::{
     DocId, Interest, Kind, MAX_BROADCAST_BYTES, MAX_INTERESTS, MAX_PRESENCE_BYTES, MAX_VERSION_ENTRIES, Role,
 };
@@ -54,22 +15,9 @@ use crate::sync::{
 /// A replica, by its index in the sender's dictionary, and the number of one of its events.
 pub(crate) type Entry = (u64, u64);
 
-/// The sender supports comparing by sketches of this form.
-pub(crate) const SKETCHES: u64 = 1;
-/// The sender understands Anew.
-pub(crate) const RENAMES: u64 = 2;
-/// The sender compares by ranges even if the two share only a part of all documents, over that part.
-pub(crate) const SHARES: u64 = 4;
-/// The sender understands Have and Presence with ages.
-pub(crate) const AGES: u64 = 8;
-/// Digests of a part of all documents end with a fingerprint of that part.
-pub(crate) const PARTS: u64 = 16;
-/// The sender accepts document names over 128 bytes, and presence over 4 KiB.
-pub(crate) const LARGE: u64 = 32;
-/// The sender understands Broadcast.
-pub(crate) const BROADCASTS: u64 = 64;
-/// The sender [delivers](super::gossip::atomic) Yjs differences atomically, and accepts large ones in a single transfer.
-pub(crate) const ATOMIC: u64 = 128;
+/// A message ends with the first frame that brings it to this size, not counting dictionary frames. A peer
+/// that sends more is disconnected.
+pub(crate) const BATCH_BYTES: usize = 16 * 1024;
 /// The unit of ages, in ms; the usual delay of an announcement then takes one byte.
 pub(crate) const AGE_STEP: u64 = 5;
 
@@ -100,41 +48,88 @@ impl Hello {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Frame {
+    /// Opens the connection.
     Hello(Hello),
+    /// Replaces the sender's interest.
     Interest(Interest),
+    /// Gives a document the next index in the sender's dictionary.
     DefineDoc { kind: Kind, name: DocId },
+    /// Gives a replica the next index in the sender's dictionary.
     DefineReplica(ReplicaId),
+    /// Starts a round of anti-entropy.
     Digest(Digest),
+    /// Announces events that the sender has. Each age is in [`AGE_STEP`]s, plus 1; 0 means unknown.
     Have { doc: u64, version: Vec<Entry>, ages: Vec<u64> },
+    /// Requests the events after these entries, and grafts their authors.
     Want { doc: u64, version: Vec<Entry> },
+    /// A small delta. A span is a replica, the event that it follows, and its length.
     Delta { doc: u64, spans: Vec<(u64, u64, u64)>, others: Vec<u64>, body: Vec<u8> },
+    /// A piece of a large delta in its stand-alone encoding.
     Fragment { doc: u64, total: u64, offset: u64, bytes: Vec<u8> },
+    /// Acknowledges events as durable at the sender.
     Ack { doc: u64, version: Vec<Entry> },
+    /// Asks the receiver to stop pushing an author's events.
     Prune(u64),
+    /// Asks the receiver to push an author's events again.
     Graft(u64),
+    /// Sets a replica's presence in a document, or ends it.
     Presence { doc: u64, replica: u64, clock: u64, age: u64, value: Option<Vec<u8>> },
+    /// A step of range-based reconciliation.
     Reconcile(Message),
+    /// Cells of the sender's sketch.
     Cells { from: u64, cells: Vec<Cell> },
-    More { from: u64, count: u64 },
-    Fed(u64),
-    Question(Asked),
+    /// Requests more cells of the receiver's sketch.
+    RequestCells { from: u64, count: u64 },
+    /// Says that the sender's change feed has been delivered up to this position.
+    Cursor(u64),
+    /// Asks which peers have certain events.
+    Question(QueryFrame),
+    /// Says that the replica `by` has the events that were asked about.
     Answer { asker: u64, number: u64, by: u64 },
-    Anew,
+    /// Restarts the sender's indices from 0.
+    ResetDictionary,
+    /// Asks the receiver to continue an interrupted transfer.
     Resume { doc: u64, offer: Offer },
-    Safe([u8; 16]),
-    Takes(Interest),
+    /// Acknowledges all documents covered by this digest as durable at the sender.
+    AckAll([u8; 16]),
+    /// Says which documents the receiver may write.
+    Writable(Interest),
+    /// A broadcast that may cross `hops` more links.
     Broadcast { doc: u64, author: u64, number: u64, hops: u8, data: Vec<u8> },
+    /// Precedes Hello with the part of the interest that older peers cannot read.
     LongInterest(Interest),
 }
 
-/// What a side reports about all its documents.
+/// A summary of all documents that both sides want.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Digest {
     pub(crate) hash: [u8; 16],
-    /// The moment up to which all of the receiver's changes have arrived; 0 if unknown.
+    /// How much of the receiver's change feed has arrived at the sender; 0 if unknown.
     pub(crate) cursor: u64,
-    /// For peers of a fleet.
+    /// Lets a peer of the same fleet estimate the number of differences.
     pub(crate) estimate: Option<Estimate>,
+}
+
+/// The part of a transfer that the sender of a Resume frame already has.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Offer {
+    pub(crate) total: u64,
+    pub(crate) offset: u64,
+    /// The CRC-32 of the bytes before `offset`.
+    pub(crate) sum: u32,
+}
+
+/// The body of a Question frame.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct QueryFrame {
+    pub(crate) doc: u64,
+    pub(crate) asker: u64,
+    pub(crate) number: u64,
+    pub(crate) round: u64,
+    /// How many links it may cross, including the current one.
+    pub(crate) reach: u64,
+    pub(crate) peer: Option<u64>,
+    pub(crate) wanted: Vec<Entry>,
 }
 
 /// The maximum length of the name and the address in a Hello, in bytes.
@@ -146,11 +141,19 @@ impl Frame {
         matches!(self, Frame::Delta { .. } | Frame::Fragment { .. })
     }
 
-    /// Whether it only defines names for other frames.
-    pub(crate) fn defines(&self) -> bool {
+    /// Whether it is a whole delta or the first fragment of one.
+    pub(crate) fn starts_delta(&self) -> bool {
+        matches!(self, Frame::Delta { .. } | Frame::Fragment { offset: 0, .. })
+    }
+
+    /// Whether it only prepares for other frames. Such frames do not end a message.
+    pub(crate) fn is_definition(&self) -> bool {
         matches!(
             self,
-            Frame::Anew | Frame::DefineDoc { .. } | Frame::DefineReplica(_) | Frame::LongInterest(_)
+            Frame::ResetDictionary
+                | Frame::DefineDoc { .. }
+                | Frame::DefineReplica(_)
+                | Frame::LongInterest(_)
         )
     }
 
@@ -165,7 +168,7 @@ impl Frame {
             | Frame::Presence { doc, .. }
             | Frame::Broadcast { doc, .. }
             | Frame::Resume { doc, .. }
-            | Frame::Question(Asked { doc, .. }) => Some(*doc),
+            | Frame::Question(QueryFrame { doc, .. }) => Some(*doc),
             _ => None,
         }
     }
@@ -252,12 +255,12 @@ impl Frame {
                 cells.iter().for_each(|cell| cell.write(w));
                 17
             }
-            Frame::More { from, count } => {
+            Frame::RequestCells { from, count } => {
                 w.u64(*from);
                 w.u64(*count);
                 15
             }
-            Frame::Fed(moment) => {
+            Frame::Cursor(moment) => {
                 w.u64(*moment);
                 16
             }
@@ -268,7 +271,7 @@ impl Frame {
                 w.u64(*by);
                 19
             }
-            Frame::Anew => 20,
+            Frame::ResetDictionary => 20,
             Frame::Resume { doc, offer } => {
                 w.u64(*doc);
                 w.u64(offer.total);
@@ -276,11 +279,11 @@ impl Frame {
                 w.raw(&offer.sum.to_le_bytes());
                 21
             }
-            Frame::Safe(digest) => {
+            Frame::AckAll(digest) => {
                 w.raw(digest);
                 22
             }
-            Frame::Takes(interest) => {
+            Frame::Writable(interest) => {
                 write_interest(w, interest);
                 23
             }
@@ -317,15 +320,16 @@ impl Frame {
             11 => Frame::Graft(r.u64()?),
             12 | 25 => read_presence(r, kind == 25)?,
             13 => Frame::Reconcile(Message::read(r)?),
-            15 => Frame::More { from: r.u64()?, count: r.u64()? },
-            16 => Frame::Fed(r.u64()?),
+            // Type 14 carried an earlier form of cells, and must not be reused.
+            15 => Frame::RequestCells { from: r.u64()?, count: r.u64()? },
+            16 => Frame::Cursor(r.u64()?),
             17 => read_cells(r)?,
             18 => Frame::Question(read_question(r)?),
             19 => Frame::Answer { asker: r.u64()?, number: r.u64()?, by: r.u64()? },
-            20 => Frame::Anew,
+            20 => Frame::ResetDictionary,
             21 => Frame::Resume { doc: r.u64()?, offer: read_offer(r)? },
-            22 => Frame::Safe(read_16(r)?),
-            23 => Frame::Takes(read_interest(r)?),
+            22 => Frame::AckAll(read_16(r)?),
+            23 => Frame::Writable(read_interest(r)?),
             24 => read_aged(r)?,
             26 => read_broadcast(r)?,
             27 => Frame::LongInterest(read_interest(r)?),
@@ -346,12 +350,13 @@ fn read_digest(r: &mut Reader<'_>) -> Result<Digest, DecodeError> {
     let (hash, cursor) = (read_16(r)?, r.u64()?);
     let estimate = match r.u8()? {
         0 => None,
+        // Earlier versions sent an estimate of 64 numbers, which is skipped.
         1 => {
             (0..64).try_for_each(|_| r.u64().map(drop))?;
             None
         }
         2 => Some(Estimate::read(r)?),
-        _ => return Err(r.invalid("unknown form of an estimate")),
+        _ => return Err(r.invalid("unknown estimate format")),
     };
     Ok(Digest { hash, cursor, estimate })
 }
@@ -393,7 +398,7 @@ fn read_hello(r: &mut Reader<'_>) -> Result<Hello, DecodeError> {
         role: match r.u8()? {
             0 => Role::Daemon,
             1 => Role::Client,
-            _ => return Err(r.invalid("role")),
+            _ => return Err(r.invalid("unknown role")),
         },
         interest: read_interest(r)?,
         required: r.u64()?,
@@ -426,7 +431,7 @@ fn read_interest(r: &mut Reader<'_>) -> Result<Interest, DecodeError> {
     Ok(interest)
 }
 
-fn write_question(w: &mut Writer, asked: &Asked) -> u64 {
+fn write_question(w: &mut Writer, asked: &QueryFrame) -> u64 {
     w.u64(asked.doc);
     w.u64(asked.asker);
     w.u64(asked.number);
@@ -438,8 +443,8 @@ fn write_question(w: &mut Writer, asked: &Asked) -> u64 {
     18
 }
 
-fn read_question(r: &mut Reader<'_>) -> Result<Asked, DecodeError> {
-    Ok(Asked {
+fn read_question(r: &mut Reader<'_>) -> Result<QueryFrame, DecodeError> {
+    Ok(QueryFrame {
         doc: r.u64()?,
         asker: r.u64()?,
         number: r.u64()?,
@@ -448,7 +453,7 @@ fn read_question(r: &mut Reader<'_>) -> Result<Asked, DecodeError> {
         peer: match r.u8()? {
             0 => None,
             1 => Some(r.u64()?),
-            _ => return Err(r.invalid("unknown form of a peer")),
+            _ => return Err(r.invalid("unknown query target")),
         },
         wanted: read_version(r, 1)?,
     })
@@ -477,7 +482,7 @@ fn read_version(r: &mut Reader<'_>, least: u64) -> Result<Vec<Entry>, DecodeErro
     for _ in 0..n {
         let entry = (r.u64()?, r.u64()?);
         if entry.1 < least || entry.1 > Dot::MAX_SEQ {
-            return Err(r.invalid("events count from 1, and not beyond the last number"));
+            return Err(r.invalid("sequence number out of range"));
         }
         entries.push(entry);
     }
@@ -488,7 +493,7 @@ fn read_aged(r: &mut Reader<'_>) -> Result<Frame, DecodeError> {
     let (doc, version) = (r.u64()?, read_version(r, 1)?);
     let ages = version.iter().map(|_| r.u64()).collect::<Result<Vec<_>, _>>()?;
     if ages.iter().all(|age| *age == 0) {
-        return Err(r.invalid("ages that are all unknown"));
+        return Err(r.invalid("Have frame with ages has no known age"));
     }
     Ok(Frame::Have { doc, version, ages })
 }
@@ -528,12 +533,12 @@ fn read_presence(r: &mut Reader<'_>, aged: bool) -> Result<Frame, DecodeError> {
     let (doc, replica, clock) = (r.u64()?, r.u64()?, r.u64()?);
     let age = if aged { r.u64()? } else { 0 };
     if aged && age == 0 {
-        return Err(r.invalid("the age of a presence"));
+        return Err(r.invalid("Presence frame with an age has age 0"));
     }
     let value = match r.u8()? {
         0 => None,
         1 => Some(rest(r)?),
-        _ => return Err(r.invalid("unknown form of a presence")),
+        _ => return Err(r.invalid("unknown presence format")),
     };
     if value.as_ref().is_some_and(|v| v.len() > MAX_PRESENCE_BYTES) {
         return Err(r.limit("bytes in a presence"));
@@ -550,7 +555,7 @@ fn read_broadcast(r: &mut Reader<'_>) -> Result<Frame, DecodeError> {
 }
 
 fn read_doc_id(r: &mut Reader<'_>) -> Result<DocId, DecodeError> {
-    r.str()?.parse().map_err(|_| r.invalid("document name"))
+    r.str()?.parse().map_err(|_| r.invalid("invalid document name"))
 }
 
 fn read_label(r: &mut Reader<'_>) -> Result<String, DecodeError> {
@@ -589,9 +594,9 @@ mod tests {
         assert_eq!(hex(&Frame::Have { doc: 2, version: vec![(0, 5)], ages: vec![300] }), "180602010005ac02");
         assert_eq!(hex(&Frame::Prune(3)), "0a0103");
         let taken = Interest { prefixes: vec!["a/".into()], names: vec!["b".parse().unwrap()] };
-        assert_eq!(hex(&Frame::Takes(taken)), "17070102612f010162");
+        assert_eq!(hex(&Frame::Writable(taken)), "17070102612f010162");
         let (wanted, peer) = (vec![(3, 300)], Some(5));
-        let asked = Asked { doc: 2, asker: 4, number: 7, round: 1, reach: 3, peer, wanted };
+        let asked = QueryFrame { doc: 2, asker: 4, number: 7, round: 1, reach: 3, peer, wanted };
         assert_eq!(hex(&Frame::Question(asked)), "120b020407010301050103ac02");
         assert_eq!(hex(&Frame::Answer { asker: 4, number: 300, by: 1 }), "130404ac0201");
         let presence = |age| Frame::Presence { doc: 1, replica: 0, clock: 7, age, value: Some(vec![1, 2]) };

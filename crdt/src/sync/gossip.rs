@@ -1,5 +1,12 @@
-//! Gossip: which links a new delta is pushed to, and how a node requests one that it has only heard about.
+//! Gossip: how new events spread while links are up.
+//!
+//! A node [pushes](push) each delta along a [tree per author](plumtree). On the other links it only
+//! [announces](announce) the new version, and a peer [requests](requests) what does not reach it in time.
 
+pub(super) mod announce;
 pub(super) mod atomic;
+pub(super) mod link_tree;
 pub(super) mod plumtree;
+mod push;
 pub(super) mod requests;
+pub(super) mod steps;

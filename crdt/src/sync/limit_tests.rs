@@ -1,15 +1,18 @@
-//! What a hostile peer can make a node store or do is limited, message by message.
+//! Tests that a misbehaving peer cannot make a node use unbounded memory or time.
 
 use crate::clock::id::ReplicaId;
 use crate::codec::{Reader, Writer};
 use crate::delta::{Delta, Replicated};
 use crate::doc::{AnyDoc, Doc};
-use crate::sync::ack_query::Asked;
+use crate::sync::ack_query::MAX_ANSWERS;
 use crate::sync::anti_entropy::reconcile::{Item, MAX_ENTRIES, Message, NAMED_AT_ONCE, Prefix};
-use crate::sync::frame::{Digest, Entry, Frame, Hello};
+use crate::sync::frame::{Digest, Entry, Frame, Hello, QueryFrame};
+use crate::sync::gossip::plumtree::MAX_TIMEOUT_FACTOR;
+use crate::sync::link::peer_doc::DOC_OVERHEAD;
+use crate::sync::node::progress::{MAX_CHARGED, MIN_CHARGED_PER_LANE};
+use crate::sync::presence::{MAX_PRESENCES, MAX_PRESENCES_OF_ONE};
 use crate::sync::{
-    Config, DocId, Document, EACH_SPOKEN, Input, Interest, Kind, LEAST_CLAIMED, Lane, LinkId, MAX_ANSWERS,
-    MAX_CLAIMED, MAX_PATIENCE, MAX_PRESENCES, MAX_PRESENCES_OF_ONE, MAX_TRANSFER, Node, Output, Role,
+    Config, DocId, Document, Input, Interest, Kind, Lane, LinkId, MAX_TRANSFER, Node, Output, Role,
 };
 
 /// Versions that a peer reports as safe are stored like those that it reports to have, so they count the same. They
@@ -36,7 +39,7 @@ fn acks_are_bounded_as_claims_are_and_those_of_all_peers() {
         });
         (taken.count() as u64, node.links.iter().count())
     };
-    let most = MAX_CLAIMED as u64 / (WRITERS + EACH_SPOKEN as u64);
+    let most = MAX_CHARGED as u64 / (WRITERS + DOC_OVERHEAD as u64);
     assert_eq!(claim(LinkId(1), 100), (most, 0));
     assert_eq!(claim(LinkId(2), most), (most, 1));
     assert_eq!(claim(LinkId(3), most), (most, 2));
@@ -89,7 +92,7 @@ fn what_waits_for_a_peer_that_reads_nothing_is_bounded() {
     say(&mut node, 0, &Frame::Have { doc: 0, version: vec![], ages: vec![] });
     let waits = |node: &Node<AnyDoc>| {
         let link = node.links.get(&LinkId(2)).unwrap();
-        [link.questions.len(), link.presence.len(), link.presence_later.len()]
+        (link.queries.queued_questions(), link.presence.queued())
     };
     for round in 0..3 {
         let now = round * 60_000; // by then the previous ones have ended
@@ -97,8 +100,15 @@ fn what_waits_for_a_peer_that_reads_nothing_is_bounded() {
         let name = format!("a{round}").parse().unwrap();
         say(&mut node, now, &Frame::DefineDoc { kind: Kind::DOC, name });
         for n in 0..30_000 {
-            let asked =
-                Asked { doc: 0, asker: 0, number: now + n, round: 0, reach: 3, peer: None, wanted: vec![] };
+            let asked = QueryFrame {
+                doc: 0,
+                asker: 0,
+                number: now + n,
+                round: 0,
+                reach: 3,
+                peer: None,
+                wanted: vec![],
+            };
             say(&mut node, now, &Frame::Question(asked));
         }
         for replica in 0..MAX_PRESENCES as u64 {
@@ -106,7 +116,7 @@ fn what_waits_for_a_peer_that_reads_nothing_is_bounded() {
             say(&mut node, now, &Frame::Presence { doc: round + 1, replica, clock: 1, age: 0, value });
         }
     }
-    let [questions, presence, later] = waits(&node);
+    let (questions, (presence, later)) = waits(&node);
     assert_eq!(questions, MAX_ANSWERS);
     assert!((1..=MAX_PRESENCES).contains(&presence) && later <= MAX_PRESENCES);
 }
@@ -118,12 +128,15 @@ fn speak_of(many: usize, say: impl Fn(u64) -> Frame, kind: Kind) -> (usize, usiz
     let mut node = met(0);
     let lane = Lane { number: 0, of: 8 };
     node.config.lane = Some(lane);
-    say_all(&mut node, &[Frame::Anew, Frame::DefineReplica(id(7))]);
+    say_all(&mut node, &[Frame::ResetDictionary, Frame::DefineReplica(id(7))]);
     let names = (0_u64..).map(|n| format!("{n:x}").parse().unwrap()).filter(|doc| lane.includes(doc));
     let (mut said, mut kept) = (0, 0);
     for (n, name) in (0..many as u64).zip(names) {
-        let anew =
-            if n > 0 && n % NAMED == 0 { vec![Frame::Anew, Frame::DefineReplica(id(7))] } else { vec![] };
+        let anew = if n > 0 && n % NAMED == 0 {
+            vec![Frame::ResetDictionary, Frame::DefineReplica(id(7))]
+        } else {
+            vec![]
+        };
         say_all(&mut node, &[anew, vec![Frame::DefineDoc { kind, name }, say(n % NAMED)]].concat());
         let Some(link) = node.links.get(&LinkId(1)) else { break };
         (said, kept) = (said + 1, link.docs.len());
@@ -139,7 +152,7 @@ fn say_all(node: &mut Node<AnyDoc>, frames: &[Frame]) {
 /// Regression test: documents of an unknown kind were stored without any limit.
 #[test]
 fn of_so_many_documents_that_a_peer_speaks_of_something_is_kept() {
-    const MOST: usize = LEAST_CLAIMED / EACH_SPOKEN;
+    const MOST: usize = MIN_CHARGED_PER_LANE / DOC_OVERHEAD;
     let have = |doc| Frame::Have { doc, version: vec![], ages: vec![] };
     let (said, kept) = speak_of(2 * MOST, have, Kind::DOC);
     assert!(said == 2 * MOST && (MOST / 2..MOST).contains(&kept), "{kept} of {said}");
@@ -160,13 +173,13 @@ fn a_few_bytes_do_not_cost_a_look_at_all_documents() {
     (0..1_000).for_each(|n| write(&mut node, &format!("n/{n}")));
     let named = |node: &Node<AnyDoc>| {
         let link = node.links.get(&LinkId(1)).unwrap();
-        (link.have.len(), link.docs.len())
+        (link.announcements.len(), link.docs.len())
     };
     let before = named(&node);
-    let hashes = node.docs.index.items(Prefix::ROOT).iter().take(MAX_ENTRIES).map(Item::hash).collect();
+    let hashes = node.docs.index().items(Prefix::ROOT).iter().take(MAX_ENTRIES).map(Item::hash).collect();
     say(&mut node, 0, &Frame::Reconcile(Message::Lacks { prefix: Prefix::ROOT, hashes }));
     let digest = node.digest(LinkId(1));
-    say(&mut node, 0, &Frame::Safe(digest));
+    say(&mut node, 0, &Frame::AckAll(digest));
     assert_eq!(named(&node), before);
     let of = |prefix: &str| Frame::Interest(Interest { prefixes: vec![prefix.into()], names: vec![] });
     say(&mut node, 0, &of("a"));
@@ -199,7 +212,8 @@ fn what_a_few_bytes_stand_for_is_not_taken() {
     }
     let mut node = met(1);
     say(&mut node, 0, &Frame::Delta { doc: 0, spans: vec![(0, 0, 1)], others: vec![], body: w.into_body() });
-    let refused = |output| matches!(output, Output::Refused { reason, .. } if reason.contains("from so few"));
+    let refused =
+        |output| matches!(output, Output::Refused { reason, .. } if reason.contains("decompressed bytes"));
     assert!(std::iter::from_fn(|| node.poll_output()).any(refused));
 }
 
@@ -218,7 +232,7 @@ fn who_stalls_makes_room_for_who_sends() {
     let stalled = node.links.iter().count();
     (0..100).for_each(|n| fragment(&mut node, 100 + n as u64, LinkId(1), n * 65_536, 65_536));
     assert!(node.links.contains_key(&LinkId(1)) && node.links.iter().count() < stalled);
-    let kept = node.links.values().filter_map(|link| link.reassembly.as_ref()).map(|part| part.bytes.len());
+    let kept = node.links.values().filter_map(|link| link.transfers.incoming()).map(|part| part.len());
     assert!(kept.sum::<usize>() <= MAX_TRANSFER);
 }
 
@@ -231,8 +245,8 @@ fn what_was_announced_and_does_not_come_is_asked_for_a_few_at_a_time() {
         say(&mut node, 0, &Frame::DefineDoc { kind: Kind::DOC, name });
         say(&mut node, 0, &Frame::Have { doc, version: vec![(0, 1)], ages: vec![] });
     }
-    let asked = |node: &Node<AnyDoc>| node.links.get(&LinkId(1)).unwrap().want.len();
-    let now = node.config.want_delay * MAX_PATIENCE;
+    let asked = |node: &Node<AnyDoc>| node.links.get(&LinkId(1)).unwrap().requests.queued();
+    let now = node.config.want_delay * MAX_TIMEOUT_FACTOR;
     node.handle(now, Input::Wake);
     assert!((1..=256).contains(&asked(&node)));
     assert!(node.next_deadline() <= Some(now));
@@ -255,9 +269,9 @@ fn what_waits_for_its_ground_goes_with_its_link() {
         say(&mut node, 0, &Frame::DefineDoc { kind: Kind::DOC, name });
         say(&mut node, 0, &Frame::Delta { doc, spans: vec![(0, 1, 1)], others: vec![], body: body.clone() });
     }
-    assert!(node.pending_bytes >= 10_000 * 1024 && node.docs.len() == 10_000);
+    assert!(node.pending.bytes() >= 10_000 * 1024 && node.docs.len() == 10_000);
     node.handle(0, Input::LinkDown { link: LinkId(1) });
-    assert_eq!((node.pending_bytes, node.docs.len(), node.memory().0), (0, 0, 0));
+    assert_eq!((node.pending.bytes(), node.docs.len(), node.memory().0), (0, 0, 0));
 
     // The same while the document is still being loaded from disk.
     let (doc, mut node): (DocId, _) = ("a".parse().unwrap(), met(1));
@@ -265,9 +279,9 @@ fn what_waits_for_its_ground_goes_with_its_link() {
     node.park(doc.clone(), Kind::DOC, [(id(200), 1)].into_iter().collect());
     say(&mut node, 0, &Frame::Delta { doc: 0, spans: vec![(0, 1, 1)], others: vec![], body });
     node.handle(0, Input::LinkDown { link: LinkId(1) });
-    assert!(node.pending_bytes > 0);
+    assert!(node.pending.bytes() > 0);
     node.loaded(0, &doc, Some((stored, 100)));
-    assert_eq!(node.pending_bytes, 0);
+    assert_eq!(node.pending.bytes(), 0);
 }
 
 /// Regression test: whoever came first took all places, so nobody else could show a cursor; and presence went before
@@ -316,7 +330,7 @@ fn a_link_that_the_other_side_dialed_leaves_the_first_alone() {
     node.handle(0, Input::LinkUp { link: LinkId(2), dialed: true });
     let hello = Frame::Hello(Hello::of(id(2), Role::Daemon));
     node.handle(0, Input::Frame { link: LinkId(2), bytes: hello.to_bytes() });
-    assert!(!node.links.get(&LinkId(2)).unwrap().offer);
+    assert!(!node.links.get(&LinkId(2)).unwrap().transfers.has_resume());
 }
 
 /// Regression test: an app that had reconnected, while its last link was half open, was hidden from others when that
@@ -336,7 +350,7 @@ fn who_is_here_again_stays_and_goes_on() {
             fragment(&mut node, 0, link, 0, 1_000);
         }
     }
-    assert!(node.links.get(&LinkId(2)).unwrap().offer);
+    assert!(node.links.get(&LinkId(2)).unwrap().transfers.has_resume());
     let shown = |node: &Node<AnyDoc>| node.presence(&"a".parse().unwrap()).len();
     node.handle(0, Input::LinkDown { link: LinkId(1) });
     assert_eq!(shown(&node), 1);
@@ -365,7 +379,8 @@ fn what_is_not_safe_yet_costs_nothing_for_each_document() {
         say(&mut node, 0, &digest);
         let told = |node: &Node<AnyDoc>| {
             let link = node.links.get(&LinkId(1)).unwrap();
-            (link.docs.len(), link.ack.len(), link.tell_safe)
+            let (acks, ack_all) = link.acks.queued();
+            (link.docs.len(), acks, ack_all)
         };
         assert_eq!(told(&node), (0, 0, None));
         if ill {

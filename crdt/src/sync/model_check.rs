@@ -1,11 +1,11 @@
-//! What a model checker needs from a [`Node`]: forgetting state that decides nothing, and planting bugs on purpose to
-//! check the checker.
+//! Support for model checking a [`Node`]: normalizing its state so that equivalent nodes compare equal, and
+//! injecting bugs to test the checker.
 
+use crate::clock::id::Span;
 use crate::clock::version::VersionVector;
-use crate::sync::docs::delta_cache::Made;
-use crate::sync::docs::slot::Held;
+use crate::sync::docs::slot::DocSlot;
 use crate::sync::link::Fault;
-use crate::sync::{DocId, Document, Kind, LAST_RESORT, LinkId, MAX_DOC_DEFS, Millis, Node, Traffic};
+use crate::sync::{DocId, Document, Kind, LinkId, Millis, Node};
 
 /// For a checker, a deadline further away than this never comes.
 const NEVER: Millis = 1 << 30;
@@ -23,48 +23,38 @@ pub enum Planted {
 impl<D: Document> Node<D> {
     /// Plants a bug.
     pub fn plant(&mut self, mistake: Planted) {
-        self.planted = Some(mistake);
+        self.injected_bug = Some(mistake);
     }
 
     /// Limits how many documents have names on a link at once (at least one), so that names start again often enough
     /// for a short test. It also makes the node keep as little as possible about other documents.
     pub fn name_at_once(&mut self, docs: usize) {
-        self.names_at_once = docs.clamp(1, MAX_DOC_DEFS);
+        self.set_max_doc_indices(docs);
     }
 
     /// Moves the node's clock from `now` to zero and forgets state that decides nothing: counters, random numbers,
     /// cached differences. Two nodes that will behave alike then look the same in `Debug`. Presences are left
     /// unchanged.
     pub fn normalize(&mut self, now: Millis) {
-        (self.rng, self.past) = (0, Default::default());
-        let earlier = |at: &mut Millis| *at = at.saturating_sub(now);
-        for live in self.docs.here_mut().filter_map(Held::live) {
-            live.made = Made::default();
-            live.retime(earlier);
+        self.reset_counters();
+        for resident in self.docs.here_mut().filter_map(DocSlot::resident) {
+            resident.normalize(now);
         }
-        self.parents.retime(earlier);
-        let ranks = self.links.values().flat_map(|link| link.pruned_by_us.values().map(|spare| spare.rank));
-        let ranks: std::collections::BTreeSet<u64> = ranks.filter(|rank| *rank < LAST_RESORT).collect();
-        for spare in self.links.values_mut().flat_map(|link| link.pruned_by_us.values_mut()) {
-            if let Some(place) = ranks.iter().position(|other| *other == spare.rank) {
-                spare.rank = place as u64;
-            }
-        }
-        self.prunes = ranks.len() as u64;
+        self.plumtree.normalize(now, &mut self.links);
+        self.anti_entropy.normalize(now);
         for link in self.links.values_mut() {
-            link.traffic = Traffic::default();
-            link.digest_at = link.digest_at.filter(|at| *at < NEVER);
-            link.have_at.iter_mut().chain(&mut link.digest_at).chain(&mut link.name_at).for_each(earlier);
-            link.wants.retime(earlier);
-            earlier(&mut link.presence_at);
-            (link.small_bytes, link.presence_bytes) = (0, 0);
-            link.reassembly.iter_mut().for_each(|part| earlier(&mut part.grew));
-            link.owed.forget_bytes();
-            if self.planted == Some(Planted::PrunedSource) {
-                (link.have_at, link.lazy) = Default::default();
+            link.wire.normalize();
+            link.queue.normalize();
+            link.transfers.normalize(now);
+            link.announcements.normalize(now);
+            link.requests.normalize(now);
+            link.digests.normalize(now, NEVER);
+            link.differences.normalize(now);
+            link.presence.normalize(now);
+            if self.injected_bug == Some(Planted::PrunedSource) {
+                link.announcements.drop_delayed();
             }
         }
-        self.feed.look_at.iter_mut().for_each(earlier);
         self.links.normalize();
     }
 
@@ -76,20 +66,17 @@ impl<D: Document> Node<D> {
         kind: Kind,
         wanted: &VersionVector,
     ) -> Result<(), Fault> {
-        let (Some(link), Some(held)) = (self.links.get_mut(&id), self.docs.get(doc).and_then(Held::doc))
+        let (Some(link), Some(slot)) = (self.links.get_mut(&id), self.docs.get(doc).and_then(DocSlot::doc))
         else {
             return Ok(());
         };
-        let delta = held.delta_since(wanted);
+        let delta = slot.delta_since(wanted);
         if !delta.is_empty() {
-            let ix = link.doc_ix(doc, kind)?;
-            let frame = link.delta_ix(ix, &delta)?;
-            link.stage(&frame);
+            link.queue.record_delta(link.wire.stage_delta(doc, kind, &delta)?);
         }
-        let peered = link.docs.entry(doc.clone()).or_default();
-        for span in &delta.spans {
-            peered.known.advance(span.replica, u64::MAX);
-        }
+        // The bug: all future events of these authors count as sent.
+        let for_ever: Vec<Span> = delta.spans.iter().map(|span| Span { to: u64::MAX, ..*span }).collect();
+        link.docs.entry(doc).record_sent(&for_ever);
         Ok(())
     }
 }

@@ -1,41 +1,104 @@
-//! Presence: small values that are never stored, expire by themselves, and of which only the latest counts.
+//! Presence: small values, such as cursors, that are never stored and expire unless they are renewed. Only a
+//! replica's latest value in a document counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clock::id::ReplicaId;
+use crate::sync::frame::{AGE_STEP, Frame};
+use crate::sync::link::Fault;
+use crate::sync::link::handshake::Capabilities;
 use crate::sync::node::Node;
-use crate::sync::quota::Shares;
+use crate::sync::quota::Quota;
 use crate::sync::{
-    DocId, Document, LinkId, MAX_LARGE_PRESENCES_BYTES, MAX_PRESENCE_BYTES, MAX_PRESENCES,
-    MAX_PRESENCES_OF_ONE, Millis, Output, Role, SMALL_PRESENCE_BYTES,
+    DocId, Document, Interest, Kind, LinkId, MAX_PRESENCE_BYTES, Millis, Output, PRESENCE_INTERVAL, Role,
+    SMALL_PRESENCE_BYTES,
 };
 
-/// What somebody shows in a document.
+/// The maximum number of presences that a node keeps.
+pub(super) const MAX_PRESENCES: usize = 16_384;
+/// The maximum number of documents in which one replica is present.
+pub(super) const MAX_PRESENCES_OF_ONE: usize = 1024;
+/// The maximum size of all values over [`SMALL_PRESENCE_BYTES`] together.
+const MAX_LARGE_PRESENCES_BYTES: usize = 32 << 20;
+
+/// The presences to send on one link, at most one batch per [`PRESENCE_INTERVAL`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LinkPresence {
+    due: BTreeSet<Key>,
+    /// Presences that changed too soon after the last batch.
+    throttled: BTreeSet<Key>,
+    /// The earliest time for the next batch.
+    next_at: Millis,
+}
+
+impl LinkPresence {
+    fn push(&mut self, now: Millis, key: Key) {
+        let keys = if now < self.next_at { &mut self.throttled } else { &mut self.due };
+        // A key may outlive its presence, so the sets need a limit. One that does not fit is sent when renewed.
+        if keys.len() < MAX_PRESENCES {
+            keys.insert(key);
+        }
+    }
+
+    pub(crate) fn has_work(&self) -> bool {
+        !self.due.is_empty()
+    }
+
+    fn next(&mut self, now: Millis) -> Option<Key> {
+        let key = self.due.pop_first()?;
+        if self.due.is_empty() {
+            self.next_at = now.saturating_add(PRESENCE_INTERVAL);
+        }
+        Some(key)
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Millis> {
+        (!self.throttled.is_empty()).then_some(self.next_at)
+    }
+
+    pub(crate) fn handle_timeout(&mut self, now: Millis) {
+        if self.next_at <= now {
+            self.due.append(&mut self.throttled);
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn queued(&self) -> (usize, usize) {
+        (self.due.len(), self.throttled.len())
+    }
+
+    #[cfg(feature = "testkit")]
+    pub(crate) fn normalize(&mut self, now: Millis) {
+        self.next_at = self.next_at.saturating_sub(now);
+    }
+}
+
+/// One replica's presence in one document.
 #[derive(Clone, Debug)]
-pub(crate) struct Shown {
+pub(crate) struct PresenceState {
     /// Increased by the owner with every renewal.
-    pub(crate) clock: u64,
+    clock: u64,
     /// `None` after it has ended; kept until it expires, so that older messages cannot revive it.
-    pub(crate) value: Option<Vec<u8>>,
+    value: Option<Vec<u8>>,
     expires: Millis,
     /// When it was last sent on all links.
     flooded: Option<Millis>,
 }
 
-pub(crate) type Key = (DocId, ReplicaId);
+type Key = (DocId, ReplicaId);
 
 /// Everyone's presence in every document.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Presences {
-    shown: BTreeMap<Key, Shown>,
+    states: BTreeMap<Key, PresenceState>,
     /// The same documents by replica, and how many each replica has.
-    places: BTreeMap<ReplicaId, BTreeSet<DocId>>,
-    shares: Shares,
-    /// The total of [`Shown::large_bytes`].
+    by_replica: BTreeMap<ReplicaId, BTreeSet<DocId>>,
+    quota: Quota,
+    /// The total of [`PresenceState::large_bytes`].
     large_bytes: usize,
-    /// Those that had to give way to others, until the next [`expire`](Self::expire).
+    /// Presences that were evicted to make room, to be reported by the next [`expire`](Self::expire).
     displaced: Vec<Key>,
-    /// This node, once it has shown something: that does not give way.
+    /// This node's id, once it has set a presence. Its own presences are never evicted.
     own: Option<ReplicaId>,
     /// Nothing expires before this.
     expire_at: Option<Millis>,
@@ -44,7 +107,7 @@ pub(crate) struct Presences {
 
 /// What a message about presence changed.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum News {
+enum PresenceChange {
     /// Nothing: it was not newer than what is known, or there is no room for it.
     Stale,
     /// A renewal: it must be passed on, but the value is the same.
@@ -54,125 +117,125 @@ pub(crate) enum News {
 }
 
 impl Presences {
-    pub(crate) fn get(&self, key: &Key) -> Option<&Shown> {
-        self.shown.get(key)
+    fn get(&self, key: &Key) -> Option<&PresenceState> {
+        self.states.get(key)
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Key, &Shown)> {
-        self.shown.iter()
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Key, &PresenceState)> {
+        self.states.iter()
     }
 
     /// Those in one document.
-    fn within(&self, doc: &DocId) -> impl Iterator<Item = (&Key, &Shown)> {
-        self.shown.range((doc.clone(), ReplicaId::MIN)..).take_while(move |(key, _)| key.0 == *doc)
+    fn within(&self, doc: &DocId) -> impl Iterator<Item = (&Key, &PresenceState)> {
+        self.states.range((doc.clone(), ReplicaId::MIN)..).take_while(move |(key, _)| key.0 == *doc)
     }
 
     /// Applies a message; if two have the same clock, a value wins over an end.
-    pub(crate) fn take(&mut self, key: Key, shown: Shown) -> News {
-        let freed = self.shown.get(&key).map_or(0, Shown::large_bytes);
-        if self.large_bytes - freed + shown.large_bytes() > MAX_LARGE_PRESENCES_BYTES {
-            return News::Stale;
+    fn apply(&mut self, key: Key, state: PresenceState) -> PresenceChange {
+        let freed = self.states.get(&key).map_or(0, PresenceState::large_bytes);
+        if self.large_bytes - freed + state.large_bytes() > MAX_LARGE_PRESENCES_BYTES {
+            return PresenceChange::Stale;
         }
-        let Some(old) = self.shown.get(&key) else {
-            if shown.value.is_none() || !self.make_room(key.1) {
-                return News::Stale;
+        let Some(old) = self.states.get(&key) else {
+            if state.value.is_none() || !self.make_room(key.1) {
+                return PresenceChange::Stale;
             }
-            self.places.entry(key.1).or_default().insert(key.0.clone());
-            self.shares.add(key.1, 1);
-            self.insert(key, shown);
-            return News::Changed;
+            self.by_replica.entry(key.1).or_default().insert(key.0.clone());
+            self.quota.add(key.1, 1);
+            self.insert(key, state);
+            return PresenceChange::Changed;
         };
-        if (old.clock, old.value.is_some()) >= (shown.clock, shown.value.is_some()) {
-            return News::Stale;
+        if (old.clock, old.value.is_some()) >= (state.clock, state.value.is_some()) {
+            return PresenceChange::Stale;
         }
-        let shown = Shown { flooded: old.flooded, ..shown };
-        let news = if old.value == shown.value { News::Renewed } else { News::Changed };
-        self.insert(key, shown);
-        news
+        let state = PresenceState { flooded: old.flooded, ..state };
+        let change = if old.value == state.value { PresenceChange::Renewed } else { PresenceChange::Changed };
+        self.insert(key, state);
+        change
     }
 
     /// Makes room for one more presence of a replica, if necessary by dropping one of the replica that has most.
     fn make_room(&mut self, of: ReplicaId) -> bool {
-        if self.shares.of(of) >= MAX_PRESENCES_OF_ONE {
+        if self.quota.of(of) >= MAX_PRESENCES_OF_ONE {
             return false;
-        } else if self.shown.len() < MAX_PRESENCES {
+        } else if self.states.len() < MAX_PRESENCES {
             return true;
         }
-        let most = self.shares.gives_way(of, 1, self.own);
-        let key = most.and_then(|most| Some((self.places.get(&most)?.last()?.clone(), most)));
+        let most = self.quota.victim_for(of, 1, self.own);
+        let key = most.and_then(|most| Some((self.by_replica.get(&most)?.last()?.clone(), most)));
         let Some(key) = key else { return false };
-        if self.remove(&key).is_some_and(|shown| shown.value.is_some()) {
+        if self.remove(&key).is_some_and(|state| state.value.is_some()) {
             self.displaced.push(key);
             self.expire_at = Some(0);
         }
         true
     }
 
-    fn remove(&mut self, key: &Key) -> Option<Shown> {
-        let shown = self.shown.remove(key)?;
-        self.large_bytes -= shown.large_bytes();
-        self.shares.remove(key.1, 1);
-        if let Some(docs) = self.places.get_mut(&key.1) {
+    fn remove(&mut self, key: &Key) -> Option<PresenceState> {
+        let state = self.states.remove(key)?;
+        self.large_bytes -= state.large_bytes();
+        self.quota.remove(key.1, 1);
+        if let Some(docs) = self.by_replica.get_mut(&key.1) {
             docs.remove(&key.0);
             if docs.is_empty() {
-                self.places.remove(&key.1);
+                self.by_replica.remove(&key.1);
             }
         }
-        Some(shown)
+        Some(state)
     }
 
-    fn insert(&mut self, key: Key, shown: Shown) {
-        self.expire_at = self.expire_at.into_iter().chain([shown.expires]).min();
-        self.large_bytes += shown.large_bytes();
-        self.large_bytes -= self.shown.insert(key, shown).map_or(0, |old| old.large_bytes());
+    fn insert(&mut self, key: Key, state: PresenceState) {
+        self.expire_at = self.expire_at.into_iter().chain([state.expires]).min();
+        self.large_bytes += state.large_bytes();
+        self.large_bytes -= self.states.insert(key, state).map_or(0, |old| old.large_bytes());
     }
 
     /// Sets our own presence, to be renewed three times in its life.
-    pub(crate) fn set_own(&mut self, now: Millis, key: Key, value: Option<Vec<u8>>, ttl: Millis) -> News {
+    fn set_own(&mut self, now: Millis, key: Key, value: Option<Vec<u8>>, ttl: Millis) -> PresenceChange {
         match value {
             Some(_) => self.renew_at.insert(key.0.clone(), now.saturating_add(ttl / 3)),
             None => self.renew_at.remove(&key.0),
         };
-        let clock = self.shown.get(&key).map_or(1, |old| old.clock.saturating_add(2));
+        let clock = self.states.get(&key).map_or(1, |old| old.clock.saturating_add(2));
         self.own = Some(key.1);
-        self.take(key, Shown::new(now, clock, value, ttl))
+        self.apply(key, PresenceState::new(now, clock, value, ttl))
     }
 
     /// Whether it has not been sent on all links for this long; it then counts as sent now.
-    pub(crate) fn flood_due(&mut self, now: Millis, key: &Key, every: Millis) -> bool {
-        let Some(shown) = self.shown.get_mut(key) else { return true };
+    fn flood_due(&mut self, now: Millis, key: &Key, every: Millis) -> bool {
+        let Some(state) = self.states.get_mut(key) else { return true };
         // The end is sent everywhere, because nothing renews it.
-        let due = shown.value.is_none() || shown.flooded.is_none_or(|at| now >= at.saturating_add(every));
+        let due = state.value.is_none() || state.flooded.is_none_or(|at| now >= at.saturating_add(every));
         if due {
-            shown.flooded = Some(now);
+            state.flooded = Some(now);
         }
         due
     }
 
     /// Our own presences that are due for renewal.
-    pub(crate) fn due(&self, now: Millis) -> Vec<DocId> {
+    fn due(&self, now: Millis) -> Vec<DocId> {
         self.renew_at.iter().filter(|(_, at)| **at <= now).map(|(doc, _)| doc.clone()).collect()
     }
 
-    /// Documents in which this peer shows something.
-    pub(crate) fn own(&self) -> Vec<DocId> {
+    /// The documents in which this node is present.
+    fn own(&self) -> Vec<DocId> {
         self.renew_at.keys().cloned().collect()
     }
 
-    /// Removes what has expired; returns those that still had a value, and those that had to give way.
-    pub(crate) fn expire(&mut self, now: Millis) -> Vec<Key> {
+    /// Removes expired presences. Returns those that still had a value, and those that were evicted.
+    fn expire(&mut self, now: Millis) -> Vec<Key> {
         if self.expire_at.is_none_or(|at| at > now) {
             return Vec::new();
         }
         let mut ended = std::mem::take(&mut self.displaced);
-        ended.retain(|key| self.shown.get(key).is_none_or(|shown| shown.value.is_none())); // it may be back
-        let over = self.shown.iter().filter(|(_, shown)| shown.expires <= now);
+        ended.retain(|key| self.states.get(key).is_none_or(|state| state.value.is_none())); // it may be back
+        let over = self.states.iter().filter(|(_, state)| state.expires <= now);
         for key in over.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
-            if self.remove(&key).is_some_and(|shown| shown.value.is_some()) {
+            if self.remove(&key).is_some_and(|state| state.value.is_some()) {
                 ended.push(key);
             }
         }
-        self.expire_at = self.shown.values().map(|shown| shown.expires).min();
+        self.expire_at = self.states.values().map(|state| state.expires).min();
         ended
     }
 
@@ -181,9 +244,9 @@ impl Presences {
     }
 }
 
-impl Shown {
-    pub(crate) fn new(now: Millis, clock: u64, value: Option<Vec<u8>>, ttl: Millis) -> Self {
-        Shown { clock, value, expires: now.saturating_add(ttl.max(1)), flooded: None }
+impl PresenceState {
+    fn new(now: Millis, clock: u64, value: Option<Vec<u8>>, ttl: Millis) -> Self {
+        PresenceState { clock, value, expires: now.saturating_add(ttl.max(1)), flooded: None }
     }
 
     /// The size of its value, if that is large.
@@ -192,7 +255,7 @@ impl Shown {
     }
 
     /// How long ago its owner sent it, up to its maximum life.
-    pub(crate) fn age(&self, now: Millis, ttl: Millis) -> Millis {
+    fn age(&self, now: Millis, ttl: Millis) -> Millis {
         ttl.saturating_sub(self.expires.saturating_sub(now))
     }
 }
@@ -233,10 +296,11 @@ impl<D: Document> Node<D> {
             return;
         }
         let key = (doc.clone(), self.config.id);
-        if self.presences.set_own(now, key.clone(), value, self.config.presence_ttl) != News::Stale {
+        if self.presences.set_own(now, key.clone(), value, self.config.presence_ttl) != PresenceChange::Stale
+        {
             self.spread_presence(now, &key, None);
         }
-        self.stirred = true;
+        self.mark_links_dirty();
     }
 
     /// Sets the presence of somebody who is connected through this daemon, such as a client with another protocol;
@@ -269,20 +333,25 @@ impl<D: Document> Node<D> {
     ) -> u64 {
         let key = (doc.clone(), replica);
         if value.as_ref().is_none_or(|value| value.len() <= MAX_PRESENCE_BYTES) {
-            self.show(now, key.clone(), Shown::new(now, clock, value, self.config.presence_ttl), None);
-            self.stirred = true;
+            self.apply_presence(
+                now,
+                key.clone(),
+                PresenceState::new(now, clock, value, self.config.presence_ttl),
+                None,
+            );
+            self.mark_links_dirty();
         }
-        self.presences.get(&key).map_or(0, |shown| shown.clock)
+        self.presences.get(&key).map_or(0, |state| state.clock)
     }
 
     /// Everyone's presence in a document, ordered by replica.
     pub fn presence(&self, doc: &DocId) -> Vec<(ReplicaId, Vec<u8>)> {
         let here = self.presences.within(doc);
-        here.filter_map(|(key, shown)| shown.value.clone().map(|v| (key.1, v))).collect()
+        here.filter_map(|(key, state)| state.value.clone().map(|v| (key.1, v))).collect()
     }
 
-    /// Marks a presence on the links that may want it and have not pruned its owner; from time to time on all links,
-    /// because nobody would notice what a tree has lost.
+    /// Queues a presence on the links that want it and have not pruned its owner. From time to time it goes
+    /// on pruned links too, because nothing else would repair a broken tree.
     fn spread_presence(&mut self, now: Millis, key: &Key, from: Option<LinkId>) {
         if self.config.role == Role::Client && key.1 != self.config.id {
             return;
@@ -290,44 +359,111 @@ impl<D: Document> Node<D> {
         let everywhere = self.presences.flood_due(now, key, self.config.presence_ttl / 3);
         for id in self.links.wanting(&key.0).into_iter().filter(|id| Some(*id) != from) {
             let Some(link) = self.links.get_mut(&id) else { continue };
-            if everywhere || !link.pruned_by_peer.contains(&key.1) {
-                link.show(now, key.clone());
+            if everywhere || !link.tree.is_pruned_by_peer(key.1) {
+                link.presence.push(now, key.clone());
             }
         }
     }
 
+    /// Ends all presences of a client that has disconnected.
     pub(crate) fn end_presence_of(&mut self, now: Millis, replica: ReplicaId) {
         let theirs = self.presences.iter().filter(|(key, s)| key.1 == replica && s.value.is_some());
         let ends: Vec<(Key, u64)> = theirs.map(|(key, s)| (key.clone(), s.clock)).collect();
         for (key, clock) in ends {
-            let end = Shown::new(now, clock.saturating_add(1), None, self.config.presence_ttl);
-            self.show(now, key, end, None);
+            let end = PresenceState::new(now, clock.saturating_add(1), None, self.config.presence_ttl);
+            self.apply_presence(now, key, end, None);
         }
     }
 
-    /// Applies a message about presence and passes it on.
-    pub(crate) fn show(&mut self, now: Millis, key: Key, shown: Shown, from: Option<LinkId>) {
-        let value = shown.value.clone();
-        match self.presences.take(key.clone(), shown) {
-            News::Stale => {
-                from.into_iter().for_each(|link| self.note_duplicate(link, key.1));
+    /// Records a presence, reports it if it changed, and passes it on.
+    fn apply_presence(&mut self, now: Millis, key: Key, state: PresenceState, from: Option<LinkId>) {
+        let value = state.value.clone();
+        match self.presences.apply(key.clone(), state) {
+            PresenceChange::Stale => {
+                if let Some(link) = from {
+                    self.record_duplicate(link, key.1);
+                }
                 return;
             }
-            News::Renewed => {}
-            News::Changed => {
+            PresenceChange::Renewed => {}
+            PresenceChange::Changed => {
                 let (doc, from) = key.clone();
                 self.outputs.push_back(Output::Presence { doc, from, value });
             }
         }
-        from.into_iter().for_each(|link| self.note_first(now, link, key.1));
+        if let Some(link) = from {
+            self.record_first_delivery(now, link, key.1);
+        }
         self.spread_presence(now, &key, from);
     }
 
-    pub(crate) fn renew_presence(&mut self, now: Millis, doc: &DocId) {
+    fn renew_presence(&mut self, now: Millis, doc: &DocId) {
         let key = (doc.clone(), self.config.id);
-        let value = self.presences.get(&key).and_then(|shown| shown.value.clone());
+        let value = self.presences.get(&key).and_then(|state| state.value.clone());
         self.presences.set_own(now, key.clone(), value, self.config.presence_ttl);
         self.spread_presence(now, &key, None);
+    }
+
+    /// Renews all of this node's presences. A peer that reconnects may have recorded them as ended.
+    pub(crate) fn renew_own_presence(&mut self, now: Millis) {
+        for doc in self.presences.own() {
+            self.renew_presence(now, &doc);
+        }
+    }
+
+    /// Renews this node's presences that are due, and reports those of others that have expired.
+    pub(crate) fn handle_presence_timeout(&mut self, now: Millis) {
+        for doc in self.presences.due(now) {
+            self.renew_presence(now, &doc);
+        }
+        for (doc, from) in self.presences.expire(now) {
+            self.outputs.push_back(Output::Presence { doc, from, value: None });
+        }
+    }
+
+    /// Queues all presences within an interest on a link. A client sends only its own.
+    pub(crate) fn queue_all_presence(&mut self, now: Millis, id: LinkId, interest: &Interest) {
+        let Some(link) = self.links.get_mut(&id) else { return };
+        for (key, _) in self.presences.iter() {
+            if interest.includes(&key.0) && (self.config.role == Role::Daemon || key.1 == self.config.id) {
+                link.presence.push(now, key.clone());
+            }
+        }
+    }
+
+    pub(crate) fn stage_presence(&mut self, now: Millis, id: LinkId) -> Result<(), Fault> {
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        let Some(key) = link.presence.next(now) else { return Ok(()) };
+        let is_accepted =
+            |state: &&PresenceState| link.scope.accepts_presence(&key.0, state.value.as_deref());
+        let Some(state) = self.presences.get(&key).filter(is_accepted) else { return Ok(()) };
+        let kind = self.docs.kind(&key.0).or_else(|| link.docs.kind(&key.0));
+        let doc = link.doc_index(&key.0, kind.unwrap_or(Kind::DOC))?;
+        let replica = link.wire.replica_index(key.1)?;
+        // With its age, a presence expires at the same time everywhere, whichever path it took.
+        let has_ages = link.handshake.supports(Capabilities::AGES);
+        let age = if has_ages { state.age(now, self.config.presence_ttl) / AGE_STEP } else { 0 };
+        let frame = Frame::Presence { doc, replica, clock: state.clock, age, value: state.value.clone() };
+        link.queue.record_ephemeral(link.wire.stage(&frame));
+        Ok(())
+    }
+
+    pub(crate) fn handle_presence(
+        &mut self,
+        now: Millis,
+        id: LinkId,
+        [doc, replica, clock, age]: [u64; 4],
+        value: Option<Vec<u8>>,
+    ) -> Result<(), Fault> {
+        let Some(link) = self.links.get(&id) else { return Ok(()) };
+        let (doc, _) = link.wire.doc_at(doc)?;
+        let replica = link.wire.replica_at(replica)?;
+        let wanted = self.docs.contains_key(&doc) || self.config.interest.includes(&doc);
+        let ttl = self.config.presence_ttl.saturating_sub(age.saturating_mul(AGE_STEP));
+        if link.handshake.may_speak_for(replica) && replica != self.config.id && wanted && ttl > 0 {
+            self.apply_presence(now, (doc, replica), PresenceState::new(now, clock, value, ttl), Some(id));
+        }
+        Ok(())
     }
 }
 
@@ -341,19 +477,23 @@ mod tests {
         let mut all = Presences::default();
         let show = |all: &mut Presences, doc: usize, who: u128| {
             let key = (format!("{doc}").parse().unwrap(), ReplicaId::from_u128(who));
-            all.take(key, Shown::new(0, 1, Some(vec![7]), 1_000))
+            all.apply(key, PresenceState::new(0, 1, Some(vec![7]), 1_000))
         };
         for who in 0..16 {
-            (0..MAX_PRESENCES_OF_ONE).for_each(|doc| assert_eq!(show(&mut all, doc, who), News::Changed));
+            (0..MAX_PRESENCES_OF_ONE)
+                .for_each(|doc| assert_eq!(show(&mut all, doc, who), PresenceChange::Changed));
         }
         for who in 16..100 {
-            assert_eq!([0, 1].map(|doc| show(&mut all, doc, who)), [News::Changed, News::Changed]);
+            assert_eq!(
+                [0, 1].map(|doc| show(&mut all, doc, who)),
+                [PresenceChange::Changed, PresenceChange::Changed]
+            );
         }
-        assert_eq!(all.shown.len(), MAX_PRESENCES);
+        assert_eq!(all.states.len(), MAX_PRESENCES);
         assert_eq!(all.expire(1).len(), 2 * 84, "those who gave way");
-        assert_eq!(show(&mut all, MAX_PRESENCES_OF_ONE - 1, 15), News::Stale, "it still has most");
+        assert_eq!(show(&mut all, MAX_PRESENCES_OF_ONE - 1, 15), PresenceChange::Stale, "it still has most");
         assert_eq!(all.expire(1_000).len(), MAX_PRESENCES);
-        assert!(all.places.is_empty() && all.shares.all() == 0 && all.next_deadline().is_none());
+        assert!(all.by_replica.is_empty() && all.quota.all() == 0 && all.next_deadline().is_none());
     }
 
     #[test]
@@ -361,15 +501,15 @@ mod tests {
         let mut all = Presences::default();
         let mut show = |who: usize, clock, bytes| {
             let key = ("a".parse().unwrap(), ReplicaId::from_u128(who as u128));
-            all.take(key, Shown::new(0, clock, Some(vec![7; bytes]), 1_000))
+            all.apply(key, PresenceState::new(0, clock, Some(vec![7; bytes]), 1_000))
         };
         let fit = MAX_LARGE_PRESENCES_BYTES / MAX_PRESENCE_BYTES;
-        (0..fit).for_each(|who| assert_eq!(show(who, 1, MAX_PRESENCE_BYTES), News::Changed));
-        assert_eq!(show(fit, 1, SMALL_PRESENCE_BYTES + 1), News::Stale);
-        assert_eq!(show(fit, 1, SMALL_PRESENCE_BYTES), News::Changed);
-        assert_eq!(show(0, 2, MAX_PRESENCE_BYTES), News::Renewed);
-        assert_eq!(show(0, 3, 1), News::Changed);
-        assert_eq!(show(fit, 2, MAX_PRESENCE_BYTES), News::Changed);
+        (0..fit).for_each(|who| assert_eq!(show(who, 1, MAX_PRESENCE_BYTES), PresenceChange::Changed));
+        assert_eq!(show(fit, 1, SMALL_PRESENCE_BYTES + 1), PresenceChange::Stale);
+        assert_eq!(show(fit, 1, SMALL_PRESENCE_BYTES), PresenceChange::Changed);
+        assert_eq!(show(0, 2, MAX_PRESENCE_BYTES), PresenceChange::Renewed);
+        assert_eq!(show(0, 3, 1), PresenceChange::Changed);
+        assert_eq!(show(fit, 2, MAX_PRESENCE_BYTES), PresenceChange::Changed);
         all.expire(1_000);
         assert_eq!(all.large_bytes, 0);
     }

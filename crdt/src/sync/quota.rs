@@ -1,21 +1,22 @@
-//! [`Shares`]: who takes how much of a table. When it is full, whoever takes most gives way to those who take less, so nobody
-//! keeps others out without as many replicas as they have entries.
+//! [`Quota`]: fair sharing of a bounded table between replicas. When the table is full, the replica with the
+//! most entries loses one to a replica with fewer. Keeping others out would take as many replicas as the
+//! table has entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clock::id::ReplicaId;
 
-/// How much each replica takes.
+/// How much of a table each replica uses.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Shares {
+pub(crate) struct Quota {
     of: BTreeMap<ReplicaId, usize>,
     /// The same, ordered by size.
     order: BTreeSet<(usize, ReplicaId)>,
     all: usize,
 }
 
-impl Shares {
-    /// What all take together.
+impl Quota {
+    /// The total use.
     pub(crate) fn all(&self) -> usize {
         self.all
     }
@@ -42,8 +43,8 @@ impl Shares {
         self.all = self.all - before + now;
     }
 
-    /// Who takes most, if that is still more than what this replica would take with `more`. `but` never gives way.
-    pub(crate) fn gives_way(&self, to: ReplicaId, more: usize, but: Option<ReplicaId>) -> Option<ReplicaId> {
+    /// The replica that uses most, other than `but`, if it uses more than `to` would after adding `more`.
+    pub(crate) fn victim_for(&self, to: ReplicaId, more: usize, but: Option<ReplicaId>) -> Option<ReplicaId> {
         let (most, who) = self.order.iter().rev().find(|(_, who)| Some(*who) != but)?;
         (*most > self.of(to) + more).then_some(*who)
     }
@@ -56,14 +57,14 @@ mod tests {
     #[test]
     fn who_takes_most_gives_way_to_who_takes_less() {
         let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
-        let mut shares = Shares::default();
+        let mut shares = Quota::default();
         [(a, 5), (b, 3), (c, 9), (c, 1)].into_iter().for_each(|(who, takes)| shares.add(who, takes));
         assert_eq!(
-            (shares.all(), shares.gives_way(b, 6, None), shares.gives_way(b, 7, None)),
+            (shares.all(), shares.victim_for(b, 6, None), shares.victim_for(b, 7, None)),
             (18, Some(c), None)
         );
-        assert_eq!((shares.gives_way(b, 1, Some(c)), shares.gives_way(b, 2, Some(c))), (Some(a), None));
+        assert_eq!((shares.victim_for(b, 1, Some(c)), shares.victim_for(b, 2, Some(c))), (Some(a), None));
         shares.remove(c, 10);
-        assert_eq!((shares.all(), shares.gives_way(c, 1, None)), (8, Some(a)));
+        assert_eq!((shares.all(), shares.victim_for(c, 1, None)), (8, Some(a)));
     }
 }

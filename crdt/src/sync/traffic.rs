@@ -2,6 +2,8 @@
 
 use std::ops::AddAssign;
 
+use crate::sync::Role;
+
 /// The traffic of one link, or the sum over all links that a node ever had.
 ///
 /// ```
@@ -45,5 +47,19 @@ impl AddAssign for Traffic {
         self.control_in += other.control_in;
         self.bytes_out += other.bytes_out;
         self.bytes_in += other.bytes_in;
+    }
+}
+
+/// Traffic totals for each role of peer.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TrafficByRole([Traffic; 2]);
+
+impl TrafficByRole {
+    pub(crate) fn get(&self, role: Role) -> Traffic {
+        self.0[usize::from(role == Role::Client)]
+    }
+
+    pub(crate) fn add(&mut self, role: Role, traffic: Traffic) {
+        self.0[usize::from(role == Role::Client)] += traffic;
     }
 }

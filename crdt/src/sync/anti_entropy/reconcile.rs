@@ -27,7 +27,7 @@ use crate::sync::{DocId, Kind};
 
 pub use cost::{Cost, rehearse, rehearse_sketch};
 pub use trie::Total;
-use trie::{Range, Resting, Trie};
+use trie::{OnDisk, Range, Trie};
 
 /// The maximum number of documents in a leaf.
 const LEAF: usize = 16;
@@ -212,14 +212,14 @@ impl Prefix {
     fn read(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let depth = r.u8()?;
         if depth > MAX_DEPTH {
-            return Err(r.invalid("a range deeper than a hash"));
+            return Err(r.invalid("range prefix is longer than a hash"));
         }
         let mut bytes = [0; 8];
         let given = r.raw(usize::from(depth.div_ceil(2)))?;
         bytes.iter_mut().zip(given).for_each(|(to, from)| *to = *from);
         let range = Prefix { depth, bits: u64::from_be_bytes(bytes) };
         if range.bits & (range.places().end() - range.bits) != 0 {
-            return Err(r.invalid("a range with nibbles beyond its depth"));
+            return Err(r.invalid("range prefix has bits beyond its length"));
         }
         Ok(range)
     }
@@ -246,7 +246,7 @@ fn nibble(place: u64, depth: u8) -> u8 {
 #[derive(Clone, Default, Debug)]
 pub struct Index {
     root: Trie,
-    resting: Option<Resting>,
+    on_disk: Option<OnDisk>,
 }
 
 impl Index {
@@ -309,62 +309,62 @@ impl Index {
         self.root.remove(&item, 0)
     }
 
-    /// From now on, documents whose names start with `prefix` can [rest](Self::rest) on this disk. No prefix may
-    /// start with another one.
-    pub(crate) fn let_rest(&mut self, prefix: &str, disk: &Arc<dyn Catalogue>) {
+    /// Lets documents whose names start with `prefix` be [kept only on this disk](Self::move_to_disk). No
+    /// prefix may start with another one.
+    pub(crate) fn allow_on_disk(&mut self, prefix: &str, disk: &Arc<dyn Catalogue>) {
         let (prefixes, parts, all) = Default::default();
-        let resting = self.resting.get_or_insert(Resting { disk: disk.clone(), prefixes, parts, all });
-        resting.prefixes.push(prefix.to_owned());
+        let on_disk = self.on_disk.get_or_insert(OnDisk { disk: disk.clone(), prefixes, parts, all });
+        on_disk.prefixes.push(prefix.to_owned());
     }
 
-    /// Whether a document can rest.
-    pub(crate) fn may_rest(&self, doc: &DocId) -> bool {
-        let mut prefixes = self.resting.iter().flat_map(|resting| &resting.prefixes);
+    /// Whether a document may be kept only on disk.
+    pub(crate) fn may_be_on_disk(&self, doc: &DocId) -> bool {
+        let mut prefixes = self.on_disk.iter().flat_map(|on_disk| &on_disk.prefixes);
         prefixes.any(|prefix| doc.as_str().starts_with(prefix.as_str()))
     }
 
-    /// The parts that contain resting documents.
-    pub(crate) fn resting_parts(&self) -> impl Iterator<Item = Prefix> {
-        let parts = self.resting.iter().flat_map(|resting| resting.parts.keys());
+    /// The buckets that contain documents which are only on disk.
+    pub(crate) fn on_disk_buckets(&self) -> impl Iterator<Item = Prefix> {
+        let parts = self.on_disk.iter().flat_map(|on_disk| on_disk.parts.keys());
         parts.map(|first| Prefix { depth: PART_DEPTH, bits: *first })
     }
 
-    /// The number of resting documents.
-    pub(crate) fn resting(&self) -> usize {
-        self.resting.as_ref().map_or(0, |resting| resting.all.count)
+    /// The number of documents that are only on disk.
+    pub(crate) fn on_disk(&self) -> usize {
+        self.on_disk.as_ref().map_or(0, |on_disk| on_disk.all.count)
     }
 
-    /// Whether there may be a resting document near this place.
-    pub(crate) fn rests_near(&self, place: u64) -> bool {
-        self.resting_in(&(place..=place)).is_some()
+    /// Whether the bucket of this name hash contains documents that are only on disk.
+    pub(crate) fn has_on_disk_near(&self, place: u64) -> bool {
+        self.on_disk_in(&(place..=place)).is_some()
     }
 
     /// The documents that are only on disk, if there may be some in this range.
-    fn resting_in(&self, places: &RangeInclusive<u64>) -> Option<&Resting> {
-        self.resting.as_ref().filter(|resting| resting.any(places))
+    fn on_disk_in(&self, places: &RangeInclusive<u64>) -> Option<&OnDisk> {
+        self.on_disk.as_ref().filter(|on_disk| on_disk.any(places))
     }
 
     /// A document is only on disk from now on.
-    pub(crate) fn rest(&mut self, item: Item) {
+    pub(crate) fn move_to_disk(&mut self, item: Item) {
         self.root.remove(&item, 0);
-        self.resting.iter_mut().for_each(|resting| resting.add(&item));
+        self.on_disk.iter_mut().for_each(|on_disk| on_disk.add(&item));
     }
 
     /// Adds documents that are only on disk, by the totals of their parts.
-    pub(crate) fn rest_parts(&mut self, totals: impl IntoIterator<Item = (u64, Total)>) {
-        if let Some(resting) = &mut self.resting {
-            totals.into_iter().for_each(|(part, total)| resting.add_part(part, total));
+    pub(crate) fn add_on_disk_buckets(&mut self, totals: impl IntoIterator<Item = (u64, Total)>) {
+        if let Some(on_disk) = &mut self.on_disk {
+            totals.into_iter().for_each(|(part, total)| on_disk.add_part(part, total));
         }
     }
 
-    /// Whether a document is listed by itself, and does not rest.
+    /// Whether a document has its own entry, and is not just part of a bucket's total.
     pub(crate) fn lists(&self, item: &Item) -> bool {
         self.root.has(item.key)
     }
 
     /// A document is no longer only on disk.
-    pub(crate) fn wake(&mut self, item: Item) {
-        self.resting.iter_mut().for_each(|resting| resting.take(&item));
+    pub(crate) fn move_to_memory(&mut self, item: Item) {
+        self.on_disk.iter_mut().for_each(|on_disk| on_disk.take(&item));
         self.root.set(item, 0);
     }
 
@@ -382,11 +382,11 @@ impl Index {
 
     fn total(&self, prefix: Prefix) -> Total {
         let here = || self.range(prefix).total();
-        match self.resting_in(&prefix.places()) {
+        match self.on_disk_in(&prefix.places()) {
             None => here(),
-            Some(resting) if prefix.depth == 0 => here().with(resting.all),
-            Some(resting) if prefix.depth <= PART_DEPTH => {
-                resting.parts.range(prefix.places()).fold(here(), |total, (_, part)| total.with(*part))
+            Some(on_disk) if prefix.depth == 0 => here().with(on_disk.all),
+            Some(on_disk) if prefix.depth <= PART_DEPTH => {
+                on_disk.parts.range(prefix.places()).fold(here(), |total, (_, part)| total.with(*part))
             }
             Some(_) => Total::of(&self.items(prefix)),
         }
@@ -400,7 +400,7 @@ impl Index {
     /// The fingerprints of the sixteen parts of a range.
     fn parts(&self, prefix: Prefix) -> [u64; 16] {
         let mut totals = [Total::default(); 16];
-        if prefix.depth >= PART_DEPTH && self.resting_in(&prefix.places()).is_some() {
+        if prefix.depth >= PART_DEPTH && self.on_disk_in(&prefix.places()).is_some() {
             // The disk is read only once.
             for item in self.items(prefix) {
                 totals[usize::from(nibble(item.place(), prefix.depth))].add(&item);
@@ -448,8 +448,8 @@ impl Index {
             Range::Part(trie) => trie.each(&mut |item| items.push(*item)),
             Range::Some(some) => items.extend(some),
         }
-        if let Some(resting) = self.resting_in(&prefix.places()) {
-            items.extend(resting.items(prefix.places(), |item| self.root.has(item.key)));
+        if let Some(on_disk) = self.on_disk_in(&prefix.places()) {
+            items.extend(on_disk.items(prefix.places(), |item| self.root.has(item.key)));
             items.sort_unstable();
         }
         items
@@ -615,7 +615,7 @@ impl Message {
             }
             1 => Ok(Message::Items { prefix, hashes: read_hashes(r)? }),
             2 => Ok(Message::Lacks { prefix, hashes: read_hashes(r)? }),
-            _ => Err(r.invalid("unknown form of reconciling")),
+            _ => Err(r.invalid("unknown reconciliation message")),
         }
     }
 }
@@ -749,11 +749,11 @@ mod tests {
             let items: Vec<Item> = disk.0.iter().filter_map(catalogue::item).collect();
             let (mut here, mut there) = (Index::default(), Index::default());
             items.iter().for_each(|item| here.set(*item));
-            there.let_rest("", &(Arc::new(disk) as Arc<dyn Catalogue>));
-            items.iter().for_each(|item| there.rest(*item));
-            items.iter().take(woken).for_each(|item| there.wake(*item));
+            there.allow_on_disk("", &(Arc::new(disk) as Arc<dyn Catalogue>));
+            items.iter().for_each(|item| there.move_to_disk(*item));
+            items.iter().take(woken).for_each(|item| there.move_to_memory(*item));
             prop_assert_eq!((here.len(), here.fingerprint()), (there.len(), there.fingerprint()));
-            prop_assert_eq!(there.resting(), items.len().saturating_sub(woken));
+            prop_assert_eq!(there.on_disk(), items.len().saturating_sub(woken));
             let mut theirs = docs.clone();
             theirs.extend(other);
             let mut peer = Index::default();
@@ -764,14 +764,14 @@ mod tests {
 
         #[test]
         fn any_bytes_are_a_message_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-            let held: Vec<(usize, u64)> = (0..300).map(|d| (d, 0)).collect();
+            let slot: Vec<(usize, u64)> = (0..300).map(|d| (d, 0)).collect();
             let mut r = Reader::new(&bytes, &[]);
             if let Ok(message) = Message::read(&mut r) {
                 let mut w = Writer::new();
                 message.write(&mut w);
                 let read = bytes.len() - r.remaining();
                 prop_assert_eq!(&w.into_body()[..], &bytes[..read]);
-                let answers = answer(&index(&held), &message, &mut Vec::new());
+                let answers = answer(&index(&slot), &message, &mut Vec::new());
                 prop_assert!(answers.len() <= 16);
             }
         }

@@ -1,172 +1,148 @@
-//! [`Shared`]: indexes of the documents that both sides of a link want, if these are only a part of all, such as an
-//! app's prefix.
+//! [`ScopedIndexes`]: range indexes for links that share only some documents, such as one app's prefix.
 //!
-//! So a client with ten thousand documents and its daemon find the ten that differ as two daemons do, and neither
-//! mentions documents that the other does not want. Many clients want the same, so an index belongs to an interest,
-//! not to a link, and is updated with each edit.
+//! With one, a client with ten thousand documents and its daemon find the ten that differ as cheaply as two
+//! daemons do, and neither mentions documents that the other does not want. Many clients want the same, so an
+//! index belongs to an interest, not to a link.
 //!
-//! Of documents on disk an index has only the [totals](crate::sync::Catalogue::totals). For a prefix without totals they
-//! are listed in steps, with each [`Input::Wake`](crate::sync::Input::Wake), so that others can continue in between. Until
-//! such an index is complete, it is not used, and what the peer reports waits.
+//! For documents on disk, an index uses the [totals](crate::sync::Catalogue::totals) of the catalogue. If a
+//! prefix has none, its documents are scanned one page per [`Input::Wake`](crate::sync::Input::Wake), so that
+//! other work can go in between. Anti-entropy on the link waits until the index is complete.
 
 use std::collections::VecDeque;
 
 use crate::sync::anti_entropy::reconcile::{Index, Item};
-use crate::sync::docs::Part;
-use crate::sync::frame::Frame;
-use crate::sync::link::Link;
+use crate::sync::docs::ScopedIndex;
 use crate::sync::node::Node;
 use crate::sync::{DocId, Document, Interest, LinkId, Millis, Role};
 
-/// The maximum number of interests with an index, because each edit checks all of them,
-const MOST: usize = 32;
-/// the maximum number of further ones that are not complete yet,
-const MOST_BEGUN: usize = 1024;
-/// and how many indexes may contain a document on average; it takes about 40 bytes in each.
-const TIMES: usize = 4;
+/// The maximum number of complete indexes. Each edit checks all of them.
+const MAX_INDEXES: usize = 32;
+/// The maximum number of indexes, including incomplete ones.
+const MAX_INCOMPLETE: usize = 1024;
+/// How many indexes may list a document on average. An entry takes about 40 bytes.
+const MAX_ENTRIES_PER_DOC: usize = 4;
 /// The maximum number of entries in all incomplete indexes together.
-const MOST_LISTED: usize = 1 << 22;
-/// How many frames of a peer wait for an index. Dropped ones do no harm: differences are reported again.
-const WAITING: usize = 16;
+const MAX_ENTRIES: usize = 1 << 22;
 
-/// For the interests that were compared last, the documents here that are within them and that this node wants.
+/// An index of the shared documents for each recently compared peer interest, least recently used first.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Shared(VecDeque<(Interest, Part)>);
+pub(super) struct ScopedIndexes(VecDeque<(Interest, ScopedIndex)>);
 
-impl Shared {
-    /// Moves the index of an interest to the end, and creates it if there is none.
-    fn renew(&mut self, interest: &Interest, docs: usize, make: impl FnOnce() -> Part) {
+impl ScopedIndexes {
+    /// Makes the index of an interest the latest, creating it if necessary, and evicts old ones.
+    fn touch(&mut self, interest: &Interest, docs: usize, create: impl FnOnce() -> ScopedIndex) {
         let at = self.0.iter().position(|(other, _)| other == interest);
         let entry = at.and_then(|at| self.0.remove(at));
-        self.0.push_back(entry.unwrap_or_else(|| (interest.clone(), make())));
-        let listed =
-            |all: &VecDeque<(Interest, Part)>| all.iter().map(|(_, part)| part.listed()).sum::<usize>();
-        while self.0.len() > MOST || self.0.len() > 1 && listed(&self.0) > TIMES * docs {
-            // Somebody is waiting for an incomplete one, and would not ask again soon.
-            let before = self.0.len() - 1;
-            let whole = self.0.iter().take(before).position(|(_, part)| part.is_whole());
-            let too_many = before >= MOST_BEGUN || listed(&self.0) > MOST_LISTED;
-            let Some(at) = whole.or_else(|| too_many.then_some(0)) else { return };
+        self.0.push_back(entry.unwrap_or_else(|| (interest.clone(), create())));
+        while self.0.len() > MAX_INDEXES || self.0.len() > 1 && self.entries() > MAX_ENTRIES_PER_DOC * docs {
+            // Complete indexes go first: a link is waiting for each incomplete one, and would not ask again soon.
+            let older = self.0.len() - 1;
+            let complete = self.0.iter().take(older).position(|(_, index)| index.is_complete());
+            let too_many = older >= MAX_INCOMPLETE || self.entries() > MAX_ENTRIES;
+            let Some(at) = complete.or_else(|| too_many.then_some(0)) else { return };
             self.0.remove(at);
         }
     }
 
-    /// This node wants something else now.
-    pub(crate) fn clear(&mut self) {
-        self.0.clear();
+    fn latest(&self) -> Option<&ScopedIndex> {
+        self.0.back().map(|(_, index)| index)
     }
 
-    /// The indexes that contain a document.
-    fn around(&mut self, doc: &DocId) -> impl Iterator<Item = &mut Part> {
-        self.0.iter_mut().filter(|(interest, _)| interest.includes(doc)).map(|(_, part)| part)
+    fn entries(&self) -> usize {
+        self.0.iter().map(|(_, index)| index.listed()).sum()
     }
 
-    /// A document is only on disk from now on.
-    pub(crate) fn rest(&mut self, doc: &DocId, item: Item) {
-        self.around(doc).for_each(|part| part.rest(doc, item));
+    fn containing(&mut self, doc: &DocId) -> impl Iterator<Item = &mut ScopedIndex> {
+        self.0.iter_mut().filter(|(interest, _)| interest.includes(doc)).map(|(_, index)| index)
     }
 
-    /// Whether something is still to be looked up.
-    pub(crate) fn has_more(&self) -> bool {
-        self.0.iter().any(|(_, part)| !part.is_whole())
+    pub(super) fn update(&mut self, ours: &Interest, doc: &DocId, old: Option<Item>, new: Option<Item>) {
+        if !self.0.is_empty() && ours.includes(doc) {
+            for index in self.containing(doc) {
+                index.update(doc, old, new);
+            }
+        }
+    }
+
+    pub(super) fn move_to_disk(&mut self, doc: &DocId, item: Item) {
+        for index in self.containing(doc) {
+            index.move_to_disk(doc, item);
+        }
+    }
+
+    pub(super) fn has_incomplete(&self) -> bool {
+        self.0.iter().any(|(_, index)| !index.is_complete())
     }
 }
 
+/// Which index a link compares.
+#[derive(PartialEq)]
+enum Compared {
+    /// The index of all documents.
+    All,
+    /// The [latest](ScopedIndexes::latest) scoped index.
+    Scoped,
+    /// None: the link shares only documents that were named one by one.
+    Unindexed,
+}
+
 impl<D: Document> Node<D> {
-    /// A peer does not want this any more: an index that nobody needs is not completed.
-    pub(crate) fn wants_no_more(&mut self, interest: &Interest) {
-        let begun = |(of, part): &(Interest, Part)| of == interest && !part.is_whole();
-        if self.shared.0.iter().any(begun) && self.links.values().all(|link| link.peer_interest != *interest)
-        {
-            self.shared.0.retain(|entry| !begun(entry));
+    /// The index of the documents that a link shares. `None` if it needs none, or while it is being built.
+    pub(crate) fn index_for(&mut self, id: LinkId) -> Option<&Index> {
+        match self.select_index(id) {
+            Compared::All => Some(self.docs.index()),
+            Compared::Scoped => self.anti_entropy.scoped.latest()?.complete(),
+            Compared::Unindexed => None,
         }
     }
 
-    /// Whether both sides of a link want everything, so that all documents are reconciled at once.
-    pub(crate) fn shares_all(&self, link: &Link) -> bool {
-        let all = |interest: &Interest| interest.prefixes.iter().any(String::is_empty);
-        all(&self.config.interest) && all(&link.peer_interest)
+    /// Whether the index of a link is still being built.
+    pub(crate) fn is_indexing(&mut self, id: LinkId) -> bool {
+        self.select_index(id) == Compared::Scoped
+            && self.anti_entropy.scoped.latest().is_some_and(|index| !index.is_complete())
     }
 
-    /// What is compared by ranges on a link: all documents, or those that both sides want. `None` if these are few
-    /// and named one by one, and while they are being [looked up](Self::is_looking_up).
-    pub(crate) fn compared_on(&mut self, id: LinkId) -> Option<&Index> {
-        if self.compares_all(id)? {
-            return Some(&self.docs.index);
+    fn select_index(&mut self, id: LinkId) -> Compared {
+        let Some(link) = self.links.get(&id) else { return Compared::Unindexed };
+        let (ours, theirs) = (&self.config.interest, link.scope.interest());
+        if link.scope.shares_all(ours) {
+            return Compared::All;
         }
-        let (_, part) = self.shared.0.back()?;
-        part.is_whole().then_some(&part.index)
+        // Both sides know both interests, so they decide this alike.
+        let shared = ours.meet(theirs);
+        if link.scope.accepted_names(shared.clone()).prefixes.is_empty() {
+            return Compared::Unindexed;
+        }
+        // A daemon holds only documents that it wants.
+        if self.config.role == Role::Daemon && theirs.includes_all(ours) {
+            return Compared::All;
+        }
+        self.anti_entropy.scoped.touch(theirs, self.docs.len(), || self.docs.begin_scoped_index(&shared));
+        Compared::Scoped
     }
 
-    /// Whether the documents to be compared on a link are still being looked up.
-    pub(crate) fn is_looking_up(&mut self, id: LinkId) -> bool {
-        self.compares_all(id) == Some(false) && self.shared.0.back().is_some_and(|(_, part)| !part.is_whole())
-    }
-
-    /// Whether a link compares all documents here or a part, whose index is then the last one. `None` if it does not
-    /// compare by ranges.
-    fn compares_all(&mut self, id: LinkId) -> Option<bool> {
-        let link = self.links.get(&id)?;
-        if self.shares_all(link) {
-            return Some(true);
-        }
-        // Both sides know both interests, and so agree on this.
-        let both = self.config.interest.meet(&link.peer_interest);
-        if link.accepted_names(both.clone()).prefixes.is_empty() {
-            return None;
-        }
-        // A daemon has only what it wants.
-        if self.config.role == Role::Daemon && link.peer_interest.includes_all(&self.config.interest) {
-            return Some(true);
-        }
-        let mut shared = std::mem::take(&mut self.shared);
-        shared.renew(&link.peer_interest, self.docs.len(), || self.docs.begin_part(&both));
-        self.shared = shared;
-        Some(false)
-    }
-
-    /// Looks up more for an incomplete index. When it is complete, the links that want these documents continue with
-    /// what waited for it.
-    pub(crate) fn look_further(&mut self, now: Millis) {
-        let Some((interest, part)) = self.shared.0.iter_mut().find(|(_, part)| !part.is_whole()) else {
-            return;
-        };
-        self.docs.look_further(part);
-        if !part.is_whole() {
+    /// Scans one more page for an incomplete index. Once it is complete, the links that waited for it continue.
+    pub(crate) fn continue_indexing(&mut self, now: Millis) {
+        let mut indexes = self.anti_entropy.scoped.0.iter_mut();
+        let Some((interest, index)) = indexes.find(|(_, index)| !index.is_complete()) else { return };
+        self.docs.scan_next_page(index);
+        if !index.is_complete() {
             return;
         }
-        let wanting = self.links.iter().filter(|(_, link)| link.peer_interest == *interest);
-        for id in wanting.map(|(id, _)| id).collect::<Vec<_>>() {
+        for id in self.links.matching(|link| link.scope.interest() == &*interest) {
             let Some(link) = self.links.get_mut(&id) else { continue };
-            link.tell_digest |= std::mem::take(&mut link.meeting.put_off);
-            let waiting = std::mem::take(&mut link.waiting);
-            waiting.into_iter().for_each(|frame| self.take_compared(now, id, frame));
+            for frame in link.digests.resume() {
+                self.handle_comparison(now, id, frame);
+            }
         }
     }
 
-    /// Handles what a peer reports about the documents that both want, or keeps it until these have been looked up.
-    pub(crate) fn take_compared(&mut self, now: Millis, id: LinkId, frame: Frame) {
-        if self.is_looking_up(id) {
-            if let Some(link) = self.links.get_mut(&id).filter(|link| link.waiting.len() < WAITING) {
-                link.waiting.push(frame);
-            }
-            return;
-        }
-        match frame {
-            Frame::Digest(digest) => {
-                self.take_digest(now, id, &digest);
-                self.name_unconfirmed(id);
-            }
-            Frame::Reconcile(message) => self.take_reconcile(now, id, &message),
-            Frame::Safe(digest) => self.take_safe(now, id, digest),
-            _ => {}
-        }
-    }
-
-    /// Updates the indexes that contain a document after it changed.
-    pub(crate) fn share(&mut self, doc: &DocId, old: Option<Item>, new: Option<Item>) {
-        if !self.shared.0.is_empty() && self.config.interest.includes(doc) {
-            self.shared.around(doc).for_each(|part| part.change(doc, old, new));
+    /// Drops the incomplete index of an interest that a peer has given up, unless another peer has it too.
+    pub(crate) fn abandon_scoped_index(&mut self, interest: &Interest) {
+        let is_it = |(of, index): &(Interest, ScopedIndex)| of == interest && !index.is_complete();
+        let indexes = &mut self.anti_entropy.scoped.0;
+        if indexes.iter().any(is_it) && self.links.values().all(|link| link.scope.interest() != interest) {
+            indexes.retain(|entry| !is_it(entry));
         }
     }
 }
@@ -180,7 +156,7 @@ mod tests {
     use crate::ReplicaId;
     use crate::doc::AnyDoc;
     use crate::sync::anti_entropy::reconcile::{Total, VersionHash};
-    use crate::sync::frame::Digest;
+    use crate::sync::frame::{Digest, Frame};
     use crate::sync::limit_tests::met;
     use crate::sync::{Catalogue, Entry, Input, Kind, Page};
 
@@ -213,14 +189,14 @@ mod tests {
         node.park_all([(name.part(), total)], None);
         let mut say = |frame: Frame| {
             node.handle(0, Input::Frame { link: LinkId(1), bytes: frame.to_bytes() });
-            node.shared.0.len()
+            node.anti_entropy.scoped.0.len()
         };
         for n in 0..50 {
             say(Frame::Interest(Interest { prefixes: vec!["n".into(), format!("x{n}")], names: vec![] }));
             assert_eq!(say(Frame::Digest(Digest { hash: [0; 16], cursor: 0, estimate: None })), 1);
         }
-        assert!(node.shared.has_more());
+        assert!(node.anti_entropy.scoped.has_incomplete());
         node.handle(0, Input::LinkDown { link: LinkId(1) });
-        assert!(!node.shared.has_more());
+        assert!(!node.anti_entropy.scoped.has_incomplete());
     }
 }

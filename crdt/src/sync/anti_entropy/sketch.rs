@@ -174,7 +174,7 @@ impl Cell {
             bytes.copy_from_slice(r.raw(4)?);
             *sum = u32::from_be_bytes(bytes);
             if *sum >= PRIME {
-                return Err(r.invalid("a sum of a cell over its prime"));
+                return Err(r.invalid("sketch cell value out of range"));
             }
         }
         Ok(cell)

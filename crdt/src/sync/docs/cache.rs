@@ -1,59 +1,135 @@
-//! Documents that come from disk to a [`Node`], whole or by name, and replacing documents.
+//! Loading documents from the store, and evicting them when memory is short.
+//!
+//! Eviction approximates least recently used with a second-chance queue: a document that was used since its
+//! last turn goes to the back.
 
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use crate::clock::version::VersionVector;
 use crate::sync::anti_entropy::reconcile::Total;
 use crate::sync::anti_entropy::sketch::Sketch;
-use crate::sync::docs::slot::Held;
+use crate::sync::docs::slot::DocSlot;
 use crate::sync::node::Node;
-use crate::sync::{Catalogue, DocId, Document, Kind, LinkId, MAX_LOOKS, Millis, Output};
+use crate::sync::{Catalogue, DocId, Document, Kind, Millis, Output};
 
-/// The minimum size in memory of a document that can be [`Spared`].
-const LARGE: usize = 1 << 20;
-/// For how long at least it is spared after its last use; at most twice that.
-const SPARED: Millis = 10_000;
+/// How many documents are considered for eviction after one input.
+const MAX_CANDIDATES: usize = 16;
+/// The minimum size in memory of a document that can be [`Pinned`].
+const MIN_PINNED_BYTES: usize = 1 << 20;
+/// How long a document stays pinned after its last use, at least. It may stay for twice as long.
+const PINNED_FOR: Millis = 10_000;
 
-/// A document in use that takes up most of the memory for documents, or more. It does not count for a while:
-/// otherwise it and the small ones beside it would be read from disk for each edit.
+/// A document in use that takes half of the cache or more. It does not count towards the limit for a while,
+/// because otherwise it and the small documents beside it would be read from disk for each edit.
 #[derive(Clone, Debug)]
-pub(crate) struct Spared {
+struct Pinned {
     id: DocId,
     memory: usize,
-    pub(crate) until: Millis,
+    until: Millis,
+}
+
+/// The bookkeeping for the documents in memory.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DocCache {
+    /// The resident documents, in the order in which they are considered for eviction.
+    eviction_queue: VecDeque<DocId>,
+    /// Their approximate size in bytes.
+    memory: usize,
+    pinned: Option<Pinned>,
+    /// Documents that could not be loaded. They can be received from peers, but not edited here.
+    lost: BTreeSet<DocId>,
+}
+
+impl DocCache {
+    pub(crate) fn len(&self) -> usize {
+        self.eviction_queue.len()
+    }
+
+    pub(crate) fn memory(&self) -> usize {
+        self.memory
+    }
+
+    /// Records that the size of one document has changed.
+    pub(crate) fn resize(&mut self, before: usize, after: usize) {
+        self.memory = self.memory.saturating_sub(before).saturating_add(after);
+    }
+
+    /// Puts a resident document at the back of the eviction queue.
+    pub(super) fn push(&mut self, id: DocId) {
+        self.eviction_queue.push_back(id);
+    }
+
+    /// Takes a removed document out of the queue if that is cheap. Otherwise it is skipped when its turn comes.
+    pub(super) fn remove_if_last(&mut self, id: &DocId) {
+        if self.eviction_queue.back() == Some(id) {
+            self.eviction_queue.pop_back();
+        }
+    }
+
+    pub(super) fn retain(&mut self, keep: impl FnMut(&DocId) -> bool) {
+        self.eviction_queue.retain(keep);
+    }
+
+    /// Takes the next document to consider for eviction, if the documents take more than `limit`.
+    fn next_candidate(&mut self, limit: usize) -> Option<DocId> {
+        let pinned = self.pinned.as_ref().map_or(0, |pinned| pinned.memory);
+        if self.memory > limit.saturating_add(pinned) { self.eviction_queue.pop_front() } else { None }
+    }
+
+    /// Pins a document that is in use, if it is large enough for that.
+    fn pin_if_large(&mut self, now: Millis, id: &DocId, memory: usize, limit: usize) {
+        if memory >= MIN_PINNED_BYTES.max(limit / 2) {
+            self.pinned = Some(Pinned { id: id.clone(), memory, until: now + PINNED_FOR });
+        }
+    }
+
+    fn is_pinned(&self, id: &DocId) -> bool {
+        self.pinned.as_ref().is_some_and(|pinned| pinned.id == *id)
+    }
+
+    fn expire_pin(&mut self, now: Millis) {
+        self.pinned.take_if(|pinned| pinned.until <= now);
+    }
+
+    pub(crate) fn next_deadline(&self) -> Option<Millis> {
+        self.pinned.as_ref().map(|pinned| pinned.until)
+    }
+
+    pub(crate) fn is_lost(&self, id: &DocId) -> bool {
+        self.lost.contains(id)
+    }
+
+    pub(super) fn mark_lost(&mut self, id: &DocId) {
+        self.lost.insert(id.clone());
+    }
 }
 
 impl<D: Document> Node<D> {
-    /// Parks the least recently used documents while those in memory take too much. A document that was used since
-    /// the last check is skipped once.
-    pub(crate) fn park_idle(&mut self, now: Millis) {
-        self.docs.settle(self.ring.len(), |doc, item| self.shared.rest(doc, item));
-        self.spared.take_if(|spared| spared.until <= now);
-        for _ in 0..MAX_LOOKS.min(self.ring.len()) {
-            let spared = self.spared.as_ref().map_or(0, |spared| spared.memory);
-            if self.memory <= self.config.cache_bytes.saturating_add(spared) {
-                return;
-            }
-            let Some(id) = self.ring.pop_front() else { return };
-            let Some(held) = self.docs.get_mut(&id) else { continue };
-            let (kind, memory) = (held.kind(), held.memory());
-            let stays = match held.idle() {
-                Some(_) if self.spared.as_ref().is_some_and(|spared| spared.id == id) => true,
-                Some(version) if version.is_empty() => self.let_go(&id).is_none(),
+    /// Evicts idle documents while those in memory exceed `Config::cache_bytes`.
+    pub(crate) fn evict_idle(&mut self, now: Millis) {
+        self.docs.trim_names(self.cache.len(), |doc, item| self.anti_entropy.move_to_disk(doc, item));
+        self.cache.expire_pin(now);
+        for _ in 0..MAX_CANDIDATES.min(self.cache.len()) {
+            let Some(id) = self.cache.next_candidate(self.config.cache_bytes) else { return };
+            let Some(slot) = self.docs.get_mut(&id) else { continue };
+            let (kind, memory) = (slot.kind(), slot.memory());
+            let stays = match slot.poll_evictable() {
+                Some(_) if self.cache.is_pinned(&id) => true,
+                Some(version) if version.is_empty() => self.remove_doc(&id).is_none(),
                 Some(version) => {
-                    self.docs.park(&id, kind, version);
-                    self.memory -= memory;
+                    self.docs.evict(&id, kind, version);
+                    self.cache.resize(memory, 0);
                     false
                 }
-                None if memory >= LARGE.max(self.config.cache_bytes / 2) => {
-                    self.spared = Some(Spared { id: id.clone(), memory, until: now + SPARED });
-                    true
+                None => {
+                    self.cache.pin_if_large(now, &id, memory, self.config.cache_bytes);
+                    // A document that was loaded again may be in the queue twice, and be evicted already.
+                    memory > 0
                 }
-                // A document that was loaded again may be there twice.
-                None => memory > 0,
             };
             if stays {
-                self.ring.push_back(id);
+                self.cache.push(id);
             }
         }
     }
@@ -74,7 +150,7 @@ impl<D: Document> Node<D> {
     /// ```
     pub fn load(&mut self, id: DocId, doc: D) {
         let encoded = doc.weight(&doc.delta_since(&VersionVector::new()));
-        self.hold(id, Held::new(doc, encoded));
+        self.insert_doc(id, DocSlot::new(doc, encoded));
     }
 
     /// From now on, documents that are on disk and not in use are looked up there, except for the names that there is
@@ -129,13 +205,13 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn park(&mut self, id: DocId, kind: Kind, version: VersionVector) {
-        let held = Held::parked(kind, version);
-        match held.item(&id).filter(|_| !self.docs.has_room_for(1)) {
+        let slot = DocSlot::evicted(kind, version);
+        match slot.item(&id).filter(|_| !self.docs.has_room_for(1)) {
             Some(item) => {
-                self.docs.index.rest(item);
-                self.sketch.iter_mut().for_each(|sketch| sketch.add(item));
+                self.docs.add_on_disk(item);
+                self.anti_entropy.add_on_disk(item);
             }
-            None => drop(self.hold(id, held)),
+            None => drop(self.insert_doc(id, slot)),
         }
     }
 
@@ -175,8 +251,8 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn park_all(&mut self, totals: impl IntoIterator<Item = (u64, Total)>, sketch: Option<Sketch>) {
-        self.docs.index.rest_parts(totals);
-        self.sketch = sketch.filter(|sketch| Some(sketch.fleet()) == self.config.fleet);
+        self.docs.add_on_disk_buckets(totals);
+        self.anti_entropy.restore_sketch(sketch, self.config.fleet);
     }
 
     /// Whether the names of this many more documents can be kept in memory; others are looked up in the
@@ -211,11 +287,11 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn ensure(&mut self, id: &DocId) -> bool {
-        let Some(held) = self.docs.get_mut(id) else { return true };
-        if held.work().is_some() || self.remake(id) {
+        let Some(slot) = self.docs.get_mut(id) else { return true };
+        if slot.touch().is_some() || self.restore_tombstone(id) {
             return true;
         }
-        if self.docs.get_mut(id).is_some_and(Held::ask) {
+        if self.docs.get_mut(id).is_some_and(DocSlot::begin_load) {
             self.outputs.push_back(Output::Load { doc: id.clone() });
         }
         false
@@ -241,31 +317,33 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn loaded(&mut self, now: Millis, id: &DocId, doc: Option<(D, usize)>) {
-        if !self.docs.get(id).is_some_and(Held::is_loading) {
+        if !self.docs.get(id).is_some_and(DocSlot::is_loading) {
             return;
         }
         let old = match doc {
-            Some((doc, encoded)) => self.hold(id.clone(), Held::new(doc, encoded)),
+            Some((doc, encoded)) => self.insert_doc(id.clone(), DocSlot::new(doc, encoded)),
             None => {
-                self.lost.insert(id.clone());
-                self.ask_again_for(now, id);
-                self.let_go(id)
+                self.cache.mark_lost(id);
+                self.request_lost_doc(now, id);
+                self.remove_doc(id)
             }
         };
-        let Some((_, waiting)) = old.map(Held::into_parts) else { return };
-        self.go_on(now, id, waiting);
+        let Some((_, waiting)) = old.map(DocSlot::into_parts) else { return };
+        self.resume_waiting(now, id, waiting);
     }
 
     /// Requests a document that is about to be dropped from the peers that have it. They assume that it is here, and
     /// would otherwise send it only after the next periodic comparison.
-    fn ask_again_for(&mut self, now: Millis, id: &DocId) {
+    fn request_lost_doc(&mut self, now: Millis, id: &DocId) {
         let (had, nothing) = (self.docs.version(id).clone(), VersionVector::new());
         for link in self.links.wanting(id) {
             let Some(link) = self.links.get_mut(&link) else { continue };
-            link.expect(&self.config.interest, id, &had, &[]);
-            link.tell_digest = true;
-            if let Some(peered) = link.docs.get(id).filter(|peered| !peered.refused && link.may_write(id)) {
-                link.wants.begin(id, now, 0, &peered.theirs, &nothing);
+            link.infer_version(&self.config.interest, id, &had, &[]);
+            link.digests.queue();
+            if let Some(state) =
+                link.docs.get(id).filter(|state| !state.is_refused() && link.scope.may_write(id))
+            {
+                link.requests.schedule(id, now, 0, state.reported(), &nothing);
             }
         }
     }
@@ -290,9 +368,9 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn allow_edits(&mut self, id: &DocId) -> bool {
-        let is_away = self.docs.get(id).is_some_and(Held::is_coming);
+        let is_away = self.docs.get(id).is_some_and(DocSlot::is_in_transit);
         if !is_away {
-            self.lost.remove(id);
+            self.cache.lost.remove(id);
         }
         !is_away
     }
@@ -315,36 +393,17 @@ impl<D: Document> Node<D> {
     /// ```
     pub fn replace(&mut self, now: Millis, id: &DocId, doc: D) {
         let encoded = doc.weight(&doc.delta_since(&VersionVector::new()));
-        self.put_in_place(id, Held::new(doc, encoded));
-        let mine = &self.config.interest;
-        let went =
-            self.links.iter().filter(|(_, link)| link.docs.contains_key(id) || link.had_equal(mine, id));
-        let links: Vec<LinkId> = went.map(|(link, _)| link).collect();
-        links.into_iter().for_each(|link| self.close(now, link, format!("{id} was replaced")));
-    }
-
-    /// Replaces a document, and forgets what waited for the old one. Returns the old one, if it was in memory.
-    pub(crate) fn put_in_place(&mut self, id: &DocId, held: Held<D>) -> Option<D> {
-        self.feed.note(id);
-        self.unfinished.forget(id);
-        for peered in self.links.values_mut().filter_map(|link| link.docs.get_mut(id)) {
-            peered.at = 0; // it had all of the old one
+        self.swap_doc(id, DocSlot::new(doc, encoded));
+        let ours = &self.config.interest;
+        for link in self.links.matching(|link| link.docs.contains(id) || link.was_in_sync(ours, id)) {
+            self.close(now, link, format!("{id} was replaced"));
         }
-        let mut old = self.hold(id.clone(), held)?;
-        self.pending_bytes -= old.pending().map_or(0, |pending| pending.bytes) + old.ahead_bytes();
-        let (doc, waiting) = old.into_parts();
-        for link in waiting.links {
-            if let Some(link) = self.links.get_mut(&link) {
-                link.warming.remove(id);
-            }
-        }
-        doc
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::SPARED;
+    use super::PINNED_FOR;
     use crate::ReplicaId;
     use crate::doc::AnyDoc;
     use crate::sync::{Config, DocId, Input, Kind, Millis, Node, Role};
@@ -369,7 +428,7 @@ mod tests {
             edit(&mut node, n * 200, &large, "b");
         }
 
-        while let Some(at) = node.next_deadline().filter(|at| *at < 20_000 + 2 * SPARED) {
+        while let Some(at) = node.next_deadline().filter(|at| *at < 20_000 + 2 * PINNED_FOR) {
             node.handle(at, Input::Wake);
         }
         assert!(node.doc(&large).is_none());

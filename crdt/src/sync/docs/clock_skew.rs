@@ -1,19 +1,24 @@
-//! Events stamped in the future. The latest stamp wins, so one clock that runs years ahead would affect everybody's
-//! documents. Such events are held back: they stay with the peer that has them, and are requested once their time has
-//! come. Other events of the same document are requested without them.
+//! Clock skew: events with timestamps in the future.
+//!
+//! The latest timestamp wins a conflict, so one clock that runs years ahead would affect everyone's
+//! documents. Such events are held back: they stay with the peer that has them, and are requested once their
+//! time has come. Other events of the same document are requested without them.
 
 use std::collections::BTreeMap;
 
 use crate::clock::hlc::Hlc;
 use crate::clock::id::{ReplicaId, Span};
 use crate::delta::Delta;
-use crate::sync::gossip::requests::AT_ONCE;
+use crate::sync::gossip::requests::MAX_REQUESTS_AT_ONCE;
 use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, MAX_EARLY, Millis, Output};
+use crate::sync::{DocId, Document, LinkId, Millis, Output};
 
-/// What is held back, and the clock that decides it.
+/// The maximum number of pairs of a document and an author for which held-back events are tracked.
+const MAX_HELD_BACK: usize = 65_536;
+
+/// The events that are held back, and the wall clock that decides when they are accepted.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Early {
+pub(crate) struct ClockSkew {
     /// A moment, and the wall clock at that time.
     clock: Option<(Millis, u64)>,
     /// The latest stamp of each author in a document.
@@ -23,7 +28,7 @@ pub(crate) struct Early {
     first: Option<Hlc>,
 }
 
-impl Early {
+impl ClockSkew {
     /// The latest stamp that is accepted now, in milliseconds since 1970; any, if there is no clock.
     pub(crate) fn latest(&self, now: Millis, drift: Millis) -> u64 {
         let Some((at, wall)) = self.clock else { return u64::MAX };
@@ -56,7 +61,7 @@ impl Early {
             known.observe(stamp);
             return false;
         }
-        if self.authors < MAX_EARLY {
+        if self.authors < MAX_HELD_BACK {
             self.authors += 1;
             self.first = Some(self.first.map_or(stamp, |first| first.min(stamp)));
             self.docs.entry(doc.clone()).or_default().insert(author, stamp);
@@ -76,7 +81,7 @@ impl Early {
     fn due(&self, latest: u64) -> Vec<DocId> {
         let any = |authors: &BTreeMap<ReplicaId, Hlc>| authors.values().any(|stamp| stamp.millis() <= latest);
         let due = self.docs.iter().filter(|(_, authors)| any(authors));
-        due.take(AT_ONCE).map(|(doc, _)| doc.clone()).collect()
+        due.take(MAX_REQUESTS_AT_ONCE).map(|(doc, _)| doc.clone()).collect()
     }
 
     /// When the first of them can be accepted.
@@ -104,7 +109,7 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn set_clock(&mut self, now: Millis, wall_ms: u64) {
-        self.early.clock = Some((now, wall_ms));
+        self.clock_skew.clock = Some((now, wall_ms));
     }
 
     /// What is held back because its time has not come: the document, the author, and the author's latest stamp.
@@ -123,7 +128,7 @@ impl<D: Document> Node<D> {
             let authors: &BTreeMap<ReplicaId, Hlc> = authors;
             authors.iter().map(move |(author, stamp)| (doc, *author, *stamp))
         };
-        self.early.docs.iter().flat_map(of)
+        self.clock_skew.docs.iter().flat_map(of)
     }
 
     /// Applies the acceptable part of a delta, and leaves the rest with the peer until its time has come.
@@ -135,51 +140,50 @@ impl<D: Document> Node<D> {
         delta: &Delta,
         stamps: &BTreeMap<ReplicaId, Hlc>,
     ) {
-        let latest = self.early.latest(now, self.config.max_drift);
-        let part = self.docs.get(doc).and_then(|held| held.doc()?.part_until(delta, latest));
+        let latest = self.clock_skew.latest(now, self.config.max_drift);
+        let part = self.docs.get(doc).and_then(|slot| slot.doc()?.part_until(delta, latest));
         if let Some(part) = part {
             // The part was checked when it was made; if it did not fit, it would come with the rest.
-            let _ = self.take_delta(now, doc, &part, Some(id));
+            let _ = self.apply_delta(now, doc, &part, Some(id));
         }
-        let wall = self.early.latest(now, 0);
+        let wall = self.clock_skew.latest(now, 0);
         for (author, stamp) in stamps {
-            if self.early.note(doc, *author, *stamp) {
+            if self.clock_skew.note(doc, *author, *stamp) {
                 let (doc, ahead) = (doc.clone(), stamp.millis().saturating_sub(wall));
                 self.outputs.push_back(Output::Early { link: id, doc, author: *author, ahead });
             }
         }
-        // Others have built on it; what arrives from them now continues from events that are not here.
+        // Other authors' events that depend on these are held back with them.
         let last = stamps.values().max().copied().unwrap_or_default();
         for span in &delta.spans {
             if self.docs.version(doc).get(span.replica) < span.to {
-                self.early.note(doc, span.replica, last);
+                self.clock_skew.note(doc, span.replica, last);
             }
         }
-        self.settle(now, id, doc);
+        self.request_and_ack(now, id, doc);
     }
 
-    /// Requests again what a peer has of a document and we lack.
-    fn ask_anew(&mut self, now: Millis, id: LinkId, doc: &DocId) {
-        let Some(link) = self.links.get_mut(&id) else { return };
-        let Some(peered) = link.docs.get(doc).filter(|peered| !peered.refused) else { return };
-        link.wants.begin(doc, now, 0, &peered.theirs, self.docs.version(doc));
-    }
-
-    /// Ends all holding back for a document: events that are still too early will be noticed when they arrive.
+    /// Stops holding back a document's events, and requests them from every peer that has them. Those that
+    /// are still too early are held back again when they arrive.
     pub(crate) fn release(&mut self, now: Millis, doc: &DocId) {
-        self.early.forget(doc);
-        let links: Vec<LinkId> = self.links.keys().copied().collect();
-        links.into_iter().for_each(|id| self.ask_anew(now, id, doc));
+        self.clock_skew.forget(doc);
+        for link in self.links.values_mut() {
+            if let Some(state) = link.docs.get(doc).filter(|state| !state.is_refused()) {
+                link.requests.schedule(doc, now, 0, state.reported(), self.docs.version(doc));
+            }
+        }
     }
 
     /// Requests what was held back and can be accepted now.
-    pub(crate) fn release_due(&mut self, now: Millis) {
-        let latest = self.early.latest(now, self.config.max_drift);
-        if self.early.first.is_none_or(|first| first.millis() > latest) {
+    pub(crate) fn release_held_back(&mut self, now: Millis) {
+        let latest = self.clock_skew.latest(now, self.config.max_drift);
+        if self.clock_skew.first.is_none_or(|first| first.millis() > latest) {
             return;
         }
-        self.early.due(latest).iter().for_each(|doc| self.release(now, doc));
-        self.early.find_first();
+        for doc in self.clock_skew.due(latest) {
+            self.release(now, &doc);
+        }
+        self.clock_skew.find_first();
     }
 }
 
@@ -195,14 +199,14 @@ mod tests {
         let (mut node, stamp) = (met(0), Hlc::new(120_000, 0));
         node.set_clock(0, 0);
         for n in 0..1_000 {
-            node.early.note(&n.to_string().parse().unwrap(), ReplicaId::from_u128(7), stamp);
+            node.clock_skew.note(&n.to_string().parse().unwrap(), ReplicaId::from_u128(7), stamp);
         }
-        let now = node.early.next_deadline(node.config.max_drift).unwrap();
+        let now = node.clock_skew.next_deadline(node.config.max_drift).unwrap();
         node.handle(now, Input::Wake);
         assert!((1..1_000).contains(&node.early().count()));
         assert!(node.next_deadline() <= Some(now));
         (0..10).for_each(|_| node.handle(now, Input::Wake));
         assert_eq!(node.early().count(), 0);
-        assert_eq!(node.early.next_deadline(0), None);
+        assert_eq!(node.clock_skew.next_deadline(0), None);
     }
 }

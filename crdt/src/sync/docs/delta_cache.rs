@@ -1,4 +1,5 @@
-//! Cached differences of a document: peers that lack the same get the same.
+//! [`DeltaCache`]: the recently encoded deltas of a document, so that peers that lack the same events share
+//! one encoding.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -7,41 +8,45 @@ use crate::clock::id::Span;
 use crate::clock::version::VersionVector;
 use crate::delta::Delta;
 
-/// How many small ones are cached, and how many large ones.
+/// How many small deltas are cached.
 const SMALL: usize = 4;
+/// How many large deltas are cached.
 const LARGE: usize = 2;
-/// A difference is large above this size, or from this many events on: making it takes a millisecond or more. With
-/// debug assertions the limits are low, so that all tests of the protocol have large ones.
+/// A delta above this size is large: encoding it takes a millisecond or more.
 const LARGE_BYTES: usize = 64 << 10;
-pub(crate) const LARGE_EVENTS: u64 = if cfg!(debug_assertions) { 12 } else { 1 << 14 };
+/// So is one with this many events. The project's own tests use a low limit, so that they all have large
+/// deltas.
+pub(crate) const LARGE_EVENTS: u64 = if cfg!(feature = "small-blocks") { 12 } else { 1 << 14 };
 
-/// The latest differences of one document.
+/// The latest deltas of one document.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Made {
-    /// For peers that are nearly up to date: each has exactly the given spans.
+pub(crate) struct DeltaCache {
+    /// Small deltas, for peers that are nearly up to date.
     small: VecDeque<Arc<Delta>>,
-    /// With the versions that they lead to. They take long to make, so they are used even if there are newer events.
+    /// Large deltas, with the versions that they lead to. They are used even if newer events exist.
     large: VecDeque<(VersionVector, Arc<Delta>)>,
 }
 
-impl Made {
-    /// The small one with exactly these spans.
+impl DeltaCache {
+    /// The small delta with exactly these spans.
     pub(crate) fn small(&self, spans: &[Span]) -> Option<Arc<Delta>> {
         self.small.iter().find(|delta| delta.spans == spans).cloned()
     }
 
-    /// The latest large one that a peer at `known` can apply and lacks completely, with the version that it leads to.
+    /// The latest large delta that a peer at `known` can apply and lacks completely, with the version that it
+    /// leads to.
     pub(crate) fn large(&self, known: &VersionVector) -> Option<&(VersionVector, Arc<Delta>)> {
         self.large.iter().rfind(|(until, delta)| until.since(known).eq(delta.spans.iter().copied()))
     }
 
-    /// Caches a difference; a large one only if it leads to a version, without events that the peer gets another way.
+    /// Caches a delta. A large one is cached only if `until` gives the version that it leads to, which a
+    /// delta that leaves out pruned authors does not have.
     pub(crate) fn put(&mut self, delta: Arc<Delta>, until: impl FnOnce() -> Option<VersionVector>) {
         if delta.body.len() > LARGE_BYTES || events(&delta.spans) >= LARGE_EVENTS {
             let Some(until) = until() else { return };
             self.large.retain(|(_, old)| !old.spans.iter().map(start).eq(delta.spans.iter().map(start)));
             if self.large.len() >= LARGE {
-                // A whole document takes longest to make.
+                // Snapshots take longest to encode, so they are evicted last.
                 let is_part =
                     |(until, part): &(VersionVector, Arc<Delta>)| events(&part.spans) < until.total();
                 self.large.remove(self.large.iter().position(is_part).unwrap_or_default());
@@ -56,7 +61,7 @@ impl Made {
     }
 }
 
-/// The number of these events.
+/// The number of events in these spans.
 pub(crate) fn events(spans: &[Span]) -> u64 {
     spans.iter().fold(0, |sum: u64, span| sum.saturating_add(span.len()))
 }
@@ -70,7 +75,7 @@ mod tests {
     use super::*;
     use crate::ReplicaId;
     use crate::doc::AnyDoc;
-    use crate::sync::docs::slot::Held;
+    use crate::sync::docs::slot::DocSlot;
     use crate::sync::frame::Frame;
     use crate::sync::limit_tests::{link_up, met};
     use crate::sync::{Config, DocId, Input, Kind, LinkId, Node, Role};
@@ -94,11 +99,11 @@ mod tests {
     /// It fits a peer that has everything it builds on, and lacks everything it brings.
     #[test]
     fn a_large_one_fits_who_lacks_the_same() {
-        let mut made = Made::default();
+        let mut cache = DeltaCache::default();
         let (since, until) = (version(&[(A, 5), (B, 3)]), version(&[(A, 9), (B, 3)]));
         let delta = large(&since, &until);
-        made.put(delta.clone(), || Some(until.clone()));
-        let fits = |known: &[(ReplicaId, u64)]| made.large(&version(known)).is_some();
+        cache.put(delta.clone(), || Some(until.clone()));
+        let fits = |known: &[(ReplicaId, u64)]| cache.large(&version(known)).is_some();
         assert!(fits(&[(A, 5), (B, 3)]));
         assert!(fits(&[(A, 5), (B, 4), (C, 1)]), "additional events do no harm");
         assert!(!fits(&[(A, 5), (B, 2)]) && !fits(&[(A, 5)]), "it may build on missing events");
@@ -108,19 +113,23 @@ mod tests {
     /// If it were dropped, a peer that waits for it would have it made again, and lose it again to others.
     #[test]
     fn all_of_a_document_stays_whatever_else_is_made() {
-        let mut made = Made::default();
+        let mut cache = DeltaCache::default();
         let at = |seq| version(&[(A, seq)]);
-        let put = |made: &mut Made, since, until| made.put(large(&at(since), &at(until)), || Some(at(until)));
-        put(&mut made, 0, 9);
-        (1..8).for_each(|since| put(&mut made, since, 9));
-        assert!(made.large(&at(0)).is_some() && made.large(&at(7)).is_some() && made.large(&at(6)).is_none());
-        put(&mut made, 0, 11);
-        assert_eq!(made.large(&at(0)).unwrap().0, at(11), "a newer one replaces an older one");
-        assert!(made.large(&at(7)).is_some() && made.large.len() == LARGE);
+        let put = |cache: &mut DeltaCache, since, until| {
+            cache.put(large(&at(since), &at(until)), || Some(at(until)))
+        };
+        put(&mut cache, 0, 9);
+        (1..8).for_each(|since| put(&mut cache, since, 9));
+        assert!(
+            cache.large(&at(0)).is_some() && cache.large(&at(7)).is_some() && cache.large(&at(6)).is_none()
+        );
+        put(&mut cache, 0, 11);
+        assert_eq!(cache.large(&at(0)).unwrap().0, at(11), "a newer one replaces an older one");
+        assert!(cache.large(&at(7)).is_some() && cache.large.len() == LARGE);
         // The same by another author: the older one still fits a peer that has nothing.
         let later = version(&[(A, 11), (B, 1)]);
-        made.put(large(&at(0), &later), || Some(later.clone()));
-        assert_eq!(made.large(&at(0)).unwrap().0, later);
+        cache.put(large(&at(0), &later), || Some(later.clone()));
+        assert_eq!(cache.large(&at(0)).unwrap().0, later);
     }
 
     /// Regression test: for a value that takes long to send, each reader had the difference made again, and kept its
@@ -144,10 +153,10 @@ mod tests {
                 for frame in [define, Frame::Have { doc: 0, version: vec![], ages: vec![] }] {
                     node.handle(0, Input::Frame { link, bytes: frame.to_bytes() });
                 }
-                while node.links.get(&link).unwrap().bulk.is_none() {
+                while node.links.get(&link).unwrap().transfers.outgoing().is_none() {
                     node.poll_transmit(0, link).unwrap();
                 }
-                node.links.get(&link).unwrap().bulk.as_ref().unwrap().transfer.delta.clone()
+                node.links.get(&link).unwrap().transfers.outgoing().unwrap().delta().clone()
             })
             .collect();
         assert!(sent[0].body.len() > 16 << 20 && Arc::ptr_eq(&sent[0], &sent[1]));
@@ -179,11 +188,11 @@ mod tests {
                 from.into_iter().for_each(|bytes| a.handle(0, Input::Frame { link, bytes }));
             }
             assert_eq!(reader.doc(&doc).unwrap().value(), a.doc(&doc).unwrap().value());
-            let live = a.docs.get_mut(&doc).and_then(Held::live).unwrap();
-            written.extend(live.large(&VersionVector::new()));
+            let resident = a.docs.get_mut(&doc).and_then(DocSlot::resident).unwrap();
+            written.extend(resident.cached_large(&VersionVector::new()));
             write(&mut a, "new");
         }
         assert!(Arc::ptr_eq(&written[0], &written[1]));
-        assert_eq!(a.memory, a.docs.here().map(|(_, held)| held.memory()).sum::<usize>());
+        assert_eq!(a.memory().1, a.docs.here().map(|(_, slot)| slot.memory()).sum::<usize>());
     }
 }

@@ -1,21 +1,76 @@
-//! Lending documents: long work is done elsewhere, so that other documents need not wait.
+//! Offloading: a document is handed to another thread for slow work, so that other documents need not wait.
 //!
-//! While a document is lent, it is treated like one that is being loaded from disk: everything sent or owed for it
-//! waits.
+//! While a document is offloaded, it is treated like one that is being loaded from disk. Deltas for it are
+//! buffered, and links on which it is dirty wait.
 
 mod journal;
 
+use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
 use crate::clock::id::{ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::delta::{ApplyError, Delta};
-use crate::sync::docs::slot::{Live, News, Taken, Waiting};
+use crate::sync::docs::slot::{ApplyResult, LocalDelta, Resident};
 use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Kind, LinkId, MAX_OUT, MAX_TRANSFER, MOST_WRITERS, Millis, Output, Role};
+use crate::sync::{DocId, Document, Kind, LinkId, MAX_REMOTE_WRITERS, MAX_TRANSFER, Millis, Output};
 
 pub(crate) use journal::Journal;
+
+/// How many deltas are applied in other threads at a time.
+const MAX_IN_FLIGHT: usize = 2;
+
+/// The queue of slow deltas, each with its document.
+#[derive(Clone, Debug)]
+pub(crate) struct Offload<D> {
+    /// Tasks that wait for one of those in flight to finish.
+    queued: VecDeque<Lent<D>>,
+    /// Tasks that were reported by `Output::Aside` and that the shell has not taken yet.
+    ready: VecDeque<Lent<D>>,
+    /// The number of tasks that are ready or with the shell.
+    in_flight: usize,
+    /// Each offloaded document has a ticket, which shows whether it was replaced while it was away.
+    last_ticket: u64,
+}
+
+impl<D> Default for Offload<D> {
+    fn default() -> Self {
+        Offload { queued: VecDeque::new(), ready: VecDeque::new(), in_flight: 0, last_ticket: 0 }
+    }
+}
+
+impl<D> Offload<D> {
+    fn next_ticket(&mut self) -> u64 {
+        self.last_ticket += 1;
+        self.last_ticket
+    }
+
+    fn has_room(&self) -> bool {
+        let tasks = self.queued.iter().filter_map(|lent| lent.task.as_ref());
+        tasks.map(|task| task.delta.size()).sum::<usize>() <= MAX_TRANSFER
+    }
+
+    fn push(&mut self, task: Lent<D>, outputs: &mut VecDeque<Output>) {
+        self.queued.push_back(task);
+        self.start_next(outputs);
+    }
+
+    fn finish_task(&mut self, outputs: &mut VecDeque<Output>) {
+        self.in_flight -= 1;
+        self.start_next(outputs);
+    }
+
+    fn start_next(&mut self, outputs: &mut VecDeque<Output>) {
+        while self.in_flight < MAX_IN_FLIGHT
+            && let Some(next) = self.queued.pop_front()
+        {
+            self.in_flight += 1;
+            outputs.push_back(Output::Aside { doc: next.doc.clone() });
+            self.ready.push_back(next);
+        }
+    }
+}
 
 /// A document that was [lent](Node::lend), and what was done to it meanwhile.
 ///
@@ -33,10 +88,10 @@ pub(crate) use journal::Journal;
 #[derive(Clone, Debug)]
 pub struct Lent<D> {
     doc: DocId,
-    loan: u64,
-    live: Box<Live<D>>,
+    ticket: u64,
+    resident: Box<Resident<D>>,
     task: Option<Task>,
-    edits: Vec<News>,
+    edits: Vec<LocalDelta>,
     /// The id of the node.
     author: ReplicaId,
     /// While the document contains a refused edit: the version to go back to.
@@ -51,7 +106,7 @@ struct Task {
     latest: u64,
     /// Whether the delta is to be [verified](crate::Replicated::verify) first.
     verify: bool,
-    done: Option<Result<Taken, ApplyError>>,
+    done: Option<Result<ApplyResult, ApplyError>>,
 }
 
 impl<D: Document> Lent<D> {
@@ -76,8 +131,8 @@ impl<D: Document> Lent<D> {
     /// ```
     pub fn work(&mut self) {
         if let Some(task) = &mut self.task {
-            let verified = if task.verify { self.live.doc.verify(&task.delta) } else { Ok(()) };
-            task.done = Some(verified.and_then(|()| self.live.take(&task.delta, task.latest)));
+            let verified = if task.verify { self.resident.doc.verify(&task.delta) } else { Ok(()) };
+            task.done = Some(verified.and_then(|()| self.resident.apply(&task.delta, task.latest)));
         }
     }
 
@@ -97,8 +152,8 @@ impl<D: Document> Lent<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn edit<R>(&mut self, f: impl FnOnce(&mut D) -> R) -> R {
-        let (result, news) = self.live.edit(f);
-        self.edits.extend(news);
+        let (result, change) = self.resident.edit(f);
+        self.edits.extend(change);
         result.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
@@ -108,14 +163,15 @@ impl<D: Document> Lent<D> {
 
     /// The document, for changes that write no events.
     pub(crate) fn doc_mut(&mut self) -> &mut D {
-        &mut self.live.doc
+        &mut self.resident.doc
     }
 
     /// Makes sure that the document can be [rebuilt](Self::rebuild). That only takes work if it was handed to a node
     /// without a store, or replaces a stored document of another kind.
     pub(crate) fn prepare_rollback(&mut self, has_store: bool) {
-        if self.needs_stored() && (!has_store || self.live.doc.kind() == Kind::DELETED) {
-            self.live.journal = Journal::of(Arc::new(self.live.doc.delta_since(&VersionVector::new())));
+        if self.needs_stored() && (!has_store || self.resident.doc.kind() == Kind::DELETED) {
+            self.resident.journal =
+                Journal::of(Arc::new(self.resident.doc.delta_since(&VersionVector::new())));
         }
     }
 
@@ -127,11 +183,11 @@ impl<D: Document> Lent<D> {
         check_doc: impl FnOnce(&mut D) -> Result<(), E>,
         check_delta: impl FnOnce(&D, &VersionVector, &Delta) -> Result<(), E>,
     ) -> Result<std::thread::Result<R>, E> {
-        let doc = &mut self.live.doc;
+        let doc = &mut self.resident.doc;
         let before = self.refused.get_or_insert_with(|| doc.version().clone());
         let result = catch_unwind(AssertUnwindSafe(|| f(doc)));
         check_doc(doc)?;
-        if doc.version().len() > MOST_WRITERS.max(before.len()) {
+        if doc.version().len() > MAX_REMOTE_WRITERS.max(before.len()) {
             return Err(ApplyError::Refused("the document would have too many writers").into());
         }
         let novel: Vec<Span> = doc.version().since(before).collect();
@@ -146,20 +202,21 @@ impl<D: Document> Lent<D> {
 
     /// Whether rebuilding starts from the stored document, rather than from an empty one.
     pub(crate) fn needs_stored(&self) -> bool {
-        !self.live.journal.is_complete()
+        !self.resident.journal.is_complete()
     }
 
     /// Brings `doc` up to the version before the refused edit, and puts it in the place of the edited document.
     /// `None` if it does not reach that version.
     pub(crate) fn rebuild(&mut self, mut doc: D) -> Option<&mut D> {
         let taken = self.task.iter().filter_map(|task| task.done.as_ref()?.as_ref().ok()?.1.as_ref());
-        for delta in self.live.journal.deltas().chain(taken).chain(self.edits.iter().map(|(delta, _)| delta))
+        for delta in
+            self.resident.journal.deltas().chain(taken).chain(self.edits.iter().map(|(delta, _)| delta))
         {
             doc.apply_stored(delta).ok()?;
         }
         self.refused.take_if(|before| before == doc.version())?;
-        self.live.doc = doc;
-        Some(&mut self.live.doc)
+        self.resident.doc = doc;
+        Some(&mut self.resident.doc)
     }
 }
 
@@ -185,10 +242,9 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn lend(&mut self, id: &DocId) -> Option<Lent<D>> {
-        self.loans += 1;
-        let live = self.docs.get_mut(id)?.lend(self.loans)?;
-        let (loan, author) = (self.loans, self.config.id);
-        Some(Lent { doc: id.clone(), loan, live, task: None, edits: Vec::new(), author, refused: None })
+        let (ticket, author) = (self.offload.next_ticket(), self.config.id);
+        let resident = self.docs.get_mut(id)?.offload(ticket)?;
+        Some(Lent { doc: id.clone(), ticket, resident, task: None, edits: Vec::new(), author, refused: None })
     }
 
     /// The next document with long work to be done, after [`Output::Aside`]: call [`Lent::work`], and give it back.
@@ -223,7 +279,7 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn next_aside(&mut self) -> Option<Lent<D>> {
-        self.aside.pop_front()
+        self.offload.ready.pop_front()
     }
 
     /// Takes a document back, stores and sends what was written in it, and continues with everything that waited for
@@ -243,87 +299,52 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn give_back(&mut self, now: Millis, lent: Lent<D>) {
-        let Lent { doc, loan, live, task, edits, refused, .. } = lent;
-        self.out -= usize::from(task.is_some());
-        self.give_out();
-        let Some(waiting) = self.docs.get_mut(&doc).and_then(|held| held.take_back(loan, live)) else {
+        let Lent { doc, ticket, resident, task, edits, refused, .. } = lent;
+        if task.is_some() {
+            self.offload.finish_task(&mut self.outputs);
+        }
+        let Some(waiting) = self.docs.get_mut(&doc).and_then(|slot| slot.take_back(ticket, resident)) else {
             return;
         };
         if refused.is_some() {
             // The rollback failed. The document is treated like one that the store cannot read.
-            self.lost.insert(doc.clone());
-            self.let_go(&doc);
-            return self.go_on(now, &doc, waiting);
+            self.cache.mark_lost(&doc);
+            self.remove_doc(&doc);
+            return self.resume_waiting(now, &doc, waiting);
         }
         for (delta, novel) in edits {
-            self.note_local(now, &novel);
-            self.changed(now, &doc, delta, novel, None);
+            self.record_local_source(now, &novel);
+            self.publish_change(now, &doc, delta, novel, None);
         }
         if let Some(Task { from, delta, done, .. }) = task {
-            let done = done.unwrap_or(Err(ApplyError::Refused("it was not applied")));
-            let taken = done.map(|(applied, news)| self.took(now, &doc, &delta, applied, news, Some(from)));
-            let end = self.absorbed(now, from, &doc, delta, taken.map(drop));
-            self.conclude(now, from, &doc, end);
+            let done = done.unwrap_or(Err(ApplyError::Refused(
+                "the document was given back before the delta was applied",
+            )));
+            let taken = done.map(|result| self.after_apply(now, &doc, &delta, result, Some(from)));
+            let end = self.handle_apply_result(now, from, &doc, delta, taken.map(drop));
+            self.finish_deferred(now, from, &doc, end);
         }
-        self.go_on(now, &doc, waiting);
-        self.drop_nothing(&doc);
+        self.resume_waiting(now, &doc, waiting);
+        self.drop_if_unused(&doc);
     }
 
-    /// Continues with what waited for a document that has arrived.
-    pub(crate) fn go_on(&mut self, now: Millis, id: &DocId, waiting: Waiting) {
-        for link in waiting.links {
-            let Some(link) = self.links.get_mut(&link) else { continue };
-            if link.warming.remove(id) {
-                link.owed.lacks(id);
-            }
-        }
-        self.pending_bytes -= waiting.pending.bytes;
-        if waiting.deleted {
-            // This drops what was sent for it. Even a document that could not be read from disk is deleted.
-            if !self.bury(id) {
-                self.outputs.push_back(Output::Deleted { doc: id.clone() });
-            }
-        } else {
-            for (link, delta) in waiting.pending.deltas {
-                self.retry(now, id, link, delta);
-            }
-        }
-        self.park_idle(now);
-        self.stirred = true;
-    }
-
-    /// Sets a delta aside that takes long to apply; returns it if it should be applied at once.
-    pub(crate) fn put_aside(&mut self, now: Millis, from: LinkId, id: &DocId, delta: Delta) -> Option<Delta> {
-        let waiting: usize =
-            self.later.iter().filter_map(|lent| lent.task.as_ref()).map(|task| task.delta.size()).sum();
-        let long = delta.body.len() >= self.config.aside_bytes && waiting <= MAX_TRANSFER;
-        let known = |node: &Self| node.version(id).is_some_and(|version| delta.is_known_to(version));
-        if !long || known(self) {
+    /// Offloads a delta that takes long to apply. Gives it back if it should be applied at once.
+    pub(super) fn try_offload(
+        &mut self,
+        now: Millis,
+        from: LinkId,
+        id: &DocId,
+        delta: Delta,
+    ) -> Option<Delta> {
+        let is_slow = delta.body.len() >= self.config.aside_bytes && self.offload.has_room();
+        if !is_slow || self.version(id).is_some_and(|version| delta.is_known_to(version)) {
             return Some(delta);
         }
         let Some(lent) = self.lend(id) else { return Some(delta) };
-        let latest = self.early.latest(now, self.config.max_drift);
+        let latest = self.clock_skew.latest(now, self.config.max_drift);
         let task = Task { from, delta, latest, verify: self.verifies(Some(from)), done: None };
-        self.later.push_back(Lent { task: Some(task), ..lent });
-        self.give_out();
+        self.offload.push(Lent { task: Some(task), ..lent }, &mut self.outputs);
         None
-    }
-
-    /// Whether a delta from this link, or from the app, is [verified](crate::Replicated::verify). An app relies on
-    /// its daemons, so that it can show a large document at once.
-    pub(crate) fn verifies(&self, from: Option<LinkId>) -> bool {
-        from.is_none() || self.config.role == Role::Daemon
-    }
-
-    /// Lets the next few documents be worked on elsewhere.
-    fn give_out(&mut self) {
-        while self.out < MAX_OUT
-            && let Some(next) = self.later.pop_front()
-        {
-            self.out += 1;
-            self.outputs.push_back(Output::Aside { doc: next.doc.clone() });
-            self.aside.push_back(next);
-        }
     }
 }
 
@@ -350,12 +371,12 @@ mod tests {
         a.edit(0, &doc, Kind::DOC, write).unwrap();
         let delta = a.doc(&doc).unwrap().delta_since(&VersionVector::new());
         b.open(&doc, Kind::DOC).unwrap();
-        assert!(b.put_aside(0, LINK, &doc, delta).is_none());
+        assert!(b.try_offload(0, LINK, &doc, delta).is_none());
         let mut lent = b.next_aside().unwrap();
         lent.work();
         b.replace(0, &doc, AnyDoc::create(Kind::DOC, ReplicaId::from_u128(3)).unwrap());
         b.give_back(0, lent);
-        assert_eq!((b.out, b.version(&doc).map(VersionVector::total)), (0, Some(0)));
+        assert_eq!((b.offload.in_flight, b.version(&doc).map(VersionVector::total)), (0, Some(0)));
     }
 
     /// Regression test: a document that was loaded while it was being deleted came back, if what was left of it was
@@ -384,7 +405,7 @@ mod tests {
             a.edit(0, doc, Kind::DOC, write).unwrap();
             let delta = a.doc(doc).unwrap().delta_since(&VersionVector::new());
             b.open(doc, Kind::DOC).unwrap();
-            assert!(b.put_aside(0, LINK, doc, delta).is_none());
+            assert!(b.try_offload(0, LINK, doc, delta).is_none());
         }
         let mut asides = || {
             let all = std::iter::from_fn(|| b.poll_output());
@@ -474,7 +495,7 @@ mod tests {
                 assert!(steps > -5_000, "seed {seed} does not terminate");
             }
             let [a, b] = &nodes;
-            assert_eq!((b.out, b.pending_bytes), (0, 0));
+            assert_eq!((b.offload.in_flight, b.pending.bytes()), (0, 0));
             for doc in &docs {
                 let shows = |node: &Node<AnyDoc>| node.doc(doc).map(|doc| doc.value().to_string());
                 assert_eq!(shows(a), shows(b), "seed {seed}");

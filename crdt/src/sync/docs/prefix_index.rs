@@ -1,17 +1,16 @@
-//! [`Names`]: documents sorted by name, for peers that want a prefix; and what both sides of a link want.
+//! [`PrefixIndex`]: document names in alphabetical order, for peers that want a prefix.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use crate::sync::link::Link;
-use crate::sync::node::Node;
-use crate::sync::{DocId, Document};
+use crate::sync::DocId;
 
-/// The names of all documents in order, once somebody wants a prefix: elsewhere, documents are ordered by a hash.
+/// The names of the documents in memory. It is built only once a peer wants a prefix; elsewhere, documents
+/// are ordered by hash.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Names(Option<BTreeSet<Named>>);
+pub(crate) struct PrefixIndex(Option<BTreeSet<Named>>);
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Named(DocId);
@@ -34,8 +33,8 @@ impl Borrow<str> for Named {
     }
 }
 
-impl Names {
-    /// Starts to keep them, if that was not done yet.
+impl PrefixIndex {
+    /// Builds the index, unless it exists.
     pub(crate) fn keep<'a>(&mut self, all: impl Iterator<Item = &'a DocId>) {
         self.0.get_or_insert_with(|| all.cloned().map(Named).collect());
     }
@@ -60,20 +59,6 @@ impl Names {
     }
 }
 
-impl<D: Document> Node<D> {
-    /// The documents that both sides of a link want.
-    pub(crate) fn mutual(&self, link: &Link) -> Vec<DocId> {
-        let (mine, theirs) = (&self.config.interest, &link.peer_interest);
-        let (narrow, wide) = if mine.prefixes.is_empty() { (mine, theirs) } else { (theirs, mine) };
-        self.docs
-            .within(narrow)
-            .into_keys()
-            .filter(|doc| wide.includes(doc) && link.accepts_name(doc))
-            .cloned()
-            .collect()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -82,10 +67,10 @@ mod tests {
     fn a_prefix_finds_what_begins_so_and_no_more() {
         let docs: Vec<DocId> =
             ["b", "a/2", "a", "a/1", "a0", "ä"].iter().map(|name| name.parse().unwrap()).collect();
-        let found = |names: &Names, prefix: &str| -> Option<Vec<String>> {
+        let found = |names: &PrefixIndex, prefix: &str| -> Option<Vec<String>> {
             Some(names.beginning(prefix)?.map(|doc| doc.as_str().to_owned()).collect())
         };
-        let mut names = Names::default();
+        let mut names = PrefixIndex::default();
         names.insert(&docs[0]);
         assert_eq!(found(&names, "a/"), None, "no prefix was asked for");
         names.keep(docs.iter());

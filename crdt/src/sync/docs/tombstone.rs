@@ -1,23 +1,25 @@
-//! Deleting documents. What is left is a document of a kind that replaces every other ([`Kind::DELETED`]).
+//! Deleting documents. A deleted document leaves a tombstone: a document of [`Kind::DELETED`], which replaces
+//! every other kind.
 //!
-//! So a deletion travels like any edit: it is an event that is stored and relayed, found by comparing, and reaches
-//! peers that were away. It has no content, so every peer can apply it, whatever it has of the document.
+//! A deletion therefore replicates like any edit. It is stored, relayed and found by anti-entropy, so it also
+//! reaches peers that were offline. It has no content, so a peer can apply it whatever version it has.
 //!
 //! | A | B, concurrently | both have |
 //! |---|---|---|
 //! | deletes the document | writes in it | a deleted document |
 //! | deletes the document | deletes it | a deleted document |
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::delta::{Applied, ApplyError, Delta, Replicated};
-use crate::sync::docs::slot::Held;
+use crate::sync::docs::slot::DocSlot;
 use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Kind, LinkId, MAX_DELETED, Millis, Output, Role};
+use crate::sync::{DocId, Document, Kind, LinkId, Millis, Output, Role};
 
-/// What is left of a deleted document: which events it had, but nothing of what they wrote.
+/// The tombstone of a deleted document. It keeps the version, but none of the content.
 ///
 /// ```
 /// use crdt::sync::Deleted;
@@ -44,7 +46,7 @@ impl Replicated for Deleted {
 
     fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
         if !delta.body.is_empty() {
-            return Err(ApplyError::Refused("content for a deleted document"));
+            return Err(ApplyError::Refused("a deleted document cannot receive content"));
         }
         let before = self.version.clone();
         for span in &delta.spans {
@@ -54,13 +56,40 @@ impl Replicated for Deleted {
     }
 }
 
-/// What is left of a document after its deletion: a delta that names its events, and the resulting document.
-fn left_of<D: Document>(held: &Held<D>) -> Option<(Delta, Held<D>)> {
-    let spans = held.version().since(&VersionVector::new()).collect();
+/// How many deleted documents a client keeps for its app.
+const MAX_RECENTLY_DELETED: usize = 16;
+
+/// The last contents of the documents that were most recently deleted. They may hold edits that no peer has.
+#[derive(Clone, Debug)]
+pub(crate) struct RecentlyDeleted<D>(VecDeque<(DocId, D)>);
+
+impl<D> Default for RecentlyDeleted<D> {
+    fn default() -> Self {
+        RecentlyDeleted(VecDeque::new())
+    }
+}
+
+impl<D> RecentlyDeleted<D> {
+    fn push(&mut self, id: &DocId, doc: D) {
+        self.0.push_back((id.clone(), doc));
+        if self.0.len() > MAX_RECENTLY_DELETED {
+            self.0.pop_front();
+        }
+    }
+
+    fn take(&mut self, id: &DocId) -> Option<D> {
+        let at = self.0.iter().rposition(|(doc, _)| doc == id)?;
+        self.0.remove(at).map(|(_, doc)| doc)
+    }
+}
+
+/// The tombstone for a document, and the delta that brings an empty tombstone to the document's version.
+fn tombstone_of<D: Document>(slot: &DocSlot<D>) -> Option<(Delta, DocSlot<D>)> {
+    let spans = slot.version().since(&VersionVector::new()).collect();
     let seen = Delta { spans, ..Delta::default() };
-    let mut left = D::create(Kind::DELETED, ReplicaId::MIN)?;
-    left.apply(&seen).ok()?;
-    Some((seen, Held::new(left, 0)))
+    let mut tombstone = D::create(Kind::DELETED, ReplicaId::MIN)?;
+    tombstone.apply(&seen).ok()?;
+    Some((seen, DocSlot::new(tombstone, 0)))
 }
 
 impl<D: Document> Node<D> {
@@ -82,26 +111,26 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn delete(&mut self, now: Millis, id: &DocId) -> bool {
-        let there = |held: &&Held<D>| held.kind() != Kind::DELETED && !held.version().is_empty();
+        let there = |slot: &&DocSlot<D>| slot.kind() != Kind::DELETED && !slot.version().is_empty();
         // This node cannot write in a lost document: see `loaded`.
-        let Some(held) = self.docs.get(id).filter(there).filter(|_| !self.lost.contains(id)) else {
+        let Some(slot) = self.docs.get(id).filter(there).filter(|_| !self.cache.is_lost(id)) else {
             return false;
         };
         // If a peer has forged events of this node up to the last number, there is none left for the deletion, which
         // is sent all the same.
-        let (replica, after) = (self.config.id, held.version().get(self.config.id).min(Dot::MAX_SEQ - 1));
-        if !self.bury(id) {
+        let (replica, after) = (self.config.id, slot.version().get(self.config.id).min(Dot::MAX_SEQ - 1));
+        if !self.replace_with_tombstone(id) {
             return false;
         }
         let event = Span { replica, after, to: after + 1 };
         let deletion = Delta { spans: vec![event], ..Delta::default() };
-        let taken = self.take_delta(now, id, &deletion, None);
-        self.stirred = true;
-        taken.is_ok()
+        let result = self.apply_delta(now, id, &deletion, None);
+        self.mark_links_dirty();
+        result.is_ok()
     }
 
-    /// A deleted document as it was here, once: an app may have written in it what nobody else has. `None` for a
-    /// daemon, for a document that this node deleted itself while it was not in memory, and after sixteen later
+    /// Takes the last content of a deleted document, which may hold edits that no peer has. Returns `None` on
+    /// a daemon, for a document that this node deleted while it was not in memory, and after sixteen later
     /// deletions.
     ///
     /// ```
@@ -116,33 +145,24 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn take_deleted(&mut self, id: &DocId) -> Option<D> {
-        let at = self.deleted.iter().rposition(|(doc, _)| doc == id)?;
-        self.deleted.remove(at).map(|(_, doc)| doc)
+        self.deleted.take(id)
     }
 
-    /// Replaces a deleted document by what is left of it. Returns `false` if documents cannot be deleted.
-    pub(crate) fn bury(&mut self, id: &DocId) -> bool {
-        let Some((seen, mut left)) = self.docs.get(id).and_then(left_of) else { return false };
-        left.live().into_iter().for_each(|live| live.durable = VersionVector::new()); // the deletion is not durable yet
-        let last = self.put_in_place(id, left).filter(|_| self.config.role == Role::Client);
-        self.deleted.extend(last.map(|last| (id.clone(), last)));
-        if self.deleted.len() > MAX_DELETED {
-            self.deleted.pop_front();
+    /// Replaces a document by its tombstone. Returns `false` if this program does not support tombstones.
+    pub(super) fn replace_with_tombstone(&mut self, id: &DocId) -> bool {
+        let Some((seen, mut tombstone)) = self.docs.get(id).and_then(tombstone_of) else { return false };
+        tombstone.mark_unstored();
+        if let Some(last) = self.swap_doc(id, tombstone).filter(|_| self.config.role == Role::Client) {
+            self.deleted.push(id, last);
         }
-        self.early.forget(id);
-        // What was said about it on a link concerned the old document.
-        let links: Vec<LinkId> =
-            self.links.iter().filter(|(_, link)| link.docs.contains_key(id)).map(|(link, _)| link).collect();
-        for link in links.into_iter().chain(self.links.wanting(id)) {
-            let (Some(link), Some(held)) = (self.links.get_mut(&link), self.docs.get(id)) else { continue };
-            // The peer may not have accepted everything it was sent, because it may have deleted the document
-            // earlier.
-            link.expect(&self.config.interest, id, held.version(), &[]);
-            if let Some(peered) = link.docs.get_mut(id) {
-                (peered.told, peered.announced, peered.too_large) = (false, None, false);
-                link.refused -= usize::from(std::mem::take(&mut peered.refused));
-            }
-            link.have.insert(id.clone());
+        self.clock_skew.forget(id);
+        // Everything said about the document so far concerned the old one, so each link starts afresh.
+        let tracking = self.links.matching(|link| link.docs.contains(id));
+        for link in tracking.into_iter().chain(self.links.wanting(id)) {
+            let (Some(link), Some(slot)) = (self.links.get_mut(&link), self.docs.get(id)) else { continue };
+            link.infer_version(&self.config.interest, id, slot.version(), &[]);
+            link.docs.restart(id);
+            link.announcements.push(id);
         }
         if !seen.is_empty() {
             let (doc, delta) = (id.clone(), Arc::new(seen));
@@ -152,37 +172,38 @@ impl<D: Document> Node<D> {
         true
     }
 
-    /// Restores in memory what is left of a deleted document, which needs no disk. Returns `false` for other
-    /// documents.
-    pub(crate) fn remake(&mut self, id: &DocId) -> bool {
-        let held = self.docs.get(id).filter(|held| held.kind() == Kind::DELETED);
-        let Some((_, left)) = held.and_then(left_of) else { return false };
-        self.hold(id.clone(), left);
+    /// Makes an evicted tombstone resident, which needs no disk. Returns `false` for other documents.
+    pub(crate) fn restore_tombstone(&mut self, id: &DocId) -> bool {
+        let slot = self.docs.get(id).filter(|slot| slot.kind() == Kind::DELETED);
+        let Some((_, tombstone)) = slot.and_then(tombstone_of) else { return false };
+        self.insert_doc(id.clone(), tombstone);
         true
     }
 
-    /// Whether to accept what a peer says about a document of this kind: the document is here, or wanted. If the peer
-    /// has deleted it, it is deleted here too; if it was deleted here, the peer is told.
-    pub(crate) fn accepts(&mut self, id: LinkId, doc: &DocId, kind: Kind) -> bool {
+    /// Whether to handle a frame about a document of this kind: the document is here with that kind, or is
+    /// wanted. If the peer has deleted it, it is deleted here too. If it was deleted here, the peer is told.
+    pub(crate) fn admit_doc(&mut self, id: LinkId, doc: &DocId, kind: Kind) -> bool {
         let here = match self.docs.get(doc) {
             None => return self.config.interest.includes(doc),
-            Some(held) if held.kind() == kind => return true,
-            Some(held) => held.kind(),
+            Some(slot) if slot.kind() == kind => return true,
+            Some(slot) => slot.kind(),
         };
         let Some(link) = self.links.get_mut(&id) else { return false };
         if here == Kind::DELETED {
             // Even if it was told before: it may have received the document from others since.
-            link.docs.get_mut(doc).into_iter().for_each(|peered| peered.announced = None);
-            link.have.insert(doc.clone());
+            if let Some(state) = link.docs.get_mut(doc) {
+                state.reannounce();
+            }
+            link.announcements.push(doc);
         }
-        if kind != Kind::DELETED || !link.may_write(doc) {
+        if kind != Kind::DELETED || !link.scope.may_write(doc) {
             return false;
         }
         // An app must get what it wrote, perhaps offline and before its last start, so that is loaded from disk
         // first.
         if self.config.role == Role::Client && !self.ensure(doc) {
-            return self.docs.get_mut(doc).is_some_and(Held::doom);
+            return self.docs.get_mut(doc).is_some_and(DocSlot::delete_on_load);
         }
-        self.bury(doc)
+        self.replace_with_tombstone(doc)
     }
 }

@@ -1,18 +1,20 @@
-//! Atomic delivery, for documents whose deltas do not say what they depend on or where a transaction ends, such as those of Yjs.
+//! Atomic delivery, for documents whose deltas do not record their dependencies or transaction boundaries,
+//! such as those of Yjs.
 //!
-//! A replica cannot tell whether a part of such a difference leads to a state that a writer had. So each delta takes the peer
-//! from what it has to a version that the sender had, and a union of such versions has only whole transactions with everything
-//! that their writers had seen. Three rules follow:
+//! A replica cannot tell whether part of such a delta leads to a state that any writer had. So each delta takes
+//! the peer to a version that the sender had. A union of such versions contains only whole transactions, with
+//! everything that their writers had seen. Three rules follow:
 //!
-//! - Pruning is all or nothing. A difference is withheld only if the peer has pruned all of its authors.
-//! - A large difference is one transfer, not a series of steps.
-//! - After a delta was dropped, later ones from that link count only if they make up for it.
+//! - Pruning is all or nothing. A delta is withheld only if the peer has pruned all of its authors.
+//! - A large delta is one transfer, not a series of steps.
+//! - After a delta was dropped, later ones from that link are applied only if they make up for it.
 
 use crate::clock::id::Span;
 use crate::clock::version::VersionVector;
 use crate::delta::Delta;
-use crate::sync::docs::slot::Held;
+use crate::sync::docs::slot::DocSlot;
 use crate::sync::link::Link;
+use crate::sync::link::handshake::Capabilities;
 use crate::sync::node::Node;
 use crate::sync::{DocId, Document, LinkId, MAX_TRANSFER};
 
@@ -22,7 +24,7 @@ const MAX_ATOMIC_TRANSFER: usize = 1 << 30;
 impl Link {
     /// The largest transfer in either direction.
     pub(crate) fn max_transfer(&self) -> usize {
-        if self.atomic { MAX_ATOMIC_TRANSFER } else { MAX_TRANSFER }
+        if self.handshake.supports(Capabilities::ATOMIC) { MAX_ATOMIC_TRANSFER } else { MAX_TRANSFER }
     }
 }
 
@@ -39,7 +41,7 @@ impl Dropped {
     }
 
     /// Whether a document at `version` has all of these events once it has applied `delta`.
-    fn is_repaired_by(&self, version: &VersionVector, delta: &Delta) -> bool {
+    pub(crate) fn is_repaired_by(&self, version: &VersionVector, delta: &Delta) -> bool {
         self.0.since(version).all(|missing| {
             let span = delta.spans.binary_search_by_key(&missing.replica, |span| span.replica);
             span.ok().and_then(|at| delta.spans.get(at)).is_some_and(|span| span.to >= missing.to)
@@ -48,31 +50,27 @@ impl Dropped {
 }
 
 impl<D: Document> Node<D> {
-    /// Whether a delta from a link may be applied now, as far as atomic delivery is concerned.
-    pub(crate) fn admits(&mut self, id: LinkId, doc: &DocId, delta: &Delta) -> bool {
-        let held = self.docs.get(doc).filter(|held| D::needs_atomic_delivery(held.kind()));
+    /// Whether atomic delivery allows a delta from a link to be applied now.
+    pub(crate) fn admit_atomic(&mut self, id: LinkId, doc: &DocId, delta: &Delta) -> bool {
+        let slot = self.docs.get(doc).filter(|slot| D::needs_atomic_delivery(slot.kind()));
         // A delta that has to wait for its document is checked when it is retried.
-        let Some(here) = held.and_then(Held::doc) else { return true };
+        let Some(here) = slot.and_then(DocSlot::doc) else { return true };
         // If the link is gone, so is the record of what was dropped before this delta.
         let Some(link) = self.links.get_mut(&id) else { return false };
-        let Some(peered) = link.docs.get_mut(doc) else { return true };
-        let is_repaired = peered.dropped.is_repaired_by(here.version(), delta);
-        if !is_repaired {
-            // The usual request for missing events brings it again, together with those before it.
-            peered.dropped.add(delta);
-        }
-        is_repaired
+        link.docs.get_mut(doc).is_none_or(|state| state.admit_atomic(here.version(), delta))
     }
 
-    /// Grafts pruned authors whose events this link brought first, along with those of others. This moves the trees of authors
-    /// that write together towards each other; where they still differ, a transaction travels along both.
-    pub(crate) fn follow_atomic(&mut self, id: LinkId, doc: &DocId, novel: &[Span]) {
-        if !self.docs.get(doc).is_some_and(|held| D::needs_atomic_delivery(held.kind())) {
+    /// Grafts pruned authors whose events this link delivered first, along with those of others. This moves the
+    /// trees of authors that write together towards each other. Where they still differ, a transaction travels
+    /// along both.
+    pub(crate) fn graft_coauthors(&mut self, id: LinkId, doc: &DocId, new_spans: &[Span]) {
+        if !self.docs.kind(doc).is_some_and(D::needs_atomic_delivery) {
             return;
         }
-        let Some(link) = self.links.get_mut(&id).filter(|link| link.atomic) else { return };
-        for span in novel {
-            if link.pruned_by_us.contains_key(&span.replica) {
+        let link = self.links.get_mut(&id);
+        let Some(link) = link.filter(|link| link.handshake.supports(Capabilities::ATOMIC)) else { return };
+        for span in new_spans {
+            if link.tree.is_pruned_by_us(span.replica) {
                 link.graft(span.replica);
             }
         }

@@ -1,41 +1,112 @@
-//! The trees along which each author's events spread: which link brings them here first, and which others should not.
+//! Plumtree (Leitão, Pereira and Rodrigues 2007), with one tree per author.
+//!
+//! An author's *parent* is the link that delivers its events first. Links that deliver duplicates are pruned,
+//! and stand by in case the parent breaks or becomes slower. Each link's side of this is a
+//! [`LinkTree`](super::link_tree::LinkTree).
 
-use std::collections::{BTreeMap, BTreeSet, btree_map};
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clock::id::{ReplicaId, Span};
 use crate::delta::Applied;
 use crate::sync::docs::delta_cache::events;
-use crate::sync::frame::AGE_STEP;
-use crate::sync::link::{Link, Spare};
+use crate::sync::frame::{AGE_STEP, Frame};
+use crate::sync::gossip::link_tree::LAST_RESORT;
+use crate::sync::link::{Fault, Link};
 use crate::sync::node::Node;
-use crate::sync::{
-    DocId, Document, GRAFTS, LAST_RESORT, LinkId, MAX_PATIENCE, MAX_TREES, Millis, Role, SURELY_SOONER,
-};
+use crate::sync::{DocId, Document, LinkId, Millis, Role};
+
+/// The maximum number of authors with trees. Beyond it, those that have been silent longest are forgotten.
+pub(super) const MAX_TREES: usize = 65_536;
+/// How many links are grafted when a parent breaks. One of them may have lost the same source.
+const GRAFTS: usize = 2;
+/// The longest graft timeout, as a multiple of `Config::want_delay`.
+pub(crate) const MAX_TIMEOUT_FACTOR: u64 = 16;
 
 /// Where an author's events come from.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Parent {
-    /// `None` if no link brings them here, as for clients that speak another protocol.
-    pub(crate) link: Option<LinkId>,
+struct Parent {
+    /// `None` if they enter the network at this node, as those of Yjs and automerge-repo clients do.
+    link: Option<LinkId>,
     /// When the last of them arrived.
-    pub(crate) at: Millis,
+    at: Millis,
 }
 
-/// The parent of each author.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Parents {
-    of: BTreeMap<ReplicaId, Parent>,
-    /// The same by link, so that one that breaks costs only its own authors.
+/// The node's view of all trees.
+#[derive(Clone, Debug)]
+pub(crate) struct Plumtree {
+    parents: BTreeMap<ReplicaId, Parent>,
+    /// The same by link, so that a broken link costs only its own authors.
     by_link: BTreeSet<(LinkId, ReplicaId)>,
+    /// The authors whose events were overdue, and the link on which they were requested.
+    requested: BTreeMap<ReplicaId, LinkId>,
+    /// How long announced events may take to arrive before they are requested. It adapts to the network.
+    graft_timeout: Millis,
+    min_timeout: Millis,
+    /// The last rank given to a pruned link. Links that were pruned earlier were faster.
+    last_rank: u64,
 }
 
-impl Parents {
-    pub(crate) fn get(&self, author: &ReplicaId) -> Option<&Parent> {
-        self.of.get(author)
+impl Plumtree {
+    pub(crate) fn new(min_timeout: Millis) -> Self {
+        let (parents, by_link, requested) = Default::default();
+        Plumtree { parents, by_link, requested, graft_timeout: min_timeout, min_timeout, last_rank: 0 }
+    }
+
+    pub(crate) fn graft_timeout(&self) -> Millis {
+        self.graft_timeout
+    }
+
+    pub(super) fn max_timeout(&self) -> Millis {
+        self.min_timeout.saturating_mul(MAX_TIMEOUT_FACTOR)
+    }
+
+    /// Whether an event of this author has arrived within the graft timeout.
+    pub(super) fn is_flowing(&self, now: Millis, author: ReplicaId) -> bool {
+        self.parents.get(&author).is_some_and(|parent| now < parent.at.saturating_add(self.graft_timeout))
+    }
+
+    pub(super) fn record_request(&mut self, author: ReplicaId, link: LinkId) {
+        if self.requested.len() < MAX_TREES {
+            self.requested.insert(author, link);
+        }
+    }
+
+    /// Records that an author's events are arriving, without changing its parent.
+    fn refresh(&mut self, now: Millis, author: ReplicaId) {
+        if let Some(parent) = self.parents.get_mut(&author) {
+            parent.at = now;
+        }
+    }
+
+    /// Adapts the graft timeout, if the event that has arrived over this link had been requested.
+    fn adapt_timeout(&mut self, author: ReplicaId, link: LinkId) {
+        let Some(requested_on) = self.requested.remove(&author) else { return };
+        self.graft_timeout = if requested_on == link {
+            (self.graft_timeout - self.graft_timeout / 16).max(self.min_timeout)
+        } else {
+            // The usual path was only slow, so the request was needless.
+            self.graft_timeout.saturating_mul(2).min(self.max_timeout())
+        };
+    }
+
+    fn parent_link(&self, author: ReplicaId) -> Option<LinkId> {
+        self.parents.get(&author)?.link
+    }
+
+    fn is_known(&self, author: ReplicaId) -> bool {
+        self.parents.contains_key(&author)
+    }
+
+    fn is_local(&self, author: ReplicaId) -> bool {
+        self.parents.get(&author).is_some_and(|parent| parent.link.is_none())
+    }
+
+    fn has_room_for(&self, author: ReplicaId) -> bool {
+        self.parents.len() < MAX_TREES || self.is_known(author)
     }
 
     fn set(&mut self, author: ReplicaId, parent: Parent) {
-        let before = self.of.insert(author, parent).and_then(|before| before.link);
+        let before = self.parents.insert(author, parent).and_then(|before| before.link);
         if before != parent.link {
             if let Some(link) = before {
                 self.by_link.remove(&(link, author));
@@ -44,256 +115,265 @@ impl Parents {
         }
     }
 
-    /// Another link brings the events of a known author from now on.
-    fn relink(&mut self, author: ReplicaId, link: LinkId) {
-        if let Some(parent) = self.get(&author) {
+    /// Gives a known author another parent.
+    fn reparent(&mut self, author: ReplicaId, link: LinkId) {
+        if let Some(parent) = self.parents.get(&author) {
             self.set(author, Parent { link: Some(link), ..*parent });
         }
     }
 
-    pub(crate) fn remove(&mut self, author: &ReplicaId) {
-        if let Some(Parent { link: Some(link), .. }) = self.of.remove(author) {
-            self.by_link.remove(&(link, *author));
+    fn remove(&mut self, author: ReplicaId) {
+        if let Some(Parent { link: Some(link), .. }) = self.parents.remove(&author) {
+            self.by_link.remove(&(link, author));
         }
     }
 
-    /// The authors whose events a link brings.
-    pub(crate) fn over(&self, link: LinkId) -> Vec<ReplicaId> {
-        let from_there = self.by_link.range((link, ReplicaId::MIN)..);
-        from_there.take_while(|(of, _)| *of == link).map(|(_, author)| *author).collect()
+    /// The authors whose parent is this link.
+    fn authors_of(&self, link: LinkId) -> Vec<ReplicaId> {
+        let from = self.by_link.range((link, ReplicaId::MIN)..);
+        from.take_while(|(of, _)| *of == link).map(|(_, author)| *author).collect()
     }
 
-    /// Changes all times.
+    /// Forgets the half of the authors that have been silent longest.
+    fn forget_silent(&mut self) {
+        let mut by_time: Vec<_> = self.parents.iter().map(|(author, parent)| (parent.at, *author)).collect();
+        by_time.sort_unstable();
+        by_time.truncate(by_time.len().div_ceil(2));
+        for (_, author) in by_time {
+            self.remove(author);
+        }
+    }
+
+    fn next_rank(&mut self) -> u64 {
+        self.last_rank += 1;
+        self.last_rank
+    }
+
+    /// Shifts all times so that `now` is 0, and renumbers the ranks from 0.
     #[cfg(feature = "testkit")]
-    pub(crate) fn retime(&mut self, change: impl Fn(&mut Millis)) {
-        self.of.values_mut().for_each(|parent| change(&mut parent.at));
+    pub(crate) fn normalize(&mut self, now: Millis, links: &mut crate::sync::link::table::Links) {
+        for parent in self.parents.values_mut() {
+            parent.at = parent.at.saturating_sub(now);
+        }
+        let ranks: BTreeSet<u64> = links.values().flat_map(|link| link.tree.ranks()).collect();
+        for link in links.values_mut() {
+            link.tree.renumber(&ranks);
+        }
+        self.last_rank = ranks.len() as u64;
     }
 }
 
 impl<D: Document> Node<D> {
-    /// Learns from a delta which link brings its authors' events first, and prunes the slower ones.
-    pub(crate) fn note_source(&mut self, now: Millis, id: LinkId, spans: &[Span], applied: &Applied) {
-        let mut novel = applied.novel.iter().map(|span| span.replica).peekable();
+    /// Learns from an applied delta for which authors this link is the fastest, and for which it is redundant.
+    pub(crate) fn record_source(&mut self, now: Millis, id: LinkId, spans: &[Span], applied: &Applied) {
         let Some(link) = self.links.get_mut(&id) else { return };
-        // For a deletion, the events that it skips also count as new.
-        let new = events(&applied.novel);
-        let traffic = &mut link.traffic;
-        traffic.events_in = traffic.events_in.saturating_add(new);
-        traffic.events_again = traffic.events_again.saturating_add(events(spans).saturating_sub(new));
-        traffic.duplicates_in += u64::from(applied.novel.is_empty());
+        link.wire.count_events(events(spans), events(&applied.novel));
+        let mut new_authors = applied.novel.iter().map(|span| span.replica).peekable();
         for span in spans {
-            while novel.next_if(|replica| *replica < span.replica).is_some() {}
-            if novel.peek() == Some(&span.replica) {
-                self.note_first(now, id, span.replica);
+            while new_authors.next_if(|author| *author < span.replica).is_some() {}
+            if new_authors.peek() == Some(&span.replica) {
+                self.record_first_delivery(now, id, span.replica);
             } else {
-                self.note_duplicate(id, span.replica);
+                self.record_duplicate(id, span.replica);
             }
         }
     }
 
-    /// The link brought an event of this author before any other did.
-    pub(crate) fn note_first(&mut self, now: Millis, id: LinkId, replica: ReplicaId) {
-        let pruned = self.links.get(&id).is_some_and(|link| link.pruned_by_us.contains_key(&replica));
-        if let Some(asked) = self.asked.remove(&replica) {
-            self.learn_patience(asked != id);
-        }
-        if !pruned {
-            self.comes_from(now, replica, Some(id));
-        } else if let Some(parent) = self.parents.of.get_mut(&replica) {
-            parent.at = now;
+    /// Records that this link delivered an author's event before any other.
+    pub(crate) fn record_first_delivery(&mut self, now: Millis, id: LinkId, author: ReplicaId) {
+        self.plumtree.adapt_timeout(author, id);
+        if self.links.get(&id).is_some_and(|link| link.tree.is_pruned_by_us(author)) {
+            self.plumtree.refresh(now, author);
+        } else {
+            self.set_parent(now, author, Some(id));
         }
     }
 
-    /// Events of these authors are new here and came from no link: no peer should send them back.
-    pub(crate) fn note_local(&mut self, now: Millis, novel: &[Span]) {
-        let others = novel.iter().map(|span| span.replica).filter(|replica| *replica != self.config.id);
-        // An app has one source for everything that others write, wherever some of it came from first.
-        let others: Vec<ReplicaId> = others.filter(|_| self.config.role == Role::Daemon).collect();
-        others.into_iter().for_each(|replica| self.comes_from(now, replica, None));
+    /// Records that events entered the network at this node, so that no peer should push them back.
+    pub(crate) fn record_local_source(&mut self, now: Millis, new_spans: &[Span]) {
+        // A client keeps its daemon as the source for other authors, even if it imported some of their events.
+        if self.config.role == Role::Daemon {
+            let our_id = self.config.id;
+            for span in new_spans.iter().filter(|span| span.replica != our_id) {
+                self.set_parent(now, span.replica, None);
+            }
+        }
     }
 
-    /// Records the source of an author's events.
-    pub(crate) fn comes_from(&mut self, now: Millis, replica: ReplicaId, link: Option<LinkId>) {
-        if self.parents.of.len() >= MAX_TREES && self.parents.get(&replica).is_none() {
-            self.forget_silent();
+    pub(super) fn set_parent(&mut self, now: Millis, author: ReplicaId, link: Option<LinkId>) {
+        if !self.plumtree.has_room_for(author) {
+            self.forget_silent_authors();
         }
-        self.parents.set(replica, Parent { link, at: now });
+        self.plumtree.set(author, Parent { link, at: now });
     }
 
-    /// Forgets half of the authors, those that have been silent longest: if there are events again, any link may
-    /// bring them, and they form a new tree. Costs all authors on all links, but only once for many new ones.
-    fn forget_silent(&mut self) {
-        let mut by_time: Vec<(Millis, ReplicaId)> =
-            self.parents.of.iter().map(|(r, parent)| (parent.at, *r)).collect();
-        by_time.sort_unstable();
-        by_time.truncate(by_time.len().div_ceil(2));
-        for (_, replica) in &by_time {
-            self.parents.remove(replica);
-        }
+    /// Drops the trees of half the authors. If they write again, their events flood and form new trees. This
+    /// scans all authors on all links, but only once for many new authors.
+    fn forget_silent_authors(&mut self) {
+        self.plumtree.forget_silent();
         for link in self.links.values_mut() {
-            let spares = link.pruned_by_us.keys().copied();
-            let known =
-                |replica: &ReplicaId| *replica == self.config.id || self.parents.get(replica).is_some();
-            let forgotten: Vec<ReplicaId> = spares.filter(|replica| !known(replica)).collect();
-            forgotten.into_iter().for_each(|replica| link.graft(replica));
+            let is_forgotten =
+                |author: &ReplicaId| *author != self.config.id && !self.plumtree.is_known(*author);
+            let forgotten: Vec<ReplicaId> = link.tree.pruned_by_us().filter(is_forgotten).collect();
+            for author in forgotten {
+                link.graft(author);
+            }
         }
     }
 
-    /// The peer does not want an author's events from here.
-    pub(crate) fn take_prune(&mut self, id: LinkId, replica: ReplicaId) {
-        let Some(link) = self.links.get_mut(&id) else { return };
-        // It forgets as many as it has new ones, but may send the new ones first.
-        if link.pruned_by_peer.len() < 2 * MAX_TREES {
-            link.pruned_by_peer.insert(replica);
-        }
-        // It has another source now, so it can be one itself.
-        if let Some(Spare { rank: rank @ LAST_RESORT, .. }) = link.pruned_by_us.get_mut(&replica) {
-            self.prunes += 1;
-            *rank = self.prunes;
-        }
-    }
-
-    /// The link brought only known events: prunes it, unless it would be the only source. Of two links that bring an
-    /// author's events, the one that carries less is pruned, because the other one is needed for the rest.
-    pub(crate) fn note_duplicate(&mut self, id: LinkId, replica: ReplicaId) {
-        if !self.links.get(&id).is_some_and(Link::is_daemon) {
+    /// Prunes a link that delivered only known events, unless it would be the only source. If it carries more
+    /// documents than the parent, the parent is pruned instead, because this link is needed for the rest.
+    pub(crate) fn record_duplicate(&mut self, id: LinkId, author: ReplicaId) {
+        if !self.links.get(&id).is_some_and(|link| link.handshake.is_daemon()) {
             return;
         }
-        let parent = self.parents.get(&replica).copied();
-        let local = replica == self.config.id || parent.is_some_and(|parent| parent.link.is_none());
-        let mut spare = Some(id).filter(|_| local);
         #[cfg(feature = "testkit")]
-        if self.planted == Some(crate::sync::model_check::Planted::PrunedSource) {
-            spare = Some(id);
+        if self.injected_bug == Some(crate::sync::Planted::PrunedSource) {
+            return self.prune(id, author);
         }
-        if let (None, Some(parent)) = (spare, parent.and_then(|parent| parent.link)) {
-            let source = self.links.get(&parent).filter(|_| parent != id);
-            if source.is_none_or(|link| link.pruned_by_us.contains_key(&replica)) {
-                return;
-            } else if self.can_replace(replica, parent, id) {
-                spare = Some(id);
-            } else if self.can_replace(replica, id, parent) {
-                spare = Some(parent);
-                self.parents.relink(replica, id);
-            }
+        if author == self.config.id || self.plumtree.is_local(author) {
+            return self.prune(id, author);
         }
-        spare.into_iter().for_each(|spare| self.prune(spare, replica));
-    }
-
-    /// Tells a daemon not to send an author's events here any more.
-    fn prune(&mut self, id: LinkId, replica: ReplicaId) {
-        if self.links.get(&id).is_some_and(|link| link.pruned_by_us.len() >= MAX_TREES) {
-            self.forget_silent();
+        let Some(parent) = self.plumtree.parent_link(author).filter(|parent| *parent != id) else { return };
+        if self.links.get(&parent).is_none_or(|link| link.tree.is_pruned_by_us(author)) {
+            return;
         }
-        let Some(link) = self.links.get_mut(&id).filter(|link| link.is_daemon()) else { return };
-        if let btree_map::Entry::Vacant(new) = link.pruned_by_us.entry(replica) {
-            self.prunes += 1;
-            new.insert(Spare { rank: self.prunes, sooner: 0 });
-            link.graft.remove(&replica);
-            link.prune.insert(replica);
+        if self.can_replace(author, parent, id) {
+            self.prune(id, author);
+        } else if self.can_replace(author, id, parent) {
+            self.plumtree.reparent(author, id);
+            self.prune(parent, author);
         }
     }
 
-    /// The peer reported how long ago it got an event. If several events in a row would have arrived here sooner from
-    /// there, the two links change places. So a tree that was repaired with a detour returns to the fastest paths.
-    /// This takes several events, because under overload links seem faster in turn.
-    pub(crate) fn note_age(
+    /// Tells a daemon to stop pushing an author's events.
+    fn prune(&mut self, id: LinkId, author: ReplicaId) {
+        if self.links.get(&id).is_some_and(|link| link.tree.pruned_by_us().len() >= MAX_TREES) {
+            self.forget_silent_authors();
+        }
+        if let Some(link) = self.links.get_mut(&id).filter(|link| link.handshake.is_daemon()) {
+            link.tree.prune(author, || self.plumtree.next_rank());
+        }
+    }
+
+    /// Compares the `age` of an event at a lazy peer with its age here, and swaps that link with the parent if
+    /// it is consistently faster. A tree that was repaired with a detour so returns to the fastest paths.
+    pub(super) fn compare_paths(
         &mut self,
         now: Millis,
         id: LinkId,
         doc: &DocId,
-        replica: ReplicaId,
+        author: ReplicaId,
         seq: u64,
         age: Millis,
     ) {
-        let Some(parent) = self.parents.get(&replica).and_then(|parent| parent.link) else { return };
-        let Some((here, from)) = self.docs.get(doc).and_then(|held| held.age(now, replica, seq)) else {
+        let Some(parent) = self.plumtree.parent_link(author) else { return };
+        let Some((our_age, from)) = self.docs.get(doc).and_then(|slot| slot.age(now, author, seq)) else {
             return;
         };
-        // A smaller gain may be chance; a larger one means that the event was lost and sent again, which says nothing
-        // about the path.
-        let gain = AGE_STEP..=self.config.want_delay;
-        let sooner = age.checked_sub(here).is_some_and(|by| gain.contains(&by)) && from == Some(parent);
-        let relays = self.links.get(&parent).is_some_and(Link::is_daemon);
+        // A smaller lead may be chance. A larger one means that the event was lost and sent again, which says
+        // nothing about the path.
+        let telling = AGE_STEP..=self.config.want_delay;
+        let was_faster =
+            age.checked_sub(our_age).is_some_and(|lead| telling.contains(&lead)) && from == Some(parent);
+        let parent_relays = self.links.get(&parent).is_some_and(|link| link.handshake.is_daemon());
         let Some(link) = self.links.get_mut(&id) else { return };
-        // A peer that gets an author's events from here cannot be a faster way.
-        let spare = link.pruned_by_us.get_mut(&replica).filter(|spare| spare.rank < LAST_RESORT);
-        let Some(spare) = spare.filter(|_| relays) else { return };
-        spare.sooner = if sooner { SURELY_SOONER.min(spare.sooner + 1) } else { 0 };
-        if spare.sooner == SURELY_SOONER && self.can_replace(replica, id, parent) {
-            self.links.get_mut(&id).into_iter().for_each(|link| link.graft(replica));
-            self.parents.relink(replica, id);
-            self.prune(parent, replica);
+        if parent_relays && link.tree.record_race(author, was_faster) && self.can_replace(author, id, parent)
+        {
+            if let Some(link) = self.links.get_mut(&id) {
+                link.graft(author);
+            }
+            self.plumtree.reparent(author, id);
+            self.prune(parent, author);
         }
     }
 
-    /// Whether a link brings all of an author's events that another can bring: its peer carries as much, or is the
-    /// author.
-    fn can_replace(&self, replica: ReplicaId, one: LinkId, other: LinkId) -> bool {
+    /// Whether link `one` can deliver all of an author's events that `other` can: its peer is the author, or
+    /// carries enough documents.
+    fn can_replace(&self, author: ReplicaId, one: LinkId, other: LinkId) -> bool {
         let (Some(one), Some(other)) = (self.links.get(&one), self.links.get(&other)) else { return false };
-        let carried = &one.peer_interest;
-        one.peer.as_ref().is_some_and(|peer| peer.id == replica)
-            || carried.includes_all(&other.peer_interest)
+        let carried = one.scope.interest();
+        one.handshake.peer_id() == Some(author)
+            || carried.includes_all(other.scope.interest())
             || carried.includes_all(&self.config.interest)
     }
 
-    /// Requested events arrived: from the link that was asked, or from the usual source, in which case the request
-    /// was needless. Then all content gets more time before it is requested, up to a limit.
-    fn learn_patience(&mut self, needless: bool) {
-        let least = self.config.want_delay;
-        self.patience = if needless {
-            self.patience.saturating_mul(2).min(least.saturating_mul(MAX_PATIENCE))
-        } else {
-            (self.patience - self.patience / 16).max(least)
-        };
+    /// Finds new sources for the authors whose parent has closed.
+    pub(crate) fn repair_trees(&mut self, now: Millis, closed: LinkId) {
+        for author in self.plumtree.authors_of(closed) {
+            self.plumtree.remove(author);
+            self.graft_best(now, author);
+        }
     }
 
-    /// Grafts the links that would have brought an author's events next; those whose peers have them from here only
-    /// if there are no others.
-    pub(crate) fn graft_next(&mut self, now: Millis, replica: ReplicaId) {
-        let ranked =
-            self.links.daemons().filter_map(|(id, link)| Some((link.pruned_by_us.get(&replica)?.rank, id)));
-        let mut next: Vec<(u64, LinkId)> = ranked.collect();
-        next.sort_unstable();
-        if next.first().is_some_and(|(rank, _)| *rank < LAST_RESORT) {
-            next.retain(|(rank, _)| *rank < LAST_RESORT);
-            next.truncate(GRAFTS);
+    /// Grafts the best ranked lazy links. Peers that get the author's events from us are used only if there
+    /// are no others.
+    fn graft_best(&mut self, now: Millis, author: ReplicaId) {
+        let ranked = self.links.daemons().filter_map(|(id, link)| Some((link.tree.rank(author)?, id)));
+        let mut best: Vec<(u64, LinkId)> = ranked.collect();
+        best.sort_unstable();
+        if best.first().is_some_and(|(rank, _)| *rank < LAST_RESORT) {
+            best.retain(|(rank, _)| *rank < LAST_RESORT);
+            best.truncate(GRAFTS);
         }
-        // What the first of them has announced is requested at once: after a graft, it only sends what is newer.
-        if let Some(link) = next.first().and_then(|(_, id)| self.links.get_mut(id)) {
-            link.wants.retime(|at| *at = now.min(*at));
+        // After a graft the peer pushes only newer events, so those it has announced are requested at once.
+        if let Some(link) = best.first().and_then(|(_, id)| self.links.get_mut(id)) {
+            link.requests.expedite(now);
         }
-        for (_, id) in next {
-            self.links.get_mut(&id).into_iter().for_each(|link| link.graft(replica));
+        for (_, id) in best {
+            if let Some(link) = self.links.get_mut(&id) {
+                link.graft(author);
+            }
         }
+    }
+
+    pub(crate) fn handle_prune(&mut self, id: LinkId, author: u64) -> Result<(), Fault> {
+        if let Some(link) = self.links.get_mut(&id) {
+            link.tree.handle_prune(link.wire.replica_at(author)?, || self.plumtree.next_rank());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn handle_graft(&mut self, id: LinkId, author: u64) -> Result<(), Fault> {
+        if let Some(link) = self.links.get_mut(&id) {
+            link.tree.handle_graft(link.wire.replica_at(author)?);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn stage_prune(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
+        if let Some(link) = self.links.get_mut(&id)
+            && let Some(author) = link.tree.next_prune()
+        {
+            let author = link.wire.replica_index(author)?;
+            link.wire.stage(&Frame::Prune(author));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn stage_graft(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
+        if let Some(link) = self.links.get_mut(&id)
+            && let Some(author) = link.tree.next_graft()
+        {
+            let author = link.wire.replica_index(author)?;
+            link.wire.stage(&Frame::Graft(author));
+        }
+        Ok(())
     }
 }
 
 impl Link {
-    /// The peer wants an author's events from here again.
-    pub(crate) fn take_graft(&mut self, replica: ReplicaId) {
-        // It will now have them from here, so it is only a source of last resort.
-        self.pruned_by_us.entry(replica).and_modify(|spare| spare.rank = LAST_RESORT);
-        if self.pruned_by_peer.remove(&replica) {
-            self.grafted.insert(replica);
-        }
-    }
-
-    /// Marks what was withheld of the authors that the peer [wants again](Self::take_graft). Done once for all
-    /// authors in a message, because each document with withheld content is checked.
-    pub(crate) fn give_withheld(&mut self) {
-        let grafted: BTreeSet<ReplicaId> = std::mem::take(&mut self.grafted);
+    /// Marks withheld documents as dirty if the peer has grafted any authors. This runs once per message, not
+    /// per Graft frame, because it scans all withheld documents.
+    pub(crate) fn finish_grafts(&mut self) {
+        let grafted = self.tree.take_just_grafted();
         if grafted.is_empty() {
             return;
         }
-        for doc in &self.withheld {
-            self.owed.changed(doc);
-            // Atomic delivery needs to know for certain what the peer has.
-            let Some(peered) = self.docs.get_mut(doc).filter(|peered| !peered.atomic) else { continue };
-            // What it was told of arrived there another way, or it will request it.
-            let told = peered.announced.iter().flat_map(|announced| announced.iter());
-            for (replica, seq) in told.filter(|(replica, _)| grafted.contains(replica)) {
-                peered.known.advance(replica, seq);
+        for doc in self.announcements.withheld() {
+            self.queue.push_live(doc);
+            if let Some(state) = self.docs.get_mut(doc) {
+                state.skip_announced(&grafted);
             }
         }
     }
@@ -313,13 +393,13 @@ mod tests {
         let author = |n: usize| ReplicaId::from_u128(1_000 + n as u128);
         for n in 0..3 * MAX_TREES {
             let now = n as Millis;
-            node.note_first(now, LinkId(1), author(n));
-            node.note_duplicate(LinkId(2), author(n));
-            assert_eq!(node.parents.of[&author(n)].link, Some(LinkId(1)));
-            assert!(node.links.get(&LinkId(2)).unwrap().pruned_by_us.contains_key(&author(n)));
+            node.record_first_delivery(now, LinkId(1), author(n));
+            node.record_duplicate(LinkId(2), author(n));
+            assert_eq!(node.plumtree.parents[&author(n)].link, Some(LinkId(1)));
+            assert!(node.links.get(&LinkId(2)).unwrap().tree.is_pruned_by_us(author(n)));
         }
-        assert!(node.parents.of.len() <= MAX_TREES);
-        assert!(node.parents.over(LinkId(1)).iter().eq(node.parents.of.keys()));
-        assert!(node.links.get(&LinkId(2)).unwrap().pruned_by_us.len() <= MAX_TREES);
+        assert!(node.plumtree.parents.len() <= MAX_TREES);
+        assert!(node.plumtree.authors_of(LinkId(1)).iter().eq(node.plumtree.parents.keys()));
+        assert!(node.links.get(&LinkId(2)).unwrap().tree.pruned_by_us().len() <= MAX_TREES);
     }
 }

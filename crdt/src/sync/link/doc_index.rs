@@ -1,14 +1,14 @@
-//! [`Awaited`]: on which links something about a document is awaited, to avoid looking at all links.
+//! [`DocLinks`]: an index from documents to links, so that an event in one document does not scan all links.
 
 use std::collections::BTreeSet;
 
 use crate::sync::{DocId, LinkId};
 
-/// For each document, the links on which something about it is awaited. Usually most documents have none.
+/// A set of pairs of a document and a link.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Awaited(BTreeSet<(DocId, LinkId)>);
+pub(crate) struct DocLinks(BTreeSet<(DocId, LinkId)>);
 
-impl Awaited {
+impl DocLinks {
     pub(crate) fn insert(&mut self, doc: &DocId, link: LinkId) {
         self.0.insert((doc.clone(), link));
     }
@@ -27,8 +27,10 @@ impl Awaited {
         self.0.range(all).map(|(_, link)| *link).collect()
     }
 
-    /// The link on which these documents were mentioned is gone. Costs these documents, not everything awaited.
+    /// Removes a link from these documents.
     pub(crate) fn forget<'a>(&mut self, link: LinkId, docs: impl IntoIterator<Item = &'a DocId>) {
-        docs.into_iter().for_each(|doc| self.remove(doc, link));
+        for doc in docs {
+            self.remove(doc, link);
+        }
     }
 }

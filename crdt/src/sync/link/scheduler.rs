@@ -1,24 +1,26 @@
-//! [`Turns`]: the documents of which a link is owed a difference, and which is next.
+//! [`Scheduler`]: decides which dirty document of a link is sent next.
 //!
-//! Recent changes go before older ones that the peer lacks, so that a keystroke does not wait for the ten thousand
-//! documents of a first sync; but those get a third of a busy link. Within each group, documents take turns.
+//! Live changes go before the backlog, so that a keystroke does not wait for the ten thousand documents of a
+//! first sync. The backlog still gets a third of a busy link. Within each group, documents take turns.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use crate::sync::{DocId, FRAGMENT_BYTES, SMALL_AHEAD};
+use crate::sync::DocId;
+use crate::sync::link::send_queue::SMALL_BYTES_PER_TURN;
+use crate::sync::link::transfer::FRAGMENT_BYTES;
 
 /// Documents that take turns.
 #[derive(Clone, Debug, Default)]
-struct Round {
+struct RoundRobin {
     docs: BTreeSet<DocId>,
     /// The last one that had its turn.
     last: Option<DocId>,
-    /// How many bytes of them were sent since it was the others' turn.
+    /// The bytes sent for this group in the current cycle.
     bytes: usize,
 }
 
-impl Round {
+impl RoundRobin {
     fn next(&mut self) -> Option<DocId> {
         let after = self.last.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         let after = (after, Bound::Unbounded);
@@ -29,16 +31,16 @@ impl Round {
     }
 }
 
-/// The documents of which a link is owed a difference.
+/// The dirty documents of a link.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Turns {
-    live: Round,
-    backlog: Round,
+pub(crate) struct Scheduler {
+    live: RoundRobin,
+    backlog: RoundRobin,
     /// Whether it is the backlog's turn.
-    behind: bool,
+    is_backlog_turn: bool,
 }
 
-impl Turns {
+impl Scheduler {
     pub(crate) fn is_empty(&self) -> bool {
         self.live.docs.is_empty() && self.backlog.docs.is_empty()
     }
@@ -47,16 +49,16 @@ impl Turns {
         self.live.docs.contains(doc) || self.backlog.docs.contains(doc)
     }
 
-    /// The document has just changed.
-    pub(crate) fn changed(&mut self, doc: &DocId) {
-        // Otherwise it is owed more than this change, or this is a later change in a burst.
+    /// Marks a document that has just changed.
+    pub(crate) fn push_live(&mut self, doc: &DocId) {
+        // A document in the backlog stays there, because the peer lacks more than this change.
         if !self.contains(doc) {
             self.live.docs.insert(doc.clone());
         }
     }
 
-    /// The peer lacks something of the document, possibly a lot.
-    pub(crate) fn lacks(&mut self, doc: &DocId) {
+    /// Marks a document of which the peer may lack a lot.
+    pub(crate) fn push_backlog(&mut self, doc: &DocId) {
         if !self.contains(doc) {
             self.backlog.docs.insert(doc.clone());
         }
@@ -69,24 +71,29 @@ impl Turns {
 
     /// The document whose turn it is.
     pub(crate) fn next(&mut self) -> Option<DocId> {
-        self.behind =
-            self.live.docs.is_empty() || self.live.bytes >= SMALL_AHEAD && !self.backlog.docs.is_empty();
-        if self.behind { self.backlog.next() } else { self.live.next() }
+        self.is_backlog_turn = self.live.docs.is_empty()
+            || self.live.bytes >= SMALL_BYTES_PER_TURN && !self.backlog.docs.is_empty();
+        if self.is_backlog_turn { self.backlog.next() } else { self.live.next() }
     }
 
-    /// This many bytes were sent of the document that had its turn last.
-    pub(crate) fn sent(&mut self, bytes: usize) {
-        let round = if self.behind { &mut self.backlog } else { &mut self.live };
+    /// Passes a turn when no document is dirty. Bytes sent until the next turn count towards the backlog.
+    pub(crate) fn skip_turn(&mut self) {
+        self.is_backlog_turn = true;
+    }
+
+    /// Counts bytes sent for the document that had the last turn.
+    pub(crate) fn record_sent(&mut self, bytes: usize) {
+        let round = if self.is_backlog_turn { &mut self.backlog } else { &mut self.live };
         round.bytes += bytes;
         if self.backlog.bytes >= FRAGMENT_BYTES {
             (self.live.bytes, self.backlog.bytes) = (0, 0);
         }
     }
 
-    /// For a model checker: forgets how much was sent.
+    /// Forgets the byte counts, for the model checker.
     #[cfg(feature = "testkit")]
-    pub(crate) fn forget_bytes(&mut self) {
-        (self.live.bytes, self.backlog.bytes, self.behind) = (0, 0, false);
+    pub(crate) fn normalize(&mut self) {
+        (self.live.bytes, self.backlog.bytes, self.is_backlog_turn) = (0, 0, false);
     }
 }
 
@@ -100,16 +107,16 @@ mod tests {
 
     #[test]
     fn what_has_changed_goes_first_and_what_is_lacking_gets_a_third() {
-        let (mut turns, mut bytes) = (Turns::default(), [0; 2]);
-        (0..1_000).for_each(|n| turns.lacks(&doc(&format!("old {n}"))));
+        let (mut scheduler, mut bytes) = (Scheduler::default(), [0; 2]);
+        (0..1_000).for_each(|n| scheduler.push_backlog(&doc(&format!("old {n}"))));
         for _ in 0..3_000 {
-            turns.changed(&doc("new")); // continuously
-            let next = turns.next().unwrap();
+            scheduler.push_live(&doc("new")); // continuously
+            let next = scheduler.next().unwrap();
             let new = next == doc("new");
             bytes[usize::from(new)] += 1_000;
-            turns.sent(1_000);
+            scheduler.record_sent(1_000);
             if !new {
-                turns.lacks(&next);
+                scheduler.push_backlog(&next);
             }
         }
         assert!((1.9..2.2).contains(&(f64::from(bytes[1]) / f64::from(bytes[0]))), "{bytes:?}");
@@ -117,17 +124,17 @@ mod tests {
 
     #[test]
     fn each_document_has_its_turn_and_one_that_changes_is_owed_once() {
-        let mut turns = Turns::default();
-        ["a", "b", "c"].iter().for_each(|name| turns.changed(&doc(name)));
-        turns.lacks(&doc("b"));
-        turns.lacks(&doc("d"));
-        turns.changed(&doc("d"));
-        let mut first: Vec<DocId> = (0..3).filter_map(|_| turns.next()).collect();
+        let mut scheduler = Scheduler::default();
+        ["a", "b", "c"].iter().for_each(|name| scheduler.push_live(&doc(name)));
+        scheduler.push_backlog(&doc("b"));
+        scheduler.push_backlog(&doc("d"));
+        scheduler.push_live(&doc("d"));
+        let mut first: Vec<DocId> = (0..3).filter_map(|_| scheduler.next()).collect();
         first.sort_by(|a, b| a.as_str().cmp(b.as_str()));
         assert_eq!(first, ["a", "b", "c"].map(doc));
-        assert_eq!((turns.next(), turns.next()), (Some(doc("d")), None));
-        ["a", "b"].iter().for_each(|name| turns.changed(&doc(name)));
-        turns.remove(&doc("a"));
-        assert_eq!((turns.next(), turns.is_empty()), (Some(doc("b")), true));
+        assert_eq!((scheduler.next(), scheduler.next()), (Some(doc("d")), None));
+        ["a", "b"].iter().for_each(|name| scheduler.push_live(&doc(name)));
+        scheduler.remove(&doc("a"));
+        assert_eq!((scheduler.next(), scheduler.is_empty()), (Some(doc("b")), true));
     }
 }

@@ -1,99 +1,127 @@
-//! [`Links`]: the links of a node, possibly thousands, organized so that events cost only the links they concern.
+//! [`Links`]: all links of a node, indexed so that an event costs only the links that it concerns.
 //!
-//! Borrowing a link mutably marks it as touched. Only touched links are checked for work and deadlines, once for
-//! everything that happened. Links that want a document are found by its name, and those to a peer by its id.
+//! A node may have thousands of links. Borrowing one mutably marks it as touched, and only touched links are
+//! checked for work and deadlines, once per batch of events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clock::id::ReplicaId;
 use crate::sync::link::Link;
-use crate::sync::link::doc_index::Awaited;
+use crate::sync::link::doc_index::DocLinks;
+use crate::sync::link::handshake::{Capabilities, Handshake};
 use crate::sync::{DocId, Interest, LinkId, Millis, PeerInfo, Role};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Links {
-    all: BTreeMap<LinkId, Box<Link>>,
-    /// The links that may have changed since they were settled.
+    all: BTreeMap<LinkId, Box<Entry>>,
+    /// The links that may have changed since the last [`poll_ready`](Self::poll_ready).
     touched: Vec<LinkId>,
-    /// When something must be done on each link, as of when it was settled.
-    due: BTreeSet<(Millis, LinkId)>,
-    /// Links whose peers want a document by its name,
-    by_name: Awaited,
-    /// and those whose peers want prefixes.
+    /// The deadline of each link at that time.
+    deadlines: BTreeSet<(Millis, LinkId)>,
+    /// The links whose peers want a document by name.
+    by_name: DocLinks,
+    /// The links whose peers want any prefix.
     by_prefix: BTreeSet<LinkId>,
-    /// Links whose peers have introduced themselves,
+    /// The links that have completed the handshake.
     by_peer: BTreeSet<(ReplicaId, LinkId)>,
-    /// and those of them that lead to daemons: a few among thousands.
+    /// The links to daemons, usually a few among thousands.
     daemons: BTreeSet<LinkId>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Entry {
+    link: Link,
+    /// Whether the link is in `Links::touched`.
+    touched: bool,
+    /// The link's key in `Links::deadlines`.
+    deadline: Option<Millis>,
+    /// Whether `Output::Ready` was reported and the shell has not drained the link yet.
+    ready: bool,
+}
+
+impl Entry {
+    fn has_unreported_work(&self) -> bool {
+        !self.ready && self.link.has_work()
+    }
 }
 
 impl Links {
     pub(crate) fn get(&self, id: &LinkId) -> Option<&Link> {
-        self.all.get(id).map(Box::as_ref)
+        self.all.get(id).map(|entry| &entry.link)
     }
 
-    /// A link, to change it.
+    /// Borrows a link mutably, which marks it as touched.
     pub(crate) fn get_mut(&mut self, id: &LinkId) -> Option<&mut Link> {
-        let link = self.all.get_mut(id)?;
-        if !std::mem::replace(&mut link.touched, true) {
-            self.touched.push(*id);
+        self.touch(*id).map(|entry| &mut entry.link)
+    }
+
+    fn touch(&mut self, id: LinkId) -> Option<&mut Entry> {
+        let entry = self.all.get_mut(&id)?;
+        if !std::mem::replace(&mut entry.touched, true) {
+            self.touched.push(id);
         }
-        Some(link)
+        Some(entry)
     }
 
     pub(crate) fn contains_key(&self, id: &LinkId) -> bool {
         self.all.contains_key(id)
     }
 
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &LinkId> {
-        self.all.keys()
-    }
-
     pub(crate) fn values(&self) -> impl Iterator<Item = &Link> {
-        self.all.values().map(Box::as_ref)
+        self.all.values().map(|entry| &entry.link)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (LinkId, &Link)> {
-        self.all.iter().map(|(id, link)| (*id, link.as_ref()))
+        self.all.iter().map(|(id, entry)| (*id, &entry.link))
     }
 
-    /// All links, to change them.
+    /// The ids of the links that meet a condition. This scans all links.
+    pub(crate) fn matching(&self, condition: impl Fn(&Link) -> bool) -> Vec<LinkId> {
+        self.iter().filter(|(_, link)| condition(link)).map(|(id, _)| id).collect()
+    }
+
+    /// Borrows all links mutably, which marks them as touched.
     pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut Link> {
         self.touched = self.all.keys().copied().collect();
-        self.all.values_mut().map(|link| {
-            link.touched = true;
-            link.as_mut()
+        self.all.values_mut().map(|entry| {
+            entry.touched = true;
+            &mut entry.link
         })
     }
 
-    pub(crate) fn insert(&mut self, id: LinkId) {
+    /// Adds a link, replacing any other with this id.
+    pub(crate) fn insert(&mut self, id: LinkId, dialed: bool) {
         self.remove(&id);
-        self.all.insert(id, Box::default());
-        self.get_mut(&id);
+        let link = Link { handshake: Handshake::new(dialed), ..Link::default() };
+        self.all.insert(id, Box::new(Entry { link, ..Entry::default() }));
+        self.touch(id);
     }
 
-    pub(crate) fn remove(&mut self, id: &LinkId) -> Option<Box<Link>> {
-        self.set_interest(*id, Interest::default());
-        let link = self.all.remove(id)?;
-        self.due.remove(&(link.due.unwrap_or_default(), *id));
+    pub(crate) fn remove(&mut self, id: &LinkId) -> Option<Link> {
+        let Entry { link, deadline, .. } = *self.all.remove(id)?;
+        self.deadlines.remove(&(deadline.unwrap_or_default(), *id));
         self.touched.retain(|touched| touched != id);
+        self.by_name.forget(*id, &link.scope.interest().names);
+        self.by_prefix.remove(id);
         self.daemons.remove(id);
-        if let Some(peer) = &link.peer {
-            self.by_peer.remove(&(peer.id, *id));
+        if let Some(peer) = link.handshake.peer_id() {
+            self.by_peer.remove(&(peer, *id));
         }
         Some(link)
     }
 
-    /// Records who the peer is, once.
-    pub(crate) fn set_peer(&mut self, id: LinkId, peer: PeerInfo) {
-        let (who, role) = (peer.id, peer.role);
+    /// Completes the handshake of a link.
+    pub(crate) fn set_peer(&mut self, id: LinkId, peer: PeerInfo, capabilities: Capabilities) {
+        let (peer_id, role) = (peer.id, peer.role);
         let Some(link) = self.get_mut(&id) else { return };
-        link.peer = Some(peer);
-        self.by_peer.insert((who, id));
-        self.daemons.extend((role == Role::Daemon).then_some(id));
+        link.handshake.complete(peer, capabilities);
+        self.by_peer.insert((peer_id, id));
+        if role == Role::Daemon {
+            self.daemons.insert(id);
+        }
     }
 
-    /// The links to a peer: it may have connected again before an old one is known to be broken.
+    /// The links to a peer. There may be several, if it reconnected before the old one was seen to break.
     pub(crate) fn to(&self, peer: ReplicaId) -> impl Iterator<Item = &Link> {
         self.by_peer.range((peer, LinkId(0))..=(peer, LinkId(u64::MAX))).filter_map(|(_, id)| self.get(id))
     }
@@ -103,13 +131,16 @@ impl Links {
         self.daemons.iter().filter_map(|id| Some((*id, self.get(id)?)))
     }
 
-    /// Records what the peer wants; returns what it wanted before.
+    /// Sets what the peer wants, and returns what it wanted before.
     pub(crate) fn set_interest(&mut self, id: LinkId, interest: Interest) -> Interest {
-        let Some(link) = self.all.get_mut(&id) else { return Interest::default() };
-        let before = std::mem::replace(&mut link.peer_interest, interest);
+        let Some(entry) = self.all.get_mut(&id) else { return Interest::default() };
+        let before = entry.link.scope.replace_interest(interest);
+        let interest = entry.link.scope.interest();
         self.by_name.forget(id, &before.names);
-        link.peer_interest.names.iter().for_each(|doc| self.by_name.insert(doc, id));
-        if link.peer_interest.prefixes.is_empty() {
+        for doc in &interest.names {
+            self.by_name.insert(doc, id);
+        }
+        if interest.prefixes.is_empty() {
             self.by_prefix.remove(&id);
         } else {
             self.by_prefix.insert(id);
@@ -117,66 +148,75 @@ impl Links {
         before
     }
 
-    /// The links whose peers want a document. Costs these, and all links whose peers want prefixes.
+    /// The links whose peers want a document, in order. This scans the links whose peers want prefixes.
     pub(crate) fn wanting(&self, doc: &DocId) -> Vec<LinkId> {
-        let wants = |link: &Link| link.peer_interest.includes(doc) && link.accepts_name(doc);
-        let includes = |id: &&LinkId| self.get(id).is_some_and(wants);
+        let wants = |link: &Link| link.scope.wants(doc) && link.scope.accepts_name(doc);
         let mut wanting = self.by_name.of(doc);
-        wanting.extend(self.by_prefix.iter().filter(includes));
+        wanting.extend(self.by_prefix.iter().filter(|id| self.get(id).is_some_and(wants)));
         wanting.sort_unstable();
         wanting.dedup();
         wanting
     }
 
-    /// Checks the touched links: records their deadlines, and returns those that have work and were not reported as
-    /// ready; they are now.
-    pub(crate) fn settle(&mut self) -> Vec<LinkId> {
+    /// Updates the deadlines of the touched links, and returns those that have newly become ready to send.
+    pub(crate) fn poll_ready(&mut self) -> Vec<LinkId> {
         self.touched.sort_unstable();
         let mut ready = Vec::new();
         for id in std::mem::take(&mut self.touched) {
-            let Some(link) = self.all.get_mut(&id) else { continue };
-            link.touched = false;
-            let due = link.deadline();
-            if due != link.due {
-                self.due.remove(&(link.due.unwrap_or_default(), id));
-                self.due.extend(due.map(|at| (at, id)));
-                link.due = due;
+            let Some(entry) = self.all.get_mut(&id) else { continue };
+            entry.touched = false;
+            let deadline = entry.link.deadline();
+            if deadline != entry.deadline {
+                self.deadlines.remove(&(entry.deadline.unwrap_or_default(), id));
+                self.deadlines.extend(deadline.map(|at| (at, id)));
+                entry.deadline = deadline;
             }
-            if !link.ready && link.has_work() {
-                link.ready = true;
+            if entry.has_unreported_work() {
+                entry.ready = true;
                 ready.push(id);
             }
         }
-        debug_assert!(self.values().all(|link| link.ready || !link.has_work()), "work that was not reported");
+        debug_assert!(
+            !self.all.values().any(|entry| entry.has_unreported_work()),
+            "a link has unreported work"
+        );
         ready
     }
 
-    /// When something must be done on any link.
+    /// Records that the shell has taken a message of this size from a link; 0 if there was none.
+    pub(crate) fn record_transmit(&mut self, id: LinkId, bytes: usize) {
+        if let Some(entry) = self.touch(id) {
+            entry.link.wire.count_sent_message(bytes);
+            entry.ready = bytes > 0 && entry.link.has_work();
+        }
+    }
+
+    /// The earliest deadline of any link.
     pub(crate) fn next_deadline(&self) -> Option<Millis> {
-        let settled = |(_, id): &&(Millis, LinkId)| self.get(id).is_some_and(|link| !link.touched);
-        let settled = self.due.iter().find(settled).map(|(at, _)| *at);
+        let is_current = |(_, id): &&(Millis, LinkId)| self.all.get(id).is_some_and(|entry| !entry.touched);
+        let untouched = self.deadlines.iter().find(is_current).map(|(at, _)| *at);
         let touched = self.touched.iter().filter_map(|id| self.get(id)?.deadline());
-        let next = settled.into_iter().chain(touched).min();
-        debug_assert_eq!(next, self.values().filter_map(Link::deadline).min(), "a missed deadline");
+        let next = untouched.into_iter().chain(touched).min();
+        debug_assert_eq!(next, self.values().filter_map(Link::deadline).min(), "a deadline was missed");
         next
     }
 
-    /// The links on which something must be done now, and possibly others.
+    /// The links whose deadlines have come, and possibly others.
     pub(crate) fn due(&self, now: Millis) -> BTreeSet<LinkId> {
-        let due = self.due.iter().take_while(|(at, _)| *at <= now).map(|(_, id)| *id);
+        let due = self.deadlines.iter().take_while(|(at, _)| *at <= now).map(|(_, id)| *id);
         due.chain(self.touched.iter().copied()).collect()
     }
 
-    /// Settles all links, except those with work that was not reported: for a checker, which compares nodes.
+    /// Leaves only links with unreported work touched, so that the model checker can compare nodes.
     #[cfg(feature = "testkit")]
     pub(crate) fn normalize(&mut self) {
-        self.due.clear();
-        for (id, link) in &mut self.all {
-            link.due = link.deadline();
-            link.touched &= !link.ready && link.has_work();
-            self.due.extend(link.due.map(|at| (at, *id)));
+        self.deadlines.clear();
+        for (id, entry) in &mut self.all {
+            entry.deadline = entry.link.deadline();
+            entry.touched &= entry.has_unreported_work();
+            self.deadlines.extend(entry.deadline.map(|at| (at, *id)));
         }
-        self.touched.retain(|id| self.all.get(id).is_some_and(|link| link.touched));
+        self.touched.retain(|id| self.all.get(id).is_some_and(|entry| entry.touched));
         self.touched.sort_unstable();
     }
 }
@@ -184,6 +224,13 @@ impl Links {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn set_deadline(link: &mut Link, at: Option<Millis>) {
+        link.digests = Default::default();
+        if let Some(at) = at {
+            link.digests.start_round(at);
+        }
+    }
 
     fn names(names: &[&str], prefixes: &[&str]) -> Interest {
         let names = names.iter().map(|name| name.parse().unwrap()).collect();
@@ -193,7 +240,7 @@ mod tests {
     #[test]
     fn a_document_finds_the_links_that_want_it() {
         let mut links = Links::default();
-        (1..=4).for_each(|n| links.insert(LinkId(n)));
+        (1..=4).for_each(|n| links.insert(LinkId(n), false));
         links.set_interest(LinkId(3), names(&["a", "b"], &[]));
         links.set_interest(LinkId(2), names(&["a"], &["a"]));
         links.set_interest(LinkId(1), names(&[], &["b"]));
@@ -202,7 +249,7 @@ mod tests {
         assert_eq!(wanting(&links, "b"), [LinkId(1), LinkId(3)]);
         assert_eq!(links.set_interest(LinkId(3), names(&["b"], &[])), names(&["a", "b"], &[]));
         links.remove(&LinkId(1));
-        links.insert(LinkId(2)); // a new one: it wants nothing yet
+        links.insert(LinkId(2), false); // a new one: it wants nothing yet
         assert_eq!(wanting(&links, "a"), []);
         assert_eq!(wanting(&links, "b"), [LinkId(3)]);
     }
@@ -212,14 +259,18 @@ mod tests {
         let mut links = Links::default();
         let [app, daemon] = [1, 2].map(ReplicaId::from_u128);
         for (link, id, role) in [(1, app, Role::Client), (2, daemon, Role::Daemon), (3, app, Role::Client)] {
-            links.insert(LinkId(link));
-            links.set_peer(LinkId(link), PeerInfo { id, name: String::new(), address: String::new(), role });
+            links.insert(LinkId(link), false);
+            links.set_peer(
+                LinkId(link),
+                PeerInfo { id, name: String::new(), address: String::new(), role },
+                Capabilities::default(),
+            );
         }
         let found =
             |links: &Links| (links.to(app).count(), links.to(daemon).count(), links.daemons().count());
         assert_eq!(found(&links), (2, 1, 1));
         links.remove(&LinkId(1));
-        links.insert(LinkId(2)); // another connection under the same number
+        links.insert(LinkId(2), false); // another connection under the same number
         assert_eq!(found(&links), (1, 0, 0));
     }
 
@@ -235,11 +286,11 @@ mod tests {
         for _ in 0..5_000 {
             let (id, at) = (LinkId(up_to(8)), Some(up_to(200)).filter(|at| *at < 100));
             match up_to(8) {
-                0 => links.insert(id),
+                0 => links.insert(id, false),
                 1 => drop(links.remove(&id)),
-                2 => drop(links.settle()),
-                3 => links.values_mut().for_each(|link| link.digest_at = at),
-                _ => links.get_mut(&id).into_iter().for_each(|link| link.have_at = at),
+                2 => drop(links.poll_ready()),
+                3 => links.values_mut().for_each(|link| set_deadline(link, at)),
+                _ => links.get_mut(&id).into_iter().for_each(|link| set_deadline(link, at)),
             }
             let (first, now) = (links.next_deadline(), up_to(100));
             let due = links.due(now);
@@ -252,13 +303,13 @@ mod tests {
     #[test]
     fn deadlines_are_those_of_now_though_links_were_not_settled() {
         let mut links = Links::default();
-        (1..=3).for_each(|n| links.insert(LinkId(n)));
-        let set = |links: &mut Links, n, at| links.get_mut(&LinkId(n)).unwrap().have_at = at;
+        (1..=3).for_each(|n| links.insert(LinkId(n), false));
+        let set = |links: &mut Links, n, at| set_deadline(links.get_mut(&LinkId(n)).unwrap(), at);
         set(&mut links, 1, Some(30));
         set(&mut links, 2, Some(20));
         assert_eq!(links.next_deadline(), Some(20));
-        assert_eq!(links.settle(), [1, 2, 3].map(LinkId)); // their greetings
-        assert_eq!(links.settle(), []);
+        assert_eq!(links.poll_ready(), [1, 2, 3].map(LinkId)); // their greetings
+        assert_eq!(links.poll_ready(), []);
         assert_eq!(
             (links.next_deadline(), links.due(19), links.due(20)),
             (Some(20), [].into(), [LinkId(2)].into())
@@ -268,7 +319,7 @@ mod tests {
         set(&mut links, 3, Some(10));
         links.remove(&LinkId(1));
         assert_eq!(links.next_deadline(), Some(10));
-        links.settle();
+        links.poll_ready();
         assert_eq!((links.next_deadline(), links.due(99)), (Some(10), [LinkId(3)].into()));
     }
 }

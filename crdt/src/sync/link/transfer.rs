@@ -1,34 +1,33 @@
-//! [`Unfinished`]: large differences that had arrived in part when the link broke, so that the next link brings the
-//! rest.
-//!
-//! The receiver keeps what has arrived, and offers it when the same peer connects again (Resume). The sender keeps
-//! what it sent until the peer reports it as safe, and continues with exactly these bytes: the document may have
-//! changed meanwhile, and a new difference would be another one. Both limit the size and the time. Transfers that
-//! were given up start again.
+//! [`Transfers`]: large deltas travel in Fragment frames, one delta at a time in each direction, so that other
+//! frames can go in between. An interrupted transfer can be [resumed](super::resume).
 
-use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use crate::clock::id::ReplicaId;
 use crate::clock::version::VersionVector;
 use crate::codec::Reader;
 use crate::delta::{Delta, read_spans};
-use crate::sync::frame::Frame;
-use crate::sync::link::{Bulk, Fault, Link};
+use crate::sync::frame::{Frame, Offer};
+use crate::sync::link::Fault;
+use crate::sync::link::handshake::Capabilities;
+use crate::sync::link::wire::Wire;
 use crate::sync::node::Node;
-use crate::sync::{DocId, Document, FRAGMENT_BYTES, Kind, LinkId, MAX_TRANSFER, Millis};
+use crate::sync::{DocId, Document, Kind, LinkId, MAX_TRANSFER, Millis};
 
-/// How long a part of a difference is kept, in ms.
-const KEPT_FOR: Millis = 300_000;
+/// The size of a fragment. Deltas up to this size are sent in one frame.
+pub(crate) const FRAGMENT_BYTES: usize = 64 * 1024;
+/// The maximum size of the incoming transfers of all links and lanes together.
+const MAX_TOTAL_INCOMING: usize = 256 << 20;
 
-/// A large difference to be sent in fragments.
+/// A large delta to be sent in fragments.
 #[derive(Clone, Debug)]
 pub(crate) struct Transfer {
-    pub(crate) doc: DocId,
-    /// The kind of the document at that time.
-    pub(crate) kind: Kind,
-    /// Its stand-alone form is `head` and the body; others that lack the same get the same.
-    pub(crate) delta: Arc<Delta>,
+    doc: DocId,
+    /// The kind of the document when the transfer began.
+    kind: Kind,
+    /// Shared between the peers that lack the same events.
+    delta: Arc<Delta>,
+    /// The bytes that precede the body in the delta's stand-alone encoding.
     head: Vec<u8>,
 }
 
@@ -37,48 +36,71 @@ impl Transfer {
         Transfer { head: delta.head(0), doc, kind, delta }
     }
 
-    /// Its size in bytes.
+    pub(crate) fn doc(&self) -> &DocId {
+        &self.doc
+    }
+
+    pub(crate) fn delta(&self) -> &Arc<Delta> {
+        &self.delta
+    }
+
+    /// The size in bytes.
     pub(crate) fn len(&self) -> usize {
         self.head.len() + self.delta.body.len()
     }
 
-    /// Whether it continues right after this event of its author.
-    pub(crate) fn goes_on_from(&self, replica: ReplicaId, seq: u64) -> bool {
-        let spans = &self.delta.spans;
-        let span =
-            spans.binary_search_by_key(&replica, |span| span.replica).ok().and_then(|at| spans.get(at));
-        span.is_some_and(|span| span.after <= seq)
-    }
-
-    /// The bytes between two offsets, in two parts; `None` if there are not that many.
-    pub(crate) fn bytes(&self, from: usize, to: usize) -> Option<[&[u8]; 2]> {
+    /// The bytes between two offsets, in two slices; `None` if the range is out of bounds.
+    pub(super) fn bytes(&self, from: usize, to: usize) -> Option<[&[u8]; 2]> {
         let (head, body) = (&self.head, &self.delta.body);
         let in_body = |at: usize| at.saturating_sub(head.len());
         let first = head.get(from.min(head.len())..to.min(head.len()))?;
         Some([first, body.get(in_body(from)..in_body(to))?])
     }
+
+    /// Whether the bytes that the peer offers to resume from are a proper prefix of this transfer.
+    pub(super) fn matches(&self, offer: Offer) -> bool {
+        if self.len() as u64 != offer.total || offer.offset >= offer.total {
+            return false;
+        }
+        let prefix = usize::try_from(offer.offset).ok().and_then(|offset| self.bytes(0, offset));
+        prefix.is_some_and(|[head, body]| {
+            let mut checksum = crc32fast::Hasher::new();
+            checksum.update(head);
+            checksum.update(body);
+            checksum.finalize() == offer.sum
+        })
+    }
 }
 
-/// A large incoming difference.
+/// A large delta that has arrived in part.
 #[derive(Clone, Debug)]
 pub(crate) struct Reassembly {
-    pub(crate) doc: DocId,
+    doc: DocId,
     kind: Kind,
-    pub(crate) total: usize,
-    pub(crate) bytes: Vec<u8>,
-    /// When its last piece arrived.
-    pub(crate) grew: Millis,
-    /// Whether it came over an earlier link, and nothing of it over this one.
-    pub(crate) offered: bool,
+    total: usize,
+    bytes: Vec<u8>,
+    /// When it last grew by a fragment.
+    progress_at: Millis,
+    /// Whether all of it arrived on an earlier link, so that the peer may or may not continue it.
+    inherited: bool,
 }
 
 impl Reassembly {
-    pub(crate) fn new(doc: DocId, kind: Kind, total: usize) -> Self {
-        Reassembly { doc, kind, total, bytes: Vec::new(), grew: 0, offered: false }
+    pub(super) fn new(doc: DocId, kind: Kind, total: usize) -> Self {
+        Reassembly { doc, kind, total, bytes: Vec::new(), progress_at: 0, inherited: false }
     }
 
-    /// Adds the next fragment; returns whether it was the last.
-    pub(crate) fn add(
+    pub(super) fn doc(&self) -> &DocId {
+        &self.doc
+    }
+
+    /// The number of bytes that have arrived.
+    pub(crate) fn len(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// Appends the next fragment, and returns whether it was the last.
+    pub(super) fn add(
         &mut self,
         doc: &DocId,
         total: usize,
@@ -87,278 +109,207 @@ impl Reassembly {
     ) -> Result<bool, Fault> {
         let fits = self.bytes.len() as u64 == offset && self.doc == *doc && self.total == total;
         if !fits || bytes.is_empty() || bytes.len() > total - self.bytes.len() {
-            return Err("a fragment at the wrong offset".into());
+            return Err("a fragment does not continue the current transfer".into());
         }
-        self.offered = false;
+        self.inherited = false;
         self.bytes.extend_from_slice(bytes);
         Ok(self.bytes.len() == total)
     }
 
-    /// How many fragments of the usual size have arrived or begun.
-    pub(crate) fn pieces(&self) -> usize {
-        self.bytes.len().div_ceil(FRAGMENT_BYTES)
-    }
-
-    /// Whether everything in it has arrived another way.
-    fn is_known_to(&self, version: &VersionVector) -> bool {
-        // If there are very many authors, the last ones may not have arrived yet.
+    /// Whether `version` has all events of the delta, so that the rest is not needed.
+    pub(super) fn is_known_to(&self, version: &VersionVector) -> bool {
+        // With very many authors, even the list of spans may be incomplete.
         let spans = read_spans(&mut Reader::new(&self.bytes, &[]));
         spans.is_ok_and(|spans| spans.iter().all(|span| version.get(span.replica) >= span.to))
     }
 }
 
-/// Something kept for a peer in its current run.
-#[derive(Clone, Debug)]
-struct Kept<T> {
-    peer: ReplicaId,
-    until: Millis,
-    part: T,
-}
-
-/// What was sent or received in part, or is not known to have arrived; the oldest first.
+/// The transfers in progress on one link.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Unfinished {
-    sent: VecDeque<Kept<Arc<Transfer>>>,
-    came: VecDeque<Kept<Reassembly>>,
+pub(crate) struct Transfers {
+    /// The outgoing transfer, and the offset of its next fragment.
+    outgoing: Option<(Arc<Transfer>, usize)>,
+    incoming: Option<Reassembly>,
+    /// Whether a Resume frame is to be sent for `incoming`.
+    send_resume: bool,
+    /// Whether the peer has sent its one Resume frame.
+    resume_received: bool,
 }
 
-/// Forgets the oldest while the total is too large. The newest stays, as an atomic transfer may be larger by itself.
-fn bound<T>(kept: &mut VecDeque<Kept<T>>, size: impl Fn(&VecDeque<Kept<T>>) -> usize) {
-    while kept.len() > 1 && size(kept) > MAX_TRANSFER {
-        kept.pop_front();
-    }
-}
-
-/// The size of these transfers: peers that lack the same share one.
-fn size_of_sent(sent: &VecDeque<Kept<Arc<Transfer>>>) -> usize {
-    let mut seen = BTreeSet::new();
-    let body = |delta: &Arc<Delta>| if seen.insert(Arc::as_ptr(delta)) { delta.body.len() } else { 0 };
-    let heads: usize = sent.iter().map(|kept| kept.part.head.len()).sum();
-    heads + sent.iter().map(|kept| &kept.part.delta).map(body).sum::<usize>()
-}
-
-impl Unfinished {
-    /// Records that this is being sent.
-    pub(crate) fn begin(&mut self, now: Millis, peer: ReplicaId, part: Arc<Transfer>) {
-        self.sent.retain(|kept| kept.peer != peer || !Arc::ptr_eq(&kept.part.delta, &part.delta));
-        self.sent.push_back(Kept { peer, until: now.saturating_add(KEPT_FOR), part });
-        bound(&mut self.sent, size_of_sent);
+impl Transfers {
+    /// Starts sending a transfer from an offset. No other may be in progress.
+    pub(crate) fn start(&mut self, transfer: Arc<Transfer>, offset: usize) {
+        self.outgoing = Some((transfer, offset));
     }
 
-    /// The peer has a document safe up to this version.
-    pub(crate) fn arrived(&mut self, peer: ReplicaId, doc: &DocId, safe: &VersionVector) {
-        let is_safe =
-            |transfer: &Transfer| transfer.delta.spans.iter().all(|span| safe.get(span.replica) >= span.to);
-        self.sent.retain(|kept| kept.peer != peer || kept.part.doc != *doc || !is_safe(&kept.part));
+    pub(crate) fn outgoing(&self) -> Option<&Arc<Transfer>> {
+        self.outgoing.as_ref().map(|(transfer, _)| transfer)
     }
 
-    /// The link to a peer broke during this transfer.
-    pub(crate) fn broke(
+    pub(crate) fn incoming(&self) -> Option<&Reassembly> {
+        self.incoming.as_ref()
+    }
+
+    pub(crate) fn is_sending(&self) -> bool {
+        self.outgoing.is_some()
+    }
+
+    pub(crate) fn is_sending_doc(&self, doc: &DocId) -> bool {
+        self.outgoing().is_some_and(|transfer| transfer.doc == *doc)
+    }
+
+    /// Whether the outgoing transfer carries an author's events in a document from right after `seq`.
+    pub(crate) fn is_sending_after(&self, doc: &DocId, author: ReplicaId, seq: u64) -> bool {
+        let Some(transfer) = self.outgoing().filter(|transfer| transfer.doc == *doc) else { return false };
+        let spans = &transfer.delta.spans;
+        let at = spans.binary_search_by_key(&author, |span| span.replica);
+        at.ok().and_then(|at| spans.get(at)).is_some_and(|span| span.after <= seq)
+    }
+
+    /// The document of which fragments are arriving.
+    pub(crate) fn receiving(&self) -> Option<&DocId> {
+        self.incoming.as_ref().filter(|part| !part.inherited).map(|part| &part.doc)
+    }
+
+    pub(super) fn contains(&self, doc: &DocId) -> bool {
+        self.is_sending_doc(doc) || self.incoming.as_ref().is_some_and(|part| part.doc == *doc)
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.outgoing.is_none() && self.incoming.is_none()
+    }
+
+    /// The unfinished transfers of a link that has closed.
+    pub(super) fn into_unfinished(self) -> (Option<Arc<Transfer>>, Option<Reassembly>) {
+        (self.outgoing.map(|(transfer, _)| transfer), self.incoming)
+    }
+
+    /// Takes over what arrived on an earlier link, and schedules a Resume frame for it.
+    pub(super) fn inherit(&mut self, now: Millis, part: Reassembly) {
+        self.incoming = Some(Reassembly { progress_at: now, inherited: true, ..part });
+        self.send_resume = true;
+    }
+
+    pub(crate) fn has_resume(&self) -> bool {
+        self.send_resume
+    }
+
+    /// The contents of the Resume frame; `None` if the inherited bytes have been dropped or continued since.
+    pub(super) fn next_resume(&mut self) -> Option<(DocId, Kind, Offer)> {
+        self.send_resume = false;
+        let part = self.incoming.as_ref().filter(|part| part.inherited)?;
+        let offer =
+            Offer { total: part.total as u64, offset: part.len() as u64, sum: crc32fast::hash(&part.bytes) };
+        Some((part.doc.clone(), part.kind, offer))
+    }
+
+    /// Whether to consider a Resume frame. Checking one takes time for each offered byte, so only the first
+    /// counts, and only while no transfer is in progress.
+    pub(super) fn admit_resume(&mut self) -> bool {
+        !std::mem::replace(&mut self.resume_received, true) && !self.is_sending()
+    }
+
+    fn stage_fragment(&mut self, wire: &mut Wire) -> Result<(), Fault> {
+        let Some((transfer, offset)) = self.outgoing.take() else { return Ok(()) };
+        let doc = wire.doc_index(&transfer.doc, transfer.kind)?;
+        let end = transfer.len().min(offset + FRAGMENT_BYTES);
+        let bytes = transfer.bytes(offset, end).unwrap_or_default().concat();
+        wire.stage(&Frame::Fragment { doc, total: transfer.len() as u64, offset: offset as u64, bytes });
+        if end < transfer.len() {
+            self.outgoing = Some((transfer, end));
+        }
+        Ok(())
+    }
+
+    /// Adds a fragment, and returns the delta after the last one.
+    fn reassemble(
         &mut self,
-        now: Millis,
-        peer: ReplicaId,
-        bulk: Option<Bulk>,
-        came: Option<Reassembly>,
-    ) {
-        let until = now.saturating_add(KEPT_FOR);
-        if let Some(Bulk { transfer, .. }) = bulk
-            && !self.sent.iter().any(|kept| Arc::ptr_eq(&kept.part, &transfer))
-        {
-            self.begin(now, peer, transfer);
+        doc: &DocId,
+        kind: Kind,
+        total: usize,
+        offset: u64,
+        bytes: &[u8],
+    ) -> Result<Option<Delta>, Fault> {
+        // The peer is free to ignore a Resume frame and start again.
+        if offset == 0 && self.incoming.as_ref().is_none_or(|part| part.inherited) {
+            self.incoming = Some(Reassembly::new(doc.clone(), kind, total));
         }
-        self.sent.iter_mut().filter(|kept| kept.peer == peer).for_each(|kept| kept.until = until);
-        if let Some(part) = came {
-            self.came.push_back(Kept { peer, until, part });
-            bound(&mut self.came, |came| came.iter().map(|kept| kept.part.bytes.len()).sum());
+        let part = self.incoming.as_mut().ok_or("a fragment arrived without the start of its transfer")?;
+        if !part.add(doc, total, offset, bytes)? {
+            return Ok(None);
+        }
+        let bytes = self.incoming.take().map(|whole| whole.bytes).unwrap_or_default();
+        Delta::from_bytes(&bytes).map(Some).map_err(|e| e.to_string())
+    }
+
+    /// The size of the incoming transfer so far, in full-sized fragments, rounded up.
+    fn incoming_fragments(&self) -> usize {
+        self.incoming.as_ref().map_or(0, |part| part.len().div_ceil(FRAGMENT_BYTES))
+    }
+
+    #[cfg(feature = "testkit")]
+    pub(crate) fn normalize(&mut self, now: Millis) {
+        if let Some(part) = &mut self.incoming {
+            part.progress_at = part.progress_at.saturating_sub(now);
         }
     }
-
-    /// What arrived from a peer in part.
-    fn take(&mut self, peer: ReplicaId) -> Option<Reassembly> {
-        let at = self.came.iter().rposition(|kept| kept.peer == peer)?;
-        self.came.remove(at).map(|kept| kept.part)
-    }
-
-    /// What was sent to a peer and starts with what it offers.
-    fn find(&self, peer: ReplicaId, doc: &DocId, offer: Offer) -> Option<Arc<Transfer>> {
-        let mut sent = self.sent.iter().filter(|kept| kept.peer == peer && kept.part.doc == *doc);
-        let begins_so = |transfer: &Transfer| {
-            let had = usize::try_from(offer.offset).ok().and_then(|offset| transfer.bytes(0, offset));
-            let sum = |parts: [&[u8]; 2]| {
-                let mut sum = crc32fast::Hasher::new();
-                parts.iter().for_each(|part| sum.update(part));
-                sum.finalize()
-            };
-            transfer.len() as u64 == offer.total
-                && offer.offset < offer.total
-                && had.is_some_and(|had| sum(had) == offer.sum)
-        };
-        sent.find(|kept| begins_so(&kept.part)).map(|kept| kept.part.clone())
-    }
-
-    /// Forgets everything about a document that was replaced.
-    pub(crate) fn forget(&mut self, doc: &DocId) {
-        self.sent.retain(|kept| kept.part.doc != *doc);
-        self.came.retain(|kept| kept.part.doc != *doc);
-    }
-
-    pub(crate) fn expire(&mut self, now: Millis) {
-        self.sent.retain(|kept| kept.until > now);
-        self.came.retain(|kept| kept.until > now);
-    }
-
-    pub(crate) fn next_deadline(&self) -> Option<Millis> {
-        let came = self.came.iter().map(|kept| kept.until);
-        self.sent.iter().map(|kept| kept.until).chain(came).min()
-    }
-}
-
-/// What a peer has of a transfer: this many bytes out of the total, and their CRC-32.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Offer {
-    pub(crate) total: u64,
-    pub(crate) offset: u64,
-    pub(crate) sum: u32,
 }
 
 impl<D: Document> Node<D> {
-    /// A peer has connected: offers it what arrived from it in part. The peer may notice earlier than this side that
-    /// its last link broke; a link that the other side dialed is a separate one.
-    pub(crate) fn resume_with(&mut self, now: Millis, id: LinkId, peer: ReplicaId) {
-        let dialed = self.links.get(&id).is_some_and(|link| link.dialed);
-        let last = |link: &&Link| link.dialed == dialed;
-        let half_open = || self.links.to(peer).filter(last).find_map(|link| link.reassembly.clone());
-        let Some(part) = self.unfinished.take(peer).or_else(half_open) else { return };
-        let known = self.docs.get(&part.doc).is_some_and(|held| part.is_known_to(held.version()));
-        if let Some(link) = self.links.get_mut(&id).filter(|link| !known && link.may_read(&part.doc)) {
-            link.reassembly = Some(Reassembly { grew: now, offered: true, ..part });
-            link.offer = true;
-            self.bound_transfers(now);
-        }
-    }
-
-    pub(crate) fn stage_resume(&mut self, id: LinkId) -> Result<(), Fault> {
+    pub(crate) fn stage_fragment(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        let Some(part) = link.reassembly.as_ref().filter(|part| part.offered) else { return Ok(()) };
-        let (name, kind) = (part.doc.clone(), part.kind);
-        let (total, offset) = (part.total as u64, part.bytes.len() as u64);
-        let offer = Offer { total, offset, sum: crc32fast::hash(&part.bytes) };
-        let doc = link.doc_ix(&name, kind)?;
-        link.stage(&Frame::Resume { doc, offer });
-        Ok(())
+        debug_assert!(link.transfers.outgoing().is_none_or(|transfer| link.scope.may_read(&transfer.doc)));
+        link.queue.record_fragment();
+        link.transfers.stage_fragment(&mut link.wire)
     }
 
-    /// Continues a transfer where the peer says that it broke; if it is no longer known here, it starts again by
-    /// itself.
-    pub(crate) fn take_resume(&mut self, id: LinkId, doc: u64, offer: Offer) -> Result<(), Fault> {
+    pub(crate) fn handle_fragment(
+        &mut self,
+        now: Millis,
+        id: LinkId,
+        [index, total, offset]: [u64; 3],
+        bytes: &[u8],
+    ) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        let (doc, _) = link.doc_at(doc)?;
-        // The check costs time for each offered byte, so it is allowed once for each link, before anything else was
-        // sent.
-        let first = !std::mem::replace(&mut link.was_offered, true) && link.bulk.is_none();
-        let Some(peer) = link.peer.as_ref().filter(|_| first && link.peer_interest.includes(&doc)) else {
-            return Ok(());
-        };
-        let Some(transfer) = self.unfinished.find(peer.id, &doc, offer) else { return Ok(()) };
-        let peered = link.docs.entry(doc).or_default();
-        transfer.delta.spans.iter().for_each(|span| {
-            peered.known.advance(span.replica, span.to);
-        });
-        link.bulk = Some(Bulk { transfer, at: usize::try_from(offer.offset).unwrap_or_default() });
-        Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::clock::id::Span;
-
-    /// Four of them can be kept, including the headers before their bodies.
-    const BIG: usize = MAX_TRANSFER / 4 - 100;
-
-    fn transfer(doc: &str, body: Vec<u8>) -> Arc<Transfer> {
-        let span = Span { replica: ReplicaId::from_u128(9), after: 0, to: 5 };
-        let delta = Delta { spans: vec![span], others: vec![], body };
-        Arc::new(Transfer::new(doc.parse().unwrap(), Kind::DOC, delta.into()))
-    }
-
-    #[test]
-    fn only_what_was_sent_is_gone_on_with() {
-        let [peer, other] = [1, 2].map(ReplicaId::from_u128);
-        let (doc, another) = ("doc".parse().unwrap(), "another".parse().unwrap());
-        let sent = transfer("doc", (0..100).collect());
-        let bytes = sent.delta.to_bytes();
-        let total = bytes.len() as u64;
-        for (from, to) in [(0, 0), (0, 10), (10, 30), (20, 40), (40, bytes.len()), (0, bytes.len())] {
-            assert_eq!(sent.bytes(from, to).unwrap().concat(), bytes[from..to]);
+        let (doc, kind) = link.wire.doc_at(index)?;
+        let total = usize::try_from(total).ok().filter(|total| *total <= link.max_transfer());
+        let total = total.ok_or("a delta exceeds the maximum transfer size")?;
+        let before = link.transfers.incoming_fragments();
+        let delta = link.transfers.reassemble(&doc, kind, total, offset, bytes)?;
+        // The limit is not checked for every tiny fragment, because the check scans all links.
+        if link.transfers.incoming_fragments() != before {
+            if let Some(part) = &mut link.transfers.incoming {
+                part.progress_at = now;
+            }
+            self.limit_incoming_transfers(now);
         }
-        assert!(sent.bytes(0, bytes.len() + 1).is_none());
-        let good = Offer { total, offset: 40, sum: crc32fast::hash(&bytes[..40]) };
-        let mut unfinished = Unfinished::default();
-        unfinished.begin(0, peer, transfer("doc", vec![0; 100]));
-        unfinished.begin(0, peer, sent.clone());
-        assert!(Arc::ptr_eq(&unfinished.find(peer, &doc, good).unwrap(), &sent));
-        assert!(unfinished.find(other, &doc, good).is_none());
-        assert!(unfinished.find(peer, &another, good).is_none());
-        let whole = crc32fast::hash(&bytes);
-        let bad = [
-            Offer { sum: good.sum ^ 1, ..good },
-            Offer { offset: 41, ..good },
-            Offer { total: total + 1, ..good },
-            Offer { offset: total, sum: whole, ..good },
-            Offer { offset: total + 1, sum: whole, ..good },
-            Offer { total: u64::MAX, offset: u64::MAX, sum: 0 },
-        ];
-        assert!(bad.into_iter().all(|offer| unfinished.find(peer, &doc, offer).is_none()));
-        // What is safe there is not kept.
-        unfinished.arrived(peer, &doc, &[(ReplicaId::from_u128(9), 4)].into_iter().collect());
-        assert!(unfinished.find(peer, &doc, good).is_some());
-        unfinished.arrived(peer, &doc, &[(ReplicaId::from_u128(9), 5)].into_iter().collect());
-        assert!(unfinished.sent.is_empty());
+        delta.map_or(Ok(()), |delta| self.handle_delta(now, id, index, delta))
     }
 
-    /// Regression test: of thirty peers that were sent one document, only the last could resume after their links
-    /// broke.
-    #[test]
-    fn what_many_are_sent_counts_once() {
-        let (mut unfinished, whole) = (Unfinished::default(), transfer("doc", vec![0; BIG]));
-        for n in 0..30 {
-            unfinished.begin(0, ReplicaId::from_u128(n), (*whole).clone().into());
+    /// Drops the incoming transfers that have stalled longest until the rest fit in memory.
+    pub(super) fn limit_incoming_transfers(&mut self, now: Millis) {
+        // The largest atomic transfer comes on top of the limit, so that it does not crowd out all others.
+        let atomic = self.links.values().filter(|link| link.handshake.supports(Capabilities::ATOMIC));
+        let largest = atomic.filter_map(|link| link.transfers.incoming()).map(|part| part.total).max();
+        let limit = (MAX_TOTAL_INCOMING / self.config.lane_count()).max(MAX_TRANSFER) + largest.unwrap_or(0);
+        let parts = self.links.iter().filter_map(|(id, link)| Some((link.transfers.incoming()?, id)));
+        let mut parts: Vec<_> =
+            parts.map(|(part, id)| (part.progress_at, part.len(), id, part.inherited)).collect();
+        let mut total: usize = parts.iter().map(|(_, bytes, ..)| bytes).sum();
+        if total <= limit {
+            return;
         }
-        assert_eq!(unfinished.sent.len(), 30);
-    }
-
-    /// Regression test: if a peer hung up after the first fragment, again and again, the transfer was kept each time.
-    #[test]
-    fn what_one_peer_is_sent_again_is_kept_once() {
-        let (mut unfinished, whole) = (Unfinished::default(), transfer("doc", vec![0; BIG]));
-        for now in 0..1_000 {
-            unfinished.begin(now, ReplicaId::from_u128(1), (*whole).clone().into());
+        parts.sort_unstable();
+        for (_, bytes, id, inherited) in parts {
+            if total <= limit {
+                return;
+            }
+            total -= bytes;
+            if !inherited {
+                self.close(now, id, "too many incoming transfers, and this one has stalled longest".into());
+            } else if let Some(link) = self.links.get_mut(&id) {
+                link.transfers.incoming = None;
+            }
         }
-        assert_eq!((unfinished.sent.len(), unfinished.next_deadline()), (1, Some(999 + KEPT_FOR)));
-    }
-
-    /// Whatever many peers start and never finish, the size and the time are limited.
-    #[test]
-    fn what_is_kept_is_bounded() {
-        let mut unfinished = Unfinished::default();
-        for n in 0..20 {
-            let peer = ReplicaId::from_u128(n);
-            let mut part = Reassembly::new("doc".parse().unwrap(), Kind::DOC, MAX_TRANSFER);
-            part.add(&part.doc.clone(), MAX_TRANSFER, 0, &vec![0; BIG]).unwrap();
-            let bulk = Bulk { transfer: transfer("doc", vec![0; BIG]), at: 0 };
-            unfinished.begin(0, peer, bulk.transfer.clone());
-            unfinished.broke(n as Millis, peer, Some(bulk), Some(part));
-            assert!(unfinished.sent.len() <= 4 && unfinished.came.len() <= 4);
-        }
-        assert_eq!((unfinished.sent.len(), unfinished.came.len()), (4, 4));
-        assert!(unfinished.take(ReplicaId::from_u128(15)).is_none()); // the oldest was dropped
-        assert!(unfinished.take(ReplicaId::from_u128(19)).is_some());
-        assert_eq!(unfinished.next_deadline(), Some(16 + KEPT_FOR));
-        unfinished.expire(18 + KEPT_FOR);
-        assert_eq!((unfinished.sent.len(), unfinished.came.len()), (1, 0));
-        unfinished.expire(19 + KEPT_FOR);
-        assert_eq!(unfinished.next_deadline(), None);
     }
 }

@@ -36,9 +36,9 @@ impl<D: Document> Node<D> {
             .collect();
         for id in silent {
             let Some(link) = self.links.get_mut(&id) else { continue };
-            link.docs.entry(doc.clone()).or_default().kind.get_or_insert(kind);
-            link.have.insert(doc.clone());
-            self.stirred = true;
+            link.docs.entry(doc).assume_kind(kind);
+            link.announcements.push(doc);
+            self.mark_links_dirty();
         }
     }
 
@@ -52,16 +52,17 @@ impl<D: Document> Node<D> {
     pub fn awaits_content(&self, doc: &DocId) -> bool {
         let version = self.docs.version(doc);
         self.links.daemons().any(|(_, link)| {
-            let peered = link.docs.get(doc).filter(|peered| !peered.refused);
-            let is_first = version.is_empty() || peered.is_some_and(|peered| !peered.synced);
+            let state = link.docs.get(doc).filter(|state| !state.is_refused());
+            let is_first = version.is_empty() || state.is_some_and(|state| !state.is_synced());
             is_first
-                && (link.is_receiving(doc) || peered.is_some_and(|peered| !version.covers(&peered.theirs)))
+                && (link.transfers.receiving() == Some(doc)
+                    || state.is_some_and(|state| !version.covers(state.reported())))
         })
     }
 
     fn is_unknown_on(&self, link: &Link, doc: &DocId) -> bool {
-        link.peer_interest.includes(doc)
-            && !link.had_equal(&self.config.interest, doc)
-            && !link.docs.get(doc).is_some_and(|peered| peered.heard)
+        link.scope.wants(doc)
+            && !link.was_in_sync(&self.config.interest, doc)
+            && !link.docs.get(doc).is_some_and(|state| state.has_version())
     }
 }

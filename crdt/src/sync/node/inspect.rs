@@ -3,8 +3,8 @@
 use crate::clock::version::VersionVector;
 use crate::delta::Delta;
 use crate::sync::anti_entropy::reconcile::Index;
-use crate::sync::docs::slot::Held;
-use crate::sync::node::{Node, slot};
+use crate::sync::docs::slot::DocSlot;
+use crate::sync::node::Node;
 use crate::sync::{Config, DocId, Document, Interest, Kind, LinkId, Millis, PeerInfo, Role, Traffic};
 
 impl<D: Document> Node<D> {
@@ -36,7 +36,7 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn memory(&self) -> (usize, usize) {
-        (self.ring.len(), self.memory)
+        (self.cache.len(), self.cache.memory())
     }
 
     /// All documents, including parked ones: name, kind, version. Ordered by [`DocId`], except that those only in a
@@ -54,7 +54,7 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn versions(&self) -> impl Iterator<Item = (&DocId, Kind, &VersionVector)> {
-        self.docs.iter().map(|(id, held)| (id, held.kind(), held.version()))
+        self.docs.iter().map(|(id, slot)| (id, slot.kind(), slot.version()))
     }
 
     /// The documents within an interest, ordered by [`DocId`].
@@ -74,7 +74,7 @@ impl<D: Document> Node<D> {
         &self,
         interest: &Interest,
     ) -> impl Iterator<Item = (&DocId, Kind, &VersionVector)> {
-        self.docs.within(interest).into_iter().map(|(id, held)| (id, held.kind(), held.version()))
+        self.docs.within(interest).into_iter().map(|(id, slot)| (id, slot.kind(), slot.version()))
     }
 
     /// The kind of a document.
@@ -92,7 +92,7 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn kind(&self, doc: &DocId) -> Option<Kind> {
-        self.docs.get(doc).map(Held::kind)
+        self.docs.get(doc).map(DocSlot::kind)
     }
 
     /// The number of documents with any content.
@@ -123,7 +123,7 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn written(&self) -> usize {
-        self.docs.index.len()
+        self.docs.index().len()
     }
 
     /// The version of a document, parked or not.
@@ -152,7 +152,7 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn version(&self, id: &DocId) -> Option<&VersionVector> {
-        self.docs.get(id).map(Held::version)
+        self.docs.get(id).map(DocSlot::version)
     }
 
     /// What a peer sent for a document that could not be merged: the peer had [forgotten](crate::Doc::forget) events
@@ -171,7 +171,7 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn ahead(&self, id: &DocId) -> Option<&Delta> {
-        self.docs.get(id)?.ahead()
+        self.docs.get(id)?.refused_snapshot()
     }
 
     /// A hash over all documents and their versions. A store can keep it to recognize this state later.
@@ -201,7 +201,7 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn fingerprint(&self) -> u64 {
-        self.docs.index.fingerprint()
+        self.docs.index().fingerprint()
     }
 
     /// The documents within an interest, as peers compare them: if two peers carry this interest and their
@@ -253,7 +253,7 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn doc(&self, id: &DocId) -> Option<&D> {
-        self.docs.get(id).and_then(Held::doc)
+        self.docs.get(id).and_then(DocSlot::doc)
     }
 
     /// The documents in memory, ordered by [`DocId`].
@@ -282,7 +282,7 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn docs(&self) -> impl Iterator<Item = (&DocId, &D)> {
-        self.docs.here().filter_map(|(id, held)| Some((id, held.doc()?)))
+        self.docs.here().filter_map(|(id, slot)| Some((id, slot.doc()?)))
     }
 
     /// The links with a finished handshake, with their peers and traffic.
@@ -312,7 +312,9 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn links(&self) -> impl Iterator<Item = (LinkId, &PeerInfo, &Traffic)> {
-        self.links.iter().filter_map(|(id, link)| link.peer.as_ref().map(|peer| (id, peer, &link.traffic)))
+        self.links
+            .iter()
+            .filter_map(|(id, link)| link.handshake.peer().map(|peer| (id, peer, link.wire.traffic())))
     }
 
     /// The traffic over all links, current and past, to peers of this role.
@@ -341,8 +343,10 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn traffic(&self, role: Role) -> Traffic {
-        let mut sum = self.past[slot(role)];
-        self.links().filter(|(_, peer, _)| peer.role == role).for_each(|(_, _, t)| sum += *t);
+        let mut sum = self.closed_traffic.get(role);
+        for (_, _, traffic) in self.links().filter(|(_, peer, _)| peer.role == role) {
+            sum += *traffic;
+        }
         sum
     }
 
@@ -363,7 +367,7 @@ impl<D: Document> Node<D> {
     /// assert_eq!(b.peer_interest(link), Some(&notes));
     /// ```
     pub fn peer_interest(&self, link: LinkId) -> Option<&Interest> {
-        self.links.get(&link).filter(|link| link.peer.is_some()).map(|link| &link.peer_interest)
+        self.links.get(&link).filter(|link| link.handshake.peer().is_some()).map(|link| link.scope.interest())
     }
 
     /// The documents for which the peer on this link accepts edits: everything that it [wants](Self::peer_interest),
@@ -387,8 +391,7 @@ impl<D: Document> Node<D> {
     /// assert_eq!(b.peer_takes(link), Some(&Interest::default())); // nothing
     /// ```
     pub fn peer_takes(&self, link: LinkId) -> Option<&Interest> {
-        let taken = self.links.get(&link).and_then(|link| link.taken.as_ref());
-        taken.or_else(|| self.peer_interest(link))
+        self.links.get(&link).filter(|link| link.handshake.peer().is_some()).map(|link| link.scope.writable())
     }
 
     /// What the peer on this link has of a document: for a client what it has confirmed, for a daemon also what was
@@ -420,10 +423,10 @@ impl<D: Document> Node<D> {
     pub fn peer_version(&self, link: LinkId, doc: &DocId) -> Option<&VersionVector> {
         let link = self.links.get(&link)?;
         match link.docs.get(doc) {
-            Some(peered) if self.config.role == Role::Client => Some(&peered.theirs),
-            Some(peered) => Some(&peered.known),
-            // It has not changed since both sides had the same.
-            None => self.version(doc).filter(|_| link.had_equal(&self.config.interest, doc)),
+            Some(state) if self.config.role == Role::Client => Some(state.reported()),
+            Some(state) => Some(state.known()),
+            // The document has not changed since the digests were equal.
+            None => self.version(doc).filter(|_| link.was_in_sync(&self.config.interest, doc)),
         }
     }
 
@@ -456,10 +459,10 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn behind(&self, link: LinkId) -> u64 {
-        let docs = self.links.get(&link).into_iter().flat_map(|link| &link.docs);
-        docs.map(|(doc, peered)| {
-            let version = if self.docs.is_here(doc) { self.version(doc) } else { peered.announced.as_ref() };
-            version.map_or(0, |version| version.since(&peered.known).map(|span| span.len()).sum())
+        let docs = self.links.get(&link).into_iter().flat_map(|link| link.docs.iter());
+        docs.map(|(doc, state)| {
+            let version = if self.docs.is_here(doc) { self.version(doc) } else { state.announced() };
+            version.map_or(0, |version| version.since(state.known()).map(|span| span.len()).sum())
         })
         .sum()
     }
@@ -493,8 +496,8 @@ impl<D: Document> Node<D> {
     /// ```
     pub fn is_synced(&self, link: LinkId, doc: &DocId) -> bool {
         let Some(link) = self.links.get(&link) else { return false };
-        let synced = link.docs.get(doc).is_some_and(|peered| peered.synced);
-        synced || link.had_equal(&self.config.interest, doc)
+        let synced = link.docs.get(doc).is_some_and(|state| state.is_synced());
+        synced || link.was_in_sync(&self.config.interest, doc)
     }
 
     /// Whether this side and the peer have once had the same versions of everything that both want, since they were
@@ -517,7 +520,9 @@ impl<D: Document> Node<D> {
     /// assert!(a.is_in_step(link)); // both have nothing
     /// ```
     pub fn is_in_step(&self, link: LinkId) -> bool {
-        self.links.get(&link).is_some_and(|link| link.is_in_step(&self.config.interest))
+        self.links
+            .get(&link)
+            .is_some_and(|link| link.docs.is_in_sync(&self.config.interest, link.scope.interest()))
     }
 
     /// Whether the peer is known to have something that is wanted here but missing: it is on its way, has to wait, or
@@ -548,9 +553,9 @@ impl<D: Document> Node<D> {
     pub fn lacks(&self, link: LinkId) -> bool {
         let Some(link) = self.links.get(&link) else { return false };
         let mut missing =
-            link.docs.iter().filter(|(doc, peered)| !self.docs.version(doc).covers(&peered.theirs));
-        link.reassembly.as_ref().is_some_and(|part| !part.offered)
-            || missing.any(|(doc, _)| self.config.interest.includes(doc) && link.may_write(doc))
+            link.docs.iter().filter(|(doc, state)| !self.docs.version(doc).covers(state.reported()));
+        link.transfers.receiving().is_some()
+            || missing.any(|(doc, _)| self.config.interest.includes(doc) && link.scope.may_write(doc))
     }
 
     /// The version of a document that the peer on this link has reported as safe on its disk.
@@ -583,8 +588,8 @@ impl<D: Document> Node<D> {
     /// ```
     pub fn peer_durable(&self, link: LinkId, doc: &DocId) -> Option<&VersionVector> {
         let link = self.links.get(&link)?;
-        let known = link.docs.get(doc).map(|peered| &peered.durable);
-        known.or_else(|| self.version(doc).filter(|_| link.rests_safe(doc)))
+        let known = link.docs.get(doc).map(|state| state.durable());
+        known.or_else(|| self.version(doc).filter(|_| link.docs.is_compacted_durable(doc)))
     }
 
     /// The version of a document that is safe on this peer's own disk.
@@ -614,7 +619,7 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn durable(&self, doc: &DocId) -> Option<&VersionVector> {
-        self.docs.get(doc).map(Held::durable)
+        self.docs.get(doc).map(DocSlot::durable)
     }
 
     /// When to call [`handle`](Self::handle) with [`Input::Wake`](crate::sync::Input::Wake); `None` if nothing is waiting
@@ -633,12 +638,15 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn next_deadline(&self) -> Option<Millis> {
-        let at_once = self.shared.has_more().then_some(0);
-        let links = self.links.next_deadline().into_iter().chain(self.feed.look_at).chain(at_once);
-        let early = self.early.next_deadline(self.config.max_drift);
-        let links = links
-            .chain(self.unfinished.next_deadline())
-            .chain(self.spared.as_ref().map(|spared| spared.until));
-        links.chain(self.presences.next_deadline()).chain(self.questions.next_deadline()).chain(early).min()
+        let deadlines = [
+            self.links.next_deadline(),
+            self.anti_entropy.next_deadline(),
+            self.unfinished.next_deadline(),
+            self.cache.next_deadline(),
+            self.presences.next_deadline(),
+            self.queries.next_deadline(),
+            self.clock_skew.next_deadline(self.config.max_drift),
+        ];
+        deadlines.into_iter().flatten().min()
     }
 }

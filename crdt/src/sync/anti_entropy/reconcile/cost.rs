@@ -97,7 +97,7 @@ pub fn rehearse_sketch(a: &Sketch, b: &Sketch) -> Option<Cost> {
         }
         sent = cells;
         cells += more_cells(cells);
-        cost.bytes += size(&Frame::More { from: sent as u64, count: (cells - sent) as u64 });
+        cost.bytes += size(&Frame::RequestCells { from: sent as u64, count: (cells - sent) as u64 });
         cost.turns += 1;
     }
 }

@@ -10,7 +10,7 @@ use crate::sync::docs::catalogue::{self, Catalogue};
 
 /// Documents that are only on disk: a total for each prefix of [`PART_DEPTH`] nibbles, by the first place with it.
 #[derive(Clone, Debug)]
-pub(super) struct Resting {
+pub(super) struct OnDisk {
     pub(super) disk: Arc<dyn Catalogue>,
     /// Their names start with one of these, and with no other of them.
     pub(super) prefixes: Vec<String>,
@@ -18,7 +18,7 @@ pub(super) struct Resting {
     pub(super) all: Total,
 }
 
-impl Resting {
+impl OnDisk {
     /// Adds documents of one part at once.
     pub(super) fn add_part(&mut self, part: u64, total: Total) {
         if total.count > 0 {

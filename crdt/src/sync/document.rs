@@ -1,0 +1,130 @@
+//! What a node needs from the documents that it hosts: the [`Document`] trait, and the [`Kind`] that tells
+//! document types apart.
+
+use crate::clock::id::ReplicaId;
+use crate::delta::{Delta, Replicated};
+#[cfg(doc)]
+use crate::sync::{Config, Node};
+
+/// The kind of a document, which determines how it merges; the number is used by the protocol and on disk.
+///
+/// ```
+/// use crdt::doc::AnyDoc;
+/// use crdt::sync::{Document, Kind};
+/// # use crdt::ReplicaId;
+/// assert_eq!(AnyDoc::create(Kind::DOC, ReplicaId::from_u128(1)).map(|doc| doc.kind()), Some(Kind::DOC));
+/// assert!(AnyDoc::create(Kind(99), ReplicaId::from_u128(1)).is_none());
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct Kind(pub u8);
+
+impl Kind {
+    /// A `Doc` of this crate.
+    pub const DOC: Kind = Kind(0);
+    /// An automerge document.
+    pub const AUTOMERGE: Kind = Kind(1);
+    /// A Yjs document.
+    pub const YJS: Kind = Kind(2);
+    /// What is left of a [deleted](Node::delete) document of any kind: it replaces all other kinds.
+    pub const DELETED: Kind = Kind(3);
+}
+
+/// A document that a `Node` can host.
+///
+/// ```
+/// use crdt::sync::{Document, Kind};
+/// use crdt::{Applied, ApplyError, Delta, Doc, ReplicaId, Replicated, VersionVector};
+///
+/// /// Documents of one kind only.
+/// struct Note(Doc);
+///
+/// impl Replicated for Note {
+///     fn version(&self) -> &VersionVector {
+///         self.0.version()
+///     }
+///     fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta {
+///         self.0.delta_between(since, until)
+///     }
+///     fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
+///         self.0.apply(delta)
+///     }
+/// }
+///
+/// impl Document for Note {
+///     fn create(kind: Kind, author: ReplicaId) -> Option<Self> {
+///         (kind == Kind::DOC).then(|| Note(Doc::new(author)))
+///     }
+///     fn kind(&self) -> Kind {
+///         Kind::DOC
+///     }
+/// }
+///
+/// assert!(Note::create(Kind::AUTOMERGE, ReplicaId::from_u128(1)).is_none());
+/// ```
+pub trait Document: Replicated + Sized {
+    /// An empty document of `kind` that writes as `author`; `None` if this program does not support the kind.
+    fn create(kind: Kind, author: ReplicaId) -> Option<Self>;
+
+    /// The kind of this document.
+    fn kind(&self) -> Kind;
+
+    /// Whether it holds more than its events tell, such as subscriptions: then it stays in memory.
+    fn is_watched(&self) -> bool {
+        false
+    }
+
+    /// Whether documents of this kind must get each difference as a whole, because their deltas do not say what they depend on.
+    /// Their edits may then cross more links than necessary in a graph with cycles.
+    fn needs_atomic_delivery(kind: Kind) -> bool {
+        let _ = kind;
+        false
+    }
+
+    /// How many bytes a delta of it counts for in memory: its size, or more if far more is packed in it. One from a peer
+    /// that counts for over 8 MiB and for more than its size is refused.
+    fn weight(&self, delta: &Delta) -> usize {
+        delta.body.len()
+    }
+}
+
+/// Why a document could not be opened. Nothing was changed.
+///
+/// ```
+/// use crdt::doc::AnyDoc;
+/// use crdt::sync::{Config, Kind, Node, OpenError, Role};
+/// # use crdt::ReplicaId;
+/// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+/// assert!(matches!(node.open(&"notes/a".parse()?, Kind(99)), Err(OpenError::UnknownKind(Kind(99)))));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OpenError {
+    /// This program does not support the kind.
+    UnknownKind(Kind),
+    /// The document exists with another kind.
+    OtherKind(Kind),
+    /// The node already holds the maximum number of documents.
+    TooMany,
+    /// It is not in memory: see [`Node::ensure`].
+    Parked,
+    /// It could not be read back from disk, so it is unknown which events this peer wrote in it.
+    Lost,
+    /// It is not among those that this daemon [carries](Config::carries).
+    NotCarried,
+    /// It was [deleted](Node::delete).
+    Deleted,
+    /// It has the maximum number of writers; only those can continue.
+    TooManyWriters,
+}
+
+messages! { OpenError {
+    Self::UnknownKind(kind) => "this program does not support documents of kind {}; nothing was changed" with kind.0,
+    Self::OtherKind(kind) => "the document already exists with kind {}; it is unchanged" with kind.0,
+    Self::TooMany => "the node already holds the maximum number of documents; nothing was changed",
+    Self::Parked => "the document is on disk and not in memory yet; it is unchanged",
+    Self::Lost => "the document could not be read back from disk, so it cannot be edited here; nothing was changed",
+    Self::NotCarried => "this daemon does not carry documents with that name; nothing was changed",
+    Self::Deleted => "the document was deleted, and its name cannot be used again; nothing was changed",
+    Self::TooManyWriters => "the document has the maximum number of writers; nothing was changed. Continue in a new one",
+} }

@@ -1,0 +1,196 @@
+//! Have frames, by which peers announce their versions of a document.
+
+use std::collections::BTreeSet;
+
+use crate::clock::version::VersionVector;
+use crate::sync::frame::{AGE_STEP, Entry, Frame};
+use crate::sync::link::Fault;
+use crate::sync::link::handshake::Capabilities;
+use crate::sync::node::Node;
+use crate::sync::{DocId, Document, Kind, LinkId, MAX_VERSION_ENTRIES, Millis};
+
+/// A peer that lacks at most this many events of a document is served like one that is up to date.
+const NEARLY_CAUGHT_UP: u64 = 32;
+
+/// The documents to announce on one link.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Announcements {
+    /// Documents to announce now.
+    due: BTreeSet<DocId>,
+    /// Documents to announce at `flush_at`, so that one Have covers many changes.
+    delayed: BTreeSet<DocId>,
+    flush_at: Option<Millis>,
+    /// Documents with events that were not pushed because the peer pruned their authors.
+    withheld: BTreeSet<DocId>,
+}
+
+impl Announcements {
+    /// Announces a document as soon as possible. Returns `false` if it was due already.
+    pub(crate) fn push(&mut self, doc: &DocId) -> bool {
+        self.due.insert(doc.clone())
+    }
+
+    /// Announces a document with the next batch, which is sent at `at` unless it has a time already.
+    pub(crate) fn push_delayed(&mut self, at: Millis, doc: &DocId) {
+        if !self.delayed.contains(doc) {
+            self.delayed.insert(doc.clone());
+            self.flush_at.get_or_insert(at);
+        }
+    }
+
+    /// Records that events of a document are announced instead of pushed.
+    pub(super) fn withhold(&mut self, at: Millis, doc: &DocId) {
+        self.withheld.insert(doc.clone());
+        self.push_delayed(at, doc);
+    }
+
+    /// Records that nothing of a document is withheld any more.
+    pub(super) fn release(&mut self, doc: &DocId) {
+        self.withheld.remove(doc);
+    }
+
+    pub(super) fn withheld(&self) -> impl Iterator<Item = &DocId> {
+        self.withheld.iter()
+    }
+
+    /// Makes the delayed announcements due now.
+    pub(crate) fn flush_delayed(&mut self) {
+        self.due.append(&mut self.delayed);
+    }
+
+    pub(crate) fn has_work(&self) -> bool {
+        !self.due.is_empty()
+    }
+
+    fn next(&mut self) -> Option<DocId> {
+        self.due.pop_first()
+    }
+
+    pub(crate) fn deadline(&self) -> Option<Millis> {
+        self.flush_at
+    }
+
+    pub(crate) fn handle_timeout(&mut self, now: Millis) {
+        if self.flush_at.take_if(|at| *at <= now).is_some() {
+            self.due.extend(std::mem::take(&mut self.delayed));
+        }
+    }
+
+    pub(crate) fn contains(&self, doc: &DocId) -> bool {
+        [&self.due, &self.delayed, &self.withheld].iter().any(|set| set.contains(doc))
+    }
+
+    /// Whether nothing is due or withheld. A delayed announcement recreates the state that it needs.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.due.is_empty() && self.withheld.is_empty()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn len(&self) -> usize {
+        self.due.len()
+    }
+
+    #[cfg(feature = "testkit")]
+    pub(crate) fn normalize(&mut self, now: Millis) {
+        self.flush_at = self.flush_at.map(|at| at.saturating_sub(now));
+    }
+
+    /// Loses the delayed announcements, as an injected bug.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn drop_delayed(&mut self) {
+        (self.flush_at, self.delayed) = Default::default();
+    }
+}
+
+impl<D: Document> Node<D> {
+    pub(crate) fn stage_have(&mut self, now: Millis, id: LinkId) -> Result<(), Fault> {
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        let Some(doc) = link.announcements.next() else { return Ok(()) };
+        if !link.scope.accepts_name(&doc) {
+            self.outputs.extend(link.scope.hide(id, &doc));
+            return Ok(());
+        }
+        let Some(kind) = self.docs.kind(&doc).or_else(|| link.docs.kind(&doc)) else { return Ok(()) };
+        let version = self.docs.version(&doc);
+        link.infer_version(&self.config.interest, &doc, version, &[]);
+        // A client whose last edits are not durable yet is at least told that they have arrived.
+        let confirm_receipt = !link.handshake.is_daemon() && self.acks.is_owed(&doc, id);
+        let Some(have) = link.docs.entry(&doc).next_have(version, confirm_receipt) else { return Ok(()) };
+        // Ages let the peer see whether the events would have arrived sooner over this link.
+        let slot =
+            self.docs.get(&doc).filter(|_| have.is_update && link.handshake.supports(Capabilities::AGES));
+        let age = |(replica, seq)| slot.and_then(|slot| slot.age(now, replica, seq));
+        let mut ages: Vec<u64> =
+            have.entries.iter().map(|entry| age(entry).map_or(0, |(age, _)| age / AGE_STEP + 1)).collect();
+        if ages.iter().all(|age| *age == 0) {
+            ages.clear();
+        }
+        let frame = Frame::Have {
+            doc: link.doc_index(&doc, kind)?,
+            version: link.wire.encode_version(&have.entries)?,
+            ages,
+        };
+        link.wire.stage(&frame);
+        self.compact_peer_doc(id, &doc);
+        Ok(())
+    }
+
+    pub(crate) fn handle_have(
+        &mut self,
+        now: Millis,
+        id: LinkId,
+        index: u64,
+        entries: &[Entry],
+        ages: &[u64],
+    ) -> Result<(), Fault> {
+        let Some(link) = self.links.get(&id) else { return Ok(()) };
+        let (doc, kind) = link.wire.doc_at(index)?;
+        let theirs = link.wire.decode_version(entries)?;
+        // Near the peer's memory limit, new documents are skipped. The next digest finds them again.
+        let is_full = link.docs.charged_entries() > self.max_charged_entries() / 4 * 3;
+        if is_full && !link.docs.contains(&doc) || !self.admit_doc(id, &doc, kind) {
+            return Ok(());
+        }
+        self.record_peer_version(now, id, &doc, kind, &theirs)?;
+        self.mark_version_known(id, &doc);
+        for ((replica, seq), age) in entries.iter().zip(ages).filter(|(_, age)| **age > 0) {
+            let Some(link) = self.links.get(&id) else { break };
+            let author = link.wire.replica_at(*replica)?;
+            self.compare_paths(now, id, &doc, author, *seq, (age - 1).saturating_mul(AGE_STEP));
+        }
+        self.compact_peer_doc(id, &doc);
+        Ok(())
+    }
+
+    /// Records an announced version, and schedules what follows: our own Have, a delta, or a request.
+    fn record_peer_version(
+        &mut self,
+        now: Millis,
+        id: LinkId,
+        doc: &DocId,
+        kind: Kind,
+        theirs: &VersionVector,
+    ) -> Result<(), Fault> {
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        let version = self.docs.version(doc);
+        link.infer_version(&self.config.interest, doc, version, &[]);
+        if link.docs.charge(doc, |state| state.record_have(kind, theirs)) {
+            link.announcements.push(doc);
+        }
+        let state = link.docs.entry(doc);
+        if state.reported().len() > MAX_VERSION_ENTRIES {
+            return Err("the peer announced more writers than a document may have".into());
+        }
+        match version.since(state.known()).fold(0, |sum: u64, span| sum.saturating_add(span.len())) {
+            0 => {}
+            1..=NEARLY_CAUGHT_UP if !state.known().is_empty() => link.queue.push_live(doc),
+            _ => link.queue.push_backlog(doc),
+        }
+        // A client may hold documents that it writes but does not want to receive.
+        let wanted = link.scope.may_write(doc) && self.config.interest.includes(doc);
+        if wanted && !version.covers(state.reported()) && !state.is_refused() {
+            link.requests.schedule(doc, now, self.plumtree.graft_timeout(), state.reported(), version);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,229 @@
+//! The interface between a node and the shell that does its I/O: [`Input`] goes in and [`Output`] comes out.
+
+use std::sync::Arc;
+
+use crate::clock::id::{ReplicaId, Span};
+use crate::clock::version::VersionVector;
+use crate::delta::Delta;
+#[cfg(doc)]
+use crate::sync::{Config, Lent, Node};
+use crate::sync::{DocId, Kind, Millis, Role};
+
+/// An event for a `Node`.
+///
+/// ```
+/// use crdt::doc::AnyDoc;
+/// use crdt::sync::{Config, Input, LinkId, Node, Role};
+/// # use crdt::ReplicaId;
+/// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+/// let link = LinkId(7);
+/// node.handle(0, Input::LinkUp { link, dialed: true });
+/// node.handle(20, Input::LinkDown { link });
+/// node.handle(1_000, Input::Wake);
+/// assert_eq!(node.links().count(), 0);
+/// ```
+#[derive(Clone, Debug)]
+pub enum Input {
+    /// A connection to a peer is open.
+    LinkUp {
+        /// Its number, which must be new.
+        link: LinkId,
+        /// Whether this side opened it.
+        dialed: bool,
+    },
+    /// The connection is gone; messages in transit may be lost.
+    LinkDown {
+        /// Its number.
+        link: LinkId,
+    },
+    /// One whole message arrived, as the peer's [`Node::poll_transmit`] returned it.
+    Frame {
+        /// The link that it came from.
+        link: LinkId,
+        /// The message.
+        bytes: Vec<u8>,
+    },
+    /// The store has written the document's events up to this version and synced them to disk.
+    Durable {
+        /// The document.
+        doc: DocId,
+        /// The version that is safe.
+        version: VersionVector,
+    },
+    /// The deadline has come. Any other time is harmless, too.
+    Wake,
+}
+
+/// What a `Node` asks its shell to do, or reports to it.
+///
+/// ```
+/// use crdt::doc::AnyDoc;
+/// use crdt::sync::{Config, Kind, Node, Output, Role};
+/// # use crdt::ReplicaId;
+/// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+/// node.edit(0, &"a".parse()?, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)))?;
+/// let mut disk = Vec::new();
+/// while let Some(output) = node.poll_output() {
+///     match output {
+///         Output::Store { doc, delta, .. } => disk.push((doc, delta.to_bytes())),
+///         Output::Changed { from, .. } => assert!(from.is_none()), // a local edit
+///         _ => {}
+///     }
+/// }
+/// assert_eq!(disk.len(), 1);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug)]
+pub enum Output {
+    /// The link has something to send: call [`Node::poll_transmit`] when its socket can take a message.
+    Ready {
+        /// The link.
+        link: LinkId,
+    },
+    /// A parked document is needed: load it, and call [`Node::loaded`].
+    Load {
+        /// The document.
+        doc: DocId,
+    },
+    /// Some work takes long: take the document with [`Node::next_aside`], call [`Lent::work`] elsewhere, and return
+    /// it with [`Node::give_back`].
+    Aside {
+        /// The document.
+        doc: DocId,
+    },
+    /// Store this delta, and send [`Input::Durable`] once it is safe.
+    Store {
+        /// The document.
+        doc: DocId,
+        /// Its kind.
+        kind: Kind,
+        /// New events.
+        delta: Arc<Delta>,
+    },
+    /// The document has new events.
+    Changed {
+        /// The document.
+        doc: DocId,
+        /// The new events.
+        novel: Vec<Span>,
+        /// The link that brought them; `None` for a local edit.
+        from: Option<LinkId>,
+    },
+    /// The document was deleted, here or elsewhere; only a record of that is left.
+    Deleted {
+        /// The document.
+        doc: DocId,
+    },
+    /// The peer has introduced itself.
+    Hello {
+        /// The link.
+        link: LinkId,
+        /// The peer.
+        peer: PeerInfo,
+    },
+    /// Both sides have the same versions of all documents that both want: for the first time on this link, or since
+    /// either changed what it wants. All of these documents [are synced](Node::is_synced) then.
+    InStep {
+        /// The link.
+        link: LinkId,
+    },
+    /// For the first time on this link, everything that the peer claimed to have of this document is here. Between
+    /// daemons, this is not reported for each document when they are [in step](Self::InStep).
+    Synced {
+        /// The link.
+        link: LinkId,
+        /// The document.
+        doc: DocId,
+    },
+    /// The peer reports that these events are safe on its disk.
+    Acked {
+        /// The link.
+        link: LinkId,
+        /// The document.
+        doc: DocId,
+        /// The version that is safe there.
+        version: VersionVector,
+    },
+    /// A peer answered a question of [`Node::ask`] with yes.
+    Answered {
+        /// The number of the question.
+        question: u64,
+        /// The document that it is about.
+        doc: DocId,
+        /// The peer that has what was asked for.
+        by: ReplicaId,
+    },
+    /// Somebody's presence in a document, such as a cursor or a name. `None` when it has ended.
+    Presence {
+        /// The document.
+        doc: DocId,
+        /// The replica whose presence it is.
+        from: ReplicaId,
+        /// The value that its app has set.
+        value: Option<Vec<u8>>,
+    },
+    /// The document rejected well-formed data from the peer: somebody's replica was copied, or is malicious. No more
+    /// of this document is accepted on this link; everything else continues.
+    Refused {
+        /// The link.
+        link: LinkId,
+        /// The document.
+        doc: DocId,
+        /// The reason.
+        reason: String,
+    },
+    /// A peer sent events of an author whose stamps are further ahead of the wall clock than [`Config::max_drift`]:
+    /// either the author's clock or the local one is wrong. They are held back, with everything that builds on them,
+    /// and accepted once their time has come; everything else continues. Reported once for each author in a document.
+    Early {
+        /// The link.
+        link: LinkId,
+        /// The document.
+        doc: DocId,
+        /// The author.
+        author: ReplicaId,
+        /// How far the latest one is ahead, in ms.
+        ahead: Millis,
+    },
+    /// Close the connection; the node has already forgotten the link.
+    Close {
+        /// The link.
+        link: LinkId,
+        /// The reason, for the close frame and the log.
+        reason: String,
+    },
+}
+
+/// What a peer says about itself.
+///
+/// ```
+/// use crdt::sync::{PeerInfo, Role};
+/// # use crdt::ReplicaId;
+/// # let peer = PeerInfo { id: ReplicaId::from_u128(7), name: "phone".into(), address: String::new(), role: Role::Client };
+/// assert_eq!(format!("{} ({})", peer.name, peer.id.short()), "phone (00000007)");
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct PeerInfo {
+    /// Its id, which is new for each start.
+    pub id: ReplicaId,
+    /// Its name for people.
+    pub name: String,
+    /// The address where others can dial it; empty if there is none.
+    pub address: String,
+    /// Its role in the graph.
+    pub role: Role,
+}
+
+/// A link to a peer. The shell numbers its connections, and never uses a number twice.
+///
+/// ```
+/// use crdt::sync::LinkId;
+/// let mut last = 0;
+/// let mut connected = || {
+///     last += 1;
+///     LinkId(last)
+/// };
+/// assert_ne!(connected(), connected());
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct LinkId(pub u64);

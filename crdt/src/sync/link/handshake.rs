@@ -1,0 +1,198 @@
+//! The handshake: each side starts with a Hello frame that says who it is, what it wants and what it supports.
+
+use crate::clock::id::ReplicaId;
+use crate::sync::frame::{Frame, Hello};
+use crate::sync::link::Fault;
+use crate::sync::link::scope::split_long_names;
+use crate::sync::node::Node;
+use crate::sync::{Document, Interest, LinkId, Millis, Output, PROTOCOL, PeerInfo, Role};
+
+/// The optional features that a peer supports, as the bits of its Hello.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Capabilities(u64);
+
+impl Capabilities {
+    /// Anti-entropy by sketches.
+    pub(crate) const SKETCHES: Self = Self(1);
+    /// The ResetDictionary frame.
+    pub(crate) const DICTIONARY_RESET: Self = Self(2);
+    /// Range reconciliation over the shared documents, when the two sides share only some.
+    const SCOPED_RANGES: Self = Self(4);
+    /// Have and Presence frames with ages.
+    pub(crate) const AGES: Self = Self(8);
+    /// A digest of only some documents ends with a fingerprint of the interest that selects them.
+    pub(crate) const SCOPED_DIGESTS: Self = Self(16);
+    /// Document names over 128 bytes, and presence over 4 KiB.
+    const LONG_NAMES: Self = Self(32);
+    /// The Broadcast frame.
+    const BROADCASTS: Self = Self(64);
+    /// [Atomic delivery](crate::sync::gossip::atomic), and the larger transfers that it needs.
+    pub(crate) const ATOMIC: Self = Self(128);
+
+    /// The capabilities of this program.
+    fn ours(has_sketch: bool) -> Self {
+        let always = Self::DICTIONARY_RESET.0
+            | Self::SCOPED_RANGES.0
+            | Self::AGES.0
+            | Self::SCOPED_DIGESTS.0
+            | Self::LONG_NAMES.0
+            | Self::BROADCASTS.0
+            | Self::ATOMIC.0;
+        Self(always | if has_sketch { Self::SKETCHES.0 } else { 0 })
+    }
+
+    fn contains(self, feature: Self) -> bool {
+        self.0 & feature.0 != 0
+    }
+}
+
+/// The progress and the result of the handshake on one link.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Handshake {
+    /// Whether this side opened the connection.
+    dialed: bool,
+    hello_sent: bool,
+    peer: Option<PeerInfo>,
+    capabilities: Capabilities,
+}
+
+impl Handshake {
+    pub(super) fn new(dialed: bool) -> Self {
+        Handshake { dialed, ..Self::default() }
+    }
+
+    /// Records the peer's Hello. Use `Links::set_peer`, which also indexes the link.
+    pub(super) fn complete(&mut self, peer: PeerInfo, capabilities: Capabilities) {
+        (self.peer, self.capabilities) = (Some(peer), capabilities);
+    }
+
+    /// Whether our Hello is still to be sent.
+    pub(crate) fn has_work(&self) -> bool {
+        !self.hello_sent
+    }
+
+    pub(crate) fn is_dialed(&self) -> bool {
+        self.dialed
+    }
+
+    /// The peer, once its Hello has arrived.
+    pub(crate) fn peer(&self) -> Option<&PeerInfo> {
+        self.peer.as_ref()
+    }
+
+    pub(crate) fn peer_id(&self) -> Option<ReplicaId> {
+        self.peer.as_ref().map(|peer| peer.id)
+    }
+
+    pub(crate) fn is_daemon(&self) -> bool {
+        self.peer.as_ref().is_some_and(|peer| peer.role == Role::Daemon)
+    }
+
+    pub(crate) fn is_client(&self) -> bool {
+        self.peer.as_ref().is_some_and(|peer| peer.role == Role::Client)
+    }
+
+    /// Whether the peer may speak for a replica. Daemons relay for anyone; a client speaks only for itself.
+    pub(crate) fn may_speak_for(&self, replica: ReplicaId) -> bool {
+        !self.is_client() || self.peer_id() == Some(replica)
+    }
+
+    /// Whether this side starts an exchange that only one side should start: the lower id does.
+    pub(crate) fn is_initiator(&self, our_id: ReplicaId) -> bool {
+        self.peer_id().is_some_and(|peer| our_id < peer)
+    }
+
+    pub(crate) fn supports(&self, feature: Capabilities) -> bool {
+        self.capabilities.contains(feature)
+    }
+
+    /// Checks that the handshake comes first, and only once.
+    pub(crate) fn check_order(&self, frame: &Frame) -> Result<(), Fault> {
+        if self.peer.is_some() == matches!(frame, Frame::Hello(_) | Frame::LongInterest(_)) {
+            return Err("a connection must start with exactly one Hello frame".into());
+        }
+        Ok(())
+    }
+}
+
+impl<D: Document> Node<D> {
+    pub(crate) fn stage_hello(&mut self, id: LinkId) {
+        let Some(link) = self.links.get_mut(&id) else { return };
+        link.handshake.hello_sent = true;
+        let (interest, long) = split_long_names(link.scope.restrict(&self.config.interest));
+        if long != Interest::default() {
+            link.wire.stage(&Frame::LongInterest(long));
+        }
+        link.wire.stage(&Frame::Hello(Hello {
+            oldest: PROTOCOL,
+            newest: PROTOCOL,
+            id: self.config.id,
+            name: printable(&self.config.name),
+            address: printable(&self.config.address),
+            role: self.config.role,
+            interest,
+            required: 0,
+            optional: Capabilities::ours(self.anti_entropy.has_sketch()).0,
+        }));
+    }
+
+    pub(crate) fn handle_hello(&mut self, now: Millis, id: LinkId, hello: Hello) -> Result<(), Fault> {
+        check_hello(&hello, self.config.id)?;
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        let capabilities = Capabilities(hello.optional);
+        let is_legacy = !capabilities.contains(Capabilities::LONG_NAMES);
+        let theirs = link.scope.admit(hello.role, hello.interest, is_legacy)?;
+        if hello.role == Role::Daemon && capabilities.contains(Capabilities::BROADCASTS) {
+            link.broadcasts.enable();
+        }
+        let next_digest = now.saturating_add(self.rng.jitter(self.config.anti_entropy_interval));
+        let peer = PeerInfo { id: hello.id, name: hello.name, address: hello.address, role: hello.role };
+        self.renew_own_presence(now);
+        self.links.set_interest(id, theirs.clone());
+        self.links.set_peer(id, peer.clone(), capabilities);
+        if let Some(link) = self.links.get_mut(&id) {
+            link.digests.start_round(next_digest);
+        }
+        self.offer_resume(now, id, peer.id);
+        self.outputs.push_back(Output::Hello { link: id, peer });
+        self.docs.index_prefixes_for(&theirs);
+        self.announce_write_only_docs(id, &theirs);
+        self.queue_all_presence(now, id, &theirs);
+        self.queue_all_queries(id);
+        Ok(())
+    }
+
+    /// Announces the documents that this client has written and only the peer wants. No digest covers them.
+    fn announce_write_only_docs(&mut self, id: LinkId, theirs: &Interest) {
+        let ours = &self.config.interest;
+        if self.config.role != Role::Client || *ours == Interest::everything() {
+            return;
+        }
+        let Some(link) = self.links.get_mut(&id) else { return };
+        for doc in self.docs.within(theirs).into_keys().filter(|doc| !ours.includes(doc)) {
+            link.announcements.push(doc);
+        }
+    }
+}
+
+fn check_hello(hello: &Hello, our_id: ReplicaId) -> Result<(), Fault> {
+    let Hello { oldest, newest, .. } = *hello;
+    if oldest > PROTOCOL || newest < PROTOCOL {
+        Err(format!(
+            "the peer speaks protocol versions {oldest} to {newest}, but this node speaks {PROTOCOL}"
+        ))
+    } else if hello.required != 0 {
+        Err("the peer requires features that this node does not support".into())
+    } else if hello.id == our_id {
+        Err("the node is connected to itself".into())
+    } else if hello.name.chars().chain(hello.address.chars()).any(char::is_control) {
+        Err("the peer's name or address contains control characters".into())
+    } else {
+        Ok(())
+    }
+}
+
+/// Makes a name or address fit for a Hello. Peers close the link if it contains control characters.
+fn printable(text: &str) -> String {
+    text.chars().map(|c| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c }).take(256).collect()
+}

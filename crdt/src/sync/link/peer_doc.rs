@@ -1,0 +1,320 @@
+//! [`PeerDocState`]: what the peer on a link has of one document, and what it has been told about it.
+
+use std::collections::BTreeSet;
+
+use crate::clock::id::{ReplicaId, Span};
+use crate::clock::version::VersionVector;
+use crate::delta::Delta;
+use crate::sync::docs::slot::DocSlot;
+use crate::sync::gossip::atomic::Dropped;
+use crate::sync::gossip::steps::StepSize;
+use crate::sync::{Document, Kind};
+
+/// What each document that a peer mentions is charged, in version entries, on top of its versions.
+pub(crate) const DOC_OVERHEAD: usize = 6;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PeerDocState {
+    /// The kind that the peer gave the document.
+    kind: Option<Kind>,
+    /// The events that the peer has reported or sent.
+    reported: VersionVector,
+    /// `reported`, plus the events sent to the peer on this link. The next delta starts here.
+    known: VersionVector,
+    /// The document's event count when `known` last covered all of it, or 0. This finds the missing events
+    /// without a scan of all writers.
+    caught_up_at: u64,
+    /// The events that the peer has acknowledged as durable.
+    durable: VersionVector,
+    /// The version in our Have frames so far; `None` if the next one must contain the whole version.
+    announced: Option<VersionVector>,
+    /// The version in our Ack frames so far.
+    acked: VersionVector,
+    /// The memory charged to the peer for this document, in version entries.
+    charged_entries: usize,
+    /// Whether we have sent a Have, so that a Have from the peer needs no reply.
+    have_sent: bool,
+    /// Whether the peer's version is known, so that deltas can be sent.
+    has_version: bool,
+    /// Whether `Output::Synced` has been reported.
+    synced: bool,
+    /// Whether the peer lacks an edit that exceeds the transfer limit. No further deltas are sent then.
+    too_large: bool,
+    /// Whether the document rejected a delta from the peer. No further deltas are accepted then.
+    refused: bool,
+    /// Whether the last delta was computed for [atomic delivery](crate::sync::gossip::atomic).
+    atomic: bool,
+    dropped: Dropped,
+    step: StepSize,
+}
+
+/// The contents of a Have frame.
+pub(crate) struct Announcement {
+    pub(crate) entries: VersionVector,
+    /// Whether the entries are only those that changed since the last Have.
+    pub(crate) is_update: bool,
+}
+
+impl PeerDocState {
+    /// The state of a new document, of which the peer cannot have any events.
+    pub(super) fn without_events() -> Self {
+        PeerDocState { has_version: true, ..Self::default() }
+    }
+
+    /// The state of a document that both sides know to have this version.
+    pub(super) fn in_sync(version: VersionVector) -> Self {
+        let (known, reported) = (version.clone(), version.clone());
+        PeerDocState { known, reported, announced: Some(version), ..Self::without_events() }
+    }
+
+    /// The state of a document that was compacted at this version.
+    pub(super) fn restored(version: VersionVector, is_durable: bool) -> Self {
+        let durable = if is_durable { version.clone() } else { VersionVector::new() };
+        PeerDocState { durable, synced: true, ..Self::in_sync(version) }
+    }
+
+    pub(crate) fn kind(&self) -> Option<Kind> {
+        self.kind
+    }
+
+    pub(crate) fn reported(&self) -> &VersionVector {
+        &self.reported
+    }
+
+    pub(crate) fn known(&self) -> &VersionVector {
+        &self.known
+    }
+
+    pub(crate) fn durable(&self) -> &VersionVector {
+        &self.durable
+    }
+
+    pub(crate) fn announced(&self) -> Option<&VersionVector> {
+        self.announced.as_ref()
+    }
+
+    pub(crate) fn has_version(&self) -> bool {
+        self.has_version
+    }
+
+    pub(crate) fn is_have_sent(&self) -> bool {
+        self.have_sent
+    }
+
+    /// Whether neither side has told the other its version yet.
+    pub(crate) fn is_unintroduced(&self) -> bool {
+        !self.has_version && !self.have_sent
+    }
+
+    pub(crate) fn is_synced(&self) -> bool {
+        self.synced
+    }
+
+    pub(crate) fn is_refused(&self) -> bool {
+        self.refused
+    }
+
+    pub(crate) fn is_too_large(&self) -> bool {
+        self.too_large
+    }
+
+    /// Whether the peer has events that we have not acknowledged.
+    pub(crate) fn has_unacked(&self) -> bool {
+        !self.acked.covers(&self.reported)
+    }
+
+    /// Whether each of these events is at the peer or has been announced to it.
+    pub(crate) fn is_aware_of(&self, version: &VersionVector) -> bool {
+        let announced = |replica| self.announced.as_ref().map_or(0, |announced| announced.get(replica));
+        version.iter().all(|(replica, seq)| self.known.get(replica).max(announced(replica)) >= seq)
+    }
+
+    pub(super) fn is_settled(&self, kind: Kind, version: &VersionVector) -> bool {
+        self.has_version
+            && self.synced
+            && !self.refused
+            && self.kind.is_none_or(|theirs| theirs == kind)
+            && self.known.covers(version)
+            && version.covers(&self.reported)
+    }
+
+    pub(super) fn charged_entries(&self) -> usize {
+        self.charged_entries
+    }
+
+    /// Runs `record`, and also returns how many entries that adds to the charge.
+    pub(super) fn charge<R>(&mut self, record: impl FnOnce(&mut Self) -> R) -> (R, usize) {
+        let entries = |state: &Self| state.reported.len() + state.durable.len();
+        let before = entries(self);
+        let result = record(self);
+        let overhead = if self.charged_entries == 0 { DOC_OVERHEAD } else { 0 };
+        let added = entries(self) - before + overhead;
+        self.charged_entries += added;
+        (result, added)
+    }
+
+    /// Returns `false` if the document was refused already.
+    pub(super) fn refuse(&mut self) -> bool {
+        !std::mem::replace(&mut self.refused, true)
+    }
+
+    /// Forgets what was announced and refused, because it concerned a document that has been replaced.
+    pub(super) fn restart(&mut self) {
+        (self.have_sent, self.announced, self.too_large, self.refused) = (false, None, false, false);
+    }
+
+    /// Records a Have from the peer. Returns whether it needs a Have in reply.
+    pub(crate) fn record_have(&mut self, kind: Kind, version: &VersionVector) -> bool {
+        self.kind = Some(kind);
+        self.reported.merge(version);
+        self.known.merge(version);
+        if !self.have_sent {
+            self.announced = None;
+        }
+        !self.have_sent
+    }
+
+    /// Records that equal digests have shown both sides to have this version.
+    pub(crate) fn record_equal(&mut self, version: &VersionVector) {
+        self.reported.merge(version);
+        self.known.merge(version);
+        self.announced.get_or_insert_default().merge(version);
+    }
+
+    /// Records a delta from the peer, which proves that the peer has these events.
+    pub(crate) fn record_received(&mut self, spans: &[Span]) {
+        for span in spans {
+            self.reported.advance(span.replica, span.to);
+            self.known.advance(span.replica, span.to);
+        }
+    }
+
+    /// Records that the peer has an author's events up to `seq` and wants the rest. Later events that were
+    /// sent count as lost, unless they are `in_flight`.
+    pub(crate) fn record_want(&mut self, author: ReplicaId, seq: u64, in_flight: bool) {
+        self.reported.advance(author, seq);
+        if !in_flight {
+            self.caught_up_at = 0;
+            self.known.lower(author, seq);
+            self.known.advance(author, seq);
+        }
+    }
+
+    /// Records an Ack from the peer.
+    pub(crate) fn record_ack(&mut self, version: &VersionVector) {
+        self.durable.merge(version);
+    }
+
+    /// Records that the peer's version is known. Returns whether that is new.
+    pub(crate) fn mark_version_known(&mut self) -> bool {
+        !std::mem::replace(&mut self.has_version, true)
+    }
+
+    /// Checks whether the local `version` now covers what the peer reported. Returns `None` if the peer's
+    /// version is unknown, or if an earlier check succeeded.
+    pub(crate) fn check_synced(&mut self, version: &VersionVector) -> Option<bool> {
+        if !self.has_version || self.synced {
+            return None;
+        }
+        self.synced = version.covers(&self.reported);
+        Some(self.synced)
+    }
+
+    /// Supplies the kind for asking about a document that neither side has mentioned.
+    pub(crate) fn assume_kind(&mut self, kind: Kind) {
+        self.kind.get_or_insert(kind);
+    }
+
+    /// Makes the next Have contain the whole version.
+    pub(crate) fn reannounce(&mut self) {
+        self.announced = None;
+    }
+
+    /// The next Have for the local `version`, which then counts as announced; `None` if it would say nothing
+    /// new. With `confirm_receipt`, it also lists the peer's own events unless they have been acknowledged.
+    pub(crate) fn next_have(
+        &mut self,
+        version: &VersionVector,
+        confirm_receipt: bool,
+    ) -> Option<Announcement> {
+        let announcement = match &self.announced {
+            None => Announcement { entries: version.clone(), is_update: false },
+            Some(announced) => {
+                let told = announced.clone().merged(if confirm_receipt { &self.acked } else { &self.known });
+                let entries = version.since(&told).map(|span| (span.replica, span.to)).collect();
+                Announcement { entries, is_update: true }
+            }
+        };
+        if announcement.is_update && announcement.entries.is_empty() {
+            return None;
+        }
+        (self.announced, self.have_sent) = (Some(version.clone()), true);
+        Some(announcement)
+    }
+
+    /// The entries of the next Ack for the locally `durable` version, which then count as acknowledged.
+    pub(crate) fn next_ack(&mut self, durable: &VersionVector) -> Option<VersionVector> {
+        let entries: VersionVector = durable.since(&self.acked).map(|span| (span.replica, span.to)).collect();
+        self.acked.merge(&entries);
+        (!entries.is_empty()).then_some(entries)
+    }
+
+    /// Begins a delta: returns the events that the peer lacks, and whether they need atomic delivery.
+    pub(crate) fn begin_delta<D: Document>(&mut self, slot: &DocSlot<D>) -> (Vec<Span>, bool) {
+        let spans = slot.missing_from(&self.known, self.caught_up_at);
+        debug_assert!(slot.version().since(&self.known).eq(spans.iter().copied()));
+        self.atomic = D::needs_atomic_delivery(slot.kind());
+        (spans, self.atomic)
+    }
+
+    /// Where the next delta starts, and the limit for its size.
+    pub(crate) fn next_step(&mut self) -> (&VersionVector, &mut StepSize) {
+        (&self.known, &mut self.step)
+    }
+
+    /// Records that these events are being sent.
+    pub(crate) fn record_sent(&mut self, spans: &[Span]) {
+        for span in spans {
+            self.known.advance(span.replica, span.to);
+        }
+    }
+
+    /// Records the document's event count if the peer now has all of it, and `None` otherwise.
+    pub(crate) fn set_caught_up(&mut self, events: Option<u64>) {
+        self.caught_up_at = events.unwrap_or(0);
+    }
+
+    pub(crate) fn mark_too_large(&mut self) {
+        self.too_large = true;
+    }
+
+    /// Makes the next delta a snapshot of the whole document.
+    pub(crate) fn resend_all(&mut self) {
+        (self.known, self.caught_up_at) = (VersionVector::new(), 0);
+    }
+
+    /// Skips the announced events of authors that the peer has just grafted: it has received them by another
+    /// path, or will request them.
+    pub(crate) fn skip_announced(&mut self, authors: &BTreeSet<ReplicaId>) {
+        // Atomic delivery must know for certain what the peer has.
+        let Some(announced) = self.announced.as_ref().filter(|_| !self.atomic) else { return };
+        for (author, seq) in announced.iter().filter(|(author, _)| authors.contains(author)) {
+            self.known.advance(author, seq);
+        }
+    }
+
+    /// Records that an atomic delta from the peer was dropped.
+    pub(crate) fn record_dropped(&mut self, delta: &Delta) {
+        self.dropped.add(delta);
+    }
+
+    /// Whether an atomic delta makes up for all dropped ones. If not, it counts as dropped too, and the usual
+    /// request for missing events brings them again together.
+    pub(crate) fn admit_atomic(&mut self, version: &VersionVector, delta: &Delta) -> bool {
+        let is_repaired = self.dropped.is_repaired_by(version, delta);
+        if !is_repaired {
+            self.dropped.add(delta);
+        }
+        is_repaired
+    }
+}

@@ -1,0 +1,275 @@
+//! [`PeerDocs`]: what the peer on a link has of all documents, in bounded memory.
+//!
+//! A peer may want a million documents, so most have no entry. Once the digests of the two sides have been
+//! equal, a document without an entry is known to be unchanged since then, and its entry is recreated from
+//! the local version when it is next needed. Entries that the peer causes are charged to it.
+
+use std::collections::BTreeMap;
+
+use crate::clock::id::Span;
+use crate::clock::version::VersionVector;
+use crate::sync::link::peer_doc::PeerDocState;
+use crate::sync::link::scope::Scope;
+use crate::sync::{DocId, Interest, Kind};
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PeerDocs {
+    /// Boxed because a `BTreeMap` allocates eleven entries at once, and most links carry one document.
+    states: BTreeMap<DocId, Box<PeerDocState>>,
+    /// The keys of idle documents that have the same version on both sides, and whether that version is
+    /// durable at the peer.
+    compacted: BTreeMap<[u64; 2], bool>,
+    /// The sum of [`PeerDocState::charged_entries`].
+    charged_entries: usize,
+    /// The number of documents for which the peer's deltas are refused.
+    refused: usize,
+    /// Whether the digests have been equal since either interest last changed.
+    in_sync: bool,
+    /// If an interest has changed since the digests were equal, the documents that this still holds for.
+    in_sync_within: Option<Box<Interest>>,
+}
+
+impl PeerDocs {
+    pub(crate) fn get(&self, doc: &DocId) -> Option<&PeerDocState> {
+        self.states.get(doc).map(Box::as_ref)
+    }
+
+    pub(crate) fn get_mut(&mut self, doc: &DocId) -> Option<&mut PeerDocState> {
+        self.states.get_mut(doc).map(Box::as_mut)
+    }
+
+    /// The state of a document, which is created empty if there is none.
+    pub(crate) fn entry(&mut self, doc: &DocId) -> &mut PeerDocState {
+        self.states.entry(doc.clone()).or_default()
+    }
+
+    pub(crate) fn contains(&self, doc: &DocId) -> bool {
+        self.states.contains_key(doc)
+    }
+
+    /// The kind that the peer gave a document.
+    pub(crate) fn kind(&self, doc: &DocId) -> Option<Kind> {
+        self.get(doc)?.kind()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.states.len()
+    }
+
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &DocId> {
+        self.states.keys()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&DocId, &PeerDocState)> {
+        self.states.iter().map(|(doc, state)| (doc, state.as_ref()))
+    }
+
+    /// Records something that the peer reported about a document, and charges the peer for the memory.
+    pub(crate) fn charge<R>(&mut self, doc: &DocId, record: impl FnOnce(&mut PeerDocState) -> R) -> R {
+        let (result, added) = self.entry(doc).charge(record);
+        self.charged_entries += added;
+        result
+    }
+
+    /// The memory charged to the peer, in version entries.
+    pub(crate) fn charged_entries(&self) -> usize {
+        self.charged_entries
+    }
+
+    /// Refuses all further deltas for a document. Returns `false` if they were refused already.
+    pub(crate) fn refuse(&mut self, doc: &DocId) -> bool {
+        let is_new = self.charge(doc, PeerDocState::refuse);
+        self.refused += usize::from(is_new);
+        is_new
+    }
+
+    pub(crate) fn has_refused(&self) -> bool {
+        self.refused > 0
+    }
+
+    /// Starts afresh with a document that was replaced by its tombstone.
+    pub(crate) fn restart(&mut self, doc: &DocId) {
+        if let Some(state) = self.states.get_mut(doc) {
+            self.refused -= usize::from(state.is_refused());
+            state.restart();
+        }
+    }
+
+    /// Records that the digests are equal. Returns whether that is new.
+    pub(crate) fn mark_in_sync(&mut self) -> bool {
+        self.in_sync_within = None;
+        !std::mem::replace(&mut self.in_sync, true)
+    }
+
+    /// Handles a change of either interest, given the documents that both sides wanted `before` and want `now`.
+    pub(crate) fn handle_interest_change(&mut self, before: &Interest, now: &Interest) {
+        let within = if std::mem::take(&mut self.in_sync) {
+            Some(before.meet(now))
+        } else {
+            self.in_sync_within.take().map(|within| within.meet(now))
+        };
+        self.in_sync_within = within.map(Box::new);
+        if !now.includes_all(before) {
+            // Documents outside the shared interest can change without this link noticing.
+            self.compacted.clear();
+        }
+    }
+
+    /// Whether the digests have been equal for everything that both sides want now.
+    pub(crate) fn is_in_sync(&self, ours: &Interest, theirs: &Interest) -> bool {
+        self.in_sync
+            || self.in_sync_within.as_ref().is_some_and(|within| within.includes_all(&ours.meet(theirs)))
+    }
+
+    /// Whether a document is compacted, or was covered by the digests when they were last equal. Digests
+    /// leave out documents that a client writes but does not want.
+    pub(crate) fn was_in_sync(&self, ours: &Interest, scope: &Scope, doc: &DocId) -> bool {
+        let compared = self.in_sync && ours.includes(doc) && scope.wants(doc)
+            || self.in_sync_within.as_ref().is_some_and(|within| within.includes(doc));
+        compared && scope.accepts_name(doc) || self.compacted.contains_key(&doc.key)
+    }
+
+    /// Recreates the entry of a document that has none, if the peer's version can be inferred: it is the local
+    /// `version` without `new_spans`. A change can then be pushed without first exchanging versions.
+    ///
+    /// Returns whether an entry was created for which `Output::Synced` is still to be reported.
+    pub(crate) fn infer_version(
+        &mut self,
+        ours: &Interest,
+        scope: &Scope,
+        doc: &DocId,
+        version: &VersionVector,
+        new_spans: &[Span],
+    ) -> bool {
+        if self.contains(doc) {
+            return false;
+        }
+        let compacted = self.compacted.remove(&doc.key);
+        if !self.in_sync && self.in_sync_within.is_none() && compacted.is_none() {
+            return false;
+        }
+        let mut before = version.clone();
+        for span in new_spans {
+            before.lower(span.replica, span.after);
+        }
+        let state = match compacted {
+            Some(is_durable) => PeerDocState::restored(before, is_durable),
+            None if self.was_in_sync(ours, scope, doc) => PeerDocState::in_sync(before),
+            None if before.is_empty() => PeerDocState::without_events(),
+            None => return false,
+        };
+        self.states.insert(doc.clone(), Box::new(state));
+        compacted.is_none()
+    }
+
+    /// Whether both sides are known to have exactly this version of a document.
+    pub(crate) fn is_settled(&self, doc: &DocId, kind: Kind, version: &VersionVector) -> bool {
+        self.get(doc).is_some_and(|state| state.is_settled(kind, version))
+    }
+
+    /// Shrinks the entry of a [settled](Self::is_settled) document to its key and one bit.
+    pub(crate) fn compact(&mut self, doc: &DocId, version: &VersionVector) {
+        if let Some(state) = self.states.remove(doc) {
+            self.compacted.insert(doc.key, state.durable().covers(version));
+            self.charged_entries -= state.charged_entries();
+        }
+    }
+
+    /// Whether a document is compacted and durable at the peer.
+    pub(crate) fn is_compacted_durable(&self, doc: &DocId) -> bool {
+        self.compacted.get(&doc.key) == Some(&true)
+    }
+
+    /// Drops the entries that [can be inferred](Self::infer_version), and returns their documents. Returns
+    /// `None`, and drops nothing, unless the digests have been equal and no document is refused.
+    pub(crate) fn drop_inferable(&mut self, ours: &Interest, scope: &Scope) -> Option<Vec<DocId>> {
+        if !self.in_sync || self.has_refused() {
+            return None;
+        }
+        // A client reports the version of a document that it writes but does not want only once.
+        let states = std::mem::take(&mut self.states).into_iter();
+        let (dropped, kept): (BTreeMap<_, _>, _) =
+            states.partition(|(doc, _)| self.was_in_sync(ours, scope, doc));
+        self.states = kept;
+        self.compacted.clear();
+        self.charged_entries = self.states.values().map(|state| state.charged_entries()).sum();
+        Some(dropped.into_keys().collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::doc::AnyDoc;
+    use crate::sync::{Config, Input, Lane, LinkId, Node, Output, Role};
+    use crate::{Delta, ReplicaId};
+
+    /// Regression test: an app that wanted a million documents cost its daemon half a kilobyte for each until it had
+    /// all of them.
+    #[test]
+    fn idle_documents_are_compacted() {
+        const DOCS: usize = 2_000;
+        let (link, id) = (LinkId(1), ReplicaId::from_u128);
+        let node = |n, role| Node::<AnyDoc>::new(Config::new(id(n), "", role), n as u64);
+        let (mut daemon, mut app) = (node(1, Role::Daemon), node(2, Role::Client));
+        daemon.set_max_doc_indices(100);
+        let name = |n: usize| -> DocId { format!("shelf/{n}").parse().unwrap() };
+        let write = |daemon: &mut Node<AnyDoc>, n| {
+            let put = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("n", 1));
+            daemon.edit(0, &name(n), Kind::DOC, put).unwrap();
+        };
+        (0..DOCS).for_each(|n| write(&mut daemon, n));
+        daemon.handle(0, Input::LinkUp { link, dialed: false });
+        app.handle(0, Input::LinkUp { link, dialed: true });
+        let carry = |from: &mut Node<AnyDoc>, to: &mut Node<AnyDoc>| {
+            let message = from.poll_transmit(0, link);
+            message.map(|bytes| to.handle(0, Input::Frame { link, bytes })).is_some()
+        };
+        while carry(&mut daemon, &mut app) | carry(&mut app, &mut daemon) {}
+        assert_eq!(app.written(), DOCS);
+        let kept = |daemon: &Node<AnyDoc>| daemon.links.get(&link).map(|link| link.docs.len());
+        assert!(kept(&daemon) <= Some(101), "{:?}", kept(&daemon));
+
+        // A compacted document changes: the app has the change after one message.
+        write(&mut daemon, 0);
+        assert!(carry(&mut daemon, &mut app));
+        assert_eq!(app.version(&name(0)), daemon.version(&name(0)));
+        assert!(kept(&daemon) <= Some(101), "{:?}", kept(&daemon));
+    }
+
+    /// Regression test: the first documents used up the peer's memory allowance, and the others were
+    /// skipped whenever they were announced.
+    #[test]
+    fn documents_of_many_writers_all_come() {
+        let (lane, link, id) = (Lane { number: 0, of: 8 }, LinkId(1), ReplicaId::from_u128);
+        let config = |n| Config { lane: Some(lane), ..Config::new(id(n), "", Role::Daemon) };
+        let mut nodes = [1, 2].map(|n| Node::<AnyDoc>::new(config(n), n as u64));
+        let spans: Vec<Span> = (100..300).map(|n| Span { replica: id(n), after: 0, to: 1 }).collect();
+        let deleted = Delta { spans, ..Delta::default() }; // cheap to make with many writers
+        let names = (0..).map(|n: u32| n.to_string().parse().unwrap());
+        for doc in names.filter(|doc| lane.includes(doc)).take(2_500) {
+            nodes[0].apply(0, &doc, Kind::DELETED, &deleted).unwrap();
+        }
+        nodes.iter_mut().for_each(|node| node.handle(0, Input::LinkUp { link, dialed: true }));
+        let all_come = (0..600_000).step_by(1_000).any(|now| {
+            let mut said = true;
+            while std::mem::take(&mut said) {
+                for from in [0, 1] {
+                    while let Some(bytes) = nodes[from].poll_transmit(now, link) {
+                        nodes[1 - from].handle(now, Input::Frame { link, bytes });
+                        said = true;
+                    }
+                    while let Some(output) = nodes[from].poll_output() {
+                        if let Output::Store { doc, .. } = output {
+                            let version = nodes[from].version(&doc).unwrap().clone();
+                            nodes[from].handle(now, Input::Durable { doc, version });
+                        }
+                    }
+                }
+            }
+            nodes.iter_mut().for_each(|node| node.handle(now, Input::Wake));
+            nodes[1].written() == nodes[0].written()
+        });
+        assert!(all_come, "{} came", nodes[1].written());
+    }
+}

@@ -1,0 +1,250 @@
+//! [`Scope`]: which documents a link carries. Three things decide that: the peer's interest, its permissions,
+//! and the limits of its version.
+//!
+//! A *legacy* peer closes the link when it reads a name over 128 bytes or presence over 4 KiB, so it is sent
+//! neither. Documents with long names are found during anti-entropy and then left out of the digest, so that
+//! the two sides can agree. Our Hello is sent before the peer's version is known, so the long names in our
+//! interest travel just before it in a LongInterest frame, which legacy peers skip.
+
+use std::collections::BTreeSet;
+
+use crate::sync::anti_entropy::reconcile::NAMED_AT_ONCE;
+use crate::sync::frame::Frame;
+use crate::sync::link::Fault;
+use crate::sync::link::wire::Wire;
+use crate::sync::node::Node;
+use crate::sync::{
+    Access, DocId, Document, Interest, LinkId, MAX_INTERESTS, Millis, Output, Role, SMALL_PRESENCE_BYTES,
+};
+
+/// The longest name or prefix that legacy peers accept, in bytes.
+const SHORT_NAME: usize = 128;
+/// The maximum number of hidden documents remembered per link. With more, the digests never agree.
+const MAX_HIDDEN: usize = 65_536;
+/// How many hidden documents are reported to the shell.
+const MAX_REPORTED: usize = 8;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Scope {
+    /// The documents that the peer wants and may read.
+    interest: Interest,
+    /// The part of the peer's interest that arrived before its Hello.
+    long_interest: Option<Box<Interest>>,
+    /// The peer's permissions here; `None` means full access.
+    access: Option<Box<Access>>,
+    /// The documents that the peer lets us write; `None` means all that it wants.
+    writable: Option<Interest>,
+    /// For a legacy peer, the documents that it wants but whose names are too long for it.
+    legacy_hidden: Option<BTreeSet<DocId>>,
+    send_interest: bool,
+    send_writable: bool,
+}
+
+/// Why a frame is not allowed.
+pub(crate) enum Forbidden {
+    /// The frame refers to a document that the peer may not read.
+    Read,
+    /// The frame carries events for a document that the peer may not write.
+    Write(DocId),
+}
+
+impl Scope {
+    pub(crate) fn interest(&self) -> &Interest {
+        &self.interest
+    }
+
+    /// Returns the previous interest. Use `Links::set_interest`, which also indexes the link.
+    pub(super) fn replace_interest(&mut self, interest: Interest) -> Interest {
+        std::mem::replace(&mut self.interest, interest)
+    }
+
+    /// Whether the peer wants a document.
+    pub(crate) fn wants(&self, doc: &DocId) -> bool {
+        self.interest.includes(doc)
+    }
+
+    /// Whether both sides want all documents.
+    pub(crate) fn shares_all(&self, ours: &Interest) -> bool {
+        [ours, &self.interest].iter().all(|interest| interest.prefixes.iter().any(String::is_empty))
+    }
+
+    /// The documents that the peer lets us write.
+    pub(crate) fn writable(&self) -> &Interest {
+        self.writable.as_ref().unwrap_or(&self.interest)
+    }
+
+    /// Whether the peer has said that it would reject our deltas for a document.
+    pub(crate) fn is_read_only(&self, doc: &DocId) -> bool {
+        self.writable.as_ref().is_some_and(|writable| !writable.includes(doc))
+    }
+
+    /// Limits the peer's permissions.
+    pub(crate) fn limit(&mut self, access: Access) {
+        self.send_writable = access.write != access.readable();
+        self.access = Some(Box::new(access));
+    }
+
+    /// Whether the peer lacks any permission. It may be granted more on a later link, so results of
+    /// anti-entropy on this link must not be carried over.
+    pub(crate) fn is_limited(&self) -> bool {
+        self.access.as_ref().is_some_and(|access| !access.write.includes_all(&Interest::everything()))
+    }
+
+    /// Whether a document may be mentioned to the peer.
+    pub(crate) fn may_read(&self, doc: &DocId) -> bool {
+        self.accepts_name(doc) && self.access.as_ref().is_none_or(|access| access.reads(doc))
+    }
+
+    /// Whether the peer may change a document.
+    pub(crate) fn may_write(&self, doc: &DocId) -> bool {
+        self.access.as_ref().is_none_or(|access| access.writes(doc))
+    }
+
+    /// Checks a received frame against the peer's permissions.
+    pub(crate) fn forbids(&self, frame: &Frame, wire: &Wire) -> Result<Option<Forbidden>, Fault> {
+        let (Some(access), Some(index)) = (&self.access, frame.doc()) else { return Ok(None) };
+        let (doc, _) = wire.doc_at(index)?;
+        if !access.reads(&doc) {
+            return Ok(Some(Forbidden::Read));
+        }
+        Ok((frame.is_content() && !access.writes(&doc)).then_some(Forbidden::Write(doc)))
+    }
+
+    /// The part of an interest, the peer's or ours, that may be used on this link.
+    pub(crate) fn restrict(&self, interest: &Interest) -> Interest {
+        let readable = |access: &Access| interest.meet(&access.readable());
+        self.accepted_names(self.access.as_deref().map_or_else(|| interest.clone(), readable))
+    }
+
+    /// Checks the role and the interest in the peer's Hello, and returns the interest that applies.
+    pub(super) fn admit(
+        &mut self,
+        role: Role,
+        mut interest: Interest,
+        is_legacy: bool,
+    ) -> Result<Interest, Fault> {
+        if role == Role::Daemon && self.access.as_ref().is_some_and(|access| !access.daemon) {
+            return Err("the peer may connect only as an app, not as a daemon".into());
+        }
+        self.legacy_hidden = is_legacy.then(BTreeSet::new);
+        if let Some(long) = self.long_interest.take() {
+            interest = interest.join(&long);
+            if interest.prefixes.len() + interest.names.len() > MAX_INTERESTS {
+                return Err("the peer's interest has too many names and prefixes".into());
+            }
+        }
+        Ok(self.restrict(&interest))
+    }
+
+    pub(crate) fn handle_long_interest(&mut self, interest: Interest) {
+        self.long_interest = Some(Box::new(interest));
+    }
+
+    pub(crate) fn handle_writable(&mut self, writable: Interest) {
+        self.writable = Some(writable);
+    }
+
+    /// Whether the peer's version can read the name of a document.
+    pub(crate) fn accepts_name(&self, doc: &DocId) -> bool {
+        self.legacy_hidden.is_none() || doc.as_str().len() <= SHORT_NAME
+    }
+
+    /// The part of an interest that the peer's version can read.
+    pub(crate) fn accepted_names(&self, interest: Interest) -> Interest {
+        if self.legacy_hidden.is_some() { split_long_names(interest).0 } else { interest }
+    }
+
+    /// Whether the peer's version can read this presence.
+    pub(crate) fn accepts_presence(&self, doc: &DocId, value: Option<&[u8]>) -> bool {
+        let is_small = value.is_none_or(|value| value.len() <= SMALL_PRESENCE_BYTES);
+        self.accepts_name(doc) && (is_small || self.legacy_hidden.is_none())
+    }
+
+    /// Leaves a document whose name is too long out of later digests. Returns a report for the first few.
+    pub(crate) fn hide(&mut self, link: LinkId, doc: &DocId) -> Option<Output> {
+        let hidden = self.legacy_hidden.as_mut()?;
+        let is_new = self.interest.includes(doc) && hidden.len() < MAX_HIDDEN && hidden.insert(doc.clone());
+        (is_new && hidden.len() <= MAX_REPORTED).then(|| {
+            let reason =
+                format!("not sent: the peer runs an older version that limits names to {SHORT_NAME} bytes");
+            Output::Refused { link, doc: doc.clone(), reason }
+        })
+    }
+
+    /// The hidden documents that the peer still wants.
+    pub(crate) fn hidden(&self) -> impl Iterator<Item = &DocId> {
+        self.legacy_hidden.iter().flatten().filter(|doc| self.wants(doc))
+    }
+
+    /// Schedules an Interest frame, because our interest has changed.
+    pub(crate) fn queue_interest(&mut self) {
+        self.send_interest = true;
+    }
+
+    pub(crate) fn has_interest_to_send(&self) -> bool {
+        self.send_interest
+    }
+
+    pub(crate) fn has_writable_to_send(&self) -> bool {
+        self.send_writable
+    }
+
+    fn next_interest(&mut self, ours: &Interest) -> Frame {
+        self.send_interest = false;
+        Frame::Interest(self.restrict(ours))
+    }
+
+    fn next_writable(&mut self, ours: &Interest) -> Frame {
+        self.send_writable = false;
+        let writable = self.access.as_ref().map(|access| ours.meet(&access.write));
+        Frame::Writable(self.accepted_names(writable.unwrap_or_default()))
+    }
+}
+
+/// Splits an interest into the part that legacy peers accept, and the rest.
+pub(super) fn split_long_names(interest: Interest) -> (Interest, Interest) {
+    let (prefixes, long_prefixes) =
+        interest.prefixes.into_iter().partition(|prefix| prefix.len() <= SHORT_NAME);
+    let (names, long_names) = interest.names.into_iter().partition(|name| name.as_str().len() <= SHORT_NAME);
+    (Interest { prefixes, names }, Interest { prefixes: long_prefixes, names: long_names })
+}
+
+impl<D: Document> Node<D> {
+    pub(crate) fn stage_interest(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
+        if let Some(link) = self.links.get_mut(&id) {
+            link.wire.stage(&link.scope.next_interest(&self.config.interest));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn stage_writable(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
+        if let Some(link) = self.links.get_mut(&id) {
+            link.wire.stage(&link.scope.next_writable(&self.config.interest));
+        }
+        Ok(())
+    }
+
+    /// Replaces the peer's interest, and announces the documents that it did not want before.
+    pub(crate) fn handle_interest(&mut self, now: Millis, id: LinkId, interest: &Interest) {
+        let Some(link) = self.links.get(&id) else { return };
+        let theirs = link.scope.restrict(interest);
+        self.docs.index_prefixes_for(&theirs);
+        // A daemon leaves all but the first few to anti-entropy. A client cannot, because it may have
+        // documents that only the peer wants, which no digest covers.
+        let limit = if self.config.role == Role::Daemon { NAMED_AT_ONCE } else { usize::MAX };
+        let added = theirs.beyond(link.scope.interest());
+        let docs = self.docs.each_within(&added).map(|(doc, _)| doc.clone());
+        let docs: Vec<DocId> = docs.take(limit.saturating_add(1)).collect();
+        let before = self.links.set_interest(id, theirs.clone());
+        self.abandon_scoped_index(&before);
+        let Some(link) = self.links.get_mut(&id) else { return };
+        let ours = &self.config.interest;
+        link.docs.handle_interest_change(&ours.meet(&before), &ours.meet(&theirs));
+        link.digests.queue();
+        for doc in docs.iter().take(limit) {
+            link.queue.push_backlog(doc);
+            link.announcements.push(doc);
+        }
+        self.queue_all_presence(now, id, &theirs);
+    }
+}

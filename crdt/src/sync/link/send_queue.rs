@@ -1,0 +1,156 @@
+//! [`SendQueue`]: the dirty documents of a link, and how the link's bandwidth is shared.
+//!
+//! Presence and broadcasts go before small deltas, and small deltas before large ones. Byte counters keep
+//! each class from starving the next.
+
+use std::collections::BTreeSet;
+
+use crate::sync::DocId;
+use crate::sync::link::scheduler::Scheduler;
+use crate::sync::link::transfer::FRAGMENT_BYTES;
+
+/// How many bytes of small deltas may go before a waiting fragment. This leaves a third of a busy link to
+/// large deltas.
+pub(super) const SMALL_BYTES_PER_TURN: usize = 2 * FRAGMENT_BYTES;
+/// The maximum number of documents that are loaded from disk for one link at a time.
+const MAX_LOADING: usize = 16;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SendQueue {
+    /// Documents of which the peer may lack something.
+    dirty: Scheduler,
+    /// Documents whose deltas wait for the current transfer to end.
+    large: BTreeSet<DocId>,
+    /// Dirty documents that are not in memory.
+    evicted: BTreeSet<DocId>,
+    /// Dirty documents that are on their way into memory.
+    loading: BTreeSet<DocId>,
+    /// The bytes of small deltas sent since large ones last had a turn.
+    small_bytes: usize,
+    /// The bytes of presence and broadcasts sent since the last delta or fragment.
+    ephemeral_bytes: usize,
+}
+
+impl SendQueue {
+    /// Marks a document that has just changed.
+    pub(crate) fn push_live(&mut self, doc: &DocId) {
+        self.dirty.push_live(doc);
+    }
+
+    /// Marks a document of which the peer may lack a lot.
+    pub(crate) fn push_backlog(&mut self, doc: &DocId) {
+        self.dirty.push_backlog(doc);
+    }
+
+    pub(crate) fn has_dirty(&self) -> bool {
+        !self.dirty.is_empty()
+    }
+
+    /// Takes the dirty document whose turn it is; `None` if that one already waits among the large ones.
+    pub(crate) fn next_dirty(&mut self) -> Option<DocId> {
+        self.dirty.next().filter(|doc| !self.large.contains(doc))
+    }
+
+    /// Passes the turn of dirty documents when there are none.
+    pub(crate) fn skip_dirty_turn(&mut self) {
+        self.dirty.skip_turn();
+    }
+
+    /// Makes a document wait for the current transfer to end.
+    pub(crate) fn push_large(&mut self, doc: &DocId) {
+        self.large.insert(doc.clone());
+    }
+
+    /// Does the same, and cancels the document's turn among the dirty ones.
+    pub(crate) fn move_to_large(&mut self, doc: &DocId) {
+        self.dirty.remove(doc);
+        self.push_large(doc);
+    }
+
+    pub(crate) fn has_large(&self) -> bool {
+        !self.large.is_empty()
+    }
+
+    pub(crate) fn next_large(&mut self) -> Option<DocId> {
+        self.large.pop_first()
+    }
+
+    /// Whether small deltas have used up their share, so that large ones go next.
+    pub(crate) fn is_large_turn(&self) -> bool {
+        self.small_bytes >= SMALL_BYTES_PER_TURN
+    }
+
+    /// Ends the turn of large deltas, if it is theirs. They cannot save up a turn that they do not use.
+    pub(crate) fn end_large_turn(&mut self) {
+        if self.is_large_turn() {
+            self.small_bytes = 0;
+        }
+    }
+
+    /// Whether deltas or fragments are waiting, and ephemeral data has used up its share.
+    pub(super) fn is_content_due(&self, is_transferring: bool) -> bool {
+        (is_transferring || self.has_large() || self.has_dirty()) && self.ephemeral_bytes >= FRAGMENT_BYTES
+    }
+
+    pub(crate) fn record_delta(&mut self, bytes: usize) {
+        self.ephemeral_bytes = 0;
+        self.small_bytes += bytes;
+        self.dirty.record_sent(bytes);
+    }
+
+    pub(crate) fn record_fragment(&mut self) {
+        (self.ephemeral_bytes, self.small_bytes) = (0, 0);
+    }
+
+    pub(crate) fn record_ephemeral(&mut self, bytes: usize) {
+        self.ephemeral_bytes += bytes;
+    }
+
+    /// Makes a dirty document wait until it is in memory.
+    pub(crate) fn push_evicted(&mut self, doc: &DocId) {
+        self.evicted.insert(doc.clone());
+    }
+
+    pub(super) fn has_evicted(&self) -> bool {
+        !self.evicted.is_empty()
+    }
+
+    /// Whether another evicted document can be loaded now.
+    pub(crate) fn can_load(&self) -> bool {
+        self.has_evicted() && self.loading.len() < MAX_LOADING
+    }
+
+    pub(crate) fn next_to_load(&mut self) -> Option<DocId> {
+        if self.can_load() { self.evicted.pop_first() } else { None }
+    }
+
+    pub(crate) fn begin_load(&mut self, doc: DocId) {
+        self.loading.insert(doc);
+    }
+
+    /// Makes a document dirty again now that it is in memory, if this link was waiting for it.
+    pub(crate) fn finish_load(&mut self, doc: &DocId) {
+        if self.loading.remove(doc) {
+            self.push_backlog(doc);
+        }
+    }
+
+    pub(crate) fn cancel_load(&mut self, doc: &DocId) {
+        self.loading.remove(doc);
+    }
+
+    pub(super) fn contains(&self, doc: &DocId) -> bool {
+        self.dirty.contains(doc)
+            || [&self.large, &self.evicted, &self.loading].iter().any(|set| set.contains(doc))
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.dirty.is_empty() && self.large.is_empty() && self.evicted.is_empty() && self.loading.is_empty()
+    }
+
+    #[cfg(feature = "testkit")]
+    pub(crate) fn normalize(&mut self) {
+        (self.small_bytes, self.ephemeral_bytes) = (0, 0);
+        self.dirty.normalize();
+    }
+}
