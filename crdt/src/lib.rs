@@ -139,7 +139,7 @@
 //! | `proptest` | module `strategy`: strategies for property tests |
 //! | `arbitrary` | `Arbitrary` for plain values, versions and schedules, for use in fuzz targets |
 //!
-//! `docs/format.md`, next to this crate's `Cargo.toml`, specifies all encodings.
+//! `docs/formats.md` in the repository specifies all encodings.
 
 #![cfg_attr(not(feature = "doc"), no_std)]
 #![cfg_attr(docsrs, feature(doc_cfg))]

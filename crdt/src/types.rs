@@ -21,7 +21,7 @@
 //! 6. Test convergence: implement `Edited` in `testkit/own.rs`, write the specification in
 //!    `testkit/own/meaning.rs`, and list the type in `../kit/src/own.rs`. `crdt-fuzz fuzz NAME` then checks
 //!    every law.
-//! 7. Specify the encoding in `../docs/format.md`, and add a case to the golden tests.
+//! 7. Specify the encoding in `docs/formats.md`, and add a case to the golden tests.
 //!
 //! These steps make the type usable in a `Replica` and inside the maps. To offer it in a `Doc` as well, add a
 //! container type in `doc/state/container.rs` and an accessor in `doc/edit/map.rs`. That extends the document

@@ -29,11 +29,10 @@ fn corpora_are_replayed() {
     }
 }
 
-/// Seeds of the forms that deltas and messages have now. After a change of these: `cargo test -p crdt-kit --test replay
-/// seeds_are_written -- --ignored`.
+/// Regenerates the fuzzers' seeds. Run it after a change to the encoding of deltas or messages.
 #[test]
-#[ignore = "writes the seeds in fuzz/corpus anew: cargo test -p crdt-kit --test replay seeds_are_written -- --ignored"]
-fn seeds_are_written() {
+#[ignore = "rewrites fuzz/corpus: cargo test -p crdt-kit --test replay by_hand -- --ignored"]
+fn write_seeds_by_hand() {
     let author = ReplicaId::from_u128(7);
     let mut doc = Doc::new(author);
     doc.transact(0, |tx| tx.text("t").insert(0, "a"));

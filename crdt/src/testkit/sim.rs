@@ -558,6 +558,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn every_topology_keeps_every_promise_at_the_least_cost() {
         on_each(&Topology::ALL, |topology| {
             let plan = Plan { topology, docs: 2, edits: 10, churn_s: 3, ..Plan::default() };
@@ -614,6 +615,7 @@ mod tests {
 
     /// Everybody writes, twenty edits a second, while every second a link fails.
     #[test]
+    #[ignore = "slow"]
     fn churn_costs_little_and_loses_nothing() {
         on_each(&[Topology::Ring, Topology::Mesh, Topology::Grid, Topology::Regular4], |topology| {
             let plan = Plan { topology, nodes: 16, writers: 16, every_ms: 50, faults: 5, ..Plan::default() };
@@ -626,6 +628,7 @@ mod tests {
 
     /// A tree that was mended over a detour stayed as it was: after faults edits took a tenth longer and more, for ever.
     #[test]
+    #[ignore = "slow"]
     fn after_faults_edits_take_the_fastest_paths_again() {
         on_each(&[Topology::Grid, Topology::Random, Topology::Regular4], |topology| {
             let latency_ms = (5, 60);

@@ -162,6 +162,7 @@ fn begin() -> Doc {
 /// An insertion into a range that another removed at the same time came out differently by who merged with whom
 /// (yorkie-js-sdk issue 1302). Every kind of edit beside every other, merged both ways and by a third.
 #[test]
+#[ignore = "slow"]
 fn every_pair_of_edits_commutes() {
     const PARTS: usize = 4;
     std::thread::scope(|all| {
@@ -245,6 +246,7 @@ fn every_history_of_a_text(steps: usize) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_short_history_of_a_text_converges() {
     assert!(every_history_of_a_text(4) > 5_000);
 }

@@ -172,7 +172,7 @@ fn two_changes_with_one_name_are_refused() {
 
 /// A change of so many characters was written, and refused by all who were sent it, and by the disk.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "takes minutes without optimisation: cargo test --release")]
+#[cfg_attr(debug_assertions, ignore = "slow")]
 fn a_long_text_comes_and_goes_in_one_change() {
     let (mut a, mut b) = (AutomergeDoc::new(id(0)), AutomergeDoc::new(id(1)));
     let text = a.edit(|doc| {

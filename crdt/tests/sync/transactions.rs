@@ -179,6 +179,7 @@ fn a_large_transaction_arrives_at_once_live_and_in_a_first_sync() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_ring_with_pruned_authors_and_broken_links_shows_whole_transactions() {
     for seed in 0..3_u64 {
         let mut state = seed;

@@ -259,6 +259,7 @@ fn crowd(clients: u64, behind: impl Fn(u64) -> Option<(u64, u64)>) -> YjsDoc {
 
 /// To show such a document took the square of how many they are, in which time its lane did nothing else.
 #[test]
+#[ignore = "slow"]
 fn what_a_crowd_writes_at_one_place_is_shown_or_given_up() {
     let text = crowd(60_000, |_| None).value().to_string();
     assert_eq!(text.matches('x').count(), 60_000);

@@ -175,6 +175,14 @@ mod tests {
         all
     }
 
+    /// Waits until a record is in the catalogue. [`all`] compares several reads, so it must not race with a write.
+    async fn wait_for(store: &Store, config: &Config, doc: &DocId, kind: Kind) {
+        let catalogue = store.catalogue(usize::from(lane(doc)), config);
+        while catalogue.find(doc).unwrap().is_none_or(|entry| entry.1 != kind) {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    }
+
     fn listed(docs: &[Listed]) -> Vec<Entry> {
         let mut all: Vec<Entry> =
             docs.iter().map(|row| (row.doc.clone(), row.kind, row.version.clone())).collect();
@@ -227,9 +235,7 @@ mod tests {
         let delta = Arc::new(crdt::Delta { spans, ..crdt::Delta::default() });
         opened.store.append(Record { kind: Kind::DELETED, delta, doc: "d".parse().unwrap() }).await;
         committed(&opened.store).await;
-        while all(&opened.store, &config).first().is_none_or(|(_, kind, _)| *kind != Kind::DELETED) {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
+        wait_for(&opened.store, &config, &"d".parse().unwrap(), Kind::DELETED).await;
         let version: VersionVector = [(id(2), 1)].into_iter().collect();
         assert_eq!(all(&opened.store, &config)[0].2, version);
         assert!(read(&opened.store, "d").await.is_some() && has_totals(&opened.store, &config, ""));
@@ -238,9 +244,8 @@ mod tests {
         let deleted = all(&opened.store, &config);
         let other = Record { doc: "other".parse().unwrap(), ..record(&mut crdt::Doc::new(id(1)), 1) };
         opened.store.append(other.clone()).await;
-        while all(&opened.store, &config) == deleted {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
+        wait_for(&opened.store, &config, &other.doc, other.kind).await;
+        assert_eq!(all(&opened.store, &config).len(), 2);
         opened.store.state.quarantine(other.doc.clone(), Report::new("as a test", other.version()));
         assert_eq!(all(&opened.store, &config), deleted);
         assert!(has_totals(&opened.store, &config, ""));

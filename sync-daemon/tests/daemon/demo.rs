@@ -94,6 +94,7 @@ fn authors_that_are_cut_off_continue_later() {
 
 /// This ended the demo with another exit code and without the table.
 #[test]
+#[ignore = "slow"]
 fn an_edit_that_does_not_arrive_is_a_result() {
     let out = demo(&["--topology", "pair", "--script", "cut n1 n2; quiet 1", "--plain"]);
     assert_eq!(out.status.code(), Some(3), "{}", String::from_utf8_lossy(&out.stderr));

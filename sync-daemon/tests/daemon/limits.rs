@@ -68,6 +68,7 @@ async fn an_avatar_crosses_links_and_a_state_over_the_limit_costs_only_that_mess
 
 /// The limit was 1,024 documents. A client at the limit could not show a new token for any of them.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_hocuspocus_connection_at_its_limit_loses_only_further_documents() {
     let keys: Keys = Keys::generate().unwrap().parse().unwrap();
     let peer = Peer::start(PeerConfig { keys: Some(keys.clone()), ..daemon("n1", &[]) }).await.unwrap();

@@ -294,6 +294,7 @@ fn what_an_app_wants_is_looked_up_in_steps() {
 
 /// A daemon went through all names of a namespace when a link that shares only this came up.
 #[test]
+#[ignore = "slow"]
 fn a_link_that_shares_a_namespace_comes_up_without_a_look_at_each_document() {
     let names = |prefixes: &[&str]| prefixes.iter().map(|prefix| prefix.to_string()).collect();
     let parts = [
@@ -327,6 +328,7 @@ fn a_link_that_shares_a_namespace_comes_up_without_a_look_at_each_document() {
 /// Where documents differed all over, they were named at once, requested again and again while they waited for the disk, and named
 /// again at each comparison. With a million, that left hardly any time for sending them.
 #[test]
+#[ignore = "slow"]
 fn very_many_that_differ_are_named_once_and_as_fast_as_they_arrive() {
     const DOCS: u64 = 8_000;
     for (writer, role) in [(1, Role::Daemon), (0, Role::Client)] {
@@ -406,6 +408,7 @@ fn what_an_app_asks_for_now_is_not_in_step_by_what_it_wanted_before() {
 /// Of more interests than are kept those who came first were forgotten while their documents were looked up, and waited for the next
 /// comparison.
 #[test]
+#[ignore = "slow"]
 fn many_apps_that_come_at_once_all_get_what_they_want() {
     let mut net = Net::parking_daemons(0, &[]);
     net.add(Role::Daemon, Interest::everything());

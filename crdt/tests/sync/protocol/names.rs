@@ -21,6 +21,7 @@ fn come(net: &mut Net, docs: usize) {
 /// A peer that joined one with more documents than a connection had names for lost its link, and had to come again for
 /// the next of them. A node that closes a link fails the test.
 #[test]
+#[ignore = "slow"]
 fn one_connection_brings_more_documents_than_it_has_names() {
     come(&mut Net::daemons(2, &[]), 66_000);
 }

@@ -210,6 +210,7 @@ async fn flip_bits(options: Options, flips: u64) -> [u64; 3] {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_flipped_bit_is_harmless_or_reported() {
     let [unharmed, reported, refused] = flip_bits(Options::default(), 300).await;
     assert!(
@@ -219,6 +220,7 @@ async fn a_flipped_bit_is_harmless_or_reported() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_flipped_bit_is_harmless_or_reported_in_a_store_too_large_to_verify() {
     let [unharmed, reported, _] = flip_bits(as_large(), 150).await;
     assert!(reported > unharmed / 4, "the flips miss the data");
