@@ -89,22 +89,30 @@ mod quota;
 mod traffic;
 
 pub use access::Access;
-pub use ack_query::Whom;
+pub use ack_query::QueryTarget;
 pub use anti_entropy::sketch::Fleet;
 pub use anti_entropy::{reconcile, sketch};
 pub use broadcast::Broadcast;
 pub use config::{Config, Lane, Role};
 pub use doc_id::{BadDocId, DocId};
 pub use docs::catalogue::{Catalogue, Entry, Page};
-pub use docs::offload::Lent;
+pub use docs::offload::Offloaded;
 pub use docs::tombstone::Deleted;
 pub use document::{Document, Kind, OpenError};
 pub use interest::Interest;
 pub use io::{Input, LinkId, Output, PeerInfo};
 #[cfg(feature = "testkit")]
-pub use model_check::Planted;
+pub use model_check::InjectedBug;
 pub use node::Node;
 pub use traffic::Traffic;
+
+// Second names for the same types. Programs may use either.
+pub use ack_query::QueryTarget as Whom;
+pub use config::Lane as Shard;
+pub use docs::offload::Offloaded as Lent;
+pub use docs::tombstone::Deleted as Tombstone;
+#[cfg(feature = "testkit")]
+pub use model_check::InjectedBug as Planted;
 
 /// The protocol version of this program.
 pub const PROTOCOL: u64 = 1;
@@ -116,7 +124,8 @@ pub const MAX_DOCS: usize = 1 << 20;
 pub const MAX_INTERESTS: usize = 1024;
 /// The maximum size of the presence of one replica in one document, in bytes.
 pub const MAX_PRESENCE_BYTES: usize = 128 << 10;
-/// Presence up to this size reaches peers of every version, and does not count toward the limit for large values.
+/// Presence up to this size reaches peers of every version, and does not count toward the limit for large
+/// values.
 pub const SMALL_PRESENCE_BYTES: usize = 4096;
 /// The maximum size of the data in a [`Broadcast`], in bytes.
 pub const MAX_BROADCAST_BYTES: usize = 512 << 10;

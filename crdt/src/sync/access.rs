@@ -1,9 +1,9 @@
 //! [`Access`]: what the peer on a link may read and write.
 //!
-//! To a peer with limited access, a node looks like one that carries only what the peer may read: it says so in its
-//! greeting, compares only that, and ignores what the peer says about other documents. So a peer cannot find out
-//! whether a document exists that it may not read. The peer is also told which documents it may write, so that it
-//! does not send what would be rejected.
+//! To a peer with limited access, a node looks like one that carries only what the peer may read: it says so
+//! in its greeting, compares only that, and ignores what the peer says about other documents. So a peer
+//! cannot find out whether a document exists that it may not read. The peer is also told which documents it
+//! may write, so that it does not send what would be rejected.
 
 use crate::sync::node::Node;
 use crate::sync::{DocId, Document, Interest, LinkId};
@@ -25,8 +25,8 @@ pub struct Access {
     pub read: Interest,
     /// The documents that it may read and write.
     pub write: Interest,
-    /// Whether it may be a daemon. Daemons speak for others: they bring what others wrote, and say on which disks it
-    /// is safe.
+    /// Whether it may connect as a daemon. Daemons speak for others: they relay their edits and their
+    /// acknowledgements.
     pub daemon: bool,
 }
 
@@ -67,10 +67,11 @@ impl Access {
 
 impl<D: Document> Node<D> {
     /// Limits what the peer on a link may do, for as long as the link lasts. Call it right after
-    /// [`Input::LinkUp`](crate::sync::Input::LinkUp). The caller has to authenticate the peer: the protocol proves
-    /// nothing.
+    /// [`Input::LinkUp`](crate::sync::Input::LinkUp). The caller has to authenticate the peer: the protocol
+    /// proves nothing.
     ///
-    /// To this peer, the node carries only what the peer may read. What the peer writes elsewhere is rejected.
+    /// To this peer, the node carries only what the peer may read. What the peer writes elsewhere is
+    /// rejected.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;

@@ -1,16 +1,16 @@
 //! Acknowledgement queries: asking the whole network which peers have certain events.
 //!
-//! Acks tell a node what is durable at its neighbours, but nothing about the peers behind them. To make sure that
-//! an edit is on more disks, or has reached a certain peer, the node sends a Question frame. Documents that nobody
-//! asks about cost no memory and no messages.
+//! Acks tell a node what is durable at its neighbours, but nothing about the peers behind them. To make sure
+//! that an edit is on more disks, or has reached a certain peer, the node sends a Question frame. Documents
+//! that nobody asks about cost no memory and no messages.
 //!
-//! A query floods the network. Each node accepts it from the first link that delivers it, so these links form a
-//! tree, and answers once, as soon as it has the events. Answers return along the tree and are lost if a link
-//! breaks. The asking node therefore repeats the query in rounds, each with a new tree, and counts distinct peers.
-//! Other nodes forget a query after a while.
+//! A query floods the network. Each node accepts it from the first link that delivers it, so these links form
+//! a tree, and answers once, as soon as it has the events. Answers return along the tree and are lost if a
+//! link breaks. The asking node therefore repeats the query in rounds, each with a new tree, and counts
+//! distinct peers. Other nodes forget a query after a while.
 //!
-//! A query for `n` disks crosses at most `n` links at first, because a connected graph has at least `n` daemons
-//! within that reach. Some may have no disk, so each round doubles the reach (expanding ring search).
+//! A query for `n` disks crosses at most `n` links at first, because a connected graph has at least `n`
+//! daemons within that reach. Some may have no disk, so each round doubles the reach (expanding ring search).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,34 +34,33 @@ const FIRST_REPEAT: Millis = 500;
 /// The longest interval between rounds, in ms.
 const MAX_REPEAT: Millis = 8_000;
 
-/// Who should answer a question.
+/// Which peers should answer a query made with [`Node::ask`].
 ///
 /// ```
 /// use crdt::ReplicaId;
-/// use crdt::sync::Whom;
-/// let (safe, seen) = (Whom::Disks(3), Whom::Peer(ReplicaId::from_u128(7)));
+/// use crdt::sync::QueryTarget;
+/// let (safe, seen) = (QueryTarget::Disks(3), QueryTarget::Peer(ReplicaId::from_u128(7)));
 /// assert_ne!(safe, seen);
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Whom {
-    /// Daemons that have the events safe on disk, within this many links; the reach doubles each time the question is
-    /// repeated.
+pub enum QueryTarget {
+    /// Daemons on which the events are durable, within this many links. The reach doubles with each round.
     Disks(usize),
     /// This peer, a daemon or a client in its current run, once it has the events.
     Peer(ReplicaId),
 }
 
-/// The asking node, and the number that it gave the question.
+/// The asking node, and the number that it gave the query.
 type QueryId = (ReplicaId, u64);
 
-/// A question as one node stores it.
+/// A query as one node stores it.
 #[derive(Clone, Debug)]
 struct AckQuery {
     doc: DocId,
     /// The kind given by the asking node; `None` if that is this node.
     kind: Option<Kind>,
     wanted: VersionVector,
-    whom: Whom,
+    target: QueryTarget,
     /// Increased each time the question is repeated.
     round: u64,
     /// The link that it came from; `None` if it was asked here.
@@ -74,7 +73,7 @@ struct AckQuery {
     by: BTreeSet<ReplicaId>,
 }
 
-/// The questions that a node was asked or has asked.
+/// The open queries of this node and of others.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AckQueries {
     all: BTreeMap<QueryId, AckQuery>,
@@ -87,26 +86,26 @@ pub(crate) struct AckQueries {
 }
 
 impl AckQueries {
-    fn put(&mut self, name: QueryId, question: AckQuery) {
-        self.remove(name);
-        self.of_doc.insert((question.doc.clone(), name));
-        self.due.insert((question.due, name));
+    fn put(&mut self, query_id: QueryId, question: AckQuery) {
+        self.remove(query_id);
+        self.of_doc.insert((question.doc.clone(), query_id));
+        self.due.insert((question.due, query_id));
         if let Some(from) = question.from {
-            self.of_link.insert((from, name));
-            self.asked.entry(from).or_default().add(name.0, question.weight());
+            self.of_link.insert((from, query_id));
+            self.asked.entry(from).or_default().add(query_id.0, question.weight());
         }
-        self.all.insert(name, question);
+        self.all.insert(query_id, question);
     }
 
-    fn remove(&mut self, name: QueryId) -> Option<AckQuery> {
-        let question = self.all.remove(&name)?;
-        self.of_doc.remove(&(question.doc.clone(), name));
-        self.due.remove(&(question.due, name));
+    fn remove(&mut self, query_id: QueryId) -> Option<AckQuery> {
+        let question = self.all.remove(&query_id)?;
+        self.of_doc.remove(&(question.doc.clone(), query_id));
+        self.due.remove(&(question.due, query_id));
         if let Some(from) = question.from
             && let Some(asked) = self.asked.get_mut(&from)
         {
-            self.of_link.remove(&(from, name));
-            asked.remove(name.0, question.weight());
+            self.of_link.remove(&(from, query_id));
+            asked.remove(query_id.0, question.weight());
             if asked.all() == 0 {
                 self.asked.remove(&from);
             }
@@ -120,8 +119,8 @@ impl AckQueries {
         while let Some(asked) = self.asked.get(&link).filter(|asked| asked.all() + more > MAX_QUERY_ENTRIES) {
             let Some(most) = asked.victim_for(asker, more, None) else { return false };
             let theirs = (link, (most, 0))..=(link, (most, u64::MAX));
-            let Some((_, name)) = self.of_link.range(theirs).next().copied() else { return false };
-            self.remove(name);
+            let Some((_, query_id)) = self.of_link.range(theirs).next().copied() else { return false };
+            self.remove(query_id);
         }
         more <= MAX_QUERY_ENTRIES
     }
@@ -132,23 +131,26 @@ impl AckQueries {
             return Vec::new();
         }
         let from = self.of_doc.range((doc.clone(), (ReplicaId::MIN, 0))..);
-        let names = from.take_while(|(of, _)| of == doc).map(|(_, name)| *name);
-        names.filter(|name| self.all.get(name).is_some_and(|question| !question.answered)).collect()
+        let query_ids = from.take_while(|(of, _)| of == doc).map(|(_, query_id)| *query_id);
+        query_ids
+            .filter(|query_id| self.all.get(query_id).is_some_and(|question| !question.answered))
+            .collect()
     }
 
     /// Drops the queries that came over a closed link, and repeats our own soon, because answers may be lost.
     pub(crate) fn handle_link_down(&mut self, now: Millis, link: LinkId, our_id: ReplicaId) {
         let from = self.of_link.range((link, (ReplicaId::MIN, 0))..);
-        let theirs: Vec<QueryId> = from.take_while(|(of, _)| *of == link).map(|(_, name)| *name).collect();
-        for name in theirs {
-            self.remove(name);
+        let theirs: Vec<QueryId> =
+            from.take_while(|(of, _)| *of == link).map(|(_, query_id)| *query_id).collect();
+        for query_id in theirs {
+            self.remove(query_id);
         }
         let ours: Vec<QueryId> =
-            self.all.range((our_id, 0)..=(our_id, u64::MAX)).map(|(name, _)| *name).collect();
-        for name in ours {
-            if let Some(question) = self.remove(name) {
+            self.all.range((our_id, 0)..=(our_id, u64::MAX)).map(|(query_id, _)| *query_id).collect();
+        for query_id in ours {
+            if let Some(question) = self.remove(query_id) {
                 let due = question.due.min(now.saturating_add(FIRST_REPEAT));
-                self.put(name, AckQuery { due, ..question });
+                self.put(query_id, AckQuery { due, ..question });
             }
         }
     }
@@ -165,9 +167,9 @@ impl AckQuery {
 
     /// How many more links it may cross.
     fn reach(&self) -> usize {
-        match self.whom {
-            Whom::Disks(links) => links,
-            Whom::Peer(_) => usize::MAX,
+        match self.target {
+            QueryTarget::Disks(links) => links,
+            QueryTarget::Peer(_) => usize::MAX,
         }
     }
 }
@@ -180,16 +182,16 @@ pub(crate) struct LinkQueries {
 }
 
 impl LinkQueries {
-    fn push_question(&mut self, name: QueryId) {
+    fn push_question(&mut self, query_id: QueryId) {
         // An entry may outlive its query, so the set needs a limit of its own.
         if self.questions.len() < MAX_ANSWERS {
-            self.questions.insert(name);
+            self.questions.insert(query_id);
         }
     }
 
-    fn push_answer(&mut self, name: QueryId, by: ReplicaId) {
+    fn push_answer(&mut self, query_id: QueryId, by: ReplicaId) {
         if self.answers.len() < MAX_ANSWERS {
-            self.answers.insert((name, by));
+            self.answers.insert((query_id, by));
         }
     }
 
@@ -208,18 +210,18 @@ impl LinkQueries {
 }
 
 impl<D: Document> Node<D> {
-    /// Asks the network which peers have these events of a document, over any number of links, until a moment or
-    /// until [`withdraw`](Self::withdraw). Returns the number of the question: [`Output::Answered`] and
-    /// [`answers`](Self::answers) report who said yes; this node's own disk does not count. A daemon that restarts
-    /// gets a new id, so one disk may be reported twice.
+    /// Asks the network which peers have these events of a document, over any number of links, until a moment
+    /// or until [`withdraw`](Self::withdraw). Returns the number of the question: [`Output::Answered`] and
+    /// [`answers`](Self::answers) report who said yes; this node's own disk does not count. A daemon that
+    /// restarts gets a new id, so one disk may be reported twice.
     ///
-    /// It costs a frame for each link within reach, repeated after half a second and then less and less often, and
-    /// one for each answer and link on its way back. Questions that name more than 65,535 authors, or a document that
-    /// is not here, are never answered.
+    /// It costs a frame for each link within reach, repeated after half a second and then less and less
+    /// often, and one for each answer and link on its way back. Questions that name more than 65,535 authors,
+    /// or a document that is not here, are never answered.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Document, Input, Kind, LinkId, Node, Output, Role, Whom};
+    /// # use crdt::sync::{Config, DocId, Document, Input, Kind, LinkId, Node, Output, Role, QueryTarget};
     /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
     /// # let note: DocId = "notes/a".parse()?;
     /// # let mut a: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
@@ -238,8 +240,8 @@ impl<D: Document> Node<D> {
     /// meet(&mut a, &mut b);
     /// put(&mut a, &note)?;
     /// let version = a.version(&note).unwrap().clone();
-    /// let seen = a.ask(0, &note, version.clone(), Whom::Peer(b.config().id), 60_000);
-    /// let safe = a.ask(0, &note, version.clone(), Whom::Disks(1), 60_000);
+    /// let seen = a.ask(0, &note, version.clone(), QueryTarget::Peer(b.config().id), 60_000);
+    /// let safe = a.ask(0, &note, version.clone(), QueryTarget::Disks(1), 60_000);
     /// meet(&mut a, &mut b);
     /// assert!(a.answers(seen).eq([b.config().id]));
     /// assert_eq!(a.answers(safe).count(), 0); // it is not on a disk there
@@ -248,14 +250,21 @@ impl<D: Document> Node<D> {
     /// assert!(a.answers(safe).eq([b.config().id]));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
-    pub fn ask(&mut self, now: Millis, doc: &DocId, wanted: VersionVector, whom: Whom, until: Millis) -> u64 {
+    pub fn ask(
+        &mut self,
+        now: Millis,
+        doc: &DocId,
+        wanted: VersionVector,
+        target: QueryTarget,
+        until: Millis,
+    ) -> u64 {
         self.queries.last += 1;
         let number = self.queries.last;
         let question = AckQuery {
             doc: doc.clone(),
             kind: None,
             wanted,
-            whom,
+            target,
             round: 0,
             from: None,
             due: until.min(now.saturating_add(FIRST_REPEAT)),
@@ -263,9 +272,9 @@ impl<D: Document> Node<D> {
             answered: true,
             by: BTreeSet::new(),
         };
-        let name = (self.config.id, number);
-        self.queries.put(name, question);
-        self.forward_query(name);
+        let query_id = (self.config.id, number);
+        self.queries.put(query_id, question);
+        self.forward_query(query_id);
         self.mark_links_dirty();
         number
     }
@@ -274,11 +283,11 @@ impl<D: Document> Node<D> {
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Node, Role, Whom};
+    /// # use crdt::sync::{Config, DocId, Node, Role, QueryTarget};
     /// # use crdt::{ReplicaId, VersionVector};
     /// # let note: DocId = "notes/a".parse()?;
     /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// let asked = node.ask(0, &note, VersionVector::new(), Whom::Disks(2), 60_000);
+    /// let asked = node.ask(0, &note, VersionVector::new(), QueryTarget::Disks(2), 60_000);
     /// node.withdraw(asked);
     /// assert_eq!(node.next_deadline(), None); // it is not repeated
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -287,8 +296,8 @@ impl<D: Document> Node<D> {
         self.queries.remove((self.config.id, question));
     }
 
-    /// The peers that have answered a question of this node with yes, in order; none if there is no such question.
-    /// See [`ask`](Self::ask).
+    /// The peers that have answered a question of this node with yes, in order; none if there is no such
+    /// question. See [`ask`](Self::ask).
     pub fn answers(&self, question: u64) -> impl Iterator<Item = ReplicaId> {
         let question = self.queries.all.get(&(self.config.id, question));
         question.into_iter().flat_map(|question| question.by.iter().copied())
@@ -298,19 +307,19 @@ impl<D: Document> Node<D> {
     fn may_forward(&self, question: &AckQuery, of: LinkId, link: &Link) -> bool {
         let Some(peer) = link.handshake.peer().filter(|_| question.from != Some(of)) else { return false };
         let relays = question.from.is_none() || self.config.role == Role::Daemon;
-        let about = question.whom == Whom::Peer(peer.id);
+        let about = question.target == QueryTarget::Peer(peer.id);
         let carries = peer.role == Role::Daemon && link.scope.wants(&question.doc);
         relays && question.reach() > 0 && (about || carries) && link.scope.may_read(&question.doc)
     }
 
     /// Queues a query on all links that it may cross.
-    fn forward_query(&mut self, name: QueryId) {
-        let Some(question) = self.queries.all.get(&name) else { return };
+    fn forward_query(&mut self, query_id: QueryId) {
+        let Some(question) = self.queries.all.get(&query_id) else { return };
         let over = self.links.iter().filter(|(id, link)| self.may_forward(question, *id, link));
         let over: Vec<LinkId> = over.map(|(id, _)| id).collect();
         for id in over {
             if let Some(link) = self.links.get_mut(&id) {
-                link.queries.push_question(name);
+                link.queries.push_question(query_id);
             }
         }
     }
@@ -319,53 +328,57 @@ impl<D: Document> Node<D> {
     pub(crate) fn queue_all_queries(&mut self, id: LinkId) {
         let Some(link) = self.links.get(&id) else { return };
         let all = self.queries.all.iter();
-        let names: BTreeSet<QueryId> =
-            all.filter(|(_, question)| self.may_forward(question, id, link)).map(|(name, _)| *name).collect();
+        let query_ids: BTreeSet<QueryId> = all
+            .filter(|(_, question)| self.may_forward(question, id, link))
+            .map(|(query_id, _)| *query_id)
+            .collect();
         if let Some(link) = self.links.get_mut(&id) {
-            link.queries.questions = names;
+            link.queries.questions = query_ids;
         }
     }
 
     /// Drops expired queries, and starts the next round of this node's own.
     pub(crate) fn repeat_queries(&mut self, now: Millis) {
-        while let Some((due, name)) = self.queries.due.first().copied().filter(|(due, _)| *due <= now) {
-            let Some(question) = self.queries.remove(name) else { return };
+        while let Some((due, query_id)) = self.queries.due.first().copied().filter(|(due, _)| *due <= now) {
+            let Some(question) = self.queries.remove(query_id) else { return };
             if question.until > now {
                 let round = question.round + 1;
                 let later = FIRST_REPEAT.saturating_mul(1 << round.min(10)).min(MAX_REPEAT);
                 let due = due.max(now).saturating_add(later).min(question.until);
-                let whom = match question.whom {
-                    Whom::Disks(links) => Whom::Disks(links.saturating_mul(2)),
-                    peer @ Whom::Peer(_) => peer,
+                let target = match question.target {
+                    QueryTarget::Disks(links) => QueryTarget::Disks(links.saturating_mul(2)),
+                    peer @ QueryTarget::Peer(_) => peer,
                 };
-                self.queries.put(name, AckQuery { round, due, whom, ..question });
-                self.forward_query(name);
+                self.queries.put(query_id, AckQuery { round, due, target, ..question });
+                self.forward_query(query_id);
             }
         }
     }
 
     /// Answers the queries that were waiting for a document to change or become durable.
     pub(crate) fn answer_queries_about(&mut self, doc: &DocId) {
-        for name in self.queries.unanswered(doc) {
-            self.answer(name);
+        for query_id in self.queries.unanswered(doc) {
+            self.answer(query_id);
         }
     }
 
-    fn answer(&mut self, name: QueryId) {
-        let Some(question) = self.queries.all.get_mut(&name).filter(|question| !question.answered) else {
+    fn answer(&mut self, query_id: QueryId) {
+        let Some(question) = self.queries.all.get_mut(&query_id).filter(|question| !question.answered) else {
             return;
         };
         let empty = VersionVector::new();
         let slot = self.docs.get(&question.doc);
-        let have = match question.whom {
-            Whom::Peer(peer) if peer == self.config.id => slot.map_or(&empty, DocSlot::version),
-            Whom::Disks(_) if self.config.role == Role::Daemon => slot.map_or(&empty, DocSlot::durable),
+        let have = match question.target {
+            QueryTarget::Peer(peer) if peer == self.config.id => slot.map_or(&empty, DocSlot::version),
+            QueryTarget::Disks(_) if self.config.role == Role::Daemon => {
+                slot.map_or(&empty, DocSlot::durable)
+            }
             _ => return,
         };
         if have.covers(&question.wanted) {
             question.answered = true;
             if let Some(link) = question.from {
-                self.send_answer(link, name, self.config.id);
+                self.send_answer(link, query_id, self.config.id);
             }
         }
     }
@@ -385,21 +398,21 @@ impl<D: Document> Node<D> {
         let Some(link) = self.links.get(&id) else { return Ok(()) };
         let (doc, kind) = link.wire.doc_at(asked.doc)?;
         let (asker, wanted) = (link.wire.replica_at(asked.asker)?, link.wire.decode_version(&asked.wanted)?);
-        let whom = match asked.peer {
-            Some(peer) => Whom::Peer(link.wire.replica_at(peer)?),
+        let target = match asked.peer {
+            Some(peer) => QueryTarget::Peer(link.wire.replica_at(peer)?),
             // This link was one of them.
-            None => Whom::Disks(usize::try_from(asked.reach).unwrap_or(usize::MAX).saturating_sub(1)),
+            None => QueryTarget::Disks(usize::try_from(asked.reach).unwrap_or(usize::MAX).saturating_sub(1)),
         };
         if !link.handshake.may_speak_for(asker) || asker == self.config.id || !self.admit_doc(id, &doc, kind)
         {
             return Ok(());
         }
-        let name = (asker, asked.number);
+        let query_id = (asker, asked.number);
         let question = AckQuery {
             doc,
             kind: Some(kind),
             wanted,
-            whom,
+            target,
             round: asked.round,
             from: Some(id),
             due: now.saturating_add(KEPT_FOR),
@@ -407,15 +420,15 @@ impl<D: Document> Node<D> {
             answered: false,
             by: BTreeSet::new(),
         };
-        let old = self.queries.all.get(&name);
+        let old = self.queries.all.get(&query_id);
         if old.is_some_and(|old| (old.round, old.reach()) >= (question.round, question.reach())) {
             return Ok(());
         }
         let replaced = old.filter(|old| old.from == Some(id)).map_or(0, AckQuery::weight);
         if self.queries.make_room(id, asker, question.weight().saturating_sub(replaced)) {
-            self.queries.put(name, question);
-            self.answer(name);
-            self.forward_query(name);
+            self.queries.put(query_id, question);
+            self.answer(query_id);
+            self.forward_query(query_id);
         }
         Ok(())
     }
@@ -428,18 +441,18 @@ impl<D: Document> Node<D> {
         by: u64,
     ) -> Result<(), Fault> {
         let Some(link) = self.links.get(&id) else { return Ok(()) };
-        let (name, by) = ((link.wire.replica_at(asker)?, number), link.wire.replica_at(by)?);
+        let (query_id, by) = ((link.wire.replica_at(asker)?, number), link.wire.replica_at(by)?);
         let client = link.handshake.peer().filter(|peer| peer.role == Role::Client);
-        let Some(question) = self.queries.all.get_mut(&name) else { return Ok(()) };
-        let fits = match question.whom {
-            Whom::Disks(_) => client.is_none() && by != name.0,
-            Whom::Peer(peer) => by == peer && client.is_none_or(|client| client.id == peer),
+        let Some(question) = self.queries.all.get_mut(&query_id) else { return Ok(()) };
+        let fits = match question.target {
+            QueryTarget::Disks(_) => client.is_none() && by != query_id.0,
+            QueryTarget::Peer(peer) => by == peer && client.is_none_or(|client| client.id == peer),
         };
         if !fits {
             return Ok(());
         }
         match question.from {
-            Some(from) => self.send_answer(from, name, by),
+            Some(from) => self.send_answer(from, query_id, by),
             None => {
                 if question.by.len() < MAX_ANSWERS && question.by.insert(by) {
                     let doc = question.doc.clone();
@@ -452,18 +465,19 @@ impl<D: Document> Node<D> {
 
     pub(crate) fn stage_question(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        let Some(name) = link.queries.questions.pop_first() else { return Ok(()) };
-        let Some(question) = self.queries.all.get(&name) else { return Ok(()) };
-        // A document that does not exist anywhere yet has no kind; it may have one when the question is repeated.
+        let Some(query_id) = link.queries.questions.pop_first() else { return Ok(()) };
+        let Some(question) = self.queries.all.get(&query_id) else { return Ok(()) };
+        // A document that does not exist anywhere yet has no kind; it may have one when the question is
+        // repeated.
         let slot = self.docs.get(&question.doc).map(DocSlot::kind);
         let Some(kind) = slot.or(question.kind) else { return Ok(()) };
         let doc = link.doc_index(&question.doc, kind)?;
-        let asker = link.wire.replica_index(name.0)?;
-        let peer = match question.whom {
-            Whom::Peer(peer) => Some(link.wire.replica_index(peer)?),
-            Whom::Disks(_) => None,
+        let asker = link.wire.replica_index(query_id.0)?;
+        let peer = match question.target {
+            QueryTarget::Peer(peer) => Some(link.wire.replica_index(peer)?),
+            QueryTarget::Disks(_) => None,
         };
-        let (number, round, reach) = (name.1, question.round, question.reach() as u64);
+        let (number, round, reach) = (query_id.1, question.round, question.reach() as u64);
         let wanted = link.wire.encode_version(&question.wanted)?;
         link.wire.stage(&Frame::Question(QueryFrame { doc, asker, number, round, reach, peer, wanted }));
         Ok(())
@@ -471,9 +485,9 @@ impl<D: Document> Node<D> {
 
     pub(crate) fn stage_answer(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        let Some((name, by)) = link.queries.answers.pop_first() else { return Ok(()) };
-        let (asker, by) = (link.wire.replica_index(name.0)?, link.wire.replica_index(by)?);
-        link.wire.stage(&Frame::Answer { asker, number: name.1, by });
+        let Some((query_id, by)) = link.queries.answers.pop_first() else { return Ok(()) };
+        let (asker, by) = (link.wire.replica_index(query_id.0)?, link.wire.replica_index(by)?);
+        link.wire.stage(&Frame::Answer { asker, number: query_id.1, by });
         Ok(())
     }
 }
@@ -491,7 +505,8 @@ mod tests {
         ReplicaId::from_u128(n)
     }
 
-    /// A node linked to peer 2, of this role, which has named a document, and replicas 1 to 4 with indices from 0.
+    /// A node linked to peer 2, of this role, which has named a document, and replicas 1 to 4 with indices
+    /// from 0.
     fn met(role: Role) -> Node<AnyDoc> {
         let mut node: Node<AnyDoc> = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
         node.handle(0, Input::LinkUp { link: LINK, dialed: false });
@@ -509,21 +524,21 @@ mod tests {
 
     #[test]
     fn a_client_answers_for_itself_alone() {
-        for (role, whom, by, counts) in [
-            (Role::Client, Whom::Disks(2), 2, false),
-            (Role::Client, Whom::Disks(2), 3, false),
-            (Role::Client, Whom::Peer(id(2)), 2, true),
-            (Role::Client, Whom::Peer(id(3)), 3, false),
-            (Role::Daemon, Whom::Disks(2), 2, true),
-            (Role::Daemon, Whom::Disks(2), 3, true),
-            (Role::Daemon, Whom::Disks(2), 1, false), // it knows about its own disk
-            (Role::Daemon, Whom::Peer(id(3)), 3, true),
-            (Role::Daemon, Whom::Peer(id(3)), 2, false),
+        for (role, target, by, counts) in [
+            (Role::Client, QueryTarget::Disks(2), 2, false),
+            (Role::Client, QueryTarget::Disks(2), 3, false),
+            (Role::Client, QueryTarget::Peer(id(2)), 2, true),
+            (Role::Client, QueryTarget::Peer(id(3)), 3, false),
+            (Role::Daemon, QueryTarget::Disks(2), 2, true),
+            (Role::Daemon, QueryTarget::Disks(2), 3, true),
+            (Role::Daemon, QueryTarget::Disks(2), 1, false), // it knows about its own disk
+            (Role::Daemon, QueryTarget::Peer(id(3)), 3, true),
+            (Role::Daemon, QueryTarget::Peer(id(3)), 2, false),
         ] {
             let mut node = met(role);
-            let number = node.ask(0, &"doc".parse().unwrap(), VersionVector::new(), whom, 1_000);
+            let number = node.ask(0, &"doc".parse().unwrap(), VersionVector::new(), target, 1_000);
             say(&mut node, &Frame::Answer { asker: 0, number, by: by - 1 });
-            assert_eq!(node.answers(number).count(), usize::from(counts), "{role:?} for {by} of {whom:?}");
+            assert_eq!(node.answers(number).count(), usize::from(counts), "{role:?} for {by} of {target:?}");
             say(&mut node, &Frame::Answer { asker: 0, number: number + 1, by: by - 1 }); // no such question
         }
     }
@@ -554,7 +569,8 @@ mod tests {
         assert!(node.queries.of_link.is_empty());
     }
 
-    /// Regression test: one app's questions took all room on the link between two daemons, so nobody else's were asked there.
+    /// Regression test: one app's questions took all room on the link between two daemons, so nobody else's
+    /// were asked there.
     #[test]
     fn who_asks_most_gives_way_to_others() {
         let asked = |asker, number| {

@@ -204,7 +204,8 @@ impl<D: Document> Node<D> {
         let is_indexed = self.index_for(id).is_some();
         for doc in self.shared_docs(id) {
             let (Some(link), Some(slot)) = (self.links.get_mut(&id), self.docs.get(&doc)) else { continue };
-            // There is nothing to acknowledge yet, there may be very many like it, and another round follows soon.
+            // There is nothing to acknowledge yet, there may be very many like it, and another round follows
+            // soon.
             if !link.handshake.is_daemon() && is_indexed && slot.durable().is_empty() {
                 continue;
             }
@@ -223,8 +224,8 @@ impl<D: Document> Node<D> {
         }
     }
 
-    /// Returns `true` if the documents of an equal digest need no handling one by one: an AckAll is sent now or
-    /// is expected to be soon, or this digest was handled before.
+    /// Returns `true` if the documents of an equal digest need no handling one by one: an AckAll is sent now
+    /// or is expected to be soon, or this digest was handled before.
     fn try_ack_all(&mut self, now: Millis, id: LinkId, digest: [u8; 16]) -> bool {
         let may_ack_all = self.config.role == Role::Daemon && self.index_for(id).is_some();
         let Some(link) = self.links.get_mut(&id) else { return true };
@@ -258,8 +259,8 @@ impl<D: Document> Node<D> {
         link.acks.keep_waiting(now, digest, self.config.anti_entropy_interval)
     }
 
-    /// Announces some documents whose edits this client sent on an earlier link without getting an Ack. If the
-    /// peer has these edits, the documents do not differ, and nothing else would bring them up.
+    /// Announces some documents whose edits this client sent on an earlier link without getting an Ack. If
+    /// the peer has these edits, the documents do not differ, and nothing else would bring them up.
     pub(crate) fn announce_unconfirmed(&mut self, id: LinkId) {
         let Some(link) = self.links.get(&id) else { return };
         let is_due = |doc: &&DocId| {

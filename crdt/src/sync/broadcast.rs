@@ -1,8 +1,10 @@
-//! [`Broadcast`]: messages about a document that reach every daemon once, in their author's order, and are never stored.
+//! [`Broadcast`]: messages about a document that reach every daemon once, in their author's order, and are
+//! never stored.
 //!
-//! A daemon passes each new broadcast to all linked daemons that carry the document, except the one that sent it. Links keep the
-//! order, so whichever link brings a message first has already brought the author's earlier ones. The highest number seen of each
-//! author is therefore enough to recognize duplicates, in any topology.
+//! A daemon passes each new broadcast to all linked daemons that carry the document, except the one that sent
+//! it. Links keep the order, so whichever link brings a message first has already brought the author's
+//! earlier ones. The highest number seen of each author is therefore enough to recognize duplicates, in any
+//! topology.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -19,10 +21,12 @@ const MAX_BACKLOG_BYTES: usize = 8 << 20;
 const OVERHEAD: usize = 128;
 /// The last number is remembered for at least this many authors, and at most twice as many.
 const AUTHORS: usize = 16_384;
-/// How many links a broadcast crosses at most. This ends its journey even if its author is forgotten along a cycle.
+/// How many links a broadcast crosses at most. This ends its journey even if its author is forgotten along a
+/// cycle.
 const HOPS: u8 = u8::MAX;
 
-/// A message about a document that goes to all connected daemons that carry it. Daemons that connect later do not get it.
+/// A message about a document that goes to all connected daemons that carry it. Daemons that connect later do
+/// not get it.
 ///
 /// ```
 /// use crdt::sync::Broadcast;
@@ -137,11 +141,11 @@ impl LinkBroadcasts {
 }
 
 impl<D: Document> Node<D> {
-    /// Sends a broadcast from this daemon to all others. Returns `false`, and sends nothing, if it is too large, or if a
-    /// broadcast of its author with this number or a higher one was seen already.
+    /// Sends a broadcast from this daemon to all others. Returns `false`, and sends nothing, if it is too
+    /// large, or if a broadcast of its author with this number or a higher one was seen already.
     ///
-    /// On each link it goes before any presence that is set later. A link that falls 8 MiB behind loses the oldest broadcasts,
-    /// which is reported once as [`Output::Refused`].
+    /// On each link it goes before any presence that is set later. A link that falls 8 MiB behind loses the
+    /// oldest broadcasts, which is reported once as [`Output::Refused`].
     ///
     /// ```
     /// use crdt::sync::{Broadcast, Config, Node, Role};
@@ -161,7 +165,8 @@ impl<D: Document> Node<D> {
         is_new
     }
 
-    /// The next broadcast from another daemon. Drain these after [`handle`](Self::handle); only the latest 8 MiB are kept.
+    /// The next broadcast from another daemon. Drain these after [`handle`](Self::handle); only the latest 8
+    /// MiB are kept.
     ///
     /// ```
     /// use crdt::sync::{Broadcast, Config, Input, LinkId, Node, Role};

@@ -29,25 +29,27 @@ pub struct Config {
     pub interest: Interest,
     /// The daemons with which it reconciles by sketch, which is far cheaper. Without a fleet, it uses ranges.
     pub fleet: Option<Fleet>,
-    /// How long a change may wait, in ms, before it is announced on links that are not sent its content.
+    /// How long a change may wait, in ms, before it is announced on the links that it is not pushed to.
     pub have_interval: Millis,
-    /// How long to wait for announced content, in ms, before requesting it. The wait grows if requests turn out to be
-    /// needless because everything is slow.
+    /// How long to wait for announced events, in ms, before requesting them. The wait grows if requests turn
+    /// out to be needless because the network is slow.
     pub want_delay: Millis,
     /// How often the versions of all documents are compared with each peer, in ms.
     pub anti_entropy_interval: Millis,
     /// How long presence lasts without renewal, in ms.
     pub presence_ttl: Millis,
-    /// About how many bytes of memory documents may take before the least recently used ones are parked: known by
-    /// name and version, and loaded again when needed.
+    /// Roughly how many bytes of memory documents may take before the least recently used ones are evicted.
+    /// An evicted document is known by name and version, and is loaded again when needed.
     pub cache_bytes: usize,
-    /// The size, in bytes, from which deltas of peers are applied elsewhere ([`Output::Aside`]), because others would
-    /// have to wait; `usize::MAX` for never, as without threads.
+    /// The size, in bytes, from which peers' deltas are offloaded to another thread ([`Output::Aside`]), so
+    /// that other documents need not wait. `usize::MAX` turns that off.
+    #[doc(alias = "offload_bytes")]
     pub aside_bytes: usize,
-    /// How far ahead of the wall clock events of others may be stamped, in ms; those further ahead are held back
-    /// until their time has come. Takes effect once the node knows the time from [`Node::set_clock`].
+    /// The tolerated clock skew, in ms. Events from peers with timestamps further ahead of the wall clock are
+    /// held back until their time has come. This takes effect once [`Node::set_clock`] has been called.
     pub max_drift: Millis,
-    /// Which documents this node has, if they are spread over several nodes; it rejects others.
+    /// This node's shard, if the documents are spread over several nodes. It rejects documents of other
+    /// shards.
     pub lane: Option<Lane>,
 }
 
@@ -79,9 +81,9 @@ impl Config {
         }
     }
 
-    /// Whether such a node may hold a document. A daemon holds only documents that it is interested in, so that it
-    /// relays all of them; a client may hold any, because it can write documents that it does not want to receive.
-    /// Documents that fail this must not be loaded from a store.
+    /// Whether such a node may hold a document. A daemon holds only documents that it is interested in, so
+    /// that it relays all of them; a client may hold any, because it can write documents that it does not
+    /// want to receive. Documents that fail this must not be loaded from a store.
     ///
     /// A document reaches all daemons that carry it and are connected by daemons that carry it.
     ///
@@ -124,8 +126,8 @@ pub enum Role {
     Client,
 }
 
-/// A share of all documents, by a hash of their names that is the same everywhere. Nodes with one lane each can use
-/// the same sockets and run in parallel without a lock.
+/// A shard of all documents, chosen by a hash of their names that is the same everywhere. Nodes with one lane
+/// each can share sockets and run in parallel without a lock.
 ///
 /// ```
 /// use crdt::sync::{DocId, Lane};
@@ -143,8 +145,8 @@ pub struct Lane {
 }
 
 impl Lane {
-    /// The lane of a document among `lanes`: the FNV-1a hash of its name, with both halves combined, modulo `lanes`.
-    /// 0 if there are none.
+    /// The lane of a document among `lanes`: the FNV-1a hash of its name, with both halves combined, modulo
+    /// `lanes`. 0 if there are none.
     pub fn of(doc: &DocId, lanes: u8) -> u8 {
         let hash = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
         let hash = doc.as_str().bytes().fold(0xcbf2_9ce4_8422_2325, hash);

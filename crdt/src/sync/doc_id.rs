@@ -8,8 +8,8 @@ use crate::sync::anti_entropy::reconcile;
 
 /// The name of a document: 1 to 640 bytes of UTF-8 without control characters, such as `notes/shopping`.
 ///
-/// Names are ordered by a hash that is the same everywhere, so comparing two of them takes no look at the strings. To
-/// show them in alphabetical order, sort by [`as_str`](Self::as_str).
+/// Names are ordered by a hash that is the same everywhere, so comparing two of them takes no look at the
+/// strings. To show them in alphabetical order, sort by [`as_str`](Self::as_str).
 ///
 /// ```
 /// use crdt::sync::DocId;
@@ -33,8 +33,7 @@ impl DocId {
         &self.name
     }
 
-    /// The place of the document among all documents: the first half of a hash of the name, by which names are
-    /// ordered.
+    /// The hash of the name, by which documents are ordered. It is the same on all machines.
     ///
     /// ```
     /// use crdt::sync::DocId;
@@ -46,7 +45,7 @@ impl DocId {
         self.key[0]
     }
 
-    /// Which of 4096 parts of all documents contains this one, given as the first place in that part.
+    /// The hash bucket of the name, one of 4096, given as the lowest hash in the bucket.
     ///
     /// ```
     /// use crdt::sync::DocId;
@@ -58,7 +57,29 @@ impl DocId {
         reconcile::part(self.place())
     }
 
-    /// Comes before every document with this key, but is not a document.
+    /// The 64-bit hash by which names are ordered. Same as [`place`](Self::place).
+    ///
+    /// ```
+    /// let note: crdt::sync::DocId = "notes/a".parse()?;
+    /// assert_eq!(note.name_hash(), note.place());
+    /// # Ok::<(), crdt::sync::BadDocId>(())
+    /// ```
+    pub fn name_hash(&self) -> u64 {
+        self.place()
+    }
+
+    /// The hash bucket of the name, one of 4096. Same as [`part`](Self::part).
+    ///
+    /// ```
+    /// let note: crdt::sync::DocId = "notes/a".parse()?;
+    /// assert_eq!(note.bucket(), note.name_hash() >> 52 << 52);
+    /// # Ok::<(), crdt::sync::BadDocId>(())
+    /// ```
+    pub fn bucket(&self) -> u64 {
+        self.part()
+    }
+
+    /// A bound for range queries that sorts before every document with this key. It is not a valid name.
     pub(super) fn before(key: [u64; 2]) -> Self {
         DocId { key, name: Arc::default() }
     }

@@ -31,7 +31,8 @@ use crate::sync::{DocId, Document, Interest, Kind};
 const UNREADABLE: Kind = Kind(u8::MAX);
 /// One name may be kept for each so many bytes of `Config::cache_bytes`. Names then take an eighth of that.
 const MEMORY_FOR_NAME: usize = 2560;
-/// With a small cache, names may use all of it, up to this many: a first sync then looks up each document only once.
+/// With a small cache, names may use all of it, up to this many: a first sync then looks up each document
+/// only once.
 const FEW_NAMES: usize = 1024;
 const MEMORY_FOR_FEW: usize = 128;
 
@@ -268,8 +269,8 @@ impl<D: Document> Docs<D> {
         })
     }
 
-    /// The documents within an interest, in order. Costs the names in it and the documents with its prefixes, or
-    /// everything kept here if names are not [sorted](Self::index_prefixes_for).
+    /// The documents within an interest, in order. Costs the names in it and the documents with its prefixes,
+    /// or everything kept here if names are not [sorted](Self::index_prefixes_for).
     pub(crate) fn within(&self, interest: &Interest) -> BTreeMap<&DocId, &DocSlot<D>> {
         self.each_within(interest).collect()
     }
@@ -287,7 +288,8 @@ impl<D: Document> Docs<D> {
         by_name.chain(interest.prefixes.iter().flat_map(|prefix| self.here_with_prefix(prefix)))
     }
 
-    /// An index of the documents within an interest. Costs the same, but keeps nothing about documents on disk.
+    /// An index of the documents within an interest. Costs the same, but keeps nothing about documents on
+    /// disk.
     pub(crate) fn index_of(&self, interest: &Interest) -> Index {
         let mut scoped = self.begin_scoped_index(interest);
         while !scoped.is_complete() {
@@ -296,8 +298,9 @@ impl<D: Document> Docs<D> {
         scoped.index
     }
 
-    /// Starts an index of the documents within an interest: with the totals that the disk keeps for its prefixes; for
-    /// the other ones with everything kept here, and as much of the disk as can be looked up at once.
+    /// Starts an index of the documents within an interest: with the totals that the disk keeps for its
+    /// prefixes; for the other ones with everything kept here, and as much of the disk as can be looked up at
+    /// once.
     pub(crate) fn begin_scoped_index(&self, interest: &Interest) -> ScopedIndex {
         let mut scoped = ScopedIndex { index: Index::default(), unscanned: vec![], after: String::new() };
         let disk = self.disk.as_ref().filter(|_| self.index.on_disk() > 0);

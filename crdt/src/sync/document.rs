@@ -25,7 +25,7 @@ impl Kind {
     pub const AUTOMERGE: Kind = Kind(1);
     /// A Yjs document.
     pub const YJS: Kind = Kind(2);
-    /// What is left of a [deleted](Node::delete) document of any kind: it replaces all other kinds.
+    /// The tombstone of a [deleted](Node::delete) document. It replaces a document of any other kind.
     pub const DELETED: Kind = Kind(3);
 }
 
@@ -68,20 +68,21 @@ pub trait Document: Replicated + Sized {
     /// The kind of this document.
     fn kind(&self) -> Kind;
 
-    /// Whether it holds more than its events tell, such as subscriptions: then it stays in memory.
+    /// Whether the document has state that its events do not record, such as subscribers. It is then never
+    /// evicted.
     fn is_watched(&self) -> bool {
         false
     }
 
-    /// Whether documents of this kind must get each difference as a whole, because their deltas do not say what they depend on.
-    /// Their edits may then cross more links than necessary in a graph with cycles.
+    /// Whether deltas of this kind must be delivered whole, because they do not record their dependencies. In
+    /// a graph with cycles, edits may then cross more links than necessary.
     fn needs_atomic_delivery(kind: Kind) -> bool {
         let _ = kind;
         false
     }
 
-    /// How many bytes a delta of it counts for in memory: its size, or more if far more is packed in it. One from a peer
-    /// that counts for over 8 MiB and for more than its size is refused.
+    /// How many bytes a delta counts for in memory: its size, or more if it is highly compressed. A peer's
+    /// delta is refused if its weight exceeds both its size and 8 MiB.
     fn weight(&self, delta: &Delta) -> usize {
         delta.body.len()
     }
@@ -106,9 +107,10 @@ pub enum OpenError {
     OtherKind(Kind),
     /// The node already holds the maximum number of documents.
     TooMany,
-    /// It is not in memory: see [`Node::ensure`].
+    /// The document is evicted or offloaded, so it is not in memory: see [`Node::ensure`].
+    #[doc(alias = "Evicted")]
     Parked,
-    /// It could not be read back from disk, so it is unknown which events this peer wrote in it.
+    /// The document could not be read from disk, so it is unknown which events this peer wrote in it.
     Lost,
     /// It is not among those that this daemon [carries](Config::carries).
     NotCarried,

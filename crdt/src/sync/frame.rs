@@ -241,7 +241,9 @@ impl Frame {
                 w.u64(*replica);
                 w.u64(*clock);
                 let aged = Some(*age).filter(|age| *age > 0);
-                aged.into_iter().for_each(|age| w.u64(age));
+                if let Some(age) = aged {
+                    w.u64(age);
+                }
                 w.u8(u8::from(value.is_some()));
                 w.raw(value.as_deref().unwrap_or_default());
                 if aged.is_some() { 25 } else { 12 }
@@ -288,7 +290,9 @@ impl Frame {
                 23
             }
             Frame::Broadcast { doc, author, number, hops, data } => {
-                [doc, author, number].into_iter().for_each(|field| w.u64(*field));
+                w.u64(*doc);
+                w.u64(*author);
+                w.u64(*number);
                 w.u8(*hops);
                 w.raw(data);
                 26
@@ -438,7 +442,9 @@ fn write_question(w: &mut Writer, asked: &QueryFrame) -> u64 {
     w.u64(asked.round);
     w.u64(asked.reach);
     w.u8(u8::from(asked.peer.is_some()));
-    asked.peer.into_iter().for_each(|peer| w.u64(peer));
+    if let Some(peer) = asked.peer {
+        w.u64(peer);
+    }
     write_entries(w, &asked.wanted);
     18
 }

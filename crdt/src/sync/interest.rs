@@ -1,4 +1,4 @@
-//! [`Interest`]: a selection of documents: what somebody wants, carries, or may access.
+//! [`Interest`]: a set of documents, given by names and prefixes, that a peer wants, carries or may access.
 
 use crate::sync::DocId;
 use crate::sync::anti_entropy::reconcile;

@@ -6,10 +6,10 @@ use crate::clock::id::{ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::delta::Delta;
 #[cfg(doc)]
-use crate::sync::{Config, Lent, Node};
+use crate::sync::{Config, Node, Offloaded};
 use crate::sync::{DocId, Kind, Millis, Role};
 
-/// An event for a `Node`.
+/// An event that the shell reports to a [`Node`].
 ///
 /// ```
 /// use crdt::doc::AnyDoc;
@@ -47,7 +47,7 @@ pub enum Input {
     Durable {
         /// The document.
         doc: DocId,
-        /// The version that is safe.
+        /// The version that is durable.
         version: VersionVector,
     },
     /// The deadline has come. Any other time is harmless, too.
@@ -75,23 +75,24 @@ pub enum Input {
 /// ```
 #[derive(Clone, Debug)]
 pub enum Output {
-    /// The link has something to send: call [`Node::poll_transmit`] when its socket can take a message.
+    /// The link has something to send. Call [`Node::poll_transmit`] when its socket can take a message.
     Ready {
         /// The link.
         link: LinkId,
     },
-    /// A parked document is needed: load it, and call [`Node::loaded`].
+    /// An evicted document is needed. Load it from the store, and call [`Node::loaded`].
     Load {
         /// The document.
         doc: DocId,
     },
-    /// Some work takes long: take the document with [`Node::next_aside`], call [`Lent::work`] elsewhere, and return
-    /// it with [`Node::give_back`].
+    /// A slow delta should be offloaded to another thread. Take the document with [`Node::next_offloaded`],
+    /// call [`Offloaded::work`] there, and return it with [`Node::give_back`].
+    #[doc(alias = "offload")]
     Aside {
         /// The document.
         doc: DocId,
     },
-    /// Store this delta, and send [`Input::Durable`] once it is safe.
+    /// Store this delta, and report [`Input::Durable`] once it is synced to disk.
     Store {
         /// The document.
         doc: DocId,
@@ -109,7 +110,7 @@ pub enum Output {
         /// The link that brought them; `None` for a local edit.
         from: Option<LinkId>,
     },
-    /// The document was deleted, here or elsewhere; only a record of that is left.
+    /// The document was deleted, here or elsewhere. Only its tombstone is left.
     Deleted {
         /// The document.
         doc: DocId,
@@ -121,30 +122,32 @@ pub enum Output {
         /// The peer.
         peer: PeerInfo,
     },
-    /// Both sides have the same versions of all documents that both want: for the first time on this link, or since
-    /// either changed what it wants. All of these documents [are synced](Node::is_synced) then.
+    /// The peers are in sync: they have the same versions of all documents that both want. This is reported
+    /// the first time on a link, and again after either side changes its interest. All of these documents
+    /// then [are synced](Node::is_synced).
+    #[doc(alias = "in_sync")]
     InStep {
         /// The link.
         link: LinkId,
     },
-    /// For the first time on this link, everything that the peer claimed to have of this document is here. Between
-    /// daemons, this is not reported for each document when they are [in step](Self::InStep).
+    /// For the first time on this link, everything that the peer has announced of this document is here.
+    /// Between daemons that are [in sync](Self::InStep), this is not reported for each document.
     Synced {
         /// The link.
         link: LinkId,
         /// The document.
         doc: DocId,
     },
-    /// The peer reports that these events are safe on its disk.
+    /// The peer has acknowledged these events as durable on its disk.
     Acked {
         /// The link.
         link: LinkId,
         /// The document.
         doc: DocId,
-        /// The version that is safe there.
+        /// The version that is durable there.
         version: VersionVector,
     },
-    /// A peer answered a question of [`Node::ask`] with yes.
+    /// A peer has confirmed that it has the events of a query made with [`Node::ask`].
     Answered {
         /// The number of the question.
         question: u64,
@@ -153,7 +156,7 @@ pub enum Output {
         /// The peer that has what was asked for.
         by: ReplicaId,
     },
-    /// Somebody's presence in a document, such as a cursor or a name. `None` when it has ended.
+    /// A replica's presence in a document, such as a cursor or a name, has changed or ended.
     Presence {
         /// The document.
         doc: DocId,
@@ -162,8 +165,9 @@ pub enum Output {
         /// The value that its app has set.
         value: Option<Vec<u8>>,
     },
-    /// The document rejected well-formed data from the peer: somebody's replica was copied, or is malicious. No more
-    /// of this document is accepted on this link; everything else continues.
+    /// A document cannot be synced on this link; other documents continue. Usually it has rejected a
+    /// well-formed delta from the peer, and accepts no more on this link. Data that this node cannot send to
+    /// the peer is reported in the same way.
     Refused {
         /// The link.
         link: LinkId,
@@ -172,9 +176,10 @@ pub enum Output {
         /// The reason.
         reason: String,
     },
-    /// A peer sent events of an author whose stamps are further ahead of the wall clock than [`Config::max_drift`]:
-    /// either the author's clock or the local one is wrong. They are held back, with everything that builds on them,
-    /// and accepted once their time has come; everything else continues. Reported once for each author in a document.
+    /// Clock skew: a peer sent events whose timestamps are more than [`Config::max_drift`] ahead of the local
+    /// wall clock, so either the author's clock or the local one is wrong. The events, and those that depend
+    /// on them, are held back until their time has come. This is reported once for each author in a document.
+    #[doc(alias = "clock_skew")]
     Early {
         /// The link.
         link: LinkId,

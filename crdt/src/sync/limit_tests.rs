@@ -15,9 +15,9 @@ use crate::sync::{
     Config, DocId, Document, Input, Interest, Kind, Lane, LinkId, MAX_TRANSFER, Node, Output, Role,
 };
 
-/// Versions that a peer reports as safe are stored like those that it reports to have, so they count the same. They
-/// used to be limited for each document only, which allowed a hundred gigabytes for one connection; and there can be
-/// many connections.
+/// Versions that a peer reports as safe are stored like those that it reports to have, so they count the
+/// same. They used to be limited for each document only, which allowed a hundred gigabytes for one
+/// connection; and there can be many connections.
 #[test]
 fn acks_are_bounded_as_claims_are_and_those_of_all_peers() {
     const WRITERS: u64 = 1 << 15;
@@ -70,8 +70,8 @@ fn say(node: &mut Node<AnyDoc>, now: u64, frame: &Frame) {
     assert!(node.links.contains_key(&LinkId(1)), "{frame:?}");
 }
 
-/// Regression test: each was stored with everything that the peer has safe, so three bytes took as much memory as
-/// 65,536 writers.
+/// Regression test: each was stored with everything that the peer has safe, so three bytes took as much
+/// memory as 65,536 writers.
 #[test]
 fn acks_that_say_nothing_new_cost_nothing() {
     let mut node = met(1_000);
@@ -121,8 +121,8 @@ fn what_waits_for_a_peer_that_reads_nothing_is_bounded() {
     assert!((1..=MAX_PRESENCES).contains(&presence) && later <= MAX_PRESENCES);
 }
 
-/// One lane of eight, in which a peer mentions one document after another; returns after how many it is disconnected,
-/// and what is stored about it.
+/// One lane of eight, in which a peer mentions one document after another; returns after how many it is
+/// disconnected, and what is stored about it.
 fn speak_of(many: usize, say: impl Fn(u64) -> Frame, kind: Kind) -> (usize, usize) {
     const NAMED: u64 = 60_000; // then names start again
     let mut node = met(0);
@@ -166,7 +166,8 @@ fn write(node: &mut Node<AnyDoc>, name: &str) {
     node.edit(0, &name.parse().unwrap(), Kind::DOC, put).unwrap();
 }
 
-/// Regression test: each of these cost a scan of all documents, and a message could contain two hundred thousand.
+/// Regression test: each of these cost a scan of all documents, and a message could contain two hundred
+/// thousand.
 #[test]
 fn a_few_bytes_do_not_cost_a_look_at_all_documents() {
     let mut node = met(0);
@@ -201,7 +202,8 @@ fn fragment(node: &mut Node<AnyDoc>, now: u64, link: LinkId, offset: usize, len:
     node.handle(now, Input::Frame { link, bytes: frame.to_bytes() });
 }
 
-/// Regression test: a document of 13 MB took 13 GB, as each of its packed parts may stand for a thousand times its bytes.
+/// Regression test: a document of 13 MB took 13 GB, as each of its packed parts may stand for a thousand
+/// times its bytes.
 #[test]
 fn what_a_few_bytes_stand_for_is_not_taken() {
     let mut w = Writer::new();
@@ -217,8 +219,8 @@ fn what_a_few_bytes_stand_for_is_not_taken() {
     assert!(std::iter::from_fn(|| node.poll_output()).any(refused));
 }
 
-/// Regression test: the largest transfer had to go, so many stalled small ones stayed, and peers that sent more were
-/// dropped again and again.
+/// Regression test: the largest transfer had to go, so many stalled small ones stayed, and peers that sent
+/// more were dropped again and again.
 #[test]
 fn who_stalls_makes_room_for_who_sends() {
     let mut node = met(0);
@@ -284,8 +286,8 @@ fn what_waits_for_its_ground_goes_with_its_link() {
     assert_eq!(node.pending.bytes(), 0);
 }
 
-/// Regression test: whoever came first took all places, so nobody else could show a cursor; and presence went before
-/// each edit.
+/// Regression test: whoever came first took all places, so nobody else could show a cursor; and presence went
+/// before each edit.
 #[test]
 fn who_is_present_everywhere_leaves_room_for_others_and_for_content() {
     let mut node = met(2);
@@ -321,8 +323,8 @@ fn who_is_present_everywhere_leaves_room_for_others_and_for_content() {
     assert_eq!(node.presences.iter().count(), 1);
 }
 
-/// Regression test: two daemons may dial each other. What came over one link was taken for lost when the other was
-/// up, and sent again there.
+/// Regression test: two daemons may dial each other. What came over one link was taken for lost when the
+/// other was up, and sent again there.
 #[test]
 fn a_link_that_the_other_side_dialed_leaves_the_first_alone() {
     let mut node = met(0);
@@ -333,8 +335,8 @@ fn a_link_that_the_other_side_dialed_leaves_the_first_alone() {
     assert!(!node.links.get(&LinkId(2)).unwrap().transfers.has_resume());
 }
 
-/// Regression test: an app that had reconnected, while its last link was half open, was hidden from others when that
-/// link ended; and its upload started again.
+/// Regression test: an app that had reconnected, while its last link was half open, was hidden from others
+/// when that link ended; and its upload started again.
 #[test]
 fn who_is_here_again_stays_and_goes_on() {
     let mut node: Node<AnyDoc> = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
@@ -358,8 +360,8 @@ fn who_is_here_again_stays_and_goes_on() {
     assert_eq!(shown(&node), 0);
 }
 
-/// Regression test: while one document was not on disk yet, each digest of an app cost a scan of all, and memory for
-/// each.
+/// Regression test: while one document was not on disk yet, each digest of an app cost a scan of all, and
+/// memory for each.
 #[test]
 fn what_is_not_safe_yet_costs_nothing_for_each_document() {
     for ill in [false, true] {

@@ -129,7 +129,8 @@ impl Link {
         self.queue.is_content_due(self.transfers.is_sending())
     }
 
-    /// Whether the documents announced so far have mostly been exchanged, so that anti-entropy may announce more.
+    /// Whether the documents announced so far have mostly been exchanged, so that anti-entropy may announce
+    /// more.
     pub(crate) fn has_room_for_differences(&self) -> bool {
         !self.queue.has_evicted() && self.differences.has_room(self.requests.awaited())
     }

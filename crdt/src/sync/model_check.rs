@@ -10,31 +10,31 @@ use crate::sync::{DocId, Document, Kind, LinkId, Millis, Node};
 /// For a checker, a deadline further away than this never comes.
 const NEVER: Millis = 1 << 30;
 
-/// A bug that an early draft of the protocol had; feature `testkit`.
+/// A protocol bug that can be injected to test a model checker; feature `testkit`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Planted {
+pub enum InjectedBug {
     /// A Want is answered with what is here now; later events are neither sent nor announced.
     ClosedWant,
-    /// A link that brings only known events is pruned even if nothing else feeds this node, and what is withheld from
-    /// a peer is not announced to it.
+    /// A link that brings only known events is pruned even if nothing else feeds this node, and what is
+    /// withheld from a peer is not announced to it.
     PrunedSource,
 }
 
 impl<D: Document> Node<D> {
-    /// Plants a bug.
-    pub fn plant(&mut self, mistake: Planted) {
+    /// Injects a bug.
+    pub fn plant(&mut self, mistake: InjectedBug) {
         self.injected_bug = Some(mistake);
     }
 
-    /// Limits how many documents have names on a link at once (at least one), so that names start again often enough
-    /// for a short test. It also makes the node keep as little as possible about other documents.
+    /// Limits a link's dictionary to this many documents (at least one), so that it is reset often enough for
+    /// a short test. The node then also compacts its state for other documents.
     pub fn name_at_once(&mut self, docs: usize) {
         self.set_max_doc_indices(docs);
     }
 
-    /// Moves the node's clock from `now` to zero and forgets state that decides nothing: counters, random numbers,
-    /// cached differences. Two nodes that will behave alike then look the same in `Debug`. Presences are left
-    /// unchanged.
+    /// Shifts the node's clock so that `now` is zero, and forgets state that does not affect the protocol:
+    /// counters, random numbers and cached deltas. Two nodes that will behave alike then have the same
+    /// `Debug` output. Presences are left unchanged.
     pub fn normalize(&mut self, now: Millis) {
         self.reset_counters();
         for resident in self.docs.here_mut().filter_map(DocSlot::resident) {
@@ -51,14 +51,14 @@ impl<D: Document> Node<D> {
             link.digests.normalize(now, NEVER);
             link.differences.normalize(now);
             link.presence.normalize(now);
-            if self.injected_bug == Some(Planted::PrunedSource) {
+            if self.injected_bug == Some(InjectedBug::PrunedSource) {
                 link.announcements.drop_delayed();
             }
         }
         self.links.normalize();
     }
 
-    /// Answers a Want with the bug [`Planted::ClosedWant`].
+    /// Answers a Want with the bug [`InjectedBug::ClosedWant`].
     pub(crate) fn answer_closed(
         &mut self,
         id: LinkId,

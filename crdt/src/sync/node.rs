@@ -2,6 +2,7 @@
 //!
 //! The node holds one part per protocol feature. The handlers of a feature are in that feature's file.
 
+mod aliases;
 mod inquiry;
 mod inspect;
 mod jitter;
@@ -42,8 +43,8 @@ use crate::sync::{
 ///
 /// Drive it with [`handle`](Self::handle) and the editing methods. After each call, drain
 /// [`poll_output`](Self::poll_output) until it returns `None`. Once a link is [`Output::Ready`], call
-/// [`poll_transmit`](Self::poll_transmit) whenever its socket can take a message, until it returns `None`. When
-/// [`next_deadline`](Self::next_deadline) has come, call `handle` with [`Input::Wake`].
+/// [`poll_transmit`](Self::poll_transmit) whenever its socket can take a message, until it returns `None`.
+/// When [`next_deadline`](Self::next_deadline) has come, call `handle` with [`Input::Wake`].
 ///
 /// ```
 /// use crdt::doc::AnyDoc;
@@ -103,11 +104,12 @@ pub struct Node<D> {
     max_doc_indices: usize,
     closed_traffic: TrafficByRole,
     #[cfg(feature = "testkit")]
-    pub(super) injected_bug: Option<crate::sync::Planted>,
+    pub(super) injected_bug: Option<crate::sync::InjectedBug>,
 }
 
 impl<D: Document> Node<D> {
-    /// A peer without documents or links. `seed` only spreads its timers; equal seeds and inputs give equal outputs.
+    /// A peer without documents or links. `seed` only spreads its timers; equal seeds and inputs give equal
+    /// outputs.
     pub fn new(config: Config, seed: u64) -> Self {
         Node {
             rng: Jitter::new(seed),
@@ -190,8 +192,8 @@ impl<D: Document> Node<D> {
         Ok(slot)
     }
 
-    /// Changes a document, creating it if it does not exist. The new events are stored and sent, even if `f` panics
-    /// after writing them.
+    /// Changes a document, creating it if it does not exist. The new events are stored and sent, even if `f`
+    /// panics after writing them.
     ///
     /// # Errors
     /// See [`OpenError`]; `f` is then not called.
@@ -289,14 +291,14 @@ impl<D: Document> Node<D> {
         self.already_dirty = Some((id.clone(), from));
     }
 
-    /// Makes [`poll_output`](Self::poll_output) look for links that have become ready. Every public method that
-    /// may give a link work calls this.
+    /// Makes [`poll_output`](Self::poll_output) look for links that have become ready. Every public method
+    /// that may give a link work calls this.
     pub(super) fn mark_links_dirty(&mut self) {
         self.links_dirty = true;
     }
 
-    /// Adds to what this peer wants to receive, and tells its links. Returns `false` if that exceeds the limit of a
-    /// thousand names and prefixes; then some of it is left out.
+    /// Adds to what this peer wants to receive, and tells its links. Returns `false` if that exceeds the
+    /// limit of a thousand names and prefixes; then some of it is left out.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;

@@ -34,7 +34,8 @@ pub(crate) struct LinkPresence {
 impl LinkPresence {
     fn push(&mut self, now: Millis, key: Key) {
         let keys = if now < self.next_at { &mut self.throttled } else { &mut self.due };
-        // A key may outlive its presence, so the sets need a limit. One that does not fit is sent when renewed.
+        // A key may outlive its presence, so the sets need a limit. One that does not fit is sent when
+        // renewed.
         if keys.len() < MAX_PRESENCES {
             keys.insert(key);
         }
@@ -154,7 +155,8 @@ impl Presences {
         change
     }
 
-    /// Makes room for one more presence of a replica, if necessary by dropping one of the replica that has most.
+    /// Makes room for one more presence of a replica, if necessary by dropping one of the replica that has
+    /// most.
     fn make_room(&mut self, of: ReplicaId) -> bool {
         if self.quota.of(of) >= MAX_PRESENCES_OF_ONE {
             return false;
@@ -261,9 +263,9 @@ impl PresenceState {
 }
 
 impl<D: Document> Node<D> {
-    /// Sets this peer's presence in a document; `None` ends it. Values over [`MAX_PRESENCE_BYTES`] are ignored, and
-    /// so is presence in more than a thousand documents at once. Values over [`SMALL_PRESENCE_BYTES`] share 32 MiB in
-    /// each node, and are ignored while that is full.
+    /// Sets this peer's presence in a document; `None` ends it. Values over [`MAX_PRESENCE_BYTES`] are
+    /// ignored, and so is presence in more than a thousand documents at once. Values over
+    /// [`SMALL_PRESENCE_BYTES`] share 32 MiB in each node, and are ignored while that is full.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -303,13 +305,13 @@ impl<D: Document> Node<D> {
         self.mark_links_dirty();
     }
 
-    /// Sets the presence of somebody who is connected through this daemon, such as a client with another protocol;
-    /// `None` ends it. `clock` must grow with each of their messages, through whichever daemon, and the latest
-    /// counts. Renew it regularly: it ends [`presence_ttl`](crate::sync::Config::presence_ttl) after the last
-    /// message.
+    /// Sets the presence of somebody who is connected through this daemon, such as a client with another
+    /// protocol; `None` ends it. `clock` must grow with each of their messages, through whichever daemon, and
+    /// the latest counts. Renew it regularly: it ends [`presence_ttl`](crate::sync::Config::presence_ttl)
+    /// after the last message.
     ///
-    /// Returns the latest known clock of that client: a later one if this message was too late, 0 if there is no room
-    /// for the client. The limits for values are those of [`set_presence`](Self::set_presence).
+    /// Returns the latest known clock of that client: a later one if this message was too late, 0 if there is
+    /// no room for the client. The limits for values are those of [`set_presence`](Self::set_presence).
     ///
     /// ```
     /// use crdt::sync::{Config, DocId, Input, Node, Role};
@@ -471,7 +473,8 @@ impl<D: Document> Node<D> {
 mod tests {
     use super::*;
 
-    /// Regression test: sixteen connections, each present in a thousand documents, hid everybody else's cursor on all daemons.
+    /// Regression test: sixteen connections, each present in a thousand documents, hid everybody else's
+    /// cursor on all daemons.
     #[test]
     fn when_it_is_full_who_is_present_most_gives_way() {
         let mut all = Presences::default();

@@ -50,7 +50,8 @@ impl ChangeFeed {
         }
     }
 
-    /// The documents that changed after a position, in order; `None` if the feed does not cover that position.
+    /// The documents that changed after a position, in order; `None` if the feed does not cover that
+    /// position.
     pub(super) fn since(&self, position: u64) -> Option<impl Iterator<Item = (u64, &DocId)>> {
         let known = position >= self.floor && position <= self.last;
         known.then(|| self.order.range(position.saturating_add(1)..).map(|(position, doc)| (*position, doc)))
@@ -171,7 +172,8 @@ impl<D: Document> Node<D> {
         Ok(())
     }
 
-    /// Remembers our position in the peer's feed, unless anything that the peer sent or announced may be missing.
+    /// Remembers our position in the peer's feed, unless anything that the peer sent or announced may be
+    /// missing.
     pub(crate) fn handle_cursor(&mut self, id: LinkId, position: u64) {
         let Some(link) = self.links.get(&id) else { return };
         let Some(peer) = link.handshake.peer_id() else { return };

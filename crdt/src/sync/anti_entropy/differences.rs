@@ -89,7 +89,8 @@ impl Differences {
 }
 
 impl<D: Document> Node<D> {
-    /// Announces the next batch: single documents first, then one missing range. A large range is split instead.
+    /// Announces the next batch: single documents first, then one missing range. A large range is split
+    /// instead.
     pub(crate) fn announce_differences(&mut self, now: Millis, id: LinkId) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let mut items = link.differences.next_items();
@@ -131,7 +132,8 @@ impl<D: Document> Node<D> {
             self.outputs.extend(link.scope.hide(id, doc));
             return false;
         }
-        // If the document was in sync before, the peer assumes that we know its version and does not repeat it.
+        // If the document was in sync before, the peer assumes that we know its version and does not repeat
+        // it.
         if let Some(slot) = self.docs.get(doc) {
             link.infer_version(&self.config.interest, doc, slot.version(), &[]);
         }

@@ -133,7 +133,8 @@ impl<D: Document> Node<D> {
         Ok(())
     }
 
-    /// Handles a Digest, Reconcile or AckAll frame. These need the link's index, and wait while it is being built.
+    /// Handles a Digest, Reconcile or AckAll frame. These need the link's index, and wait while it is being
+    /// built.
     pub(crate) fn handle_comparison(&mut self, now: Millis, id: LinkId, frame: Frame) {
         if self.is_indexing(id) {
             if let Some(link) = self.links.get_mut(&id) {
@@ -230,8 +231,8 @@ impl<D: Document> Node<D> {
         }
     }
 
-    /// Searches for differences when the two sides share only some documents. A side with few documents always
-    /// starts, and announces them all as well, which saves half a round trip.
+    /// Searches for differences when the two sides share only some documents. A side with few documents
+    /// always starts, and announces them all as well, which saves half a round trip.
     fn find_scoped_differences(&mut self, id: LinkId) {
         let index = self.index_for(id).map(|index| (index.opening(), index.len()));
         let has_few = index.as_ref().is_none_or(|(_, docs)| *docs <= LISTED);
@@ -270,8 +271,8 @@ impl<D: Document> Node<D> {
         (u128::from(first) << 64 | u128::from(second)).to_be_bytes()
     }
 
-    /// Identifies which documents a digest covers, because an interest may change while a digest is in flight.
-    /// It is 0 for all documents, and for peers that do not expect it.
+    /// Identifies which documents a digest covers, because an interest may change while a digest is in
+    /// flight. It is 0 for all documents, and for peers that do not expect it.
     fn scope_fingerprint(&self, link: &Link) -> u64 {
         let ours = &self.config.interest;
         if !link.handshake.supports(Capabilities::SCOPED_DIGESTS) || link.scope.shares_all(ours) {

@@ -1,17 +1,17 @@
 //! Finds the documents that differ between two large repositories, without naming the others.
 //!
-//! Each side keeps an [`Index`]: a trie over a hash of each document's name, in which every node knows the sum over
-//! the documents below it. Two ranges are equal if their sums are. If they differ, one side sends the sums of the
-//! sixteen parts of the range ([`Message::Parts`]); for each part that differs, the other answers with the sums of
-//! its parts or, if few documents are left, with their hashes ([`Message::Items`]). Documents that are missing or
-//! differ are then named, and the rest of the protocol exchanges their versions. (Range-based set reconciliation,
-//! Meyer 2023, with prefixes as ranges.)
+//! Each side keeps an [`Index`]: a trie over a hash of each document's name, in which every node knows the
+//! sum over the documents below it. Two ranges are equal if their sums are. If they differ, one side sends
+//! the sums of the sixteen parts of the range ([`Message::Parts`]); for each part that differs, the other
+//! answers with the sums of its parts or, if few documents are left, with their hashes ([`Message::Items`]).
+//! Documents that are missing or differ are then named, and the rest of the protocol exchanges their
+//! versions. (Range-based set reconciliation, Meyer 2023, with prefixes as ranges.)
 //!
-//! Every answer is computed from the message and the current documents: no state is kept between messages, so nothing
-//! can get out of step. A message has at most [`MAX_ENTRIES`] entries.
+//! Every answer is computed from the message and the current documents: no state is kept between messages, so
+//! nothing can get out of step. A message has at most [`MAX_ENTRIES`] entries.
 //!
-//! The hashes are fast, not cryptographic: somebody who can write documents can make two different repositories look
-//! equal. Such a difference is found as soon as either document changes.
+//! The hashes are fast, not cryptographic: somebody who can write documents can make two different
+//! repositories look equal. Such a difference is found as soon as either document changes.
 
 mod cost;
 mod trie;
@@ -25,15 +25,17 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::sync::docs::catalogue::Catalogue;
 use crate::sync::{DocId, Kind};
 
-pub use cost::{Cost, rehearse, rehearse_sketch};
-pub use trie::Total;
+pub use cost::{Cost, simulate, simulate_sketch};
+pub use cost::{simulate as rehearse, simulate_sketch as rehearse_sketch};
 use trie::{OnDisk, Range, Trie};
+pub use trie::{Total, Total as RangeFingerprint};
 
 /// The maximum number of documents in a leaf.
 const LEAF: usize = 16;
 /// Up to this many documents are listed, not divided.
 pub(crate) const LISTED: usize = 32;
-/// With at least this many documents, the first message describes the parts of the parts, which saves one turn.
+/// With at least this many documents, the first message describes the parts of the parts, which saves one
+/// turn.
 const LARGE: usize = 1 << 16;
 /// Hashes of names have 64 bits; each level of the trie takes four.
 const MAX_DEPTH: u8 = 16;
@@ -175,7 +177,8 @@ impl Prefix {
     /// All documents.
     pub const ROOT: Prefix = Prefix { depth: 0, bits: 0 };
 
-    /// The range of documents whose places start with the first `depth` nibbles of `bits`; the others must be zero.
+    /// The range of documents whose places start with the first `depth` nibbles of `bits`; the others must be
+    /// zero.
     pub(crate) fn of(bits: u64, depth: u8) -> Self {
         Prefix { depth, bits }
     }
@@ -231,8 +234,8 @@ fn nibble(place: u64, depth: u8) -> u8 {
 
 /// The documents of a repository, with sums over all ranges.
 ///
-/// Setting a document costs `O(log n)`. Two indexes with the same documents have the same fingerprint, whatever the
-/// order in which they were added.
+/// Setting a document costs `O(log n)`. Two indexes with the same documents have the same fingerprint,
+/// whatever the order in which they were added.
 ///
 /// ```
 /// use crdt::sync::Kind;
@@ -455,7 +458,8 @@ impl Index {
         items
     }
 
-    /// Describes a range in which two repositories differ: by its documents if there are few, otherwise by its parts.
+    /// Describes a range in which two repositories differ: by its documents if there are few, otherwise by
+    /// its parts.
     ///
     /// ```
     /// # use crdt::sync::Kind;
@@ -512,8 +516,8 @@ impl Index {
         both.filter(|(_, (ours, theirs))| ours != *theirs).map(|(nibble, _)| prefix.child(nibble)).collect()
     }
 
-    /// Compares the documents of a range with those of the other side. Returns our documents that it lacks, and the
-    /// hashes of those that are not here.
+    /// Compares the documents of a range with those of the other side. Returns our documents that it lacks,
+    /// and the hashes of those that are not here.
     ///
     /// ```
     /// # use crdt::sync::Kind;
@@ -638,7 +642,7 @@ fn read_hashes(r: &mut Reader<'_>) -> Result<Vec<u64>, DecodeError> {
 ///
 /// ```
 /// # use crdt::sync::Kind;
-/// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash, answer, rehearse};
+/// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash, answer, simulate};
 /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
 /// let (mut a, mut b) = (Index::default(), Index::default());
 /// (0..1_000).for_each(|n| a.set(item(n)));
@@ -715,7 +719,7 @@ mod tests {
                 items.sort_unstable();
                 items
             };
-            let (of_a, of_b, _) = rehearse(&index(&a), &index(&b));
+            let (of_a, of_b, _) = simulate(&index(&a), &index(&b));
             prop_assert_eq!(of_a, only(&a, &b));
             prop_assert_eq!(of_b, only(&b, &a));
         }
@@ -758,8 +762,8 @@ mod tests {
             theirs.extend(other);
             let mut peer = Index::default();
             theirs.iter().map(entry).filter_map(|entry| catalogue::item(&entry)).for_each(|item| peer.set(item));
-            prop_assert_eq!(rehearse(&here, &peer), rehearse(&there, &peer));
-            prop_assert_eq!(rehearse(&peer, &here), rehearse(&peer, &there));
+            prop_assert_eq!(simulate(&here, &peer), simulate(&there, &peer));
+            prop_assert_eq!(simulate(&peer, &here), simulate(&peer, &there));
         }
 
         #[test]
@@ -782,7 +786,7 @@ mod tests {
         let mut docs: Vec<(usize, u64)> = (0..20_000).map(|d| (d, 0)).collect();
         let a = index(&docs);
         docs.iter_mut().step_by(200).for_each(|d| d.1 = 1);
-        let (_, _, cost) = rehearse(&a, &index(&docs));
+        let (_, _, cost) = simulate(&a, &index(&docs));
         assert_eq!(cost.named, 200);
         assert!(cost.bytes < 60_000 && cost.turns <= 8, "{cost:?}");
     }

@@ -35,7 +35,8 @@ impl ScopedIndexes {
         let entry = at.and_then(|at| self.0.remove(at));
         self.0.push_back(entry.unwrap_or_else(|| (interest.clone(), create())));
         while self.0.len() > MAX_INDEXES || self.0.len() > 1 && self.entries() > MAX_ENTRIES_PER_DOC * docs {
-            // Complete indexes go first: a link is waiting for each incomplete one, and would not ask again soon.
+            // Complete indexes go first: a link is waiting for each incomplete one, and would not ask again
+            // soon.
             let older = self.0.len() - 1;
             let complete = self.0.iter().take(older).position(|(_, index)| index.is_complete());
             let too_many = older >= MAX_INCOMPLETE || self.entries() > MAX_ENTRIES;
@@ -121,7 +122,8 @@ impl<D: Document> Node<D> {
         Compared::Scoped
     }
 
-    /// Scans one more page for an incomplete index. Once it is complete, the links that waited for it continue.
+    /// Scans one more page for an incomplete index. Once it is complete, the links that waited for it
+    /// continue.
     pub(crate) fn continue_indexing(&mut self, now: Millis) {
         let mut indexes = self.anti_entropy.scoped.0.iter_mut();
         let Some((interest, index)) = indexes.find(|(_, index)| !index.is_complete()) else { return };

@@ -1,33 +1,35 @@
-//! Finds the documents that differ between daemons that trust each other, with one message whose size depends only on
-//! the number of differences.
+//! Finds the documents that differ between daemons that trust each other, with one message whose size depends
+//! only on the number of differences.
 //!
-//! A [`Sketch`] consists of cells. Each document is in some of them, chosen by a keyed hash of its name: more often
-//! in the first cells, then ever more rarely (rateless invertible Bloom lookup table; Yang, Gilad and Alizadeh 2024).
-//! A cell has three sums over its documents, modulo the prime 2^31 - 1: one of a hash of each document's version, and
-//! two of that hash times either half of the document's key. Subtracting the cells of the other side cancels
-//! everything that both have. If one document is left in a cell, the other sums divided by the first give its key,
-//! whatever its versions are: a document that both sides have in different versions counts once. It is then removed
-//! from its other cells, until all cells are empty. A prefix of the cells is a smaller sketch.
+//! A [`Sketch`] consists of cells. Each document is in some of them, chosen by a keyed hash of its name: more
+//! often in the first cells, then ever more rarely (rateless invertible Bloom lookup table; Yang, Gilad and
+//! Alizadeh 2024). A cell has three sums over its documents, modulo the prime 2^31 - 1: one of a hash of each
+//! document's version, and two of that hash times either half of the document's key. Subtracting the cells of
+//! the other side cancels everything that both have. If one document is left in a cell, the other sums
+//! divided by the first give its key, whatever its versions are: a document that both sides have in different
+//! versions counts once. It is then removed from its other cells, until all cells are empty. A prefix of the
+//! cells is a smaller sketch.
 //!
-//! Cells become rarer at half the rate that the authors found best for many documents: this takes 1.8 cells for each
-//! difference instead of 1.4, but with few documents in few cells, two are hardly ever in the same ones. For twelve
-//! differences, it takes more than 47 cells only once in ten thousand times; with the original rate that would be
-//! 112.
+//! Cells become rarer at half the rate that the authors found best for many documents: this takes 1.8 cells
+//! for each difference instead of 1.4, but with few documents in few cells, two are hardly ever in the same
+//! ones. For twelve differences, it takes more than 47 cells only once in ten thousand times; with the
+//! original rate that would be 112.
 //!
-//! A key consists of the first 40 bits of a document's place in the [`Index`](crate::sync::reconcile::Index), and 20
-//! bits derived from these and the secret of the fleet. If several documents are left in a cell, it looks like a
-//! valid key with a probability of 2^-22, and then the cells do not become empty; two versions cancel with a
-//! probability of 2^-31. If two documents have the same key, which has a probability of 2^-20 for a document among a
-//! million, the one that only the other side has is not requested. So differences that the cells did not resolve are
-//! found by ranges the next time.
+//! A key consists of the first 40 bits of a document's place in the [`Index`](crate::sync::reconcile::Index),
+//! and 20 bits derived from these and the secret of the fleet. If several documents are left in a cell, it
+//! looks like a valid key with a probability of 2^-22, and then the cells do not become empty; two versions
+//! cancel with a probability of 2^-31. If two documents have the same key, which has a probability of 2^-20
+//! for a document among a million, the one that only the other side has is not requested. So differences that
+//! the cells did not resolve are found by ranges the next time.
 //!
-//! The number of cells to send is estimated first, from sums to each of which half of all documents add 1 or -1: twice
-//! the mean square of the differences between two sides is the number of documents that differ (after Alon, Matias and
-//! Szegedy 1996). The last eight bits of the sums are enough. An [`Estimate`] is sent with the fingerprint.
+//! The number of cells to send is estimated first, from sums to each of which half of all documents add 1 or
+//! -1: twice the mean square of the differences between two sides is the number of documents that differ
+//! (after Alon, Matias and Szegedy 1996). The last eight bits of the sums are enough. An [`Estimate`] is sent
+//! with the fingerprint.
 //!
-//! Both are updated with each change of a document, and can be stored; nothing is scanned. The hashes are keyed
-//! (SipHash-2-4) with the secret of the [`Fleet`], so that nobody who writes documents can choose names that spoil
-//! the cells.
+//! Both are updated with each change of a document, and can be stored; nothing is scanned. The hashes are
+//! keyed (SipHash-2-4) with the secret of the [`Fleet`], so that nobody who writes documents can choose names
+//! that spoil the cells.
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::sync::anti_entropy::reconcile::{Item, Prefix};
@@ -211,7 +213,8 @@ impl Iterator for Places {
 
     fn next(&mut self) -> Option<usize> {
         let here = self.at;
-        // Cell i contains a document with probability 1 / (1 + i / 4); this gives the distance to the next one.
+        // Cell i contains a document with probability 1 / (1 + i / 4); this gives the distance to the next
+        // one.
         self.state = self.state.wrapping_mul(0xda94_2042_e4dd_58b5);
         let uniform = (self.state as f64 + 1.0).sqrt().sqrt();
         self.at += ((here + 2.5) * (65_536.0 / uniform - 1.0)).ceil().max(1.0);
@@ -231,8 +234,8 @@ impl Iterator for Places {
 pub struct Estimate([u8; SUMS]);
 
 impl Estimate {
-    /// About how many documents differ between two sides, within a third or so; for many thousands, it is too low,
-    /// but still in the thousands.
+    /// About how many documents differ between two sides, within a third or so; for many thousands, it is too
+    /// low, but still in the thousands.
     pub fn differing(&self, other: &Estimate) -> f64 {
         let differences = self.0.iter().zip(&other.0).map(|(a, b)| a.wrapping_sub(*b) as i8);
         differences.map(|d| f64::from(d).powi(2)).sum::<f64>() * 2.0 / SUMS as f64
@@ -317,8 +320,8 @@ impl Sketch {
         for at in Places::of(hash).take_while(|at| *at < CELLS) {
             self.cells[at].add(cell);
         }
-        // Half of all versions count, with a sign that all versions of a document share: so a document makes the same
-        // difference whether one side has it or both.
+        // Half of all versions count, with a sign that all versions of a document share: so a document makes
+        // the same difference whether one side has it or both.
         for (bit, sum) in self.sums.iter_mut().enumerate() {
             let sign = if hash >> bit & 1 == 1 { by } else { -by };
             *sum = sum.wrapping_add_signed(sign * (version >> bit & 1) as i8);
@@ -350,7 +353,8 @@ impl Sketch {
         Estimate(self.sums)
     }
 
-    /// Its 96 KiB for a store: the key of the fleet, the estimate and the cells, all big-endian. Not for peers.
+    /// Its 96 KiB for a store: the key of the fleet, the estimate and the cells, all big-endian. Not for
+    /// peers.
     ///
     /// ```
     /// # use crdt::sync::Fleet;
@@ -388,9 +392,9 @@ impl Fleet {
     }
 }
 
-/// How many cells to send at first for an estimated number of differences. Three for each are too few in one of a
-/// hundred comparisons with hundreds of differences, and in one of ten thousand with a dozen: the estimate may be
-/// low, and the need varies.
+/// How many cells to send at first for an estimated number of differences. Three for each are too few in one
+/// of a hundred comparisons with hundreds of differences, and in one of ten thousand with a dozen: the
+/// estimate may be low, and the need varies.
 pub(crate) fn cells_for(differing: f64) -> usize {
     (differing * 3.0 + 20.0).min(1e9) as usize
 }
@@ -400,8 +404,8 @@ pub(crate) fn more_cells(sent: usize) -> usize {
     (sent / 2).max(FEWEST).min(CELLS.saturating_sub(sent).max(1))
 }
 
-/// The ranges in which two sides differ, each with one document except in rare cases, from equally many cells of
-/// both; `None` if these were too few. `O(cells · log)`, whatever the cells contain.
+/// The ranges in which two sides differ, each with one document except in rare cases, from equally many cells
+/// of both; `None` if these were too few. `O(cells · log)`, whatever the cells contain.
 ///
 /// ```
 /// # use crdt::sync::reconcile::{Item, VersionHash};

@@ -32,8 +32,8 @@ enum Decoded {
 }
 
 impl SketchExchange {
-    /// Begins a round, and sends this many cells if given. Returns whether any are sent: a sketch is not tried
-    /// twice in a row, because it would miss the same differences again.
+    /// Begins a round, and sends this many cells if given. Returns whether any are sent: a sketch is not
+    /// tried twice in a row, because it would miss the same differences again.
     pub(super) fn start(&mut self, cells: Option<usize>) -> bool {
         self.received.clear();
         let cells = cells.filter(|_| !self.tried);
@@ -123,7 +123,8 @@ impl<D: Document> Node<D> {
         }
     }
 
-    /// Announces the one document in each range. A range with none or several is left to range reconciliation.
+    /// Announces the one document in each range. A range with none or several is left to range
+    /// reconciliation.
     fn announce_or_describe(&mut self, id: LinkId, ranges: &[Prefix]) {
         for range in ranges {
             if let [item] = self.docs.index().items(*range)[..] {

@@ -83,8 +83,8 @@ impl<D: Document> Node<D> {
         self.handle_apply_result(now, id, doc, delta, result.map(drop))
     }
 
-    /// Applies a delta from a link, or from the app if `from` is `None`. If the document is not in memory, this
-    /// asks the shell for it and fails as if dependencies were missing.
+    /// Applies a delta from a link, or from the app if `from` is `None`. If the document is not in memory,
+    /// this asks the shell for it and fails as if dependencies were missing.
     pub(crate) fn apply_delta(
         &mut self,
         now: Millis,
@@ -108,8 +108,8 @@ impl<D: Document> Node<D> {
         Ok(self.after_apply(now, id, delta, result, from))
     }
 
-    /// Whether a delta from this source is [verified](crate::Replicated::verify). A client trusts its daemons, so
-    /// that it can show a large document at once.
+    /// Whether a delta from this source is [verified](crate::Replicated::verify). A client trusts its
+    /// daemons, so that it can show a large document at once.
     pub(super) fn verifies(&self, from: Option<LinkId>) -> bool {
         from.is_none() || self.config.role == Role::Daemon
     }
@@ -189,10 +189,12 @@ impl<D: Document> Node<D> {
                 self.hold_back(now, id, doc, &delta, stamps);
                 return Ok(());
             }
-            // The peer may be of a version with a later format or other limits. Nothing is wrong with the link.
+            // The peer may be of a version with a later format or other limits. Nothing is wrong with the
+            // link.
             ApplyError::Invalid(DecodeError::Version { .. } | DecodeError::Limit { .. }) => {}
             ApplyError::Invalid(error) => return Err(format!("invalid delta for {doc}: {error}")),
-            // We are behind the peer's garbage collection horizon. The app needs the snapshot to rebase its edits.
+            // We are behind the peer's garbage collection horizon. The app needs the snapshot to rebase its
+            // edits.
             ApplyError::Behind => {
                 if let Some(slot) = self.docs.get_mut(doc) {
                     self.pending.keep_snapshot(slot, delta);

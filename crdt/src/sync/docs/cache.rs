@@ -60,7 +60,8 @@ impl DocCache {
         self.eviction_queue.push_back(id);
     }
 
-    /// Takes a removed document out of the queue if that is cheap. Otherwise it is skipped when its turn comes.
+    /// Takes a removed document out of the queue if that is cheap. Otherwise it is skipped when its turn
+    /// comes.
     pub(super) fn remove_if_last(&mut self, id: &DocId) {
         if self.eviction_queue.back() == Some(id) {
             self.eviction_queue.pop_back();
@@ -153,8 +154,8 @@ impl<D: Document> Node<D> {
         self.insert_doc(id, DocSlot::new(doc, encoded));
     }
 
-    /// From now on, documents that are on disk and not in use are looked up there, except for the names that there is
-    /// room for: they then take no memory. Call this before adding documents.
+    /// Lets the node look up idle documents on disk, so that they need no memory. It still keeps as many
+    /// names in memory as there is room for. Call this before adding documents.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -181,8 +182,8 @@ impl<D: Document> Node<D> {
         self.docs.set_catalogue(disk, self.config.cache_bytes);
     }
 
-    /// Adds a document that stays in the store until it is needed, before links come up. All its events count as
-    /// durable.
+    /// Adds a document in the evicted state, before links come up. Its content stays in the store until it is
+    /// needed, and all its events count as durable.
     ///
     /// ```
     /// use crdt::doc::AnyDoc;
@@ -204,6 +205,7 @@ impl<D: Document> Node<D> {
     /// assert!(node.ensure(&note) && node.doc(&note).is_some());
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
+    #[doc(alias = "evict")]
     pub fn park(&mut self, id: DocId, kind: Kind, version: VersionVector) {
         let slot = DocSlot::evicted(kind, version);
         match slot.item(&id).filter(|_| !self.docs.has_room_for(1)) {
@@ -215,10 +217,11 @@ impl<D: Document> Node<D> {
         }
     }
 
-    /// Does the same as [`park`](Self::park) for all documents of the [`Catalogue`] at once, from the total of each
-    /// [part](DocId::part), so that starting costs the same however many there are. The totals must be of the
-    /// documents that the node carries. A member of a [fleet](crate::sync::Config::fleet) also needs the `sketch` of these
-    /// documents; without one of its fleet, it compares by ranges, as other nodes do.
+    /// Does the same as [`park`](Self::park) for all documents of the [`Catalogue`] at once, from the total
+    /// of each [bucket](DocId::bucket), so that starting takes the same time however many there are. The
+    /// totals must cover the documents that the node carries. A member of a
+    /// [fleet](crate::sync::Config::fleet) also needs the `sketch` of these documents; without a matching
+    /// one, it reconciles by ranges.
     ///
     /// ```
     /// # use std::io;
@@ -297,9 +300,11 @@ impl<D: Document> Node<D> {
         false
     }
 
-    /// Adds a document that the node asked for, with the encoded size of its events in bytes. `None` if it cannot be
-    /// read: the node then receives it again from others, but writes nothing in it, because it might use the number
-    /// of an event that it wrote before for another one (see [`allow_edits`](Self::allow_edits)). By then, a [`Catalogue`] must no longer contain it.
+    /// Supplies a document that the node asked for, with the encoded size of its events in bytes.
+    ///
+    /// Pass `None` if it cannot be read; a [`Catalogue`] must then no longer contain it. The node fetches it
+    /// again from peers, but does not edit it, because it might reuse the number of one of its earlier events
+    /// (see [`allow_edits`](Self::allow_edits)).
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -332,8 +337,8 @@ impl<D: Document> Node<D> {
         self.resume_waiting(now, id, waiting);
     }
 
-    /// Requests a document that is about to be dropped from the peers that have it. They assume that it is here, and
-    /// would otherwise send it only after the next periodic comparison.
+    /// Requests a document that is about to be dropped from the peers that have it. They assume that it is
+    /// here, and would otherwise send it only after the next periodic comparison.
     fn request_lost_doc(&mut self, now: Millis, id: &DocId) {
         let (had, nothing) = (self.docs.version(id).clone(), VersionVector::new());
         for link in self.links.wanting(id) {
@@ -348,10 +353,10 @@ impl<D: Document> Node<D> {
         }
     }
 
-    /// Allows edits to a document again that could not be [read from disk](Self::loaded). Call it only if the document
-    /// has all the events that this node wrote in it, or if there were none. If the document is in memory, it has
-    /// the nil id as its author, and the caller must set the node's id. Returns `false`, and changes nothing, while the
-    /// document is lent or being loaded.
+    /// Allows edits to a document again that could not be [read from disk](Self::loaded). Call it only if the
+    /// document has all the events that this node wrote in it, or if there were none. If the document is in
+    /// memory, it has the nil id as its author, and the caller must set the node's id. Returns `false`, and
+    /// changes nothing, while the document is offloaded or being loaded.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -375,8 +380,8 @@ impl<D: Document> Node<D> {
         !is_away
     }
 
-    /// Replaces a document by another one, such as the result of a rescue. The store must already contain the new
-    /// one, and no longer the old one. Links on which the old one was sent are closed: dial them again.
+    /// Replaces a document by another, such as the result of a rebase. The store must already contain the new
+    /// one instead of the old. Links on which the old one was synced are closed, and must be dialed again.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;

@@ -27,14 +27,15 @@ pub type Entry = (DocId, Kind, VersionVector);
 /// ```
 pub type Page = (Vec<Entry>, Option<String>);
 
-/// The documents on disk, by name and version. A [`Node`](crate::sync::Node) that [has one](crate::sync::Node::set_catalogue)
-/// keeps only the documents in use in memory, plus a limited number of names (one for each 2,560 bytes of
-/// [`cache_bytes`](crate::sync::Config::cache_bytes)), and a checksum for each of 4096 parts of the others.
+/// The documents on disk, by name and version. A [`Node`](crate::sync::Node) that [has
+/// one](crate::sync::Node::set_catalogue) keeps only the documents in use in memory, plus a limited number of
+/// names (one for each 2,560 bytes of [`cache_bytes`](crate::sync::Config::cache_bytes)), and a checksum for
+/// each of 4096 parts of the others.
 ///
-/// It contains every version reported by [`Input::Durable`](crate::sync::Input::Durable) from that time on, and nothing
-/// that the node does not know. The node waits for its answers, so they should take microseconds: use an index, not
-/// the documents. After an error, the node treats the document as one of another kind: it neither writes to it nor
-/// accepts anything for it.
+/// It contains every version reported by [`Input::Durable`](crate::sync::Input::Durable) from that time on,
+/// and nothing that the node does not know. The node waits for its answers, so they should take microseconds:
+/// use an index, not the documents. After an error, the node treats the document as one of another kind: it
+/// neither writes to it nor accepts anything for it.
 ///
 /// ```
 /// use std::collections::BTreeMap;
@@ -88,23 +89,24 @@ pub trait Catalogue: std::fmt::Debug + Send + Sync {
     /// If it cannot be read.
     fn find(&self, doc: &DocId) -> io::Result<Option<Entry>>;
 
-    /// All documents whose names start with `prefix` and whose [place](DocId::place) is in this range: a few dozen,
-    /// because places are evenly distributed.
+    /// All documents whose names start with `prefix` and whose [place](DocId::place) is in this range: a few
+    /// dozen, because places are evenly distributed.
     ///
     /// # Errors
     /// If they cannot be read.
     fn between(&self, prefix: &str, places: RangeInclusive<u64>) -> io::Result<Vec<Entry>>;
 
-    /// The documents whose names start with `prefix` and come after `after`, which is empty at first: all of them, or
-    /// as many as can be looked up in a millisecond or two, because others have to wait.
+    /// The documents whose names start with `prefix` and come after `after`, which is empty at first: all of
+    /// them, or as many as can be looked up in a millisecond or two, because others have to wait.
     ///
     /// # Errors
     /// If they cannot be read.
     fn beginning(&self, prefix: &str, after: &str) -> io::Result<Page>;
 
-    /// The total of each [part](DocId::part) of the documents whose names start with `prefix`, without those in `but`,
-    /// which are being written. With them, a link that shares only these documents comes up without a look at each.
-    /// `None`, the default, if no totals are kept for this prefix: the node then [lists](Self::beginning) them.
+    /// The total of each [part](DocId::part) of the documents whose names start with `prefix`, without those
+    /// in `but`, which are being written. With them, a link that shares only these documents comes up without
+    /// a look at each. `None`, the default, if no totals are kept for this prefix: the node then
+    /// [lists](Self::beginning) them.
     ///
     /// # Errors
     /// If they cannot be read.

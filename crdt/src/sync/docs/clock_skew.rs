@@ -92,10 +92,10 @@ impl ClockSkew {
 }
 
 impl<D: Document> Node<D> {
-    /// Tells the node the wall clock at `now`, in milliseconds since 1970. Repeat it from time to time, because
-    /// clocks are adjusted. From the first call on, events from links that are stamped more than
-    /// [`Config::max_drift`](crate::sync::Config::max_drift) ahead are held back ([`Output::Early`]), and accepted once
-    /// their time has come. Without this call, a node accepts all events.
+    /// Tells the node the wall clock at `now`, in milliseconds since 1970. Repeat it from time to time,
+    /// because clocks are adjusted. From the first call on, events from links that are stamped more than
+    /// [`Config::max_drift`](crate::sync::Config::max_drift) ahead are held back ([`Output::Early`]), and
+    /// accepted once their time has come. Without this call, a node accepts all events.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -112,7 +112,8 @@ impl<D: Document> Node<D> {
         self.clock_skew.clock = Some((now, wall_ms));
     }
 
-    /// What is held back because its time has not come: the document, the author, and the author's latest stamp.
+    /// What is held back because its time has not come: the document, the author, and the author's latest
+    /// stamp.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;

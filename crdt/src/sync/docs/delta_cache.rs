@@ -132,8 +132,8 @@ mod tests {
         assert_eq!(cache.large(&at(0)).unwrap().0, later);
     }
 
-    /// Regression test: for a value that takes long to send, each reader had the difference made again, and kept its
-    /// own copy.
+    /// Regression test: for a value that takes long to send, each reader had the difference made again, and
+    /// kept its own copy.
     #[test]
     fn what_cannot_be_divided_is_made_once() {
         let (mut node, doc): (Node<AnyDoc>, DocId) = (met(0), "a".parse().unwrap());

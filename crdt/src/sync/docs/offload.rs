@@ -25,9 +25,9 @@ const MAX_IN_FLIGHT: usize = 2;
 #[derive(Clone, Debug)]
 pub(crate) struct Offload<D> {
     /// Tasks that wait for one of those in flight to finish.
-    queued: VecDeque<Lent<D>>,
+    queued: VecDeque<Offloaded<D>>,
     /// Tasks that were reported by `Output::Aside` and that the shell has not taken yet.
-    ready: VecDeque<Lent<D>>,
+    ready: VecDeque<Offloaded<D>>,
     /// The number of tasks that are ready or with the shell.
     in_flight: usize,
     /// Each offloaded document has a ticket, which shows whether it was replaced while it was away.
@@ -47,11 +47,11 @@ impl<D> Offload<D> {
     }
 
     fn has_room(&self) -> bool {
-        let tasks = self.queued.iter().filter_map(|lent| lent.task.as_ref());
+        let tasks = self.queued.iter().filter_map(|offloaded| offloaded.task.as_ref());
         tasks.map(|task| task.delta.size()).sum::<usize>() <= MAX_TRANSFER
     }
 
-    fn push(&mut self, task: Lent<D>, outputs: &mut VecDeque<Output>) {
+    fn push(&mut self, task: Offloaded<D>, outputs: &mut VecDeque<Output>) {
         self.queued.push_back(task);
         self.start_next(outputs);
     }
@@ -72,21 +72,21 @@ impl<D> Offload<D> {
     }
 }
 
-/// A document that was [lent](Node::lend), and what was done to it meanwhile.
+/// A document that was [offloaded](Node::offload) to another thread, with the changes made to it there.
 ///
 /// ```
 /// # use crdt::doc::AnyDoc;
-/// # use crdt::sync::{Config, DocId, Kind, Lent, Node, Role};
+/// # use crdt::sync::{Config, DocId, Kind, Offloaded, Node, Role};
 /// # use crdt::ReplicaId;
 /// # let note: DocId = "notes/a".parse()?;
 /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
 /// node.open(&note, Kind::DOC)?;
-/// let lent: Lent<AnyDoc> = node.lend(&note).unwrap();
-/// assert_eq!(lent.id(), &note);
+/// let offloaded: Offloaded<AnyDoc> = node.lend(&note).unwrap();
+/// assert_eq!(offloaded.id(), &note);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug)]
-pub struct Lent<D> {
+pub struct Offloaded<D> {
     doc: DocId,
     ticket: u64,
     resident: Box<Resident<D>>,
@@ -109,13 +109,14 @@ struct Task {
     done: Option<Result<ApplyResult, ApplyError>>,
 }
 
-impl<D: Document> Lent<D> {
+impl<D: Document> Offloaded<D> {
     /// The name of the document.
     pub fn id(&self) -> &DocId {
         &self.doc
     }
 
-    /// Does the work that the node [asked for](Output::Aside), if any; see [`Node::next_aside`].
+    /// Applies the delta for which the node [offloaded](Output::Aside) the document, if any; see
+    /// [`Node::next_offloaded`].
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -124,9 +125,9 @@ impl<D: Document> Lent<D> {
     /// # let note: DocId = "notes/a".parse()?;
     /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
     /// # node.open(&note, Kind::DOC)?;
-    /// let mut lent = node.lend(&note).unwrap();
-    /// lent.work(); // there was nothing to do
-    /// node.give_back(0, lent);
+    /// let mut offloaded = node.lend(&note).unwrap();
+    /// offloaded.work(); // there was nothing to do
+    /// node.give_back(0, offloaded);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn work(&mut self) {
@@ -145,9 +146,9 @@ impl<D: Document> Lent<D> {
     /// # let note: DocId = "notes/a".parse()?;
     /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
     /// # node.open(&note, Kind::DOC)?;
-    /// let mut lent = node.lend(&note).unwrap();
-    /// lent.edit(|doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)));
-    /// node.give_back(0, lent);
+    /// let mut offloaded = node.lend(&note).unwrap();
+    /// offloaded.edit(|doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)));
+    /// node.give_back(0, offloaded);
     /// assert_eq!(node.version(&note).map(|version| version.total()), Some(1));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
@@ -166,8 +167,8 @@ impl<D: Document> Lent<D> {
         &mut self.resident.doc
     }
 
-    /// Makes sure that the document can be [rebuilt](Self::rebuild). That only takes work if it was handed to a node
-    /// without a store, or replaces a stored document of another kind.
+    /// Makes sure that the document can be [rebuilt](Self::rebuild). That only takes work if it was handed to
+    /// a node without a store, or replaces a stored document of another kind.
     pub(crate) fn prepare_rollback(&mut self, has_store: bool) {
         if self.needs_stored() && (!has_store || self.resident.doc.kind() == Kind::DELETED) {
             self.resident.journal =
@@ -175,8 +176,8 @@ impl<D: Document> Lent<D> {
         }
     }
 
-    /// Changes the document as [`edit`](Self::edit) does, if the result passes both checks. Otherwise the document
-    /// must be [rebuilt](Self::rebuild). `check_delta` also gets the version before the edit.
+    /// Changes the document as [`edit`](Self::edit) does, if the result passes both checks. Otherwise the
+    /// document must be [rebuilt](Self::rebuild). `check_delta` also gets the version before the edit.
     pub(crate) fn edit_if<R, E: From<ApplyError>>(
         &mut self,
         f: impl FnOnce(&mut D) -> R,
@@ -205,8 +206,8 @@ impl<D: Document> Lent<D> {
         !self.resident.journal.is_complete()
     }
 
-    /// Brings `doc` up to the version before the refused edit, and puts it in the place of the edited document.
-    /// `None` if it does not reach that version.
+    /// Brings `doc` up to the version before the refused edit, and puts it in the place of the edited
+    /// document. `None` if it does not reach that version.
     pub(crate) fn rebuild(&mut self, mut doc: D) -> Option<&mut D> {
         let taken = self.task.iter().filter_map(|task| task.done.as_ref()?.as_ref().ok()?.1.as_ref());
         for delta in
@@ -221,8 +222,8 @@ impl<D: Document> Lent<D> {
 }
 
 impl<D: Document> Node<D> {
-    /// Lends a document to be worked on elsewhere: in another thread, while this node continues with others. `None`
-    /// if it is not in memory. It must be [given back](Self::give_back).
+    /// Offloads a document, so that another thread can work on it while this node continues with others.
+    /// Returns `None` if it is not in memory. It must be [given back](Self::give_back).
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -231,23 +232,32 @@ impl<D: Document> Node<D> {
     /// # let note: DocId = "notes/a".parse()?;
     /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
     /// node.open(&note, Kind::DOC)?;
-    /// let mut lent = node.lend(&note).unwrap();
+    /// let mut offloaded = node.lend(&note).unwrap();
     /// let work = std::thread::spawn(move || {
-    ///     lent.edit(|doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.text("body").insert(0, "a long story")));
-    ///     lent
+    ///     offloaded.edit(|doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.text("body").insert(0, "a long story")));
+    ///     offloaded
     /// });
     /// assert!(!node.ensure(&note)); // not available until it is given back
     /// node.give_back(0, work.join().unwrap());
     /// assert_eq!(node.version(&note).map(VersionVector::total), Some(12));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
-    pub fn lend(&mut self, id: &DocId) -> Option<Lent<D>> {
+    pub fn lend(&mut self, id: &DocId) -> Option<Offloaded<D>> {
         let (ticket, author) = (self.offload.next_ticket(), self.config.id);
         let resident = self.docs.get_mut(id)?.offload(ticket)?;
-        Some(Lent { doc: id.clone(), ticket, resident, task: None, edits: Vec::new(), author, refused: None })
+        Some(Offloaded {
+            doc: id.clone(),
+            ticket,
+            resident,
+            task: None,
+            edits: Vec::new(),
+            author,
+            refused: None,
+        })
     }
 
-    /// The next document with long work to be done, after [`Output::Aside`]: call [`Lent::work`], and give it back.
+    /// The next document with a slow delta, after [`Output::Aside`]. Call [`Offloaded::work`] on it, and give
+    /// it back.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -269,21 +279,21 @@ impl<D: Document> Node<D> {
     /// while carry(&mut a, &mut b) | carry(&mut b, &mut a) {}
     /// while let Some(output) = b.poll_output() {
     ///     if let Output::Aside { doc } = output {
-    ///         let mut lent = b.next_aside().unwrap();
-    ///         assert_eq!(lent.id(), &doc);
-    ///         lent.work(); // in another thread
-    ///         b.give_back(0, lent);
+    ///         let mut offloaded = b.next_aside().unwrap();
+    ///         assert_eq!(offloaded.id(), &doc);
+    ///         offloaded.work(); // in another thread
+    ///         b.give_back(0, offloaded);
     ///     }
     /// }
     /// assert_eq!(b.version(&note), a.version(&note));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
-    pub fn next_aside(&mut self) -> Option<Lent<D>> {
+    pub fn next_aside(&mut self) -> Option<Offloaded<D>> {
         self.offload.ready.pop_front()
     }
 
-    /// Takes a document back, stores and sends what was written in it, and continues with everything that waited for
-    /// it.
+    /// Takes an offloaded document back, stores and sends its new events, and continues with everything that
+    /// waited for it.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -292,14 +302,14 @@ impl<D: Document> Node<D> {
     /// # let note: DocId = "notes/a".parse()?;
     /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
     /// # node.open(&note, Kind::DOC)?;
-    /// let lent = node.lend(&note).unwrap();
+    /// let offloaded = node.lend(&note).unwrap();
     /// assert!(node.doc(&note).is_none());
-    /// node.give_back(0, lent);
+    /// node.give_back(0, offloaded);
     /// assert!(node.doc(&note).is_some());
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
-    pub fn give_back(&mut self, now: Millis, lent: Lent<D>) {
-        let Lent { doc, ticket, resident, task, edits, refused, .. } = lent;
+    pub fn give_back(&mut self, now: Millis, offloaded: Offloaded<D>) {
+        let Offloaded { doc, ticket, resident, task, edits, refused, .. } = offloaded;
         if task.is_some() {
             self.offload.finish_task(&mut self.outputs);
         }
@@ -340,10 +350,10 @@ impl<D: Document> Node<D> {
         if !is_slow || self.version(id).is_some_and(|version| delta.is_known_to(version)) {
             return Some(delta);
         }
-        let Some(lent) = self.lend(id) else { return Some(delta) };
+        let Some(offloaded) = self.lend(id) else { return Some(delta) };
         let latest = self.clock_skew.latest(now, self.config.max_drift);
         let task = Task { from, delta, latest, verify: self.verifies(Some(from)), done: None };
-        self.offload.push(Lent { task: Some(task), ..lent }, &mut self.outputs);
+        self.offload.push(Offloaded { task: Some(task), ..offloaded }, &mut self.outputs);
         None
     }
 }
@@ -362,7 +372,8 @@ mod tests {
         Node::new(config, n as u64)
     }
 
-    /// Another document has replaced it meanwhile: the loan is dropped, and others can be lent as before.
+    /// Another document has replaced it meanwhile: the offloaded copy is dropped, and others can be offloaded
+    /// as before.
     #[test]
     fn what_was_replaced_does_not_come_back() {
         let [mut a, mut b] = [node(1, usize::MAX), node(2, 0)];
@@ -372,15 +383,15 @@ mod tests {
         let delta = a.doc(&doc).unwrap().delta_since(&VersionVector::new());
         b.open(&doc, Kind::DOC).unwrap();
         assert!(b.try_offload(0, LINK, &doc, delta).is_none());
-        let mut lent = b.next_aside().unwrap();
-        lent.work();
+        let mut offloaded = b.next_aside().unwrap();
+        offloaded.work();
         b.replace(0, &doc, AnyDoc::create(Kind::DOC, ReplicaId::from_u128(3)).unwrap());
-        b.give_back(0, lent);
+        b.give_back(0, offloaded);
         assert_eq!((b.offload.in_flight, b.version(&doc).map(VersionVector::total)), (0, Some(0)));
     }
 
-    /// Regression test: a document that was loaded while it was being deleted came back, if what was left of it was
-    /// loaded then, too.
+    /// Regression test: a document that was loaded while it was being deleted came back, if what was left of
+    /// it was loaded then, too.
     #[test]
     fn what_was_deleted_meanwhile_does_not_come_back_from_an_earlier_loan() {
         let (mut a, doc) = (node(1, usize::MAX), "a".parse().unwrap());
@@ -395,7 +406,7 @@ mod tests {
         assert_eq!(a.doc(&doc).map(Document::kind), Some(Kind::DELETED));
     }
 
-    /// Regression test: while two were lent, the node applied a delta for a third itself.
+    /// Regression test: while two were offloaded, the node applied a delta for a third itself.
     #[test]
     fn what_takes_long_waits_for_its_turn_and_never_holds_up_others() {
         let [mut a, mut b] = [node(1, usize::MAX), node(2, 0)];
@@ -412,11 +423,11 @@ mod tests {
             let docs: Vec<DocId> = all
                 .filter_map(|output| if let Output::Aside { doc } = output { Some(doc) } else { None })
                 .collect();
-            let mut out: Vec<Lent<AnyDoc>> = docs.iter().filter_map(|_| b.next_aside()).collect();
-            assert!(out.iter().map(Lent::id).eq(&docs));
-            out.iter_mut().for_each(Lent::work);
+            let mut out: Vec<Offloaded<AnyDoc>> = docs.iter().filter_map(|_| b.next_aside()).collect();
+            assert!(out.iter().map(Offloaded::id).eq(&docs));
+            out.iter_mut().for_each(Offloaded::work);
             let many = out.len();
-            out.into_iter().for_each(|lent| b.give_back(0, lent));
+            out.into_iter().for_each(|offloaded| b.give_back(0, offloaded));
             many
         };
         assert_eq!([asides(), asides(), asides()], [2, 1, 0]);
@@ -450,14 +461,15 @@ mod tests {
                         a.handle(now, Input::Frame { link: LINK, bytes });
                     }),
                     4 if !out.is_empty() => {
-                        let mut lent: Lent<AnyDoc> = out.swap_remove(up_to(out.len() as u64) as usize);
-                        lent.work();
+                        let mut offloaded: Offloaded<AnyDoc> =
+                            out.swap_remove(up_to(out.len() as u64) as usize);
+                        offloaded.work();
                         if up_to(3) == 0 && steps > 0 {
-                            lent.edit(|doc| {
+                            offloaded.edit(|doc| {
                                 doc.as_doc_mut().map(|doc| doc.transact(now, |tx| tx.put("aside", 1)))
                             });
                         }
-                        b.give_back(now, lent);
+                        b.give_back(now, offloaded);
                     }
                     5 => out.extend(b.lend(&docs[up_to(3) as usize])),
                     which => {
@@ -477,9 +489,9 @@ mod tests {
                                 node.handle(now, Input::Durable { doc, version });
                             }
                             Output::Aside { doc } => {
-                                let lent = node.next_aside().unwrap();
-                                assert_eq!(*lent.id(), doc);
-                                out.push(lent);
+                                let offloaded = node.next_aside().unwrap();
+                                assert_eq!(*offloaded.id(), doc);
+                                out.push(offloaded);
                             }
                             Output::Close { reason, .. } | Output::Refused { reason, .. } => {
                                 panic!("{reason}")

@@ -37,8 +37,8 @@ impl Pending {
     }
 }
 
-/// The memory taken by all waiting deltas and refused snapshots. Deltas enter and leave a [`Pending`] buffer only
-/// through this type, which keeps the total right.
+/// The memory taken by all waiting deltas and refused snapshots. Deltas enter and leave a [`Pending`] buffer
+/// only through this type, which keeps the total right.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PendingBudget {
     bytes: usize,

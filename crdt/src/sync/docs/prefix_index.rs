@@ -51,8 +51,8 @@ impl PrefixIndex {
         }
     }
 
-    /// The documents whose names start with `prefix`, sorted by name; `None` if names are not kept. Costs what it
-    /// returns, after a search.
+    /// The documents whose names start with `prefix`, sorted by name; `None` if names are not kept. Costs
+    /// what it returns, after a search.
     pub(crate) fn beginning<'a>(&'a self, prefix: &'a str) -> Option<impl Iterator<Item = &'a DocId>> {
         let from = self.0.as_ref()?.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
         Some(from.map(|Named(doc)| doc).take_while(move |doc| doc.as_str().starts_with(prefix)))

@@ -21,8 +21,8 @@ const PER_BYTE: usize = 8;
 /// A document is measured again after growing by this many bytes, and by its own size.
 const MEASURE_AFTER: usize = 64 << 10;
 
-/// How many changes are remembered, so that the cost of an edit for up-to-date peers does not depend on the number of
-/// writers.
+/// How many changes are remembered, so that the cost of an edit for up-to-date peers does not depend on the
+/// number of writers.
 const RECENT: usize = 32;
 
 /// A document and its state in the node.
@@ -515,7 +515,7 @@ impl<D: Document> Resident<D> {
         Ok((applied, change))
     }
 
-    /// The difference with exactly these spans, which must be the last events of their replicas.
+    /// The delta with exactly these spans, which must be the last events of their replicas.
     fn delta_of(&self, novel: &[Span]) -> Delta {
         let version = self.doc.version();
         let before = version.iter().map(|(replica, seq)| {

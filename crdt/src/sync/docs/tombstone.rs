@@ -93,8 +93,9 @@ fn tombstone_of<D: Document>(slot: &DocSlot<D>) -> Option<(Delta, DocSlot<D>)> {
 }
 
 impl<D: Document> Node<D> {
-    /// Deletes a document of any kind, here and on all peers that receive the deletion. Concurrent edits are deleted
-    /// too, and the name stays taken. Returns `false` if there is no such document, or if it is already deleted.
+    /// Deletes a document of any kind, here and on all peers that receive the deletion. Concurrent edits are
+    /// deleted too, and the name stays taken. Returns `false` if there is no such document, or if it is
+    /// already deleted.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -116,8 +117,8 @@ impl<D: Document> Node<D> {
         let Some(slot) = self.docs.get(id).filter(there).filter(|_| !self.cache.is_lost(id)) else {
             return false;
         };
-        // If a peer has forged events of this node up to the last number, there is none left for the deletion, which
-        // is sent all the same.
+        // If a peer has forged events of this node up to the last number, there is none left for the
+        // deletion, which is sent all the same.
         let (replica, after) = (self.config.id, slot.version().get(self.config.id).min(Dot::MAX_SEQ - 1));
         if !self.replace_with_tombstone(id) {
             return false;
@@ -199,8 +200,8 @@ impl<D: Document> Node<D> {
         if kind != Kind::DELETED || !link.scope.may_write(doc) {
             return false;
         }
-        // An app must get what it wrote, perhaps offline and before its last start, so that is loaded from disk
-        // first.
+        // An app must get what it wrote, perhaps offline and before its last start, so that is loaded from
+        // disk first.
         if self.config.role == Role::Client && !self.ensure(doc) {
             return self.docs.get_mut(doc).is_some_and(DocSlot::delete_on_load);
         }

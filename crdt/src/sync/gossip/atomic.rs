@@ -1,9 +1,9 @@
 //! Atomic delivery, for documents whose deltas do not record their dependencies or transaction boundaries,
 //! such as those of Yjs.
 //!
-//! A replica cannot tell whether part of such a delta leads to a state that any writer had. So each delta takes
-//! the peer to a version that the sender had. A union of such versions contains only whole transactions, with
-//! everything that their writers had seen. Three rules follow:
+//! A replica cannot tell whether part of such a delta leads to a state that any writer had. So each delta
+//! takes the peer to a version that the sender had. A union of such versions contains only whole
+//! transactions, with everything that their writers had seen. Three rules follow:
 //!
 //! - Pruning is all or nothing. A delta is withheld only if the peer has pruned all of its authors.
 //! - A large delta is one transfer, not a series of steps.
@@ -28,8 +28,8 @@ impl Link {
     }
 }
 
-/// The events that a peer sent and that were dropped here, for example because too many deltas waited for the document. The
-/// peer assumes that they have arrived, so its next deltas leave them out.
+/// The events that a peer sent and that were dropped here, for example because too many deltas waited for the
+/// document. The peer assumes that they have arrived, so its next deltas leave them out.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Dropped(VersionVector);
 
@@ -60,9 +60,9 @@ impl<D: Document> Node<D> {
         link.docs.get_mut(doc).is_none_or(|state| state.admit_atomic(here.version(), delta))
     }
 
-    /// Grafts pruned authors whose events this link delivered first, along with those of others. This moves the
-    /// trees of authors that write together towards each other. Where they still differ, a transaction travels
-    /// along both.
+    /// Grafts pruned authors whose events this link delivered first, along with those of others. This moves
+    /// the trees of authors that write together towards each other. Where they still differ, a transaction
+    /// travels along both.
     pub(crate) fn graft_coauthors(&mut self, id: LinkId, doc: &DocId, new_spans: &[Span]) {
         if !self.docs.kind(doc).is_some_and(D::needs_atomic_delivery) {
             return;

@@ -164,7 +164,8 @@ impl Plumtree {
 }
 
 impl<D: Document> Node<D> {
-    /// Learns from an applied delta for which authors this link is the fastest, and for which it is redundant.
+    /// Learns from an applied delta for which authors this link is the fastest, and for which it is
+    /// redundant.
     pub(crate) fn record_source(&mut self, now: Millis, id: LinkId, spans: &[Span], applied: &Applied) {
         let Some(link) = self.links.get_mut(&id) else { return };
         link.wire.count_events(events(spans), events(&applied.novel));
@@ -191,7 +192,8 @@ impl<D: Document> Node<D> {
 
     /// Records that events entered the network at this node, so that no peer should push them back.
     pub(crate) fn record_local_source(&mut self, now: Millis, new_spans: &[Span]) {
-        // A client keeps its daemon as the source for other authors, even if it imported some of their events.
+        // A client keeps its daemon as the source for other authors, even if it imported some of their
+        // events.
         if self.config.role == Role::Daemon {
             let our_id = self.config.id;
             for span in new_spans.iter().filter(|span| span.replica != our_id) {
@@ -228,7 +230,7 @@ impl<D: Document> Node<D> {
             return;
         }
         #[cfg(feature = "testkit")]
-        if self.injected_bug == Some(crate::sync::Planted::PrunedSource) {
+        if self.injected_bug == Some(crate::sync::InjectedBug::PrunedSource) {
             return self.prune(id, author);
         }
         if author == self.config.id || self.plumtree.is_local(author) {
@@ -256,8 +258,8 @@ impl<D: Document> Node<D> {
         }
     }
 
-    /// Compares the `age` of an event at a lazy peer with its age here, and swaps that link with the parent if
-    /// it is consistently faster. A tree that was repaired with a detour so returns to the fastest paths.
+    /// Compares the `age` of an event at a lazy peer with its age here, and swaps that link with the parent
+    /// if it is consistently faster. A tree that was repaired with a detour so returns to the fastest paths.
     pub(super) fn compare_paths(
         &mut self,
         now: Millis,
@@ -385,7 +387,8 @@ mod tests {
     use crate::doc::AnyDoc;
     use crate::sync::limit_tests::{link_up, met};
 
-    /// Regression test: events of authors beyond that number were flooded for ever, because no author was forgotten.
+    /// Regression test: events of authors beyond that number were flooded for ever, because no author was
+    /// forgotten.
     #[test]
     fn new_authors_have_trees_however_many_there_were() {
         let mut node: Node<AnyDoc> = met(0);

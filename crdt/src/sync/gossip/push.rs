@@ -1,4 +1,5 @@
-//! Pushing deltas: when a dirty document has its turn on a link, this computes what the peer lacks and sends it.
+//! Pushing deltas: when a dirty document has its turn on a link, this computes what the peer lacks and sends
+//! it.
 
 use crate::clock::id::Span;
 use crate::sync::docs::delta_cache::events;

@@ -59,8 +59,9 @@ pub(crate) struct Requests {
 impl Requests {
     /// Starts a timer for a document of which the peer has `theirs` and we have `ours`.
     ///
-    /// A running timer is kept, so that one author's steady edits do not delay a request for another's. A timer
-    /// that has backed off is restarted once its events have arrived, so that it does not delay later requests.
+    /// A running timer is kept, so that one author's steady edits do not delay a request for another's. A
+    /// timer that has backed off is restarted once its events have arrived, so that it does not delay later
+    /// requests.
     pub(crate) fn schedule(
         &mut self,
         doc: &DocId,
@@ -233,7 +234,7 @@ impl<D: Document> Node<D> {
         let wanted = entries.iter().map(|(author, seq)| Ok((link.wire.replica_at(*author)?, *seq)));
         let mut wanted: Vec<(ReplicaId, u64)> = wanted.collect::<Result<_, Fault>>()?;
         #[cfg(feature = "testkit")]
-        if self.injected_bug == Some(crate::sync::Planted::ClosedWant) {
+        if self.injected_bug == Some(crate::sync::InjectedBug::ClosedWant) {
             return self.answer_closed(id, &doc, kind, &wanted.into_iter().collect());
         }
         let Some(slot) = self.docs.get(&doc).filter(|slot| slot.kind() == kind) else { return Ok(()) };

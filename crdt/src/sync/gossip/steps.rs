@@ -78,7 +78,8 @@ impl<D: Document> Resident<D> {
         (delta, true)
     }
 
-    /// Reduces `spans`, which are all that the peer lacks, to one step of whole transactions, and returns its delta.
+    /// Reduces `spans`, which are all that the peer lacks, to one step of whole transactions, and returns its
+    /// delta.
     fn whole_step(
         &mut self,
         known: &VersionVector,

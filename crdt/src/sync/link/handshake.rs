@@ -1,4 +1,5 @@
-//! The handshake: each side starts with a Hello frame that says who it is, what it wants and what it supports.
+//! The handshake: each side starts with a Hello frame that says who it is, what it wants and what it
+//! supports.
 
 use crate::clock::id::ReplicaId;
 use crate::sync::frame::{Frame, Hello};

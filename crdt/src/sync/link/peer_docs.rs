@@ -101,7 +101,8 @@ impl PeerDocs {
         !std::mem::replace(&mut self.in_sync, true)
     }
 
-    /// Handles a change of either interest, given the documents that both sides wanted `before` and want `now`.
+    /// Handles a change of either interest, given the documents that both sides wanted `before` and want
+    /// `now`.
     pub(crate) fn handle_interest_change(&mut self, before: &Interest, now: &Interest) {
         let within = if std::mem::take(&mut self.in_sync) {
             Some(before.meet(now))
@@ -129,8 +130,8 @@ impl PeerDocs {
         compared && scope.accepts_name(doc) || self.compacted.contains_key(&doc.key)
     }
 
-    /// Recreates the entry of a document that has none, if the peer's version can be inferred: it is the local
-    /// `version` without `new_spans`. A change can then be pushed without first exchanging versions.
+    /// Recreates the entry of a document that has none, if the peer's version can be inferred: it is the
+    /// local `version` without `new_spans`. A change can then be pushed without first exchanging versions.
     ///
     /// Returns whether an entry was created for which `Output::Synced` is still to be reported.
     pub(crate) fn infer_version(
@@ -204,8 +205,8 @@ mod tests {
     use crate::sync::{Config, Input, Lane, LinkId, Node, Output, Role};
     use crate::{Delta, ReplicaId};
 
-    /// Regression test: an app that wanted a million documents cost its daemon half a kilobyte for each until it had
-    /// all of them.
+    /// Regression test: an app that wanted a million documents cost its daemon half a kilobyte for each until
+    /// it had all of them.
     #[test]
     fn idle_documents_are_compacted() {
         const DOCS: usize = 2_000;

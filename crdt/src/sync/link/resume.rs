@@ -207,8 +207,8 @@ mod tests {
         assert!(unfinished.sent.is_empty());
     }
 
-    /// Regression test: of thirty peers that were sent one document, only the last could resume after their links
-    /// broke.
+    /// Regression test: of thirty peers that were sent one document, only the last could resume after their
+    /// links broke.
     #[test]
     fn what_many_are_sent_counts_once() {
         let (mut unfinished, whole) = (Unfinished::default(), transfer("doc", vec![0; BIG]));
@@ -218,7 +218,8 @@ mod tests {
         assert_eq!(unfinished.sent.len(), 30);
     }
 
-    /// Regression test: if a peer hung up after the first fragment, again and again, the transfer was kept each time.
+    /// Regression test: if a peer hung up after the first fragment, again and again, the transfer was kept
+    /// each time.
     #[test]
     fn what_one_peer_is_sent_again_is_kept_once() {
         let (mut unfinished, whole) = (Unfinished::default(), transfer("doc", vec![0; BIG]));

@@ -1,5 +1,5 @@
-//! [`Transfers`]: large deltas travel in Fragment frames, one delta at a time in each direction, so that other
-//! frames can go in between. An interrupted transfer can be [resumed](super::resume).
+//! [`Transfers`]: large deltas travel in Fragment frames, one delta at a time in each direction, so that
+//! other frames can go in between. An interrupted transfer can be [resumed](super::resume).
 
 use std::sync::Arc;
 

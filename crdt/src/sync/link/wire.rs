@@ -1,4 +1,5 @@
-//! [`Wire`]: the encoding state of a link: its dictionaries, the frames ready to go out, and traffic counters.
+//! [`Wire`]: the encoding state of a link: its dictionaries, the frames ready to go out, and traffic
+//! counters.
 //!
 //! Frames refer to documents and replicas by small indices. Each side defines its own with DefineDoc and
 //! DefineReplica frames, and starts again from 0 with ResetDictionary.
@@ -80,7 +81,8 @@ impl Wire {
         self.stage(&Frame::ResetDictionary);
     }
 
-    /// Frees our document dictionary if it is large. It then counts as full, so it is reset before its next use.
+    /// Frees our document dictionary if it is large. It then counts as full, so it is reset before its next
+    /// use.
     pub(super) fn shrink_dictionary(&mut self) {
         if self.our_docs.len() > LARGE_DICTIONARY {
             self.our_docs.clear();
@@ -229,8 +231,8 @@ impl Wire {
         self.traffic.control_in += u64::from(!frame.is_some_and(Frame::is_content));
     }
 
-    /// Counts the events of an applied delta. For a deletion, `new` includes the events that it skips, and may
-    /// exceed `all`.
+    /// Counts the events of an applied delta. For a deletion, `new` includes the events that it skips, and
+    /// may exceed `all`.
     pub(crate) fn count_events(&mut self, all: u64, new: u64) {
         self.traffic.events_in = self.traffic.events_in.saturating_add(new);
         self.traffic.events_again = self.traffic.events_again.saturating_add(all.saturating_sub(new));

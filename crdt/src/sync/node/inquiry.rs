@@ -1,12 +1,14 @@
-//! Whether linked daemons have more of a document than this node, for shells that tell their own clients when they are in sync.
+//! Finding out whether linked daemons have more of one document than this node, for shells that must tell
+//! their own clients when a document is in sync.
 
 use crate::sync::link::Link;
 use crate::sync::node::Node;
 use crate::sync::{DocId, Document, Kind};
 
 impl<D: Document> Node<D> {
-    /// Asks linked daemons for their version of a document, ahead of all others that anti-entropy has yet to find. Each answer
-    /// leads to [`Output::Synced`](crate::sync::Output::Synced) once its events are here. Does not create the document.
+    /// Asks linked daemons for their version of a document, ahead of all others that anti-entropy has yet to
+    /// find. Each answer leads to [`Output::Synced`](crate::sync::Output::Synced) once its events are here.
+    /// Does not create the document.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -47,8 +49,8 @@ impl<D: Document> Node<D> {
         self.links.daemons().any(|(_, link)| self.is_unknown_on(link, doc))
     }
 
-    /// Whether a linked daemon is sending the document, or has announced events that have not arrived yet. Only its first
-    /// announcement on a link counts, so continuous edits do not keep this true.
+    /// Whether a linked daemon is sending the document, or has announced events that have not arrived yet.
+    /// Only its first announcement on a link counts, so continuous edits do not keep this true.
     pub fn awaits_content(&self, doc: &DocId) -> bool {
         let version = self.docs.version(doc);
         self.links.daemons().any(|(_, link)| {

@@ -1,4 +1,4 @@
-//! What a [`Node`] knows of its documents and peers.
+//! The getters of [`Node`]: what it knows about its documents and peers.
 
 use crate::clock::version::VersionVector;
 use crate::delta::Delta;
@@ -39,8 +39,8 @@ impl<D: Document> Node<D> {
         (self.cache.len(), self.cache.memory())
     }
 
-    /// All documents, including parked ones: name, kind, version. Ordered by [`DocId`], except that those only in a
-    /// [`Catalogue`](crate::sync::Catalogue) come last.
+    /// The name, kind and version of all documents, including evicted ones. They are ordered by [`DocId`],
+    /// except that those only in a [`Catalogue`](crate::sync::Catalogue) come last.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -95,7 +95,7 @@ impl<D: Document> Node<D> {
         self.docs.get(doc).map(DocSlot::kind)
     }
 
-    /// The number of documents with any content.
+    /// The number of non-empty documents.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -126,7 +126,7 @@ impl<D: Document> Node<D> {
         self.docs.index().len()
     }
 
-    /// The version of a document, parked or not.
+    /// The version of a document, whether or not it is in memory.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -155,10 +155,11 @@ impl<D: Document> Node<D> {
         self.docs.get(id).map(DocSlot::version)
     }
 
-    /// What a peer sent for a document that could not be merged: the peer had [forgotten](crate::Doc::forget) events
-    /// that the document here lacks, and the document here has edits that the peer lacks, so the data was
-    /// [refused](crate::sync::Output::Refused). A [rescue](crate::Doc::rescue) makes these edits again on top of it; then
-    /// [`replace`](Self::replace) the document. `None` also if too much was waiting already.
+    /// A peer's snapshot that was [refused](crate::sync::Output::Refused): the peer has
+    /// [garbage-collected](crate::Doc::forget) events that this replica lacks, and this replica has edits
+    /// that the peer lacks. [Rebase](crate::Doc::rescue) those edits on the snapshot, then
+    /// [`replace`](Self::replace) the document. Returns `None` also if there was no room to keep the
+    /// snapshot.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -205,7 +206,8 @@ impl<D: Document> Node<D> {
     }
 
     /// The documents within an interest, as peers compare them: if two peers carry this interest and their
-    /// [fingerprints](Index::fingerprint) are equal, they have the same versions. Costs as much as it returns.
+    /// [fingerprints](Index::fingerprint) are equal, they have the same versions. Costs as much as it
+    /// returns.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -370,8 +372,8 @@ impl<D: Document> Node<D> {
         self.links.get(&link).filter(|link| link.handshake.peer().is_some()).map(|link| link.scope.interest())
     }
 
-    /// The documents for which the peer on this link accepts edits: everything that it [wants](Self::peer_interest),
-    /// unless it has [limited](Self::limit) this node to fewer.
+    /// The documents that the peer on this link lets this node write: everything that it
+    /// [wants](Self::peer_interest), unless it has [limited](Self::limit) this node to fewer.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -394,8 +396,8 @@ impl<D: Document> Node<D> {
         self.links.get(&link).filter(|link| link.handshake.peer().is_some()).map(|link| link.scope.writable())
     }
 
-    /// What the peer on this link has of a document: for a client what it has confirmed, for a daemon also what was
-    /// sent to it.
+    /// What the peer on this link has of a document: for a client what it has confirmed, for a daemon also
+    /// what was sent to it.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -430,8 +432,8 @@ impl<D: Document> Node<D> {
         }
     }
 
-    /// How many events the peer on this link is not known to have, in the documents that were mentioned on it. For a
-    /// document that is not in memory, what was announced to the peer counts.
+    /// How many events the peer on this link is not known to have, in the documents that were mentioned on
+    /// it. For a document that is not in memory, what was announced to the peer counts.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -467,8 +469,8 @@ impl<D: Document> Node<D> {
         .sum()
     }
 
-    /// Whether everything is here that the peer on this link had of a document when it connected, or when both began
-    /// to want it.
+    /// Whether everything is here that the peer on this link had of a document when it connected, or when
+    /// both began to want it.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -500,8 +502,8 @@ impl<D: Document> Node<D> {
         synced || link.was_in_sync(&self.config.interest, doc)
     }
 
-    /// Whether this side and the peer have once had the same versions of everything that both want, since they were
-    /// linked and wanted it. Before that, there may be documents that were not mentioned yet.
+    /// Whether this node and the peer have been in sync on this link: at some time they had the same versions
+    /// of everything that both want now. Until then, the peer may have documents that it has not mentioned.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -525,8 +527,8 @@ impl<D: Document> Node<D> {
             .is_some_and(|link| link.docs.is_in_sync(&self.config.interest, link.scope.interest()))
     }
 
-    /// Whether the peer is known to have something that is wanted here but missing: it is on its way, has to wait, or
-    /// was refused. Costs a look at each document that was mentioned on this link.
+    /// Whether the peer is known to have events that this node wants but lacks: they are in flight, buffered
+    /// or refused. This scans the documents that were mentioned on the link.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -558,7 +560,7 @@ impl<D: Document> Node<D> {
             || missing.any(|(doc, _)| self.config.interest.includes(doc) && link.scope.may_write(doc))
     }
 
-    /// The version of a document that the peer on this link has reported as safe on its disk.
+    /// The version of a document that the peer on this link has acknowledged as durable.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -592,7 +594,7 @@ impl<D: Document> Node<D> {
         known.or_else(|| self.version(doc).filter(|_| link.docs.is_compacted_durable(doc)))
     }
 
-    /// The version of a document that is safe on this peer's own disk.
+    /// The version of a document that is durable on this node's own disk.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -622,8 +624,8 @@ impl<D: Document> Node<D> {
         self.docs.get(doc).map(DocSlot::durable)
     }
 
-    /// When to call [`handle`](Self::handle) with [`Input::Wake`](crate::sync::Input::Wake); `None` if nothing is waiting
-    /// for a time.
+    /// When to call [`handle`](Self::handle) with [`Input::Wake`](crate::sync::Input::Wake); `None` if
+    /// nothing is waiting for a time.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;

@@ -1,5 +1,5 @@
-//! Fills outgoing messages. One list of senders, in order of priority, decides both whether a link has work and
-//! what it sends next.
+//! Fills outgoing messages. One list of senders, in order of priority, decides both whether a link has work
+//! and what it sends next.
 
 use crate::sync::frame::BATCH_BYTES;
 use crate::sync::link::handshake::Capabilities;
@@ -7,7 +7,8 @@ use crate::sync::link::{Fault, Link};
 use crate::sync::node::Node;
 use crate::sync::{Document, LinkId, Millis};
 
-/// Defines `Link::has_ready_sender` and `Node::run_first_sender` from one list, each as a plain chain of tests.
+/// Defines `Link::has_ready_sender` and `Node::run_first_sender` from one list, each as a plain chain of
+/// tests.
 ///
 /// An entry reads `condition => method`. The method must make progress towards making its condition false,
 /// though it need not stage a frame. An optional `else` runs when the sender's turn comes and it has no work.
@@ -81,7 +82,8 @@ senders! { |link|
 }
 
 impl Link {
-    /// Whether `poll_transmit` may have something to send. Only our Hello is sent before the peer's has arrived.
+    /// Whether `poll_transmit` may have something to send. Only our Hello is sent before the peer's has
+    /// arrived.
     pub(crate) fn has_work(&self) -> bool {
         self.handshake.has_work()
             || self.wire.has_staged()

@@ -1,4 +1,4 @@
-//! Reconciling without a network, to measure its cost.
+//! Simulates reconciliation without a network, to measure its cost.
 
 use super::{Index, Item, answer};
 use crate::sync::anti_entropy::sketch::{Estimate, Sketch, cells_for, decode, more_cells};
@@ -8,13 +8,13 @@ use crate::sync::frame::{Digest, Frame};
 ///
 /// ```
 /// # use crdt::sync::Kind;
-/// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash, answer, rehearse};
+/// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash, answer, simulate};
 /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
 /// let (mut a, mut b) = (Index::default(), Index::default());
 /// (0..1_000).for_each(|n| a.set(item(n)));
 /// (1..1_000).for_each(|n| b.set(item(n)));
 ///
-/// let (.., cost) = rehearse(&a, &b);
+/// let (.., cost) = simulate(&a, &b);
 /// assert!(cost.named == 1 && cost.bytes < 1_000);
 /// ```
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
@@ -31,16 +31,16 @@ pub struct Cost {
 ///
 /// ```
 /// # use crdt::sync::Kind;
-/// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash, answer, rehearse};
+/// # use crdt::sync::reconcile::{Index, Item, Message, Prefix, VersionHash, answer, simulate};
 /// # let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
 /// let (mut a, mut b) = (Index::default(), Index::default());
 /// (0..1_000).for_each(|n| a.set(item(n)));
 /// (1..1_000).for_each(|n| b.set(item(n)));
 ///
-/// let (of_a, of_b, _) = rehearse(&a, &b);
+/// let (of_a, of_b, _) = simulate(&a, &b);
 /// assert_eq!((of_a, of_b), (vec![item(0)], vec![]));
 /// ```
-pub fn rehearse(a: &Index, b: &Index) -> (Vec<Item>, Vec<Item>, Cost) {
+pub fn simulate(a: &Index, b: &Index) -> (Vec<Item>, Vec<Item>, Cost) {
     let sides = [a, b];
     let mut named: [Vec<Item>; 2] = Default::default();
     let mut cost = Cost { bytes: 2 * digest(None), turns: 1, named: 0 };
@@ -69,17 +69,17 @@ pub fn rehearse(a: &Index, b: &Index) -> (Vec<Item>, Vec<Item>, Cost) {
 /// Finds the differences as two nodes of one fleet would; `None` if they would use ranges.
 ///
 /// ```
-/// use crdt::sync::reconcile::{Item, VersionHash, rehearse_sketch};
+/// use crdt::sync::reconcile::{Item, VersionHash, simulate_sketch};
 /// use crdt::sync::sketch::Sketch;
 /// use crdt::sync::{Fleet, Kind};
 /// let item = |n: u32| Item::new(&format!("doc-{n}").parse().unwrap(), Kind::DOC, VersionHash::default());
 /// let (mut a, mut b) = (Sketch::new(Fleet::of("x")), Sketch::new(Fleet::of("x")));
 /// (0..1_000).for_each(|n| a.add(item(n)));
 /// (10..1_000).for_each(|n| b.add(item(n)));
-/// let cost = rehearse_sketch(&a, &b).unwrap();
+/// let cost = simulate_sketch(&a, &b).unwrap();
 /// assert_eq!(cost.named, 10);
 /// ```
-pub fn rehearse_sketch(a: &Sketch, b: &Sketch) -> Option<Cost> {
+pub fn simulate_sketch(a: &Sketch, b: &Sketch) -> Option<Cost> {
     let mut cost = Cost { bytes: digest(None) + digest(Some(b.estimate())), turns: 1, named: 0 };
     if a.cells() == b.cells() {
         return Some(cost); // the fingerprints are equal too
@@ -116,9 +116,9 @@ mod tests {
     use crate::sync::anti_entropy::reconcile::VersionHash;
     use crate::sync::{DocId, Fleet, Kind, Lane};
 
-    /// A hundred documents of a million in eight lanes, compared by two daemons of a fleet. With cells in their
-    /// earlier form, nearly each time some lane had too few of them. Equal documents cancel out, so they are left out
-    /// here.
+    /// A hundred documents of a million in eight lanes, compared by two daemons of a fleet. With cells in
+    /// their earlier form, nearly each time some lane had too few of them. Equal documents cancel out, so
+    /// they are left out here.
     #[test]
     fn eight_lanes_take_one_round_trip_and_ten_kilobytes() {
         for time in 0..100 {
@@ -131,7 +131,7 @@ mod tests {
                     side.add(Item::new(&doc, Kind::DOC, VersionHash::of(&version)));
                 }
             }
-            let costs: Vec<Cost> = lanes.iter().map(|[a, b]| rehearse_sketch(a, b).unwrap()).collect();
+            let costs: Vec<Cost> = lanes.iter().map(|[a, b]| simulate_sketch(a, b).unwrap()).collect();
             assert_eq!(costs.iter().map(|cost| cost.named).sum::<usize>(), 100);
             assert!(costs.iter().all(|cost| cost.turns == 2), "{time}: {costs:?}");
             assert!(costs.iter().map(|cost| cost.bytes).sum::<usize>() <= 10_000, "{time}: {costs:?}");

@@ -1,5 +1,5 @@
-//! The parts of an [`Index`](crate::sync::reconcile::Index): a trie of the documents that are here, and sums of those that are only on
-//! disk.
+//! The storage of an [`Index`](crate::sync::reconcile::Index): a trie of the documents in memory, and a total
+//! for each bucket of those that are only on disk.
 
 use std::collections::{BTreeMap, btree_map};
 use std::ops::RangeInclusive;
@@ -8,7 +8,8 @@ use std::sync::Arc;
 use super::{Item, LEAF, MAX_DEPTH, fold, nibble, part};
 use crate::sync::docs::catalogue::{self, Catalogue};
 
-/// Documents that are only on disk: a total for each prefix of [`PART_DEPTH`] nibbles, by the first place with it.
+/// Documents that are only on disk: a total for each prefix of [`PART_DEPTH`] nibbles, by the first place
+/// with it.
 #[derive(Clone, Debug)]
 pub(super) struct OnDisk {
     pub(super) disk: Arc<dyn Catalogue>,
@@ -59,7 +60,8 @@ impl OnDisk {
         items
     }
 
-    /// The stretches of a range in which there are any. Between them the disk may have very many other documents.
+    /// The stretches of a range in which there are any. Between them the disk may have very many other
+    /// documents.
     fn occupied(&self, places: &RangeInclusive<u64>) -> Vec<RangeInclusive<u64>> {
         let mut stretches: Vec<RangeInclusive<u64>> = Vec::new();
         for (first, _) in self.parts.range(part(*places.start())..=*places.end()) {
@@ -71,8 +73,8 @@ impl OnDisk {
     }
 }
 
-/// The number of documents in a range, and a sum over them by which two repositories are compared. If a store keeps
-/// the total of each [part](crate::sync::DocId::part), its node need not read every document when it
+/// The number of documents in a range, and a sum over them by which two repositories are compared. If a store
+/// keeps the total of each [part](crate::sync::DocId::part), its node need not read every document when it
 /// [starts](crate::sync::Node::park_all).
 ///
 /// ```

@@ -1,4 +1,5 @@
-//! [`Journal`]: the deltas of a document that the store does not have yet, from which a refused edit is rolled back.
+//! [`Journal`]: the deltas of a document that the store does not have yet, from which a refused edit is
+//! rolled back.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,7 +10,8 @@ use crate::delta::{Delta, Replicated};
 /// Without a store, this many deltas are merged into one: a keystroke takes far more memory on its own.
 const MERGE_AFTER: usize = 64;
 
-/// The deltas that lead from the stored document to the one in memory. They are shared with the store's queue.
+/// The deltas that lead from the stored document to the one in memory. They are shared with the store's
+/// queue.
 #[derive(Clone, Debug)]
 pub(crate) struct Journal {
     deltas: VecDeque<Arc<Delta>>,
@@ -54,7 +56,8 @@ impl Journal {
         }
     }
 
-    /// Replaces the deltas, if there are any, by the whole document, so that overwritten values do not pile up.
+    /// Replaces the deltas, if there are any, by the whole document, so that overwritten values do not pile
+    /// up.
     pub(crate) fn compact(&mut self, whole: &Arc<Delta>) {
         if !self.deltas.is_empty() {
             *self = Journal::of(Arc::clone(whole));
