@@ -22,8 +22,8 @@ use core::ops::RangeInclusive;
 use crate::clock::id::{Dot, ReplicaId};
 
 use compact::Previous;
+pub(crate) use reader::DuplicateCheck;
 pub use reader::Reader;
-pub(crate) use reader::Twice;
 
 /// Why decoding failed. Nothing was changed by the attempt.
 ///
@@ -374,7 +374,7 @@ pub fn to_bytes<T: Encode>(value: &T) -> Vec<u8> {
 
 /// Like [`to_bytes`], but in the compact encoding and after the header `head`.
 pub(crate) fn to_compact_bytes<T: Encode>(value: &T, head: &[u8]) -> Vec<u8> {
-    let mut w = Writer::new().in_brief();
+    let mut w = Writer::new().in_compact();
     value.encode(&mut w);
     stand_alone(w, |whole, replicas| {
         whole.raw(head);
@@ -417,7 +417,7 @@ pub(crate) fn read_compact<T>(
     bytes: &[u8],
     decode: impl FnOnce(&mut Reader<'_>) -> Result<T, DecodeError>,
 ) -> Result<T, DecodeError> {
-    read_alone(bytes, |r| r.in_brief(), decode)
+    read_alone(bytes, |r| r.in_compact(), decode)
 }
 
 fn read_alone<T>(

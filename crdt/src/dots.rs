@@ -27,7 +27,7 @@ pub(crate) use index::ImplicitKey;
 pub use map::DotMap;
 pub(crate) use removal::Entries;
 pub use removal::RemovalLog;
-pub(crate) use sort::Gathered;
+pub(crate) use sort::DotSorter;
 
 /// Values tagged with the dots of the events that wrote them.
 ///

@@ -22,7 +22,7 @@ use smallvec::SmallVec;
 use crate::clock::context::DotRanges;
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
-use crate::codec::compress::Packed;
+use crate::codec::compress::Compressed;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::util::sorted_map::SortedMap;
 
@@ -43,14 +43,14 @@ type ParentList = SmallVec<[Dot; 1]>;
 pub(crate) struct StoredGraph {
     /// All events that are not forgotten, by replica; an empty span for a replica that has none.
     all: Vec<Span>,
-    stored: Packed,
+    stored: Compressed,
     parents: OnceLock<Parents>,
     linear_order: OnceLock<LinearOrder>,
 }
 
 impl StoredGraph {
     /// The order of these events; `stored` contains their [`Parents`].
-    pub(crate) fn new(all: Vec<Span>, stored: Packed) -> StoredGraph {
+    pub(crate) fn new(all: Vec<Span>, stored: Compressed) -> StoredGraph {
         StoredGraph { all, stored, parents: OnceLock::new(), linear_order: OnceLock::new() }
     }
 

@@ -9,10 +9,10 @@ use crate::clock::hlc::Hlc;
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{
-    Decode, DecodeError, Encode, Reader, Twice, Writer, from_bytes, from_compact_bytes, read_body,
+    Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer, from_bytes, from_compact_bytes, read_body,
     seal_compact, stand_alone, unseal,
 };
-use crate::dots::{Changes, Cx, DotStore, Entries, Gathered, RemovalLog};
+use crate::dots::{Changes, Cx, DotSorter, DotStore, Entries, RemovalLog};
 use crate::traits::{DeltaCrdt, OpCrdt, StateCrdt};
 
 /// One replica of a CRDT value. The value can be any [`DotStore`], nested to any depth.
@@ -515,7 +515,7 @@ impl<T: DotStore> Change<T> {
                 return Err(r.invalid("garbage collection horizon is flagged but empty"));
             }
         }
-        change.fragment = r.looking(Twice::Part, T::decode)?;
+        change.fragment = r.with_duplicate_check(DuplicateCheck::Part, T::decode)?;
         change.checked(r)
     }
 
@@ -589,7 +589,7 @@ impl<T: Decode + DotStore> Decode for Change<T> {
             clock: Hlc::decode(r)?,
             removals: RemovalLog::decode(r)?,
             forgotten: VersionVector::decode(r)?,
-            fragment: r.looking(Twice::Part, T::decode)?,
+            fragment: r.with_duplicate_check(DuplicateCheck::Part, T::decode)?,
         };
         change.checked(r)
     }
@@ -601,7 +601,7 @@ fn check_effects<T: DotStore>(
     removals: &RemovalLog,
     mut own: impl FnMut(Dot) -> bool,
 ) -> Result<(), &'static str> {
-    let mut dots = Gathered::new();
+    let mut dots = DotSorter::new();
     value.for_each_dot(&mut |dot| dots.push(dot, ()));
     let dots = dots.sorted();
     let own_values = dots.is_some_and(|dots| dots.iter().all(|(dot, ())| own(*dot)));
@@ -650,7 +650,7 @@ impl<T: Decode + DotStore> Decode for Stored<T> {
             clock: Hlc::decode(r)?,
             removals: RemovalLog::decode(r)?,
             forgotten: VersionVector::decode(r)?,
-            value: r.looking(Twice::Whole, T::decode)?,
+            value: r.with_duplicate_check(DuplicateCheck::Whole, T::decode)?,
             expired: VersionVector::new(),
             expiring: VersionVector::new(),
         };

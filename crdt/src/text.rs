@@ -40,7 +40,7 @@ use smallvec::SmallVec;
 use crate::clock::context::DotRanges;
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
-use crate::codec::compress::Packed;
+use crate::codec::compress::Compressed;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::graph::{LinearOrder, StoredGraph};
 
@@ -99,7 +99,7 @@ impl Text {
     /// A text read from a file; its history is decoded when first needed.
     pub(crate) fn stored(
         visible: String,
-        history: [Packed; 2],
+        history: [Compressed; 2],
         short: bool,
         order: Arc<StoredGraph>,
     ) -> Text {
@@ -576,9 +576,9 @@ impl Text {
 
     /// Encodes all operations and the deleted text, for a file. `linear_order` is [`StoredGraph::of`] all
     /// events of the document, and `replicas` are their authors.
-    pub(crate) fn history(&self, linear_order: &LinearOrder, replicas: &[ReplicaId]) -> [Packed; 2] {
+    pub(crate) fn history(&self, linear_order: &LinearOrder, replicas: &[ReplicaId]) -> [Compressed; 2] {
         let (ops, deleted) = encoding::columns::encode(&self.settled(), linear_order, replicas);
-        [Packed::numbers(ops), Packed::new(deleted.into_bytes())]
+        [Compressed::numbers(ops), Compressed::new(deleted.into_bytes())]
     }
 
     /// Garbage-collects the operations up to `cut`, which must include the previous horizon. Also drops the
@@ -592,9 +592,14 @@ impl Text {
 
     /// Encodes the order of the characters and the operations in `spans`, for a shallow file. All other
     /// operations must have been garbage-collected.
-    pub(crate) fn shallow(&self, spans: &[Span], replicas: &[ReplicaId], anchors: &DotRanges) -> [Packed; 2] {
+    pub(crate) fn shallow(
+        &self,
+        spans: &[Span],
+        replicas: &[ReplicaId],
+        anchors: &DotRanges,
+    ) -> [Compressed; 2] {
         let [places, ops] = gc::history::encode(&self.settled(), spans, replicas, anchors);
-        [Packed::numbers(places), Packed::new(ops)]
+        [Compressed::numbers(places), Compressed::new(ops)]
     }
 
     /// Reads what [`encode`](Self::encode) wrote.

@@ -88,7 +88,7 @@ fn unzigzag(n: u64) -> i64 {
 macro_rules! forms {
     ($($type:ty),*) => {$(impl $type {
         /// Switches to the compact encoding.
-        pub(crate) fn in_brief(mut self) -> Self {
+        pub(crate) fn in_compact(mut self) -> Self {
             self.compact = Some(Box::default());
             self
         }
@@ -361,7 +361,7 @@ mod tests {
         #[test]
         fn what_is_written_is_read(steps in prop::collection::vec(step(), 0..30), short: bool) {
             let w = Writer::new();
-            let mut w = if short { w.in_short([1, 7].into_iter()) } else { w.in_brief() };
+            let mut w = if short { w.in_short([1, 7].into_iter()) } else { w.in_compact() };
             for step in &steps {
                 match step {
                     Step::Dot(replica, seq) => w.dot(dot(*replica, *seq)),
@@ -375,7 +375,7 @@ mod tests {
             w.raw(&[0; 4]); // so that counts are not too large
             let (body, table) = w.into_parts();
             let r = Reader::new(&body, &table);
-            let mut r = if short { r.in_short([1, 7].into_iter()) } else { r.in_brief() };
+            let mut r = if short { r.in_short([1, 7].into_iter()) } else { r.in_compact() };
             for step in steps {
                 match step {
                     Step::Dot(replica, seq) => prop_assert_eq!(r.dot(), Ok(dot(replica, seq))),
@@ -396,7 +396,7 @@ mod tests {
             let (mut r, mut w) = if short {
                 (r.in_short([3].into_iter()), w.in_short([3].into_iter()))
             } else {
-                (r.in_brief(), w.in_brief())
+                (r.in_compact(), w.in_compact())
             };
             let mut at = 0;
             while copy(&mut r, &mut w).is_ok() {

@@ -38,17 +38,17 @@ const LEVEL: i32 = 3;
 
 /// Bytes as they are stored in a snapshot: uncompressed, deflated or [`huffman`]-coded.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Packed {
+pub(crate) struct Compressed {
     len: usize,
     bytes: Vec<u8>,
 }
 
-impl Packed {
+impl Compressed {
     /// Compresses text or mixed data. The result is deterministic.
-    pub(crate) fn new(bytes: Vec<u8>) -> Packed {
+    pub(crate) fn new(bytes: Vec<u8>) -> Compressed {
         let len = bytes.len();
         if len < MIN_LEN {
-            return Packed { len, bytes };
+            return Compressed { len, bytes };
         }
         let matched = deflate(&bytes, CompressionStrategy::Default);
         // With little repetition, accidental matches cost more than plain entropy coding.
@@ -57,40 +57,40 @@ impl Packed {
         let packed =
             [matched, coded].into_iter().flatten().filter(|packed| is_ratio_allowed(packed.len(), len));
         let shortest = std::iter::once(bytes).chain(packed).min_by_key(Vec::len);
-        Packed { len, bytes: shortest.unwrap_or_default() }
+        Compressed { len, bytes: shortest.unwrap_or_default() }
     }
 
     /// Compresses a column of numbers. This is four times as fast as `new`, and the result is as small.
-    pub(crate) fn numbers(bytes: Vec<u8>) -> Packed {
+    pub(crate) fn numbers(bytes: Vec<u8>) -> Compressed {
         let packed =
             if bytes.len() < MIN_LEN { None } else { deflate(&bytes, CompressionStrategy::Filtered) };
         let packed = packed.filter(|packed| is_ratio_allowed(packed.len(), bytes.len()));
-        Packed { len: bytes.len(), bytes: packed.unwrap_or(bytes) }
+        Compressed { len: bytes.len(), bytes: packed.unwrap_or(bytes) }
     }
 
     /// Compresses data that is decoded on every load, favouring decoding speed. Uses deflate if that halves
     /// the size, and otherwise Huffman coding if that saves a quarter and the data is not [`LARGE`].
-    pub(crate) fn quick(bytes: Vec<u8>) -> Packed {
+    pub(crate) fn quick(bytes: Vec<u8>) -> Compressed {
         let len = bytes.len();
-        let packed = Packed::new(bytes.clone());
+        let packed = Compressed::new(bytes.clone());
         if packed.bytes.len() <= len / 2 {
             return packed;
         }
         let coded = if len < LARGE { huffman::pack(&bytes) } else { None };
-        Packed { len, bytes: coded.filter(|coded| coded.len() <= len / 4 * 3).unwrap_or(bytes) }
+        Compressed { len, bytes: coded.filter(|coded| coded.len() <= len / 4 * 3).unwrap_or(bytes) }
     }
 
     /// Decompresses some of `parts` until their combined ratio is within the limit, which peers enforce.
     ///
     /// It prefers parts that grow least: either several small ones, if they suffice together, or else the
     /// smallest one that suffices alone.
-    pub(crate) fn limit(parts: &mut [Packed]) {
+    pub(crate) fn limit(parts: &mut [Compressed]) {
         let (mut packed, mut len) = (0, 0);
         for part in &*parts {
             (packed, len) = (packed + part.bytes.len(), len + part.len);
         }
-        let mut order: Vec<&mut Packed> = parts.iter_mut().collect();
-        let growth = |part: &&mut Packed| part.len - part.bytes.len();
+        let mut order: Vec<&mut Compressed> = parts.iter_mut().collect();
+        let growth = |part: &&mut Compressed| part.len - part.bytes.len();
         order.sort_by_key(growth);
         let enough = order.partition_point(|part| !is_ratio_allowed(packed + growth(part), len));
         let lesser: usize = order.iter().take(enough).map(growth).sum();
@@ -110,9 +110,9 @@ impl Packed {
         w.bytes(&self.bytes);
     }
 
-    pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Packed, DecodeError> {
+    pub(crate) fn decode(r: &mut Reader<'_>) -> Result<Compressed, DecodeError> {
         let (len, bytes) = read_parts(r)?;
-        Ok(Packed { len, bytes: bytes.to_vec() })
+        Ok(Compressed { len, bytes: bytes.to_vec() })
     }
 
     /// Like [`decode`](Self::decode) followed by [`unpack`](Self::unpack), but borrows uncompressed data.
@@ -202,10 +202,10 @@ mod tests {
         fn what_is_packed_comes_out(bytes: Vec<u8>, n in 0usize..9) {
             let bytes = bytes.repeat(n);
             let mut w = Writer::new();
-            Packed::new(bytes.clone()).encode(&mut w);
+            Compressed::new(bytes.clone()).encode(&mut w);
             let file = w.into_body();
             prop_assert!(file.len() <= bytes.len() + 20);
-            let packed = Packed::decode(&mut Reader::new(&file, &[])).unwrap();
+            let packed = Compressed::decode(&mut Reader::new(&file, &[])).unwrap();
             prop_assert_eq!(packed.unpack(), Ok(bytes));
         }
     }
@@ -219,7 +219,7 @@ mod tests {
         };
         let letters: Vec<u8> = (0..20_000).map(|_| letter()).collect();
         assert_eq!(entropy(&letters) / 100, 99); // four bits each, nearly
-        let packed = Packed::new(letters.clone());
+        let packed = Compressed::new(letters.clone());
         assert!(packed.bytes.len() < 10_200, "{}", packed.bytes.len());
         assert_eq!(packed.unpack(), Ok(letters));
     }
@@ -237,39 +237,40 @@ mod tests {
         let (short, long) = (spelt(20_000), spelt(LARGE));
         let repeats = short[..2_000].repeat(600);
         for (packed, coded, bytes) in [
-            (Packed::new(short.clone()), true, &short),
-            (Packed::quick(short.clone()), true, &short),
-            (Packed::new(long.clone()), true, &long),
-            (Packed::new(repeats.clone()), false, &repeats),
+            (Compressed::new(short.clone()), true, &short),
+            (Compressed::quick(short.clone()), true, &short),
+            (Compressed::new(long.clone()), true, &long),
+            (Compressed::new(repeats.clone()), false, &repeats),
         ] {
             assert_eq!(packed.bytes[0] & 0b111 == huffman::MARK, coded);
             let least = bytes.len() * 5 / 8;
             assert!(packed.bytes.len() < least + least / 50, "{} for {least}", packed.bytes.len());
             assert_eq!(packed.unpack().as_ref(), Ok(bytes));
-            let damaged = Packed { len: packed.len, bytes: packed.bytes[..packed.bytes.len() - 1].to_vec() };
+            let damaged =
+                Compressed { len: packed.len, bytes: packed.bytes[..packed.bytes.len() - 1].to_vec() };
             assert!(damaged.unpack().is_err());
         }
-        assert_eq!(Packed::quick(long.clone()).bytes, long);
+        assert_eq!(Compressed::quick(long.clone()).bytes, long);
     }
 
     /// Only what takes more than 64 MiB together, of which so little is left, is changed.
     #[test]
     fn parts_together_are_packed_as_one_may_be() {
-        let pack = |len| Packed::numbers(vec![b'a'; len]);
+        let pack = |len| Compressed::numbers(vec![b'a'; len]);
         let (short, long) = (pack(1 << 20), pack(40 << 20));
-        let are_whole = |parts: &mut [Packed]| -> Vec<bool> {
-            Packed::limit(parts);
+        let are_whole = |parts: &mut [Compressed]| -> Vec<bool> {
+            Compressed::limit(parts);
             parts.iter().map(|part| part.bytes.len() == part.len).collect()
         };
         assert_eq!(are_whole(&mut [long.clone(), short.clone()]), [false, false]);
         assert_eq!(are_whole(&mut [long.clone(), short, long]), [true, false, false]);
         let mut parts = [pack(60 << 20), pack(5 << 20)]; // the shorter one is not enough
-        Packed::limit(&mut parts);
+        Compressed::limit(&mut parts);
         assert!(parts.iter().map(|part| part.bytes.len()).sum::<usize>() < LONG);
         // A few short ones are enough, and the long one stays packed.
-        let mut parts = vec![pack(60 << 20), Packed { len: 6 << 20, bytes: vec![0; 6 << 20] }];
+        let mut parts = vec![pack(60 << 20), Compressed { len: 6 << 20, bytes: vec![0; 6 << 20] }];
         parts.extend(vec![pack(1 << 20); 10]);
-        Packed::limit(&mut parts);
+        Compressed::limit(&mut parts);
         assert!(parts.iter().map(|part| part.bytes.len()).sum::<usize>() < 16 << 20);
     }
 
@@ -278,14 +279,15 @@ mod tests {
         let mut w = Writer::new();
         w.u64(1 << 40);
         w.bytes(&[0; 100]);
-        assert!(Packed::decode(&mut Reader::new(&w.into_body(), &[])).is_err());
+        assert!(Compressed::decode(&mut Reader::new(&w.into_body(), &[])).is_err());
         // Of what repeats for ever a little is kept as it is.
         let long = vec![b'a'; LONG + 1];
-        let packed = [Packed::new(long.clone()), Packed::numbers(long.clone()), Packed::quick(long)];
+        let packed =
+            [Compressed::new(long.clone()), Compressed::numbers(long.clone()), Compressed::quick(long)];
         for packed in packed {
             let mut w = Writer::new();
             packed.encode(&mut w);
-            assert!(Packed::decode(&mut Reader::new(&w.into_body(), &[])).is_ok());
+            assert!(Compressed::decode(&mut Reader::new(&w.into_body(), &[])).is_ok());
         }
     }
 }

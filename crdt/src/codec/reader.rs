@@ -9,7 +9,7 @@ use crate::clock::id::{Dot, ReplicaId};
 
 /// Who checks that no dot occurs twice in a value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Twice {
+pub(crate) enum DuplicateCheck {
     /// Each map checks its own dots.
     Each,
     /// The caller checks the whole value afterwards.
@@ -42,13 +42,21 @@ pub struct Reader<'a> {
     pub(super) named: usize,
     depth: usize,
     pub(super) compact: Option<Box<Previous>>,
-    twice: Twice,
+    duplicate_check: DuplicateCheck,
 }
 
 impl<'a> Reader<'a> {
     /// Reads `bytes`, whose replica indices point into `table`.
     pub fn new(bytes: &'a [u8], table: &'a [ReplicaId]) -> Self {
-        Reader { bytes, at: 0, table, named: 0, depth: 0, compact: None, twice: Twice::Each }
+        Reader {
+            bytes,
+            at: 0,
+            table,
+            named: 0,
+            depth: 0,
+            compact: None,
+            duplicate_check: DuplicateCheck::Each,
+        }
     }
 
     /// The deepest that values may nest; bounds the stack that hostile bytes can use.
@@ -88,19 +96,19 @@ impl<'a> Reader<'a> {
     }
 
     /// Runs `read` with another mode of checking for duplicate dots.
-    pub(crate) fn looking<T>(
+    pub(crate) fn with_duplicate_check<T>(
         &mut self,
-        twice: Twice,
+        duplicate_check: DuplicateCheck,
         read: impl FnOnce(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<T, DecodeError> {
-        let outside = core::mem::replace(&mut self.twice, twice);
+        let outside = core::mem::replace(&mut self.duplicate_check, duplicate_check);
         let read = read(self);
-        self.twice = outside;
+        self.duplicate_check = outside;
         read
     }
 
-    pub(crate) fn twice(&self) -> Twice {
-        self.twice
+    pub(crate) fn duplicate_check(&self) -> DuplicateCheck {
+        self.duplicate_check
     }
 
     /// How many bytes remain.

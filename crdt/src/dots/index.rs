@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use smallvec::SmallVec;
 
-use super::Gathered;
+use super::DotSorter;
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::util::sorted_map::{FEW, SortedMap};
 
@@ -45,7 +45,7 @@ impl<K> Default for Index<K> {
 impl<K: Ord + Clone> Index<K> {
     /// Builds the index from dots paired with the positions of their keys. `implicit` counts the dots that
     /// need no entry. Returns `None` if a dot is under two keys.
-    pub(super) fn of(dots: Gathered<u32>, implicit: usize, key: impl Fn(u32) -> K) -> Option<Self> {
+    pub(super) fn of(dots: DotSorter<u32>, implicit: usize, key: impl Fn(u32) -> K) -> Option<Self> {
         let dots = dots.sorted()?;
         if dots.len() + implicit <= FEW {
             return Some(Index::Few(dots.len() + implicit));
@@ -249,7 +249,7 @@ mod tests {
     #[test]
     fn an_index_is_made_of_more_than_few() {
         let of = |dots: u64| {
-            let mut gathered = Gathered::new();
+            let mut gathered = DotSorter::new();
             (1..=dots).for_each(|seq| gathered.push(dot(seq), 0));
             Index::of(gathered, 0, |_| 0u8).unwrap()
         };
@@ -282,7 +282,7 @@ mod tests {
                     model.iter().filter(|(dot, _)| within(dot)).map(|(_, key)| *key).collect();
                 prop_assert_eq!(found, wanted);
             }
-            let mut dots = Gathered::new();
+            let mut dots = DotSorter::new();
             model.iter().for_each(|(dot, key)| dots.push(*dot, u32::from(*key)));
             if let (Some(Index::Many(built)), Index::Many(kept)) = (Index::of(dots, 0, |key| key as u8), index) {
                 let runs = |all: &[(ReplicaId, Runs<u8>)]| all.iter().map(|(_, runs)| runs.len()).sum::<usize>();

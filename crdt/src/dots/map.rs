@@ -9,12 +9,12 @@ use alloc::vec::Vec;
 use core::fmt::Debug;
 
 use super::index::{ImplicitKey, Index, is_implicit};
-use super::{Changes, Cx, DotStore, Gathered};
+use super::{Changes, Cx, DotSorter, DotStore};
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::{Dot, Span};
 use crate::clock::version::VersionVector;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Twice, Writer};
-use crate::util::sorted_map::few;
+use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
+use crate::util::sorted_map::collect_small;
 use crate::util::sorted_map::{FEW, SortedMap};
 use smallvec::SmallVec;
 
@@ -127,7 +127,7 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
     pub fn keys_within(&self, spans: impl Iterator<Item = Span>) -> BTreeSet<K> {
         let events: DotRanges = spans.collect();
         let live = |dot| events.contains(dot);
-        few(self.find(events.iter_ranges(), live).into_iter().cloned())
+        collect_small(self.find(events.iter_ranges(), live).into_iter().cloned())
     }
 
     /// The keys under which a dot of some events is live, sorted. The events are given in both ways.
@@ -261,7 +261,7 @@ fn index<K: Ord + Clone, S: DotStore>(
     entries: &SortedMap<K, S>,
     implicit_key: Option<ImplicitKey<K>>,
 ) -> Option<Index<K>> {
-    let (mut dots, mut implicit) = (Gathered::new(), 0);
+    let (mut dots, mut implicit) = (DotSorter::new(), 0);
     for (number, (key, store)) in (0..).zip(entries.iter()) {
         store.for_each_dot(&mut |dot| {
             if is_implicit(implicit_key, key, dot) { implicit += 1 } else { dots.push(dot, number) }
@@ -354,10 +354,10 @@ impl<K: Decode + Ord + Clone, S: DotStore> DotMap<K, S> {
             entries.push((key, store));
         }
         let entries = SortedMap::from_sorted(entries);
-        if r.twice() == Twice::Part {
+        if r.duplicate_check() == DuplicateCheck::Part {
             return Ok(DotMap { entries, index: Index::Unbuilt, implicit_key });
         }
-        if r.twice() == Twice::Whole && entries.len() <= FEW {
+        if r.duplicate_check() == DuplicateCheck::Whole && entries.len() <= FEW {
             let mut dots = 0;
             entries.iter().for_each(|(_, store)| store.for_each_dot(&mut |_| dots += 1));
             if let Some(index) = Index::few(dots) {
@@ -365,7 +365,7 @@ impl<K: Decode + Ord + Clone, S: DotStore> DotMap<K, S> {
             }
         }
         // Nobody else looks whether a dot stands twice: then all are in the index, too.
-        let left_out = implicit_key.filter(|_| r.twice() == Twice::Whole);
+        let left_out = implicit_key.filter(|_| r.duplicate_check() == DuplicateCheck::Whole);
         let index = index(&entries, left_out).ok_or_else(|| r.invalid("a dot occurs under two keys"))?;
         Ok(DotMap { entries, index, implicit_key })
     }
@@ -397,11 +397,11 @@ mod tests {
         map
     }
 
-    fn read(map: &Map, how: Twice) -> Map {
+    fn read(map: &Map, how: DuplicateCheck) -> Map {
         let mut w = Writer::new();
         map.encode(&mut w);
         let (body, table) = w.into_parts();
-        Reader::new(&body, &table).looking(how, Map::decode).unwrap()
+        Reader::new(&body, &table).with_duplicate_check(how, Map::decode).unwrap()
     }
 
     #[test]
@@ -415,10 +415,10 @@ mod tests {
         ));
         for (map, few) in [(of(FEW), true), (many, false)] {
             assert!(
-                matches!(read(&map, Twice::Part).index, Index::Unbuilt),
+                matches!(read(&map, DuplicateCheck::Part).index, Index::Unbuilt),
                 "it is joined, not looked through"
             );
-            for whole in [read(&map, Twice::Each), read(&map, Twice::Whole)] {
+            for whole in [read(&map, DuplicateCheck::Each), read(&map, DuplicateCheck::Whole)] {
                 assert_eq!((whole == map, matches!(whole.index, Index::Few(FEW))), (true, few));
                 assert_ne!(matches!(whole.index, Index::Many(_)), few);
             }

@@ -10,15 +10,15 @@ use crate::clock::id::{Dot, ReplicaId};
 
 /// Collects dots in any order, each with a payload, and then sorts them.
 #[derive(Debug)]
-pub(crate) struct Gathered<T> {
+pub(crate) struct DotSorter<T> {
     dots: Vec<(Dot, T)>,
     /// Whether the dots have arrived in order so far.
     in_order: bool,
 }
 
-impl<T: Copy> Gathered<T> {
+impl<T: Copy> DotSorter<T> {
     pub(crate) const fn new() -> Self {
-        Gathered { dots: Vec::new(), in_order: true }
+        DotSorter { dots: Vec::new(), in_order: true }
     }
 
     pub(crate) fn push(&mut self, dot: Dot, note: T) {
@@ -92,7 +92,7 @@ fn by_number<T: Copy>(mut dots: Vec<(Dot, T)>, sorted: &mut Vec<(Dot, T)>) -> Op
 }
 
 #[cfg(feature = "doc")]
-impl Gathered<()> {
+impl DotSorter<()> {
     /// Returns the dots as a set, or `None` if one occurs twice.
     pub(crate) fn into_ranges(self) -> Option<DotRanges> {
         let mut set = DotRanges::new();
@@ -118,7 +118,7 @@ mod tests {
     fn what_comes_in_order_is_not_sorted() {
         let dot = |replica, seq| Dot::new(ReplicaId::from_u128(replica), seq);
         let gathered = |dots: &[Dot]| {
-            let mut gathered = Gathered::new();
+            let mut gathered = DotSorter::new();
             dots.iter().for_each(|dot| gathered.push(*dot, ()));
             gathered
         };
@@ -142,7 +142,7 @@ mod tests {
     #[cfg(feature = "doc")]
     #[test]
     fn runs_of_dots_are_one_range_each() {
-        let mut gathered = Gathered::new();
+        let mut gathered = DotSorter::new();
         let dots = [(2, 9), (1, 4), (1, 2), (1, 3), (1, 7), (2, 10)].map(|(replica, seq)| {
             let dot = Dot::new(ReplicaId::from_u128(replica), seq);
             gathered.push(dot, ());
@@ -155,7 +155,7 @@ mod tests {
         #[test]
         fn all_come_in_order(dots in prop::collection::vec((0u128..3, prop_oneof![1u64..60, 1..Dot::MAX_SEQ]), 0..40)) {
             let dots = || dots.iter().map(|(replica, seq)| Dot::new(ReplicaId::from_u128(*replica), *seq));
-            let mut gathered = Gathered::new();
+            let mut gathered = DotSorter::new();
             (0u32..).zip(dots()).for_each(|(i, dot)| gathered.push(dot, i));
             let once: BTreeMap<Dot, u32> = dots().zip(0..).collect();
             let wanted = (once.len() == dots().count()).then(|| once.into_iter().collect::<Vec<_>>());

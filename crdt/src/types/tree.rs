@@ -17,7 +17,7 @@ use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::hlc::Hlc;
 use crate::clock::id::Dot;
 use crate::clock::version::VersionVector;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Twice, Writer};
+use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotStore};
 
 pub(crate) use fractional_index::OrderKey;
@@ -652,8 +652,11 @@ impl<V: Encode> Encode for Tree<V> {
 impl<V: Decode + DotStore> Decode for Tree<V> {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let mut nodes = Nodes::decode_with(Some(IMPLICIT_KEY), r, |_, r| Node::decode(r))?;
-        let shape =
-            if r.twice() == Twice::Part { ResolvedTree::default() } else { ResolvedTree::of(&mut nodes) };
+        let shape = if r.duplicate_check() == DuplicateCheck::Part {
+            ResolvedTree::default()
+        } else {
+            ResolvedTree::of(&mut nodes)
+        };
         Ok(Tree { nodes, shape })
     }
 }

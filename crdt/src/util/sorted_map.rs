@@ -12,7 +12,7 @@ use chunks::Chunks;
 
 /// Builds a small standard map or set by insertion. `collect` would instantiate a sort for each element type,
 /// which costs more compile time than it saves at run time.
-pub(crate) fn few<T, M: Default + Extend<T>>(all: impl IntoIterator<Item = T>) -> M {
+pub(crate) fn collect_small<T, M: Default + Extend<T>>(all: impl IntoIterator<Item = T>) -> M {
     let mut few = M::default();
     few.extend(all);
     few

@@ -405,7 +405,7 @@ impl Driver {
                     self.close(link, CloseCode::Policy, reason);
                 }
                 Output::Refused { link, doc, reason } => {
-                    tracing::error!(link = link.0, %doc, %reason, "rejected a delta from a peer; the document is unchanged");
+                    tracing::error!(link = link.0, %doc, %reason, "cannot sync a document on this link; the document is unchanged");
                     // An error only means that there is no subscriber.
                     let _ = self.events.send(Event::Refused { link, doc, reason });
                 }

@@ -10,7 +10,7 @@ use crate::clock::context::DotRanges;
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::dots::DotStore;
 use crate::types::tree::{NodeId, Parent};
-use crate::util::sorted_map::few;
+use crate::util::sorted_map::collect_small;
 
 use super::Moved;
 use crate::doc::events::recorder::Recorder;
@@ -138,7 +138,9 @@ impl Doc {
             return BTreeSet::new();
         }
         let changed = recorder.touched().chain(recorder.texts()).flat_map(elements_above);
-        few(changed.chain(recorder.elements()).filter(|(list, element)| self.is_gone(list, *element)))
+        collect_small(
+            changed.chain(recorder.elements()).filter(|(list, element)| self.is_gone(list, *element)),
+        )
     }
 
     /// What was lost with removed elements, each with its events. Costs the removal log, if there is anything.

@@ -16,7 +16,7 @@ use crate::doc::undo::Inverse;
 use crate::doc::{Scalar, Value};
 use crate::dots::DotStore;
 use crate::text::{Cursor, Side, Text};
-use crate::util::sorted_map::few;
+use crate::util::sorted_map::collect_small;
 
 use super::TextMut;
 
@@ -266,7 +266,7 @@ impl TextMut<'_> {
     ) {
         let has = self.attributes(range.start);
         let mut changes: BTreeMap<String, Scalar> =
-            few(has.iter().map(|(key, _)| (key.to_owned(), Scalar::Null)));
+            collect_small(has.iter().map(|(key, _)| (key.to_owned(), Scalar::Null)));
         changes.extend(attributes);
         changes.retain(|key, value| has.get(key).unwrap_or(&Scalar::Null) != value);
         for (key, value) in changes {
@@ -296,10 +296,10 @@ impl TextMut<'_> {
             let offset = usize::try_from(dot.seq.checked_sub(first.seq)?).ok()?;
             Some(offset + usize::from(anchor.side() == Side::After))
         });
-        let cuts: BTreeSet<usize> = few(offsets.filter(|offset| *offset < len).chain([0, len]));
+        let cuts: BTreeSet<usize> = collect_small(offsets.filter(|offset| *offset < len).chain([0, len]));
         let runs = cuts.iter().zip(cuts.iter().skip(1)).map(|(from, to)| {
             let has = attributes_of(index, self.text, nth(*from));
-            (*from..*to, few(has.iter().map(|(key, value)| (key.to_owned(), value.clone()))))
+            (*from..*to, collect_small(has.iter().map(|(key, value)| (key.to_owned(), value.clone()))))
         });
         runs.collect()
     }

@@ -17,9 +17,9 @@ use smallvec::SmallVec;
 use crate::clock::context::DotRanges;
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Twice, Writer};
+use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
 use crate::delta::Delta;
-use crate::dots::{DotStore, Entries, Gathered, RemovalLog};
+use crate::dots::{DotSorter, DotStore, Entries, RemovalLog};
 use crate::graph::Parents;
 use crate::text::{Op, Ops, Text};
 
@@ -107,7 +107,7 @@ impl StateDelta {
     /// The events that wrote or removed something here. Fails if one is outside `spans` or wrote two values.
     pub(in crate::doc) fn effects(&self, spans: &[Span]) -> Result<DotRanges, &'static str> {
         let claimed: DotRanges = spans.iter().copied().collect();
-        let (mut dots, mut outside) = (Gathered::new(), false);
+        let (mut dots, mut outside) = (DotSorter::new(), false);
         self.fragment.for_each_dot(&mut |dot| {
             outside |= !claimed.contains(dot);
             dots.push(dot, ());
@@ -220,10 +220,11 @@ pub(in crate::doc) fn decode<'a>(delta: &'a Delta, table: &'a [ReplicaId]) -> Re
     let parents = Parents::decode(&delta.spans, &mut r)?;
     let state = match flags & (STATE | BRIEF) {
         0 => StateDelta::default(),
-        STATE => r.looking(Twice::Part, decode_state)?,
+        STATE => r.with_duplicate_check(DuplicateCheck::Part, decode_state)?,
         _ => {
             r = r.in_short(firsts(&delta.spans));
-            let state = r.looking(Twice::Part, |r| StateDelta::decode(flags, &delta.spans, r))?;
+            let state =
+                r.with_duplicate_check(DuplicateCheck::Part, |r| StateDelta::decode(flags, &delta.spans, r))?;
             r = r.in_plain();
             state
         }

@@ -20,13 +20,13 @@ use std::sync::{Arc, OnceLock};
 
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
-use crate::codec::compress::Packed;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Twice, Writer, seal, unseal};
+use crate::codec::compress::Compressed;
+use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer, seal, unseal};
 use crate::delta::{ApplyError, Replicated};
 use crate::dots::DotStore;
 use crate::graph::{EventGraph, Horizon, LinearOrder, StoredGraph};
 use crate::text::Text;
-use crate::util::sorted_map::few;
+use crate::util::sorted_map::collect_small;
 
 use super::delta::{StateDelta, decode_dots, decode_state, encode_dots, encode_state};
 use crate::doc::Doc;
@@ -87,7 +87,7 @@ impl Doc {
             }
         }
         let pack = |state: Vec<u8>| {
-            if shallow && state.len() >= LONG { Packed::quick(state) } else { Packed::new(state) }
+            if shallow && state.len() >= LONG { Compressed::quick(state) } else { Compressed::new(state) }
         };
         self.parts(&events, pack).iter().for_each(|part| part.encode(&mut w));
         let format = match (shallow, self.has_expired()) {
@@ -124,7 +124,11 @@ impl Doc {
     }
 
     /// Encodes the sections that follow the version. `pack` compresses the state.
-    pub(in crate::doc) fn parts(&self, events: &[Span], pack: impl Fn(Vec<u8>) -> Packed) -> Vec<Packed> {
+    pub(in crate::doc) fn parts(
+        &self,
+        events: &[Span],
+        pack: impl Fn(Vec<u8>) -> Compressed,
+    ) -> Vec<Compressed> {
         let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
         let mut parts = vec![pack(self.state(&replicas))];
         let shallow = !self.forgotten().is_empty();
@@ -134,7 +138,7 @@ impl Doc {
             encode_dots(self.graph.horizon().heads(), &mut graph);
         }
         parents.encode(events, &mut graph);
-        parts.push(Packed::numbers(graph.into_body()));
+        parts.push(Compressed::numbers(graph.into_body()));
         let linear_order = if shallow { LinearOrder::default() } else { StoredGraph::of(events, &parents) };
         for (path, text) in self.written_texts() {
             parts.extend(match shallow {
@@ -151,7 +155,7 @@ impl Doc {
 
     /// Encodes the heads, the containers and the visible text.
     fn state(&self, replicas: &[ReplicaId]) -> Vec<u8> {
-        let mut w = Writer::with_table(replicas.iter().copied()).in_brief();
+        let mut w = Writer::with_table(replicas.iter().copied()).in_compact();
         encode_dots(self.graph.heads(), &mut w);
         let is_empty = self.removals.is_empty() && self.root.is_bottom();
         w.u8(u8::from(!is_empty));
@@ -201,8 +205,8 @@ impl Doc {
     ) -> Result<(), ApplyError> {
         let version: VersionVector = events.iter().map(|span| (span.replica, span.to)).collect();
         let all: Vec<Span> = events.iter().map(|span| Span { after: 0, ..*span }).collect();
-        let state = Packed::read(r)?;
-        let graph = Packed::decode(r)?;
+        let state = Compressed::read(r)?;
+        let graph = Compressed::decode(r)?;
         let replicas: Vec<ReplicaId> = events.iter().map(|span| span.replica).collect();
         let horizon = if form.shallow {
             read_horizon(&events, &graph.unpack()?, &replicas)?
@@ -211,11 +215,11 @@ impl Doc {
         };
         let order = Arc::new(StoredGraph::new(events, graph));
         let s = Reader::new(&state, &replicas);
-        let mut s = if form.brief { s.in_brief() } else { s };
+        let mut s = if form.brief { s.in_compact() } else { s };
         let heads = decode_dots(&mut s)?;
         let delta = match s.u8()? {
             0 => StateDelta::default(),
-            1 => s.looking(Twice::Whole, decode_state)?,
+            1 => s.with_duplicate_check(DuplicateCheck::Whole, decode_state)?,
             _ => return Err(s.invalid("unknown flag in the document state").into()),
         };
         for _ in 0..s.count(2)? {
@@ -223,14 +227,14 @@ impl Doc {
             if self.texts.last_path().is_some_and(|last| *last >= path) {
                 return Err(s.invalid("texts must be sorted by path").into());
             }
-            let history = [Packed::decode(r)?, Packed::decode(r)?];
+            let history = [Compressed::decode(r)?, Compressed::decode(r)?];
             let text = Text::stored(visible.to_owned(), history, form.short, Arc::clone(&order));
             self.texts.insert(path, text);
         }
         s.end()?;
         r.end()?;
         self.check(&version, horizon.cut(), &heads, &all, &delta)?;
-        self.marks = few(delta.marks().into_iter().map(|(path, _)| (path, OnceLock::new())));
+        self.marks = collect_small(delta.marks().into_iter().map(|(path, _)| (path, OnceLock::new())));
         (self.root, self.removals) = (delta.fragment, delta.removals);
         self.graph = EventGraph::restored(version, heads, order, horizon);
         Ok(())
@@ -380,7 +384,7 @@ mod tests {
     proptest! {
         #[test]
         fn forged_whole_documents_are_refused_or_harmless(shallowly: bool, at: prop::sample::Index, byte: u8) {
-            let snapshot = if shallowly { shallow().whole() } else { doc().whole() };
+            let snapshot = if shallowly { shallow().snapshot() } else { doc().snapshot() };
             let mut bytes = snapshot.to_bytes();
             let at = at.index(bytes.len());
             bytes[at] = byte;

@@ -10,10 +10,10 @@ use crate::clock::context::DotRanges;
 use crate::clock::id::{ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::Reader;
-use crate::codec::compress::Packed;
+use crate::codec::compress::Compressed;
 use crate::delta::{Applied, ApplyError, Delta, Replicated};
 use crate::text::{Extent, Text, TextPatch};
-use crate::util::sorted_map::few;
+use crate::util::sorted_map::collect_small;
 
 use super::delta::{BRIEF, EXPIRED, SHALLOW, SHORT, SNAPSHOT};
 use super::file::{Form, check_forgotten, read_forgotten};
@@ -69,7 +69,7 @@ impl Doc {
     }
 
     /// Encodes the document as a snapshot.
-    pub(crate) fn whole(&self) -> Delta {
+    pub(crate) fn snapshot(&self) -> Delta {
         let events = self.graph.remembered();
         let all: Vec<Span> = events.iter().map(|span| Span { after: 0, ..*span }).collect();
         let shallow = !self.forgotten().is_empty();
@@ -79,8 +79,8 @@ impl Doc {
         if shallow {
             events.iter().for_each(|span| w.u64(span.after));
         }
-        let mut parts = self.parts(&events, Packed::quick);
-        Packed::limit(&mut parts);
+        let mut parts = self.parts(&events, Compressed::quick);
+        Compressed::limit(&mut parts);
         parts.iter().for_each(|part| part.encode(&mut w));
         Delta::from_writer(all, w)
     }
@@ -178,7 +178,7 @@ impl Doc {
             recorder.before_join(path, key, [here, there], &ended, &self.root, &self.texts);
             recorder.moves(path, here, there);
         });
-        let paths: BTreeSet<Path> = few(self.texts.paths().chain(snapshot.texts.paths()).cloned());
+        let paths: BTreeSet<Path> = collect_small(self.texts.paths().chain(snapshot.texts.paths()).cloned());
         for path in &paths {
             if path.is_list() {
                 recorder.whole_list(path, &self.root, &self.texts);

@@ -6,7 +6,7 @@ use std::ops::Range;
 use crate::clock::id::{Dot, Span};
 use crate::doc::{Patch, Scalar};
 use crate::text::Text;
-use crate::util::sorted_map::few;
+use crate::util::sorted_map::collect_small;
 
 use crate::doc::state::marks::index::{Index, Placed, Rank};
 use crate::doc::state::marks::sweep::{Sweep, runs};
@@ -79,7 +79,7 @@ fn note_key<'a>(
     let before = runs(kept.chain(gone), range.clone(), key);
     let now = runs(index.between(from, to, text), range.clone(), key);
     let ends = before.iter().chain(&now).flat_map(|(range, _)| [range.start, range.end]);
-    let cuts: BTreeSet<usize> = few(ends.chain([range.start, range.end]));
+    let cuts: BTreeSet<usize> = collect_small(ends.chain([range.start, range.end]));
     let cuts: Vec<usize> = cuts.into_iter().collect();
     for (from, to) in cuts.iter().zip(cuts.iter().skip(1)) {
         let value = value_at(&now, *from);

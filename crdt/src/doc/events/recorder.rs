@@ -9,7 +9,7 @@ use crate::clock::context::DotRanges;
 use crate::clock::id::{Dot, Span};
 use crate::text::{Text, TextPatch};
 use crate::types::log::Log;
-use crate::util::sorted_map::few;
+use crate::util::sorted_map::collect_small;
 
 use super::Patch;
 use super::list_diff::{ListDiff, LogDiff, Splice};
@@ -161,7 +161,7 @@ impl Recorder {
     /// The patches of the attributes of texts.
     fn mark_patches(&self, doc: &Doc, shown: impl Fn(&Path) -> Option<String>, patches: &mut Vec<Patch>) {
         let (nothing, none) = (MarkChanges::default(), Index::default());
-        let paths: BTreeSet<Path> = few(self.inserted.keys().chain(self.marks.keys()).cloned());
+        let paths: BTreeSet<Path> = collect_small(self.inserted.keys().chain(self.marks.keys()).cloned());
         for path in &paths {
             if let (Some(pointer), Some(text)) = (shown(path), doc.texts.get(path)) {
                 let index = doc.marks_of(path).unwrap_or(&none);
@@ -236,7 +236,7 @@ impl Recorder {
     /// The trees in which a merge may have changed something.
     pub(in crate::doc) fn changed_trees(&self) -> BTreeSet<Path> {
         let changed = self.texts().chain(self.touched()).flat_map(trees_above);
-        few(changed.chain(self.moved.keys().filter(|path| path.is_tree()).cloned()))
+        collect_small(changed.chain(self.moved.keys().filter(|path| path.is_tree()).cloned()))
     }
 
     /// The list elements that were at a touched placeholder, each with the path of its list.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clock::id::Dot;
 use crate::types::tree::{NodeId, OrderKey, Parent, Sibling, Tree};
-use crate::util::sorted_map::few;
+use crate::util::sorted_map::collect_small;
 
 use super::list_diff::Splice;
 use super::recorder::common;
@@ -27,7 +27,8 @@ pub(in crate::doc) struct TreeDiff {
 impl TreeDiff {
     /// The state before a change of a tree, if there is one.
     pub(in crate::doc) fn new(tree: Option<&Tree<()>>) -> Self {
-        let gave_way = |tree: &Tree<()>| few(tree.gave_way().map(|node| (node, tree.standing(node))));
+        let gave_way =
+            |tree: &Tree<()>| collect_small(tree.gave_way().map(|node| (node, tree.standing(node))));
         TreeDiff {
             was_shown: tree.is_some_and(|tree| tree.child_count(None) > 0),
             at: tree.map(gave_way).unwrap_or_default(),

@@ -23,7 +23,7 @@ impl Doc {
         } else {
             Cow::Owned(until.meet(self.version()))
         };
-        if self.needs_snapshot(since, &until) { self.whole() } else { self.encode_delta(since, &until) }
+        if self.needs_snapshot(since, &until) { self.snapshot() } else { self.encode_delta(since, &until) }
     }
 
     /// Encodes the events between two versions and their effects, never as a snapshot. `until` must not be ahead

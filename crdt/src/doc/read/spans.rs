@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use crate::clock::id::Dot;
 use crate::text::{Cursor, Side, Text};
-use crate::util::sorted_map::few;
+use crate::util::sorted_map::collect_small;
 
 use crate::doc::state::marks::{Index, Rank, Sweep};
 use crate::doc::{Doc, Scalar, Value};
@@ -89,7 +89,7 @@ impl<'a> Attributes<'a> {
     /// assert_eq!(doc.attributes("note", 0).unwrap().to_value().pointer("/bold"), Some(&true.into()));
     /// ```
     pub fn to_value(&self) -> Value {
-        Value::Map(few(self.iter().map(|(key, value)| (key.to_owned(), value.clone().into()))))
+        Value::Map(collect_small(self.iter().map(|(key, value)| (key.to_owned(), value.clone().into()))))
     }
 }
 
@@ -309,7 +309,8 @@ impl Doc {
     /// ```
     pub fn to_delta(&self, pointer: &str) -> Option<Value> {
         let piece = |span: TextSpan<'_>| {
-            let mut piece: BTreeMap<_, Value> = few([("insert".to_owned(), span.to_string().into())]);
+            let mut piece: BTreeMap<_, Value> =
+                collect_small([("insert".to_owned(), span.to_string().into())]);
             if !span.attributes().is_empty() {
                 piece.insert("attributes".to_owned(), span.attributes().to_value());
             }

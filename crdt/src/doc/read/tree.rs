@@ -7,7 +7,7 @@ use crate::doc::state::container::Container;
 use crate::doc::state::tree::{TreeState, id_of};
 use crate::doc::{Doc, Value};
 use crate::types::tree::{NodeId, Tree};
-use crate::util::sorted_map::few;
+use crate::util::sorted_map::collect_small;
 
 /// A tree for reading.
 ///
@@ -156,7 +156,7 @@ impl Doc {
             ("depth", Value::from(depth as i64)),
             ("id", id_of(node).into()),
         ];
-        Value::Map(few(row.map(|(key, value)| (key.to_owned(), value))))
+        Value::Map(collect_small(row.map(|(key, value)| (key.to_owned(), value))))
     }
 
     /// The node in a row. `O(rows)`.

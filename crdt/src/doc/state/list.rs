@@ -50,7 +50,7 @@ pub(in crate::doc) fn implicit_key(event: Dot) -> Key {
 impl Default for List {
     fn default() -> Self {
         let (slots, index) = (OrMap::default(), MoveIndex::default());
-        List { items: Children::at_home(implicit_key), slots, index }
+        List { items: Children::with_implicit_keys(implicit_key), slots, index }
     }
 }
 

@@ -30,7 +30,7 @@ use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotStore, within};
 use crate::text::{Cursor, Side};
-use crate::util::sorted_map::few;
+use crate::util::sorted_map::collect_small;
 
 use crate::doc::Scalar;
 use crate::doc::path::Path;
@@ -233,7 +233,7 @@ impl DotStore for Marks {
 
     fn part(&self, wanted: &DotRanges) -> Self {
         let part = within(&self.0, wanted.iter_ranges());
-        Marks(few(part.map(|(dot, mark)| (*dot, Arc::clone(mark)))))
+        Marks(collect_small(part.map(|(dot, mark)| (*dot, Arc::clone(mark)))))
     }
 
     fn end(&mut self, cx: &mut Cx) -> bool {

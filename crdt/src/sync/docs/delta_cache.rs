@@ -16,7 +16,8 @@ const LARGE: usize = 2;
 const LARGE_BYTES: usize = 64 << 10;
 /// So is one with this many events. The project's own tests use a low limit, so that they all have large
 /// deltas.
-pub(crate) const LARGE_EVENTS: u64 = if cfg!(feature = "small-blocks") { 12 } else { 1 << 14 };
+pub(crate) const LARGE_EVENTS: u64 =
+    if cfg!(all(debug_assertions, feature = "small-blocks")) { 12 } else { 1 << 14 };
 
 /// The latest deltas of one document.
 #[derive(Clone, Debug, Default)]

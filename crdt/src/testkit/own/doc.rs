@@ -34,7 +34,7 @@ impl Model for Doc {
     }
 
     fn merge(&mut self, other: &Self) {
-        self.apply_delta(&if goes_whole(other, self) { other.whole() } else { events(other) });
+        self.apply_delta(&if goes_whole(other, self) { other.snapshot() } else { events(other) });
     }
 
     fn sender(&self) -> impl Fn(&mut Self) {
@@ -44,7 +44,7 @@ impl Model for Doc {
                 return;
             }
             other.apply_delta(if goes_whole(self, other) {
-                by_whole.get_or_init(|| self.whole())
+                by_whole.get_or_init(|| self.snapshot())
             } else {
                 by_events.get_or_init(|| events(self))
             });

@@ -64,7 +64,7 @@ pub(in crate::text) fn encode(
 
 impl Columns {
     fn new(replicas: &[ReplicaId]) -> Columns {
-        Columns { ids: Writer::with_table(replicas.iter().copied()).in_brief(), ..Columns::default() }
+        Columns { ids: Writer::with_table(replicas.iter().copied()).in_compact(), ..Columns::default() }
     }
 
     fn finish(self) -> Vec<u8> {
@@ -139,7 +139,7 @@ pub(in crate::text) fn decode(
     let [gaps, lens, places, ids] = [r.bytes()?, r.bytes()?, r.bytes()?, r.bytes()?];
     r.end()?;
     let [gaps, lens, places, ids] = [gaps, lens, places, ids].map(|bytes| Reader::new(bytes, replicas));
-    let ids = if compact_ids { ids.in_brief() } else { ids };
+    let ids = if compact_ids { ids.in_compact() } else { ids };
     let chars = Extent::of(visible).chars() + Extent::of(deleted).chars();
     let mut decoder =
         Decoder { core: Core::blank(), linear_order, done: 0, gaps, lens, places, ids, at: 0, left: chars };

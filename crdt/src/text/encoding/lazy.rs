@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::clock::id::Span;
 use crate::codec::DecodeError;
-use crate::codec::compress::Packed;
+use crate::codec::compress::Compressed;
 use crate::graph::StoredGraph;
 
 use super::columns;
@@ -20,7 +20,7 @@ pub(in crate::text) struct LazyText {
     pub(in crate::text) visible: String,
     /// The operations and what they deleted; if the document has forgotten events, the places of all characters and
     /// the operations.
-    history: [Packed; 2],
+    history: [Compressed; 2],
     /// Whether the operations name characters in the brief form, and places are given by runs.
     short: bool,
     order: Arc<StoredGraph>,
@@ -42,7 +42,7 @@ impl Pieces for LazyText {
 impl LazyText {
     pub(in crate::text) fn new(
         visible: String,
-        history: [Packed; 2],
+        history: [Compressed; 2],
         short: bool,
         order: Arc<StoredGraph>,
     ) -> LazyText {

@@ -161,7 +161,7 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
 impl<K: Ord + Clone + Debug + Decode, V: DotStore> OrMap<K, V> {
     /// Creates an empty map whose keys are derived from the events that created them, which keeps its index
     /// small.
-    pub(crate) fn at_home(implicit_key: ImplicitKey<K>) -> Self {
+    pub(crate) fn with_implicit_keys(implicit_key: ImplicitKey<K>) -> Self {
         OrMap(DotMap::with_implicit_keys(implicit_key))
     }
 
