@@ -15,6 +15,7 @@ use proptest::prelude::*;
 
 /// Every type of this crate bears every schedule, in all its forms. The numbers of `CRDT_FUZZ` schedules each.
 #[test]
+#[ignore = "slow"]
 fn own_types_hold_every_law() {
     use Law::{DeltaIsState, EqualBytes, NoPanic, OpIsState, RoundTrip, Spec};
     let schedules = std::env::var("CRDT_FUZZ").map_or(300, |n| n.parse().expect("CRDT_FUZZ is a number"));

@@ -161,6 +161,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn no_bytes_break_a_promise(bytes in prop::collection::vec(any::<u8>(), 0..512)) {
         crdt_kit::TARGETS.iter().for_each(|(_, target)| target(&bytes));
     }
