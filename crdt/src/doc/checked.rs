@@ -46,7 +46,7 @@ messages! { EditError from ApplyError as Unacceptable {
     Self::Unacceptable(error) => "peers would not accept the edit: {error}",
 } }
 
-/// A refused edit that is still in the document; see [`Offloaded::try_edit`].
+/// A refused edit that is still in the document; see `Offloaded::try_edit`.
 ///
 /// ```
 /// # use crdt::doc::{AnyDoc, EditError};
