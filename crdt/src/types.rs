@@ -24,8 +24,9 @@
 //! 7. Specify the encoding in `docs/formats.md`, and add a case to the golden tests.
 //!
 //! These steps make the type usable in a `Replica` and inside the maps. To offer it in a `Doc` as well, add a
-//! container type in `doc/state/container.rs` and an accessor in `doc/edit/map.rs`. That extends the document
-//! format, and older releases cannot read documents that use the new type.
+//! container type in `doc/state/container.rs`, and follow `Counter` through the rest of `doc/`: editing,
+//! reading, patches, undo, conflicts, rebasing and schemas each handle every container. That extends the
+//! document format, and older releases cannot read documents that use the new type.
 
 pub mod counter;
 pub mod flag;

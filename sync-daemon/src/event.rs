@@ -39,8 +39,8 @@ pub enum Event {
         /// The link.
         link: LinkId,
     },
-    /// Connection rejected: a daemon denied access to this peer, or its certificate is not trusted. This peer
-    /// keeps retrying, but will usually need a new token
+    /// Connection rejected: a daemon denied access to this peer, its URL is wrong, or its certificate is not
+    /// trusted. This peer keeps retrying, but will usually need a new token
     /// ([`Peer::set_access_token`](crate::Peer::set_access_token)).
     #[doc(alias = "Rejected", alias = "Unauthorized")]
     TurnedAway {

@@ -659,7 +659,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_read_is_what_would_be_written(bytes in proptest::collection::vec(any::<u8>(), 0..64), kind in 0u8..28) {
+        fn what_is_read_is_what_would_be_written(bytes in proptest::collection::vec(any::<u8>(), 0..64), kind in 0u8..64) {
             let mut framed = vec![kind, bytes.len() as u8];
             framed.extend(&bytes);
             if let Ok(Some(frame)) = Frame::read(&mut Reader::new(&framed, &[])) {

@@ -6,6 +6,7 @@ use http_body_util::{BodyExt, Empty, Limited};
 use hyper::{Method, Request, StatusCode, header};
 use hyper_util::rt::TokioIo;
 
+use crate::error::StartError;
 use crate::net::dial::{Credentials, Dialer, Target};
 
 /// The maximum length of an answer.
@@ -51,6 +52,14 @@ pub async fn ask(
         Ok(answer) => answer,
         Err(_) => anyhow::bail!("no answer within {within:?}"),
     }
+}
+
+/// Checks that an address has a form that peers and [`ask`] accept.
+///
+/// # Errors
+/// [`StartError::Address`] if it does not.
+pub fn check_address(address: &str) -> Result<(), StartError> {
+    Target::parse(address).map(drop)
 }
 
 /// Percent-encodes a name for use in a path.

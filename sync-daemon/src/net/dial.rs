@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
 use tokio::sync::{broadcast, watch};
 use tokio::time::Instant;
-use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::{TlsConnector, rustls};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Error;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
@@ -134,13 +135,7 @@ impl Dialer {
             return Ok((Box::new(read), Box::new(write)));
         };
         let Some(Connector(tls)) = &self.tls else { return Err(io::ErrorKind::Unsupported.into()) };
-        let told = |error: io::Error| {
-            io::Error::new(
-                error.kind(),
-                format!("the TLS handshake failed, or the certificate is not trusted: {error}"),
-            )
-        };
-        let (read, write) = tokio::io::split(tls.connect(name.clone(), stream).await.map_err(told)?);
+        let (read, write) = tokio::io::split(tls.connect(name.clone(), stream).await.map_err(explain_tls)?);
         Ok((Box::new(read), Box::new(write)))
     }
 
@@ -151,6 +146,18 @@ impl Dialer {
         let pipe = Pipe::new(read, Wire::dialed(write));
         Ok(tokio_tungstenite::client_async_with_config(request, pipe, Some(conn::settings())).await?.0)
     }
+}
+
+/// Adds the likely cause to the error of a TLS handshake.
+fn explain_tls(error: io::Error) -> io::Error {
+    let cause = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(rustls::Error::InvalidMessage(_)) => {
+            "the server does not speak TLS; try ws:// in place of wss://"
+        }
+        Some(rustls::Error::InvalidCertificate(_)) => "the server's certificate is not trusted",
+        _ => "the TLS handshake failed",
+    };
+    io::Error::new(error.kind(), format!("{cause} ({error})"))
 }
 
 /// Keeps a link to a peer until this one is stopped, and keeps its `status` up to date.
@@ -165,37 +172,40 @@ pub(crate) async fn stay_connected(
     let report = |error: Option<String>| {
         status.send_replace(PeerStatus { connected: error.is_none(), error, ..target.status() });
     };
-    let (mut pause, mut said) = (FIRST_PAUSE, String::new());
+    // The failure that was logged last. A peer that stays down is logged once, not at every attempt.
+    let mut logged = None;
+    let mut attempted = |reason: Option<String>| {
+        if let Some(reason) = reason.as_ref().filter(|&reason| logged.as_ref() != Some(reason)) {
+            tracing::warn!(peer = %target.status().url, %reason, "cannot connect to a peer; will keep trying");
+        }
+        logged.clone_from(&reason);
+        report(reason);
+    };
+    let mut pause = FIRST_PAUSE;
     loop {
         // Held only while connected, so that dialing does not keep a stopped peer alive.
         let Some(lanes) = lanes.upgrade().filter(|lanes| !lanes.is_stopped()) else { return };
         let started = Instant::now();
         match tokio::time::timeout(CONNECT_WITHIN, dialer.connect(&target)).await {
             Ok(Ok(ws)) => {
-                report(None);
+                attempted(None);
                 conn::serve(ws, true, None, lanes).await;
                 report(Some("the connection was closed".to_owned()));
             }
             Ok(Err(error)) => {
                 drop(lanes);
-                tracing::debug!(peer = %target.url, %error, "cannot connect");
-                report(Some(refusal_reason(&error).unwrap_or_else(|| error.to_string())));
+                attempted(Some(refusal_reason(&error).unwrap_or_else(|| describe(&error))));
                 if let Some(told) = retry_after(&error) {
                     tokio::time::sleep(told.min(longest)).await;
                     continue;
                 }
                 if let Some(reason) = refusal_reason(&error) {
-                    if said != reason {
-                        tracing::warn!(peer = %target.url, %reason, "a peer denied access, or its certificate is not trusted");
-                        said.clone_from(&reason);
-                    }
                     let _ = events.send(Event::TurnedAway { peer: target.url.clone(), reason });
                 }
             }
             Err(_) => {
                 drop(lanes);
-                tracing::debug!(peer = %target.url, "timed out while connecting");
-                report(Some(format!("no answer within {CONNECT_WITHIN:?}")));
+                attempted(Some(format!("no answer within {CONNECT_WITHIN:?}")));
             }
         }
         if started.elapsed() > STABLE_AFTER {
@@ -204,6 +214,14 @@ pub(crate) async fn stay_connected(
         let jitter = 0.5 + fastrand::f64();
         tokio::time::sleep(pause.mul_f64(jitter)).await;
         pause = (pause * 2).min(longest);
+    }
+}
+
+/// The cause of a failed attempt, without the WebSocket library's prefix.
+fn describe(error: &Error) -> String {
+    match error {
+        Error::Io(error) => error.to_string(),
+        error => error.to_string(),
     }
 }
 
@@ -218,6 +236,9 @@ fn retry_after(error: &Error) -> Option<Duration> {
 /// 502, which is not a refusal.
 fn refusal_reason(error: &Error) -> Option<String> {
     match error {
+        Error::Http(reply) if reply.status() == StatusCode::NOT_FOUND => {
+            Some("no daemon answers at this path (404 Not Found); check the URL".to_owned())
+        }
         Error::Http(reply) if reply.status().is_client_error() => {
             let said = reply.body().as_deref().and_then(|body| std::str::from_utf8(body).ok()).map(str::trim);
             let said = said.filter(|said| !said.is_empty() && !said.contains(char::is_control));

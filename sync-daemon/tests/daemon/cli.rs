@@ -308,10 +308,12 @@ fn wrong_usage_is_explained() {
     for (args, code, part) in [
         (&[][..], 2, "sync-daemon demo"),
         (&["frob"], 2, "unrecognized subcommand"),
-        (&["put", "a", "novalue"], 1, "not of the form name=value"),
+        (&["put", "a", "novalue"], 2, "not of the form name=value"),
         (&["run", "--config", "/no/such/file"], 1, "cannot read the configuration file /no/such/file"),
         (&["run", "--listen", "0.0.0.0:0", "--data-dir", "/tmp"], 1, "--insecure"),
-        (&["run", "--peer", "nonsense", "--print-config"], 0, ""),
+        (&["run", "--peer", "nonsense", "--print-config"], 1, "not a valid peer address"),
+        (&["run", "--listen", "localhost:7999", "--print-config"], 0, ""),
+        (&["run", "--listen", "7999"], 2, "expected an IP address and a port"),
         (&["run", "--only", ""], 2, "expected the beginning of a document's name"),
         (&["put", "a", "b=c", "--disks", "0"], 2, "expected a number from 1 to 1000, majority, or all"),
         (&["get", "a", "--covers", "7:3"], 2, "not a write token: expected replica:events"),
@@ -320,6 +322,52 @@ fn wrong_usage_is_explained() {
         assert_eq!(output.status.code(), Some(code), "{args:?}: {}", err(&output));
         assert!(err(&output).contains(part), "{args:?}: {}", err(&output));
     }
+}
+
+#[test]
+fn the_configuration_file_is_validated_like_the_flags() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("sync.toml");
+    for (line, part) in [
+        ("cluster-size = 0", "`cluster-size`"),
+        ("listen = \"7420\"", "`listen`"),
+        ("peers = [\"ftp://a:1\"]", "not a valid peer address"),
+    ] {
+        std::fs::write(&file, line).unwrap();
+        let output = sync_daemon(&["run", "--print-config", "--config", file.to_str().unwrap()]);
+        assert_eq!(output.status.code(), Some(1), "{line}");
+        assert!(err(&output).contains(part), "{line}: {}", err(&output));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reading_and_writing_commands_name_the_same_cause_for_a_failed_connection() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut daemon = Process::start(dir.path(), free_address());
+    daemon.ready().await;
+    let (closed, plain) = (free_address().to_string(), format!("wss://{}", daemon.address));
+    for (to, cause) in [(closed, "refused"), (plain, "try ws:// in place of wss://")] {
+        for command in [&["get", "a"][..], &["put", "a", "b=c"]] {
+            let output = sync_daemon(&[command, &["--to", &to, "--timeout", "2"]].concat());
+            assert_eq!(output.status.code(), Some(4), "{command:?} {to}: {}", err(&output));
+            assert!(err(&output).contains(cause), "{command:?} {to}: {}", err(&output));
+        }
+    }
+    let output = sync_daemon(&["put", "a", "b=c", "--to", &format!("ws://{}/wrong", daemon.address)]);
+    assert!(err(&output).contains("check the URL"), "{}", err(&output));
+}
+
+#[test]
+fn a_peer_that_is_down_is_logged_with_the_reason() {
+    let peer = format!("ws://{}", free_address());
+    let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
+    command.args(["run", "--in-memory", "--listen", "127.0.0.1:0", "--peer", &peer]);
+    let mut daemon = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut log = std::io::BufReader::new(daemon.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let warning = log.find(|line| line.contains("WARN")).unwrap();
+    daemon.kill().unwrap();
+    daemon.wait().unwrap();
+    assert!(warning.contains(&peer) && warning.contains("refused"), "{warning}");
 }
 
 #[test]

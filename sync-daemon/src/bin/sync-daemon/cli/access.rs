@@ -25,8 +25,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
   # Read everything under news/ and write one document, for 12 hours
   sync-daemon access-token --keys keys --read "news/*" --write notes/a --for 12h
 
-Tokens are JSON Web Tokens (HS256). Your backend can issue them with any JWT library, using a line of
-the key file as the secret:
+Tokens are JSON Web Tokens (HS256). Your backend can issue them with any JWT library,
+using a line of the key file as the secret:
   jwt.sign({ sub: 'ada', write: ['notes/ada/*'] }, key, { expiresIn: '12h' })"#)]
 pub(crate) struct TokenArgs {
     /// Key file to sign with, the same as for `run --keys`. Created with a new key if it does not exist

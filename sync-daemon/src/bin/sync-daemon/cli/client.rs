@@ -112,12 +112,12 @@ impl Client {
         timeout: Duration,
     ) -> Result<(StatusCode, String), Unreachable> {
         let response = http::ask(&self.credentials(), &self.address, method, path, timeout).await;
-        response.map_err(|error| Unreachable { source: Some(error), ..self.unreachable() })
+        response.map_err(|error| self.unreachable(Some(error)))
     }
 
-    /// The error for a connection that could not be made in time.
-    pub(super) fn unreachable(&self) -> Unreachable {
-        Unreachable { host: self.host().to_owned(), source: None }
+    /// The error for a connection that could not be made.
+    pub(super) fn unreachable(&self, cause: Option<anyhow::Error>) -> Unreachable {
+        Unreachable { host: self.host().to_owned(), source: cause }
     }
 }
 

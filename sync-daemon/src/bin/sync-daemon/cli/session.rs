@@ -97,11 +97,16 @@ impl Session {
         };
         let synced = tokio::select! {
             synced = tokio::time::timeout(client.timeout(), peer.wait_synced(&doc)) => synced,
-            reason = rejected => bail!("cannot connect to the daemon at {}: {reason}", client.host()),
+            reason = rejected => {
+                // A failed TLS handshake counts as unreachable, as it does for the commands that use HTTP.
+                client.without_token().request(Method::GET, "/healthz", client.timeout()).await?;
+                bail!("cannot connect to the daemon at {}: {reason}", client.host())
+            }
         };
         let Ok(synced) = synced else {
             if matches!(peer.progress().await?.phase, Phase::Offline | Phase::Connecting) {
-                return Err(client.unreachable().into());
+                let cause = peer.status().await?.peers.into_iter().find_map(|peer| peer.error);
+                return Err(client.unreachable(cause.map(anyhow::Error::msg)).into());
             }
             bail!("timed out loading {doc} from {}; use --timeout to wait longer", client.host());
         };

@@ -23,8 +23,8 @@ pub(crate) struct PutArgs {
     /// Name of the document, which is created if it does not exist
     doc: String,
     /// Values to set: key=value or map/key=value
-    #[arg(required = true, value_name = "PATH=VALUE")]
-    values: Vec<String>,
+    #[arg(required = true, value_name = "PATH=VALUE", value_parser = parse_assignment)]
+    values: Vec<(String, Scalar)>,
     #[command(flatten)]
     write: WriteArgs,
 }
@@ -46,11 +46,7 @@ pub(crate) struct RmArgs {
 }
 
 pub(crate) async fn put(args: PutArgs) -> anyhow::Result<u8> {
-    let parse_assignment = |value: &String| match value.split_once('=') {
-        Some((path, value)) if !normalize(path).is_empty() => Ok((normalize(path), parse_scalar(value))),
-        _ => Err(anyhow::anyhow!("{value:?} is not of the form name=value")),
-    };
-    let values = args.values.iter().map(parse_assignment).collect::<anyhow::Result<Vec<_>>>()?;
+    let values = args.values;
     let session = Session::open(&args.doc, args.write).await?;
     session.check_parents(values.iter().map(|(path, _)| path.clone()).collect()).await?;
     let write = move |doc: &mut Doc, now| {
@@ -76,6 +72,13 @@ pub(crate) async fn rm(args: RmArgs) -> anyhow::Result<u8> {
     };
     session.write(write).await?;
     Ok(SUCCESS)
+}
+
+fn parse_assignment(text: &str) -> Result<(String, Scalar), &'static str> {
+    match text.split_once('=') {
+        Some((path, value)) if !normalize(path).is_empty() => Ok((normalize(path), parse_scalar(value))),
+        _ => Err("it is not of the form name=value"),
+    }
 }
 
 /// Parses a value as a JSON scalar, or else takes it as a string.

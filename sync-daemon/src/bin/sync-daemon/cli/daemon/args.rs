@@ -9,6 +9,8 @@ use crdt::sync::DocId;
 use crate::cli::client::CredentialArgs;
 use crate::cli::log::LogFormat;
 
+pub(super) const MAX_CLUSTER_SIZE: u16 = 1000;
+
 const NETWORK: &str = "Network";
 const STORAGE: &str = "Storage";
 const REPLICATION: &str = "Replication";
@@ -62,7 +64,7 @@ pub(crate) struct RunArgs {
     pub(super) log_format: LogFormat,
 
     /// IP address and port for WebSocket and HTTP connections [default: 127.0.0.1:7420]
-    #[arg(long, value_name = "ADDRESS", env = "SYNC_LISTEN", help_heading = NETWORK)]
+    #[arg(long, value_name = "ADDRESS", env = "SYNC_LISTEN", value_parser = listen_address, help_heading = NETWORK)]
     pub(super) listen: Option<SocketAddr>,
     /// Accept HTTP API requests for this host name. IP addresses and localhost are always accepted. Can be
     /// repeated
@@ -104,7 +106,7 @@ pub(crate) struct RunArgs {
     /// Total number of daemons, from 1 to 1000. Required for `--disks majority` and `--disks all`, which
     /// count even the daemons that do not replicate the document
     #[arg(long, value_name = "N", env = "SYNC_CLUSTER_SIZE", help_heading = REPLICATION)]
-    #[arg(value_parser = clap::value_parser!(u16).range(1..=1000))]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_CLUSTER_SIZE)))]
     pub(super) cluster_size: Option<u16>,
     /// Maximum clock skew, in seconds. An edit stamped further in the future is delayed until the local clock
     /// catches up [default: 60]
@@ -142,6 +144,13 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "PREFIX", env = "SYNC_YJS_KEEP_DELETED", value_delimiter = ',')]
     #[arg(help_heading = YJS)]
     pub(super) yjs_keep_deleted: Vec<String>,
+}
+
+/// Parses an IP address with a port. `localhost` stands for 127.0.0.1.
+pub(super) fn listen_address(text: &str) -> Result<SocketAddr, String> {
+    let text = text.trim().to_ascii_lowercase();
+    let address = text.strip_prefix("localhost:").map(|port| format!("127.0.0.1:{port}")).unwrap_or(text);
+    address.parse().map_err(|_| "expected an IP address and a port, such as 127.0.0.1:7420".to_owned())
 }
 
 /// Parses a prefix of document names, which must itself be a valid name.

@@ -7,9 +7,9 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use crdt::sync::{Fleet, Interest};
 use serde::Deserialize;
-use sync_daemon::{Certificate, Keys, PeerConfig, PeerOptions};
+use sync_daemon::{Certificate, Keys, PeerConfig, PeerOptions, http};
 
-use super::args::{RunArgs, prefix};
+use super::args::{MAX_CLUSTER_SIZE, RunArgs, listen_address, prefix};
 use super::defaults;
 use crate::cli::access;
 use crate::cli::client::CredentialArgs;
@@ -20,7 +20,7 @@ use crate::output::{WriteError, outln};
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct ConfigFile {
     name: Option<String>,
-    listen: Option<SocketAddr>,
+    listen: Option<String>,
     data_dir: Option<PathBuf>,
     cache_mb: Option<usize>,
     max_drift_s: Option<u64>,
@@ -57,8 +57,15 @@ pub(super) fn resolve(args: &RunArgs) -> anyhow::Result<(PeerConfig, PeerOptions
     let base = PeerConfig::new(&args.name.clone().or(file.name).unwrap_or_else(defaults::name));
     let only = flags_or_file(args.only.clone(), file.only);
     let only = only.iter().map(|text| prefix(text)).collect::<Result<Vec<_>, _>>();
-    let only =
-        only.map_err(|what| anyhow::anyhow!("invalid value for `only` in the configuration file: {what}"))?;
+    let only = only.map_err(invalid("only"))?;
+    let listen = file.listen.as_deref().map(listen_address).transpose().map_err(invalid("listen"))?;
+    if file.cluster_size.is_some_and(|size| !(1..=MAX_CLUSTER_SIZE).contains(&size)) {
+        return Err(invalid("cluster-size")(format!("expected a number from 1 to {MAX_CLUSTER_SIZE}")));
+    }
+    let peers = flags_or_file(args.peers.clone(), file.peers);
+    for peer in &peers {
+        http::check_address(peer)?;
+    }
     let tls = (args.tls_cert.clone().or(file.tls_cert), args.tls_key.clone().or(file.tls_key));
     let tls = match tls {
         (Some(chain), Some(key)) => Some(Certificate { chain, key }),
@@ -82,7 +89,7 @@ pub(super) fn resolve(args: &RunArgs) -> anyhow::Result<(PeerConfig, PeerOptions
             .or(file.max_per_address)
             .unwrap_or(base.max_connections_per_address),
         max_drift: args.max_drift_s.or(file.max_drift_s).map_or(base.max_drift, Duration::from_secs),
-        listen: Some(args.listen.or(file.listen).unwrap_or(SocketAddr::from(([127, 0, 0, 1], 7420)))),
+        listen: Some(args.listen.or(listen).unwrap_or(SocketAddr::from(([127, 0, 0, 1], 7420)))),
         insecure: args.insecure || file.insecure.unwrap_or(false),
         interest: if only.is_empty() { base.interest } else { Interest { prefixes: only, names: vec![] } },
         keys: keys
@@ -92,7 +99,7 @@ pub(super) fn resolve(args: &RunArgs) -> anyhow::Result<(PeerConfig, PeerOptions
             .map(|keys| access::with_audience(keys, audience.as_deref())),
         tls,
         credentials: credentials.into(),
-        peers: flags_or_file(args.peers.clone(), file.peers),
+        peers,
         origins: flags_or_file(args.origins.clone(), file.origins),
         hosts: flags_or_file(args.hosts.clone(), file.hosts),
         fleet: args.fleet_secret.as_ref().or(file.fleet_secret.as_ref()).map(|secret| Fleet::of(secret)),
@@ -108,6 +115,11 @@ pub(super) fn resolve(args: &RunArgs) -> anyhow::Result<(PeerConfig, PeerOptions
         .map(|text| yjs_prefix(text))
         .collect::<Result<_, _>>()?;
     Ok((config, options, keys))
+}
+
+/// Describes a value in the configuration file that is not valid.
+fn invalid(key: &str) -> impl Fn(String) -> anyhow::Error {
+    move |cause| anyhow::anyhow!("invalid value for `{key}` in the configuration file: {cause}")
 }
 
 fn read(path: &Path) -> anyhow::Result<ConfigFile> {
