@@ -7,6 +7,6 @@ fn main() {
     let is = |name: &str, value: &str| std::env::var(name).is_ok_and(|actual| actual == value);
     // On macOS and Windows the linker has no such option, or keeps the symbols in another file.
     if is("PROFILE", "release") && is("DEBUG", "false") && is("CARGO_CFG_TARGET_OS", "linux") {
-        println!("cargo::rustc-link-arg-bins=-s");
+        println!("cargo::rustc-link-arg-bins=-Wl,--strip-all");
     }
 }
