@@ -49,19 +49,25 @@
 
 #[cfg(feature = "sync")]
 mod any;
+mod buffer;
 #[cfg(feature = "sync")]
 mod checked;
 mod conflicts;
+mod convert;
 mod edit;
 mod encoding;
 mod events;
 mod history;
 mod merge;
+mod patch;
 mod path;
 mod read;
+mod reconcile;
 pub mod schema;
 mod state;
+mod transaction;
 mod undo;
+mod utf16;
 mod value;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -76,8 +82,12 @@ use crate::graph::{Ancestry, EventGraph};
 
 #[cfg(feature = "sync")]
 pub use any::AnyDoc;
+#[allow(unused_imports, unreachable_pub)]
+pub use buffer::*;
 #[cfg(feature = "sync")]
 pub use checked::{EditError, Rollback};
+#[allow(unused_imports, unreachable_pub)]
+pub use convert::*;
 pub use edit::{
     CounterMut, ExtremeMut, FlagMut, ListMut, LogMut, MapMut, RichTextError, SetMut, TextMut, TreeMut, Tx,
 };
@@ -87,12 +97,20 @@ pub use history::rebase::{
     Rescue, Rescue as Rebase, Rescued, Rescued as RebasedChange, RescuedEdit, RescuedEdit as RebasedEdit,
 };
 pub use history::{HistoryError, Past};
+#[allow(unused_imports, unreachable_pub)]
+pub use patch::*;
 pub use read::cursor::Cursor;
 pub use read::refs::{Ref, Segment};
 pub use read::spans::{Attributes, Spans, TextSpan};
 pub use read::tree::TreeView;
+#[allow(unused_imports, unreachable_pub)]
+pub use reconcile::*;
 pub use state::marks::Expand;
+#[allow(unused_imports, unreachable_pub)]
+pub use transaction::*;
 pub use undo::{UndoManager, UndoOptions};
+#[allow(unused_imports, unreachable_pub)]
+pub use utf16::*;
 pub use value::{Scalar, Value};
 
 #[cfg(feature = "sync")]

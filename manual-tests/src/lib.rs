@@ -27,6 +27,7 @@ pages! {
     concepts: "docs/concepts.md",
     daemon: "docs/daemon.md",
     documents: "docs/documents.md",
+    editors: "docs/editors.md",
     formats: "docs/formats.md",
     guarantees: "docs/guarantees.md",
     monitoring: "docs/monitoring.md",
@@ -35,4 +36,5 @@ pages! {
     syncing: "docs/syncing.md",
     testing: "docs/testing.md",
     types: "docs/types.md",
+    values: "docs/values.md",
 }

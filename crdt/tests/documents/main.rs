@@ -1,6 +1,7 @@
 //! Tests of `Doc`: merging, text, events, history, garbage collection and files.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
+mod buffer;
 mod clock_skew;
 mod conflicts;
 mod containers;
@@ -12,9 +13,14 @@ mod history;
 mod incremental;
 mod known_bugs;
 mod patches;
+mod reconcile;
+mod removal;
 mod rich_text;
 mod schema;
 mod text;
 mod text_model;
 mod tombstones;
+mod transactions;
 mod trees;
+mod utf16;
+mod values;

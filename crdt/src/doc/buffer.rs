@@ -1,0 +1,1 @@
+//! A bounded buffer that takes deltas in any order.

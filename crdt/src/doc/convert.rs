@@ -1,0 +1,1 @@
+//! Conversions between documents, values, JSON and serde types.

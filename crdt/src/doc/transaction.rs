@@ -1,0 +1,1 @@
+//! Transactions that can read their own writes, and fail.

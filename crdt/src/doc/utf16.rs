@@ -1,0 +1,1 @@
+//! Positions in UTF-16 code units.

@@ -1,0 +1,1 @@
+//! Deltas in any order.

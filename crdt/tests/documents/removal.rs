@@ -1,0 +1,1 @@
+//! Empty containers, and removals that win over concurrent edits.

@@ -1,0 +1,1 @@
+//! Values, JSON and serde types in and out of documents.
