@@ -13,6 +13,7 @@ mod compact;
 pub(crate) mod compress;
 mod primitives;
 mod reader;
+mod type_name;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -24,6 +25,7 @@ use crate::clock::id::{Dot, ReplicaId};
 use compact::Previous;
 pub(crate) use reader::DuplicateCheck;
 pub use reader::Reader;
+pub use type_name::TypeName;
 
 /// Why decoding failed. Nothing was changed by the attempt.
 ///
@@ -93,6 +95,15 @@ messages! { DecodeError {
 pub trait Encode {
     /// Appends the value. Equal values append equal bytes.
     fn encode(&self, w: &mut Writer);
+
+    /// Writes the name that a typed document records for this type. By default, it is the type's identifier
+    /// without its module or parameters.
+    fn write_type_name(name: &mut TypeName)
+    where
+        Self: Sized,
+    {
+        name.identifier::<Self>();
+    }
 }
 
 /// A value that can be read back from its canonical byte form.

@@ -478,6 +478,13 @@ pub enum ApplyError {
     /// The library behind the document, such as Automerge, failed on these events. The document was restored
     /// to its previous state.
     Engine(String),
+    /// The delta belongs to a typed document of another type: two apps have created documents of the same name.
+    OtherType {
+        /// The type of the document here.
+        ours: String,
+        /// The type of the delta.
+        theirs: String,
+    },
 }
 
 messages! { ApplyError from DecodeError as Invalid {
@@ -489,6 +496,8 @@ messages! { ApplyError from DecodeError as Invalid {
     Self::Late => "the events are concurrent with garbage-collected history: their author is too far behind; \
         the document is unchanged",
     Self::Early(stamps) => "events have timestamps in the future (replica {}); the document is unchanged" with Authors(stamps),
+    Self::OtherType { ours, theirs } => "the document has the type {ours} here, but {theirs} at the sender; it is \
+        unchanged",
     Self::Engine(why) => "the document's engine failed on these events: {why}; the document is unchanged",
 } }
 

@@ -30,7 +30,7 @@
 //! Documents have no bounded counter. The rights of a [`BoundedCounter`](crate::counter::BoundedCounter)
 //! belong to a replica id, and programs that edit documents usually take a new id at each start, which would
 //! strand the rights of the previous one. A bounded counter also cannot be removed, as every container can.
-//! Keep it in a [`Replica`](crate::replica::Replica) with a permanent id.
+//! Keep it in a typed document, or in a [`Replica`](crate::replica::Replica) with a permanent id.
 
 // Where things are:
 //

@@ -209,12 +209,35 @@ pub struct Cx {
     last: u64,
     stamp: Hlc,
     changes: Changes,
+    /// Whether the author may spend the rights that other ids of its site have to bounded counters.
+    shares_rights: bool,
+    has_spent_rights: bool,
 }
 
 impl Cx {
     /// For edits by `author`, whose last event so far is `last`, at time `stamp`.
     pub fn new(author: ReplicaId, last: u64, stamp: Hlc) -> Self {
-        Cx { author, first: last, last, stamp, changes: Changes::default() }
+        let changes = Changes::default();
+        Cx { author, first: last, last, stamp, changes, shares_rights: false, has_spent_rights: false }
+    }
+
+    #[cfg(feature = "sync")]
+    pub(crate) fn share_rights(&mut self, shared: bool) {
+        self.shares_rights = shared;
+    }
+
+    /// Whether the author may spend the rights of `holder`.
+    pub(crate) fn holds_rights_of(&self, holder: ReplicaId) -> bool {
+        holder == self.author || self.shares_rights && holder.has_site(self.author)
+    }
+
+    pub(crate) fn spend_rights(&mut self) {
+        self.has_spent_rights = true;
+    }
+
+    #[cfg(feature = "sync")]
+    pub(crate) fn has_spent_rights(&self) -> bool {
+        self.has_spent_rights
     }
 
     /// The dot that the next event will have.
@@ -526,8 +549,8 @@ impl DotStore for () {
 /// Implements [`DotStore`], `Encode` and `Decode` for a tuple struct around one store. The optional last
 /// argument garbage-collects the type's own tombstones.
 macro_rules! wraps_store {
-    ([$($generics:tt)*] $type:ty, [$($encode:tt)*], [$($decode:tt)*] $(, $expire:expr)?) => {
-        impl<$($generics)*> DotStore for $type {
+    ([$($generics:tt)*] $name:ident $(<$($parameter:ident),+>)?, [$($encode:tt)*], [$($decode:tt)*] $(, $expire:expr)?) => {
+        impl<$($generics)*> DotStore for $name $(<$($parameter),+>)? {
             fn is_bottom(&self) -> bool {
                 self.0.is_bottom()
             }
@@ -564,13 +587,17 @@ macro_rules! wraps_store {
             }
         }
 
-        impl<$($encode)*> Encode for $type {
+        impl<$($encode)*> Encode for $name $(<$($parameter),+>)? {
             fn encode(&self, w: &mut Writer) {
                 self.0.encode(w);
             }
+
+            fn write_type_name(name: &mut $crate::codec::TypeName) {
+                name.generic(stringify!($name), &[$($($parameter::write_type_name),+)?]);
+            }
         }
 
-        impl<$($decode)*> Decode for $type {
+        impl<$($decode)*> Decode for $name $(<$($parameter),+>)? {
             fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
                 Ok(Self(Decode::decode(r)?))
             }

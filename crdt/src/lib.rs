@@ -115,11 +115,12 @@
 //! | `graph/`, `text/` | [`graph`], [`text`] | the event graph, and the sequence CRDT behind text and lists |
 //! | `doc/`, `plain.rs` | [`doc`], `plain` | documents, and their serde support |
 //! | `sync/` | `sync` | the sync protocol, for any type of document |
+//! | `typed/` | `typed` | any CRDT as a document that the protocol carries |
 //! | `interop/` | `automerge`, `yjs` | Automerge and Yjs documents, and their client protocols |
 //! | `testkit/` | `testkit`, `strategy`, `arbitrary` | the convergence kit and the network simulator |
 //!
 //! There are three exceptions. `clock/` and `codec/` use each other. `doc/` holds `AnyDoc` and the checks
-//! around it, which connect every kind of document to the protocol and so use `sync/` and `interop/`. `util/`
+//! around it, which connect every kind of document to the protocol and so use the three layers below it. `util/`
 //! holds private helpers for all layers, including the `Display` implementations of the types.
 //!
 //! # Features
@@ -130,7 +131,7 @@
 //! | Feature | Provides |
 //! |---|---|
 //! | `doc` | [`Doc`]: documents with text, lists, undo, history and snapshots. Every feature below except `derive` enables it |
-//! | `sync` | module `sync`: the protocol without I/O; the `sync-daemon` crate adds networking and storage |
+//! | `sync` | modules `sync`, the protocol without I/O, and `typed`; the `sync-daemon` crate adds networking and storage |
 //! | `automerge` | `AutomergeDoc` |
 //! | `yjs` | `YjsDoc` |
 //! | `derive` | `#[derive(Crdt)]`, `#[derive(Encode, Decode)]`; for documents `#[derive(Schema)]`, `#[derive(Plain)]` |
@@ -169,6 +170,8 @@ pub mod testkit;
 #[cfg(feature = "doc")]
 pub mod text;
 pub mod traits;
+#[cfg(feature = "sync")]
+pub mod typed;
 mod types;
 
 pub use clock::hlc::Hlc;

@@ -1,5 +1,8 @@
 //! [`Replica`] holds one copy of a CRDT value, and [`Change`] is the delta that replicas exchange.
 
+#[cfg(feature = "sync")]
+mod causal;
+
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt::Debug;

@@ -21,12 +21,13 @@
 //! 6. Test convergence: implement `Edited` in `testkit/own.rs`, write the specification in
 //!    `testkit/own/meaning.rs`, and list the type in `../kit/src/own.rs`. `crdt-fuzz fuzz NAME` then checks
 //!    every law.
-//! 7. Specify the encoding in `docs/formats.md`, and add a case to the golden tests.
+//! 7. List it in `sync-daemon/src/builtin/store.rs`, so that `get` can show it.
+//! 8. Specify the encoding in `docs/formats.md`, and add a case to the golden tests.
 //!
-//! These steps make the type usable in a `Replica` and inside the maps. To offer it in a `Doc` as well, add a
-//! container type in `doc/state/container.rs`, and follow `Counter` through the rest of `doc/`: editing,
-//! reading, patches, undo, conflicts, rebasing and schemas each handle every container. That extends the
-//! document format, and older releases cannot read documents that use the new type.
+//! These steps make the type usable in a `Replica`, in a typed document and inside the maps. To offer it in a
+//! `Doc` as well, add a container type in `doc/state/container.rs`, and follow `Counter` through the rest of
+//! `doc/`: editing, reading, patches, undo, conflicts, rebasing and schemas each handle every container. That
+//! extends the document format, and older releases cannot read documents that use the new type.
 
 pub mod counter;
 pub mod flag;

@@ -48,6 +48,33 @@ fn document_of_yjs() {
     assert_eq!(read.value().to_string(), r#"{"t":"h"}"#);
 }
 
+/// Typed documents with a snapshot, an edit after it and a concurrent one.
+#[test]
+fn typed_documents() {
+    use crdt::oplog::LwwWrite;
+    use crdt::typed::TypedDoc;
+    let history = |name, edit: &dyn Fn(&mut TypedDoc, String)| {
+        let [mut a, mut b, mut read] = [1, 2, 3].map(|n| TypedDoc::new(id(n)));
+        edit(&mut b, "concurrent".into());
+        for text in ["x".repeat(30_000), "snapshot".into(), "after".into()] {
+            edit(&mut a, text);
+        }
+        a.apply(&b.delta_since(a.version())).unwrap();
+        let bytes = frozen(name, &a.delta_since(&VersionVector::new()).to_bytes());
+        read.apply(&Delta::from_bytes(&bytes).unwrap()).unwrap();
+        read
+    };
+    let now = 1_790_000_000_000;
+    let doc = history("typed-state.bin", &|doc, text| {
+        doc.update(now, |register: &mut MvRegister<String>, cx| register.set(text, cx)).unwrap();
+    });
+    let values = doc.view(|register: &MvRegister<String>| register.iter().cloned().collect::<Vec<_>>());
+    assert_eq!(values.unwrap(), ["after", "concurrent"]);
+    let doc =
+        history("typed-ops.bin", &|doc, text| doc.update_ops(now, |ops| ops.apply(LwwWrite(text))).unwrap());
+    assert_eq!(doc.view(PoLog::<LwwWrite<String>>::value).unwrap().as_deref(), Some("after"));
+}
+
 /// One edit of one place, which ends what another wrote: the form that most differences have.
 #[test]
 fn one_edit() {

@@ -35,6 +35,7 @@ pages! {
     store: "docs/store.md",
     syncing: "docs/syncing.md",
     testing: "docs/testing.md",
+    typed: "docs/typed.md",
     types: "docs/types.md",
     values: "docs/values.md",
 }

@@ -102,8 +102,11 @@ pub enum PeerError {
         /// What this peer may write to.
         writable: String,
     },
-    /// The app's closure panicked while it edited the document. What it had written before is kept and replicated.
-    #[error("the edit panicked; the changes that it made before the panic are kept")]
+    /// The app's closure panicked. What it had written before is kept and replicated, except in a typed
+    /// document, which is unchanged.
+    #[error(
+        "the closure panicked; the changes that it made before the panic are kept, except in a typed document"
+    )]
     Panicked,
     /// The document is not of the kind that this call needs.
     #[error("the document is of a different kind; it was not changed")]
@@ -120,4 +123,7 @@ pub enum PeerError {
     /// The store has failed, and edits are no longer saved to disk. The peer keeps running in memory.
     #[error("the store has failed: {0}")]
     Store(String),
+    /// A typed document cannot be read or edited as this type; nothing changed.
+    #[error(transparent)]
+    Type(#[from] crdt::typed::TypeError),
 }

@@ -31,7 +31,8 @@
 //! | To | use |
 //! |---|---|
 //! | edit and read a document | [`Peer::transact`], [`Peer::edit`], [`Peer::read`] |
-//! | be notified of changes | [`Peer::events`], [`Peer::patches`] |
+//! | edit and read a counter, a set, or a struct of CRDTs | [`Peer::update`], [`Peer::update_ops`], [`Peer::view`] |
+//! | be notified of changes | [`Peer::events`], [`Peer::patches`], [`Peer::observe`] |
 //! | wait until an edit is on disk | [`Peer::wait_durable`], [`Peer::wait_for`] |
 //! | wait until another user has an edit | [`Peer::wait_seen`] |
 //! | show "offline" or "syncing" | [`Peer::progress`] |
@@ -59,6 +60,8 @@
 
 mod api;
 mod auth;
+#[doc(hidden)] // for the program
+pub mod builtin;
 mod config;
 mod error;
 mod event;
@@ -87,6 +90,7 @@ pub use lane::lane;
 pub use net::dial::Credentials;
 pub use net::tls::Certificate;
 pub use options::PeerOptions;
+pub use peer::typed::Observer;
 pub use peer::version_token::{BadToken, BadToken as BadVersionToken, Token, Token as VersionToken};
 pub use peer::write_concern::{Outcome, WriteConcern};
 pub use peer::{Peer, Written};

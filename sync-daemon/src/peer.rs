@@ -27,6 +27,7 @@ use version_token::Token;
 mod edit;
 mod restore;
 mod start;
+pub(crate) mod typed;
 pub(crate) mod version_token;
 mod wait;
 pub(crate) mod write_concern;
@@ -48,6 +49,7 @@ struct Inner {
     /// The configuration that all lanes share.
     config: Config,
     options: PeerOptions,
+    site: ReplicaId,
     address: Option<SocketAddr>,
     cluster_size: Option<usize>,
     dialer: Dialer,

@@ -101,6 +101,11 @@ pub(crate) fn new_daemon(store: u64) -> ReplicaId {
     ReplicaId::from_u128(u128::from(store) << 64 | u128::from(new_number()))
 }
 
+/// The site id of a peer with this store: see [`Peer::site`](crate::Peer::site).
+pub(crate) fn site(store: u64) -> ReplicaId {
+    ReplicaId::from_u128(u128::from(store) << 64)
+}
+
 /// The number of a daemon's store.
 pub(crate) fn store_of(daemon: ReplicaId) -> u64 {
     (u128::from_be_bytes(*daemon.as_bytes()) >> 64) as u64

@@ -214,7 +214,7 @@ pub struct LinkStatus {
 pub struct DocStatus {
     /// Its name.
     pub name: String,
-    /// `doc`, `automerge`, `yjs`, or `deleted` for a deleted document.
+    /// `doc`, `typed`, `automerge`, `yjs`, or `deleted` for a deleted document.
     pub kind: String,
     /// How many events it has.
     pub events: u64,
@@ -298,6 +298,7 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         kind: match kind {
             Kind::AUTOMERGE => "automerge",
             Kind::YJS => "yjs",
+            Kind::TYPED => "typed",
             Kind::DELETED => "deleted",
             _ => "doc",
         }

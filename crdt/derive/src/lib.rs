@@ -1,6 +1,7 @@
 //! The derive macros of the `crdt` crate; use them through its `derive` feature.
 
 mod schema;
+mod type_name;
 
 use proc_macro2::{Ident, TokenStream};
 use quote::{format_ident, quote};
@@ -11,7 +12,8 @@ use syn::{Data, DataEnum, DeriveInput, Error, Fields, GenericParam, Generics, In
 /// CRDTs, which is used in a `OneOf`, it implements `Variants`, `Encode`, `Decode`, and a function for each variant.
 ///
 /// The type must also derive `Clone`, `PartialEq` and `Debug`, and a struct `Default` as well. With
-/// `#[crdt(display)]`, `Display` is implemented, too.
+/// `#[crdt(display)]`, `Display` is implemented, too. `#[crdt(name = "Old")]` sets the name that typed documents
+/// record, so that a renamed type can still open them.
 #[proc_macro_derive(Crdt, attributes(crdt))]
 pub fn derive_crdt(input: proc_macro::TokenStream) -> proc_macro::TokenStream {
     run(input, |input| {
@@ -26,7 +28,7 @@ pub fn derive_crdt(input: proc_macro::TokenStream) -> proc_macro::TokenStream {
 }
 
 /// Encodes a plain value as canonical bytes, so that registers, sets and logs can hold it.
-#[proc_macro_derive(Encode)]
+#[proc_macro_derive(Encode, attributes(crdt))]
 pub fn derive_encode(input: proc_macro::TokenStream) -> proc_macro::TokenStream {
     run(input, encode)
 }
@@ -286,8 +288,14 @@ fn wants_display(input: &DeriveInput) -> Result<bool, Error> {
     let mut wanted = false;
     for attribute in input.attrs.iter().filter(|a| a.path().is_ident("crdt")) {
         attribute.parse_nested_meta(|meta| {
-            wanted = meta.path.is_ident("display");
-            if wanted { Ok(()) } else { Err(meta.error("the only option is `display`")) }
+            if meta.path.is_ident("display") {
+                wanted = true;
+            } else if meta.path.is_ident("name") {
+                meta.value()?.parse::<syn::LitStr>()?;
+            } else {
+                return Err(meta.error("the only options are `display` and `name = \"…\"`"));
+            }
+            Ok(())
         })?;
     }
     Ok(wanted)
@@ -436,11 +444,14 @@ fn encode(input: &DeriveInput) -> Result<TokenStream, Error> {
         Data::Union(data) => return Err(Error::new(data.union_token.span, "a union cannot be encoded")),
     };
     let header = plain_header(input, &quote!(::crdt::codec::Encode), &types_of(input));
+    let type_name = type_name::method(input)?;
     Ok(quote! {
         #header {
             fn encode(&self, w: &mut ::crdt::codec::Writer) {
                 #body
             }
+
+            #type_name
         }
     })
 }

@@ -86,6 +86,18 @@ impl ReplicaId {
         let b = &self.0;
         format!("{:02x}{:02x}{:02x}{:02x}", b[12], b[13], b[14], b[15])
     }
+
+    /// Whether this id belongs to the same site as `site`, which the first 64 bits identify.
+    pub(crate) fn has_site(self, site: ReplicaId) -> bool {
+        self.0[..8] == site.0[..8]
+    }
+
+    /// This id with the first 64 bits of `site`.
+    #[cfg(feature = "sync")]
+    pub(crate) fn at_site(mut self, site: ReplicaId) -> ReplicaId {
+        self.0[..8].copy_from_slice(&site.0[..8]);
+        self
+    }
 }
 
 impl From<Uuid> for ReplicaId {

@@ -3,7 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Decode, DecodeError, Encode, Reader, Writer};
+use super::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
 use crate::clock::hlc::Hlc;
 use crate::clock::id::Dot;
 
@@ -109,6 +109,10 @@ impl Encode for &str {
     fn encode(&self, w: &mut Writer) {
         w.str(self);
     }
+
+    fn write_type_name(name: &mut TypeName) {
+        name.plain("String");
+    }
 }
 
 impl Encode for String {
@@ -127,6 +131,10 @@ impl Encode for Vec<u8> {
     fn encode(&self, w: &mut Writer) {
         w.bytes(self);
     }
+
+    fn write_type_name(name: &mut TypeName) {
+        name.plain("Vec<u8>");
+    }
 }
 
 impl Decode for Vec<u8> {
@@ -140,6 +148,10 @@ impl<T: Encode> Encode for Option<T> {
         self.is_some().encode(w);
         self.iter().for_each(|value| value.encode(w));
     }
+
+    fn write_type_name(name: &mut TypeName) {
+        name.generic("Option", &[T::write_type_name]);
+    }
 }
 
 impl<T: Decode> Decode for Option<T> {
@@ -152,6 +164,10 @@ impl<A: Encode, B: Encode> Encode for (A, B) {
     fn encode(&self, w: &mut Writer) {
         self.0.encode(w);
         self.1.encode(w);
+    }
+
+    fn write_type_name(name: &mut TypeName) {
+        name.list(['(', ')'], &[A::write_type_name, B::write_type_name]);
     }
 }
 

@@ -9,6 +9,7 @@ use crate::interop::automerge::AutomergeDoc;
 #[cfg(feature = "yjs")]
 use crate::interop::yjs::YjsDoc;
 use crate::sync::{Deleted, Document, Kind};
+use crate::typed::TypedDoc;
 
 use super::encoding::snapshot::unpacked;
 use super::{Doc, Scalar, Value};
@@ -36,6 +37,8 @@ pub enum AnyDoc {
     Yjs(Box<YjsDoc>),
     /// What is left of a document of any kind that was deleted.
     Deleted(Deleted),
+    /// A document that holds any other CRDT.
+    Typed(Box<TypedDoc>),
 }
 
 impl AnyDoc {
@@ -99,7 +102,39 @@ impl AnyDoc {
         }
     }
 
-    /// The visible content, as plain data; null if the document was deleted.
+    /// The document, if it is a typed one.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Document, Kind};
+    /// let any = AnyDoc::create(Kind::TYPED, crdt::ReplicaId::from_u128(1)).unwrap();
+    /// assert_eq!(any.as_typed().unwrap().type_name(), None);
+    /// ```
+    pub fn as_typed(&self) -> Option<&TypedDoc> {
+        match self {
+            AnyDoc::Typed(doc) => Some(doc),
+            _ => None,
+        }
+    }
+
+    /// The document, to change it, if it is a typed one.
+    ///
+    /// ```
+    /// # use crdt::counter::PnCounter;
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Document, Kind};
+    /// let mut any = AnyDoc::create(Kind::TYPED, crdt::ReplicaId::from_u128(1)).unwrap();
+    /// any.as_typed_mut().unwrap().update(0, |n: &mut PnCounter, cx| n.add(1, cx)).unwrap();
+    /// ```
+    pub fn as_typed_mut(&mut self) -> Option<&mut TypedDoc> {
+        match self {
+            AnyDoc::Typed(doc) => Some(doc),
+            _ => None,
+        }
+    }
+
+    /// The visible content, as plain data. It is null for a deleted document, and for a typed one, which can be
+    /// [read](TypedDoc::view) only with its type.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -115,7 +150,7 @@ impl AnyDoc {
             AnyDoc::Automerge(doc) => doc.value(),
             #[cfg(feature = "yjs")]
             AnyDoc::Yjs(doc) => doc.value(),
-            AnyDoc::Deleted(_) => Scalar::Null.into(),
+            AnyDoc::Deleted(_) | AnyDoc::Typed(_) => Scalar::Null.into(),
         }
     }
 
@@ -139,6 +174,7 @@ impl AnyDoc {
             #[cfg(feature = "yjs")]
             AnyDoc::Yjs(doc) => doc.set_author(author),
             AnyDoc::Deleted(_) => {}
+            AnyDoc::Typed(doc) => doc.set_author(author),
         }
     }
 
@@ -150,6 +186,7 @@ impl AnyDoc {
             #[cfg(feature = "yjs")]
             AnyDoc::Yjs(doc) => &**doc,
             AnyDoc::Deleted(doc) => doc,
+            AnyDoc::Typed(doc) => &**doc,
         }
     }
 
@@ -161,6 +198,7 @@ impl AnyDoc {
             #[cfg(feature = "yjs")]
             AnyDoc::Yjs(doc) => &mut **doc,
             AnyDoc::Deleted(doc) => doc,
+            AnyDoc::Typed(doc) => &mut **doc,
         }
     }
 }
@@ -216,6 +254,7 @@ impl Document for AnyDoc {
             #[cfg(feature = "yjs")]
             Kind::YJS => Some(AnyDoc::Yjs(Box::new(YjsDoc::new(author)))),
             Kind::DELETED => Some(AnyDoc::Deleted(Deleted::default())),
+            Kind::TYPED => Some(AnyDoc::Typed(Box::new(TypedDoc::new(author)))),
             _ => None,
         }
     }
@@ -228,6 +267,7 @@ impl Document for AnyDoc {
             #[cfg(feature = "yjs")]
             AnyDoc::Yjs(_) => Kind::YJS,
             AnyDoc::Deleted(_) => Kind::DELETED,
+            AnyDoc::Typed(_) => Kind::TYPED,
         }
     }
 

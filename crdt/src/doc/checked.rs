@@ -177,6 +177,7 @@ fn lineage(doc: &mut AnyDoc) -> Option<&mut Lineage> {
         #[cfg(feature = "yjs")]
         AnyDoc::Yjs(doc) => Some(&mut doc.lineage),
         AnyDoc::Deleted(_) => None,
+        AnyDoc::Typed(doc) => Some(doc.lineage()),
     }
 }
 
@@ -188,7 +189,7 @@ fn check_delta(doc: &AnyDoc, before: &VersionVector, delta: &Delta) -> Result<()
         check_steps(doc, imported.map_or(before, Doc::forgotten))?;
     }
     match doc {
-        AnyDoc::Doc(_) => Doc::validate_authors(&delta.spans)?,
+        AnyDoc::Doc(_) | AnyDoc::Typed(_) => Doc::validate_authors(&delta.spans)?,
         #[cfg(feature = "automerge")]
         AnyDoc::Automerge(_) => crate::interop::automerge::check_limits(delta).map_err(ApplyError::from)?,
         _ => {}

@@ -32,6 +32,8 @@
 //! order.
 
 mod grow;
+#[cfg(feature = "sync")]
+mod join;
 mod keyed;
 mod wire;
 

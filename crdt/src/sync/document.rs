@@ -27,6 +27,19 @@ impl Kind {
     pub const YJS: Kind = Kind(2);
     /// The tombstone of a [deleted](Node::delete) document. It replaces a document of any other kind.
     pub const DELETED: Kind = Kind(3);
+    /// A [`TypedDoc`](crate::typed::TypedDoc), which holds any other CRDT.
+    pub const TYPED: Kind = Kind(4);
+
+    /// Describes a document of this kind, for error messages.
+    pub(crate) fn describe(self) -> String {
+        match self {
+            Kind::DOC => "a Doc".to_owned(),
+            Kind::AUTOMERGE => "an automerge document".to_owned(),
+            Kind::YJS => "a Yjs document".to_owned(),
+            Kind::TYPED => "a typed document".to_owned(),
+            Kind(other) => format!("a document of kind {other}"),
+        }
+    }
 }
 
 /// A document that a `Node` can host.
@@ -122,7 +135,7 @@ pub enum OpenError {
 
 messages! { OpenError {
     Self::UnknownKind(kind) => "this program does not support documents of kind {}; nothing was changed" with kind.0,
-    Self::OtherKind(kind) => "the document already exists with kind {}; it is unchanged" with kind.0,
+    Self::OtherKind(kind) => "the document already exists as {}; it is unchanged" with kind.describe(),
     Self::TooMany => "the node already holds the maximum number of documents; nothing was changed",
     Self::Parked => "the document is on disk and not in memory yet; it is unchanged",
     Self::Lost => "the document could not be read back from disk, so it cannot be edited here; nothing was changed",

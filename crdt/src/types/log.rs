@@ -7,7 +7,7 @@ use core::fmt::Debug;
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::hlc::Hlc;
 use crate::clock::id::Dot;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
 use crate::dots::{Changes, Cx, DotStore, within};
 
 /// An append-only log. Entries from all replicas are ordered by timestamp, and ties are broken by event id.
@@ -187,6 +187,10 @@ impl<T: Encode> Encode for Log<T> {
             stamp.encode(w);
             entry.encode(w);
         }
+    }
+
+    fn write_type_name(name: &mut TypeName) {
+        name.generic("Log", &[T::write_type_name]);
     }
 }
 

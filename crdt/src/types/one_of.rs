@@ -6,7 +6,7 @@ use core::fmt::{self, Debug, Display, Formatter};
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::Dot;
 use crate::clock::version::VersionVector;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
 use crate::dots::{Changes, Cx, DotStore};
 use crate::types::register::LwwRegister;
 
@@ -260,6 +260,10 @@ impl<E: Variants + Encode> Encode for OneOf<E> {
         let full = || self.variants.iter().filter(|variant| !variant.is_bottom());
         w.u64(full().count() as u64);
         full().for_each(|variant| variant.encode(w));
+    }
+
+    fn write_type_name(name: &mut TypeName) {
+        name.generic("OneOf", &[E::write_type_name]);
     }
 }
 

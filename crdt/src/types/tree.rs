@@ -17,7 +17,7 @@ use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::hlc::Hlc;
 use crate::clock::id::Dot;
 use crate::clock::version::VersionVector;
-use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
+use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, TypeName, Writer};
 use crate::dots::{Changes, Cx, DotStore};
 
 pub(crate) use fractional_index::OrderKey;
@@ -646,6 +646,10 @@ impl<V: DotStore> DotStore for Tree<V> {
 impl<V: Encode> Encode for Tree<V> {
     fn encode(&self, w: &mut Writer) {
         self.nodes.encode(w);
+    }
+
+    fn write_type_name(name: &mut TypeName) {
+        name.generic("Tree", &[V::write_type_name]);
     }
 }
 

@@ -8,5 +8,6 @@ mod net;
 mod protocol;
 mod toy;
 mod transactions;
+mod typed;
 mod yjs;
 mod yjs_view;

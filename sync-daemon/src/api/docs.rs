@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Document, Kind};
+use crdt::sync::{DocId, Kind};
 use hyper::StatusCode;
 use tokio::sync::oneshot;
 
 use super::Request;
 use super::response::{self, Response, text};
+use crate::builtin;
 use crate::error::PeerError;
 use crate::lane::driver::Driver;
 use crate::net::budget::Budget;
@@ -22,7 +23,8 @@ const MAX_WAIT: Duration = Duration::from_secs(60);
 
 static BUDGET: Budget = response::json_budget();
 
-/// Returns the document as JSON: 404 if it does not exist here, and 410 if it was deleted.
+/// Returns the document as JSON: 404 if it does not exist here, 410 if it was deleted, and 406 if only an
+/// app can decode its type.
 ///
 /// With `?covers=TOKEN`, first waits until the document includes the version in the [`Token`], for
 /// `&wait=SECONDS`. Answers 503 with `Retry-After` if the time runs out.
@@ -35,7 +37,6 @@ pub(super) async fn get(request: Request) -> Response {
         return refusal;
     }
     let (doc, (reply, json)) = (id.clone(), oneshot::channel());
-    let to_json = |doc: &mut AnyDoc| (doc.kind() != Kind::DELETED).then(|| doc.value().to_string());
     let start_reading = move |driver: &mut Driver, now| {
         if driver.is_lost(&doc) {
             return false;
@@ -54,9 +55,20 @@ pub(super) async fn get(request: Request) -> Response {
         Err(error) => return response::unavailable(error),
     }
     match json.await {
-        Ok(Some(json)) => response::json(json, &BUDGET),
-        Ok(None) => gone(),
+        Ok(Ok(json)) => response::json(json, &BUDGET),
+        Ok(Err(refusal)) => *refusal,
         Err(_) => not_found(),
+    }
+}
+
+fn to_json(doc: &mut AnyDoc) -> Result<String, Box<Response>> {
+    match doc {
+        AnyDoc::Deleted(_) => Err(Box::new(gone())),
+        AnyDoc::Typed(doc) => match builtin::to_json(doc) {
+            Ok(json) => json.ok_or_else(|| Box::new(not_found())),
+            Err(error) => Err(Box::new(text(StatusCode::NOT_ACCEPTABLE, &format!("{error}\n")))),
+        },
+        doc => Ok(doc.value().to_string()),
     }
 }
 

@@ -27,10 +27,13 @@ mod offload;
 mod outbox;
 mod repair;
 mod replication_status;
+mod write_ahead;
 
 use offload::{Finished, SlowDocs};
 pub(crate) use outbox::Outbox;
 use repair::Repair;
+pub(crate) use write_ahead::Publish;
+use write_ahead::WriteAhead;
 
 /// How many commands may be queued for the driver before senders have to wait.
 pub(crate) const COMMAND_QUEUE: usize = 1024;
@@ -122,6 +125,7 @@ pub(crate) struct Driver {
     pub(crate) on_broadcast: Option<Box<dyn Fn(Broadcast) + Send>>,
     waiters: Waiters,
     slow_docs: SlowDocs,
+    write_ahead: WriteAhead,
     store_failed: bool,
     repair: Repair,
     commands: mpsc::WeakSender<Command>,
@@ -155,6 +159,7 @@ impl Driver {
             on_broadcast: None,
             waiters: Waiters::default(),
             slow_docs: SlowDocs::default(),
+            write_ahead: WriteAhead::default(),
             store_failed: false,
             repair: Repair::new(),
             commands,
@@ -328,15 +333,18 @@ impl Driver {
     fn handle_durable(&mut self) {
         let Some(store) = &self.store else { return };
         let now = self.now();
-        if !self.store_failed && store.state.health().has_failed() {
-            self.store_failed = true;
-            self.waiters.mark_all_changed();
-        }
+        let has_just_failed = !self.store_failed && store.state.health().has_failed();
         for (doc, version) in store.state.take_durable(self.lane) {
+            self.finish_write_ahead(now, &doc, &version);
             let _ = self.events.send(Event::Durable { doc: doc.clone(), version: version.clone() });
             self.waiters.mark_changed(doc.clone());
             self.node.handle(now, Input::Durable { doc: doc.clone(), version });
             self.check_restored(&doc);
+        }
+        if has_just_failed {
+            self.store_failed = true;
+            self.waiters.mark_all_changed();
+            self.fail_write_ahead(now);
         }
     }
 

@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 
 use super::{Peer, Written};
 use crate::error::PeerError;
-use crate::lane::driver::Driver;
+use crate::lane::driver::{Driver, Publish};
 use crate::platform;
 
 impl Peer {
@@ -84,7 +84,7 @@ impl Peer {
             let wall = platform::wall_clock_ms();
             let edit = move |doc: &mut AnyDoc| {
                 let value = edit(doc, wall);
-                Written { value, version: doc.version().clone() }
+                (Written { value, version: doc.version().clone() }, Publish::AtOnce)
             };
             driver.edit(now, &id, kind, edit, answer)
         };

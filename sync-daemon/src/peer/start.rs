@@ -52,6 +52,7 @@ impl Peer {
         let address = listener.as_ref().and_then(Listener::local_addr);
         let url = address.map(|address| listener::advertised_url(&config, address)).unwrap_or_default();
         let node_config = node_config(&config, url, opened.as_ref().map(|opened| opened.id));
+        let site = platform::site(opened.as_ref().map_or_else(platform::new_number, |opened| opened.id));
         let store = opened.as_ref().map(|opened| Arc::clone(&opened.store.state));
         let supervisor = store.as_ref().map(|store| store.supervisor()).unwrap_or_default();
         let events = broadcast::channel(EVENT_BUFFER).0;
@@ -72,6 +73,7 @@ impl Peer {
             address,
             cluster_size: config.cluster_size,
             dialer,
+            site,
             peers,
             supervisor,
             lanes,

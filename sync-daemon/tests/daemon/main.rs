@@ -20,5 +20,6 @@ mod refusals;
 mod released_store;
 mod reporting;
 mod sockets;
+mod typed;
 mod write_concern;
 mod yjs;

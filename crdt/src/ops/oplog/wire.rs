@@ -10,19 +10,25 @@ use super::{
 use crate::clock::hlc::Hlc;
 use crate::clock::id::{Dot, ReplicaId};
 use crate::clock::version::VersionVector;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Writer, read_compact, seal_compact, unseal};
+use crate::codec::{
+    Decode, DecodeError, Encode, Reader, TypeName, Writer, read_compact, seal_compact, unseal,
+};
 use crate::ops::causal::CausalBuffer;
 
 /// For operations of one kind: what is written.
 macro_rules! of_one_kind {
-    ($([$($generic:ident)?] $type:ty;)*) => { $(
-        impl<$($generic: Encode)?> Encode for $type {
+    ($($type:ident $(<$generic:ident>)?;)*) => { $(
+        impl<$($generic: Encode)?> Encode for $type<$($generic)?> {
             fn encode(&self, w: &mut Writer) {
                 self.0.encode(w);
             }
+
+            fn write_type_name(name: &mut TypeName) {
+                name.generic(stringify!($type), &[$($generic::write_type_name)?]);
+            }
         }
 
-        impl<$($generic: Decode)?> Decode for $type {
+        impl<$($generic: Decode)?> Decode for $type<$($generic)?> {
             fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
                 Ok(Self(Decode::decode(r)?))
             }
@@ -31,19 +37,19 @@ macro_rules! of_one_kind {
 }
 
 of_one_kind! {
-    [] Add;
-    [T] LwwWrite<T>;
-    [T] MvWrite<T>;
-    [T] MaxWrite<T>;
-    [T] MinWrite<T>;
-    [T] Append<T>;
-    [E] Insert<E>;
+    Add;
+    LwwWrite<T>;
+    MvWrite<T>;
+    MaxWrite<T>;
+    MinWrite<T>;
+    Append<T>;
+    Insert<E>;
 }
 
 /// For operations of several kinds: the number of the kind, and what it is done with.
 macro_rules! of_kinds {
-    ($([$($generic:ident)*] $type:ty { $($number:literal $kind:ident($($field:tt $name:ident)*),)* })*) => { $(
-        impl<$($generic: Encode),*> Encode for $type {
+    ($($type:ident $(<$($generic:ident),+>)? { $($number:literal $kind:ident($($field:tt $name:ident)*),)* })*) => { $(
+        impl<$($($generic: Encode),+)?> Encode for $type<$($($generic),+)?> {
             fn encode(&self, w: &mut Writer) {
                 match self {
                     $(Self::$kind { $($field: $name),* } => {
@@ -52,9 +58,13 @@ macro_rules! of_kinds {
                     })*
                 }
             }
+
+            fn write_type_name(name: &mut TypeName) {
+                name.generic(stringify!($type), &[$($($generic::write_type_name),+)?]);
+            }
         }
 
-        impl<$($generic: Decode),*> Decode for $type {
+        impl<$($($generic: Decode),+)?> Decode for $type<$($($generic),+)?> {
             fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
                 Ok(match r.u8()? {
                     $($number => Self::$kind { $($field: Decode::decode(r)?),* },)*
@@ -66,14 +76,14 @@ macro_rules! of_kinds {
 }
 
 of_kinds! {
-    [E] AwSetOp<E> { 0 Insert(0 member), 1 Remove(0 member), 2 Clear(), }
-    [E] RwSetOp<E> { 0 Insert(0 member), 1 Remove(0 member), }
-    [E] TwoPhaseOp<E> { 0 Insert(0 member), 1 Remove(0 member), }
-    [E] LwwSetOp<E> { 0 Insert(0 member), 1 Remove(0 member), }
-    [] EwFlagOp { 0 Enable(), 1 Disable(), }
-    [] DwFlagOp { 0 Enable(), 1 Disable(), }
-    [K T] LwwMapOp<K, T> { 0 Put(0 key 1 value), 1 Remove(0 key), }
-    [K O] MapOp<K, O> { 0 Update(0 key 1 op), 1 Remove(0 key), }
+    AwSetOp<E> { 0 Insert(0 member), 1 Remove(0 member), 2 Clear(), }
+    RwSetOp<E> { 0 Insert(0 member), 1 Remove(0 member), }
+    TwoPhaseOp<E> { 0 Insert(0 member), 1 Remove(0 member), }
+    LwwSetOp<E> { 0 Insert(0 member), 1 Remove(0 member), }
+    EwFlagOp { 0 Enable(), 1 Disable(), }
+    DwFlagOp { 0 Enable(), 1 Disable(), }
+    LwwMapOp<K, T> { 0 Put(0 key 1 value), 1 Remove(0 key), }
+    MapOp<K, O> { 0 Update(0 key 1 op), 1 Remove(0 key), }
 }
 
 const MAGIC: &[u8; 4] = b"CRDO";

@@ -158,6 +158,24 @@ impl<D: Document> Offloaded<D> {
         result.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
+    /// The deltas of the edits that were made since the document was offloaded. The node stores and sends them
+    /// when it gets the document back, so a shell that needs them on disk first can store them now.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
+    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(crdt::ReplicaId::from_u128(1), "n", Role::Daemon), 1);
+    /// # let note: DocId = "notes/a".parse()?;
+    /// # node.open(&note, Kind::DOC)?;
+    /// let mut offloaded = node.lend(&note).unwrap();
+    /// offloaded.edit(|doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)));
+    /// assert_eq!(offloaded.edits().count(), 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn edits(&self) -> impl Iterator<Item = &Arc<Delta>> {
+        self.edits.iter().map(|(delta, _)| delta)
+    }
+
     pub(crate) fn author(&self) -> ReplicaId {
         self.author
     }

@@ -148,7 +148,13 @@ impl<D: Document> Node<D> {
         let theirs = link.wire.decode_version(entries)?;
         // Near the peer's memory limit, new documents are skipped. The next digest finds them again.
         let is_full = link.docs.charged_entries() > self.max_charged_entries() / 4 * 3;
-        if is_full && !link.docs.contains(&doc) || !self.admit_doc(id, &doc, kind) {
+        if is_full && !link.docs.contains(&doc) {
+            return Ok(());
+        }
+        if !self.admit_doc(id, &doc, kind) {
+            if !theirs.is_empty() {
+                self.report_other_kind(id, &doc, kind);
+            }
             return Ok(());
         }
         self.record_peer_version(now, id, &doc, kind, &theirs)?;
@@ -160,6 +166,21 @@ impl<D: Document> Node<D> {
         }
         self.compact_peer_doc(id, &doc);
         Ok(())
+    }
+
+    /// Reports that the peer has written a document of the same name and another kind, which cannot be merged.
+    fn report_other_kind(&mut self, id: LinkId, doc: &DocId, theirs: Kind) {
+        let is_written = !self.docs.version(doc).is_empty();
+        let may_know = self.links.get(&id).is_some_and(|link| link.scope.may_read(doc));
+        let Some(ours) = self.docs.kind(doc).filter(|_| is_written && may_know) else { return };
+        if ours != theirs && ours != Kind::DELETED && theirs != Kind::DELETED {
+            let (ours, theirs) = (ours.describe(), theirs.describe());
+            self.refuse(
+                id,
+                doc,
+                &format!("the document is {ours} here, but {theirs} at the peer; it is unchanged"),
+            );
+        }
     }
 
     /// Records an announced version, and schedules what follows: our own Have, a delta, or a request.

@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::{Dot, ReplicaId};
-use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
 use crate::dots::{Changes, Cx, DotStore};
 
 use super::{Total, Totals};
@@ -22,7 +22,8 @@ use super::{Total, Totals};
 /// | transfer 2 to C | take 2 | both apply, and A cannot spend the transferred rights again |
 ///
 /// The counter cannot be cleared, because other replicas may be using their rights. For the same reason, a
-/// map does not remove a key that holds a bounded counter. Each operation takes `O(replicas)` time.
+/// map does not remove a key that holds a bounded counter. Each operation takes time proportional to the
+/// number of replicas, and of pairs of them that have transferred rights.
 ///
 /// Source: Balegas and others, "Extending eventually consistent cloud databases for enforcing numeric
 /// invariants", 2015, which builds on the escrow method of O'Neil, 1986.
@@ -126,6 +127,7 @@ impl<const MIN: i64> BoundedCounter<MIN> {
     pub fn take(&mut self, n: u64, cx: &mut Cx) -> Result<(), NotEnoughRights> {
         self.check(n, cx)?;
         if n > 0 {
+            cx.spend_rights();
             self.update(cx, |account| account.taken = account.taken.saturating_add(n));
         }
         Ok(())
@@ -146,7 +148,8 @@ impl<const MIN: i64> BoundedCounter<MIN> {
     /// ```
     pub fn transfer(&mut self, n: u64, to: ReplicaId, cx: &mut Cx) -> Result<(), NotEnoughRights> {
         self.check(n, cx)?;
-        if n > 0 && to != cx.author() {
+        if n > 0 && !cx.holds_rights_of(to) {
+            cx.spend_rights();
             self.update(cx, |account| {
                 let sent = account.sent.entry(to).or_default();
                 *sent = sent.saturating_add(n);
@@ -181,14 +184,33 @@ impl<const MIN: i64> BoundedCounter<MIN> {
     /// assert_eq!((a.value().rights(me), a.value().rights(you)), (5, 0));
     /// ```
     pub fn rights(&self, replica: ReplicaId) -> u64 {
+        self.rights_of(|holder| holder == replica)
+    }
+
+    /// Returns the rights of a site, which all of its replica ids share. In a document of a `Peer`, pass
+    /// `Peer::site`; the rights of a single id mean nothing there, because each start takes a new one.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
+    /// let site = 7 << 64;
+    /// let mut a: Replica<BoundedCounter> = Replica::new(ReplicaId::from_u128(site + 1));
+    /// a.update(0, |stock, cx| stock.add(5, cx));
+    /// assert_eq!(a.value().site_rights(ReplicaId::from_u128(site)), 5);
+    /// ```
+    pub fn site_rights(&self, site: ReplicaId) -> u64 {
+        self.rights_of(|holder| holder.has_site(site))
+    }
+
+    /// The combined rights of a group of replicas. One of them may have spent those of another.
+    fn rights_of(&self, is_in_group: impl Fn(ReplicaId) -> bool) -> u64 {
         let mut rights: i128 = 0;
         for (dot, account) in self.0.lasts() {
-            if dot.replica == replica {
-                let sent = account.sent.values().fold(0u128, |sum, n| sum.saturating_add(u128::from(*n)));
-                rights += i128::from(account.added) - i128::from(account.taken);
-                rights = rights.saturating_sub(i128::try_from(sent).unwrap_or(i128::MAX));
-            } else {
-                rights += i128::from(account.sent.get(&replica).copied().unwrap_or(0));
+            let is_own = is_in_group(dot.replica);
+            if is_own {
+                rights = rights.saturating_add(account.net());
+            }
+            for (_, n) in account.sent.iter().filter(|(to, _)| is_in_group(**to) != is_own) {
+                rights = rights.saturating_add(if is_own { -i128::from(*n) } else { i128::from(*n) });
             }
         }
         u64::try_from(rights.max(0)).unwrap_or(u64::MAX)
@@ -209,7 +231,7 @@ impl<const MIN: i64> BoundedCounter<MIN> {
     }
 
     fn check(&self, want: u64, cx: &Cx) -> Result<(), NotEnoughRights> {
-        let have = self.rights(cx.author());
+        let have = self.rights_of(|holder| cx.holds_rights_of(holder));
         if want > have { Err(NotEnoughRights { have, want }) } else { Ok(()) }
     }
 
@@ -244,6 +266,10 @@ impl<const MIN: i64> DotStore for BoundedCounter<MIN> {
 impl<const MIN: i64> Encode for BoundedCounter<MIN> {
     fn encode(&self, w: &mut Writer) {
         self.0.encode(w);
+    }
+
+    fn write_type_name(name: &mut TypeName) {
+        name.with_number("BoundedCounter", MIN);
     }
 }
 

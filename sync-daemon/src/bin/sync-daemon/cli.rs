@@ -11,6 +11,7 @@ mod json;
 mod log;
 mod path;
 mod session;
+mod typed;
 mod values;
 mod watch;
 
@@ -79,7 +80,9 @@ enum Command {
     Watch(watch::WatchArgs),
     /// Set values in a document
     Put(values::PutArgs),
-    /// Remove values from a document
+    /// Add to a document that is a counter or a set
+    Add(typed::AddArgs),
+    /// Remove values from a document, or members from a set
     Rm(values::RmArgs),
     /// Edit a text field of a document
     Edit(edit::EditArgs),
@@ -122,6 +125,7 @@ pub(crate) async fn run(args: Args) -> u8 {
         Command::Get(args) => inspect::get(args).await,
         Command::Watch(args) => watch::watch(args).await,
         Command::Put(args) => values::put(args).await,
+        Command::Add(args) => typed::add(args).await,
         Command::Rm(args) => values::rm(args).await,
         Command::Edit(args) => edit::edit(args).await,
         Command::Delete(args) => inspect::delete(args).await,

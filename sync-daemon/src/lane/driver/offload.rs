@@ -11,7 +11,8 @@ use crdt::sync::{DocId, Kind, Lent, Millis, OpenError};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::{Command, Driver};
+use super::write_ahead::Reply;
+use super::{Command, Driver, Publish};
 use crate::error::PeerError;
 use crate::platform;
 
@@ -46,6 +47,8 @@ impl SlowDocs {
 enum After {
     /// Give the document back, then call this.
     Call(Box<dyn FnOnce() + Send>),
+    /// Give the document back once its edits are on disk, then call this.
+    WriteAhead(Reply),
     /// Roll back a refused edit, then do what the function makes of the error.
     RollBack(Rollback, Refuse),
 }
@@ -84,7 +87,7 @@ impl Driver {
         now: Millis,
         id: &DocId,
         kind: Kind,
-        edit: impl FnOnce(&mut AnyDoc) -> R + Send + 'static,
+        edit: impl FnOnce(&mut AnyDoc) -> (R, Publish) + Send + 'static,
         answer: oneshot::Sender<Result<R, PeerError>>,
     ) -> Result<(), OpenError> {
         self.node.edit(now, id, kind, |_| ())?; // checks whether editing is allowed
@@ -92,7 +95,10 @@ impl Driver {
         let work = move |lent: &mut Lent<AnyDoc>| match catch_unwind(AssertUnwindSafe(|| {
             lent.try_edit(has_store, edit)
         })) {
-            Ok(Ok(value)) => After::answer(answer, Ok(value)),
+            Ok(Ok((value, Publish::AtOnce))) => After::answer(answer, Ok(value)),
+            Ok(Ok((value, Publish::WhenDurable))) => {
+                After::WriteAhead(Box::new(|stored| drop(answer.send(stored.map(|()| value)))))
+            }
             Ok(Err(rollback)) => {
                 After::RollBack(rollback, Box::new(|error| After::answer(answer, Err(error))))
             }
@@ -186,13 +192,14 @@ impl Driver {
     /// Returns a document to the node, and resumes the work that waited for it.
     pub(super) fn finish_work(&mut self, now: Millis, finished: Finished) {
         let Finished { lent, took, after } = finished;
+        let id = lent.id().clone();
+        self.slow_docs.record(&id, took);
         let after = match after {
+            Some(After::WriteAhead(reply)) => return self.write_ahead(now, lent, reply),
             Some(After::RollBack(rollback, refuse)) => return self.roll_back(lent, rollback, refuse),
             Some(After::Call(after)) => Some(after),
             None => None,
         };
-        let id = lent.id().clone();
-        self.slow_docs.record(&id, took);
         self.node.give_back(now, lent);
         if let Some(after) = after {
             after();

@@ -69,7 +69,9 @@ impl Refusal {
     pub(crate) fn not_yjs(kind: Kind) -> Self {
         match kind {
             Kind::DELETED => Code::Deleted.because("the document was deleted"),
-            Kind::DOC | Kind::AUTOMERGE => Code::OtherKind.because("it is not a Yjs document here"),
+            Kind::DOC | Kind::AUTOMERGE | Kind::TYPED => {
+                Code::OtherKind.because("it is not a Yjs document here")
+            }
             // The store reports an unknown kind for a document that it cannot read.
             _ => Code::Retry.because("the document cannot be read at the moment"),
         }

@@ -1,11 +1,11 @@
-//! A short-lived replica of one document, synced with a daemon. `put`, `rm`, `edit` and `watch` use it.
+//! A short-lived replica of one document, synced with a daemon. The commands that write and `watch` use it.
 
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Args;
-use crdt::doc::Value;
-use crdt::sync::{DocId, Interest, Kind};
+use crdt::doc::{AnyDoc, Value};
+use crdt::sync::{DocId, Document, Interest, Kind};
 use crdt::{Doc, VersionVector};
 use hyper::{Method, StatusCode};
 use sync_daemon::{Event, Outcome, Peer, PeerConfig, PeerError, Phase, Token, WriteConcern};
@@ -50,11 +50,27 @@ pub(super) struct Session {
 impl Session {
     /// Opens a session that only follows the document.
     pub(super) async fn open_for_reading(doc: &str, client: Client) -> anyhow::Result<Session> {
-        Session::open(doc, WriteArgs { disks: WriteConcern::N(1), client }).await
+        Session::connect(doc, WriteArgs { disks: WriteConcern::N(1), client }).await
+    }
+
+    /// Opens a session for a [`Doc`], which need not exist yet.
+    pub(super) async fn open(doc: &str, args: WriteArgs) -> anyhow::Result<Session> {
+        let session = Session::connect(doc, args).await?;
+        if session.kind().await? == Some(Kind::TYPED) {
+            bail!(
+                "{} is a typed document without named fields; a counter or a set is changed with `add` and `rm`",
+                session.doc
+            );
+        }
+        session.peer.open(&session.doc, Kind::DOC).await?;
+        Ok(session)
     }
 
     /// Connects to the daemon and waits for its current version of the document.
-    pub(super) async fn open(doc: &str, WriteArgs { disks, client }: WriteArgs) -> anyhow::Result<Session> {
+    pub(super) async fn connect(
+        doc: &str,
+        WriteArgs { disks, client }: WriteArgs,
+    ) -> anyhow::Result<Session> {
         let doc: DocId = doc.parse()?;
         for (prefix, library) in [("automerge:", "Automerge"), ("yjs/", "Yjs")] {
             if doc.as_str().starts_with(prefix) {
@@ -84,7 +100,6 @@ impl Session {
             ..PeerConfig::app("command line", client.address(), Interest::one(doc.clone()))
         };
         let peer = Peer::start(config).await?;
-        peer.open(&doc, Kind::DOC).await?;
         let mut events = peer.events();
         let rejected = async {
             loop {
@@ -129,6 +144,11 @@ impl Session {
         &self.doc
     }
 
+    /// The kind of the document, or `None` if it does not exist.
+    pub(super) async fn kind(&self) -> anyhow::Result<Option<Kind>> {
+        Ok(self.peer.read_any(&self.doc, AnyDoc::kind).await?)
+    }
+
     /// Fails if a parent of one of these paths exists and is not a map.
     pub(super) async fn check_parents(&self, paths: Vec<String>) -> anyhow::Result<()> {
         let find_non_map = move |doc: &Doc| {
@@ -144,16 +164,27 @@ impl Session {
         Ok(())
     }
 
-    /// Applies an edit, waits until enough daemons have it on disk, and prints its token for `get --covers`.
+    /// Like [`write_any`](Self::write_any), for a [`Doc`].
     pub(super) async fn write<R: Send + 'static>(
         &self,
         edit: impl FnOnce(&mut Doc, u64) -> R + Send + 'static,
     ) -> anyhow::Result<R> {
+        self.write_any(Kind::DOC, |doc, now| Ok(edit(doc.as_doc_mut().ok_or(PeerError::OtherKind)?, now)))
+            .await
+    }
+
+    /// Applies an edit, waits until enough daemons have it on disk, and prints its token for `get --covers`.
+    pub(super) async fn write_any<R: Send + 'static>(
+        &self,
+        kind: Kind,
+        edit: impl FnOnce(&mut AnyDoc, u64) -> anyhow::Result<R> + Send + 'static,
+    ) -> anyhow::Result<R> {
         let before = self.peer.version(&self.doc).await?;
-        let written = self.peer.edit(&self.doc, edit).await?;
+        let written = self.peer.edit_any(&self.doc, kind, edit).await?;
+        let value = written.value?;
         if written.version == before {
             outln!("nothing to change in {}", self.doc)?;
-            return Ok(written.value);
+            return Ok(value);
         }
         let (disks, timeout) = (self.disks, self.client.timeout());
         let concern = if disks == 1 { WriteConcern::Local } else { WriteConcern::N(disks) };
@@ -193,7 +224,7 @@ impl Session {
         // If the output fails, the error must say that the write has succeeded, so that nobody repeats it.
         let saved = format!("saved in {}, durable at {durable_at}", self.doc);
         output::line(&saved).and_then(|()| outln!("token {}", Token::from(new))).context(saved)?;
-        Ok(written.value)
+        Ok(value)
     }
 
     /// Completes, with the reason, once the daemon has received all writes and reports that it cannot store

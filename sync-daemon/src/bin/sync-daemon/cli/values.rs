@@ -3,10 +3,12 @@
 use clap::Args;
 use crdt::Doc;
 use crdt::doc::Scalar;
+use crdt::sync::Kind;
+use sync_daemon::builtin::Change;
 
-use super::SUCCESS;
 use super::path::{normalize, with_parent};
 use super::session::{Session, WriteArgs};
+use super::{SUCCESS, typed};
 
 #[derive(Debug, Args)]
 #[command(after_help = r#"Examples:
@@ -31,14 +33,15 @@ pub(crate) struct PutArgs {
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Example:
+Examples:
   sync-daemon rm notes/a title form/age
+  sync-daemon rm tags/a red
 
 To delete a whole document, use `delete`.")]
 pub(crate) struct RmArgs {
     /// Name of the document
     doc: String,
-    /// Values to remove: key or map/key
+    /// Values to remove: key or map/key. If the document is a set, its members
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<String>,
     #[command(flatten)]
@@ -61,7 +64,10 @@ pub(crate) async fn put(args: PutArgs) -> anyhow::Result<u8> {
 }
 
 pub(crate) async fn rm(args: RmArgs) -> anyhow::Result<u8> {
-    let session = Session::open(&args.doc, args.write).await?;
+    let session = Session::connect(&args.doc, args.write).await?;
+    if session.kind().await? == Some(Kind::TYPED) {
+        return typed::change(&session, None, Change::Remove, args.paths).await;
+    }
     let paths: Vec<String> = args.paths.iter().map(|path| normalize(path)).collect();
     let write = move |doc: &mut Doc, now| {
         doc.transact(now, |tx| {

@@ -7,13 +7,14 @@ use clap::Args;
 use crdt::doc::{Patch, TreePatch, Value};
 use crdt::sync::Kind;
 use crdt::text::TextPatch;
+use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use serde_json::json;
 use sync_daemon::Event;
 use tokio::sync::broadcast::error::RecvError;
 
-use super::SUCCESS;
 use super::client::Client;
 use super::session::Session;
+use super::{SUCCESS, typed};
 use crate::output::{self, errln};
 
 #[derive(Debug, Args)]
@@ -21,6 +22,8 @@ use crate::output::{self, errln};
 Examples:
   sync-daemon watch notes/a
   sync-daemon watch notes/a --json --count 1
+
+For a counter, a set or another typed document, each change is printed as the whole new value.
 
 Without --count or --for, the command runs until you press Ctrl-C or the document is deleted.")]
 pub(crate) struct WatchArgs {
@@ -42,9 +45,8 @@ pub(crate) struct WatchArgs {
 pub(crate) async fn watch(args: WatchArgs) -> anyhow::Result<u8> {
     let session = Session::open_for_reading(&args.doc, args.client.clone()).await?;
     let mut events = session.peer().events();
-    // This fails if the document is already deleted, in which case no event would report it.
-    session.peer().open(session.doc(), Kind::DOC).await?;
-    session.peer().patches(session.doc()).await?;
+    let mut source = Source::Absent;
+    source.poll(&session, args.json).await?; // what the document has now is not a change
     let until = args.r#for.and_then(|secs| Duration::try_from_secs_f64(secs).ok());
     let end = tokio::time::sleep(until.unwrap_or(Duration::from_secs(u32::MAX.into())));
     tokio::pin!(end);
@@ -60,11 +62,10 @@ pub(crate) async fn watch(args: WatchArgs) -> anyhow::Result<u8> {
                 let left = args
                     .count
                     .map_or(usize::MAX, |count| usize::try_from(count - seen).unwrap_or(usize::MAX));
-                for patch in session.peer().patches(session.doc()).await?.iter().take(left) {
-                    if args.json {
-                        output::json_line(&patch_to_json(patch))?;
-                    } else {
-                        output::line(&patch_to_line(patch))?;
+                for change in source.poll(&session, args.json).await?.iter().take(left) {
+                    match change {
+                        Line::Text(text) => output::line(text)?,
+                        Line::Json(json) => output::json_line(json)?,
                     }
                     seen += 1;
                 }
@@ -83,6 +84,66 @@ pub(crate) async fn watch(args: WatchArgs) -> anyhow::Result<u8> {
     }
     session.peer().shutdown().await;
     Ok(SUCCESS)
+}
+
+/// One change, ready to be printed.
+enum Line {
+    Text(String),
+    Json(serde_json::Value),
+}
+
+/// Where the changes come from, which depends on the kind of the document.
+enum Source {
+    /// The document does not exist yet.
+    Absent,
+    /// A [`Doc`] that records patches.
+    Patches,
+    /// A typed document, with its last value.
+    Values(Option<serde_json::Value>),
+}
+
+impl Source {
+    /// Returns the changes since the last call.
+    async fn poll(&mut self, session: &Session, json: bool) -> anyhow::Result<Vec<Line>> {
+        let (peer, doc) = (session.peer(), session.doc());
+        if matches!(self, Source::Absent) {
+            match session.kind().await? {
+                None => return Ok(Vec::new()),
+                Some(Kind::TYPED) => *self = Source::Values(None),
+                Some(_) => {}
+            }
+        }
+        let patches = match self {
+            Source::Values(last) => {
+                let value = typed::value(session).await?.filter(|value| last.as_ref() != Some(value));
+                let Some(value) = value else { return Ok(Vec::new()) };
+                let value = last.insert(value);
+                return Ok(vec![Line::Json(if json {
+                    json!({"path": "", "value": value})
+                } else {
+                    value.clone()
+                })]);
+            }
+            Source::Patches => peer.patches(doc).await?,
+            Source::Absent => {
+                *self = Source::Patches;
+                // This fails if the document is already deleted, in which case no event would report it.
+                peer.edit(doc, |doc, _| start_recording(doc)).await?.value?
+            }
+        };
+        let to_line =
+            |patch| if json { Line::Json(patch_to_json(patch)) } else { Line::Text(patch_to_line(patch)) };
+        Ok(patches.iter().map(to_line).collect())
+    }
+}
+
+/// Makes a document record its patches, and returns those that lead to its current content.
+fn start_recording(doc: &mut Doc) -> Result<Vec<Patch>, crdt::ApplyError> {
+    doc.record_patches();
+    let mut copy = Doc::new(ReplicaId::MIN);
+    copy.record_patches();
+    copy.apply(&doc.delta_since(&VersionVector::new()))?;
+    Ok(copy.take_patches())
 }
 
 fn patch_to_line(patch: &Patch) -> String {

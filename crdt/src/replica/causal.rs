@@ -1,0 +1,34 @@
+//! A [`Replica`] whose changes are delivered in causal order, as those of a typed document are.
+//!
+//! The removal log serves `delta_since`, and removals that overtake what they remove. Neither occurs here, so
+//! the log is kept empty, and a snapshot holds only the live values. Tombstones inside the value stay.
+
+use super::{Change, Replica};
+use crate::clock::id::ReplicaId;
+use crate::dots::{Cx, DotStore, RemovalLog};
+
+impl<T: DotStore> Replica<T> {
+    /// Edits the value as `author`.
+    pub(crate) fn edit_in_order<R>(
+        &mut self,
+        author: ReplicaId,
+        now_ms: u64,
+        edit: impl FnOnce(&mut T, &mut Cx) -> R,
+    ) -> (Change<T>, R) {
+        self.author = author;
+        let edited = self.edit_with(now_ms, edit);
+        self.removals = RemovalLog::default();
+        edited
+    }
+
+    /// Applies a change whose dependencies have been applied.
+    pub(crate) fn apply_in_order(&mut self, change: &Change<T>) {
+        self.apply(change);
+        self.removals = RemovalLog::default();
+    }
+
+    /// Joins a whole state. Unlike `merge`, this does not need the removal log of `other`.
+    pub(crate) fn join_state(&mut self, other: &Self) {
+        self.join(&other.value, &other.seen, &RemovalLog::default(), other.clock);
+    }
+}

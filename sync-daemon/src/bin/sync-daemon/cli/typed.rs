@@ -1,0 +1,80 @@
+//! The `add` command, and the parts of `rm` and `watch` that deal with typed documents.
+
+use anyhow::{Context, bail};
+use clap::Args;
+use crdt::doc::AnyDoc;
+use crdt::sync::Kind;
+use sync_daemon::builtin::{self, Change};
+
+use super::SUCCESS;
+use super::session::{Session, WriteArgs};
+use crate::output::escape;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  sync-daemon add --type counter likes/a 5
+  sync-daemon add likes/a -2
+  sync-daemon add --type set tags/a red green
+  sync-daemon rm tags/a red
+
+The document is a single counter or set. To write to a document with named fields, use `put`.")]
+pub(crate) struct AddArgs {
+    /// Name of the document
+    doc: String,
+    /// The number to add to a counter, or the members to add to a set
+    #[arg(required = true, value_name = "VALUE", allow_negative_numbers = true)]
+    values: Vec<String>,
+    /// Type of the document, which is needed to create it: counter (a PnCounter), set (an add-wins set of
+    /// strings), or the Rust name of another built-in type, such as GCounter
+    #[arg(long, value_name = "TYPE", value_parser = parse_type)]
+    r#type: Option<String>,
+    #[command(flatten)]
+    write: WriteArgs,
+}
+
+fn parse_type(text: &str) -> Result<String, String> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        "counter" => Ok("PnCounter".to_owned()),
+        "set" => Ok("AwSet<String>".to_owned()),
+        _ if builtin::is_built_in(text) => Ok(text.trim().to_owned()),
+        _ => Err("expected counter, set, or a built-in type such as GCounter or 'RwSet<u64>'".to_owned()),
+    }
+}
+
+pub(crate) async fn add(args: AddArgs) -> anyhow::Result<u8> {
+    let session = Session::connect(&args.doc, args.write).await?;
+    change(&session, args.r#type, Change::Add, args.values).await
+}
+
+/// Changes a counter or a set. Without `type_name`, the document must exist.
+pub(super) async fn change(
+    session: &Session,
+    type_name: Option<String>,
+    change: Change,
+    words: Vec<String>,
+) -> anyhow::Result<u8> {
+    let name = escape(session.doc().as_str());
+    if session.kind().await? == Some(Kind::DOC) {
+        bail!("{name} has named fields, and is not a counter or a set; write to it with `put` or `edit`");
+    }
+    session.peer().open(session.doc(), Kind::TYPED).await?;
+    let recorded = |doc: &AnyDoc| doc.as_typed()?.type_name().map(ToOwned::to_owned);
+    let Some(type_name) = type_name.or(session.peer().read_any(session.doc(), recorded).await?.flatten())
+    else {
+        bail!("{name} does not exist; to create it, pass --type counter or --type set");
+    };
+    let edit = move |doc: &mut AnyDoc, now| {
+        let doc = doc.as_typed_mut().context("it is not a typed document")?;
+        builtin::change(doc, now, &type_name, change, &words).context(format!("cannot change {name}"))
+    };
+    session.write_any(Kind::TYPED, edit).await?;
+    Ok(SUCCESS)
+}
+
+/// The current value of the session's document as JSON, or `None` if it has none.
+pub(super) async fn value(session: &Session) -> anyhow::Result<Option<serde_json::Value>> {
+    let json = session.peer().read_any(session.doc(), |doc| doc.as_typed().map(builtin::to_json)).await?;
+    let json = json.flatten().transpose().with_context(|| format!("cannot show {}", session.doc()))?;
+    json.flatten().map(|json| super::json::parse_document(&json)).transpose()
+}
