@@ -276,6 +276,18 @@ impl ListMut<'_> {
         element.is_some()
     }
 
+    /// Deletes the element at `index`. For now this is the same as [`remove`](Self::remove).
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.list("days").push("Monday"));
+    /// assert!(doc.transact(1, |tx| tx.list("days").delete(0)));
+    /// ```
+    pub fn delete(&mut self, index: usize) -> bool {
+        self.remove(index)
+    }
+
     /// Moves the element at `from` to the index `to`; past the end, to the end. Returns whether there was one.
     ///
     /// ```

@@ -97,6 +97,55 @@ impl MapMut<'_> {
         }
     }
 
+    /// Deletes a key. For now this is the same as [`remove`](Self::remove).
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.create_map("form").put("name", "Ada"));
+    /// doc.transact(1, |tx| tx.delete("form"));
+    /// assert_eq!(doc.get("/form"), None);
+    /// ```
+    pub fn delete(&mut self, key: &str) {
+        self.remove(key);
+    }
+
+    /// The map under a key. It is not kept while it is empty yet.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.create_map("a").put("b", 1));
+    /// assert!(doc.get("/a").is_some());
+    /// ```
+    pub fn create_map(&mut self, key: &str) -> MapMut<'_> {
+        self.map(key)
+    }
+
+    /// The list under a key. It is not kept while it is empty yet.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.create_list("a").push(1));
+    /// assert!(doc.get("/a").is_some());
+    /// ```
+    pub fn create_list(&mut self, key: &str) -> ListMut<'_> {
+        self.list(key)
+    }
+
+    /// The text under a key. It is not kept while it is empty yet.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.create_text("a").insert(0, "b"));
+    /// assert!(doc.get("/a").is_some());
+    /// ```
+    pub fn create_text(&mut self, key: &str) -> TextMut<'_> {
+        self.text(key)
+    }
+
     /// The text under a key.
     ///
     /// ```
