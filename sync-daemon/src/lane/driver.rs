@@ -335,8 +335,8 @@ impl Driver {
         let now = self.now();
         let has_just_failed = !self.store_failed && store.state.health().has_failed();
         for (doc, version) in store.state.take_durable(self.lane) {
-            self.finish_write_ahead(now, &doc, &version);
             let _ = self.events.send(Event::Durable { doc: doc.clone(), version: version.clone() });
+            self.finish_write_ahead(now, &doc, &version);
             self.waiters.mark_changed(doc.clone());
             self.node.handle(now, Input::Durable { doc: doc.clone(), version });
             self.check_restored(&doc);

@@ -207,7 +207,7 @@ async fn every_family_survives_a_partition_and_a_killed_daemon() {
         let size = app.read_any(&doc("recipe"), size).await.unwrap().unwrap();
         assert!(size < 24 * 20_000 / 2, "snapshots have left {size} bytes");
     }
-    let node = json!({"value": null});
+    let node = json!({"value": false});
     for address in addresses.map(|address| address.to_string()) {
         for (name, value) in [
             ("counter", json!(8)),

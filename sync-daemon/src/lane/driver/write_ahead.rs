@@ -76,3 +76,45 @@ impl Driver {
         self.resume_waiting(now, doc);
     }
 }
+
+#[cfg(all(test, not(feature = "simulation")))]
+mod tests {
+    use crdt::counter::BoundedCounter;
+
+    use crate::{Peer, PeerConfig, PeerError};
+
+    #[tokio::test]
+    async fn no_rights_are_spent_after_the_store_has_failed() {
+        let (dir, stock) = (tempfile::tempdir().unwrap(), "stock".parse().unwrap());
+        let config = PeerConfig { data_dir: Some(dir.path().into()), ..PeerConfig::new("shop") };
+        let shop = Peer::start(config).await.unwrap();
+        shop.update(&stock, |stock: &mut BoundedCounter, cx| stock.add(5, cx)).await.unwrap();
+        shop.with(&stock, |driver, _| driver.fail_store()).await.unwrap();
+        let sale = shop.update(&stock, |stock: &mut BoundedCounter, cx| stock.take(1, cx)).await;
+        assert!(matches!(sale, Err(PeerError::Store(_))), "{sale:?}");
+        assert_eq!(shop.view(&stock, BoundedCounter::<0>::get).await.unwrap(), Some(5));
+    }
+
+    #[tokio::test]
+    async fn a_sale_ends_when_the_store_fails_or_the_document_is_deleted_meanwhile() {
+        for deletes in [false, true] {
+            let (dir, stock) = (tempfile::tempdir().unwrap(), "stock".parse().unwrap());
+            let config = PeerConfig { data_dir: Some(dir.path().into()), ..PeerConfig::new("shop") };
+            let shop = Peer::start(config).await.unwrap();
+            shop.update(&stock, |stock: &mut BoundedCounter, cx| stock.add(5, cx)).await.unwrap();
+            let sale = shop.update(&stock, |stock: &mut BoundedCounter, cx| stock.take(1, cx));
+            let disturb = async {
+                if deletes {
+                    shop.delete(&stock).await.unwrap();
+                } else {
+                    shop.with(&stock, |driver, _| driver.fail_store()).await.unwrap();
+                }
+            };
+            let (sale, ()) = tokio::join!(sale, disturb);
+            // The sale may have reached the disk before the store failed.
+            assert!(sale.is_ok() || !deletes && matches!(sale, Err(PeerError::Store(_))), "{sale:?}");
+            let left = shop.view(&stock, BoundedCounter::<0>::get).await.unwrap();
+            assert_eq!(left.is_none(), deletes);
+        }
+    }
+}
