@@ -36,10 +36,21 @@ pub(crate) fn schema(input: &DeriveInput) -> Result<TokenStream, Error> {
     let [reader, editor] = ["Ref", "Mut"].map(|what| format_ident!("{name}{what}"));
     let reads = fields.iter().map(|field| field.method(Side::Read));
     let edits = fields.iter().map(|field| field.method(Side::Edit));
+    let consumes = fields.iter().filter_map(|field| field.consuming_method(&fields));
     let levels = fields.iter().map(|field| {
         let ty = &field.field.ty;
         quote_spanned!(there(ty)=> <#ty as ::crdt::doc::schema::Field>::LEVELS)
     });
+    // A method that takes `self` cannot be reached through `Deref`.
+    let inherited =
+        (!fields.iter().any(|field| field.ident == "field" || field.ident == "into_field")).then(|| {
+            quote! {
+                /// Like `field`, but consumes this handle.
+                #vis fn into_field<T: ::crdt::doc::schema::Field>(self, name: &str) -> T::Mut<'a> {
+                    ::crdt::doc::schema::FieldMut::into_field::<T>(self.0, name)
+                }
+            }
+        });
     let idents = fields.iter().map(|field| field.ident);
     let reader_doc = format!("Reads a [`{name}`] in a document.");
     let editor_doc = format!("Edits a [`{name}`] in a document.");
@@ -60,8 +71,10 @@ pub(crate) fn schema(input: &DeriveInput) -> Result<TokenStream, Error> {
 
         #[automatically_derived]
         #[allow(dead_code)]
-        impl #editor<'_> {
+        impl<'a> #editor<'a> {
             #(#edits)*
+            #(#consumes)*
+            #inherited
         }
 
         #[automatically_derived]
@@ -165,6 +178,23 @@ impl<'a> FieldCode<'a> {
             },
         };
         quote!(#(#docs)* #doc #method)
+    }
+
+    /// The `into_` method for the field; `None` if one of `all` fields already has that name.
+    fn consuming_method(&self, all: &[FieldCode<'_>]) -> Option<TokenStream> {
+        let FieldCode { field: Field { vis, ty, .. }, ident, name } = self;
+        let method = format_ident!("into_{}", ident.unraw(), span = Span::call_site());
+        if all.iter().any(|field| field.ident.unraw() == method) {
+            return None;
+        }
+        let doc =
+            format!("Like `{}`, but consumes this handle, so that the result can outlive it.", ident.unraw());
+        Some(quote_spanned! {there(ty)=>
+            #[doc = #doc]
+            #vis fn #method(self) -> <#ty as ::crdt::doc::schema::Field>::Mut<'a> {
+                ::crdt::doc::schema::FieldMut::into_field::<#ty>(self.0, #name)
+            }
+        })
     }
 }
 

@@ -11,7 +11,11 @@
 //! | `tree.rs` | `TreeMut` |
 //! | `text.rs` | `TextMut` |
 //! | `marks.rs` | the rich-text methods of `TextMut` |
+//! | `getters.rs` | the methods that read through `Tx` and the handles |
+//! | `chain.rs` | the `into_` methods, which consume a handle |
 
+mod chain;
+mod getters;
 mod list;
 mod map;
 mod marks;
@@ -42,7 +46,8 @@ pub use text::TextMut;
 pub use tree::TreeMut;
 
 /// An open transaction of a [`Doc`]; see [`Doc::transact`]. It is the map of the document's roots: it has all methods
-/// of [`MapMut`], and can be passed wherever a `&mut MapMut` is expected.
+/// of [`MapMut`], and can be passed wherever a `&mut MapMut` is expected. Reading through it, as with
+/// [`get`](Self::get), shows the edits that it has made so far.
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId};
@@ -124,9 +129,15 @@ impl<'a> Place<'a> {
 
     /// The child `key` of this place. Panics beyond [`Doc::MAX_DEPTH`].
     pub(super) fn child(&mut self, key: Key) -> Place<'_> {
+        self.here().into_child(key)
+    }
+
+    /// Like [`child`](Self::child), but the result borrows the document for as long as this place did.
+    pub(super) fn into_child(mut self, key: Key) -> Place<'a> {
         // A deeper container could be created here, but no replica could decode it.
         assert!(self.path.depth() < Doc::MAX_DEPTH, "a document nests at most {} levels", Doc::MAX_DEPTH);
-        Place { doc: self.doc, stamp: self.stamp, path: self.path.child(key) }
+        self.path.push(key);
+        self
     }
 
     /// Like [`child`](Self::child), but first clears the containers of the same name that would hide the new

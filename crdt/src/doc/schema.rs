@@ -82,6 +82,32 @@
 //! the open transaction ([`FieldMut::read`]), and tells its place ([`FieldRef::pointer`]). A missing value reads as
 //! nothing: `None`, zero, lowered, empty. Values are [`trait@Plain`]: numbers, strings, your enums.
 //!
+//! # Keeping a handle
+//!
+//! A method such as `cards()` borrows the handle that it is called on, so that you can use that handle again.
+//! Each method that returns a handle also has a form with the prefix `into_`, which consumes the handle
+//! instead. Use that form to keep the end of a chain in a variable, or to return it from a function:
+//!
+//! ```
+//! use crdt::doc::schema::{Map, Schema, Text};
+//! # use crdt::{Doc, ReplicaId};
+//! #[derive(Schema)]
+//! struct Board {
+//!     cards: Map<Card>,
+//! }
+//! #[derive(Schema)]
+//! struct Card {
+//!     title: Text,
+//! }
+//! let mut doc = Doc::new(ReplicaId::from_u128(1));
+//! doc.transact(0, |tx| {
+//!     let mut title = tx.edit_as::<Board>().into_cards().into_entry("a").into_title();
+//!     title.insert(0, "milk");
+//!     title.insert(0, "Buy ");
+//! });
+//! assert_eq!(doc.get("/cards/a/title"), Some("Buy milk".into()));
+//! ```
+//!
 //! # Following one field
 //!
 //! Patches name places by JSON pointer, which every field has:
@@ -163,6 +189,8 @@ macro_rules! field {
     };
 }
 
+mod chain;
+mod getters;
 mod leaf;
 mod nested;
 mod plain;
@@ -418,14 +446,19 @@ impl<'a, F> FieldMut<'a, F> {
         FieldMut { place, field: PhantomData }
     }
 
-    fn child<T: Field>(&mut self, key: Key) -> T::Mut<'_> {
-        T::edit(FieldMut::new(self.place.child(key)))
+    /// The same field, borrowed from this handle.
+    fn reborrow(&mut self) -> FieldMut<'_, F> {
+        FieldMut::new(self.place.here())
+    }
+
+    fn into_child<T: Field>(self, key: Key) -> T::Mut<'a> {
+        T::edit(FieldMut::new(self.place.into_child(key)))
     }
 
     /// What is below, unless that is too deep for its fields to be edited.
-    fn found<T: Field>(&mut self, key: Key) -> Option<T::Mut<'_>> {
+    fn into_found<T: Field>(self, key: Key) -> Option<T::Mut<'a>> {
         let deepest = self.place.path().depth() + 1 + T::LEVELS;
-        (deepest <= Doc::MAX_DEPTH).then(|| self.child::<T>(key))
+        (deepest <= Doc::MAX_DEPTH).then(|| self.into_child::<T>(key))
     }
 
     /// Removes everything visible there, including what the type does not know. Concurrent edits stay. An element of
@@ -497,7 +530,7 @@ impl<F: Schema> FieldMut<'_, F> {
     /// assert_eq!(doc.get("/pages"), Some(3.into()));
     /// ```
     pub fn field<T: Field>(&mut self, name: &str) -> T::Mut<'_> {
-        self.child::<T>(Key::new(name, T::KIND.0))
+        self.reborrow().into_field::<T>(name)
     }
 }
 

@@ -122,7 +122,7 @@ impl<'a, T: Element> FieldRef<'a, List<T>> {
 }
 
 impl<T: Element> FieldMut<'_, List<T>> {
-    fn list(&mut self) -> ListMut<'_> {
+    pub(super) fn list(&mut self) -> ListMut<'_> {
         ListMut(self.place.here())
     }
 
@@ -142,8 +142,7 @@ impl<T: Element> FieldMut<'_, List<T>> {
     /// assert_eq!(doc.get("/days/0"), Some("Monday".into()));
     /// ```
     pub fn at(&mut self, index: usize) -> Option<T::Mut<'_>> {
-        let element = self.place.doc().element(self.place.path(), index)?;
-        self.found::<T>(Key::item(element, T::KIND.0))
+        self.reborrow().into_at(index)
     }
 
     /// Removes the element at `index`, with everything below it. Returns whether there was one.
@@ -196,8 +195,7 @@ impl<T: Container> FieldMut<'_, List<T>> {
     /// assert_eq!(doc.get("/blocks").unwrap().to_string(), r#"["above","below"]"#);
     /// ```
     pub fn insert(&mut self, index: usize) -> T::Mut<'_> {
-        let element = self.list().insert_container(index, T::KIND.0);
-        self.child::<T>(Key::item(element, T::KIND.0))
+        self.reborrow().into_insert(index)
     }
 
     /// Appends an empty element.
@@ -318,8 +316,7 @@ impl<T: Field> FieldMut<'_, Map<T>> {
     /// assert_eq!(doc.get("/ada"), Some(2.into()));
     /// ```
     pub fn get(&mut self, key: &str) -> Option<T::Mut<'_>> {
-        self.read().get(key)?;
-        self.found::<T>(Key::new(key, T::KIND.0))
+        self.reborrow().into_get(key)
     }
 
     /// Removes the field under a key, with everything below it. Concurrent edits stay; so does a field of another
@@ -425,9 +422,7 @@ impl<T: Schema> FieldMut<'_, Tree<T>> {
     /// assert_eq!(doc.get("/book/0/data/pages"), Some(12.into()));
     /// ```
     pub fn get(&mut self, node: NodeId) -> Option<T::Mut<'_>> {
-        let known =
-            self.place.container().and_then(|container| container.tree()).is_some_and(|tree| tree.has(node));
-        if known { self.found::<T>(Key::item(node, T::KIND.0)) } else { None }
+        self.reborrow().into_get(node)
     }
 
     /// Moves a node, with everything below it, below another, or to the top for `None`; this also restores a removed
