@@ -36,6 +36,7 @@
 //
 // state/      the replicated state: containers, lists, trees, marks, texts
 // edit/       transactions and the handles that edit each container type
+// transaction/  transactions that can fail, and the backup from which they are rolled back
 // read/       reading by JSON pointer, typed references, cursors, rich-text spans
 // merge/      computing, validating and applying deltas
 // encoding/   the bytes of deltas, snapshots, files and incremental saves
@@ -106,8 +107,6 @@ pub use read::tree::TreeView;
 #[allow(unused_imports, unreachable_pub)]
 pub use reconcile::*;
 pub use state::marks::Expand;
-#[allow(unused_imports, unreachable_pub)]
-pub use transaction::*;
 pub use undo::{UndoManager, UndoOptions};
 #[allow(unused_imports, unreachable_pub)]
 pub use utf16::*;
@@ -122,6 +121,7 @@ use merge::validate::Source;
 use state::container::Children;
 use state::marks::Indexes;
 use state::texts::Texts;
+use transaction::backup::BackupSlot;
 use undo::Inverses;
 
 /// One replica of a collaborative document.
@@ -131,9 +131,9 @@ use undo::Inverses;
 ///
 /// | to | use |
 /// |---|---|
-/// | edit | [`transact`](Self::transact) |
+/// | edit | [`transact`](Self::transact), [`try_transact`](Self::try_transact) |
 /// | read | [`get`](Self::get), [`value`](Self::value), [`text`](Self::text), [`read_as`](Self::read_as) |
-/// | sync | [`delta_since`](Replicated::delta_since), [`apply`](Replicated::apply) |
+/// | sync | [`delta_since`](Replicated::delta_since), [`apply`](Replicated::apply), [`merge`](Self::merge) |
 /// | observe changes | [`subscribe`](Self::subscribe), [`conflicts`](Self::conflicts) |
 /// | save and load | [`save`](Self::save), [`load`](Self::load), [`save_incremental`](Self::save_incremental) |
 /// | read past versions | [`keep_history`](Self::keep_history), [`at`](Self::at), [`diff`](Self::diff) |
@@ -177,6 +177,8 @@ pub struct Doc {
     observers: Observers,
     /// The deltas applied since [`keep_history`](Self::keep_history) was called, if it was.
     history: Option<Box<History>>,
+    /// What [`try_transact`](Self::try_transact) needs for a rollback, once it has been called.
+    backup: BackupSlot,
     #[cfg(feature = "sync")]
     lineage: Lineage,
 }
@@ -196,6 +198,7 @@ impl Doc {
             marks: Indexes::new(),
             observers: Observers::default(),
             history: None,
+            backup: BackupSlot::default(),
             #[cfg(feature = "sync")]
             lineage: Lineage::default(),
         }
@@ -237,7 +240,8 @@ impl Doc {
     /// `now_ms` is the wall clock time in milliseconds since the Unix epoch. It decides which of two
     /// concurrent writes or moves wins, and orders log entries. Convergence does not depend on it.
     ///
-    /// Edits take effect at once. If `edit` panics, those that it has already made are kept.
+    /// Edits take effect at once. If `edit` panics, those that it has already made are kept. Use
+    /// [`try_transact`](Self::try_transact) for a transaction that can fail and leave nothing behind.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -276,11 +280,17 @@ impl Doc {
     ) -> R {
         self.observers.begin_transaction(origin, now_ms);
         let result = self.run(now_ms, edit);
+        self.report_transaction(origin, now_ms);
+        result.unwrap_or_else(|panic| resume_unwind(panic))
+    }
+
+    /// Passes a finished transaction to the undo log and the subscribers.
+    #[inline]
+    fn report_transaction(&mut self, origin: &str, now_ms: u64) {
         if let Some(recorder) = self.observers.end_transaction(now_ms) {
             self.notify(Origin::Local(origin.into()), &recorder);
             self.observers.recycle(recorder);
         }
-        result.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
     /// Runs a transaction that bypasses the undo log, such as an undo or a redo. Returns its inverse.
@@ -322,6 +332,30 @@ impl Doc {
                 history.add(&delta);
             }
         }
+    }
+
+    /// Merges the edits of `other` that this document lacks. This is short for [`apply`](Replicated::apply)
+    /// with a delta of `other`, so subscribers see it as a remote change. The two documents must not have
+    /// made different edits under the same author; see [`fork`](Self::fork).
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// let mut draft = doc.fork(ReplicaId::from_u128(2));
+    /// doc.transact(1_000, |tx| tx.put("title", "Trip"));
+    /// draft.transact(1_000, |tx| tx.put("days", 3));
+    /// doc.merge(&draft)?;
+    /// assert_eq!(doc.value().to_string(), r#"{"days":3,"title":"Trip"}"#);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`ApplyError::Behind`] or [`ApplyError::Late`] if one document has
+    /// [garbage-collected](Self::collect_garbage) history that the other one's edits need, and
+    /// [`ApplyError::Refused`] if `other` has new edits under this document's author. The document is
+    /// unchanged.
+    pub fn merge(&mut self, other: &Doc) -> Result<Applied, ApplyError> {
+        self.apply(&other.delta_since(self.version()))
     }
 
     /// Calls `listener` after each transaction or merge that changes the visible content or creates a

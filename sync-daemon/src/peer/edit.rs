@@ -47,6 +47,44 @@ impl Peer {
         self.edit(doc, move |doc, now| doc.transact(now, edit)).await
     }
 
+    /// Like [`transact`](Self::transact), but `edit` can fail. If it returns an error or panics, none of its
+    /// edits are kept, stored or sent, and no subscriber is called. [`Doc::try_transact`] describes the cost.
+    ///
+    /// The outer result reports the errors of the peer, and the inner one holds the result of `edit`.
+    ///
+    /// ```
+    /// use crdt::doc::Tx;
+    /// use sync_daemon::{Peer, PeerConfig};
+    ///
+    /// fn book(tx: &mut Tx<'_>) -> Result<(), &'static str> {
+    ///     tx.counter("booked").add(2);
+    ///     if tx.counter("booked").get() > 3 { Err("the room is full") } else { Ok(()) }
+    /// }
+    ///
+    /// # tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap().block_on(async {
+    /// let peer = Peer::start(PeerConfig::new("alone, in memory")).await?;
+    /// let room = "rooms/a".parse()?;
+    /// let first = peer.try_transact(&room, book).await??;
+    /// let second = peer.try_transact(&room, book).await?;
+    /// assert_eq!(second.err(), Some("the room is full"));
+    /// assert_eq!(peer.version(&room).await?, first.version);
+    /// assert_eq!(peer.read(&room, |doc| doc.get("/booked")).await?, Some(Some(2.into())));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// [`PeerError::Panicked`] if `edit` panics, and otherwise as for [`transact`](Self::transact). The
+    /// document is unchanged.
+    pub async fn try_transact<R: Send + 'static, E: Send + 'static>(
+        &self,
+        doc: &DocId,
+        edit: impl FnOnce(&mut Tx<'_>) -> Result<R, E> + Send + 'static,
+    ) -> Result<Result<Written<R>, E>, PeerError> {
+        let Written { value, version } = self.edit(doc, move |doc, now| doc.try_transact(now, edit)).await?;
+        Ok(value.map(|value| Written { value, version }))
+    }
+
     /// Like [`transact`](Self::transact), for edits that need the whole document, such as
     /// [undo](crdt::doc::UndoManager).
     ///

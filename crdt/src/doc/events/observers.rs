@@ -8,7 +8,7 @@ pub(in crate::doc) mod checkpoint;
 
 use crate::clock::context::DotRanges;
 use crate::doc::conflicts::contested_dots;
-use crate::doc::undo::{Inverses, UndoLog};
+use crate::doc::undo::{Inverses, InversesEnd, UndoLog};
 use crate::dots::RemovalLog;
 
 use super::backlog::Backlog;
@@ -81,6 +81,22 @@ impl Observers {
             log.close(now_ms, inverses);
         }
         Some(recorder)
+    }
+
+    /// Where the inverses of the open undo step end, if the running transaction adds to them.
+    pub(in crate::doc) fn inverses_end(&mut self) -> Option<InversesEnd> {
+        Some(self.recorder.as_mut()?.inverses()?.end())
+    }
+
+    /// Stops recording a local transaction that has failed, and drops what was recorded. `end` is from the
+    /// start of the transaction.
+    pub(in crate::doc) fn abort_transaction(&mut self, now_ms: u64, end: Option<InversesEnd>) {
+        if let Some((inverses, end)) = self.recorder_mut().and_then(Recorder::inverses).zip(end) {
+            inverses.truncate(end);
+        }
+        if let Some(recorder) = self.end_transaction(now_ms) {
+            self.recycle(recorder);
+        }
     }
 
     /// Keeps a used recorder's allocation for the next transaction.
