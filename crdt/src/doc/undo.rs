@@ -17,7 +17,7 @@ use super::events::backlog::Backlog;
 use super::path::{Key, Name, Path};
 use super::state::tree::Spot as NodeSpot;
 
-pub(super) use inverse::{ElementContent, Inverse, Inverses};
+pub(super) use inverse::{ElementContent, Inverse, Inverses, InversesEnd};
 
 /// Which transactions an [`UndoManager`] tracks, and how it groups them into steps.
 ///

@@ -324,7 +324,7 @@ impl MapMut<'_> {
 /// # Ok::<(), crdt::ApplyError>(())
 /// ```
 #[derive(Debug)]
-pub struct CounterMut<'a>(Place<'a>);
+pub struct CounterMut<'a>(pub(super) Place<'a>);
 
 impl CounterMut<'_> {
     /// Adds `n`, which may be negative.
@@ -363,7 +363,7 @@ impl CounterMut<'_> {
 /// # Ok::<(), crdt::ApplyError>(())
 /// ```
 #[derive(Debug)]
-pub struct SetMut<'a>(Place<'a>);
+pub struct SetMut<'a>(pub(super) Place<'a>);
 
 impl SetMut<'_> {
     /// Adds a member.
@@ -415,7 +415,7 @@ impl SetMut<'_> {
 /// # Ok::<(), crdt::ApplyError>(())
 /// ```
 #[derive(Debug)]
-pub struct FlagMut<'a>(Place<'a>);
+pub struct FlagMut<'a>(pub(super) Place<'a>);
 
 impl FlagMut<'_> {
     /// Enables the flag.
@@ -460,7 +460,7 @@ impl FlagMut<'_> {
 /// assert_eq!(doc.get("/best"), Some(3.into()));
 /// ```
 #[derive(Debug)]
-pub struct ExtremeMut<'a>(Place<'a>);
+pub struct ExtremeMut<'a>(pub(super) Place<'a>);
 
 impl ExtremeMut<'_> {
     /// Sets a number; no event if it changes nothing.
@@ -495,7 +495,7 @@ impl ExtremeMut<'_> {
 /// # Ok::<(), crdt::ApplyError>(())
 /// ```
 #[derive(Debug)]
-pub struct LogMut<'a>(Place<'a>);
+pub struct LogMut<'a>(pub(super) Place<'a>);
 
 impl LogMut<'_> {
     /// Appends an entry after all present ones.

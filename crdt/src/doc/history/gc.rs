@@ -65,6 +65,7 @@ impl Doc {
         if self.forgotten().covers(&stable.meet(self.version())) {
             return;
         }
+        self.backup.clear();
         let cut = self.graph.forget(stable);
         if cut.is_empty() {
             return;
@@ -72,7 +73,7 @@ impl Doc {
         let events: DotRanges = cut.since(&VersionVector::new()).collect();
         let forgotten = self.removals.part(&events);
         self.texts.each(|path, text| text.forget(&cut, forgotten.removed(), &anchors(&self.root, path)));
-        if self.removals.forget_events(&cut) || !self.texts.is_empty() {
+        if self.removals.forget_events(&cut) || self.texts.iter().any(|(_, text)| text.is_written()) {
             self.expiring.merge(&stable.meet(self.version()));
         }
     }

@@ -257,6 +257,27 @@ pub(in crate::doc) struct Inverses {
     pub(super) grown: bool,
 }
 
+/// The end of some [`Inverses`] before a transaction that may fail. Of the inverses that are already there,
+/// a transaction changes only the last one.
+#[derive(Debug)]
+pub(in crate::doc) struct InversesEnd {
+    len: usize,
+    last: Option<Inverse>,
+}
+
+impl Inverses {
+    pub(in crate::doc) fn end(&self) -> InversesEnd {
+        InversesEnd { len: self.all.len(), last: self.all.last().cloned() }
+    }
+
+    /// Drops all that was noted since `end` was taken.
+    pub(in crate::doc) fn truncate(&mut self, end: InversesEnd) {
+        self.all.truncate(end.len.saturating_sub(1));
+        self.all.extend(end.last);
+        self.grown = false;
+    }
+}
+
 /// How many bytes of deleted text an inverse may have while it grows character by character: each new one may move
 /// the rest.
 const MAX_GROWN: usize = 4096;
