@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `observers.rs` | owns the subscribers, patch buffer and undo log of a document |
 //! | `recorder.rs` | records what a transaction or merge touches, and turns that into patches |
+//! | `recorder/visibility.rs` | adjusts the patches where a name now shows a container of another type |
 //! | `list_diff.rs`, `tree_diff.rs`, `marks_diff.rs` | compute the patches of lists and logs, trees, and marks |
 //! | `backlog.rs` | a buffer that can be checkpointed without copying |
 
@@ -28,7 +29,8 @@ use crate::types::tree::NodeId;
 use super::{Scalar, Value};
 
 /// One visible change to a document. Paths are JSON pointers (RFC 6901), as in [`Doc::get`](super::Doc::get).
-/// Applied in order, the patches of a change turn the old content into the new.
+/// Applied in order, the patches of a change turn the old content into the new; [`Value::apply_patch`] does that
+/// for plain data. Text positions are [`Extent`]s, which count characters, UTF-8 bytes and UTF-16 code units.
 ///
 /// ```
 /// use crdt::doc::Patch;

@@ -1,11 +1,9 @@
 //! [`Watched`]: patches say what changed, all of it, and nothing else. Whoever applies them to what was shown shows what is.
 
-use std::collections::BTreeMap;
 use std::sync::mpsc;
 
 use crdt::doc::{Change, ListMut, MapMut, Patch, Scalar, Tx, UndoManager, UndoOptions, Value};
 use crdt::testkit::{Deltas, Model, Pick};
-use crdt::text::TextPatch;
 use crdt::{Delta, Doc, VersionVector};
 
 use super::{id, same};
@@ -44,9 +42,9 @@ pub(super) fn changes(doc: &mut Doc, act: impl FnOnce(&mut Doc)) -> Vec<Change> 
 impl Watched {
     fn watch(&mut self, act: impl FnOnce(&mut Doc, &mut UndoManager)) {
         for Change { patches, .. } in changes(&mut self.doc, |doc| act(doc, &mut self.undo)) {
-            let before = tidy(&self.screen);
+            let before = self.screen.clone();
             for patch in &patches {
-                apply(&mut self.screen, patch);
+                assert_eq!(self.screen.apply_patch(patch), Ok(()), "{patch:?}");
                 // Within a list an index may have meant another element before, and a text that came and went
                 // covered a value.
                 if let Patch::Value { path, value } = patch
@@ -54,11 +52,7 @@ impl Watched {
                     && !path.contains("/todo/")
                     && !path.contains("/days/")
                 {
-                    assert_ne!(
-                        before.pointer(path),
-                        value.as_ref().map(tidy).as_ref(),
-                        "{patch:?} changes nothing"
-                    );
+                    assert_ne!(before.pointer(path), value.as_ref(), "{patch:?} changes nothing");
                 }
             }
         }
@@ -120,7 +114,7 @@ impl Model for Watched {
 
     fn invariant(&self) -> Result<(), String> {
         let shown = self.view();
-        same!(tidy(&self.screen), tidy(&shown));
+        same!(&self.screen, &shown);
         // Moves that lost leave placeholders, which do not count. (Of a move that came in part an element may show that
         // holds nothing yet.)
         let list = shown.pointer("/todo").and_then(Value::as_list).unwrap_or_default();
@@ -208,60 +202,5 @@ fn edit_list(list: &mut ListMut<'_>, a: u8, b: u8) {
         _ => {
             list.put(at, i64::from(a % 4));
         }
-    }
-}
-
-/// The place that a pointer means in what is shown, made where it is not, or where a plain value was.
-fn place<'a>(value: &'a mut Value, pointer: &str) -> &'a mut Value {
-    let nothing = || Value::Map(BTreeMap::new());
-    pointer.split('/').skip(1).fold(value, |value, key| {
-        if let Value::Scalar(_) = value {
-            *value = nothing();
-        }
-        match value {
-            Value::List(list) => &mut list[key.parse::<usize>().unwrap_or(usize::MAX)],
-            Value::Map(map) => map.entry(key.to_owned()).or_insert_with(nothing),
-            Value::Scalar(_) => unreachable!(),
-        }
-    })
-}
-
-fn apply(shown: &mut Value, patch: &Patch) {
-    let at = place(shown, patch.path());
-    match patch {
-        Patch::Text { patch, .. } => {
-            let mut text = at.as_str().unwrap_or_default().to_owned();
-            match patch {
-                TextPatch::Insert { pos, text: new } => text.insert_str(pos.utf8(), new),
-                TextPatch::Delete { pos, len } => {
-                    text.replace_range(pos.utf8()..(*pos + *len).utf8(), "");
-                }
-            }
-            *at = text.into();
-        }
-        Patch::List { index, removed, inserted, .. } => {
-            let mut list = at.as_list().unwrap_or_default().to_vec();
-            list.splice(*index..index + removed, inserted.iter().cloned());
-            *at = Value::List(list);
-        }
-        Patch::Value { value, .. } => *at = value.clone().unwrap_or(Value::Map(BTreeMap::new())),
-        other => unreachable!("no edit here leads to {other:?}"),
-    }
-}
-
-/// Without what is empty, as documents are shown; elements of lists stay.
-fn tidy(value: &Value) -> Value {
-    let is_empty = |value: &Value| match value {
-        Value::Map(map) => map.is_empty(),
-        Value::List(list) => list.is_empty(),
-        value => value.as_str() == Some(""),
-    };
-    match value {
-        Value::Map(map) => {
-            let entries = map.iter().map(|(key, value)| (key.clone(), tidy(value)));
-            Value::Map(entries.filter(|(_, value)| !is_empty(value)).collect())
-        }
-        Value::List(list) => Value::List(list.iter().map(tidy).collect()),
-        value => value.clone(),
     }
 }
