@@ -72,6 +72,11 @@ impl Delta {
         self.spans.iter().fold(0, |n, s| n.saturating_add(s.len()))
     }
 
+    /// For each author, the events that precede those in this delta.
+    pub(crate) fn base(&self) -> VersionVector {
+        self.spans.iter().filter(|span| span.after > 0).map(|span| (span.replica, span.after)).collect()
+    }
+
     /// Its approximate size in memory, in bytes.
     #[cfg(feature = "sync")]
     pub(crate) fn size(&self) -> usize {
@@ -334,6 +339,25 @@ pub trait Replicated {
     /// See [`ApplyError`]; the document is then unchanged.
     fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError>;
 
+    /// Returns a version that a replica must have reached before it can [`apply`](Self::apply) a delta.
+    ///
+    /// The result may be incomplete, but must not include events that the delta can be applied without. By
+    /// default, it has the events that precede the delta's spans. A `Doc` also finds the events of other
+    /// authors that the delta builds on.
+    ///
+    /// ```
+    /// use crdt::{Doc, ReplicaId, Replicated};
+    /// let [mut alice, mut bob, carol] = [1, 2, 3].map(|n| Doc::new(ReplicaId::from_u128(n)));
+    /// alice.transact(0, |tx| tx.put("title", "Draft"));
+    /// bob.apply(&alice.delta_since(bob.version()))?;
+    /// bob.transact(1, |tx| tx.put("title", "Final"));
+    /// assert_eq!(&carol.dependencies(&bob.delta_since(alice.version())), alice.version());
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    fn dependencies(&self, delta: &Delta) -> VersionVector {
+        delta.base()
+    }
+
     /// Applies a delta that this replica accepted earlier and has read back from its own storage. It skips the checks
     /// that earlier releases did not make, so that everything they stored still opens.
     ///
@@ -449,7 +473,7 @@ pub struct Applied {
 #[non_exhaustive]
 pub enum ApplyError {
     /// The delta depends on events that have not arrived yet. This is not a fault: request the missing
-    /// events.
+    /// events, or let a `doc::DeltaBuffer` hold the delta until they arrive.
     Missing,
     /// The delta's body cannot be decoded as this type of document. The sender is at fault.
     Invalid(DecodeError),

@@ -594,6 +594,11 @@ impl<'a> TopologicalSort<'a> {
 }
 
 impl Parents {
+    /// The parents of all events.
+    pub(crate) fn all(&self) -> impl Iterator<Item = Dot> + '_ {
+        self.0.iter().flat_map(|(_, parents)| parents.iter().copied())
+    }
+
     /// The version that `here` reaches with the ordered runs of events, leaving out those in `out` and all that build
     /// on them.
     pub(crate) fn without(&self, here: &VersionVector, ordered: &[Span], out: &DotRanges) -> VersionVector {

@@ -224,6 +224,10 @@ impl Replicated for AnyDoc {
         self.inner().whole_step(since, events)
     }
 
+    fn dependencies(&self, delta: &Delta) -> VersionVector {
+        self.inner().dependencies(delta)
+    }
+
     fn apply_stored(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
         self.inner_mut().apply_stored(delta)
     }
