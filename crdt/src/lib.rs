@@ -64,11 +64,14 @@
 //! | see which concurrent writes conflicted, which won and why | [`Doc::conflicts`], [`Change::conflicts`](doc::Change) |
 //! | undo and redo | [`UndoManager`](doc::UndoManager) |
 //! | keep a cursor in place while others type | [`Doc::cursor`], [`Doc::position`] |
+//! | keep a plain copy of a document up to date | [`Value::apply_patch`](doc::Value::apply_patch) |
+//! | connect an editor that counts UTF-16 code units, such as Quill | [`TextMut::replace_utf16`](doc::TextMut::replace_utf16), [`TextMut::apply_delta_utf16`](doc::TextMut::apply_delta_utf16), [`patches_to_delta_utf16`](doc::patches_to_delta_utf16) |
 //! | view, compare or fork past versions | [`Doc::keep_history`], [`Doc::at`], [`Doc::diff`], [`Doc::fork`] |
 //! | save and load a snapshot | [`Doc::save`], [`Doc::load`] |
 //! | save incrementally | [`Doc::save_incremental`], [`Doc::load_incremental`] |
 //! | let the later write win, or keep all concurrent values | [`MapMut::put`](doc::MapMut::put), [`MapMut::offer`](doc::MapMut::offer) |
 //! | exchange deltas with another replica | [`Replicated::delta_since`], [`Delta::to_bytes`], [`Replicated::apply`] |
+//! | apply deltas in any order | [`DeltaBuffer`](doc::DeltaBuffer) |
 //! | hold back edits from clocks that run ahead | [`Replicated::apply_until`]; `sync::Node::set_clock` |
 //! | know whether one replica has seen everything that another has | [`VersionVector`] |
 //! | draw the causal graph of events | [`EventGraph::to_dot`](graph::EventGraph::to_dot), [`to_mermaid`](graph::EventGraph::to_mermaid) |

@@ -127,6 +127,19 @@ impl<'a> TextSpan<'a> {
         self.range.clone()
     }
 
+    /// The same [range](Self::range) in UTF-16 code units. `O(log n)`.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.text("note").insert(0, "hi 👋"));
+    /// let span = doc.spans("note").unwrap().next().unwrap();
+    /// assert_eq!((span.range(), span.range_utf16()), (0..4, 0..5));
+    /// ```
+    pub fn range_utf16(&self) -> Range<usize> {
+        self.text.char_to_utf16(self.range.start)..self.text.char_to_utf16(self.range.end)
+    }
+
     /// The attributes of its characters.
     pub fn attributes(&self) -> &Attributes<'a> {
         &self.attributes
@@ -296,6 +309,7 @@ impl Doc {
 
     /// The text at a JSON pointer, or at a root, as a Quill delta: a list of `{"insert": …, "attributes": …}`.
     /// [`TextMut::apply_delta`](crate::doc::TextMut::apply_delta) applies it. `None` if nothing was ever written there.
+    /// It contains no lengths, so it suits editors of any unit.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, doc::Expand};
