@@ -480,6 +480,10 @@ impl Replicated for Doc {
         self.verify_snapshot(delta)
     }
 
+    fn dependencies(&self, delta: &Delta) -> VersionVector {
+        buffer::dependencies::of(delta)
+    }
+
     fn apply_stored(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
         self.apply_from(delta, u64::MAX, Source::Storage)
     }

@@ -41,6 +41,8 @@ pub enum RichTextError {
     Type,
     /// It goes past the end of the text.
     PastEnd,
+    /// A length in UTF-16 code units ends between the two halves of a surrogate pair.
+    SplitsCharacter,
 }
 
 messages! { RichTextError {
@@ -48,6 +50,7 @@ messages! { RichTextError {
     Self::Embed => "embeds are not supported, only strings can be inserted; the text is unchanged",
     Self::Type => "lengths must be positive integers, and attributes a map of scalars; the text is unchanged",
     Self::PastEnd => "the delta retains or deletes past the end of the text; the text is unchanged",
+    Self::SplitsCharacter => "an operation of the delta ends inside a surrogate pair; the text is unchanged",
 } }
 
 impl TextMut<'_> {

@@ -3,6 +3,8 @@
 //! Before a container first changes, the recorder saves the old state of the affected part. Afterwards,
 //! [`Recorder::patches`] compares that with the document, so the cost depends only on the size of the change.
 
+mod visibility;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clock::context::DotRanges;
@@ -24,6 +26,7 @@ use crate::doc::state::texts::Texts;
 use crate::doc::state::tree::TreeState;
 use crate::doc::undo::{Inverse, Inverses};
 use crate::doc::{Doc, Value, read};
+use visibility::Visibility;
 
 /// The changes made so far by the running transaction or merge.
 #[derive(Clone, Debug, Default)]
@@ -78,7 +81,9 @@ impl Recorder {
     pub(in crate::doc) fn before(&self, path: &Path, root: &Children) -> Option<Value> {
         let wanted = self.watched && !self.touched.contains_key(path);
         match read::container(root, path.keys()).filter(|_| wanted)? {
-            container @ Container::Map(_) => container.shows().then(|| Value::Map(BTreeMap::new())),
+            container @ Container::Map(_) => {
+                self.was_shown(path, container).then(|| Value::Map(BTreeMap::new()))
+            }
             Container::Log(_) => None, // recorded by its entries
             container => container.leaf(),
         }
@@ -254,48 +259,30 @@ impl Recorder {
         self.touched.keys()
     }
 
-    /// Builds the patches, in this order: lists and trees from the outside in, texts, their attributes, and
-    /// other values. Paths refer to the current document. The patch that inserts a list element includes all
-    /// of its content.
+    /// Builds the patches, in this order: lists, logs and trees from the outside in, texts, their attributes,
+    /// and other values. Paths refer to the current document. The patch that inserts a list element includes
+    /// all of its content.
     pub(in crate::doc) fn patches(&self, doc: &Doc) -> Vec<Patch> {
         let mut patches = Vec::new();
         let mut came = BTreeSet::new();
-        let shown = |path: &Path, came: &BTreeSet<Dot>| {
-            let is_told = |path: &Path| path.items().any(|element| came.contains(&element));
+        let visibility = Visibility::of(self, doc);
+        let pointer = |path: &Path, came: &BTreeSet<Dot>| {
             // Content of a new element or node is part of the patch that creates it.
-            if is_told(path) { None } else { doc.pointer(path).filter(|_| doc.is_in_view(path)) }
+            let is_new = path.items().any(|element| came.contains(&element));
+            if is_new { None } else { doc.pointer(path).filter(|_| doc.is_in_view(path)) }
         };
-        let mut whole = self.uncovered(doc);
-        let others = self.sequences().filter(|(path, was_shown)| self.was_other(doc, path, *was_shown));
-        whole.extend(others.map(|(path, _)| path.clone()));
-        for (path, before) in &self.lists {
-            let (Some(pointer), Some(order)) = (shown(path, &came), doc.texts.get(path)) else { continue };
-            if whole.contains(path) {
-                came.extend(doc.elements(path));
-                continue;
-            }
-            let value = |element| doc.element_value(path, element);
-            for Splice { index, gone, come } in before.splices(doc.list(path), order) {
-                list_patches((&pointer, index), (&gone, &come), &value, &mut came, &mut patches);
-            }
-        }
-        let nothing = Log::default();
-        for (path, logged) in self.logs.iter().filter(|(path, _)| !whole.contains(*path)) {
+        let shown =
+            |path: &Path, came: &BTreeSet<Dot>| pointer(path, came).filter(|_| !visibility.is_muted(path));
+        // A path sorts before those below it, so each pointer is valid by the time its patch is applied.
+        let mut structures = BTreeSet::new();
+        structures.extend(self.lists.keys().chain(self.logs.keys()).chain(self.trees.keys()));
+        structures.extend(&visibility.reset);
+        for path in structures {
             let Some(pointer) = shown(path, &came) else { continue };
-            let log = doc.container(path.keys()).and_then(Container::log).unwrap_or(&nothing);
-            let value = |entry| log.get(entry).cloned().unwrap_or_default().into();
-            for Splice { index, gone, come } in logged.splices(log) {
-                list_patches((&pointer, index), (&gone, &come), &value, &mut came, &mut patches);
+            if visibility.reset.contains(path) {
+                patches.push(Patch::Value { path: pointer.clone(), value: Some(empty_value(path)) });
             }
-        }
-        for (path, before) in &self.trees {
-            if let Some(pointer) = shown(path, &came) {
-                let nothing = TreeState::default();
-                let after = doc.container(path.keys()).and_then(Container::tree).unwrap_or(&nothing);
-                for patch in before.patches(after.nodes(), &mut came, |node| doc.node_data(path, node)) {
-                    patches.push(Patch::Tree { path: pointer.clone(), patch });
-                }
-            }
+            self.structure_patches(doc, (path, &pointer), &mut came, &mut patches);
         }
         for (path, patch) in &self.texts {
             if let Some(path) = shown(path, &came) {
@@ -312,71 +299,59 @@ impl Recorder {
                 patches.push(Patch::Value { path, value });
             }
         }
-        for path in whole {
-            if let Some(pointer) = shown(&path, &came) {
-                let element =
-                    path.parent().and_then(|(list, key)| Some((Path::from(list), key.item_name()?)));
-                let value = match element.filter(|(list, _)| list.is_list()) {
-                    Some((list, element)) => Some(doc.element_value(&list, element)),
-                    None => doc.value_of(&path),
-                };
-                patches.push(Patch::Value { path: pointer, value });
-            }
+        for path in &visibility.whole {
+            let Some((above, key)) = path.parent() else { continue };
+            let above = Path::from(above);
+            let Some(pointer) = shown(&above, &came).and_then(|_| doc.pointer(path)) else { continue };
+            let value = match key.item_name() {
+                Some(item) if came.contains(&item) => continue,
+                Some(node) if above.is_tree() => Some(doc.node_data(&above, node)),
+                Some(element) => Some(doc.element_value(&above, element)),
+                None => doc.value_of(path),
+            };
+            patches.push(Patch::Value { path: pointer, value });
         }
         patches
     }
 
-    /// The lists and logs that changed, and whether there was anything in them.
-    fn sequences(&self) -> impl Iterator<Item = (&Path, bool)> {
-        let lists = self.lists.iter().map(|(path, before)| (path, before.was_shown));
-        lists.chain(self.logs.iter().map(|(path, logged)| (path, logged.was_shown)))
-    }
-
-    /// Whether a container of another type was shown under the name of a list. Insertions and removals then
-    /// cannot describe the change, and the whole value is reported instead.
-    fn was_other(&self, doc: &Doc, path: &Path, list_was_shown: bool) -> bool {
-        let Some((above, list)) = path.parent() else { return false };
-        let was_shown = |path: &Path| {
-            self.touched.get(path).is_some_and(Option::is_some)
-                || self.lists.get(path).is_some_and(|before| before.was_shown)
-                || self.logs.get(path).is_some_and(|logged| logged.was_shown)
-                || self.texts.iter().any(|(text, _)| text == path)
-        };
-        let (above, is_new) = (Path::from(above), !list_was_shown && doc.is_visible(path));
-        let others = Key::all_named(&list.name).filter(|other| other.ty < list.ty || is_new);
-        others.filter(|other| other.ty != list.ty).any(|other| {
-            let (is_behind, path) = (other.ty > list.ty, above.child(other));
-            was_shown(&path) || is_behind && doc.is_visible(&path)
-        })
-    }
-
-    /// The containers that became visible because the one of the same name that hid them is now empty.
-    fn uncovered(&self, doc: &Doc) -> BTreeSet<Path> {
-        let lists = self.sequences().filter(|(_, was_shown)| *was_shown).map(|(path, _)| path);
-        let trees = self.trees.iter().filter(|(_, before)| before.was_shown).map(|(path, _)| path);
-        let touched = self.touched.iter().filter(|(_, before)| before.is_some()).map(|(path, _)| path);
-        // For those who follow the patches, a text that came and went covered what is behind it.
-        let texts = self.texts.iter().map(|(path, _)| path).filter(|path| doc.pointer(path).is_some());
-        let mut uncovered = BTreeSet::new();
-        for path in lists.chain(trees).chain(texts).chain(touched) {
-            let mut path = path.clone();
-            while !doc.is_visible(&path)
-                && let Some((above, key)) = path.parent()
-            {
-                let above = Path::from(above);
-                let behind = doc.shown(&above, &key.name).filter(|shown| {
-                    // An element with no content left shows the container it was made to hold, even if that has
-                    // precedence.
-                    shown.ty > key.ty || shown.ty != key.ty && !doc.is_visible(&above.child(shown.clone()))
-                });
-                uncovered.extend(behind.map(|key| above.child(key)));
-                if key.item_name().is_some() {
-                    break; // the list or tree has its own record, and this item may have been removed earlier
-                }
-                path = above;
+    /// Adds the patches of the list, log or tree at a path. `came` collects the new elements and nodes.
+    fn structure_patches(
+        &self,
+        doc: &Doc,
+        (path, pointer): (&Path, &str),
+        came: &mut BTreeSet<Dot>,
+        patches: &mut Vec<Patch>,
+    ) {
+        if let (Some(before), Some(order)) = (self.lists.get(path), doc.texts.get(path)) {
+            let value = |element| doc.element_value(path, element);
+            for Splice { index, gone, come } in before.splices(doc.list(path), order) {
+                list_patches((pointer, index), (&gone, &come), &value, came, patches);
             }
         }
-        uncovered
+        if let Some(before) = self.logs.get(path) {
+            let nothing = Log::default();
+            let log = doc.container(path.keys()).and_then(Container::log).unwrap_or(&nothing);
+            let value = |entry| log.get(entry).cloned().unwrap_or_default().into();
+            for Splice { index, gone, come } in before.splices(log) {
+                list_patches((pointer, index), (&gone, &come), &value, came, patches);
+            }
+        }
+        if let Some(before) = self.trees.get(path) {
+            let nothing = TreeState::default();
+            let after = doc.container(path.keys()).and_then(Container::tree).unwrap_or(&nothing);
+            for patch in before.patches(after.nodes(), came, |node| doc.node_data(path, node)) {
+                patches.push(Patch::Tree { path: pointer.to_owned(), patch });
+            }
+        }
+    }
+}
+
+/// The value of the text, map, list or tree at a path while it is empty.
+fn empty_value(path: &Path) -> Value {
+    match path.parent().map(|(_, key)| key.ty) {
+        Some(ContainerType::Text) => "".into(),
+        Some(ContainerType::Map) => Value::Map(BTreeMap::new()),
+        _ => Value::List(Vec::new()),
     }
 }
 

@@ -35,6 +35,11 @@ pub struct Cursor {
 }
 
 impl Cursor {
+    /// Whether the cursor is in a list rather than a text.
+    pub(in crate::doc) fn is_in_list(&self) -> bool {
+        self.path.is_list()
+    }
+
     /// The cursor as bytes.
     pub fn to_bytes(&self) -> Vec<u8> {
         to_bytes(self)
