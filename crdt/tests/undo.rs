@@ -1,7 +1,7 @@
 //! Undoing takes back what was done here and nothing else, whatever others do meanwhile.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
-use crdt::doc::{Expand, Origin, Tx, UndoManager, UndoOptions, Value};
+use crdt::doc::{Expand, Origin, Tx, UndoManager, UndoOptions};
 use crdt::{Doc, ReplicaId, Replicated};
 use proptest::prelude::*;
 
@@ -61,15 +61,6 @@ fn edits(most: usize) -> impl Strategy<Value = Vec<(u8, u8, u8)>> {
     prop::collection::vec((0..27u8, any::<u8>(), any::<u8>()), 0..most)
 }
 
-/// A flag that was lowered shows as absent, as one never raised does, and a counter back at 0 as 0.
-fn shown(doc: &Doc) -> Value {
-    let Value::Map(mut map) = doc.value() else { panic!("a document is a map") };
-    if map.get("votes") == Some(&0i64.into()) {
-        map.remove("votes");
-    }
-    Value::Map(map)
-}
-
 proptest! {
     #![proptest_config(ProptestConfig { cases: 256, ..ProptestConfig::default() })]
 
@@ -78,23 +69,23 @@ proptest! {
     fn undo_and_redo_walk_through_the_past(edits in edits(24), rounds in 1..3usize) {
         let mut doc = Doc::new(id(0));
         let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
-        let mut past = vec![shown(&doc)];
+        let mut past = vec![doc.value()];
         for (i, (kind, a, b)) in edits.iter().enumerate() {
             let steps = undo.undo_steps(&mut doc);
             doc.transact(i as u64 * 10_000, |tx| edit(tx, *kind, *a, *b));
             if undo.undo_steps(&mut doc) > steps {
-                past.push(shown(&doc));
+                past.push(doc.value());
             }
         }
         for _ in 0..rounds {
             for before in past.iter().rev().skip(1) {
                 prop_assert!(undo.undo(&mut doc, 1_000_000));
-                prop_assert_eq!(&shown(&doc), before);
+                prop_assert_eq!(&doc.value(), before);
             }
             prop_assert!(!undo.undo(&mut doc, 1_000_000));
             for after in past.iter().skip(1) {
                 prop_assert!(undo.redo(&mut doc, 2_000_000));
-                prop_assert_eq!(&shown(&doc), after);
+                prop_assert_eq!(&doc.value(), after);
             }
             prop_assert!(!undo.redo(&mut doc, 2_000_000));
         }
@@ -306,4 +297,38 @@ fn what_another_typed_between_stays_between() {
     a.transact(10_100, |tx| tx.text("t").delete(2..3));
     undo.undo(&mut a, 20_000);
     assert_eq!(a.text("t").unwrap().to_string(), "abXc");
+}
+
+/// The element came back at the front, because its left neighbour had been moved and moved back.
+#[test]
+fn an_element_returns_beside_a_neighbour_that_was_moved() {
+    let mut doc = Doc::new(id(1));
+    doc.transact(0, |tx| {
+        let mut outer = tx.list("o");
+        let mut inner = outer.push_list();
+        for s in ["x", "y", "z"] {
+            inner.push(s);
+        }
+    });
+    let before = doc.value();
+    let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
+    doc.transact(1_000, |tx| tx.list("o").list(0).unwrap().remove(1));
+    doc.transact(2_000, |tx| tx.list("o").list(0).unwrap().move_to(0, 1));
+    doc.transact(3_000, |tx| tx.list("o").remove(0));
+    while undo.undo(&mut doc, 4_000) {}
+    assert_eq!(doc.value(), before);
+}
+
+/// Undoing the first addition removes the counter, but not if another replica has added to it.
+#[test]
+fn a_shared_counter_stays_when_it_is_back_at_zero() {
+    let (mut a, mut b) = (Doc::new(id(1)), Doc::new(id(2)));
+    let mut undo = UndoManager::new(&mut a, UndoOptions::default());
+    a.transact(0, |tx| tx.counter("votes").add(1));
+    for n in [1, -1] {
+        b.transact(0, |tx| tx.counter("votes").add(n));
+    }
+    sync(&mut a, &mut b);
+    undo.undo(&mut a, 1_000);
+    assert_eq!(a.get("/votes"), Some(0.into()));
 }

@@ -2,22 +2,30 @@
 //!
 //! While a transaction runs, each edit records its [`Inverse`] (`undo/inverse.rs`). Content that an undo
 //! restores gets new ids, so [`IdMap`] maps the ids in older inverses to the current ones.
+//! `undo/marks.rs` restores formatting.
 
 mod inverse;
+mod marks;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use crate::clock::context::DotRanges;
 use crate::clock::id::{Dot, Span};
+use crate::dots::DotStore;
 use crate::text::Cursor;
 
 use super::Doc;
-use super::edit::{ListMut, Place, Spot, TreeMut, Tx};
+use super::edit::{ListMut, Place, Priority, Spot, TreeMut, Tx};
 use super::events::Origin;
 use super::events::backlog::Backlog;
 use super::path::{Key, Name, Path};
+use super::state::container::Container;
+use super::state::marks::Style;
 use super::state::tree::Spot as NodeSpot;
 
 pub(super) use inverse::{ElementContent, Inverse, Inverses, InversesEnd};
+pub(super) use marks::Reformat;
 
 /// Which transactions an [`UndoManager`] tracks, and how it groups them into steps.
 ///
@@ -61,6 +69,10 @@ impl Default for UndoOptions {
 /// what was added. Log entries, and greatest or least numbers that were set, cannot be undone. In a flag or set where
 /// removing wins, what others have removed as well stays removed.
 ///
+/// Restored text has the attributes that it had, and those that others have given it since. Undoing a mark
+/// changes nothing where others have set or removed the same attribute later, even if their edit has not arrived
+/// yet.
+///
 /// A document has one manager, which records edits from [`new`](Self::new) on.
 ///
 /// ```
@@ -92,7 +104,7 @@ pub struct UndoManager {
     undone: Vec<Step>,
     /// The next transaction starts a new step, however soon it follows.
     stopped: bool,
-    ids: IdMap,
+    ids: Arc<IdMap>,
 }
 
 /// What one undo reverts.
@@ -123,9 +135,15 @@ impl UndoOptions {
 pub(super) struct UndoLog {
     options: UndoOptions,
     steps: Backlog<Step>,
+    /// The manager's mapping, through which cursors follow restored content.
+    ids: Arc<IdMap>,
 }
 
 impl UndoLog {
+    pub(super) fn ids(&self) -> &IdMap {
+        &self.ids
+    }
+
     /// Returns the inverses to which a new transaction adds its own; `None` if its origin is not tracked.
     pub(super) fn open(&mut self, origin: &str, now_ms: u64) -> Option<Inverses> {
         let tracked = self.options.tracked_origins.as_ref();
@@ -165,15 +183,19 @@ impl UndoLog {
             }
             steps.drain(..steps.len().saturating_sub(options.max_steps));
         });
-        UndoLog { options, steps }
+        UndoLog { options, steps, ids: Arc::clone(&self.ids) }
     }
 }
 
 impl UndoManager {
     /// A manager for a document; edits from now on can be undone.
     pub fn new(doc: &mut Doc, options: UndoOptions) -> Self {
-        doc.observers.set_undo_log(UndoLog { options: options.clone(), steps: Backlog::default() });
-        UndoManager { options, done: Vec::new(), undone: Vec::new(), stopped: false, ids: IdMap::default() }
+        doc.observers.set_undo_log(UndoLog {
+            options: options.clone(),
+            steps: Backlog::default(),
+            ids: Arc::default(),
+        });
+        UndoManager { options, done: Vec::new(), undone: Vec::new(), stopped: false, ids: Arc::default() }
     }
 
     /// Undoes the last step. Returns whether there was one. `now_ms` is the wall clock, as for [`Doc::transact`].
@@ -307,11 +329,20 @@ impl UndoManager {
 
     /// Runs the inverses of a step, the last first; returns what reverts them.
     fn run(&mut self, doc: &mut Doc, now_ms: u64, step: Step) -> Step {
-        let ids = &mut self.ids;
+        // The document lets go of the mapping, so that changing it needs no copy.
+        share_ids(doc, Arc::default());
+        let ids = Arc::make_mut(&mut self.ids);
         let inverses = doc.transact_with_inverses(now_ms, Origin::Undo, |tx| {
             step.inverses.all.into_iter().rev().for_each(|inverse| run(tx, inverse, ids));
         });
+        share_ids(doc, Arc::clone(&self.ids));
         Step { inverses, first_ms: now_ms, last_ms: now_ms }
+    }
+}
+
+fn share_ids(doc: &mut Doc, ids: Arc<IdMap>) {
+    if let Some(log) = doc.observers.undo_log_mut() {
+        log.ids = ids;
     }
 }
 
@@ -321,6 +352,8 @@ pub(super) struct IdMap {
     /// Characters, and the placeholders of elements.
     characters: IdRuns,
     elements: IdRuns,
+    /// The marks that have been undone, and those that undoing and redoing wrote.
+    own_marks: DotRanges,
     /// Whether this is a rebase instead of an undo. Rebased edits also override removals by other replicas.
     is_rebase: bool,
 }
@@ -331,7 +364,7 @@ impl IdMap {
         IdMap { is_rebase: true, ..IdMap::default() }
     }
 
-    fn path(&self, path: &Path) -> Path {
+    pub(super) fn path(&self, path: &Path) -> Path {
         let mut now = Path::default();
         for key in path.keys() {
             let name = match &key.name {
@@ -343,14 +376,22 @@ impl IdMap {
         now
     }
 
-    fn character(&self, dot: Dot) -> Dot {
+    pub(super) fn element(&self, element: Dot) -> Dot {
+        self.elements.now(element)
+    }
+
+    pub(super) fn character(&self, dot: Dot) -> Dot {
         self.characters.now(dot)
     }
 
-    /// Maps the character of an anchor, using only restorations from the event `since` on. If the character
-    /// had been restored before that, the anchor was set on its tombstone deliberately.
-    fn anchor(&self, anchor: Cursor, since: Dot) -> Cursor {
-        Cursor::new(anchor.anchor().map(|dot| self.characters.now_since(dot, Some(since))), anchor.side())
+    fn anchor(&self, anchor: Cursor) -> Cursor {
+        Cursor::new(anchor.anchor().map(|dot| self.character(dot)), anchor.side())
+    }
+
+    /// Whether a mark was undone, or written by an undo or a redo. Of the marks made since a step that is being
+    /// undone, all the rest come from other replicas or from untracked origins.
+    fn is_own(&self, mark: Dot) -> bool {
+        self.own_marks.contains(mark)
     }
 
     fn spot(&self, spot: NodeSpot) -> NodeSpot {
@@ -372,18 +413,11 @@ impl IdRuns {
     }
 
     /// The current id of an event.
-    fn now(&self, dot: Dot) -> Dot {
-        self.now_since(dot, None)
-    }
-
-    /// The current id of an event, ignoring restorations that the author of `since` made before that event.
-    fn now_since(&self, mut dot: Dot, since: Option<Dot>) -> Dot {
-        let is_old = |new: Dot| since.is_some_and(|at| new.replica == at.replica && new.seq < at.seq);
+    fn now(&self, mut dot: Dot) -> Dot {
         // Each step leads to a later event, so this terminates.
         while let Some((first, (len, new))) = self.runs.range(..=dot).next_back()
             && first.replica == dot.replica
             && dot.seq - first.seq < *len
-            && !is_old(Dot::new(new.replica, new.seq + (dot.seq - first.seq)))
         {
             dot = Dot::new(new.replica, new.seq + (dot.seq - first.seq));
         }
@@ -396,13 +430,17 @@ pub(super) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
     match inverse {
         Inverse::All(all) => all.into_iter().for_each(|inverse| run(tx, inverse, ids)),
         Inverse::Delete { path, first, len } => delete(tx, &ids.path(&path), first, len, ids),
-        Inverse::Insert { path, first, left, text } => {
-            insert(tx, &ids.path(&path), (first, left), &text, ids);
-        }
-        Inverse::Marks { path, at, marks } => with_place(tx, &path, ids, |place| {
+        Inverse::Insert { path, first, left, text, style } => write_marks(tx, ids, |tx, ids| {
+            insert(tx, &ids.path(&path), (first, left), (&text, &style), ids);
+        }),
+        Inverse::Reformat { path, before } => write_marks(tx, ids, |tx, ids| {
+            ids.own_marks.insert(before.event());
+            with_place(tx, &path, ids, |place| before.run(&mut place.into_text(), ids));
+        }),
+        Inverse::Marks { path, marks } => with_place(tx, &path, ids, |place| {
             let mut text = place.into_text();
             for (key, value, start, end) in marks {
-                text.put_mark(key, value, ids.anchor(start, at), ids.anchor(end, at));
+                text.put_mark(key, value, (ids.anchor(start), ids.anchor(end)), Priority::Now);
             }
         }),
         Inverse::Put { path, value } => with_place(tx, &path, ids, |mut place| match value {
@@ -414,6 +452,14 @@ pub(super) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             None => place.clear(),
         }),
         Inverse::Add { path, n } => with_place(tx, &path, ids, |mut place| place.add(n)),
+        Inverse::RemoveZero { path } => with_place(tx, &path, ids, |mut place| {
+            let Some(Container::Counter(counter)) = place.container() else { return };
+            let mut is_own = true;
+            counter.for_each_dot(&mut |dot| is_own &= dot.replica == place.doc().author());
+            if is_own && counter.get() == 0 {
+                place.clear();
+            }
+        }),
         Inverse::Member { path, member, put_in } => with_place(tx, &path, ids, |mut place| {
             if !put_in || ids.is_rebase || !place.is_removed_by_others(Some(&member)) {
                 place.member(member, put_in);
@@ -463,12 +509,28 @@ pub(super) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
         Inverse::MoveBack { list, element, slot, left } => {
             let (element, slot) = (ids.elements.now(element), ids.character(slot));
             let left = left.map(|left| ids.character(left));
+            let mut new = None;
             with_list(tx, &list, ids, |mut list| {
                 if list.has(element) {
+                    new = Some(list.0.doc().next_event(1));
                     list.move_element(element, Spot::Again { slot, left });
                 }
             });
+            // Older inverses may name the old placeholder as their left neighbour.
+            if let Some(new) = new {
+                ids.characters.note(slot, 1, new);
+            }
         }
+    }
+}
+
+/// Makes an edit that may write marks, and remembers that they are not the work of others.
+fn write_marks(tx: &mut Tx<'_>, ids: &mut IdMap, edit: impl FnOnce(&mut Tx<'_>, &mut IdMap)) {
+    let before = tx.place(&Path::default()).doc().next_event(0);
+    edit(tx, ids);
+    let to = tx.place(&Path::default()).doc().next_event(0).seq;
+    if to > before.seq {
+        ids.own_marks.insert_span(Span { replica: before.replica, after: before.seq, to });
     }
 }
 
@@ -504,12 +566,23 @@ fn delete(tx: &mut Tx<'_>, path: &Path, first: Dot, len: u64, ids: &IdMap) {
 }
 
 /// Inserts a deleted text at its old place.
-fn insert(tx: &mut Tx<'_>, path: &Path, (first, left): (Dot, Option<Dot>), text: &str, ids: &mut IdMap) {
+fn insert(
+    tx: &mut Tx<'_>,
+    path: &Path,
+    (first, left): (Dot, Option<Dot>),
+    (text, style): (&str, &Style),
+    ids: &mut IdMap,
+) {
     let place = tx.place(path);
     if place.doc().pointer(path).is_none() {
         return;
     }
     let new = place.doc().next_event(1);
-    place.into_text().insert_again(ids.character(first), left.map(|left| ids.character(left)), text);
-    ids.characters.note(first, text.chars().count() as u64, new);
+    let (deleted, left) = (ids.character(first), left.map(|left| ids.character(left)));
+    let (mut target, len) = (place.into_text(), text.chars().count());
+    // Rebased text was never deleted, and gets the attributes of its new surroundings.
+    let styles =
+        if ids.is_rebase { Vec::new() } else { marks::restored_styles(&target, (deleted, len), style, ids) };
+    target.insert_again((deleted, left), text, &styles);
+    ids.characters.note(first, len as u64, new);
 }

@@ -1,5 +1,7 @@
 //! [`Cursor`]: a position in a text that follows the character next to it.
 
+mod restored;
+
 use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 
@@ -27,7 +29,8 @@ pub enum Side {
 }
 
 /// A place between characters that survives local and remote edits: it names the character beside it, or the place of
-/// that character once it is deleted, until that is [dropped](crate::Doc::expire).
+/// that character once it is deleted, until that is [dropped](crate::Doc::expire). If an undo restores the
+/// character, the cursor returns with it.
 ///
 /// ```
 /// use crdt::text::Side;
@@ -96,13 +99,20 @@ impl Text {
     /// The same place as another cursor, anchored to a visible character.
     pub(crate) fn beside_shown(&self, cursor: Cursor) -> Cursor {
         let is_shown = cursor.anchor.is_none_or(|dot| self.position_of(dot).is_some());
-        let pos = self.position(&cursor).filter(|_| !is_shown);
+        let pos = self.position_of_anchor(&cursor).filter(|_| !is_shown);
         pos.map_or(cursor, |pos| self.cursor(pos, cursor.side))
     }
 
     /// The current position of a cursor: the number of characters before it. `None` if its character has not arrived
-    /// at this replica, has been [dropped](crate::Doc::expire), or belongs to another text. `O(log n)`.
+    /// at this replica, has been [dropped](crate::Doc::expire), or belongs to another text. `O(log n)`; if
+    /// the character is deleted, plus the search for a restored copy.
     pub fn position(&self, cursor: &Cursor) -> Option<usize> {
+        let anchor = cursor.anchor.map(|dot| self.latest_copy(dot));
+        self.position_of_anchor(&Cursor { anchor, ..*cursor })
+    }
+
+    /// The position of a cursor, without following restored characters.
+    fn position_of_anchor(&self, cursor: &Cursor) -> Option<usize> {
         match (cursor.anchor, cursor.side) {
             (None, Side::Before) => Some(self.len()),
             (None, Side::After) => Some(0),

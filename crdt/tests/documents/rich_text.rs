@@ -10,9 +10,13 @@ fn id(n: u128) -> ReplicaId {
 }
 
 /// The text with its marks: `The <bold:fox> jumped`.
-fn shown(doc: &Doc) -> String {
+pub(crate) fn shown(doc: &Doc) -> String {
+    shown_at(doc, "note")
+}
+
+pub(crate) fn shown_at(doc: &Doc, pointer: &str) -> String {
     let mut out = String::new();
-    for span in doc.spans("note").into_iter().flatten() {
+    for span in doc.spans(pointer).into_iter().flatten() {
         let attributes = span.attributes().iter().map(|(key, value)| match value.to_string().as_str() {
             "true" => key.to_owned(),
             value => format!("{key}={}", value.trim_matches('"')),
@@ -645,7 +649,7 @@ fn quill_deltas_are_taken_whole_or_not_at_all() {
     assert_eq!(shown(&doc), "<italic:Gandalf> the <colour=white:White>");
 }
 
-fn parse(json: &serde_json::Value) -> Value {
+pub(crate) fn parse(json: &serde_json::Value) -> Value {
     match json {
         serde_json::Value::Null => crdt::doc::Scalar::Null.into(),
         serde_json::Value::Bool(b) => (*b).into(),

@@ -1,21 +1,22 @@
 //! Formats a text in a transaction: [`TextMut::mark`], and Quill deltas.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use smol_str::SmolStr;
 
+use crate::clock::hlc::Hlc;
 use crate::clock::id::Dot;
 use crate::doc::history::gc::is_expired;
 use crate::doc::path::ContainerType;
-use crate::doc::read::spans::{Attributes, attributes_at, attributes_of};
+use crate::doc::read::spans::{Attributes, attributes_at};
 use crate::doc::state::container::Container;
-use crate::doc::state::marks::{Expand, Index, Mark, MarkChanges, MarkEntry, Marks, Placed, Rank};
-use crate::doc::undo::Inverse;
+use crate::doc::state::marks::{Expand, Index, Mark, MarkChanges, MarkEntry, Marks, Placed, Rank, Style};
+use crate::doc::undo::{Inverse, Reformat};
 use crate::doc::{Scalar, Value};
 use crate::dots::DotStore;
-use crate::text::{Cursor, Side, Text};
+use crate::text::{Cursor, Side};
 use crate::util::sorted_map::collect_small;
 
 use super::TextMut;
@@ -52,6 +53,16 @@ messages! { RichTextError {
     Self::PastEnd => "the delta retains or deletes past the end of the text; the text is unchanged",
     Self::SplitsCharacter => "an operation of the delta ends inside a surrogate pair; the text is unchanged",
 } }
+
+/// Which concurrent marks a new mark wins over.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::doc) enum Priority {
+    /// The earlier ones. This is for formatting that the user asked for.
+    Now,
+    /// As few as possible: it is stamped just after the marks that it overlaps. This is for marks that only
+    /// restore or preserve formatting.
+    Lowest,
+}
 
 impl TextMut<'_> {
     /// Gives the existing characters in `range` an attribute; null removes it. `expand` says at which ends the mark
@@ -97,13 +108,17 @@ impl TextMut<'_> {
         let value = value.into();
         let expand = if value == Scalar::Null { expand.of_removal() } else { expand };
         let range = range.start..range.end.min(self.len());
-        if range.is_empty() {
-            return;
+        if !range.is_empty() {
+            self.put_mark(key.into(), value, self.anchors(range, expand), Priority::Now);
         }
+    }
+
+    /// The anchors of a mark on a range that grows exactly as `expand` says.
+    fn anchors(&self, range: Range<usize>, expand: Expand) -> (Cursor, Cursor) {
         let side = |grows: bool, outside: Side, inside: Side| if grows { outside } else { inside };
         let start = self.text.cursor(range.start, side(expand.at_start(), Side::After, Side::Before));
         let end = self.text.cursor(range.end, side(expand.at_end(), Side::Before, Side::After));
-        self.put_mark(key.into(), value, start, end);
+        (start, end)
     }
 
     /// Removes an attribute from the characters in `range`. `expand` must be the same as for the marks of the key.
@@ -158,7 +173,7 @@ impl TextMut<'_> {
     }
 
     /// The marks of this text, if it has any.
-    pub(super) fn marks(&self) -> Option<&Index> {
+    pub(in crate::doc) fn marks(&self) -> Option<&Index> {
         if self.marks.is_empty() {
             return None;
         }
@@ -168,7 +183,13 @@ impl TextMut<'_> {
 
     /// Writes a mark between two anchors, and ends those of its key that lie within it. Removing an attribute that no
     /// character between them has takes no event.
-    pub(in crate::doc) fn put_mark(&mut self, key: SmolStr, value: Scalar, start: Cursor, end: Cursor) {
+    pub(in crate::doc) fn put_mark(
+        &mut self,
+        key: SmolStr,
+        value: Scalar,
+        (start, end): (Cursor, Cursor),
+        priority: Priority,
+    ) {
         let [start, end] = [start, end].map(|end| match end.anchor() {
             Some(dot) if is_expired(self.edit.removals, self.text, dot) => self.text.beside_shown(end),
             _ => end,
@@ -183,22 +204,20 @@ impl TextMut<'_> {
         if nothing || from.cmp(&to, self.text).is_ge() {
             return;
         }
-        if self.edit.recorder.as_deref().is_some_and(|recorder| recorder.wants_inverses()) {
-            let before = pieces(&met, (start, from), (end, to), self.text);
-            let before = before.into_iter().map(|(start, end, value)| (key.clone(), value, start, end));
-            let at = Dot::new(self.edit.author, self.edit.graph.version().get(self.edit.author) + 1);
-            let inverse = Inverse::Marks { path: self.path.clone(), at, marks: before.collect() };
-            if let Some(recorder) = &mut self.edit.recorder {
-                recorder.inverse(inverse);
-            }
+        if let Some(recorder) = self.edit.recorder.as_deref_mut().filter(|recorder| recorder.wants_inverses())
+        {
+            let event = Dot::new(self.edit.author, self.edit.graph.version().get(self.edit.author) + 1);
+            let (written, range) = ((key.clone(), value.clone()), ((start, from), (end, to)));
+            let before = Box::new(Reformat::new(written, event, &met, range, (self.text, index)));
+            recorder.inverse(Inverse::Reformat { path: self.path.clone(), before });
         }
         let within = met.iter().filter(|placed| placed.is_within(&from, &to, self.text));
         let ended: Vec<MarkEntry> = within.map(|placed| (placed.dot, Arc::clone(placed.mark))).collect();
-        let mut stamp = self.edit.stamp;
-        if index.last() >= stamp {
-            stamp.observe(index.last());
-            stamp.tick(0);
-        }
+        let stamp = match priority {
+            Priority::Now if index.last() < self.edit.stamp => self.edit.stamp,
+            Priority::Now => index.last().tick(0),
+            Priority::Lowest => met.iter().map(|placed| placed.mark.stamp).max().unwrap_or(Hlc::ZERO).tick(0),
+        };
         let mark = Arc::new(Mark { key, value, start, end, stamp });
         let mut made = None;
         self.edit.mutate(&self.path.beside(ContainerType::Marks), |container, cx| {
@@ -257,15 +276,15 @@ impl TextMut<'_> {
             return;
         }
         let attributes = attributes.into_iter().map(|(key, value)| (key.to_owned(), value.into()));
-        self.set_attributes(pos..pos + len, attributes.collect(), |key, _| expand(key));
+        self.set_attributes(pos..pos + len, attributes.collect(), expand);
     }
 
     /// Gives characters that all have the same attributes exactly these instead.
-    pub(super) fn set_attributes(
+    fn set_attributes(
         &mut self,
         range: Range<usize>,
         attributes: BTreeMap<String, Scalar>,
-        expand: impl Fn(&str, &Scalar) -> Expand,
+        expand: impl Fn(&str) -> Expand,
     ) {
         let has = self.attributes(range.start);
         let mut changes: BTreeMap<String, Scalar> =
@@ -273,43 +292,42 @@ impl TextMut<'_> {
         changes.extend(attributes);
         changes.retain(|key, value| has.get(key).unwrap_or(&Scalar::Null) != value);
         for (key, value) in changes {
-            let expand = expand(&key, &value);
-            self.mark(range.clone(), &key, value, expand);
+            self.mark(range.clone(), &key, value, expand(&key));
         }
     }
 
-    /// The attributes that deleted characters, numbered from `first`, have from the marks that cover them now, as
-    /// runs with equal attributes. Empty for a text without marks.
-    pub(super) fn attributes_of(
-        &self,
-        first: Dot,
-        len: usize,
-    ) -> Vec<(Range<usize>, BTreeMap<String, Scalar>)> {
-        let Some(index) = self.marks() else { return Vec::new() };
-        let nth = |n: usize| Dot::new(first.replica, first.seq + n as u64);
-        let (from, to) =
-            (Cursor::new(Some(first), Side::Before), Cursor::new(Some(nth(len - 1)), Side::After));
-        let (Some(from), Some(to)) = (Rank::of(&from, self.text), Rank::of(&to, self.text)) else {
-            return Vec::new();
+    /// Whether text typed at `pos` would have the attributes of a style.
+    pub(super) fn is_typed_with(&self, pos: usize, style: &Style) -> bool {
+        let wanted = style.shown().map(|mark| (mark.key.as_str(), &mark.value));
+        self.attributes_for_insert(pos).iter().eq(wanted)
+    }
+
+    /// Gives newly inserted characters exactly the attributes of a style.
+    pub(super) fn set_style(&mut self, range: Range<usize>, style: &Style) {
+        let style_at = |pos: Option<usize>| {
+            let index = self.marks().zip(pos.filter(|pos| *pos < self.len()));
+            Style::of(index.into_iter().flat_map(|(index, pos)| index.at(pos, self.text)))
         };
-        let anchors =
-            index.between(from, to, self.text).flat_map(|placed| [placed.mark.start, placed.mark.end]);
-        let offsets = anchors.filter_map(|anchor| {
-            let dot = anchor.anchor().filter(|dot| dot.replica == first.replica)?;
-            let offset = usize::try_from(dot.seq.checked_sub(first.seq)?).ok()?;
-            Some(offset + usize::from(anchor.side() == Side::After))
-        });
-        let cuts: BTreeSet<usize> = collect_small(offsets.filter(|offset| *offset < len).chain([0, len]));
-        let runs = cuts.iter().zip(cuts.iter().skip(1)).map(|(from, to)| {
-            let has = attributes_of(index, self.text, nth(*from));
-            (*from..*to, collect_small(has.iter().map(|(key, value)| (key.to_owned(), value.clone()))))
-        });
-        runs.collect()
+        let [left, has, right] =
+            [range.start.checked_sub(1), Some(range.start), Some(range.end)].map(style_at);
+        for Mark { key, .. } in has.shown().filter(|mark| style.get(&mark.key).is_none()) {
+            // The removal grows at each end, unless the key grows into that gap from the neighbour.
+            let expand = Expand::new(
+                left.get(key).is_none_or(|mark| !mark.expand().at_end()),
+                right.get(key).is_none_or(|mark| !mark.expand().at_start()),
+            );
+            self.put_mark(key.clone(), Scalar::Null, self.anchors(range.clone(), expand), Priority::Lowest);
+        }
+        for mark in style.shown().filter(|mark| has.value(&mark.key) != Some(&mark.value)) {
+            let anchors = self.anchors(range.clone(), mark.expand());
+            self.put_mark(mark.key.clone(), mark.value.clone(), anchors, Priority::Lowest);
+        }
     }
 
     /// Applies a Quill delta: a list of `{"insert": "text"}`, `{"retain": n}` and `{"delete": n}`, the first two with
     /// or without `"attributes"`; `null` removes an attribute. Lengths count characters (Unicode scalar values).
-    /// `expand` gives for each key where its marks grow.
+    /// `expand` gives for each key where its marks grow. As in Quill, inserted text has exactly the attributes
+    /// that the delta gives it, also when it replaces formatted text.
     ///
     /// # Errors
     /// See [`RichTextError`]; the text is then unchanged.
@@ -358,11 +376,6 @@ impl TextMut<'_> {
     }
 }
 
-/// How marks grow that restore the attributes of deleted characters: not at all.
-pub(super) fn tight(_: &str, value: &Scalar) -> Expand {
-    if *value == Scalar::Null { Expand::Both } else { Expand::None }
-}
-
 /// One step of a Quill delta.
 enum Step<'a> {
     Insert(&'a str, Vec<(&'a str, Scalar)>),
@@ -408,30 +421,4 @@ fn attribute<'a>((key, value): (&'a String, &Value)) -> Result<(&'a str, Scalar)
         Value::Scalar(value) => Ok((key, value.clone())),
         _ => Err(RichTextError::Type),
     }
-}
-
-/// The values of a key between two anchors, piece by piece, each with its own anchors.
-fn pieces(
-    met: &[Placed<'_>],
-    (start, from): (Cursor, Rank),
-    (end, to): (Cursor, Rank),
-    text: &Text,
-) -> Vec<(Cursor, Cursor, Scalar)> {
-    let ends =
-        met.iter().flat_map(|placed| [(placed.mark.start, placed.start), (placed.mark.end, placed.end)]);
-    let inside = |(_, rank): &(Cursor, Rank)| rank.cmp(&from, text).is_gt() && rank.cmp(&to, text).is_lt();
-    let mut cuts: Vec<(Cursor, Rank)> = ends.filter(inside).chain([(start, from), (end, to)]).collect();
-    cuts.sort_by(|(_, a), (_, b)| a.cmp(b, text));
-    cuts.dedup_by(|(_, b), (_, a)| a.cmp(b, text).is_eq());
-    let mut out: Vec<(Cursor, Cursor, Scalar)> = Vec::new();
-    for ((a, at), (b, next)) in cuts.iter().zip(cuts.iter().skip(1)) {
-        let over = met.iter().filter(|placed| placed.meets(at, next, text));
-        let winner = over.max_by_key(|placed| placed.priority());
-        let value = winner.map_or(Scalar::Null, |placed| placed.mark.value.clone());
-        match out.last_mut().filter(|(.., last)| *last == value) {
-            Some((_, end, _)) => *end = *b,
-            None => out.push((*a, *b, value)),
-        }
-    }
-    out
 }

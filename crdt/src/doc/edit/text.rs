@@ -5,15 +5,15 @@ use std::ops::{Deref, Range};
 use crate::clock::hlc::Hlc;
 use crate::clock::id::{Dot, Span};
 use crate::doc::Doc;
-use crate::doc::history::gc::{can_reference, is_expired};
+use crate::doc::history::gc::can_reference;
 use crate::doc::path::Path;
 use crate::doc::state::list::PLACEHOLDER;
-use crate::doc::state::marks::Indexes;
+use crate::doc::state::marks::{Indexes, Insertion, Style};
 use crate::doc::state::texts::Texts;
 use crate::doc::undo::Inverse;
+use crate::graph::EventGraph;
 use crate::text::{Text, TextPatch};
 
-use super::marks::tight;
 use super::{Edit, Spot};
 
 /// A text under edit. Positions count characters (Unicode scalar values).
@@ -88,7 +88,9 @@ impl<'a> TextMut<'a> {
     }
 
     /// Inserts before the character at `pos`; past the end, appends. The inserted text has the attributes of the
-    /// marks around it, and of those that grow at this place.
+    /// marks around it, and of those that grow at this place. It does not inherit the formatting of deleted
+    /// text, except from a mark with [`Expand::Both`](crate::doc::Expand::Both) of which exactly the range was
+    /// deleted.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -105,22 +107,41 @@ impl<'a> TextMut<'a> {
             return;
         }
         let pos = pos.min(self.len());
-        match self.insertion(pos) {
-            Some(deleted) => drop(self.insert_behind(deleted, s)),
-            None => {
-                let (author, len) = (self.edit.author, s.chars().count());
-                let first = self.edit.graph.append(author, len as u64);
-                self.text.insert(author, first, pos, s, len);
-                self.note_insertion(pos, Dot::new(author, first), s);
+        match self.marks() {
+            Some(index) => {
+                self.insert_at(pos, s, index.insertion(pos, self.text, |dot| self.can_reference(dot)))
             }
+            None => self.insert_plain(pos, s),
         }
     }
 
-    /// The deleted character behind which an insertion at `pos` goes, if marks require that.
+    /// Inserts at a place that was chosen for the marks that it has.
+    fn insert_at(&mut self, pos: usize, s: &str, Insertion { behind, style }: Insertion) {
+        match behind {
+            Some(deleted) => drop(self.insert_behind(deleted, s)),
+            None => self.insert_plain(pos, s),
+        }
+        if let Some(style) = style {
+            self.set_style(pos..pos + s.chars().count(), &style);
+        }
+    }
+
+    /// Inserts right behind the visible character before `pos`.
     #[inline]
-    fn insertion(&self, pos: usize) -> Option<Dot> {
-        let deleted = self.marks()?.insertion(pos, self.text)?;
-        (!is_expired(self.edit.removals, self.text, deleted)).then_some(deleted)
+    fn insert_plain(&mut self, pos: usize, s: &str) {
+        let (author, len) = (self.edit.author, s.chars().count());
+        let first = self.edit.graph.append(author, len as u64);
+        self.text.insert(author, first, pos, s, len);
+        self.note_insertion(pos, Dot::new(author, first), s);
+    }
+
+    /// Whether an edit may refer to a character: it is in this text, and is not an expired tombstone.
+    pub(in crate::doc) fn can_reference(&self, dot: Dot) -> bool {
+        can_reference(self.edit.removals, self.text, dot)
+    }
+
+    pub(in crate::doc) fn graph(&self) -> &EventGraph {
+        self.edit.graph
     }
 
     /// Inserts right behind a character, deleted or not; returns the position.
@@ -133,9 +154,13 @@ impl<'a> TextMut<'a> {
         pos
     }
 
-    /// Inserts where a deleted character was, with the attributes that it had.
-    pub(in crate::doc) fn insert_again(&mut self, deleted: Dot, left: Option<Dot>, s: &str) {
-        let had = self.attributes_of(deleted, s.chars().count());
+    /// Inserts where a deleted character was, and gives ranges of `s` their styles.
+    pub(in crate::doc) fn insert_again(
+        &mut self,
+        (deleted, left): (Dot, Option<Dot>),
+        s: &str,
+        styles: &[(Range<usize>, Style)],
+    ) {
         let pos = match self.anchor(deleted, left) {
             Some(anchor) => self.insert_behind(anchor, s),
             None => {
@@ -143,8 +168,8 @@ impl<'a> TextMut<'a> {
                 0
             }
         };
-        for (range, attributes) in had {
-            self.set_attributes(pos + range.start..pos + range.end, attributes, tight);
+        for (range, style) in styles {
+            self.set_style(pos + range.start..pos + range.end, style);
         }
     }
 
@@ -152,8 +177,7 @@ impl<'a> TextMut<'a> {
     /// is its own tombstone. If that has expired or the text was recreated, it is the former left neighbour,
     /// or else the nearest visible character.
     fn anchor(&self, deleted: Dot, left: Option<Dot>) -> Option<Dot> {
-        let can_reference = |dot: &Dot| can_reference(self.edit.removals, self.text, *dot);
-        [Some(deleted), left].into_iter().flatten().find(can_reference).or_else(|| {
+        [Some(deleted), left].into_iter().flatten().find(|dot| self.can_reference(*dot)).or_else(|| {
             let place_of = |dot| self.text.place_of(dot);
             let left = left?;
             let near = place_of(deleted).or_else(|| place_of(left));
@@ -208,7 +232,9 @@ impl<'a> TextMut<'a> {
         self.delete_unrecorded(range);
     }
 
-    /// Deletes the characters in `range` and inserts `s` there.
+    /// Deletes the characters in `range` and inserts `s` there. The new text has the attributes of the first
+    /// character that it replaces. An attribute that does not grow at its end, such as a link, is kept only if
+    /// the last replaced character has it too.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -220,8 +246,16 @@ impl<'a> TextMut<'a> {
     /// assert_eq!(doc.text("note").unwrap().to_string(), "Jello");
     /// ```
     pub fn replace(&mut self, range: Range<usize>, s: &str) {
+        let range = range.start..range.end.min(self.len());
+        let index = self.marks().filter(|_| !range.is_empty() && !s.is_empty());
+        let style = index.map(|index| index.style_of_replacement(range.clone(), self.text));
+        let first = index.and_then(|_| self.dot_at(range.start));
         self.delete(range.clone());
-        self.insert(range.start, s);
+        match style.filter(|style| !self.is_typed_with(range.start, style)) {
+            // Among the replaced characters, the text is within their marks and seldom needs new ones.
+            Some(style) => self.insert_at(range.start, s, Insertion { behind: first, style: Some(style) }),
+            None => self.insert(range.start, s),
+        }
     }
 
     /// Deletes everything.

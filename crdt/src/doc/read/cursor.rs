@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer, from_bytes, to_bytes};
 use crate::text::{self, Side};
 
@@ -12,6 +13,10 @@ use crate::doc::path::Path;
 /// the same on every replica and after every edit. If the neighbour is deleted, the cursor stays where it was; for an
 /// element that was moved earlier, where the element was created. Cursors are small: send them as presence, or store
 /// them.
+///
+/// If an undo restores the neighbour, the cursor returns with it, on every replica. A restored list element is
+/// a new element, though, so a cursor into a text or list inside it has a position only in the document whose
+/// [`UndoManager`](crate::doc::UndoManager) restored it.
 ///
 /// ```
 /// use crdt::doc::Cursor;
@@ -96,13 +101,35 @@ impl Doc {
 
     /// Where a cursor is now: the JSON pointer of its text or list, and the index. `None` if that is not here, if the
     /// cursor comes from a replica that has seen more, or if its deleted neighbour has been [dropped](Self::expire).
-    /// `O(log n)`.
+    /// `O(log n)`; if the neighbour is deleted, plus the search for a restored copy.
     pub fn position(&self, cursor: &Cursor) -> Option<(String, usize)> {
+        let restored = self.restored_here(cursor);
+        restored.and_then(|restored| self.locate(&restored)).or_else(|| self.locate(cursor))
+    }
+
+    /// The cursor with the ids that this document's undo manager has given to what it restored.
+    fn restored_here(&self, cursor: &Cursor) -> Option<Cursor> {
+        let (ids, order) = (self.observers.undo_log()?.ids(), self.texts.get(&cursor.path)?);
+        let anchor = cursor.at.anchor().map(|dot| {
+            if cursor.path.is_list() { ids.element(dot) } else { ids.character(order.latest_copy(dot)) }
+        });
+        Some(Cursor { path: ids.path(&cursor.path), at: text::Cursor::new(anchor, cursor.at.side()) })
+    }
+
+    /// The index of a list element, or of the copy that an undo made of it, and whether it is in the list.
+    fn place_of_restored(&self, list: &Path, element: Dot) -> Option<(usize, bool)> {
+        let order = self.texts.get(list)?;
+        let copies = std::iter::successors(Some(element), |element| order.restored(*element));
+        let mut places = copies.filter_map(|element| self.place_of(list, element));
+        places.find(|(_, here)| *here).or_else(|| self.place_of(list, element))
+    }
+
+    fn locate(&self, cursor: &Cursor) -> Option<(String, usize)> {
         let order = self.texts.get(&cursor.path)?;
         let pointer = self.pointer(&cursor.path)?;
         let index = match cursor.at.anchor() {
             Some(element) if cursor.path.is_list() => {
-                let (before, here) = self.place_of(&cursor.path, element)?;
+                let (before, here) = self.place_of_restored(&cursor.path, element)?;
                 before + usize::from(here && cursor.at.side() == Side::After)
             }
             None if cursor.path.is_list() && cursor.at.side() == Side::Before => self.list_len(&cursor.path),

@@ -4,19 +4,23 @@
 //! character, which may be deleted, or an end of the text. A mark therefore covers the same characters on
 //! every replica, whatever is inserted or deleted later. Where marks of one key overlap, the greatest
 //! timestamp wins, and then the greatest event id. A new mark is stamped later than all marks that its author
-//! has seen on the text.
+//! has seen on the text. A mark that an undo or an insertion writes is only stamped later than those that it
+//! overlaps, so that it loses to concurrent formatting.
 //!
 //! A mark that lies entirely within a newer mark of its key can never win again, so the newer one removes it.
 //! A mark that is only hidden by several others together is kept. So is one whose characters are all deleted,
 //! because other replicas may still insert between them.
 //!
 //! `marks/index.rs` finds the marks at a position, and `marks/sweep.rs` resolves them into runs of
-//! attributes.
+//! attributes. `marks/style.rs` decides which marks inserted text gets, and `marks/pieces.rs` divides a text,
+//! including its deleted characters, at the anchors of marks.
 //!
 //! Source: Litt, Lim, Kleppmann, van Hardenberg, "Peritext: A CRDT for collaborative rich text editing",
 //! 2022.
 
 pub(in crate::doc) mod index;
+mod pieces;
+mod style;
 pub(in crate::doc) mod sweep;
 
 use std::collections::BTreeMap;
@@ -38,6 +42,8 @@ use crate::doc::path::Path;
 pub(in crate::doc) use crate::doc::conflicts::marks::conflicts;
 pub(in crate::doc) use crate::doc::events::marks_diff::patches;
 pub(in crate::doc) use index::{Index, Placed, Rank};
+pub(in crate::doc) use pieces::{Edge, Piece, pieces};
+pub(in crate::doc) use style::{Insertion, Style, winners};
 pub(in crate::doc) use sweep::Sweep;
 
 /// At which of its ends a mark grows when text is typed right there. This belongs to the key: use the same for every
@@ -71,6 +77,15 @@ pub enum Expand {
 }
 
 impl Expand {
+    pub(in crate::doc) fn new(at_start: bool, at_end: bool) -> Expand {
+        match (at_start, at_end) {
+            (false, false) => Expand::None,
+            (true, false) => Expand::Before,
+            (false, true) => Expand::After,
+            (true, true) => Expand::Both,
+        }
+    }
+
     pub(in crate::doc) fn at_start(self) -> bool {
         matches!(self, Expand::Before | Expand::Both)
     }
@@ -104,6 +119,11 @@ impl Mark {
     /// The value that it gives its key.
     pub(in crate::doc) fn shown(&self) -> Option<&Scalar> {
         Some(&self.value).filter(|value| **value != Scalar::Null)
+    }
+
+    /// Where it grows, which follows from the sides of its anchors.
+    pub(in crate::doc) fn expand(&self) -> Expand {
+        Expand::new(self.start.side() == Side::After, self.end.side() == Side::Before)
     }
 
     /// The characters that its anchors name.

@@ -1,7 +1,6 @@
 //! [`Inverse`]: an edit that reverts another one. [`Inverses`] collects those of a transaction.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use smol_str::SmolStr;
 
@@ -9,10 +8,12 @@ use crate::clock::hlc::Hlc;
 use crate::clock::id::{Dot, Span};
 use crate::doc::path::{ContainerType, Key, Name, Path};
 use crate::doc::state::container::Container;
-use crate::doc::state::marks::{Index, Mark, Marks, Rank};
+use crate::doc::state::marks::{Index, Rank, Style};
 use crate::doc::state::tree::Spot as NodeSpot;
-use crate::doc::{Doc, Scalar, read};
+use crate::doc::{Doc, Scalar};
 use crate::text::{Cursor, Text};
+
+use super::Reformat;
 
 /// An edit that reverts another one. It refers to ids instead of positions, so it stays valid whatever other
 /// replicas do in the meantime.
@@ -20,16 +21,21 @@ use crate::text::{Cursor, Text};
 pub(in crate::doc) enum Inverse {
     /// Deletes those characters that are still there.
     Delete { path: Path, first: Dot, len: u64 },
-    /// Inserts deleted text again at its old place; it counts as the same characters from then on.
-    Insert { path: Path, first: Dot, left: Option<Dot>, text: String },
-    /// Adds marks. Their anchors use the ids that the characters had when `at` was the next event.
-    Marks { path: Path, at: Dot, marks: Vec<(SmolStr, Scalar, Cursor, Cursor)> },
+    /// Inserts deleted text again at its old place; it counts as the same characters from then on. An undo gives
+    /// it `style`, which it had when it was deleted.
+    Insert { path: Path, first: Dot, left: Option<Dot>, text: String, style: Style },
+    /// Adds marks, for a rebase.
+    Marks { path: Path, marks: Vec<(SmolStr, Scalar, Cursor, Cursor)> },
+    /// Gives an attribute its earlier values.
+    Reformat { path: Path, before: Box<Reformat> },
     /// Writes a register, or clears it.
     Put { path: Path, value: Option<Scalar> },
     /// Writes a register of several values, or clears it.
     Offer { path: Path, value: Option<Scalar> },
     /// Adds to a counter.
     Add { path: Path, n: i64 },
+    /// Removes a counter that is back at zero, unless another replica has added to it.
+    RemoveZero { path: Path },
     /// Adds a member to a set, or removes it.
     Member { path: Path, member: Scalar, put_in: bool },
     /// Raises or lowers a flag.
@@ -89,23 +95,35 @@ pub(in crate::doc) enum ElementContent {
 }
 
 impl Inverse {
-    /// The inverses that restore a range of text that is about to be deleted. The range is split at mark
-    /// boundaries, so that each part gets the same marks back.
+    /// The inverse of adding `n` to a counter, which may not exist yet.
+    pub(in crate::doc) fn subtract(counter: Option<&Container>, path: &Path, n: i64) -> Option<Inverse> {
+        let subtract = Inverse::Add { path: path.clone(), n: n.checked_neg()? };
+        Some(match counter {
+            Some(_) => subtract,
+            None => Inverse::All(vec![subtract, Inverse::RemoveZero { path: path.clone() }]),
+        })
+    }
+
+    /// The inverses that restore a range of text that is about to be deleted, to be run in this order. The range
+    /// is split at mark boundaries, so that each part has one style.
     pub(in crate::doc) fn reinsert(
         text: &Text,
         index: Option<&Index>,
         path: &Path,
         range: Range<usize>,
-    ) -> impl Iterator<Item = Inverse> + use<> {
+    ) -> impl DoubleEndedIterator<Item = Inverse> + use<> {
         let whole = text.slice(range.clone());
         let mut chars = whole.chars();
         let mut left = range.start.checked_sub(1).and_then(|pos| text.dot_at(pos));
+        let mut pos = range.start;
         let spans = cut(text.stretches(range.clone()), ends_within(text, index, range));
         let pieces = spans.into_iter().map(|span| {
             let first = Dot::new(span.replica, span.after + 1);
             let before = left.replace(Dot::new(span.replica, span.to));
+            let style = Style::of(index.into_iter().flat_map(|index| index.at(pos, text)));
             let text = chars.by_ref().take(span.len() as usize).collect();
-            Inverse::Insert { path: path.clone(), first, left: before, text }
+            pos += span.len() as usize;
+            Inverse::Insert { path: path.clone(), first, left: before, text, style }
         });
         pieces.collect::<Vec<_>>().into_iter()
     }
@@ -145,10 +163,12 @@ fn restore_into(doc: &Doc, path: &Path, all: &mut Vec<Inverse>) {
     let Some((_, key)) = path.parent() else { return };
     match (key.ty, doc.container(path.keys())) {
         (ContainerType::Text, _) => {
-            if let Some(text) = doc.texts.get(path) {
-                all.extend(Inverse::reinsert(text, doc.marks_of(path), path, 0..text.len()));
+            let Some(text) = doc.texts.get(path) else { return };
+            all.extend(Inverse::reinsert(text, None, path, 0..text.len()));
+            if let Some(index) = doc.marks_of(path) {
+                let reformat = |before| Inverse::Reformat { path: path.clone(), before: Box::new(before) };
+                all.extend(Reformat::whole_text(text, index, doc.next_event(1)).into_iter().map(reformat));
             }
-            all.extend(read::marks_at(&doc.root, path).map(|marks| mark_again(doc, path, marks)));
         }
         (ContainerType::List, _) => {
             let elements = doc.elements(path);
@@ -174,22 +194,6 @@ fn restore_into(doc: &Doc, path: &Path, all: &mut Vec<Inverse>) {
     }
 }
 
-/// What restores the marks of a text, in an order in which the same ones win.
-fn mark_again(doc: &Doc, path: &Path, marks: &Marks) -> Inverse {
-    let mut marks: Vec<_> = marks.iter().collect();
-    marks.sort_unstable_by_key(|(dot, mark)| (mark.stamp, *dot));
-    // Below a removed element, a new text is created from what was visible: a mark that ended at a deleted character
-    // now ends at the next one.
-    let is_new = path.keys().iter().any(|key| key.item_name().is_some());
-    let text = doc.texts.get(path).filter(|_| is_new);
-    let beside = |end: Cursor| text.map_or(end, |text| text.beside_shown(end));
-    let again = |(_, mark): (Dot, &Arc<Mark>)| {
-        (mark.key.clone(), mark.value.clone(), beside(mark.start), beside(mark.end))
-    };
-    let marks = marks.into_iter().map(again).collect();
-    Inverse::Marks { path: path.clone(), at: doc.next_event(1), marks }
-}
-
 fn restore_leaf(container: &Container, path: &Path, all: &mut Vec<Inverse>) {
     let path = || path.clone();
     let member = |member: &Scalar| Inverse::Member { path: path(), member: member.clone(), put_in: true };
@@ -197,6 +201,10 @@ fn restore_leaf(container: &Container, path: &Path, all: &mut Vec<Inverse>) {
     match container {
         Container::Set(set) => all.extend(set.iter().map(member)),
         Container::RwSet(set) => all.extend(set.iter().map(member)),
+        // Adding zero writes nothing.
+        Container::Counter(counter) if counter.get() == 0 => {
+            all.extend([1, -1].map(|n| Inverse::Add { path: path(), n }));
+        }
         Container::Counter(counter) => all.push(Inverse::Add { path: path(), n: counter.get() }),
         Container::Flag(flag) => all.push(Inverse::Flag { path: path(), enable: flag.is_enabled() }),
         Container::Values(register) => {
@@ -308,14 +316,17 @@ impl Inverses {
     ) {
         self.grown = true;
         if range.len() != 1 || self.reinsert_more(text, index, path, range.start).is_none() {
-            self.all.extend(Inverse::reinsert(text, index, path, range));
+            // An undo runs the last inverse first, and each part needs its left neighbour.
+            self.all.extend(Inverse::reinsert(text, index, path, range).rev());
         }
     }
 
     /// Extends the last inverse to also restore the character at `pos`, if that is right beside what it restores, and
     /// no mark starts or ends there.
     fn reinsert_more(&mut self, text: &Text, index: Option<&Index>, path: &Path, pos: usize) -> Option<()> {
-        let Inverse::Insert { path: at, first, left, text: back } = self.all.last_mut()? else { return None };
+        let Inverse::Insert { path: at, first, left, text: back, .. } = self.all.last_mut()? else {
+            return None;
+        };
         let dot = text.dot_at(pos).filter(|_| at == path && back.len() < MAX_GROWN)?;
         let is_before = text.adjoin(dot, *first);
         if !is_before {

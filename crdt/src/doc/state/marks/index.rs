@@ -74,10 +74,10 @@ impl Rank {
         }
     }
 
-    /// The deleted character that it is right behind, if any.
-    fn behind_deleted(&self) -> Option<Dot> {
+    /// The character and the side of the anchor, if that character is deleted.
+    pub(in crate::doc) fn deleted(&self) -> Option<(Dot, Side)> {
         match self.spot {
-            Spot::Amid(dot, Side::After) => Some(dot),
+            Spot::Amid(dot, side) => Some((dot, side)),
             _ => None,
         }
     }
@@ -210,19 +210,6 @@ impl Index {
         text: &'a Text,
     ) -> impl Iterator<Item = Placed<'a>> + 'a {
         self.touching(from, to, text).filter(move |placed| placed.meets(&from, &to, text))
-    }
-
-    /// The deleted character behind which an insertion at `pos` goes; `None` if it goes right behind the previous
-    /// visible one. It is the last one at whose right side a mark starts or ends: so the insertion is inside the
-    /// marks that grow and outside those that do not, as if nothing had been deleted.
-    pub(in crate::doc) fn insertion(&self, pos: usize, text: &Text) -> Option<Dot> {
-        if !text.hides_before(pos) {
-            return None;
-        }
-        let (from, to) = (Rank::behind(pos), Rank::before(pos));
-        let ends = self.touching(from, to, text).flat_map(|placed| [placed.start, placed.end]);
-        let amid = ends.filter(|rank| rank.pos == pos).filter_map(|rank| rank.behind_deleted());
-        amid.max_by(|a, b| text.order(*a, *b).unwrap_or(Ordering::Equal))
     }
 }
 

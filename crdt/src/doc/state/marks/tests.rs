@@ -5,10 +5,12 @@ use std::sync::{Arc, Mutex};
 
 use proptest::prelude::*;
 
+use crate::doc::path::Path;
 use crate::doc::{Change, Expand, Patch, Scalar, TextMut, UndoManager, UndoOptions};
-use crate::text::{Extent, TextPatch};
+use crate::text::{Cursor, Extent, Side, TextPatch};
 use crate::{Doc, Dot, Hlc, ReplicaId, Replicated, VersionVector};
 
+use super::Index;
 use super::index::LOOKED_UP;
 
 const KEYS: [&str; 3] = ["bold", "colour", "link"];
@@ -111,6 +113,26 @@ fn made(doc: &Doc, now: u64, step: &Step, all: &[MarkEntry]) -> Option<MarkEntry
     }
     let dot = Dot::new(doc.author(), doc.version().get(doc.author()) + 1);
     (from < to).then_some(MarkEntry { dot, key, value, start, end, stamp })
+}
+
+/// The marks that an insertion wrote, because no place among the deleted characters had the right attributes.
+fn written_by_typing(doc: &Doc, before: &VersionVector) -> Vec<MarkEntry> {
+    let end = |anchor: Cursor| match (anchor.anchor(), anchor.side()) {
+        (None, Side::After) => End::Start,
+        (Some(dot), Side::Before) => End::Left(dot),
+        (Some(dot), Side::After) => End::Right(dot),
+        (None, Side::Before) => End::Last,
+    };
+    let marks = doc.marks_of(&Path::root_text("t")).into_iter().flat_map(Index::iter);
+    let entry = |(dot, mark): &super::MarkEntry| MarkEntry {
+        dot: *dot,
+        key: KEYS.iter().position(|key| mark.key == *key).unwrap(),
+        value: if let Scalar::Int(n) = mark.value { Some(n as u8) } else { None },
+        start: end(mark.start),
+        end: end(mark.end),
+        stamp: mark.stamp,
+    };
+    marks.filter(|(dot, _)| !before.contains(*dot)).map(entry).collect()
 }
 
 type Attributes = BTreeMap<&'static str, i64>;
@@ -244,6 +266,9 @@ proptest! {
                 let before = doc.version().clone();
                 doc.transact(now, |tx| edit(&mut tx.text("t"), step));
                 all.extend(made.filter(|_| doc.version() != &before));
+                if step.what < 6 {
+                    all.extend(written_by_typing(doc, &before));
+                }
             }
             let doc = &docs[step.site];
             prop_assert_eq!(shown(doc), model(doc, &all));
