@@ -11,6 +11,7 @@ mod moves;
 mod redone;
 mod twins;
 mod typed;
+mod undo;
 mod watched;
 
 use crdt::counter::{BoundedCounter, GCounter, PnCounter};
@@ -157,6 +158,11 @@ pub fn scenarios() -> Vec<Subject> {
             "redone",
             "edits that are reapplied by an undo or a rebase",
             Kit::<redone::Redone>::new().rollback(),
+        ),
+        Subject::new(
+            "undo",
+            "undoing and redoing every step of one user, in documents with rich text",
+            Kit::<undo::Undo>::new().rollback().steps(12),
         ),
         Subject::new("damaged", "slightly corrupt deltas and snapshots", Kit::<damaged::Damaged>::new()),
     ]

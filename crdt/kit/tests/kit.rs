@@ -32,7 +32,7 @@ fn own_types_hold_every_law() {
             "siblings" | "matrix" => &[DeltaIsState, OpIsState],
             "op-logs" => &[DeltaIsState, RoundTrip, EqualBytes, Spec],
             "forgetting" => &[EqualBytes],
-            "redone" | "damaged" => &[DeltaIsState, OpIsState, RoundTrip, EqualBytes, Spec],
+            "redone" | "undo" | "damaged" => &[DeltaIsState, OpIsState, RoundTrip, EqualBytes, Spec],
             "forgetful-doc" | "watched" => &[OpIsState, RoundTrip, EqualBytes, Spec],
             "conflicts" | "stamps" => &[DeltaIsState, OpIsState, RoundTrip, EqualBytes],
             _ => &[],
@@ -44,6 +44,14 @@ fn own_types_hold_every_law() {
         let backups: &[Kind] = if stay { &[Kind::Save, Kind::Rollback] } else { &[] };
         assert_eq!(unused, [backups, &[Kind::Copy]].concat(), "{}", subject.name());
     }
+}
+
+/// With one user, undoing every step and redoing them passes through exactly the earlier states.
+#[test]
+fn undo_and_redo_pass_through_the_earlier_states() {
+    let undo = subjects().into_iter().find(|subject| subject.name() == "undo").expect("the scenario exists");
+    let report = undo.run_while(1, &mut |report| report.schedules < 25);
+    assert!(report.failure.is_none(), "{report}");
 }
 
 /// The operations that came, by author and number.
