@@ -41,6 +41,7 @@ use super::{Doc, Scalar, read};
 pub use list::ListMut;
 pub(super) use list::Spot;
 pub use map::{CounterMut, ExtremeMut, FlagMut, LogMut, MapMut, SetMut};
+pub(super) use marks::Priority;
 pub use marks::RichTextError;
 pub use text::TextMut;
 pub use tree::TreeMut;
@@ -366,7 +367,7 @@ impl Place<'_> {
     }
 
     pub(super) fn add(&mut self, n: i64) {
-        self.undoable(|place| Some(Inverse::Add { path: place.path.clone(), n: n.checked_neg()? }));
+        self.undoable(|place| Inverse::subtract(place.container(), &place.path, n));
         self.mutate(|container, cx| {
             if let Container::Counter(counter) = container {
                 counter.add(n, cx);

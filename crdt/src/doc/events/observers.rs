@@ -60,6 +60,10 @@ impl Observers {
         self.undo_log.as_deref_mut()
     }
 
+    pub(in crate::doc) fn undo_log(&self) -> Option<&UndoLog> {
+        self.undo_log.as_deref()
+    }
+
     /// Starts recording a local transaction, if there is a subscriber or the undo log tracks its origin.
     #[inline]
     pub(in crate::doc) fn begin_transaction(&mut self, origin: &str, now_ms: u64) {

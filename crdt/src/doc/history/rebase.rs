@@ -446,7 +446,7 @@ impl Finder<'_> {
                 value: placed.mark.shown().cloned(),
             };
             let marks = vec![(key.clone(), value.clone(), beside(*start), beside(*end))];
-            self.note(path, what, Inverse::Marks { path: path.clone(), at: self.stale.next_event(1), marks });
+            self.note(path, what, Inverse::Marks { path: path.clone(), marks });
         }
     }
 

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 
-use crate::clock::id::Dot;
-use crate::text::{Cursor, Side, Text};
+use crate::text::Text;
 use crate::util::sorted_map::collect_small;
 
-use crate::doc::state::marks::{Index, Rank, Sweep};
+use crate::doc::state::marks::{Index, Rank, Sweep, winners};
 use crate::doc::{Doc, Scalar, Value};
 
 /// The attributes of characters, by key.
@@ -212,29 +211,7 @@ pub(in crate::doc) fn attributes_at<'a>(
     typed: bool,
 ) -> Attributes<'a> {
     let Some(index) = index else { return Attributes::default() };
-    let spot = match (typed, index.insertion(pos, text)) {
-        (false, _) => Some(Rank::before(pos)),
-        (true, Some(deleted)) => Rank::of(&Cursor::new(Some(deleted), Side::After), text),
-        (true, None) => Some(Rank::behind(pos)),
-    };
-    spot.map_or_else(Attributes::default, |spot| attributes_behind(index, text, spot))
-}
-
-/// The attributes that a character, deleted or not, has from the marks that cover it.
-pub(in crate::doc) fn attributes_of<'a>(index: &'a Index, text: &'a Text, dot: Dot) -> Attributes<'a> {
-    let spot = Rank::of(&Cursor::new(Some(dot), Side::Before), text);
-    spot.map_or_else(Attributes::default, |spot| attributes_behind(index, text, spot))
-}
-
-/// The attributes right behind a place.
-fn attributes_behind<'a>(index: &'a Index, text: &'a Text, spot: Rank) -> Attributes<'a> {
-    let mut winners = BTreeMap::new();
-    for placed in index.touching(spot, spot, text).filter(|placed| placed.end.cmp(&spot, text).is_gt()) {
-        let winner = winners.entry(placed.mark.key.as_str()).or_insert(placed);
-        if winner.priority() < placed.priority() {
-            *winner = placed;
-        }
-    }
+    let winners = if typed { winners(index.typed_at(pos, text)) } else { winners(index.at(pos, text)) };
     let shown = winners.into_iter().filter_map(|(key, placed)| Some((key, placed.mark.shown()?)));
     Attributes(shown.collect())
 }
