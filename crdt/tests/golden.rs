@@ -271,16 +271,50 @@ fn documents_with_later_types() {
     let name = b"\x00\x04best";
     let at = delta.windows(name.len()).position(|bytes| bytes == name).unwrap() - 1;
     assert_eq!(delta[at], 11);
-    for later in [16, 0x7f] {
+    for later in [20, 0x7f] {
         let mut delta = delta.clone();
         delta[at] = later;
         let mut reader = Doc::new(id(8));
         reader.transact(0, |tx| tx.put("kept", 1));
         let before = reader.save();
         let refused = reader.apply(&Delta::from_bytes(&delta).unwrap()).unwrap_err();
-        let later = DecodeError::Version { found: later.into(), known: 15 };
+        let later = DecodeError::Version { found: later.into(), known: 19 };
         assert_eq!(refused, ApplyError::Invalid(later));
         assert_eq!(reader.save(), before);
+    }
+}
+
+/// Empty containers, deleted keys that are used again, an undone deletion, and a deleted element.
+#[test]
+fn documents_with_deletions_and_empty_containers() {
+    let mut a = Doc::new(id(1));
+    a.transact(1_000, |tx| {
+        tx.create_map("map").create_list("list");
+        tx.create_map("empty");
+        tx.create_text("text");
+        tx.map("form").put("name", "Ada");
+        tx.text("note").insert(0, "old");
+        tx.list("todo").push_map().put("what", "milk");
+        tx.list("days").push("Monday");
+    });
+    let mut b = a.fork(id(2));
+    b.transact(2_000, |tx| tx.map("form").put("born", 1815));
+    a.transact(2_000, |tx| {
+        tx.delete("form");
+        tx.delete("note");
+        tx.text("note").insert(0, "new");
+        tx.list("todo").delete(0);
+    });
+    let mut undo = crdt::doc::UndoManager::new(&mut a, Default::default());
+    a.transact(3_000, |tx| tx.delete("days"));
+    undo.undo(&mut a, 4_000);
+    a.apply(&b.delta_since(a.version())).unwrap();
+
+    let json = r#"{"days":["Monday"],"empty":{},"map":{"list":[]},"note":"new","text":""}"#;
+    let loaded = Doc::load(&frozen("doc-6-deletions.bin", &a.save()), id(9)).unwrap();
+    let delta = frozen("delta-deletions.bin", &a.delta_since(&VersionVector::new()).to_bytes());
+    for doc in [loaded, taken_in(&delta)] {
+        assert_eq!((doc.to_string(), doc.save()), (json.into(), a.save()));
     }
 }
 

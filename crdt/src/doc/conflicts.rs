@@ -1,8 +1,8 @@
 //! Finds the conflicts that [`Doc::conflicts`] and [`Change::conflicts`] report.
 //!
 //! This file covers registers, moves, and edits that survive a concurrent removal. `conflicts/marks.rs`
-//! covers rich text, and `conflicts/removed_parent.rs` covers edits inside removed tree nodes and list
-//! elements.
+//! covers rich text, `conflicts/removed_parent.rs` covers edits inside removed tree nodes and list elements,
+//! and `conflicts/deleted_key.rs` covers edits under deleted keys.
 //!
 //! Conflicts are derived from the state, so all replicas report the same ones, whatever the order of their
 //! merges. A removal leaves only an entry in the removal log. An edit is known to have survived a removal if
@@ -10,6 +10,7 @@
 //!
 //! [`Change::conflicts`]: super::Change::conflicts
 
+mod deleted_key;
 pub(super) mod marks;
 pub(super) mod removed_parent;
 
@@ -26,7 +27,7 @@ use crate::types::tree::Parent;
 
 use super::events::recorder::Recorder;
 use super::events::{Candidate, Conflict, Rule};
-use super::path::Path;
+use super::path::{ContainerType, Path};
 use super::state::container::Container;
 use super::state::list::List;
 use super::state::tree::TreeState;
@@ -65,6 +66,7 @@ impl Doc {
         let (of_removals, unsettled) = self.removal_conflicts(contested);
         conflicts.extend(of_removals);
         conflicts.extend(self.new_removed_parent_conflicts(recorder));
+        conflicts.extend(self.new_deleted_key_conflicts(recorder));
         sort_by_path(&mut conflicts);
         (conflicts, unsettled)
     }
@@ -78,6 +80,15 @@ impl Doc {
         new_events: Option<&DotRanges>,
     ) -> Vec<Conflict> {
         match container {
+            // Replicas that create the same text concurrently all write its placeholder, and agree.
+            Container::Register(register)
+                if register
+                    .candidates()
+                    .all(|(_, _, value)| matches!(value, Scalar::Str(s) if s.is_empty()))
+                    && self.is_kept_text(&path.beside(ContainerType::Text)) =>
+            {
+                Vec::new()
+            }
             Container::Register(register) => self
                 .last_writer_conflict(path, None, candidates(register, Scalar::clone))
                 .into_iter()

@@ -1,10 +1,14 @@
 //! [`Path`]: the address of a container in a document, with one [`Key`] for each level.
 
+use std::sync::Arc;
+
 use smallvec::SmallVec;
 use smol_str::SmolStr;
 
 use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+
+use super::state::generation::Generation;
 
 /// Declares [`ContainerType`]. The position of a variant is its number in the encoding, so new ones go last.
 macro_rules! container_types {
@@ -42,6 +46,14 @@ container_types! {
     DwFlag
     RwSet
     Log
+    /// Shows an empty list while the list of the same name has no elements.
+    EmptyList
+    /// Shows an empty map while the map of the same name has no entries.
+    EmptyMap
+    /// The current generation of a key that was deleted.
+    Generation
+    /// The tombstone of a deleted list element, which keeps a concurrent move from bringing it back.
+    Deleted
 }
 
 impl ContainerType {
@@ -60,6 +72,27 @@ impl ContainerType {
         ContainerType::ALL.split_at(ContainerType::Marks as usize + 1).0
     }
 
+    /// The types that the value under a key of a map can have.
+    fn in_maps() -> &'static [ContainerType] {
+        ContainerType::ALL.split_at(ContainerType::Generation as usize).0
+    }
+
+    /// The type of the value that is shown in place of an empty container of this type that is kept.
+    pub(super) fn placeholder(self) -> Option<ContainerType> {
+        match self {
+            ContainerType::Text => Some(ContainerType::Register),
+            ContainerType::List => Some(ContainerType::EmptyList),
+            ContainerType::Map => Some(ContainerType::EmptyMap),
+            _ => None,
+        }
+    }
+
+    /// Whether every edit replaces the value as a whole.
+    pub(super) fn is_plain(self) -> bool {
+        use ContainerType::{DwFlag, Flag, Max, Min, Register, Values};
+        matches!(self, Register | Values | Flag | DwFlag | Max | Min)
+    }
+
     /// The types that take precedence over this one when they have the same name.
     pub(super) fn higher_precedence(self) -> &'static [ContainerType] {
         ContainerType::ALL.split_at(self as usize).0
@@ -74,10 +107,38 @@ impl ContainerType {
 /// The name of a container within its parent.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Name {
-    /// A key of a map.
+    /// A key of a map, in its first generation.
     Str(SmolStr),
     /// An element of a list or a node of a tree, by the event that created it.
     Item(Dot),
+    /// A key of a map in a later generation. With the first generation, it names the key's generation register.
+    Renewed(Arc<(SmolStr, Generation)>),
+}
+
+impl Name {
+    /// The name of a key of a map in a generation.
+    pub(super) fn in_generation(key: &str, generation: Generation) -> Name {
+        match generation {
+            Generation::FIRST => Name::from(key),
+            later => Name::Renewed(Arc::new((key.into(), later))),
+        }
+    }
+
+    /// The key of a map that this names, in any generation.
+    pub(super) fn as_str(&self) -> Option<&str> {
+        match self {
+            Name::Str(key) => Some(key),
+            Name::Renewed(renewed) => Some(&renewed.0),
+            Name::Item(_) => None,
+        }
+    }
+
+    pub(super) fn generation(&self) -> Generation {
+        match self {
+            Name::Renewed(renewed) => renewed.1,
+            Name::Str(_) | Name::Item(_) => Generation::FIRST,
+        }
+    }
 }
 
 impl From<&str> for Name {
@@ -102,10 +163,15 @@ impl Key {
         Key { name: Name::Item(element), ty }
     }
 
+    /// The register that holds the current generation of a key of a map.
+    pub(super) fn generation_of(key: &str) -> Self {
+        Key { name: Name::Renewed(Arc::new((key.into(), Generation::FIRST))), ty: ContainerType::Generation }
+    }
+
     /// The keys of all types with this name, in order of precedence.
     pub(super) fn all_named(name: &Name) -> impl Iterator<Item = Key> + '_ {
         let types = match name {
-            Name::Str(_) => ContainerType::ALL,
+            Name::Str(_) | Name::Renewed(_) => ContainerType::in_maps(),
             Name::Item(_) => ContainerType::in_elements(),
         };
         types.iter().map(move |ty| Key { name: name.clone(), ty: *ty })
@@ -115,7 +181,7 @@ impl Key {
     pub(super) fn item_name(&self) -> Option<Dot> {
         match self.name {
             Name::Item(item) => Some(item),
-            Name::Str(_) => None,
+            Name::Str(_) | Name::Renewed(_) => None,
         }
     }
 
@@ -128,15 +194,19 @@ impl Key {
     pub(super) fn fits(&self, above: Option<ContainerType>) -> bool {
         let item = matches!(self.name, Name::Item(_));
         match above {
-            Some(ContainerType::List) => item && ContainerType::in_elements().contains(&self.ty),
+            Some(ContainerType::List) => {
+                item && (ContainerType::in_elements().contains(&self.ty) || self.ty == ContainerType::Deleted)
+            }
             Some(ContainerType::Tree) => item && self.ty == ContainerType::Map,
-            _ => !item && self.ty != ContainerType::Present,
+            _ => !item && !matches!(self.ty, ContainerType::Present | ContainerType::Deleted),
         }
     }
 }
 
 /// A bit in the byte of the type: the name is an element, not a string.
 const ITEM: u8 = 0x80;
+/// A bit in the byte of the type: a generation follows the string.
+const RENEWED: u8 = 0x40;
 
 impl Encode for Key {
     fn encode(&self, w: &mut Writer) {
@@ -149,6 +219,15 @@ impl Encode for Key {
                 w.u8(self.ty as u8 | ITEM);
                 w.dot(*element);
             }
+            Name::Renewed(renewed) if self.ty == ContainerType::Generation => {
+                w.u8(self.ty as u8);
+                w.string(&renewed.0);
+            }
+            Name::Renewed(renewed) => {
+                w.u8(self.ty as u8 | RENEWED);
+                w.string(&renewed.0);
+                renewed.1.encode(w);
+            }
         }
     }
 }
@@ -158,8 +237,17 @@ impl Decode for Key {
         let kind = r.u8()?;
         let (number, known) = (kind & !ITEM, ContainerType::ALL.len() as u64 - 1);
         let later = DecodeError::Version { found: number.into(), known };
-        let ty = ContainerType::ALL.get(usize::from(number)).copied().ok_or(later)?;
-        let name = if kind & ITEM == 0 { r.string(|name| name.into())? } else { Name::Item(r.dot()?) };
+        let ty = ContainerType::ALL.get(usize::from(number & !RENEWED)).copied().ok_or(later)?;
+        let name = match (kind & (ITEM | RENEWED), ty) {
+            (0, ContainerType::Generation) => return r.string(Key::generation_of),
+            (0, _) => r.string(|name| name.into())?,
+            (ITEM, _) => Name::Item(r.dot()?),
+            (RENEWED, ty) if ty != ContainerType::Generation => {
+                let key: SmolStr = r.string(|name| name.into())?;
+                Name::Renewed(Arc::new((key, Generation::decode(r)?)))
+            }
+            _ => return Err(r.invalid("this kind of key cannot have a generation")),
+        };
         Ok(Key { name, ty })
     }
 }
@@ -205,6 +293,13 @@ impl Path {
         self.0.iter().filter_map(Key::item_name)
     }
 
+    /// The paths of the generation registers of all keys of maps on the way.
+    pub(super) fn generation_registers(&self) -> impl Iterator<Item = Path> + '_ {
+        self.0.iter().enumerate().filter_map(|(depth, key)| {
+            Some(Path::from(&self.0[..depth]).child(Key::generation_of(key.name.as_str()?)))
+        })
+    }
+
     /// The path with the same name and another type.
     pub(super) fn beside(&self, ty: ContainerType) -> Path {
         let mut path = self.clone();
@@ -245,6 +340,8 @@ impl Path {
                     | ContainerType::Tree
                     | ContainerType::Marks
                     | ContainerType::Log
+                    | ContainerType::Generation
+                    | ContainerType::Deleted
             )
         })
     }
@@ -272,17 +369,21 @@ const TO_LIST: u64 = 1;
 const LAST_IS_ITEM: u64 = 2;
 
 /// The path of a text or list: a head with the number of levels above the last, their keys, and the last name. At a
-/// root it takes one byte more than its name.
+/// root it takes one byte more than its name. If the last name has a generation, all levels are written as keys.
 impl Encode for Path {
     fn encode(&self, w: &mut Writer) {
         let Some((above, last)) = self.parent() else { return };
+        if let Name::Renewed(_) = last.name {
+            w.u64((self.depth() as u64) << 2);
+            return self.keys().iter().for_each(|key| key.encode(w));
+        }
         let list = if last.ty == ContainerType::List { TO_LIST } else { 0 };
         let item = if matches!(last.name, Name::Item(_)) { LAST_IS_ITEM } else { 0 };
         w.u64((above.len() as u64) << 2 | list | item);
         above.iter().for_each(|key| key.encode(w));
-        match &last.name {
-            Name::Str(name) => w.str(name),
-            Name::Item(element) => w.dot(*element),
+        match last.item_name() {
+            Some(element) => w.dot(element),
+            None => w.str(last.name.as_str().unwrap_or_default()),
         }
     }
 }
@@ -290,18 +391,28 @@ impl Encode for Path {
 impl Decode for Path {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let head = r.u64()?;
-        if head >> 2 >= Reader::MAX_DEPTH as u64 {
+        if head >> 2 > Reader::MAX_DEPTH as u64 {
             return Err(r.limit("nesting depth of a path"));
         }
         let mut path = Path::default();
         for _ in 0..head >> 2 {
             path.push(Key::decode(r)?);
         }
-        let name = if head & LAST_IS_ITEM == 0 { Name::Str(r.str()?.into()) } else { Name::Item(r.dot()?) };
-        path.push(Key {
-            name,
-            ty: if head & TO_LIST == 0 { ContainerType::Text } else { ContainerType::List },
-        });
+        // A text or list has no string keys, so no name can follow one of them.
+        let is_complete = head & (TO_LIST | LAST_IS_ITEM) == 0
+            && matches!(
+                path.keys().last(),
+                Some(Key { name: Name::Renewed(_), ty: ContainerType::Text | ContainerType::List })
+            );
+        if !is_complete {
+            if path.depth() == Reader::MAX_DEPTH {
+                return Err(r.limit("nesting depth of a path"));
+            }
+            let name =
+                if head & LAST_IS_ITEM == 0 { Name::Str(r.str()?.into()) } else { Name::Item(r.dot()?) };
+            let ty = if head & TO_LIST == 0 { ContainerType::Text } else { ContainerType::List };
+            path.push(Key { name, ty });
+        }
         let mut above = None;
         for key in path.keys() {
             if above.is_some_and(|ty: ContainerType| !ty.nests()) || !key.fits(above) {

@@ -2,6 +2,7 @@
 //!
 //! | file | reads |
 //! |---|---|
+//! | `names.rs` | the current names of keys that were deleted and created again |
 //! | `refs.rs` | a path step by step, with typed results |
 //! | `tree.rs` | a movable tree |
 //! | `spans.rs` | rich text, as runs with equal attributes |
@@ -10,6 +11,7 @@
 
 pub(super) mod cursor;
 pub(super) mod display;
+mod names;
 pub(super) mod refs;
 pub(super) mod spans;
 pub(super) mod tree;
@@ -25,6 +27,7 @@ use super::conflicts::{contested_dots, sort_by_path};
 use super::events::Conflict;
 use super::path::{ContainerType, Key, Name, Path, point, segments};
 use super::state::container::{Children, Container};
+use super::state::generation::is_deleted;
 use super::state::list::List;
 use super::state::marks::{self, Index, MarkChanges, Marks, Placed};
 use super::{Doc, Scalar, Value};
@@ -60,11 +63,13 @@ pub(super) fn marks_at<'a>(root: &'a Children, text: &Path) -> Option<&'a Marks>
 impl Doc {
     /// Returns the whole document as plain data. Texts become strings, and trees become lists of rows (see
     /// [`TreeView`](super::TreeView)). Containers without visible content are left out, unless they are list
-    /// elements.
+    /// elements or were made by [`create_map`](super::MapMut::create_map),
+    /// [`create_list`](super::MapMut::create_list) or [`create_text`](super::MapMut::create_text).
     ///
     /// If containers of several types share a name, only the first in this order is shown: text, list, map,
     /// set, counter, flag, multi-value register, register, tree, max register, min register,
-    /// [`dw_flag`](super::MapMut::dw_flag), [`rw_set`](super::MapMut::rw_set), log.
+    /// [`dw_flag`](super::MapMut::dw_flag), [`rw_set`](super::MapMut::rw_set), log. An empty text
+    /// counts as a register, and an empty list or map comes last.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -98,7 +103,7 @@ impl Doc {
                 (list, Key { name: Name::Item(element), .. }) => {
                     Some(self.element_value(&Path::from(list), *element))
                 }
-                _ => None,
+                _ => self.value_of(&self.placeholder_of(&path)?),
             }),
             Found::Below(value) => Some(value),
         }
@@ -142,7 +147,7 @@ impl Doc {
     /// The path of a text, which may be empty, at a JSON pointer or at a root by its name alone.
     pub(super) fn text_path(&self, pointer: &str) -> Option<Path> {
         if !pointer.starts_with('/') {
-            return Some(Path::root_text(pointer));
+            return Some(self.child_path(&Path::default(), Key::new(pointer, ContainerType::Text)));
         }
         let (above, name) = pointer.rsplit_once('/')?;
         let above = match self.resolve(above)? {
@@ -201,6 +206,7 @@ impl Doc {
         }
         found.extend(self.removal_conflicts(&contested_dots(&self.removals)).0);
         found.extend(self.removed_element_conflicts());
+        found.extend(self.deleted_key_conflicts());
         sort_by_path(&mut found);
         found
     }
@@ -295,7 +301,8 @@ impl Doc {
         from.take_while(|text| text.keys().starts_with(path.keys()))
     }
 
-    /// The keys of the children at a path, including texts and lists that have only placeholders.
+    /// The keys of the children at a path, including texts and lists that have only placeholders. Deleted
+    /// generations of keys are left out.
     pub(super) fn keys_below(&self, path: &Path, children: Option<&Children>) -> Vec<Key> {
         let mut keys: Vec<Key> =
             children.into_iter().flat_map(|children| children.iter().map(|(key, _)| key.clone())).collect();
@@ -307,15 +314,31 @@ impl Doc {
         }
         keys.sort_unstable();
         keys.dedup();
+        keys.retain(|key| !is_deleted(children, key));
         keys
+    }
+
+    /// Like [`keys_below`](Self::keys_below), but lazily, in no particular order, and with deleted generations.
+    pub(super) fn child_keys<'a>(
+        &'a self,
+        path: &'a Path,
+        children: Option<&'a Children>,
+    ) -> impl Iterator<Item = &'a Key> {
+        let containers = children.into_iter().flat_map(|children| children.iter().map(|(key, _)| key));
+        let texts = self.texts_below(path).filter_map(|text| text.keys().get(path.depth()));
+        // The texts below one child are adjacent.
+        let mut last = None;
+        containers.chain(texts.filter(move |key| {
+            last.replace(*key) != Some(*key) && children.is_none_or(|children| children.get(key).is_none())
+        }))
     }
 
     /// The visible entries of a map.
     fn entries(&self, path: &Path, children: Option<&Children>) -> BTreeMap<String, Value> {
         let mut entries = BTreeMap::new();
         for key in self.keys_below(path, children) {
-            let Name::Str(name) = &key.name else { continue };
-            if !entries.contains_key(name.as_str())
+            let Some(name) = key.name.as_str() else { continue };
+            if !entries.contains_key(name)
                 && let Some(value) =
                     self.visible(&path.child(key.clone()), children.and_then(|p| p.get(&key)))
             {
@@ -366,8 +389,9 @@ impl Doc {
             ContainerType::Text => self.texts.get(path).is_some_and(|text| !text.is_empty()),
             ContainerType::List => self.list_len(path) > 0,
             ContainerType::Map => {
-                let below = self.keys_below(path, container.and_then(Container::children));
-                below.into_iter().any(|key| self.is_visible(&path.child(key)))
+                let children = container.and_then(Container::children);
+                let mut below = self.child_keys(path, children).filter(|key| !is_deleted(children, key));
+                below.any(|key| self.is_visible(&path.child(key.clone())))
             }
             ContainerType::Tree => matches!(container, Some(Container::Tree(tree)) if !tree.is_empty()),
             ContainerType::Present | ContainerType::Marks => false,
@@ -377,6 +401,11 @@ impl Doc {
 
     pub(super) fn value_of(&self, path: &Path) -> Option<Value> {
         self.visible(path, self.container(path.keys()))
+    }
+
+    /// The value that is shown under a key of the map at `map`.
+    pub(super) fn entry_value(&self, map: &Path, key: &str) -> Option<Value> {
+        self.value_of(&map.child(self.first_visible(map, &self.current_name(map, key))?))
     }
 
     /// The content of an element of a list; an empty container if nothing is visible in it.
@@ -444,16 +473,56 @@ impl Doc {
             Some((_, key)) if key.ty == ContainerType::List => {
                 self.element(path, segment.parse().ok()?).map(Name::Item)
             }
-            _ => Some(Name::from(segment)),
+            _ => Some(self.current_name(path, segment)),
         }
     }
 
-    /// The key that is shown for a name: the first one with visible content.
+    /// The key that is shown for a name: the first one with visible content, or an empty container that is kept.
+    /// A string stands for the current generation of that key.
     pub(super) fn shown(&self, path: &Path, name: &Name) -> Option<Key> {
+        let key = match name {
+            Name::Str(key) => self.first_visible(path, &self.current_name(path, key)),
+            name => self.first_visible(path, name),
+        }?;
+        let is_text = || self.is_kept_text(&path.child(Key { ty: ContainerType::Text, ..key.clone() }));
+        let ty = match key.ty {
+            ContainerType::EmptyList => ContainerType::List,
+            ContainerType::EmptyMap => ContainerType::Map,
+            ContainerType::Register if is_text() => ContainerType::Text,
+            ty => ty,
+        };
+        Some(Key { ty, ..key })
+    }
+
+    /// Whether the container at a path has visible content, or is kept while it is empty.
+    pub(super) fn exists(&self, path: &Path) -> bool {
+        self.is_visible(path) || self.placeholder_of(path).is_some()
+    }
+
+    /// The path of the value that is shown while the container at `path` is empty, if that is kept.
+    pub(super) fn placeholder_of(&self, path: &Path) -> Option<Path> {
+        let (_, key) = path.parent()?;
+        let placeholder = path.beside(key.ty.placeholder()?);
+        let is_kept = if key.is_text() { self.is_kept_text(path) } else { self.is_visible(&placeholder) };
+        is_kept.then_some(placeholder)
+    }
+
+    /// Whether a path leads to a text under a key that is shown even while it is empty.
+    pub(super) fn is_kept_text(&self, path: &Path) -> bool {
+        path.parent().is_some_and(|(_, key)| key.is_text() && key.item_name().is_none())
+            && self.texts.get(path).is_some_and(Text::is_written)
+            && matches!(
+                self.container(path.beside(ContainerType::Register).keys()),
+                Some(Container::Register(register)) if register.get() == Some(&"".into())
+            )
+    }
+
+    /// Like [`shown`](Self::shown), but for an empty container under a key it returns the placeholder.
+    pub(super) fn first_visible(&self, path: &Path, name: &Name) -> Option<Key> {
         let visible = |key: &Key| self.is_visible(&path.child(key.clone()));
         let mut keys = Key::all_named(name).filter(|key| key.ty != ContainerType::Present);
         match name {
-            Name::Str(_) => keys.find(visible),
+            Name::Str(_) | Name::Renewed(_) => keys.find(visible),
             // An empty container in a list is there, too.
             Name::Item(element) => {
                 keys.find(visible).or_else(|| Some(Key::item(*element, self.container_kind(path, *element)?)))
@@ -490,13 +559,17 @@ impl Doc {
         })
     }
 
-    /// A path as a JSON pointer; `None` if an element on the way is not in its list.
+    /// A path as a JSON pointer; `None` if an element on the way is not in its list, or a key was deleted.
     pub(super) fn pointer(&self, path: &Path) -> Option<String> {
+        if self.deleted_on(path).is_some() {
+            return None;
+        }
         let mut pointer = String::new();
         let mut above = Path::default();
         for key in path.keys() {
             match &key.name {
                 Name::Str(name) => point(&mut pointer, name),
+                Name::Renewed(renewed) => point(&mut pointer, &renewed.0),
                 Name::Item(node) if above.is_tree() => {
                     point(&mut pointer, &self.row_of(&above, *node)?.to_string());
                     point(&mut pointer, "data");

@@ -7,12 +7,14 @@
 //! | file | holds |
 //! |---|---|
 //! | `container.rs` | `Container`, an enum of all container types, and `Children`, the entries of a map |
+//! | `generation.rs` | the generations of deleted keys |
 //! | `list.rs` | the elements of a list, and where they were moved |
 //! | `tree.rs` | the nodes of a movable tree, and their data |
 //! | `marks.rs` | the rich-text marks of a text |
 //! | `texts.rs` | all texts, including those that order lists |
 
 pub(super) mod container;
+pub(super) mod generation;
 pub(super) mod list;
 pub(super) mod marks;
 pub(super) mod texts;

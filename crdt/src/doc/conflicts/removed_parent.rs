@@ -84,14 +84,14 @@ impl Doc {
                 );
             }
         }
-        self.loss(path, node, removal, lost)
+        self.loss(path, Some(node), removal, lost)
     }
 
-    /// Reports what was lost with a node or an element, and the events that wrote it.
-    fn loss(
+    /// Reports what was lost with a node, an element or a key, and the events that wrote it.
+    pub(super) fn loss(
         &self,
         path: &Path,
-        item: Dot,
+        item: Option<Dot>,
         removal: Dot,
         mut lost: Vec<(Dot, Scalar)>,
     ) -> Option<(Conflict, Vec<Dot>)> {
@@ -104,8 +104,7 @@ impl Doc {
         let losers: Vec<Candidate> = lost.into_iter().map(|(dot, value)| of(value, dot)).collect();
         let path = self.pointer(path).filter(|_| !losers.is_empty())?;
         let winner = of(Scalar::Null, removal);
-        let conflict =
-            Conflict { path, mark: None, item: Some(item), rule: Rule::RemovalWins, winner, losers };
+        let conflict = Conflict { path, mark: None, item, rule: Rule::RemovalWins, winner, losers };
         Some((conflict, events))
     }
 
@@ -146,22 +145,22 @@ impl Doc {
     /// What was lost with removed elements, each with its events. Costs the removal log, if there is anything.
     fn lost_elements(&self, elements: BTreeSet<(Path, Dot)>) -> Vec<(Conflict, Vec<Dot>)> {
         let lost = elements.into_iter().map(|(list, element)| {
-            let left = self.left_in(&list, element);
+            let left = self.left_in(&list, &Name::Item(element));
             (list, element, left)
         });
         let lost: Vec<_> = lost.filter(|(_, _, left)| !left.is_empty()).collect();
         let removals = self.removals_of(lost.iter().map(|(_, element, _)| *element));
-        let told = lost
-            .into_iter()
-            .filter_map(|(list, element, left)| self.loss(&list, element, *removals.get(&element)?, left));
+        let told = lost.into_iter().filter_map(|(list, element, left)| {
+            self.loss(&list, Some(element), *removals.get(&element)?, left)
+        });
         told.collect()
     }
 
-    /// What is left in a removed element: what its removal had not seen.
-    fn left_in(&self, list: &Path, element: Dot) -> Vec<(Dot, Scalar)> {
+    /// What is left in a removed element or a deleted key: what the removal had not seen.
+    pub(super) fn left_in(&self, parent: &Path, name: &Name) -> Vec<(Dot, Scalar)> {
         let mut left = Vec::new();
-        for key in Key::all_named(&Name::Item(element)) {
-            let place = list.child(key);
+        for key in Key::all_named(name) {
+            let place = parent.child(key);
             if let Some(container) = self.container(place.keys()) {
                 container
                     .for_each_dot(&mut |dot| left.extend(self.written_by(dot).map(|value| (dot, value))));
@@ -207,7 +206,7 @@ impl Doc {
 }
 
 /// The list elements that contain a path, with their lists.
-fn elements_above(path: &Path) -> impl Iterator<Item = (Path, Dot)> + '_ {
+pub(in crate::doc) fn elements_above(path: &Path) -> impl Iterator<Item = (Path, Dot)> + '_ {
     let ways = (1..path.keys().len()).map(|len| path.keys().split_at(len));
     ways.filter_map(|(list, below)| {
         let list = Path::from(list);

@@ -2,7 +2,7 @@
 
 use std::iter::once;
 
-use super::{MapMut, Place, TextMut};
+use super::{Existence, MapMut, Place, TextMut};
 use crate::clock::id::{Dot, Span};
 use crate::doc::path::{ContainerType, Key, Name};
 use crate::doc::state::container::Container;
@@ -28,6 +28,7 @@ pub(in crate::doc) enum Spot {
 /// | move an element | move it elsewhere | it appears once, where the later stamp put it |
 /// | remove an element | edit it, or below it | it is removed, and [what B wrote is reported](crate::doc::Conflict) |
 /// | remove an element | move it | it is removed, unless B also put something into its map or list |
+/// | [delete](Self::delete) an element | edit it, move it, or both | it is removed, and what B wrote is reported |
 /// | move an element | edit it, or below it | both take effect |
 ///
 /// `O(log n)` for each edit; `O(log n · log g)` after `g` moves lost to concurrent ones. The order is that of a
@@ -276,16 +277,39 @@ impl ListMut<'_> {
         element.is_some()
     }
 
-    /// Deletes the element at `index`. For now this is the same as [`remove`](Self::remove).
+    /// Deletes the element at `index`. Returns whether there was one.
+    ///
+    /// After [`remove`](Self::remove), a map, list or text that others concurrently both move and edit comes back
+    /// with only their edits. After `delete` it stays deleted. For that it leaves a tombstone of a few bytes until
+    /// garbage collection, and programs that predate this method refuse a document with such a tombstone. A plain
+    /// value is only removed, so one that is concurrently moved and replaced stays.
     ///
     /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.list("days").push("Monday"));
-    /// assert!(doc.transact(1, |tx| tx.list("days").delete(0)));
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// # let mut alice = Doc::new(ReplicaId::from_u128(1));
+    /// # let mut bob = Doc::new(ReplicaId::from_u128(2));
+    /// alice.transact(0, |tx| {
+    ///     tx.list("todo").push_map().put("what", "milk");
+    ///     tx.list("todo").push_map().put("what", "tea");
+    /// });
+    /// bob.apply(&alice.delta_since(bob.version()))?;
+    /// alice.transact(1, |tx| tx.list("todo").delete(0));
+    /// bob.transact(2, |tx| {
+    ///     tx.list("todo").map(0).unwrap().put("done", true); // concurrently
+    ///     tx.list("todo").move_to(0, 1);
+    /// });
+    /// alice.apply(&bob.delta_since(alice.version()))?;
+    /// assert_eq!(alice.value().to_string(), r#"{"todo":[{"what":"tea"}]}"#);
+    /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn delete(&mut self, index: usize) -> bool {
-        self.remove(index)
+        let Some(element) = self.element(index) else { return false };
+        if self.0.doc.shown(&self.0.path, &Name::Item(element)).is_none_or(|key| key.ty.is_plain()) {
+            self.remove_element(element);
+        } else {
+            self.delete_element(element);
+        }
+        true
     }
 
     /// Moves the element at `from` to the index `to`; past the end, to the end. Returns whether there was one.
@@ -365,13 +389,33 @@ impl ListMut<'_> {
         self.view(|list, order| list.place(order, element).is_some_and(|(_, here)| here))
     }
 
+    /// Removes an element, and leaves a tombstone.
+    pub(super) fn delete_element(&mut self, element: Dot) {
+        let tombstone = self.0.path.child(Key::item(element, ContainerType::Deleted));
+        self.0.undoable(|place| {
+            let restore = Inverse::restore_element(place.doc, &place.path, element)?;
+            Some(Inverse::All(vec![restore, Existence::ElementRestored.at(tombstone)]))
+        });
+        self.delete_placeholders(element);
+        self.item(element, ContainerType::Deleted).mutate(Container::mark);
+        self.clear_element(element);
+    }
+
     pub(in crate::doc) fn remove_element(&mut self, element: Dot) {
+        self.0.undoable(|place| Inverse::restore_element(place.doc, &place.path, element));
+        self.delete_placeholders(element);
+        self.clear_element(element);
+    }
+
+    fn delete_placeholders(&mut self, element: Dot) {
         let slots = self.view(|list, _| list.all_slots(element));
         self.0.touch_list(slots.iter().copied());
-        self.0.undoable(|place| Inverse::restore_element(place.doc, &place.path, element));
         for slot in slots {
             self.delete_placeholder(slot);
         }
+    }
+
+    fn clear_element(&mut self, element: Dot) {
         for key in Key::all_named(&Name::Item(element)).filter(|key| key.ty.nests() || key.is_text()) {
             let below = self.0.path.child(key);
             self.0.clear_texts(&below);

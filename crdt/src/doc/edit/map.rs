@@ -2,7 +2,7 @@
 
 use super::{ListMut, Place, TextMut, TreeMut};
 use crate::doc::Scalar;
-use crate::doc::path::{ContainerType, Key, Name};
+use crate::doc::path::{ContainerType, Key};
 
 /// Edits a map whose values can have any type. Its keys merge as in [`OrMap`](crate::map::OrMap), and each
 /// value merges by the rules of its own type.
@@ -12,6 +12,7 @@ use crate::doc::path::{ContainerType, Key, Name};
 /// | creates a value under `k` | creates one of the same type under `k` | one value, with the edits of both |
 /// | creates a value under `k` | creates one of another type under `k` | both are kept; [`Doc::value`](crate::Doc::value) says which is shown |
 /// | removes `k`, or [overwrites](Self::put) it | edits the value or something inside it | B's edits are kept, and what A had seen is removed |
+/// | [deletes](Self::delete) the container under `k` | edits it or something inside it | it is gone, and B's edits are reported as a conflict |
 ///
 /// An edit takes `O(log n)` for each level of nesting.
 ///
@@ -77,7 +78,8 @@ impl MapMut<'_> {
         self.0.child_replacing(Key::new(key, ContainerType::Values)).offer(value.into());
     }
 
-    /// Removes everything visible under a key, whatever its type. Concurrent edits of it stay.
+    /// Removes everything visible under a key, whatever its type. Concurrent edits of it stay; to drop those too,
+    /// use [`delete`](Self::delete).
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -92,57 +94,85 @@ impl MapMut<'_> {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn remove(&mut self, key: &str) {
-        for key in Key::all_named(&Name::from(key)) {
-            self.0.child(key).clear();
-        }
+        self.0.remove_key(key);
     }
 
-    /// Deletes a key. For now this is the same as [`remove`](Self::remove).
+    /// Deletes a key together with all concurrent edits inside its value, so that a record never comes back with
+    /// only some of its fields. [`Doc::conflicts`](crate::Doc::conflicts) reports the edits that were lost.
+    ///
+    /// The key can be used again. Edits that were concurrent with the deletion do not appear in its new value. To
+    /// replace a container, delete the key and then write the new value: this survives a concurrent deletion, and
+    /// merges with a concurrent replacement. Undo restores what the deleting replica had seen.
+    ///
+    /// A plain value, such as a register or a flag, is only [removed](Self::remove), and a concurrent write
+    /// stays. Any other value leaves a tombstone of the key and a few bytes, which garbage collection keeps.
+    /// Programs that predate this method refuse a document with such a tombstone.
     ///
     /// ```
-    /// # use crdt::{Doc, ReplicaId};
-    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.create_map("form").put("name", "Ada"));
-    /// doc.transact(1, |tx| tx.delete("form"));
-    /// assert_eq!(doc.get("/form"), None);
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// # let mut alice = Doc::new(ReplicaId::from_u128(1));
+    /// # let mut bob = Doc::new(ReplicaId::from_u128(2));
+    /// alice.transact(0, |tx| tx.map("form").put("name", "Ada"));
+    /// bob.apply(&alice.delta_since(bob.version()))?;
+    /// alice.transact(1, |tx| tx.delete("form"));
+    /// bob.transact(2, |tx| tx.map("form").put("born", 1815)); // concurrently
+    /// alice.apply(&bob.delta_since(alice.version()))?;
+    /// assert_eq!(alice.get("/form"), None);
+    /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn delete(&mut self, key: &str) {
-        self.remove(key);
+        self.0.delete_key(key);
     }
 
-    /// The map under a key. It is not kept while it is empty yet.
+    /// Like [`map`](Self::map), but the map exists even while it is empty, until its key is removed. A map that is
+    /// there keeps its entries, and a value of another type is [deleted](Self::delete). Calling this again writes
+    /// nothing.
+    ///
+    /// Programs that predate this method refuse a document in which it was used.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
     /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.create_map("a").put("b", 1));
-    /// assert!(doc.get("/a").is_some());
+    /// doc.transact(0, |tx| tx.create_map("settings").put("theme", "dark"));
+    /// doc.transact(1, |tx| tx.map("settings").remove("theme"));
+    /// assert_eq!(doc.value().to_string(), r#"{"settings":{}}"#);
     /// ```
     pub fn create_map(&mut self, key: &str) -> MapMut<'_> {
+        self.0.create_key(key, ContainerType::Map);
         self.map(key)
     }
 
-    /// The list under a key. It is not kept while it is empty yet.
+    /// Like [`list`](Self::list), but the list exists even while it is empty. All that is said of
+    /// [`create_map`](Self::create_map) applies.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
     /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.create_list("a").push(1));
-    /// assert!(doc.get("/a").is_some());
+    /// doc.transact(0, |tx| {
+    ///     tx.create_list("todo");
+    /// });
+    /// assert_eq!(doc.value().to_string(), r#"{"todo":[]}"#);
     /// ```
     pub fn create_list(&mut self, key: &str) -> ListMut<'_> {
+        self.0.create_key(key, ContainerType::List);
         self.list(key)
     }
 
-    /// The text under a key. It is not kept while it is empty yet.
+    /// Like [`text`](Self::text), but the text exists even while it is empty, until its key is removed. A text
+    /// that is there keeps its content, and a value of another type is [deleted](Self::delete). Calling this again
+    /// writes nothing.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
     /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.create_text("a").insert(0, "b"));
-    /// assert!(doc.get("/a").is_some());
+    /// doc.transact(0, |tx| {
+    ///     tx.create_text("note");
+    /// });
+    /// assert_eq!(doc.value().to_string(), r#"{"note":""}"#);
+    /// assert!(doc.text("note").is_some());
     /// ```
     pub fn create_text(&mut self, key: &str) -> TextMut<'_> {
+        self.0.create_key(key, ContainerType::Text);
         self.text(key)
     }
 

@@ -3,6 +3,7 @@
 //! Before a container first changes, the recorder saves the old state of the affected part. Afterwards,
 //! [`Recorder::patches`] compares that with the document, so the cost depends only on the size of the change.
 
+mod deleted_keys;
 mod visibility;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +21,7 @@ use crate::doc::conflicts::Moved;
 use crate::doc::conflicts::removed_parent::trees_above;
 use crate::doc::path::{ContainerType, Key, Path};
 use crate::doc::state::container::{Children, Container};
+use crate::doc::state::generation::Generation;
 use crate::doc::state::list::List;
 use crate::doc::state::marks::{self, Index, MarkChanges};
 use crate::doc::state::texts::Texts;
@@ -41,6 +43,8 @@ pub(in crate::doc) struct Recorder {
     logs: BTreeMap<Path, LogDiff>,
     /// The trees that changed, with where their nodes were.
     trees: BTreeMap<Path, TreeDiff>,
+    /// The generation registers that changed, with their old values.
+    generations: BTreeMap<Path, Generation>,
     texts: Vec<(Path, TextPatch)>,
     /// For texts that had marks before: the spans that were inserted, each in one place.
     inserted: BTreeMap<Path, Vec<Span>>,
@@ -217,6 +221,7 @@ impl Recorder {
                 let logs = containers.into_iter().flatten().filter_map(Container::log);
                 self.log(path, root, logs.flat_map(|log| log.written_by(ended)));
             }
+            ContainerType::Generation => self.generation(path, root),
             _ => {}
         }
         if !key.ty.nests() {
@@ -311,6 +316,7 @@ impl Recorder {
             };
             patches.push(Patch::Value { path: pointer, value });
         }
+        self.report_deleted_keys(doc, &mut patches);
         patches
     }
 

@@ -4,6 +4,8 @@
 //! documents and turns each unsent edit into an [`Inverse`], the form in which undo stores edits.
 //! [`Rescue::apply`] then runs the approved ones as a new transaction.
 
+mod existence;
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
@@ -16,6 +18,7 @@ use crate::dots::DotStore;
 use crate::text::{Cursor, Side, Text};
 
 use super::gc::can_reference;
+use crate::doc::edit::Existence;
 use crate::doc::path::{ContainerType, Key, Path};
 use crate::doc::state::container::{Children, Container};
 use crate::doc::state::marks::{Index, Mark, MarkEntry, Placed};
@@ -82,7 +85,7 @@ pub enum Rescued {
     Flagged(bool),
     /// Appends this entry to a log.
     Appended(Value),
-    /// Creates a list element or a tree node with this content.
+    /// Creates a list element or a tree node with this content, or this empty container.
     Made(Value),
     /// Moves the list element or tree node that has this content.
     Moved(Value),
@@ -163,7 +166,7 @@ impl RescuedEdit {
     }
 
     /// Whether the edit can be replayed. It cannot if it lies inside a list element or tree node that others
-    /// have removed, because replaying it would bring that back.
+    /// have removed, or under a key that they have deleted, because replaying it would bring that back.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId, Replicated};
@@ -359,7 +362,7 @@ impl Doc {
     /// ```
     pub fn rescue(&self, onto: Doc) -> Rescue {
         let spans: Vec<Span> = self.version().since(onto.version()).collect();
-        let mut finder = Finder { stale: self, onto: &onto, edits: Vec::new() };
+        let mut finder = Finder { stale: self, onto: &onto, edits: Vec::new(), deleted: BTreeSet::new() };
         if !spans.is_empty() {
             finder.all(&spans);
         }
@@ -394,6 +397,8 @@ struct Finder<'a> {
     /// The document that fell behind.
     stale: &'a Doc,
     onto: &'a Doc,
+    /// The generation registers of the keys with unsent deletions.
+    deleted: BTreeSet<Path>,
     edits: Vec<RescuedEdit>,
 }
 
@@ -406,7 +411,7 @@ impl Finder<'_> {
         let ended = stale.removals.part(&unsent);
         self.removals(&Path::default(), &onto.root.part(ended.removed()));
         for (path, text) in stale.texts.iter() {
-            if self.is_inside_new_item(path) {
+            if self.is_part_of_another_edit(path) {
                 continue;
             }
             let gone = text.deleted_by(spans);
@@ -454,10 +459,10 @@ impl Finder<'_> {
         self.onto.version()
     }
 
-    /// Whether a path lies inside an unsent list element or tree node. The edit that creates that item
-    /// includes its content.
-    fn is_inside_new_item(&self, path: &Path) -> bool {
-        path.items().any(|item| !self.knows().contains(item))
+    /// Whether a path lies inside an unsent list element or tree node, or inside an unsent deletion. The
+    /// edit that creates or deletes it includes its content.
+    fn is_part_of_another_edit(&self, path: &Path) -> bool {
+        path.items().any(|item| !self.knows().contains(item)) || self.is_inside_deletion(path)
     }
 
     fn note(&mut self, path: &Path, what: Rescued, redo: Inverse) {
@@ -468,9 +473,10 @@ impl Finder<'_> {
 
     /// Finds the unsent writes in the container at `path` and its descendants.
     fn values(&mut self, path: &Path, written: &Children) {
+        self.deleted_keys(path, written);
         for (key, container) in written.iter() {
             let below = path.child(key.clone());
-            if self.is_inside_new_item(&below) {
+            if self.is_part_of_another_edit(&below) {
                 continue;
             }
             if let Container::Tree(tree_state) = container {
@@ -484,6 +490,9 @@ impl Finder<'_> {
     }
 
     fn value(&mut self, path: &Path, written: &Container) {
+        if self.empty_container(path, written) {
+            return;
+        }
         let own = || path.clone();
         let mut now = self.onto.value_of(path);
         if self.was_reset(path)
@@ -551,7 +560,11 @@ impl Finder<'_> {
             | Container::Map(_)
             | Container::Present(_)
             | Container::Tree(_)
-            | Container::Marks(_) => {}
+            | Container::Marks(_)
+            | Container::EmptyList(_)
+            | Container::EmptyMap(_)
+            | Container::Generation(_)
+            | Container::Deleted(_) => {}
         }
     }
 
@@ -594,6 +607,9 @@ impl Finder<'_> {
             let below = path.child(key.clone());
             if matches!(key.ty, ContainerType::Present | ContainerType::Marks) {
                 continue; // removed with its element or its text
+            }
+            if self.is_inside_deletion(&below) {
+                continue;
             }
             match container.children() {
                 Some(children) => self.removals(&below, children),
@@ -690,11 +706,14 @@ impl Finder<'_> {
             let dropped = gone
                 .iter()
                 .any(|span| span.replica == slot.replica && span.after < slot.seq && slot.seq <= span.to);
-            if dropped && order.place_of(slot).is_some() {
-                let value = onto.element_value(path, element);
-                let redo = Inverse::RemoveElement { list: path.clone(), element };
-                self.note(path, Rescued::Dropped(value), redo);
-            }
+            let redo = if stale.list(path).is_some_and(|list| list.is_deleted(element)) {
+                Existence::DeleteElement.at(path.child(Key::item(element, ContainerType::Deleted)))
+            } else if dropped && order.place_of(slot).is_some() {
+                Inverse::RemoveElement { list: path.clone(), element }
+            } else {
+                continue;
+            };
+            self.note(path, Rescued::Dropped(onto.element_value(path, element)), redo);
         }
     }
 

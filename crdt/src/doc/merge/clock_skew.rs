@@ -116,7 +116,11 @@ fn each_stamp(children: &Children, f: &mut dyn FnMut(Dot, Hlc)) {
                 | Container::Max(_)
                 | Container::Min(_)
                 | Container::DwFlag(_)
-                | Container::RwSet(_) => {}
+                | Container::RwSet(_)
+                | Container::EmptyList(_)
+                | Container::EmptyMap(_)
+                | Container::Generation(_)
+                | Container::Deleted(_) => {}
             }
         }
     }

@@ -61,7 +61,7 @@ impl Lines<'_> {
     fn below(&mut self, f: &mut Formatter<'_>, path: &Path, depth: usize) -> fmt::Result {
         let children = self.doc.children(path);
         for key in self.doc.keys_below(path, children) {
-            let Name::Str(name) = &key.name else { continue };
+            let Some(name) = key.name.as_str() else { continue };
             let place = path.child(key.clone());
             if self.doc.is_visible(&place) {
                 self.line(f, depth, name)?;

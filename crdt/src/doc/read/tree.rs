@@ -122,7 +122,7 @@ impl Doc {
     /// The tree at a JSON pointer, or in the root of that name. `None` if no node is shown.
     pub fn tree(&self, pointer: &str) -> Option<TreeView<'_>> {
         let path = match pointer.strip_prefix('/') {
-            None => Path::from(Key::new(pointer, ContainerType::Tree)),
+            None => self.child_path(&Path::default(), Key::new(pointer, ContainerType::Tree)),
             Some(_) => self.tree_path(pointer)?,
         };
         self.tree_view(path)

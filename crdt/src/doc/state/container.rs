@@ -3,6 +3,8 @@
 //! To add a container type, append it to `container_types!` in `doc/path.rs` and to `containers!` below. The
 //! compiler then reports the matches that need a new arm.
 
+use std::collections::BTreeMap;
+
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::Dot;
 use crate::clock::version::VersionVector;
@@ -15,6 +17,7 @@ use crate::types::map::OrMap;
 use crate::types::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
 use crate::types::set::{AwSet, RwSet};
 
+use super::generation::{Generation, is_deleted};
 use super::list::{self, List};
 use super::marks::Marks;
 use super::tree::TreeState;
@@ -149,6 +152,10 @@ containers! {
     DwFlag(DwFlag);
     RwSet(RwSet<Scalar>);
     Log(Log<Scalar>);
+    EmptyList(EwFlag);
+    EmptyMap(EwFlag);
+    Generation(MaxRegister<Generation>);
+    Deleted(EwFlag);
 }
 
 // A map stores a container for each key, so anything larger than a register is boxed.
@@ -161,6 +168,13 @@ impl Container {
             *self = ty.empty();
         }
         self
+    }
+
+    /// Writes a container that only says something by existing: an empty list or map, or a tombstone.
+    pub(in crate::doc) fn mark(&mut self, cx: &mut Cx) {
+        if let Container::EmptyList(mark) | Container::EmptyMap(mark) | Container::Deleted(mark) = self {
+            mark.enable(cx);
+        }
     }
 
     /// The nested containers, if this is a map, list or tree.
@@ -187,7 +201,10 @@ impl Container {
     /// none.
     pub(in crate::doc) fn shows(&self) -> bool {
         match self {
-            Container::Map(children) => children.iter().any(|(_, container)| container.shows()),
+            Container::Map(children) => {
+                children.iter().any(|(key, container)| container.shows() && !is_deleted(Some(children), key))
+            }
+            Container::Generation(_) | Container::Deleted(_) => false,
             Container::DwFlag(flag) => flag.is_enabled(),
             Container::RwSet(set) => !set.is_empty(),
             container => !container.is_bottom(),
@@ -235,7 +252,9 @@ impl Container {
             | Container::Map(_)
             | Container::Present(_)
             | Container::Tree(_)
-            | Container::Marks(_) => None,
+            | Container::Marks(_)
+            | Container::Generation(_)
+            | Container::Deleted(_) => None,
             _ if !self.shows() => None,
             Container::Set(set) => Some(Value::List(set.iter().map(plain).collect())),
             Container::Counter(counter) => Some(Value::from(counter.get())),
@@ -247,6 +266,8 @@ impl Container {
             Container::DwFlag(flag) => Some(Value::from(flag.is_enabled())),
             Container::RwSet(set) => Some(Value::List(set.iter().map(plain).collect())),
             Container::Log(log) => Some(Value::List(log.iter().map(plain).collect())),
+            Container::EmptyList(_) => Some(Value::List(Vec::new())),
+            Container::EmptyMap(_) => Some(Value::Map(BTreeMap::new())),
         }
     }
 }

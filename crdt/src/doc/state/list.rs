@@ -6,6 +6,9 @@
 //! A move (Kleppmann, "Moving elements in list CRDTs", 2020) inserts a new placeholder at the destination,
 //! deletes the old one, and writes the new one to a register, the element's *slot*. Of concurrent moves the
 //! later timestamp wins, so an element never appears twice.
+//!
+//! A removed element that is moved concurrently has a placeholder again, and returns if it has any content. A
+//! deleted element has a tombstone among its contents, which prevents that.
 
 pub(in crate::doc) mod move_index;
 
@@ -18,7 +21,7 @@ use crate::clock::hlc::Hlc;
 use crate::clock::id::{Dot, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::dots::{Changes, Cx, DotStore};
+use crate::dots::{Changes, Cx, DotStore, is_within};
 use crate::text::Text;
 use crate::types::map::OrMap;
 use crate::types::register::LwwRegister;
@@ -127,10 +130,7 @@ impl List {
 
     /// The ids of all elements and slots that the list refers to. The document must have these events.
     pub(in crate::doc) fn placeholders(&self) -> impl Iterator<Item = Dot> + '_ {
-        let elements = self.items.iter().filter_map(|(key, _)| match key.name {
-            Name::Item(element) => Some(element),
-            Name::Str(_) => None,
-        });
+        let elements = self.items.iter().filter_map(|(key, _)| key.item_name());
         let moved = self.slots.iter().flat_map(|(element, register)| {
             register.candidates().map(|(_, _, slot)| *slot).chain([*element])
         });
@@ -169,6 +169,30 @@ impl List {
                 cx.event();
             }
         });
+    }
+
+    /// Whether an element has a tombstone.
+    pub(in crate::doc) fn is_deleted(&self, element: Dot) -> bool {
+        self.items.get(&Key::item(element, ContainerType::Deleted)).is_some()
+    }
+
+    fn has_content(&self, element: Dot) -> bool {
+        Key::all_named(&Name::Item(element)).any(|key| self.items.get(&key).is_some())
+    }
+
+    /// Drops the tombstones within `stable`, except those that hide an element. No concurrent move or edit can
+    /// arrive any more.
+    fn expire_tombstones(&mut self, stable: &VersionVector, cx: &mut Cx) {
+        let hides = |element: Dot| self.moves(element).is_some() && self.has_content(element);
+        let is_needless = |(key, tombstone): &(&Key, &Container)| {
+            key.ty == ContainerType::Deleted
+                && is_within(*tombstone, stable)
+                && !key.item_name().is_some_and(hides)
+        };
+        let needless: Vec<Key> = self.items.iter().filter(is_needless).map(|(key, _)| key.clone()).collect();
+        for key in needless {
+            self.items.update(key, cx, Container::end);
+        }
     }
 
     /// The elements that were moved.
@@ -225,10 +249,9 @@ impl List {
     /// The placeholders of a moved element.
     fn stands(&self, element: Dot) -> Slots {
         let Some(register) = self.slots.get(&element) else { return Slots::new() };
-        let holds_something =
-            || Key::all_named(&Name::Item(element)).any(|key| self.items.get(&key).is_some());
+        let exists = || self.has_content(element) && !self.is_deleted(element);
         let lost = register.losers().map(|(_, slot)| (*slot, false));
-        lost.chain(register.get().map(|slot| (*slot, holds_something()))).collect()
+        lost.chain(register.get().map(|slot| (*slot, exists()))).collect()
     }
 
     /// Updates the move index for an element whose placeholders were `before`.
@@ -279,6 +302,7 @@ impl DotStore for List {
     fn expire(&mut self, since: &VersionVector, stable: &VersionVector, cx: &mut Cx) {
         let before: Vec<(Dot, Slots)> = self.moved().map(|element| (element, self.stands(element))).collect();
         self.items.expire(since, stable, cx);
+        self.expire_tombstones(stable, cx);
         before.into_iter().for_each(|(element, before)| self.settle(element, before));
     }
 }

@@ -1,0 +1,177 @@
+//! The edits that decide whether a container exists: creating one that stays while it is empty, and deleting
+//! one so that concurrent edits do not bring it back.
+//!
+//! An empty container is a placeholder value under the same name, of a type with lower precedence, so it is
+//! shown exactly while the container has no content. For a text, this is a register with the empty string.
+//! `state/generation.rs` explains the deletion of keys.
+
+use super::{ListMut, Place, Spot};
+use crate::doc::Doc;
+use crate::doc::path::{ContainerType, Key, Name, Path};
+use crate::doc::state::container::Container;
+use crate::doc::state::generation::Generation;
+use crate::doc::undo::Inverse;
+use crate::dots::DotStore;
+
+/// The part of an [`Inverse`] that reverts one of these edits. Each variant says what its path leads to.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(in crate::doc) enum Existence {
+    /// Keeps a container while it is empty. The path leads to a text, or to the placeholder of a list or map.
+    Keep,
+    /// Deletes a key, and prepares it for the restored value of this generation. The path leads to the key's
+    /// generation register.
+    Renew(Generation),
+    /// Gives a key of a restored map its former generation, unless it has one. The path is as for `Renew`.
+    Resume(Generation),
+    /// Deletes a list element. The path leads to its tombstone.
+    DeleteElement,
+    /// Records that a deleted element was restored, so that a redo deletes it instead of removing it. The path
+    /// is as for `DeleteElement`.
+    ElementRestored,
+}
+
+impl Existence {
+    pub(in crate::doc) fn at(self, path: Path) -> Inverse {
+        Inverse::Existence { path, edit: self }
+    }
+
+    /// The inverse that puts the value of `name` in the map at `map` back under its key, in place of whatever
+    /// is there by then.
+    pub(in crate::doc) fn restore_key(doc: &Doc, map: &Path, name: &Name) -> Option<Inverse> {
+        let renew = Existence::Renew(name.generation()).at(map.child(Key::generation_of(name.as_str()?)));
+        let content = Key::all_named(name).filter_map(|key| Inverse::restore(doc, &map.child(key)));
+        Some(Inverse::All([renew].into_iter().chain(content).collect()))
+    }
+
+    /// Makes the edit.
+    pub(in crate::doc) fn run(self, mut place: Place<'_>) {
+        let Some((above, key)) = place.path.parent().map(|(above, key)| (Path::from(above), key.clone()))
+        else {
+            return;
+        };
+        match (self, key.name.as_str(), key.item_name()) {
+            (Existence::Keep, ..) if key.is_text() => place.keep_text(),
+            (Existence::Keep, ..) => place.set_marker(),
+            (Existence::Renew(restored), Some(key), _) => {
+                place.at(above).renew(key, |current| current.next_restoring(restored));
+            }
+            (Existence::Resume(generation), ..) if place.container().is_none() => {
+                place.set_generation(generation);
+            }
+            (Existence::DeleteElement, _, Some(element)) => ListMut(place.at(above)).delete_element(element),
+            (Existence::ElementRestored, ..) => {
+                place.undoable(|place| Some(Existence::DeleteElement.at(place.path.clone())));
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Place<'_> {
+    /// Another place in the same document. The names in `path` are taken as they are.
+    fn at(&mut self, path: Path) -> Place<'_> {
+        Place { doc: self.doc, stamp: self.stamp, path }
+    }
+
+    /// Removes what is visible under a key of this map.
+    pub(super) fn remove_key(&mut self, key: &str) {
+        for key in Key::all_named(&self.doc.current_name(&self.path, key)) {
+            self.child(key).clear();
+        }
+    }
+
+    /// Removes the container of one type under a key of this map, even if it is kept while empty.
+    pub(in crate::doc) fn remove_container(&mut self, key: &str, ty: ContainerType) {
+        let mut place = self.child(Key::new(key, ty));
+        let placeholder = place.doc.placeholder_of(&place.path);
+        place.clear();
+        if let Some(placeholder) = placeholder {
+            place.at(placeholder).clear();
+        }
+    }
+
+    /// Deletes a key of this map. A plain value has no inside that others could edit, so it is only removed.
+    pub(super) fn delete_key(&mut self, key: &str) {
+        let name = self.doc.current_name(&self.path, key);
+        if Key::all_named(&name).any(|key| !key.ty.is_plain() && self.doc.exists(&self.path.child(key))) {
+            self.renew(key, Generation::next);
+        } else {
+            self.remove_key(key);
+        }
+    }
+
+    /// Starts the next generation of a key of this map, and removes the content of the current one.
+    fn renew(&mut self, key: &str, next: impl FnOnce(Generation) -> Generation) {
+        let name = self.doc.current_name(&self.path, key);
+        // The generation is written first, so that no part of a split delta shows a half-removed value.
+        self.child(Key::generation_of(key)).set_generation(next(name.generation()));
+        self.undoable(|map| Existence::restore_key(map.doc, &map.path, &name));
+        for key in Key::all_named(&name) {
+            let path = self.path.child(key);
+            self.clear_texts(&path);
+            if self.doc.container(path.keys()).is_some() {
+                self.at(path).mutate(|container, cx| container.clear(cx));
+            }
+        }
+    }
+
+    fn set_generation(&mut self, generation: Generation) {
+        let Doc { observers, root, .. } = &mut *self.doc;
+        if let Some(recorder) = observers.recorder_mut() {
+            recorder.generation(&self.path, root);
+        }
+        self.mutate(|container, cx| {
+            if let Container::Generation(register) = container {
+                register.set(generation, cx);
+            }
+        });
+    }
+
+    /// Makes a key of this map hold a text, list or map that stays while it is empty. Values of other types
+    /// under the key are dropped.
+    pub(super) fn create_key(&mut self, key: &str, ty: ContainerType) {
+        let path = self.child(Key::new(key, ty)).path;
+        let own = self.doc.placeholder_of(&path).and(ty.placeholder());
+        let name = self.doc.current_name(&self.path, key);
+        let others: Vec<Key> = Key::all_named(&name)
+            .filter(|other| other.ty != ty && Some(other.ty) != own)
+            .filter(|other| self.doc.is_visible(&self.path.child(other.clone())))
+            .collect();
+        if others.first().is_some_and(|first| first.ty < ty || !self.doc.is_visible(&path)) {
+            self.delete_key(key);
+        } else {
+            // These are hidden now, and would be shown once the container is empty.
+            for other in others {
+                self.child(other).clear();
+            }
+        }
+        match ty.placeholder() {
+            Some(placeholder) if ty != ContainerType::Text => {
+                self.child(Key::new(key, placeholder)).set_marker()
+            }
+            _ => self.child(Key::new(key, ty)).keep_text(),
+        }
+    }
+
+    /// Keeps the text at this place while it is empty.
+    fn keep_text(&mut self) {
+        if self.doc.is_kept_text(&self.path) {
+            return;
+        }
+        // A deleted character tells an empty text from an empty string that `put` wrote.
+        if !self.doc.texts.get(&self.path).is_some_and(|text| text.is_written()) {
+            let mut text = self.here().into_text();
+            text.put_placeholder(Spot::At(0));
+            text.delete_unrecorded(0..1);
+        }
+        self.at(self.path.beside(ContainerType::Register)).put("".into());
+    }
+
+    /// Writes the placeholder of an empty list or map at this place, unless it is there.
+    fn set_marker(&mut self) {
+        if self.container().is_none() {
+            self.undoable(|place| Some(Inverse::Put { path: place.path.clone(), value: None }));
+            self.mutate(Container::mark);
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! Records the deletions of keys, and reports each by one patch with the key's whole new value.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Recorder;
+use crate::doc::path::{Key, Name, Path, point};
+use crate::doc::state::container::Children;
+use crate::doc::state::generation::Generation;
+use crate::doc::{Doc, Patch, Value, read};
+
+impl Recorder {
+    /// Records the generation of a key before the register at `path` changes.
+    pub(in crate::doc) fn generation(&mut self, path: &Path, root: &Children) {
+        if self.watched {
+            let before = Generation::stored_in(read::container(root, path.keys()));
+            self.generations.entry(path.clone()).or_insert(before);
+        }
+    }
+
+    /// The names that were current before this change and are no longer, each with the path of its map.
+    pub(in crate::doc) fn ended_generations(&self, doc: &Doc) -> impl Iterator<Item = (Path, Name)> {
+        self.generations.iter().filter_map(|(path, before)| {
+            let (map, key) = path.parent()?;
+            let name = Name::in_generation(key.name.as_str()?, *before);
+            (Generation::stored_in(doc.container(path.keys())) != *before).then(|| (Path::from(map), name))
+        })
+    }
+
+    /// Whether `key` was in its current generation when the change began. `children` are those of `map`.
+    pub(super) fn was_current(&self, map: &Path, children: Option<&Children>, key: &Key) -> bool {
+        let Some(name) = key.name.as_str() else { return true };
+        let recorded = if self.generations.is_empty() {
+            None
+        } else {
+            self.generations.get(&map.child(Key::generation_of(name)))
+        };
+        key.name.generation() == recorded.copied().unwrap_or_else(|| Generation::current(children, name))
+    }
+
+    /// Replaces the patches under each deleted key by one at the end. They describe the new value, and so do not
+    /// apply to the old one.
+    pub(super) fn report_deleted_keys(&self, doc: &Doc, patches: &mut Vec<Patch>) {
+        let mut whole = BTreeMap::new();
+        whole.extend(self.ended_generations(doc).filter_map(|(map, name)| new_value(doc, map, &name)));
+        if whole.is_empty() {
+            return;
+        }
+        let pointers: BTreeSet<String> = whole.keys().cloned().collect();
+        let is_below = |path: &str| path.match_indices('/').any(|(end, _)| pointers.contains(&path[..end]));
+        patches.retain(|patch| !pointers.contains(patch.path()) && !is_below(patch.path()));
+        let outermost = whole.into_iter().filter(|(path, _)| !is_below(path));
+        patches.extend(outermost.map(|(path, value)| Patch::Value { path, value }));
+    }
+}
+
+/// The JSON pointer and the value of a deleted key, unless it is out of view. If the deletion has left the maps
+/// around the key without content, this reports the outermost of them, because another value may show there now.
+fn new_value(doc: &Doc, mut map: Path, name: &Name) -> Option<(String, Option<Value>)> {
+    doc.pointer(&map)?;
+    let mut name = name.clone();
+    while !doc.is_visible(&map) {
+        let (above, key) = map.parent().map(|(above, key)| (Path::from(above), key.clone()))?;
+        if let Some(item) = key.item_name() {
+            let value =
+                if above.is_tree() { doc.node_data(&above, item) } else { doc.element_value(&above, item) };
+            return doc.pointer(&map).filter(|_| doc.is_in_view(&map)).map(|pointer| (pointer, Some(value)));
+        }
+        (map, name) = (above, key.name);
+    }
+    let (mut pointer, key) = (doc.pointer(&map).filter(|_| doc.is_in_view(&map))?, name.as_str()?);
+    point(&mut pointer, key);
+    Some((pointer, doc.entry_value(&map, key)))
+}
