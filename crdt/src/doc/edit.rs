@@ -11,10 +11,12 @@
 //! | `tree.rs` | `TreeMut` |
 //! | `text.rs` | `TextMut` |
 //! | `marks.rs` | the rich-text methods of `TextMut` |
+//! | `existence.rs` | what `delete` and the `create_` methods write |
 //! | `getters.rs` | the methods that read through `Tx` and the handles |
 //! | `chain.rs` | the `into_` methods, which consume a handle |
 
 mod chain;
+mod existence;
 mod getters;
 mod list;
 mod map;
@@ -34,10 +36,12 @@ use crate::text::Text;
 use super::events::recorder::Recorder;
 use super::path::{ContainerType, Key, Path};
 use super::state::container::{Children, Container};
+use super::state::generation::has_deleted_keys;
 use super::state::marks::Index;
 use super::undo::Inverse;
 use super::{Doc, Scalar, read};
 
+pub(super) use existence::Existence;
 pub use list::ListMut;
 pub(super) use list::Spot;
 pub use map::{CounterMut, ExtremeMut, FlagMut, LogMut, MapMut, SetMut};
@@ -91,13 +95,17 @@ impl<'a> Tx<'a> {
     /// ```
     #[inline]
     pub fn text(&mut self, root: &str) -> TextMut<'_> {
+        if has_deleted_keys(&self.0.0.doc.root) {
+            return self.0.text(root);
+        }
         // Directly to the text: every keystroke takes this path.
         let Place { doc, stamp, .. } = &mut self.0.0;
         TextMut::open_root(doc, *stamp, root)
     }
 
+    /// The place of an earlier edit, which follows keys that were deleted and restored since.
     pub(super) fn place(&mut self, path: &Path) -> Place<'_> {
-        Place { path: path.clone(), ..self.0.0.here() }
+        Place { path: self.0.0.doc.current_path(path), ..self.0.0.here() }
     }
 }
 
@@ -137,7 +145,7 @@ impl<'a> Place<'a> {
     pub(super) fn into_child(mut self, key: Key) -> Place<'a> {
         // A deeper container could be created here, but no replica could decode it.
         assert!(self.path.depth() < Doc::MAX_DEPTH, "a document nests at most {} levels", Doc::MAX_DEPTH);
-        self.path.push(key);
+        self.path.push(self.doc.current_key(&self.path, key));
         self
     }
 
@@ -215,7 +223,7 @@ impl<'a> Place<'a> {
         let nodes = tree.map_or_else(Vec::new, |tree| tree.nodes().placed().collect());
         self.note_nodes(nodes);
         self.touch_log();
-        self.mutate(|container, cx| container.clear(cx));
+        self.mutate(Container::clear_content);
     }
 
     /// Deletes the texts, their marks and the list placeholders at a path and below it.

@@ -338,7 +338,7 @@ impl<'a, F> FieldRef<'a, F> {
     }
 
     fn child<T: Field>(&self, key: Key) -> T::Ref<'a> {
-        T::read(FieldRef::new(self.doc, self.path.child(key)))
+        T::read(FieldRef::new(self.doc, self.doc.child_path(&self.path, key)))
     }
 
     /// The place as a JSON pointer, as in [`Doc::get`], patches and conflicts. If a field of another type has the

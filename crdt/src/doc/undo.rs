@@ -476,6 +476,7 @@ pub(super) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
         Inverse::Retract { path, event } => {
             with_place(tx, &path, ids, |mut place| place.retract(event));
         }
+        Inverse::Existence { path, edit } => with_place(tx, &path, ids, |place| edit.run(place)),
         Inverse::RemoveElement { list, element } => {
             let element = ids.elements.now(element);
             with_list(tx, &list, ids, |mut list| {
@@ -534,11 +535,10 @@ fn write_marks(tx: &mut Tx<'_>, ids: &mut IdMap, edit: impl FnOnce(&mut Tx<'_>, 
     }
 }
 
-/// Edits the place at a path, unless an element on the way is gone.
+/// Edits the place at a path, unless an element or a key on the way is gone.
 fn with_place(tx: &mut Tx<'_>, path: &Path, ids: &IdMap, edit: impl FnOnce(Place<'_>)) {
-    let path = ids.path(path);
-    let place = tx.place(&path);
-    if place.doc().pointer(&path).is_some() {
+    let place = tx.place(&ids.path(path));
+    if place.doc().pointer(place.path()).is_some() {
         edit(place);
     }
 }
@@ -574,7 +574,7 @@ fn insert(
     ids: &mut IdMap,
 ) {
     let place = tx.place(path);
-    if place.doc().pointer(path).is_none() {
+    if place.doc().pointer(place.path()).is_none() {
         return;
     }
     let new = place.doc().next_event(1);

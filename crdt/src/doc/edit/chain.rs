@@ -81,6 +81,9 @@ impl<'a> MapMut<'a> {
         into_map = map(key: &str) -> MapMut;
         into_list = list(key: &str) -> ListMut;
         into_text = text(key: &str) -> TextMut;
+        into_create_map = create_map(key: &str) -> MapMut;
+        into_create_list = create_list(key: &str) -> ListMut;
+        into_create_text = create_text(key: &str) -> TextMut;
         into_tree = tree(key: &str) -> TreeMut;
         into_counter = counter(key: &str) -> CounterMut;
         into_set = set(key: &str) -> SetMut;

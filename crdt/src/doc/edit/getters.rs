@@ -80,8 +80,7 @@ impl MapMut<'_> {
     /// });
     /// ```
     pub fn get(&self, key: &str) -> Option<Value> {
-        let (doc, path) = (self.0.doc(), self.0.path());
-        doc.value_of(&path.child(doc.shown(path, &Name::from(key))?))
+        self.0.doc().entry_value(self.0.path(), key)
     }
 
     /// Whether anything is visible under a key.
@@ -95,12 +94,13 @@ impl MapMut<'_> {
         let (doc, path) = (self.0.doc(), self.0.path());
         let mut names = Vec::new();
         for key in doc.keys_below(path, doc.children(path)) {
-            if let Name::Str(name) = &key.name
+            if let Some(name) = key.name.as_str()
                 && doc.is_visible(&path.child(key.clone()))
             {
                 names.push(name.to_string());
             }
         }
+        names.sort_unstable(); // keys that were deleted and created again come last
         names.dedup(); // one name can hold containers of several types
         names.into_iter()
     }

@@ -113,7 +113,8 @@ impl Doc {
         let anchor = cursor.at.anchor().map(|dot| {
             if cursor.path.is_list() { ids.element(dot) } else { ids.character(order.latest_copy(dot)) }
         });
-        Some(Cursor { path: ids.path(&cursor.path), at: text::Cursor::new(anchor, cursor.at.side()) })
+        let path = self.current_path(&ids.path(&cursor.path));
+        Some(Cursor { path, at: text::Cursor::new(anchor, cursor.at.side()) })
     }
 
     /// The index of a list element, or of the copy that an undo made of it, and whether it is in the list.

@@ -3,7 +3,7 @@
 use std::marker::PhantomData;
 
 use super::{Container, Element, Field, FieldMut, FieldRef, Kind, Plain, Register, Schema};
-use crate::doc::path::{ContainerType, Key, Name};
+use crate::doc::path::{ContainerType, Key};
 use crate::doc::{Doc, ListMut, TreeMut, TreeView};
 use crate::types::tree::{NodeId, Position};
 
@@ -251,20 +251,18 @@ impl<'a, T: Field> FieldRef<'a, Map<T>> {
     /// The field under a key; `None` if nothing is visible.
     pub fn get(&self, key: &str) -> Option<T::Ref<'a>> {
         let key = Key::new(key, T::KIND.0);
-        self.doc.is_visible(&self.path.child(key.clone())).then(|| self.child::<T>(key))
+        self.doc.exists(&self.doc.child_path(&self.path, key.clone())).then(|| self.child::<T>(key))
     }
 
     /// The keys, in order.
     pub fn keys(&self) -> impl Iterator<Item = String> + use<'a, T> {
-        let map = self.clone();
-        let keys = map.doc.keys_below(&map.path, map.doc.children(&map.path)).into_iter();
-        keys.filter_map(move |key| match &key.name {
-            Name::Str(name) if key.ty == T::KIND.0 => {
-                let name = name.to_string();
-                map.doc.is_visible(&map.path.child(key)).then_some(name)
-            }
-            _ => None,
-        })
+        let keys = self.doc.keys_below(&self.path, self.doc.children(&self.path)).into_iter();
+        let keys = keys.filter(|key| [Some(T::KIND.0), T::KIND.0.placeholder()].contains(&Some(key.ty)));
+        let keys = keys.filter(|key| self.doc.exists(&self.path.child(Key { ty: T::KIND.0, ..key.clone() })));
+        let mut names: Vec<String> = keys.filter_map(|key| Some(key.name.as_str()?.to_owned())).collect();
+        names.sort_unstable(); // keys that were deleted and created again come last
+        names.dedup();
+        names.into_iter()
     }
 
     /// The entries, ordered by key.
@@ -337,7 +335,7 @@ impl<T: Field> FieldMut<'_, Map<T>> {
     pub fn remove(&mut self, key: &str) {
         // Nothing can be deeper.
         if self.place.path().depth() < Doc::MAX_DEPTH {
-            self.place.child(Key::new(key, T::KIND.0)).clear();
+            self.place.remove_container(key, T::KIND.0);
         }
     }
 }

@@ -6,8 +6,10 @@ use smol_str::SmolStr;
 
 use crate::clock::hlc::Hlc;
 use crate::clock::id::{Dot, Span};
+use crate::doc::edit::Existence;
 use crate::doc::path::{ContainerType, Key, Name, Path};
 use crate::doc::state::container::Container;
+use crate::doc::state::generation::Generation;
 use crate::doc::state::marks::{Index, Rank, Style};
 use crate::doc::state::tree::Spot as NodeSpot;
 use crate::doc::{Doc, Scalar};
@@ -44,6 +46,8 @@ pub(in crate::doc) enum Inverse {
     Append { path: Path, stamp: Hlc, entry: Scalar },
     /// Ends what one event wrote, but nothing that others wrote there.
     Retract { path: Path, event: Dot },
+    /// Keeps an empty container, or deletes a key or an element.
+    Existence { path: Path, edit: Existence },
     /// Removes an element from a list.
     RemoveElement { list: Path, element: Dot },
     /// Inserts an element again at its old place; it counts as the same from then on. What was below it follows.
@@ -161,6 +165,9 @@ impl Inverse {
 
 fn restore_into(doc: &Doc, path: &Path, all: &mut Vec<Inverse>) {
     let Some((_, key)) = path.parent() else { return };
+    if doc.is_kept_text(path) {
+        all.push(Existence::Keep.at(path.clone()));
+    }
     match (key.ty, doc.container(path.keys())) {
         (ContainerType::Text, _) => {
             let Some(text) = doc.texts.get(path) else { return };
@@ -223,7 +230,12 @@ fn restore_leaf(container: &Container, path: &Path, all: &mut Vec<Inverse>) {
             stamp,
             entry: entry.clone(),
         })),
+        Container::EmptyList(_) | Container::EmptyMap(_) => all.push(Existence::Keep.at(path())),
+        Container::Generation(_) => {
+            all.push(Existence::Resume(Generation::stored_in(Some(container))).at(path()))
+        }
         Container::Empty
+        | Container::Deleted(_)
         | Container::List(_)
         | Container::Map(_)
         | Container::Present(_)

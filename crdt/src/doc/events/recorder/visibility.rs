@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Recorder;
+use super::{Recorder, empty_value};
 use crate::doc::Doc;
 use crate::doc::path::{ContainerType, Key, Path};
 use crate::doc::state::container::Container;
@@ -121,6 +121,7 @@ impl Visibility {
         let reported = match hides_old {
             _ if old == new => new,
             _ if !is_element && (old.is_none() || new.is_none()) => old.or(new),
+            Some(ty) if was_visible == ty.placeholder() && before.was_empty(&path.beside(ty)) => new,
             Some(ty @ (ContainerType::Text | ContainerType::Map | ContainerType::Tree)) => {
                 self.reset.insert(path.beside(ty));
                 new
@@ -140,7 +141,9 @@ impl Recorder {
     pub(super) fn was_shown(&self, path: &Path, container: &Container) -> bool {
         let recorded = match container {
             Container::Map(children) => {
-                return children.iter().any(|(key, child)| self.was_shown(&path.child(key.clone()), child));
+                let mut current =
+                    children.iter().filter(|(key, _)| self.was_current(path, Some(children), key));
+                return current.any(|(key, child)| self.was_shown(&path.child(key.clone()), child));
             }
             Container::List(_) => self.lists.get(path).map(|list| list.was_shown),
             Container::Log(_) => self.logs.get(path).map(|log| log.was_shown),
@@ -196,7 +199,15 @@ impl<'a> Before<'a> {
         })
     }
 
-    /// Whether the container at a path had visible content. For a map, this may visit all of its entries.
+    /// Whether the placeholder of the container at a path showed it as empty, so that its own patches apply.
+    fn was_empty(&self, path: &Path) -> bool {
+        let Some((_, key)) = path.parent() else { return false };
+        let Some(placeholder) = key.ty.placeholder().map(|ty| path.beside(ty)) else { return false };
+        let before = self.recorder.touched.get(&placeholder).cloned();
+        before.unwrap_or_else(|| self.doc.value_of(&placeholder)) == Some(empty_value(path))
+    }
+
+    /// Whether the container at a path had visible content. For a map, this visits entries until it finds one.
     fn was_visible(&self, path: &Path) -> bool {
         let Before { recorder, doc, .. } = self;
         let Some((_, key)) = path.parent() else { return true };
@@ -209,13 +220,13 @@ impl<'a> Before<'a> {
             ContainerType::Log => recorder.logs.get(path).map(|log| log.was_shown),
             ContainerType::Tree => recorder.trees.get(path).map(|tree| tree.was_shown),
             ContainerType::Map if self.changed_below(path).next().is_some() => {
-                let mut keys = doc.keys_below(path, doc.children(path));
-                keys.extend(
-                    self.changed_below(path).filter_map(|below| below.keys().get(path.depth()).cloned()),
-                );
-                keys.dedup();
+                let children = doc.children(path);
+                let changed = self.changed_below(path).filter_map(|below| below.keys().get(path.depth()));
+                let mut seen = BTreeSet::new();
+                let keys = doc.child_keys(path, children).chain(changed).filter(|key| seen.insert(*key));
+                let mut keys = keys.filter(|key| recorder.was_current(path, children, key));
                 let was_cleared = recorder.touched.get(path).is_some_and(Option::is_some);
-                Some(was_cleared || keys.into_iter().any(|key| self.was_visible(&path.child(key))))
+                Some(was_cleared || keys.any(|key| self.was_visible(&path.child(key.clone()))))
             }
             _ => recorder.touched.get(path).map(Option::is_some),
         };
