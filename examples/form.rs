@@ -7,15 +7,15 @@
 //! cargo run -p sync-daemon --example form -- bob      # in another terminal
 //! ```
 //!
-//! Type `name=Ada`, `undo`, `redo`, `show`, `conflicts` or `quit`. Without the daemon, edits are saved in the
-//! given directory and sent later. Set `SYNC_TO` to use a daemon other than `ws://127.0.0.1:7420`.
+//! Type `name=Ada`, `address/city=Lund`, `undo`, `redo`, `show`, `conflicts` or `quit`. Offline edits are saved
+//! in the given directory and sent later. Set `SYNC_TO` to use a daemon other than `ws://127.0.0.1:7420`.
 
 use std::time::Duration;
 
 use crdt::Doc;
-use crdt::doc::{Scalar, UndoManager, UndoOptions};
+use crdt::doc::{UndoManager, UndoOptions};
 use crdt::sync::{DocId, Interest, Kind};
-use sync_daemon::{Event, Peer, PeerConfig};
+use sync_daemon::{Event, Peer, PeerConfig, PeerError};
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 const HELP: &str = "NAME=VALUE writes a field; undo, redo, show, conflicts, quit";
@@ -48,7 +48,7 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
         Ok(Err(error)) => println!("your edits are saved here only: {error}"),
         Err(_) => println!("offline: your edits are saved here and sent later"),
     }
-    println!("{HELP}\n{}", peer.read(&form, show).await?.unwrap_or_default());
+    println!("{HELP}\n{}", show(&peer, &form).await?);
 
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     let mut printed = Vec::new();
@@ -58,7 +58,7 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
             event = events.recv() => {
                 if let Ok(Event::Changed { from, .. }) = event {
                     if from.is_some() {
-                        println!("-- changed by others:\n{}", peer.read(&form, show).await?.unwrap_or_default());
+                        println!("-- changed by others:\n{}", show(&peer, &form).await?);
                     }
                     print_new_conflicts(&peer, &form, &mut printed).await?;
                 }
@@ -68,7 +68,7 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
         match line.as_deref().map(str::trim) {
             None | Some("quit") => break,
             Some("") => {}
-            Some("show") => println!("{}", peer.read(&form, show).await?.unwrap_or_default()),
+            Some("show") => println!("{}", show(&peer, &form).await?),
             Some("conflicts") => printed.iter().for_each(|conflict| println!("{conflict}")),
             Some(word @ ("undo" | "redo")) => {
                 let back = word == "undo";
@@ -78,19 +78,16 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
                 };
                 let (manager, done) = peer.edit(&form, run).await?.value;
                 undo = manager;
-                println!(
-                    "{}",
-                    if done {
-                        peer.read(&form, show).await?.unwrap_or_default()
-                    } else {
-                        format!("nothing to {word}")
-                    }
-                );
+                println!("{}", if done { show(&peer, &form).await? } else { format!("nothing to {word}") });
             }
             Some(line) => match line.split_once('=').filter(|(name, _)| !name.is_empty()) {
                 Some((name, value)) => {
-                    let (name, value) = (name.trim().to_owned(), Scalar::from(value.trim()));
-                    peer.transact(&form, move |tx| tx.put(&name, value)).await?;
+                    let (path, value) = (format!("/{}", name.trim()), value.trim().to_owned());
+                    if let Err(error) =
+                        peer.try_transact(&form, move |tx| tx.put_value(&path, &value)).await?
+                    {
+                        println!("{error}");
+                    }
                 }
                 None => println!("{HELP}"),
             },
@@ -101,11 +98,7 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 /// Prints each new conflict: which concurrent write won, and why.
-async fn print_new_conflicts(
-    peer: &Peer,
-    form: &DocId,
-    printed: &mut Vec<String>,
-) -> Result<(), Box<dyn std::error::Error>> {
+async fn print_new_conflicts(peer: &Peer, form: &DocId, printed: &mut Vec<String>) -> Result<(), PeerError> {
     let read = |doc: &Doc| doc.conflicts().iter().map(ToString::to_string).collect::<Vec<_>>();
     let now = peer.read(form, read).await?.unwrap_or_default();
     now.iter().filter(|conflict| !printed.contains(conflict)).for_each(|new| println!("conflict at {new}"));
@@ -114,7 +107,7 @@ async fn print_new_conflicts(
 }
 
 /// Each field, with the author of its value and the values that lost to it.
-fn show(doc: &Doc) -> String {
-    let fields = format!("{doc:#}");
-    if fields.is_empty() { "the form is empty".into() } else { fields }
+async fn show(peer: &Peer, form: &DocId) -> Result<String, PeerError> {
+    let fields = peer.read(form, |doc| format!("{doc:#}")).await?.unwrap_or_default();
+    Ok(if fields.is_empty() { "the form is empty".into() } else { fields })
 }

@@ -12,23 +12,28 @@
 
 use std::time::Duration;
 
-use crdt::Doc;
-use crdt::doc::schema::{FieldMut, Flag, List, Register, Schema};
+use crdt::doc::Tx;
 use crdt::sync::{DocId, Interest, Kind};
+use serde::{Deserialize, Serialize};
 use sync_daemon::{Peer, PeerConfig};
 
-/// The structure of the document.
-#[derive(Schema)]
-struct Board {
-    items: List<Item>,
+/// If one person checks off an item while another moves it, both changes are kept.
+#[derive(Serialize, Deserialize)]
+struct Item {
+    what: String,
+    #[serde(default)]
+    done: bool,
 }
 
-/// If one person checks off an item while another moves or renames it, both changes are kept.
-#[derive(Schema)]
-struct Item {
-    what: Register<String>,
-    done: Flag,
+enum Command {
+    List,
+    Add(String),
+    SetDone(usize, bool),
+    Drop(usize),
+    Move(usize, usize),
 }
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
 
 const USAGE: &str = "usage: todo DIRECTORY (list | add TEXT | done N | undone N | drop N | move N TO)";
 /// How long to wait for the daemon before working offline.
@@ -42,12 +47,14 @@ async fn main() {
     }
 }
 
-async fn run() -> Result<(), Box<dyn std::error::Error>> {
+async fn run() -> Result<(), Error> {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let (directory, edit) = command(&args).unwrap_or_else(|usage| {
-        eprintln!("{usage}");
+    let words: Vec<&str> = args.iter().skip(1).map(String::as_str).collect();
+    let Some((directory, command)) = args.first().filter(|first| !first.starts_with('-')).zip(parse(&words))
+    else {
+        eprintln!("{USAGE}");
         std::process::exit(2)
-    });
+    };
     let list: DocId = "todo".parse()?;
     let daemon = std::env::var("SYNC_TO").unwrap_or("ws://127.0.0.1:7420".into());
     let peer = Peer::start(PeerConfig {
@@ -58,78 +65,55 @@ async fn run() -> Result<(), Box<dyn std::error::Error>> {
     peer.open(&list, Kind::DOC).await?;
     let synced = tokio::time::timeout(SYNC_TIMEOUT, peer.wait_synced(&list)).await;
 
-    let exists = match edit {
-        Some(edit) => peer.edit(&list, edit).await?.value,
-        None => true,
-    };
-    let all = peer.version(&list).await?;
+    let written = peer.transact(&list, |tx| execute(command, tx)).await?;
     let saved = match synced {
-        Ok(Ok(())) => tokio::time::timeout(SYNC_TIMEOUT, peer.wait_durable(&list, &all)).await,
+        Ok(Ok(())) => tokio::time::timeout(SYNC_TIMEOUT, peer.wait_durable(&list, &written.version)).await,
         failure => failure,
     };
+    peer.shutdown().await;
 
-    println!("{}", peer.read(&list, show).await?.unwrap_or_default());
+    let items = written.value?;
+    if items.is_empty() {
+        println!("nothing to do");
+    }
+    for (n, item) in (1..).zip(items) {
+        println!("{n:>3} [{}] {}", if item.done { "x" } else { " " }, item.what);
+    }
     match saved {
         Ok(Ok(())) => println!("saved here and on the daemon"),
         Ok(Err(error)) => println!("kept here: {error}"),
         Err(_) => println!("offline: kept here, sent next time"),
     }
-    peer.shutdown().await;
-    if exists { Ok(()) } else { Err("there is no such item".into()) }
+    Ok(())
 }
 
-/// Returns whether the item exists.
-type Edit = Box<dyn FnOnce(&mut Doc, u64) -> bool + Send>;
-
-/// The directory, and the edit to make there, if any.
-fn command(args: &[String]) -> Result<(String, Option<Edit>), &'static str> {
-    let words: Vec<&str> = args.iter().map(String::as_str).collect();
-    let (directory, words) = words.split_first().filter(|(first, _)| !first.starts_with('-')).ok_or(USAGE)?;
+fn parse(words: &[&str]) -> Option<Command> {
     // People count from 1.
-    let number = |word: &str| word.parse::<usize>().ok().and_then(|n| n.checked_sub(1)).ok_or(USAGE);
-    let edit = match *words {
-        ["list"] | [] => return Ok((directory.to_string(), None)),
-        ["add", text] => {
-            let text = text.to_owned();
-            items(move |items| {
-                items.push().what().set(text);
-                true
-            })
-        }
-        ["done", n] => {
-            let n = number(n)?;
-            items(move |items| items.at(n).map(|mut item| item.done().enable()).is_some())
-        }
-        ["undone", n] => {
-            let n = number(n)?;
-            items(move |items| items.at(n).map(|mut item| item.done().disable()).is_some())
-        }
-        ["drop", n] => {
-            let n = number(n)?;
-            items(move |items| items.remove(n))
-        }
-        ["move", n, to] => {
-            let (n, to) = (number(n)?, number(to)?);
-            items(move |items| items.move_to(n, to))
-        }
-        _ => return Err(USAGE),
-    };
-    Ok((directory.to_string(), Some(edit)))
+    let index = |word: &str| word.parse::<usize>().ok()?.checked_sub(1);
+    Some(match *words {
+        ["list"] | [] => Command::List,
+        ["add", text] => Command::Add(text.into()),
+        [word @ ("done" | "undone"), n] => Command::SetDone(index(n)?, word == "done"),
+        ["drop", n] => Command::Drop(index(n)?),
+        ["move", n, to] => Command::Move(index(n)?, index(to)?),
+        _ => return None,
+    })
 }
 
-/// Turns an edit of the items into an edit of the document.
-fn items(edit: impl FnOnce(&mut FieldMut<'_, List<Item>>) -> bool + Send + 'static) -> Edit {
-    Box::new(move |doc, now| doc.transact(now, |tx| edit(&mut tx.edit_as::<Board>().items())))
-}
-
-fn show(doc: &Doc) -> String {
-    let items = doc.read_as::<Board>().items();
-    if items.is_empty() {
-        return "nothing to do".into();
+/// Reads the items into a `Vec`, changes it, and writes the difference back.
+fn execute(command: Command, tx: &mut Tx<'_>) -> Result<Vec<Item>, Error> {
+    let mut items: Vec<Item> = tx.hydrate::<Option<_>>("/items")?.unwrap_or_default();
+    match command {
+        Command::List => return Ok(items),
+        Command::Add(what) => items.push(Item { what, done: false }),
+        Command::SetDone(n, done) if n < items.len() => items[n].done = done,
+        Command::Drop(n) if n < items.len() => drop(items.remove(n)),
+        Command::Move(n, to) if n < items.len() => {
+            let item = items.remove(n);
+            items.insert(to.min(items.len()), item);
+        }
+        _ => return Err("there is no such item".into()),
     }
-    let line = |(i, item): (usize, ItemRef<'_>)| {
-        let what = item.what().get().unwrap_or("?".into());
-        format!("{:>3} [{}] {what}", i + 1, if item.done().get() { "x" } else { " " })
-    };
-    items.iter().enumerate().map(line).collect::<Vec<_>>().join("\n")
+    tx.reconcile("/items", &items)?;
+    Ok(items)
 }

@@ -33,7 +33,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 
-use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use crate::clock::context::{CausalContext, DotRanges};
@@ -44,6 +44,7 @@ use crate::clock::matrix::MatrixClock;
 use crate::clock::version::VersionVector;
 use crate::doc::{
     Candidate, Change, Conflict, Cursor, Doc, MarkedRange, Origin, Patch, Rule, Scalar, TreePatch, Value,
+    ValueErrorKind,
 };
 use crate::dots::DotStore;
 use crate::replica::Replica;
@@ -288,11 +289,11 @@ impl<'de> Deserialize<'de> for Cursor {
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
+pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn unhex(text: &str) -> Option<Vec<u8>> {
+pub(crate) fn unhex(text: &str) -> Option<Vec<u8>> {
     let digits: Option<Vec<u8>> = text.chars().map(|c| c.to_digit(16).map(|digit| digit as u8)).collect();
     let (pairs, rest) = digits.as_deref()?.as_chunks::<2>();
     rest.is_empty().then(|| pairs.iter().map(|[high, low]| high << 4 | low).collect())
@@ -315,13 +316,46 @@ impl<'de> Deserialize<'de> for VersionVector {
     }
 }
 
+/// Refuses an integer that does not fit into an `i64`, and more than 512 levels of nesting.
+///
+/// `serde_json` rounds an integer of more than 64 bits to a float before any `Deserialize` type sees it.
+/// `Value::parse_json` reads JSON text without that loss.
 impl<'de> Deserialize<'de> for Value {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_any(AnyValue)
+        from.deserialize_any(AnyValue { depth: 0 })
     }
 }
 
-struct AnyValue;
+/// The deepest nesting of a deserialized [`Value`]. Not every format has a limit of its own.
+const MAX_VALUE_DEPTH: usize = 512;
+
+#[derive(Clone, Copy)]
+struct AnyValue {
+    depth: usize,
+}
+
+impl AnyValue {
+    /// The visitor for the content of a list, a map or an option.
+    fn nested<E: de::Error>(self) -> Result<Self, E> {
+        if self.depth == MAX_VALUE_DEPTH {
+            return Err(E::custom(format_args!("nested more than {MAX_VALUE_DEPTH} levels deep")));
+        }
+        Ok(AnyValue { depth: self.depth + 1 })
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for AnyValue {
+    type Value = Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Value, D::Error> {
+        from.deserialize_any(self)
+    }
+}
+
+fn integer<E: de::Error>(n: impl TryInto<i64> + fmt::Display + Copy) -> Result<Value, E> {
+    let out_of_range = |_| E::custom(ValueErrorKind::IntegerOutOfRange(n.to_string()));
+    n.try_into().map(Value::from).map_err(out_of_range)
+}
 
 impl<'de> Visitor<'de> for AnyValue {
     type Value = Value;
@@ -339,7 +373,7 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     fn visit_some<D: Deserializer<'de>>(self, from: D) -> Result<Value, D::Error> {
-        from.deserialize_any(self)
+        from.deserialize_any(self.nested()?)
     }
 
     fn visit_bool<E>(self, b: bool) -> Result<Value, E> {
@@ -350,8 +384,16 @@ impl<'de> Visitor<'de> for AnyValue {
         Ok(n.into())
     }
 
-    fn visit_u64<E>(self, n: u64) -> Result<Value, E> {
-        Ok(i64::try_from(n).map_or_else(|_| (n as f64).into(), Value::from))
+    fn visit_u64<E: de::Error>(self, n: u64) -> Result<Value, E> {
+        integer(n)
+    }
+
+    fn visit_i128<E: de::Error>(self, n: i128) -> Result<Value, E> {
+        integer(n)
+    }
+
+    fn visit_u128<E: de::Error>(self, n: u128) -> Result<Value, E> {
+        integer(n)
     }
 
     fn visit_f64<E>(self, x: f64) -> Result<Value, E> {
@@ -367,17 +409,17 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Value, A::Error> {
-        let mut list = Vec::new();
-        while let Some(value) = seq.next_element()? {
+        let (mut list, element) = (Vec::new(), self.nested()?);
+        while let Some(value) = seq.next_element_seed(element)? {
             list.push(value);
         }
         Ok(Value::List(list))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
-        let mut map = BTreeMap::new();
-        while let Some((key, value)) = entries.next_entry()? {
-            map.insert(key, value);
+        let (mut map, entry) = (BTreeMap::new(), self.nested()?);
+        while let Some(key) = entries.next_key()? {
+            map.insert(key, entries.next_value_seed(entry)?);
         }
         Ok(Value::Map(map))
     }

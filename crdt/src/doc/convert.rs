@@ -1,1 +1,28 @@
 //! Conversions between documents, values, JSON and serde types.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `serialize.rs` | turns a `Serialize` type into a `Node` |
+//! | `node.rs` | a value that is about to be written |
+//! | `hydrate.rs` | reads a `Deserialize` type from a value |
+//! | `json.rs` | the lossless JSON form of a value |
+//! | `error.rs` | the error of all these conversions |
+
+#[cfg(feature = "serde")]
+mod error;
+#[cfg(feature = "serde")]
+pub(super) mod hydrate;
+#[cfg(feature = "json")]
+mod json;
+#[cfg(feature = "serde")]
+pub(super) mod node;
+#[cfg(feature = "serde")]
+pub(super) mod serialize;
+
+#[cfg(feature = "serde")]
+pub use error::{ValueError, ValueErrorKind};
+
+/// The deepest nesting of lists and maps that a conversion follows. It exceeds `Doc::MAX_DEPTH` because a tree
+/// takes two levels in a document, but three in a value.
+#[cfg(feature = "serde")]
+const MAX_DEPTH: usize = 100;

@@ -18,6 +18,16 @@ use super::path::segments;
 /// assert_eq!(Scalar::from("tea").to_string(), "\"tea\"");
 /// assert_eq!(Scalar::from(7_u32), Scalar::Int(7)); // the same for all integers that fit into an `i64`
 /// assert_eq!(Scalar::Float(f64::NAN), Scalar::Float(-f64::NAN));
+/// assert_eq!(Scalar::from(None::<i64>), Scalar::Null);
+/// ```
+///
+/// A `u64` or `usize` above `i64::MAX` becomes a string of its decimal digits, because a document has no
+/// larger integer type and a float would round it. Reading it as a `u64` gives the exact number back.
+///
+/// ```
+/// use crdt::doc::{Scalar, Value};
+/// assert_eq!(Scalar::from(u64::MAX), Scalar::from("18446744073709551615"));
+/// assert_eq!(u64::try_from(Value::from(u64::MAX)), Ok(u64::MAX));
 /// ```
 #[derive(Clone, Debug, Default)]
 pub enum Scalar {
@@ -42,6 +52,24 @@ impl Scalar {
         let Scalar::Float(x) = self else { return None };
         let whole = *x as i64;
         (whole as f64 == *x && whole < i64::MAX).then_some(Scalar::Int(whole))
+    }
+
+    /// The inverse of `From<u64>`.
+    pub(super) fn as_u64(&self) -> Option<u64> {
+        match self {
+            Scalar::Int(n) => u64::try_from(*n).ok(),
+            Scalar::Str(digits) => digits.parse().ok().filter(|n: &u64| Scalar::from(*n) == *self),
+            _ => None,
+        }
+    }
+
+    /// The nearest `f32`; `None` if this is not a number, or if it is finite and too large for an `f32`.
+    pub(super) fn as_f32(&self) -> Option<f32> {
+        match *self {
+            Scalar::Int(n) => Some(n as f32),
+            Scalar::Float(x) => Some(x as f32).filter(|rounded| rounded.is_finite() == x.is_finite()),
+            _ => None,
+        }
     }
 
     const fn tag(&self) -> u8 {
@@ -119,6 +147,20 @@ macro_rules! whole_numbers {
 
 whole_numbers! { i8 i16 i32 i64 u8 u16 u32 }
 
+/// A number above `i64::MAX` becomes a string of its decimal digits.
+impl From<u64> for Scalar {
+    fn from(n: u64) -> Self {
+        i64::try_from(n).map_or_else(|_| Scalar::Str(n.to_string()), Scalar::Int)
+    }
+}
+
+/// A number above `i64::MAX` becomes a string of its decimal digits.
+impl From<usize> for Scalar {
+    fn from(n: usize) -> Self {
+        Scalar::from(n as u64)
+    }
+}
+
 impl From<bool> for Scalar {
     fn from(b: bool) -> Self {
         Scalar::Bool(b)
@@ -131,9 +173,34 @@ impl From<f64> for Scalar {
     }
 }
 
+impl From<f32> for Scalar {
+    fn from(f: f32) -> Self {
+        Scalar::Float(f.into())
+    }
+}
+
 impl From<Vec<u8>> for Scalar {
     fn from(bytes: Vec<u8>) -> Self {
         Scalar::Bytes(bytes)
+    }
+}
+
+impl From<&[u8]> for Scalar {
+    fn from(bytes: &[u8]) -> Self {
+        Scalar::Bytes(bytes.to_vec())
+    }
+}
+
+impl<const N: usize> From<&[u8; N]> for Scalar {
+    fn from(bytes: &[u8; N]) -> Self {
+        Scalar::Bytes(bytes.to_vec())
+    }
+}
+
+/// `None` becomes null.
+impl<T: Into<Scalar>> From<Option<T>> for Scalar {
+    fn from(option: Option<T>) -> Self {
+        option.map_or(Scalar::Null, Into::into)
     }
 }
 
@@ -209,7 +276,10 @@ fn json_string(f: &mut fmt::Formatter<'_>, s: &str) -> fmt::Result {
     f.write_char('"')
 }
 
-/// A document, or a part of one, as plain data. [`Display`](fmt::Display) writes JSON.
+/// A document, or a part of one, as plain data.
+///
+/// [`Display`](fmt::Display) writes JSON, with `null` for NaN and the infinities. For JSON that converts back
+/// to the same value, use `to_json`, which needs the feature `json`.
 ///
 /// ```
 /// use crdt::doc::Value;
@@ -289,6 +359,10 @@ impl Value {
         if let Value::Map(map) = self { Some(map) } else { None }
     }
 
+    pub(super) fn as_scalar(&self) -> Option<&Scalar> {
+        if let Value::Scalar(scalar) = self { Some(scalar) } else { None }
+    }
+
     /// The part below these keys.
     pub(super) fn pointer_by(&self, mut keys: impl Iterator<Item = String>) -> Option<&Value> {
         keys.try_fold(self, |value, key| match value {
@@ -322,6 +396,9 @@ macro_rules! read {
 read! {
     bool: Value::as_bool;
     i64: Value::as_i64;
+    u64: |value| value.as_scalar()?.as_u64();
+    usize: |value| value.as_scalar()?.as_u64()?.try_into().ok();
+    f32: |value| value.as_scalar()?.as_f32();
     f64: Value::as_f64;
     String: |value| value.as_str().map(str::to_owned);
     Vec<u8>: |value| value.as_bytes().map(<[u8]>::to_vec);

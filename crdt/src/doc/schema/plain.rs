@@ -2,9 +2,11 @@
 
 use crate::doc::Scalar;
 
-/// A Rust type that is one plain value: `bool`, integers up to `i64`, `f64`, `String`, `Vec<u8>`, [`Scalar`] for any
-/// of them, and types of yours: enums without fields can derive it, others implement it. Equal values must be written
-/// the same.
+/// A Rust type that is stored as one plain value: `bool`, integers of up to 64 bits, `f32`, `f64`, `String`,
+/// `Vec<u8>`, [`Scalar`], or an `Option` of one of these, whose `None` is null. Your own enums without fields
+/// can derive it, and other types can implement it. Equal values must be written the same.
+///
+/// A `u64` above `i64::MAX` is [stored as a string](Scalar), and reads back exactly.
 ///
 /// ```
 /// # use crdt::{Doc, ReplicaId};
@@ -29,7 +31,7 @@ use crate::doc::Scalar;
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a plain value of a document",
     label = "not a plain value",
-    note = "`bool`, integers up to `i64`, `f64`, `String`, `Vec<u8>` are plain values, and so are enums without fields that derive `Plain`"
+    note = "`bool`, integers of up to 64 bits, floats, `String`, `Vec<u8>` and their `Option`s are plain values, and so are enums without fields that derive `Plain`"
 )]
 pub trait Plain: Sized {
     /// The value as it is written.
@@ -46,6 +48,19 @@ impl Plain for Scalar {
 
     fn from_scalar(scalar: &Scalar) -> Option<Self> {
         Some(scalar.clone())
+    }
+}
+
+impl<T: Plain> Plain for Option<T> {
+    fn into_scalar(self) -> Scalar {
+        self.map_or(Scalar::Null, T::into_scalar)
+    }
+
+    fn from_scalar(scalar: &Scalar) -> Option<Self> {
+        match scalar {
+            Scalar::Null => Some(None),
+            scalar => T::from_scalar(scalar).map(Some),
+        }
     }
 }
 
@@ -75,18 +90,21 @@ plain! {
     Vec<u8>: Scalar::Bytes(bytes) => bytes.clone();
 }
 
-macro_rules! smaller {
-    ($($type:ty)*) => {
+/// Implements [`Plain`] for numbers that are read with `$read`, and then converted if they fit.
+macro_rules! numbers {
+    ($read:path: $($type:ty)*) => {
         $(impl Plain for $type {
             fn into_scalar(self) -> Scalar {
-                Scalar::Int(self.into())
+                self.into()
             }
 
             fn from_scalar(scalar: &Scalar) -> Option<Self> {
-                i64::from_scalar(scalar)?.try_into().ok()
+                $read(scalar)?.try_into().ok()
             }
         })*
     };
 }
 
-smaller!(i8 i16 i32 u8 u16 u32);
+numbers!(i64::from_scalar: i8 i16 i32 u8 u16 u32);
+numbers!(Scalar::as_u64: u64 usize);
+numbers!(Scalar::as_f32: f32);

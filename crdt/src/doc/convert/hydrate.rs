@@ -1,0 +1,399 @@
+//! Reads a `Deserialize` type from a document or a [`Value`].
+
+use std::collections::BTreeMap;
+
+use serde::de::value::{BorrowedStrDeserializer, SeqDeserializer};
+use serde::de::{
+    self, Deserialize, DeserializeOwned, DeserializeSeed, Deserializer, Error as _, Unexpected, Visitor,
+};
+use serde::forward_to_deserialize_any;
+
+use super::{MAX_DEPTH, ValueError, ValueErrorKind};
+use crate::doc::path::{point, segments};
+use crate::doc::{Doc, MapMut, Scalar, Value};
+
+impl Doc {
+    /// Reads the value at a JSON pointer or root key into a `Deserialize` type. The empty path reads the whole
+    /// document. If there is no value, an `Option` reads as `None`.
+    ///
+    /// # Errors
+    /// There is no value at the path, or it does not fit the type. The error names the part that does not fit.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// #[derive(serde::Deserialize)]
+    /// struct Person {
+    ///     name: String,
+    ///     born: Option<u16>,
+    /// }
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.map("owner").put("name", "Ada"));
+    /// let owner: Person = doc.hydrate("/owner")?;
+    /// assert_eq!((owner.name.as_str(), owner.born), ("Ada", None));
+    /// # Ok::<(), crdt::doc::ValueError>(())
+    /// ```
+    pub fn hydrate<T: DeserializeOwned>(&self, path: &str) -> Result<T, ValueError> {
+        hydrate_found(self.get(path).as_ref(), path)
+    }
+}
+
+impl MapMut<'_> {
+    /// Like [`Doc::hydrate`], with a path that starts at this map. It sees the edits of the open transaction.
+    ///
+    /// # Errors
+    /// Those of [`Doc::hydrate`].
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| {
+    ///     let mut days: Vec<String> = tx.hydrate::<Option<_>>("/days")?.unwrap_or_default();
+    ///     days.push("Monday".into());
+    ///     tx.reconcile("/days", &days)
+    /// })?;
+    /// assert_eq!(doc.get("/days/0"), Some("Monday".into()));
+    /// # Ok::<(), crdt::doc::ValueError>(())
+    /// ```
+    pub fn hydrate<T: DeserializeOwned>(&self, path: &str) -> Result<T, ValueError> {
+        hydrate_found(self.find(path).as_ref(), path)
+    }
+
+    fn find(&self, path: &str) -> Option<Value> {
+        let doc = self.0.doc();
+        let mut pointer = doc.pointer(self.0.path())?;
+        for key in keys_of(path) {
+            point(&mut pointer, &key);
+        }
+        doc.get(&pointer).or_else(|| path.is_empty().then(|| Value::Map(BTreeMap::new())))
+    }
+}
+
+impl Value {
+    /// Reads this value into a `Deserialize` type, which may borrow its strings and bytes.
+    ///
+    /// # Errors
+    /// The value does not fit the type, or it is nested more than 100 levels deep.
+    ///
+    /// ```
+    /// use crdt::doc::Value;
+    /// let pair = Value::List(vec!["tea".into(), 2.into()]);
+    /// assert_eq!(pair.hydrate::<(&str, u8)>(), Ok(("tea", 2)));
+    /// ```
+    pub fn hydrate<'de, T: Deserialize<'de>>(&'de self) -> Result<T, ValueError> {
+        T::deserialize(Reader { value: self, depth: 0 })
+    }
+}
+
+/// The keys of a path as [`Doc::get`] takes it: a JSON pointer, or one key without a leading slash.
+pub(in crate::doc) fn keys_of(path: &str) -> Vec<String> {
+    segments(path).map_or_else(|| vec![path.to_owned()], Iterator::collect)
+}
+
+fn hydrate_found<T: DeserializeOwned>(found: Option<&Value>, path: &str) -> Result<T, ValueError> {
+    let result = match found {
+        Some(value) => value.hydrate(),
+        None => T::deserialize(Nothing),
+    };
+    result.map_err(|error| error.under_all(&keys_of(path)))
+}
+
+/// Deserializes a value that does not exist.
+struct Nothing;
+
+impl<'de> Deserializer<'de> for Nothing {
+    type Error = ValueError;
+
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, ValueError> {
+        Err(ValueErrorKind::NotFound.into())
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
+        visitor.visit_none()
+    }
+
+    forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct
+        newtype_struct seq tuple tuple_struct map struct enum identifier ignored_any
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Reader<'de> {
+    value: &'de Value,
+    depth: usize,
+}
+
+impl<'de> Reader<'de> {
+    fn child(self, value: &'de Value) -> Result<Self, ValueError> {
+        if self.depth == MAX_DEPTH {
+            return Err(ValueErrorKind::TooDeep { limit: MAX_DEPTH }.into());
+        }
+        Ok(Reader { value, depth: self.depth + 1 })
+    }
+}
+
+/// Whether `T` is a `serde_json::Value`, which has no bytes and would silently turn NaN into null.
+fn is_json<T>() -> bool {
+    std::any::type_name::<T>().starts_with("serde_json::")
+}
+
+fn not_json(what: &str) -> ValueError {
+    ValueError::custom(format_args!("JSON cannot hold {what}; use `Value::to_json` for a lossless form"))
+}
+
+/// Implements methods that read the value exactly as another method does.
+macro_rules! same_as {
+    ($other:ident: $($method:ident($($unused:ty),*))*) => {
+        $(fn $method<V: Visitor<'de>>(self, $(_: $unused,)* visitor: V) -> Result<V::Value, ValueError> {
+            self.$other(visitor)
+        })*
+    };
+}
+
+impl<'de> Deserializer<'de> for Reader<'de> {
+    type Error = ValueError;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
+        match self.value {
+            Value::Scalar(Scalar::Null) => visitor.visit_unit(),
+            Value::Scalar(Scalar::Bool(b)) => visitor.visit_bool(*b),
+            Value::Scalar(Scalar::Int(n)) => visitor.visit_i64(*n),
+            Value::Scalar(Scalar::Float(x)) if !x.is_finite() && is_json::<V::Value>() => {
+                Err(not_json("NaN or an infinity"))
+            }
+            Value::Scalar(Scalar::Float(x)) => visitor.visit_f64(*x),
+            Value::Scalar(Scalar::Str(s)) => visitor.visit_borrowed_str(s),
+            Value::Scalar(Scalar::Bytes(_)) if is_json::<V::Value>() => Err(not_json("bytes")),
+            Value::Scalar(Scalar::Bytes(bytes)) => visitor.visit_borrowed_bytes(bytes),
+            Value::List(items) => {
+                let mut elements = Elements { parent: self, rest: items.iter().enumerate() };
+                let read = visitor.visit_seq(&mut elements)?;
+                match elements.rest.next() {
+                    Some((len, _)) => {
+                        Err(ValueError::invalid_length(items.len(), &format!("{len} elements").as_str()))
+                    }
+                    None => Ok(read),
+                }
+            }
+            Value::Map(map) => visitor.visit_map(Entries { parent: self, rest: map.iter(), current: None }),
+        }
+    }
+
+    fn deserialize_u64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
+        match self.value.as_scalar().and_then(Scalar::as_u64) {
+            Some(n) => visitor.visit_u64(n),
+            None => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
+        match self.value {
+            Value::Scalar(Scalar::Int(n)) if *n as f32 as i128 != i128::from(*n) => {
+                Err(ValueError::invalid_value(Unexpected::Signed(*n), &"a number that an f32 holds exactly"))
+            }
+            Value::Scalar(float @ Scalar::Float(x)) if float.as_f32().is_none() => {
+                Err(ValueError::invalid_value(Unexpected::Float(*x), &visitor))
+            }
+            _ => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
+        match self.value.as_i64() {
+            Some(n) if n as f64 as i128 != i128::from(n) => {
+                Err(ValueError::invalid_value(Unexpected::Signed(n), &"a number that an f64 holds exactly"))
+            }
+            _ => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
+        match self.value {
+            Value::Scalar(Scalar::Null) => visitor.visit_none(),
+            _ => visitor.visit_some(self),
+        }
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        visitor: V,
+    ) -> Result<V::Value, ValueError> {
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
+        match self.value.as_bytes() {
+            Some(bytes) => SeqDeserializer::new(bytes.iter().copied()).deserialize_any(visitor),
+            None => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        variants: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, ValueError> {
+        let map = match self.value {
+            Value::Scalar(Scalar::Str(name)) => {
+                return visitor.visit_enum(BorrowedStrDeserializer::new(name));
+            }
+            Value::Map(map) => map,
+            _ => return self.deserialize_any(visitor),
+        };
+        // Replicas that concurrently choose different variants leave a key for each. All read the same one.
+        let known = map.iter().find(|(name, _)| variants.contains(&name.as_str()));
+        match known.or(map.first_key_value()) {
+            Some((name, content)) => visitor.visit_enum(Variant { name, content: self.child(content)? }),
+            None => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
+        visitor.visit_unit()
+    }
+
+    same_as!(deserialize_u64: deserialize_u128() deserialize_i128());
+    same_as!(deserialize_seq: deserialize_tuple(usize) deserialize_tuple_struct(&'static str, usize));
+
+    forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 char str string bytes byte_buf unit unit_struct map struct identifier
+    }
+}
+
+struct Elements<'de> {
+    parent: Reader<'de>,
+    rest: std::iter::Enumerate<std::slice::Iter<'de, Value>>,
+}
+
+impl<'de> de::SeqAccess<'de> for Elements<'de> {
+    type Error = ValueError;
+
+    fn next_element_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, ValueError> {
+        let Some((index, value)) = self.rest.next() else { return Ok(None) };
+        seed.deserialize(self.parent.child(value)?).map(Some).map_err(|error| error.under(index))
+    }
+
+    fn size_hint(&self) -> Option<usize> {
+        Some(self.rest.len())
+    }
+}
+
+struct Entries<'de> {
+    parent: Reader<'de>,
+    rest: std::collections::btree_map::Iter<'de, String, Value>,
+    current: Option<(&'de String, &'de Value)>,
+}
+
+impl<'de> de::MapAccess<'de> for Entries<'de> {
+    type Error = ValueError;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, ValueError> {
+        self.current = self.rest.next();
+        let Some((key, _)) = self.current else { return Ok(None) };
+        seed.deserialize(KeyReader(key)).map(Some).map_err(|error| error.under(key))
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, ValueError> {
+        let (key, value) = self.current.take().ok_or(ValueErrorKind::NotFound)?;
+        seed.deserialize(self.parent.child(value)?).map_err(|error| error.under(key))
+    }
+}
+
+/// Deserializes a map key, which is a string even if its Rust type is an integer or a boolean.
+struct KeyReader<'de>(&'de str);
+
+macro_rules! parsed_keys {
+    ($($method:ident: $visit:ident),*) => {
+        $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
+            match self.0.parse() {
+                Ok(key) => visitor.$visit(key),
+                Err(_) => self.deserialize_any(visitor),
+            }
+        })*
+    };
+}
+
+impl<'de> Deserializer<'de> for KeyReader<'de> {
+    type Error = ValueError;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
+        visitor.visit_borrowed_str(self.0)
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, ValueError> {
+        visitor.visit_some(self)
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        visitor: V,
+    ) -> Result<V::Value, ValueError> {
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        _: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, ValueError> {
+        visitor.visit_enum(BorrowedStrDeserializer::new(self.0))
+    }
+
+    parsed_keys! {
+        deserialize_bool: visit_bool, deserialize_i64: visit_i64, deserialize_u64: visit_u64,
+        deserialize_i128: visit_i128, deserialize_u128: visit_u128
+    }
+
+    same_as!(deserialize_i64: deserialize_i8() deserialize_i16() deserialize_i32());
+    same_as!(deserialize_u64: deserialize_u8() deserialize_u16() deserialize_u32());
+
+    forward_to_deserialize_any! {
+        f32 f64 char str string bytes byte_buf unit unit_struct seq tuple tuple_struct map struct identifier
+        ignored_any
+    }
+}
+
+struct Variant<'de> {
+    name: &'de str,
+    content: Reader<'de>,
+}
+
+impl<'de> de::EnumAccess<'de> for Variant<'de> {
+    type Error = ValueError;
+    type Variant = Self;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self), ValueError> {
+        Ok((seed.deserialize(KeyReader(self.name))?, self))
+    }
+}
+
+impl<'de> de::VariantAccess<'de> for Variant<'de> {
+    type Error = ValueError;
+
+    fn unit_variant(self) -> Result<(), ValueError> {
+        self.newtype_variant()
+    }
+
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, ValueError> {
+        seed.deserialize(self.content).map_err(|error| error.under(self.name))
+    }
+
+    fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, ValueError> {
+        self.content.deserialize_seq(visitor).map_err(|error| error.under(self.name))
+    }
+
+    fn struct_variant<V: Visitor<'de>>(
+        self,
+        _: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, ValueError> {
+        self.content.deserialize_any(visitor).map_err(|error| error.under(self.name))
+    }
+}

@@ -1,0 +1,124 @@
+//! Writes and reconciles the elements of a list.
+
+use super::{map, matching};
+use crate::clock::id::Dot;
+use crate::doc::convert::node::{ListKind, Node, ScalarKind};
+use crate::doc::path::{ContainerType, Name};
+use crate::doc::{ListMut, Scalar, Value};
+
+/// Inserts a new element.
+pub(super) fn insert(list: &mut ListMut<'_>, index: usize, new: &Node) {
+    match new {
+        Node::Scalar(Scalar::Str(text), ScalarKind::Text) => list.insert_text(index).insert(0, text),
+        Node::Scalar(scalar, _) => list.insert(index, scalar.clone()),
+        Node::List(items, _) => fill(&mut list.insert_list(index), items),
+        Node::Map(entries, _) => map::fill(&mut list.insert_map(index), entries),
+    }
+}
+
+/// Fills an empty list.
+pub(super) fn fill(list: &mut ListMut<'_>, items: &[Node]) {
+    for (index, item) in items.iter().enumerate() {
+        insert(list, index, item);
+    }
+}
+
+/// The type of the container that an element shows.
+pub(super) fn element_type(list: &ListMut<'_>, element: Dot) -> Option<ContainerType> {
+    list.0.doc().shown(list.0.path(), &Name::Item(element)).map(|key| key.ty)
+}
+
+/// Whether an element of this type can be edited to hold `new`. If not, it has to be replaced.
+pub(super) fn can_hold(ty: Option<ContainerType>, new: &Node) -> bool {
+    match (ty, new) {
+        (Some(ContainerType::Register), Node::Scalar(_, kind)) => *kind != ScalarKind::Text,
+        (Some(ContainerType::Text), Node::Scalar(Scalar::Str(_), _))
+        | (Some(ContainerType::List), Node::List(..))
+        | (Some(ContainerType::Map), Node::Map(..)) => true,
+        _ => false,
+    }
+}
+
+/// Edits an element that [can hold](can_hold) `new`.
+pub(super) fn update(list: &mut ListMut<'_>, index: usize, old: &Value, new: &Node) {
+    let is_text =
+        list.element(index).and_then(|element| element_type(list, element)) == Some(ContainerType::Text);
+    match (old, new) {
+        (_, Node::Scalar(Scalar::Str(new), _)) if is_text => {
+            if let Some(mut text) = list.text(index) {
+                text.set(new);
+            }
+        }
+        (_, Node::Scalar(new, _)) => _ = list.put(index, new.clone()),
+        (Value::List(old), Node::List(new, kind)) => {
+            if let Some(mut inner) = list.list(index) {
+                Plan::new(&inner, old, new, kind).apply(&mut inner);
+            }
+        }
+        (Value::Map(old), Node::Map(new, absent)) => {
+            if let Some(mut inner) = list.map(index) {
+                map::reconcile(&mut inner, old, new, absent);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// The edits that turn the elements of a list into new ones.
+pub(super) struct Plan<'a> {
+    old: &'a [Value],
+    new: &'a [Node],
+    /// The ids of the old elements.
+    elements: Vec<Dot>,
+    sources: matching::Sources,
+}
+
+impl<'a> Plan<'a> {
+    pub(super) fn new(list: &ListMut<'_>, old: &'a [Value], new: &'a [Node], kind: &ListKind) -> Self {
+        let elements = list.0.doc().elements(list.0.path());
+        let mut sources = matching::sources(old, new, kind);
+        for (source, new) in sources.iter_mut().zip(new) {
+            source.take_if(|from| {
+                !new.matches(&old[*from]) && !can_hold(element_type(list, elements[*from]), new)
+            });
+        }
+        Plan { old, new, elements, sources }
+    }
+
+    pub(super) fn deletes_elements(&self) -> bool {
+        self.sources.iter().flatten().count() < self.old.len()
+    }
+
+    pub(super) fn apply(self, list: &mut ListMut<'_>) {
+        let mut is_kept = vec![false; self.old.len()];
+        for from in self.sources.iter().flatten() {
+            is_kept[*from] = true;
+        }
+        for index in (0..self.old.len()).rev().filter(|index| !is_kept[*index]) {
+            list.delete(index);
+        }
+        // Each inserted or moved element goes directly behind its predecessor in the new list, at `next`.
+        // Elements that have yet to move may still lie before that index.
+        let mut next = 0;
+        for ((new, source), stays) in self.new.iter().zip(&self.sources).zip(matching::staying(&self.sources))
+        {
+            let Some(from) = *source else {
+                insert(list, next, new);
+                next += 1;
+                continue;
+            };
+            let Some((mut index, _)) = list.0.doc().place_of(list.0.path(), self.elements[from]) else {
+                continue;
+            };
+            if !stays {
+                let to = if index < next { next - 1 } else { next };
+                list.move_to(index, to);
+                index = to;
+            }
+            if !new.matches(&self.old[from]) {
+                update(list, index, &self.old[from], new);
+            }
+            next = index + 1;
+        }
+    }
+}
