@@ -57,6 +57,7 @@
 //! | keep a log in a document, and see who wrote what and when | [`MapMut::log`](doc::MapMut::log), [`Doc::log`] |
 //! | read a value by JSON pointer or through typed accessors | [`Doc::get`], [`Doc::root`], [`Doc::text`] |
 //! | print a document or a value, optionally with its authors | `{doc}`, `{doc:#}`: [`Doc`] and every type implement [`Display`](core::fmt::Display) |
+//! | write and read a serde type or JSON in one call | `MapMut::reconcile`, `MapMut::put_value`, `Doc::hydrate`, feature `serde` |
 //! | serialize values, patches and conflicts | module `plain`, feature `serde` |
 //! | be notified of every change, with its origin and authors | [`Doc::subscribe`], [`Doc::transact_with_origin`] |
 //! | know whether a change affects a field | [`Patch::touches`](doc::Patch::touches) |
@@ -138,7 +139,8 @@
 //! | `automerge` | `AutomergeDoc` |
 //! | `yjs` | `YjsDoc` |
 //! | `derive` | `#[derive(Crdt)]`, `#[derive(Encode, Decode)]`; for documents `#[derive(Schema)]`, `#[derive(Plain)]` |
-//! | `serde` | module `plain`: serde support for the visible content |
+//! | `serde` | `put_value`, `reconcile` and `hydrate`; module `plain`: serde support for the visible content |
+//! | `json` | `Value::to_json`, `from_json` and `parse_json`: JSON without loss. It enables `serde` |
 //! | `testkit` | module `testkit`: the convergence kit for any type, and the network simulator |
 //! | `proptest` | module `strategy`: strategies for property tests |
 //! | `arbitrary` | `Arbitrary` for plain values, versions and schedules, for use in fuzz targets |
