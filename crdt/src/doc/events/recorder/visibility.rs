@@ -24,6 +24,9 @@ pub(super) struct Visibility {
 
 impl Visibility {
     pub(super) fn of(recorder: &Recorder, doc: &Doc) -> Visibility {
+        if is_typing(recorder, doc) {
+            return Visibility::default();
+        }
         let before = Before::new(recorder, doc);
         let mut visibility = Visibility::default();
         let mut checked = BTreeSet::new();
@@ -133,6 +136,19 @@ impl Visibility {
         };
         self.muted.extend(named().filter(|ty| Some(*ty) != reported).map(|ty| path.beside(ty)));
     }
+}
+
+/// Whether a change is a single edit of a text that had characters before and still has some. Most changes
+/// are like this, and they can be recognized without allocating.
+fn is_typing(recorder: &Recorder, doc: &Doc) -> bool {
+    let Recorder { texts, touched, lists, logs, trees, .. } = recorder;
+    let [(path, patch)] = texts.as_slice() else { return false };
+    let inserted = match patch {
+        TextPatch::Insert { text, .. } => text.chars().count(),
+        TextPatch::Delete { .. } => 0,
+    };
+    let is_alone = touched.is_empty() && lists.is_empty() && logs.is_empty() && trees.is_empty();
+    is_alone && doc.texts.get(path).is_some_and(|text| text.len() > inserted)
 }
 
 impl Recorder {
