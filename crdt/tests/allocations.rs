@@ -52,6 +52,34 @@ fn edits_ask_for_little_memory() {
     an_edit_of_a_list_asks_for_as_much_however_long_it_is();
     an_edit_of_a_tree_asks_for_as_much_however_many_nodes_it_has();
     what_a_client_of_yjs_sends_takes_what_it_is_worth();
+    try_transact_does_not_copy_the_document_for_each_edit();
+}
+
+fn try_transact_does_not_copy_the_document_for_each_edit() {
+    let add_record = |tx: &mut Tx<'_>, n: i64| {
+        tx.list("records").push_map().text("body").insert(0, "hello");
+        tx.map("index").put(&(n % 400).to_string(), n);
+        tx.tree("outline").create(None, Position::Last);
+        tx.set("seen").insert(n);
+        tx.log("log").append(n);
+        tx.text("note").insert(0, "a");
+    };
+    let [small, large] = [500, 8_000].map(|records| {
+        let mut doc = Doc::new(ReplicaId::from_u128(1));
+        doc.transact(0, |tx| (0..records).for_each(|n| add_record(tx, n)));
+        let mut bytes = Vec::new();
+        for n in records..records + 51 {
+            let region = Region::new(ALLOCATOR);
+            let edit = |tx: &mut Tx<'_>| {
+                add_record(tx, n);
+                Ok::<(), ()>(())
+            };
+            doc.try_transact(0, edit).unwrap();
+            bytes.push(region.change().bytes_allocated);
+        }
+        *bytes.select_nth_unstable(25).1
+    });
+    assert!(large <= 2 * small, "{small} bytes for each edit, but {large} in a document 16 times as large");
 }
 
 /// Messages and items of a byte or two, each of which took a hundred: one frame could cost gigabytes.

@@ -7,7 +7,7 @@ use crdt::doc::schema::{Counter, Flag, List, Map, Register, Schema, Text, Tree};
 use crdt::doc::{Change, MapMut, Origin, Subscription, TextMut, Tx, UndoManager, UndoOptions, Value};
 use crdt::testkit::edit_doc;
 use crdt::tree::Position;
-use crdt::{ApplyError, Doc, ReplicaId, Replicated};
+use crdt::{ApplyError, Doc, Dot, ReplicaId, Replicated};
 use proptest::prelude::*;
 
 fn doc(n: u128) -> Doc {
@@ -216,6 +216,36 @@ fn a_rollback_works_under_any_author() {
         doc.set_author(ReplicaId::from_u128(n as u128 + 1));
     }
     assert_eq!(doc.value().to_string(), r#"{"l":[0,1,2],"sum":3}"#);
+}
+
+#[test]
+fn a_rollback_works_after_unusual_edits() {
+    fn create_below(tx: &mut Tx<'_>, replica: u128, seq: u64) {
+        tx.tree("t").create(Some(Dot::new(ReplicaId::from_u128(replica), seq)), Position::Last);
+    }
+    let edits: [fn(&mut Tx<'_>); 6] = [
+        |tx| create_below(tx, 1, 2), // the new node itself
+        |tx| create_below(tx, 1, 99),
+        |tx| create_below(tx, 9, 1),
+        |tx| tx.put("x", f64::NAN),
+        |tx| [i64::MAX, i64::MAX, i64::MAX, i64::MIN].into_iter().for_each(|n| tx.counter("sum").add(n)),
+        |tx| {
+            let mut map = tx.map("m");
+            for _ in 2..Doc::MAX_DEPTH {
+                map = map.into_map("m");
+            }
+            map.put("x", 1);
+            map.text("t").insert(0, "deep");
+        },
+    ];
+    for edit in edits {
+        let mut doc = doc(1);
+        succeed(&mut doc, 0, |tx| tx.put("x", 1));
+        succeed(&mut doc, u64::MAX, edit);
+        let before = doc.save();
+        fail(&mut doc, 0, |tx| tx.put("x", 2));
+        assert_eq!(doc.save(), before);
+    }
 }
 
 #[test]

@@ -52,38 +52,41 @@ impl Backup {
     /// Returns a backup of `doc` at its current version. It updates the `previous` one if possible, and
     /// otherwise copies the document.
     pub(super) fn updated(previous: Option<Box<Backup>>, doc: &Doc) -> Box<Backup> {
-        if let Some(mut backup) = previous {
-            let spans: Vec<Span> = doc.version().since(&backup.version).collect();
-            if backup.can_follow(doc, &spans) {
-                backup.add(doc, &spans);
-                return backup;
-            }
+        if let Some(mut backup) = previous
+            && backup.follow(doc)
+        {
+            return backup;
         }
         // A document does not accept events of its own author, so the copy gets an id that never writes.
         let base = doc.fork(ReplicaId::MIN);
         Box::new(Backup { base, changes: StateDelta::default(), version: doc.version().clone() })
     }
 
-    /// Whether a delta can bring the events `spans` of `doc` to the copy.
-    fn can_follow(&self, doc: &Doc, spans: &[Span]) -> bool {
+    /// Collects the effects on the containers of the events that `doc` has after `version`. Returns `false` if
+    /// a delta cannot bring those events to the copy.
+    fn follow(&mut self, doc: &Doc) -> bool {
         // A snapshot replaces the state of a document that is empty or behind the snapshot's horizon.
-        let may_be_replaced = self.version.is_empty() || self.base.forgotten() != doc.forgotten();
-        !may_be_replaced && Doc::validate_authors(spans).is_ok()
-    }
-
-    /// Collects the effects on the containers of the events `spans`, which are all that `doc` has after
-    /// `version`.
-    fn add(&mut self, doc: &Doc, spans: &[Span]) {
+        if self.version.is_empty() || self.base.forgotten() != doc.forgotten() {
+            return false;
+        }
+        let spans: Vec<Span> = doc.version().since(&self.version).collect();
+        // A program can write under the nil id, but no replica accepts such events.
+        if Doc::validate_authors(&spans).is_err() {
+            return false;
+        }
         let events: DotRanges = spans.iter().copied().collect();
         let (fragment, removals) = (doc.root.part(&events), doc.removals.part(&events));
-        if !fragment.is_bottom() || !removals.is_empty() {
-            let seen = spans.iter().copied().chain(removals.removed().iter_ranges()).collect();
-            self.changes.fragment.join(&CausalContext::default(), &fragment, &seen, &mut Changes::default());
-            self.changes.removals.merge_after(&removals, doc.forgotten());
+        let new = StateDelta { fragment, removals, ..StateDelta::default() };
+        if !new.is_empty() {
+            let seen = spans.iter().copied().chain(new.removals.removed().iter_ranges()).collect();
+            let StateDelta { fragment, removals, .. } = &mut self.changes;
+            fragment.join(&CausalContext::default(), &new.fragment, &seen, &mut Changes::default());
+            removals.merge_after(&new.removals, doc.forgotten());
         }
         for span in spans {
             self.version.advance(span.replica, span.to);
         }
+        true
     }
 
     pub(super) fn version(&self) -> &VersionVector {
