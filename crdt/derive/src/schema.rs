@@ -42,15 +42,16 @@ pub(crate) fn schema(input: &DeriveInput) -> Result<TokenStream, Error> {
         quote_spanned!(there(ty)=> <#ty as ::crdt::doc::schema::Field>::LEVELS)
     });
     // A method that takes `self` cannot be reached through `Deref`.
-    let inherited =
-        (!fields.iter().any(|field| field.ident == "field" || field.ident == "into_field")).then(|| {
-            quote! {
-                /// Like `field`, but consumes this handle.
-                #vis fn into_field<T: ::crdt::doc::schema::Field>(self, name: &str) -> T::Mut<'a> {
-                    ::crdt::doc::schema::FieldMut::into_field::<T>(self.0, name)
-                }
+    let is_taken =
+        fields.iter().any(|field| ["field", "into_field"].iter().any(|name| field.ident.unraw() == name));
+    let inherited = (!is_taken).then(|| {
+        quote! {
+            /// Like `field`, but consumes this handle, so that the result can outlive it.
+            #vis fn into_field<T: ::crdt::doc::schema::Field>(self, name: &str) -> T::Mut<'a> {
+                ::crdt::doc::schema::FieldMut::into_field::<T>(self.0, name)
             }
-        });
+        }
+    });
     let idents = fields.iter().map(|field| field.ident);
     let reader_doc = format!("Reads a [`{name}`] in a document.");
     let editor_doc = format!("Edits a [`{name}`] in a document.");

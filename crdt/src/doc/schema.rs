@@ -80,7 +80,8 @@
 //!
 //! Concurrent edits merge as [`Doc`] says for each type. Every field can be cleared ([`FieldMut::clear`]), read in
 //! the open transaction ([`FieldMut::read`]), and tells its place ([`FieldRef::pointer`]). A missing value reads as
-//! nothing: `None`, zero, lowered, empty. Values are [`trait@Plain`]: numbers, strings, your enums.
+//! nothing: `None`, zero, lowered, empty. Values are [`trait@Plain`]: numbers, strings, bytes, your
+//! enums, and `Option`s of these.
 //!
 //! # Keeping a handle
 //!
@@ -221,6 +222,7 @@ pub use plain::Plain;
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a field of a document",
     label = "not a field",
+    note = "a plain value such as `u64`, `String` or `Option<String>` goes into a `Register<T>`",
     note = "fields are `Register<T>`, `Values<T>`, `Set<T>`, `RwSet<T>` and `Log<T>` of plain values, `Counter`, `Flag`, `DwFlag`, `Max`, `Min`, `Text`, `List<T>`, \
             `Map<T>`, `Tree<T>`, and structs that derive `Schema`"
 )]

@@ -352,6 +352,9 @@ struct Card {
     /// This field keeps its method, so `votes` gets no consuming one.
     into_votes: Counter,
     votes: Counter,
+    /// The consuming methods of these two must not cause warnings.
+    _draft: Flag,
+    iter: Counter,
 }
 
 fn title<'a>(tx: &'a mut Tx<'_>, card: &str) -> TextMut<'a> {
@@ -409,4 +412,36 @@ fn consumed_handles_write_what_borrowed_ones_write() {
         map.tree("tree").data(node).unwrap().rw_set("tags").insert("new");
     });
     assert_eq!(consumed.save(), borrowed.save());
+}
+
+#[derive(Schema)]
+struct Upload {
+    size: Register<u64>,
+    parts: List<Register<usize>>,
+    progress: Register<f32>,
+    hash: Register<Vec<u8>>,
+    caption: Register<Option<String>>,
+}
+
+#[test]
+fn schemas_hold_unsigned_numbers_floats_bytes_and_options() {
+    let mut doc = doc(1);
+    doc.transact(0, |tx| {
+        let mut upload = tx.edit_as::<Upload>();
+        upload.size().set(u64::MAX);
+        upload.parts().push(7_usize);
+        upload.progress().set(0.1);
+        upload.hash().set(&b"abc"[..]);
+        assert_eq!(upload.caption().get(), None);
+        upload.caption().set("Lund".to_string());
+        assert_eq!(upload.caption().get(), Some(Some("Lund".into())));
+        upload.caption().set(None);
+    });
+    let loaded = Doc::load(&doc.save(), doc.author()).unwrap();
+    let upload = loaded.read_as::<Upload>();
+    assert_eq!(upload.size().get(), Some(u64::MAX));
+    assert_eq!(upload.parts().at(0).unwrap().get(), Some(7));
+    assert_eq!(upload.progress().get(), Some(0.1));
+    assert_eq!(upload.hash().get(), Some(b"abc".to_vec()));
+    assert_eq!(upload.caption().get(), Some(None));
 }
