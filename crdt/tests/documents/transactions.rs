@@ -55,7 +55,16 @@ type Edits = Vec<[u8; 4]>;
 
 fn edit_all(tx: &mut Tx<'_>, edits: &Edits) {
     for &[kind, a, b, c] in edits {
-        edit_doc(tx, kind, a, b, c);
+        let key = ["k", "l", "m"][usize::from(a % 3)];
+        match kind {
+            0..240 => edit_doc(tx, kind, a, b, c),
+            240..244 => tx.delete(key),
+            244..247 => tx.map("m").delete(key),
+            247..250 => drop(tx.list("v").delete(usize::from(b % 3))),
+            250..252 => drop(tx.create_map(key)),
+            252..254 => drop(tx.map("m").create_list(key)),
+            254.. => drop(tx.create_text(key)),
+        }
     }
 }
 
