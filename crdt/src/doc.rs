@@ -37,6 +37,10 @@
 // state/      the replicated state: containers, lists, trees, marks, texts
 // edit/       transactions and the handles that edit each container type
 // transaction/  transactions that can fail, and the backup from which they are rolled back
+// convert/    serde types and JSON to values, and back
+// reconcile/  the edits that turn a document into a given value
+// utf16/      positions in UTF-16 code units, and Quill deltas that use them
+// buffer/     deltas that arrive before their dependencies
 // read/       reading by JSON pointer, typed references, cursors, rich-text spans
 // merge/      computing, validating and applying deltas
 // encoding/   the bytes of deltas, snapshots, files and incremental saves
@@ -46,7 +50,8 @@
 // undo/       the undo manager and inverse edits
 // schema/     typed access through derived structs
 // checked/    edits that are rolled back if peers would refuse them
-// path.rs, value.rs, any.rs: paths, plain values, and the document type that a sync node hosts
+// path.rs, value.rs, patch.rs: paths, plain values, and applying patches to them
+// any.rs      the document type that a sync node hosts
 
 #[cfg(feature = "sync")]
 mod any;
@@ -83,12 +88,11 @@ use crate::graph::{Ancestry, EventGraph};
 
 #[cfg(feature = "sync")]
 pub use any::AnyDoc;
-#[allow(unused_imports, unreachable_pub)]
-pub use buffer::*;
+pub use buffer::{BufferError, Delivery, DeltaBuffer};
 #[cfg(feature = "sync")]
 pub use checked::{EditError, Rollback};
-#[allow(unused_imports, unreachable_pub)]
-pub use convert::*;
+#[cfg(feature = "serde")]
+pub use convert::{ValueError, ValueErrorKind};
 pub use edit::{
     CounterMut, ExtremeMut, FlagMut, ListMut, LogMut, MapMut, RichTextError, SetMut, TextMut, TreeMut, Tx,
 };
@@ -98,18 +102,16 @@ pub use history::rebase::{
     Rescue, Rescue as Rebase, Rescued, Rescued as RebasedChange, RescuedEdit, RescuedEdit as RebasedEdit,
 };
 pub use history::{HistoryError, Past};
-#[allow(unused_imports, unreachable_pub)]
-pub use patch::*;
+pub use patch::PatchError;
 pub use read::cursor::Cursor;
 pub use read::refs::{Ref, Segment};
 pub use read::spans::{Attributes, Spans, TextSpan};
 pub use read::tree::TreeView;
-#[allow(unused_imports, unreachable_pub)]
-pub use reconcile::*;
+#[cfg(feature = "serde")]
+pub use reconcile::Shape;
 pub use state::marks::Expand;
 pub use undo::{UndoManager, UndoOptions};
-#[allow(unused_imports, unreachable_pub)]
-pub use utf16::*;
+pub use utf16::patches_to_delta_utf16;
 pub use value::{Scalar, Value};
 
 #[cfg(feature = "sync")]

@@ -241,6 +241,10 @@ impl Replicated for TypedDoc {
         self.log.apply(delta)
     }
 
+    fn dependencies(&self, delta: &Delta) -> VersionVector {
+        self.log.dependencies(delta)
+    }
+
     fn apply_until(&mut self, delta: &Delta, latest_ms: u64) -> Result<Applied, ApplyError> {
         self.log.apply_until(delta, latest_ms)
     }

@@ -199,6 +199,22 @@ impl Replicated for OpaqueLog {
         self.apply_until(delta, u64::MAX)
     }
 
+    fn dependencies(&self, delta: &Delta) -> VersionVector {
+        let mut needed = delta.base();
+        let is_carried = |dot: Dot| {
+            delta
+                .spans
+                .binary_search_by_key(&dot.replica, |span| span.replica)
+                .is_ok_and(|at| dot.seq <= delta.spans[at].to)
+        };
+        for (dot, entry) in wire::decode(delta).map(|(_, entries)| entries).unwrap_or_default() {
+            for earlier in entry.past(dot).filter(|earlier| !is_carried(*earlier)) {
+                needed.advance(earlier.replica, earlier.seq);
+            }
+        }
+        needed
+    }
+
     fn apply_until(&mut self, delta: &Delta, latest_ms: u64) -> Result<Applied, ApplyError> {
         let plan = self.plan(delta, latest_ms)?;
         if !plan.early.is_empty() {

@@ -265,6 +265,16 @@ fn an_edit_made_offline_survives_the_snapshots_of_others() {
 }
 
 #[test]
+fn a_delta_names_the_edits_of_others_that_it_follows() {
+    let [mut a, mut b, late] = [0, 1, 2].map(|n| TypedDoc::new(id(n)));
+    add(&mut a, 0, 1);
+    pull(&mut b, &a);
+    add(&mut b, 0, 1);
+    assert_eq!(&late.dependencies(&b.delta_since(a.version())), a.version());
+    assert!(late.dependencies(&whole(&b)).is_empty());
+}
+
+#[test]
 fn another_type_is_an_error_that_changes_nothing() {
     let [mut a, mut b] = [0, 1].map(|n| TypedDoc::new(id(n)));
     add(&mut a, 0, 5);

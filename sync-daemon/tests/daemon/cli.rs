@@ -49,6 +49,13 @@ async fn one_writes_and_another_reads() {
         assert_eq!(ok(&["get", "notes/a", "n~1", "--json"]), format!("{shown}\n"));
     }
     ok(&["rm", "notes/a", "n~1"]);
+    let deepest = ["k"; 64].join("/");
+    ok(&["put", "notes/a", &format!("{deepest}=1")]);
+    for (command, argument) in [("put", format!("k/{deepest}=1")), ("rm", format!("k/{deepest}"))] {
+        let refused = sync_daemon(&[command, "notes/a", &argument, "--to", &to]);
+        assert!(err(&refused).contains("at most 64 parts"), "{}", err(&refused));
+    }
+    ok(&["rm", "notes/a", "k"]);
     ok(&["edit", "notes/a", "body", "--append", "grüße 👋"]);
     ok(&["edit", "notes/a", "body", "--insert", "5", "!"]);
     ok(&["edit", "notes/a", "body", "--delete", "0", "1"]);

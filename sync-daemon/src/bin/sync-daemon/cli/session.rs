@@ -12,7 +12,7 @@ use sync_daemon::{Event, Outcome, Peer, PeerConfig, PeerError, Phase, Token, Wri
 use tokio::sync::broadcast::error::RecvError;
 
 use super::client::Client;
-use super::path::to_pointer;
+use super::path::{check_depth, to_pointer};
 use crate::output::{self, escape, outln};
 
 /// How often to ask a daemon why a write is not durable yet. A healthy daemon acknowledges a write sooner.
@@ -149,8 +149,9 @@ impl Session {
         Ok(self.peer.read_any(&self.doc, AnyDoc::kind).await?)
     }
 
-    /// Fails if a parent of one of these paths exists and is not a map.
+    /// Fails if one of these paths is too deep, or has a parent that exists and is not a map.
     pub(super) async fn check_parents(&self, paths: Vec<String>) -> anyhow::Result<()> {
+        check_depth(&paths)?;
         let find_non_map = move |doc: &Doc| {
             let is_map =
                 |path: &str| doc.get(&to_pointer(path)).is_none_or(|value| matches!(value, Value::Map(_)));

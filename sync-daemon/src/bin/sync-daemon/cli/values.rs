@@ -6,7 +6,7 @@ use crdt::doc::Scalar;
 use crdt::sync::Kind;
 use sync_daemon::builtin::Change;
 
-use super::path::{normalize, with_parent};
+use super::path::{check_depth, normalize, with_parent};
 use super::session::{Session, WriteArgs};
 use super::{SUCCESS, typed};
 
@@ -69,6 +69,7 @@ pub(crate) async fn rm(args: RmArgs) -> anyhow::Result<u8> {
         return typed::change(&session, None, Change::Remove, args.paths).await;
     }
     let paths: Vec<String> = args.paths.iter().map(|path| normalize(path)).collect();
+    check_depth(&paths)?;
     let write = move |doc: &mut Doc, now| {
         doc.transact(now, |tx| {
             for path in &paths {
