@@ -190,12 +190,14 @@ fn texts_lists_and_trees_are_usable_after_their_key_was_deleted() {
 #[test]
 fn a_schema_sees_a_key_that_was_created_again() {
     use crdt::doc::schema::{Counter, Map};
-    let (mut a, _) = pair(|tx| ["a", "b"].iter().for_each(|key| tx.counter(key).add(5)));
+    let (mut a, mut b) = pair(|tx| ["a", "b"].iter().for_each(|key| tx.counter(key).add(5)));
+    b.transact(1, |tx| tx.counter("a").add(10));
     a.transact(1, |tx| {
-        tx.delete("a");
+        tx.edit_as::<Map<Counter>>().delete("a");
         tx.edit_as::<Map<Counter>>().entry("a").add(1);
         assert_eq!(Vec::from_iter(tx.keys()), ["a", "b"]);
     });
+    sync(&mut a, &mut b);
     let votes = a.read_as::<Map<Counter>>();
     assert_eq!(Vec::from_iter(votes.keys()), ["a", "b"]);
     assert_eq!(votes.get("a").unwrap().get(), 1);

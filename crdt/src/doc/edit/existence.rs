@@ -91,7 +91,7 @@ impl Place<'_> {
     }
 
     /// Deletes a key of this map. A plain value has no inside that others could edit, so it is only removed.
-    pub(super) fn delete_key(&mut self, key: &str) {
+    pub(in crate::doc) fn delete_key(&mut self, key: &str) {
         let name = self.doc.current_name(&self.path, key);
         if Key::all_named(&name).any(|key| !key.ty.is_plain() && self.doc.exists(&self.path.child(key))) {
             self.renew(key, Generation::next);

@@ -164,7 +164,7 @@ impl TreeMut<'_> {
     }
 
     /// Deletes removed nodes and their contents for good. This cannot be undone. If another replica moves such a node
-    /// back concurrently, the node returns empty.
+    /// back concurrently, the node returns without the content that was purged.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
