@@ -252,6 +252,7 @@ pub struct Change {
 /// | moves of one tree node | the [id](super::TreeView) of each parent, `"top"`, or null for a removal | the later move |
 /// | removing a node, and editing it or adding a child | null; the written value, the current text, or the child's id | [the removal](Rule::RemovalWins), until the node is moved back |
 /// | removing a list element, and editing it | null; the written value, or the remaining text | the removal |
+/// | [deleting](super::MapMut::delete) a key, and editing inside its value | null; the written value, or the remaining text | the deletion |
 /// | moves that would form a cycle | the node's actual parent; the one that it was moved to | [the earlier move](Rule::Circle) |
 /// | enabling and disabling an enabled flag | true; false | [enabling](Rule::EditStays) |
 /// | writing and removing a key | the written value; null | the write |
@@ -334,7 +335,7 @@ pub enum Rule {
     #[doc(alias = "AddWins")]
     EditStays,
     /// Remove wins: a removal overrides a concurrent addition in a remove-wins set or disable-wins flag, or a
-    /// concurrent edit inside a tree node or list element.
+    /// concurrent edit inside a tree node, a list element or the value of a deleted key.
     RemovalWins,
 }
 

@@ -332,7 +332,7 @@ impl Editor<'_> {
     pub(crate) fn map(&mut self, map: &mut MapMut<'_>) {
         let key = ["a", "a", "0", "b/"][self.below(4)];
         let n = self.below(3) as i64;
-        match self.below(32) {
+        match self.below(38) {
             0 => map.put(key, ["", "plain", "x"][n as usize]),
             1 => map.offer(key, n),
             2 => map.counter(key).add(n - 1),
@@ -351,6 +351,10 @@ impl Editor<'_> {
             13..=15 => self.text(&mut map.text(key)),
             16..=20 => self.map(&mut map.map(key)),
             21..=26 => self.list(&mut map.list(if n == 0 { key } else { "list" })),
+            32..=34 => map.delete(key),
+            35 => _ = map.create_map(key),
+            36 => _ = map.create_list(key),
+            37 => _ = map.create_text(key),
             _ => self.tree(&mut map.tree(if n == 0 { key } else { "tree" })),
         }
     }
@@ -367,7 +371,7 @@ impl Editor<'_> {
 
     fn list(&mut self, list: &mut ListMut<'_>) {
         let index = self.below(list.len().max(1));
-        match self.below(14) {
+        match self.below(15) {
             0 => list.insert(index, "plain"),
             1 => self.map(&mut list.insert_map(index)),
             2 => self.text(&mut list.insert_text(index)),
@@ -377,6 +381,7 @@ impl Editor<'_> {
             6 | 7 => _ = list.move_to(index, self.below(list.len().max(1))),
             8..=10 => _ = list.map(index).map(|mut map| self.map(&mut map)),
             11 | 12 => _ = list.text(index).map(|mut text| self.text(&mut text)),
+            14 => _ = list.delete(index),
             _ => _ = list.list(index).map(|mut list| self.list(&mut list)),
         }
     }

@@ -162,6 +162,24 @@ impl<T: Element> FieldMut<'_, List<T>> {
         self.list().remove(index)
     }
 
+    /// Like [`remove`](Self::remove), but the element stays deleted even if others concurrently move and edit it.
+    /// See [`ListMut::delete`].
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// use crdt::doc::schema::{Counter, List, Map};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| {
+    ///     let mut root = tx.edit_as::<Map<List<Map<Counter>>>>();
+    ///     root.entry("rounds").push().entry("ada").add(1);
+    ///     assert!(root.entry("rounds").delete(0));
+    /// });
+    /// assert_eq!(doc.get("/rounds"), None);
+    /// ```
+    pub fn delete(&mut self, index: usize) -> bool {
+        self.list().delete(index)
+    }
+
     /// Moves the element at `from` to the index `to`; past the end, to the end. Returns whether there was one.
     ///
     /// ```
@@ -336,6 +354,23 @@ impl<T: Field> FieldMut<'_, Map<T>> {
         // Nothing can be deeper.
         if self.place.path().depth() < Doc::MAX_DEPTH {
             self.place.remove_container(key, T::KIND.0);
+        }
+    }
+
+    /// Deletes a key, with all concurrent edits inside its value and with any field of another type under it. See
+    /// [`MapMut::delete`](crate::doc::MapMut::delete).
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// use crdt::doc::schema::{Counter, Map};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.edit_as::<Map<Counter>>().entry("ada").add(1));
+    /// doc.transact(1, |tx| tx.edit_as::<Map<Counter>>().delete("ada"));
+    /// assert_eq!(doc.get("/ada"), None);
+    /// ```
+    pub fn delete(&mut self, key: &str) {
+        if self.place.path().depth() < Doc::MAX_DEPTH {
+            self.place.delete_key(key);
         }
     }
 }
