@@ -46,11 +46,12 @@ impl Watched {
             for patch in &patches {
                 assert_eq!(self.screen.apply_patch(patch), Ok(()), "{patch:?}");
                 // Within a list an index may have meant another element before, and a text that came and went
-                // covered a value.
+                // covered a value. A deleted key is reported with its whole value, even if that is the same.
                 if let Patch::Value { path, value } = patch
                     && !patches.iter().any(|patch| matches!(patch, Patch::Text { .. }))
                     && !path.contains("/todo/")
                     && !path.contains("/days/")
+                    && !path.starts_with("/draft")
                 {
                     assert_ne!(before.pointer(path), value.as_ref(), "{patch:?} changes nothing");
                 }
@@ -146,6 +147,7 @@ impl Deltas for Watched {
 
 fn edit(tx: &mut Tx<'_>, kind: u8, a: u8, b: u8) {
     match kind % 6 {
+        _ if kind >= 192 => edit_draft(tx, kind, a, b),
         0 => edit_list(&mut tx.list("todo"), a, b),
         1 => {
             let all = ["page-k", "page-l", "votes", "note", "days", "log", "x", "open"];
@@ -154,6 +156,20 @@ fn edit(tx: &mut Tx<'_>, kind: u8, a: u8, b: u8) {
         2 => tx.remove(["form", "todo", "title"][usize::from(b % 3)]),
         3 => edit_map(&mut tx.map("form").map(["page-k", "page-l"][usize::from(a % 2)]), a / 2, b),
         _ => edit_map(&mut tx.map("form"), a, b),
+    }
+}
+
+/// Edits the only map in which keys are deleted and empty containers are created.
+fn edit_draft(tx: &mut Tx<'_>, kind: u8, a: u8, b: u8) {
+    let key = ["note", "days", "page-k"][usize::from(b % 3)];
+    match (kind % 6, a % 3) {
+        (0, 0) => _ = tx.map("draft").create_text(key),
+        (0, 1) => _ = tx.map("draft").create_list(key),
+        (0, _) => _ = tx.map("draft").create_map(key),
+        (1, 0) => tx.delete("draft"),
+        (1, 1) => _ = tx.map("draft").list("days").delete(0),
+        (1 | 2, _) => tx.map("draft").delete(key),
+        _ => edit_map(&mut tx.map("draft"), a, b),
     }
 }
 

@@ -108,6 +108,7 @@ pub fn edit_doc(tx: &mut Tx<'_>, kind: u8, a: u8, b: u8, c: u8) {
         0..=3 => edit_text(&mut tx.text(key), 0, b, c),
         4 | 5 => edit_text(&mut tx.text(key), 1, b, c),
         6 => tx.map("m").map(key).put("x", i64::from(b)),
+        7 if c >= 128 => tx.map("m").delete(key),
         7 => tx.map("m").remove(key),
         8 => tx.counter(key).add(i64::from(b) - 128),
         9 => tx.set(key).insert(i64::from(b % 4)),
@@ -117,6 +118,7 @@ pub fn edit_doc(tx: &mut Tx<'_>, kind: u8, a: u8, b: u8, c: u8) {
         16 => tx.put(key, i64::from(b)),
         17 => tx.flag(key).enable(),
         18 => tx.flag(key).disable(),
+        19 if c >= 128 => tx.delete(key),
         19 => tx.remove(key),
         20 => edit_map(tx.map("m"), a, b, c),
         21 => edit_map(tx.map("m").map("n"), a, b, c),
@@ -124,6 +126,8 @@ pub fn edit_doc(tx: &mut Tx<'_>, kind: u8, a: u8, b: u8, c: u8) {
         23 if a.is_multiple_of(8) => {
             tx.remove(["t", "v", "m"].get(usize::from(b % 3)).copied().unwrap_or_default())
         }
+        23 if a % 8 == 1 => tx.delete(["t", "v", "m"].get(usize::from(b % 3)).copied().unwrap_or_default()),
+        23 if a % 8 < 5 => create(tx, key, b),
         32 => tx.max(key).set(i64::from(b % 8)),
         33 => tx.min(key).set(i64::from(b % 8)),
         34 => tx.dw_flag(key).enable(),
@@ -135,11 +139,21 @@ pub fn edit_doc(tx: &mut Tx<'_>, kind: u8, a: u8, b: u8, c: u8) {
     }
 }
 
-/// Types into a text, or deletes.
+/// Creates a container that exists while it is empty.
+fn create(map: &mut MapMut<'_>, key: &str, kind: u8) {
+    match kind % 3 {
+        0 => _ = map.create_text(key),
+        1 => _ = map.create_list(key),
+        _ => _ = map.create_map(key),
+    }
+}
+
+/// Types into a text, deletes or replaces.
 fn edit_text(text: &mut TextMut<'_>, kind: u8, b: u8, c: u8) {
     let pos = usize::from(b) % (text.len() + 1);
     match kind % 2 {
         0 => text.insert(pos, ["a", "é", "👋", "word"].get(usize::from(c % 4)).copied().unwrap_or_default()),
+        _ if c >= 192 => text.replace(pos..pos + usize::from(c % 5), "new"),
         _ => text.delete(pos..pos + usize::from(c % 5)),
     }
 }
@@ -169,7 +183,13 @@ fn edit_map(mut map: MapMut<'_>, a: u8, b: u8, c: u8) {
         7 => edit_text(&mut map.text("p"), c / 64, b, c),
         8 => edit_list(map.list("l"), a, a, b, c),
         9 => edit_tree(&mut map.tree("t"), c, b, c),
-        10 => map.remove(["p", "s", "f", "l", "t", "x"].get(usize::from(b % 6)).copied().unwrap_or_default()),
+        10 => {
+            let key = ["p", "s", "f", "l", "t", "x"].get(usize::from(b % 6)).copied().unwrap_or_default();
+            if c >= 128 { map.delete(key) } else { map.remove(key) }
+        }
+        11 if c >= 128 => {
+            create(&mut map, ["p", "l", "n"].get(usize::from(b % 3)).copied().unwrap_or_default(), b)
+        }
         12 => map.max("x").set(i64::from(b % 8)),
         13 => map.min("x").set(i64::from(b % 8)),
         14 => map.dw_flag("x").enable(),
@@ -191,6 +211,7 @@ fn edit_list(mut list: ListMut<'_>, kind: u8, a: u8, b: u8, c: u8) {
         1 => list.insert_map(at).put("x", i64::from(c)),
         2 | 3 => drop(list.move_to(at, to % list.len().max(1))),
         4 => drop(list.put(at, i64::from(c))),
+        5 if c >= 128 => drop(list.delete(at)),
         5 => drop(list.remove(at)),
         _ => {
             if let Some(mut text) = list.text(at) {

@@ -35,7 +35,7 @@ const MARKS: [(&str, Expand); 4] =
 pub(super) fn edit(root: &mut MapMut<'_>, choices: &mut Choices) {
     let container = if choices.below(4) == 0 { choices.below(5) } else { choices.focus };
     match (container, choices.below(10)) {
-        (0..4, 0) => root.remove(["text", "map", "list", "tree"][container]),
+        (0..4, 0) => remove(root, ["text", "map", "list", "tree"][container], choices),
         (0, _) => edit_text(root.text("text"), choices),
         (1, _) => edit_map(root.map("map"), choices),
         (2, _) => edit_list(root.list("list"), choices),
@@ -65,12 +65,23 @@ fn edit_text(mut text: TextMut<'_>, choices: &mut Choices) {
 }
 
 fn edit_map(mut map: MapMut<'_>, choices: &mut Choices) {
-    match choices.below(10) {
-        0 => map.remove(choices.one_of(&["text", "list"])),
+    match choices.below(12) {
+        0 => remove(&mut map, choices.one_of(&["text", "list", "map"]), choices),
         1 => edit_value(&mut map, choices),
         2 | 3 => edit_list(map.list("list"), choices),
+        4 => match choices.below(3) {
+            0 => _ = map.create_text("text"),
+            1 => _ = map.create_list("list"),
+            _ => _ = map.create_map("map"),
+        },
+        5 => edit_value(&mut map.map("map"), choices),
         _ => edit_text(map.text("text"), choices),
     }
+}
+
+/// Takes a key away by one of the two kinds of removal.
+fn remove(map: &mut MapMut<'_>, key: &str, choices: &mut Choices) {
+    if choices.below(2) == 0 { map.remove(key) } else { map.delete(key) }
 }
 
 fn edit_value(map: &mut MapMut<'_>, choices: &mut Choices) {
@@ -82,7 +93,7 @@ fn edit_value(map: &mut MapMut<'_>, choices: &mut Choices) {
         3 => map.set("set").remove(n),
         4 => map.flag("flag").enable(),
         5 => map.flag("flag").disable(),
-        _ => map.remove(choices.one_of(&["value", "count", "set", "flag"])),
+        _ => remove(map, choices.one_of(&["value", "count", "set", "flag"]), choices),
     }
 }
 
@@ -93,7 +104,8 @@ fn edit_list(mut list: ListMut<'_>, choices: &mut Choices) {
         0 | 1 => edit_text(list.insert_text(gap), choices),
         2 => edit_map(list.insert_map(gap), choices),
         3 => list.insert(gap, gap as i64),
-        4 | 5 => _ = list.remove(at),
+        4 => _ = list.remove(at),
+        5 => _ = list.delete(at),
         6 | 7 => _ = list.move_to(at, gap.min(list.len() - 1)),
         8 | 9 => _ = list.map(at).map(|map| edit_map(map, choices)),
         _ => _ = list.text(at).map(|text| edit_text(text, choices)),
