@@ -1,6 +1,6 @@
 //! Cursors return with the text and the list elements that an undo restores.
 
-use crdt::doc::{Cursor, Expand};
+use crdt::doc::{Cursor, Expand, Tx};
 use crdt::text::Side;
 use crdt::{Doc, ReplicaId, Replicated};
 
@@ -102,17 +102,38 @@ fn cursors_return_with_a_restored_list_element_on_every_replica() {
 }
 
 #[test]
-fn cursors_inside_a_restored_element_return_where_it_was_restored() {
-    let mut me = User::new("");
-    me.transact(1, |tx| tx.list("list").push_text().insert(0, "0123456789"));
+fn cursors_inside_a_restored_element_or_key_return_where_it_was_restored() {
+    let removals: [fn(&mut Tx<'_>); 3] =
+        [|tx| _ = tx.list("list").remove(0), |tx| _ = tx.list("list").delete(0), |tx| tx.delete("list")];
+    for remove in removals {
+        let mut me = User::new("");
+        me.transact(1, |tx| tx.list("list").push_text().insert(0, "0123456789"));
+        let mut you = me.colleague();
+        let cursors = all_cursors(&me.doc, "/list/0", 10);
+        let before = positions(&me.doc, &cursors);
+        me.transact(2, |tx| tx.list("list").text(0).unwrap().delete(2..8));
+        me.transact(3, remove);
+        me.undo();
+        me.undo();
+        assert_eq!(positions(&me.doc, &cursors), before);
+        me.sync(&mut you);
+        assert_eq!(positions(&you.doc, &cursors), vec![None; cursors.len()]);
+    }
+}
+
+#[test]
+fn a_deleted_key_returns_with_its_marks_and_cursors() {
+    let mut me = User::new("0123456789");
+    me.edit(1, |text| text.mark(2..5, "bold", true, Expand::After));
     let mut you = me.colleague();
-    let cursors = all_cursors(&me.doc, "/list/0", 10);
+    let cursors = all_cursors(&me.doc, "note", 10);
     let before = positions(&me.doc, &cursors);
-    me.transact(2, |tx| tx.list("list").text(0).unwrap().delete(2..8));
-    me.transact(3, |tx| _ = tx.list("list").remove(0));
+    me.edit(2, |text| text.delete(4..8));
+    me.transact(3, |tx| tx.delete("note"));
     me.undo();
     me.undo();
+    assert_eq!(me.sync(&mut you), "01<bold:234>56789");
     assert_eq!(positions(&me.doc, &cursors), before);
-    me.sync(&mut you);
-    assert_eq!(positions(&you.doc, &cursors), vec![None; cursors.len()]);
+    // The other replica cannot tell which characters these were, and must not guess.
+    assert_eq!(you.doc.position(&cursors[6]), None);
 }

@@ -14,9 +14,9 @@ use crate::doc::path::Path;
 /// element that was moved earlier, where the element was created. Cursors are small: send them as presence, or store
 /// them.
 ///
-/// If an undo restores the neighbour, the cursor returns with it, on every replica. A restored list element is
-/// a new element, though, so a cursor into a text or list inside it has a position only in the document whose
-/// [`UndoManager`](crate::doc::UndoManager) restored it.
+/// If an undo restores the neighbour, the cursor returns with it, on every replica. The content of a restored
+/// list element or [deleted](crate::doc::MapMut::delete) key is a new copy, though, so a cursor into it has a
+/// position only in the document whose [`UndoManager`](crate::doc::UndoManager) restored it.
 ///
 /// ```
 /// use crdt::doc::Cursor;
