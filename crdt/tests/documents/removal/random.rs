@@ -237,7 +237,7 @@ fn histories() -> impl Strategy<Value = Vec<[u8; 12]>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 16))]
+    #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
     fn no_record_is_shown_with_only_some_of_its_fields(steps in histories()) {
