@@ -40,7 +40,9 @@ fn main() {
     alice.apply(&poll);
     bob.apply(&text);
     assert_eq!(alice.value(), bob.value());
-    println!("{bob}"); // a poll; the heading's fields are kept
+    if let Some(Block::Poll(votes)) = bob.value().get(&1).and_then(OneOf::get) {
+        println!("a poll with {} vote", votes.get()); // the heading's fields are kept
+    }
 
     alice.update(3_000, |page, cx| {
         page.update(1, cx, |block, cx| {

@@ -126,4 +126,8 @@ pub enum PeerError {
     /// A typed document cannot be read or edited as this type; nothing changed.
     #[error(transparent)]
     Type(#[from] crdt::typed::TypeError),
+    /// The linked daemons have a document of this name with another kind or type, which
+    /// [`Event::Refused`](crate::Event::Refused) names. The local document and its edits stay here.
+    #[error("the daemon has a document of this name with another type; the local edits stay on this peer")]
+    Incompatible,
 }

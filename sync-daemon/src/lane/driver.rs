@@ -414,6 +414,7 @@ impl Driver {
                 }
                 Output::Refused { link, doc, reason } => {
                     tracing::error!(link = link.0, %doc, %reason, "cannot sync a document on this link; the document is unchanged");
+                    self.waiters.mark_changed(doc.clone());
                     // An error only means that there is no subscriber.
                     let _ = self.events.send(Event::Refused { link, doc, reason });
                 }

@@ -79,7 +79,8 @@ impl Peer {
     /// document.
     ///
     /// # Errors
-    /// [`PeerError::Stopped`]; [`PeerError::NotCarried`] when an app is connected to all its daemons and none carries the document.
+    /// [`PeerError::Stopped`]; [`PeerError::NotCarried`] when an app is connected to all its daemons and none carries the document;
+    /// [`PeerError::Incompatible`] when they have it with another type.
     pub async fn wait_synced(&self, doc: &DocId) -> Result<(), PeerError> {
         let id = doc.clone();
         let synced =
@@ -94,7 +95,7 @@ impl Peer {
     ///
     /// # Errors
     /// [`PeerError::Stopped`]; [`PeerError::Store`] when a daemon's store has failed or cannot read the document;
-    /// [`PeerError::NoStore`] for a daemon without a store; [`PeerError::NotCarried`] as for [`wait_synced`](Self::wait_synced);
+    /// [`PeerError::NoStore`] for a daemon without a store; the errors of [`wait_synced`](Self::wait_synced);
     /// [`PeerError::ReadOnly`] when an app may only read the document.
     pub async fn wait_durable(&self, doc: &DocId, version: &VersionVector) -> Result<(), PeerError> {
         let own = self.0.config.role == Role::Daemon;
@@ -133,8 +134,8 @@ impl Peer {
     /// ```
     ///
     /// # Errors
-    /// [`PeerError::Stopped`]. If the concern is not met and waiting cannot help: [`PeerError::NotCarried`]
-    /// as for [`wait_synced`](Self::wait_synced); [`PeerError::ReadOnly`] if only this peer has the edits and
+    /// [`PeerError::Stopped`]. If the concern is not met and waiting cannot help: the errors of
+    /// [`wait_synced`](Self::wait_synced); [`PeerError::ReadOnly`] if only this peer has the edits and
     /// no daemon accepts them; [`PeerError::Store`] if [`WriteConcern::Local`] asks for this peer's own disk
     /// and its store has failed.
     pub async fn wait_for(

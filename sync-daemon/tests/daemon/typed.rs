@@ -289,6 +289,12 @@ async fn a_document_of_another_type_or_kind_is_refused_by_name() {
     }
     assert!(reasons["likes"].contains("EwFlag here, but PnCounter"), "{reasons:?}");
     assert!(reasons["note"].contains("a typed document here, but a Doc"), "{reasons:?}");
+    for name in ["likes", "note"].map(doc) {
+        let version = app.version(&name).await.unwrap();
+        let durable = within("the refusal", app.wait_durable(&name, &version)).await;
+        let synced = within("the refusal", app.wait_synced(&name)).await;
+        assert!(matches!((&durable, &synced), (Err(PeerError::Incompatible), Err(PeerError::Incompatible))));
+    }
     assert_eq!(app.view(&doc("note"), EwFlag::is_enabled).await.unwrap(), Some(true));
     assert_eq!(hub.view(&doc("likes"), PnCounter::get).await.unwrap(), Some(1));
 }

@@ -202,6 +202,7 @@ impl<D: Document> Node<D> {
             }
             // The peer is behind ours, and needs a snapshot to learn that and to rebase.
             ApplyError::Late => self.send_snapshot(id, doc),
+            ApplyError::OtherType { .. } => self.mark_incompatible(id, doc),
             _ => {}
         }
         self.refuse(id, doc, &error);
@@ -224,6 +225,13 @@ impl<D: Document> Node<D> {
         link.requests.cancel(doc);
         if link.docs.refuse(doc) {
             self.outputs.push_back(Output::Refused { link: id, doc: doc.clone(), reason: error.to_string() });
+        }
+    }
+
+    /// Records that a document which is about to be refused has another kind or type at the peer.
+    pub(crate) fn mark_incompatible(&mut self, id: LinkId, doc: &DocId) {
+        if let Some(link) = self.links.get_mut(&id) {
+            link.docs.entry(doc).mark_incompatible();
         }
     }
 

@@ -174,6 +174,7 @@ impl<D: Document> Node<D> {
         let may_know = self.links.get(&id).is_some_and(|link| link.scope.may_read(doc));
         let Some(ours) = self.docs.kind(doc).filter(|_| is_written && may_know) else { return };
         if ours != theirs && ours != Kind::DELETED && theirs != Kind::DELETED {
+            self.mark_incompatible(id, doc);
             let (ours, theirs) = (ours.describe(), theirs.describe());
             self.refuse(
                 id,

@@ -42,6 +42,8 @@ pub(crate) struct PeerDocState {
     too_large: bool,
     /// Whether the document rejected a delta from the peer. No further deltas are accepted then.
     refused: bool,
+    /// Whether the peer's document has another kind or type, so that it refuses our deltas too.
+    incompatible: bool,
     /// Whether the last delta was computed for [atomic delivery](crate::sync::gossip::atomic).
     atomic: bool,
     dropped: Dropped,
@@ -112,6 +114,14 @@ impl PeerDocState {
 
     pub(crate) fn is_refused(&self) -> bool {
         self.refused
+    }
+
+    pub(crate) fn is_incompatible(&self) -> bool {
+        self.refused && self.incompatible
+    }
+
+    pub(crate) fn mark_incompatible(&mut self) {
+        self.incompatible = true;
     }
 
     pub(crate) fn is_too_large(&self) -> bool {

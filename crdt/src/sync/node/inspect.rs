@@ -502,6 +502,20 @@ impl<D: Document> Node<D> {
         synced || link.was_in_sync(&self.config.interest, doc)
     }
 
+    /// Whether the peer has a document of this name with another kind or type. Neither side then accepts the
+    /// other's edits of it.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, LinkId, Node, Role};
+    /// # let node: Node<AnyDoc> = Node::new(Config::new(crdt::ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+    /// assert!(!node.is_incompatible(LinkId(1), &"notes/a".parse()?));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn is_incompatible(&self, link: LinkId, doc: &DocId) -> bool {
+        self.links.get(&link).and_then(|link| link.docs.get(doc)).is_some_and(|state| state.is_incompatible())
+    }
+
     /// Whether this node and the peer have been in sync on this link: at some time they had the same versions
     /// of everything that both want now. Until then, the peer may have documents that it has not mentioned.
     ///

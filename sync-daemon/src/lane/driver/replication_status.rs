@@ -90,12 +90,19 @@ impl Driver {
         daemons.filter_map(carries).collect()
     }
 
-    /// Whether no daemon carries a document of an app or, if it is `written` here, accepts edits to it. Only known once all
+    /// Whether no daemon carries a document of an app with the same type or, if it is `written` here, accepts edits to it. Only known once all
     /// configured daemons are linked.
     pub(crate) fn is_stranded(&self, doc: &DocId, written: bool) -> bool {
         let carried = self.carried(written);
         let all = self.node.config().role == Role::Client && carried.len() >= self.configured_peers.max(1);
-        all && !carried.iter().any(|interest| interest.includes(doc))
+        all && (!carried.iter().any(|interest| interest.includes(doc)) || self.is_incompatible(doc))
+    }
+
+    /// Whether there are linked daemons that carry a document, and all of them have it with another type.
+    fn is_incompatible(&self, doc: &DocId) -> bool {
+        let carries = |link| self.node.peer_interest(link).is_some_and(|interest| interest.includes(doc));
+        let mut links = self.node.links().map(|(link, ..)| link).filter(|link| carries(*link)).peekable();
+        links.peek().is_some() && links.all(|link| self.node.is_incompatible(link, doc))
     }
 
     /// The error for a stranded document, which says what the daemons carry instead.
@@ -103,6 +110,9 @@ impl Driver {
         let words =
             |written| self.carried(written).into_iter().map(status::describe).collect::<Vec<_>>().join(", ");
         if self.is_stranded(doc, false) {
+            if self.is_incompatible(doc) {
+                return Some(PeerError::Incompatible);
+            }
             return Some(PeerError::NotCarried { carried: words(false) });
         }
         (written && self.is_stranded(doc, true)).then(|| PeerError::ReadOnly { writable: words(true) })
