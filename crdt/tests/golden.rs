@@ -308,9 +308,13 @@ fn documents_with_deletions_and_empty_containers() {
     let mut undo = crdt::doc::UndoManager::new(&mut a, Default::default());
     a.transact(3_000, |tx| tx.delete("days"));
     undo.undo(&mut a, 4_000);
+    // Both replace one key, and a later plain value wins over the replacement of another.
+    a.transact(5_000, |tx| tx.put_value("pair", &(1, 2)).and(tx.put_value("plain", &[1]))).unwrap();
+    b.transact(6_000, |tx| tx.put_value("pair", &(3, 4)).and(tx.put_value("plain", &5))).unwrap();
     a.apply(&b.delta_since(a.version())).unwrap();
 
-    let json = r#"{"days":["Monday"],"empty":{},"map":{"list":[]},"note":"new","text":""}"#;
+    let json =
+        r#"{"days":["Monday"],"empty":{},"map":{"list":[]},"note":"new","pair":[3,4],"plain":5,"text":""}"#;
     let loaded = Doc::load(&frozen("doc-6-deletions.bin", &a.save()), id(9)).unwrap();
     let delta = frozen("delta-deletions.bin", &a.delta_since(&VersionVector::new()).to_bytes());
     for doc in [loaded, taken_in(&delta)] {

@@ -2,7 +2,7 @@
 //!
 //! This file covers registers, moves, and edits that survive a concurrent removal. `conflicts/marks.rs`
 //! covers rich text, `conflicts/removed_parent.rs` covers edits inside removed tree nodes and list elements,
-//! and `conflicts/deleted_key.rs` covers edits under deleted keys.
+//! and `conflicts/deleted_key.rs` covers deleted and replaced keys.
 //!
 //! Conflicts are derived from the state, so all replicas report the same ones, whatever the order of their
 //! merges. A removal leaves only an entry in the removal log. An edit is known to have survived a removal if
@@ -240,7 +240,7 @@ impl Doc {
             let lost = if path.is_flag() { Scalar::from(false) } else { Scalar::Null };
             let of = |dot: &Dot| Candidate { value: lost.clone(), author: dot.replica, stamp: None };
             Some(Conflict {
-                path: self.pointer(&path).filter(|_| self.is_in_view(&path))?,
+                path: self.pointer(&path).filter(|_| self.is_in_view(&path) && !self.is_overridden(&path))?,
                 mark: None,
                 item: None,
                 rule: Rule::EditStays,

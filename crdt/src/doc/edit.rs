@@ -11,7 +11,7 @@
 //! | `tree.rs` | `TreeMut` |
 //! | `text.rs` | `TextMut` |
 //! | `marks.rs` | the rich-text methods of `TextMut` |
-//! | `existence.rs` | what `delete` and the `create_` methods write |
+//! | `existence.rs` | what `delete`, a replacement and the `create_` methods write |
 //! | `getters.rs` | the methods that read through `Tx` and the handles |
 //! | `chain.rs` | the `into_` methods, which consume a handle |
 
@@ -34,7 +34,7 @@ use crate::graph::EventGraph;
 use crate::text::Text;
 
 use super::events::recorder::Recorder;
-use super::path::{ContainerType, Key, Path};
+use super::path::{ContainerType, Key, Name, Path};
 use super::state::container::{Children, Container};
 use super::state::generation::has_deleted_keys;
 use super::state::marks::Index;
@@ -145,6 +145,9 @@ impl<'a> Place<'a> {
     pub(super) fn into_child(mut self, key: Key) -> Place<'a> {
         // A deeper container could be created here, but no replica could decode it.
         assert!(self.path.depth() < Doc::MAX_DEPTH, "a document nests at most {} levels", Doc::MAX_DEPTH);
+        if let (Name::Str(name), ContainerType::Map | ContainerType::List) = (&key.name, key.ty) {
+            self.settle(name);
+        }
         self.path.push(self.doc.current_key(&self.path, key));
         self
     }
@@ -152,6 +155,9 @@ impl<'a> Place<'a> {
     /// Like [`child`](Self::child), but first clears the containers of the same name that would hide the new
     /// value.
     fn child_replacing(&mut self, key: Key) -> Place<'_> {
+        if let Name::Str(name) = &key.name {
+            self.drop_losers(name);
+        }
         let (ty, mut place) = (key.ty, self.child(key));
         if place.doc.may_be_hidden(&place.path) {
             for front in ty.higher_precedence() {
@@ -217,6 +223,7 @@ impl<'a> Place<'a> {
         }
         self.undoable(|place| Inverse::restore(place.doc, &place.path));
         self.touch_moved(); // the marks of a text may be all that such an element holds
+        self.touch_generation();
         let path = self.path.clone();
         self.clear_texts(&path);
         let tree = self.container().and_then(Container::tree);

@@ -335,7 +335,7 @@ pub enum Rule {
     #[doc(alias = "AddWins")]
     EditStays,
     /// Remove wins: a removal overrides a concurrent addition in a remove-wins set or disable-wins flag, or a
-    /// concurrent edit inside a tree node, a list element or the value of a deleted key.
+    /// concurrent edit inside a tree node, a list element or the value of a deleted or replaced key.
     RemovalWins,
 }
 
@@ -412,7 +412,7 @@ pub struct MarkedRange {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Candidate {
-    /// The value.
+    /// The value. A map or list that replaced the value of a key is given as a string of JSON.
     pub value: Scalar,
     /// Who wrote it.
     pub author: ReplicaId,

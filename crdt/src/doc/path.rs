@@ -50,7 +50,7 @@ container_types! {
     EmptyList
     /// Shows an empty map while the map of the same name has no entries.
     EmptyMap
-    /// The current generation of a key that was deleted.
+    /// The greatest generation of a key that was deleted or replaced.
     Generation
     /// The tombstone of a deleted list element, which keeps a concurrent move from bringing it back.
     Deleted
@@ -59,6 +59,8 @@ container_types! {
 impl ContainerType {
     /// The first type in order.
     pub(super) const FIRST: ContainerType = ContainerType::Text;
+    /// The last type in order.
+    pub(super) const LAST: ContainerType = ContainerType::ALL[ContainerType::ALL.len() - 1];
 
     /// The type with this number, if a list element can be created with it.
     pub(super) fn container(number: u64) -> Option<ContainerType> {
@@ -163,7 +165,7 @@ impl Key {
         Key { name: Name::Item(element), ty }
     }
 
-    /// The register that holds the current generation of a key of a map.
+    /// The register that holds the greatest generation of a key of a map.
     pub(super) fn generation_of(key: &str) -> Self {
         Key { name: Name::Renewed(Arc::new((key.into(), Generation::FIRST))), ty: ContainerType::Generation }
     }

@@ -7,7 +7,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `container.rs` | `Container`, an enum of all container types, and `Children`, the entries of a map |
-//! | `generation.rs` | the generations of deleted keys |
+//! | `generation.rs` | the generations of deleted and replaced keys |
 //! | `list.rs` | the elements of a list, and where they were moved |
 //! | `tree.rs` | the nodes of a movable tree, and their data |
 //! | `marks.rs` | the rich-text marks of a text |

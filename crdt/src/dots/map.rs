@@ -106,6 +106,12 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
         self.entries.onward(key).next().map(|(last, _)| last).filter(|last| *last <= key)
     }
 
+    /// The visible entries in a range of keys.
+    #[cfg(feature = "doc")]
+    pub(crate) fn range(&self, keys: core::ops::RangeInclusive<K>) -> impl Iterator<Item = (&K, &S)> {
+        self.entries.range(keys)
+    }
+
     /// How many keys are visible.
     pub fn len(&self) -> usize {
         self.entries.len()

@@ -17,6 +17,7 @@ mod known_bugs;
 mod patches;
 mod reconcile;
 mod removal;
+mod replacement;
 mod rich_text;
 mod schema;
 mod text;

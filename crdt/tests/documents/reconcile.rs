@@ -332,7 +332,7 @@ fn enums_stay_readable_when_their_variant_changes() {
     }
     let start = External::A { x: 1 };
     let chosen = merged(&start, &Shape::new(), |e| *e = External::B { y: 2 }, |e| *e = External::C(3));
-    assert_eq!(chosen, External::B { y: 2 });
+    assert_eq!(chosen, External::C(3));
     assert_eq!(merged(&Adjacent::Full(1), &Shape::new(), |e| *e = Adjacent::Empty, |_| ()), Adjacent::Empty);
 }
 

@@ -1,7 +1,7 @@
 //! `delete` wins over concurrent edits inside the deleted value, and `create_` keeps empty containers.
 
 mod empty;
-mod random;
+pub(crate) mod random;
 
 use crdt::doc::{Expand, MapMut, Patch, Rescued, Rule, Tx, UndoManager, UndoOptions};
 use crdt::text::Side;
@@ -17,7 +17,7 @@ fn pull(into: &mut Doc, from: &Doc) {
 }
 
 /// Merges both ways, and returns the value that both then show, also after saving and loading.
-fn sync(a: &mut Doc, b: &mut Doc) -> String {
+pub(crate) fn sync(a: &mut Doc, b: &mut Doc) -> String {
     pull(a, b);
     pull(b, a);
     assert_eq!(a.value(), b.value());
@@ -27,7 +27,7 @@ fn sync(a: &mut Doc, b: &mut Doc) -> String {
 }
 
 /// Two replicas that share one transaction.
-fn pair(edit: impl FnOnce(&mut Tx<'_>)) -> (Doc, Doc) {
+pub(crate) fn pair(edit: impl FnOnce(&mut Tx<'_>)) -> (Doc, Doc) {
     let mut a = Doc::new(id(1));
     a.transact(0, edit);
     let b = a.fork(id(2));
@@ -69,7 +69,7 @@ fn move_and_edit(tx: &mut Tx<'_>) {
     tx.list("l").move_to(0, 1);
 }
 
-fn collect_garbage(doc: &mut Doc) {
+pub(crate) fn collect_garbage(doc: &mut Doc) {
     doc.collect_garbage(&doc.version().clone());
     doc.expire_tombstones();
     doc.collect_garbage(&doc.version().clone());

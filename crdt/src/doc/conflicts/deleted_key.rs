@@ -1,17 +1,19 @@
-//! Finds edits under a key that another replica [deleted](crate::doc::MapMut::delete) concurrently.
+//! Finds the edits and values that lost against the concurrent [deletion](crate::doc::MapMut::delete) or
+//! replacement of a key.
 //!
-//! A deletion removes all that it has seen, so whatever is left in an earlier generation of the key was written
+//! Both remove all that they have seen, so whatever is left in another generation of the key was written
 //! concurrently, and is lost.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use crate::clock::id::Dot;
-use crate::doc::Doc;
-use crate::doc::events::Conflict;
 use crate::doc::events::recorder::Recorder;
-use crate::doc::path::{Key, Name, Path};
+use crate::doc::events::{Candidate, Conflict, Rule};
+use crate::doc::path::{ContainerType, Key, Name, Path};
 use crate::doc::state::container::Container;
 use crate::doc::state::generation::is_deleted;
+use crate::doc::{Doc, Value};
 
 impl Doc {
     /// The conflicts of all deleted keys.
@@ -27,7 +29,7 @@ impl Doc {
                 }
             }
         }
-        deleted.iter().filter_map(|(map, name)| Some(self.lost_under(map, name)?.0)).collect()
+        self.losses(deleted).into_iter().map(|(conflict, _)| conflict).collect()
     }
 
     /// The conflicts of this kind that a merge created.
@@ -38,9 +40,67 @@ impl Doc {
         let mut deleted = BTreeSet::new();
         deleted.extend(recorder.touched().chain(recorder.texts()).filter_map(|path| self.deleted_on(path)));
         deleted.extend(recorder.ended_generations(self));
-        let lost = deleted.iter().filter_map(|(map, name)| self.lost_under(map, name));
+        let lost = self.losses(deleted).into_iter();
         let is_new = |event: &Dot| recorder.new_events.contains(*event);
         lost.filter(|(_, events)| events.iter().any(is_new)).map(|(conflict, _)| conflict).collect()
+    }
+
+    /// The conflicts of these hidden generations, each with the events involved.
+    fn losses(&self, hidden: BTreeSet<(Path, Name)>) -> Vec<(Conflict, Vec<Dot>)> {
+        let (mut found, mut contested) = (Vec::new(), BTreeSet::new());
+        for (map, name) in &hidden {
+            let Some(key) = name.as_str() else { continue };
+            let current = self.current_name(map, key);
+            if self.whole_value(map, &current).is_none() || self.rival(map, name, &current).is_none() {
+                found.extend(self.lost_under(map, name));
+            } else if contested.insert((map, key)) {
+                found.extend(self.replacement_conflict(map, key));
+            }
+        }
+        found
+    }
+
+    /// The conflict between the values that were written to a key concurrently, if one was a replacement.
+    fn replacement_conflict(&self, map: &Path, key: &str) -> Option<(Conflict, Vec<Dot>)> {
+        let current = self.current_name(map, key);
+        let (event, winner) = self.whole_value(map, &current)?;
+        let names = self.generation_names(map, key);
+        let mut rivals: Vec<_> = names.iter().filter_map(|name| self.rival(map, name, &current)).collect();
+        rivals.sort_by_key(|(_, rival)| Reverse((rival.stamp, rival.author)));
+        let (mut events, losers): (Vec<Dot>, Vec<Candidate>) = rivals.into_iter().unzip();
+        events.push(event);
+        let path = self.pointer(&map.child(Key::generation_of(key)))?;
+        Some((Conflict { path, mark: None, item: None, rule: Rule::Later, winner, losers }, events))
+    }
+
+    /// The whole value of a hidden generation, unless only deletions separate it from the current one.
+    fn rival(&self, map: &Path, name: &Name, current: &Name) -> Option<(Dot, Candidate)> {
+        let is_rival = name.generation().replacement() != current.generation().replacement();
+        is_rival.then(|| self.whole_value(map, name))?
+    }
+
+    /// The value of a generation and the event that wrote it, if it is a plain value or a replacement that no
+    /// later one has seen. A map or list is given as JSON.
+    fn whole_value(&self, map: &Path, name: &Name) -> Option<(Dot, Candidate)> {
+        let shown = map.child(self.first_visible(map, name)?);
+        let generation = name.generation();
+        let started = generation.replacement().map(|(stamp, _)| stamp);
+        let (event, stamp) = match self.container(shown.keys()) {
+            Some(Container::Register(register)) if !self.is_kept_text(&shown.beside(ContainerType::Text)) => {
+                register.latest().map(|(event, stamp, _)| (event, started.max(Some(stamp))))?
+            }
+            _ => {
+                let register = self.container(map.child(Key::generation_of(name.as_str()?)).keys());
+                let Container::Generation(register) = register? else { return None };
+                let (event, _) = register.candidates().find(|(_, other)| **other == generation)?;
+                generation.is_replacement().then_some((event, started))?
+            }
+        };
+        let value = match self.value_of(&shown)? {
+            Value::Scalar(scalar) => scalar,
+            container => container.to_string().into(),
+        };
+        Some((event, Candidate { value, author: event.replica, stamp }))
     }
 
     /// The edits that are left in the deleted generation `name` of a key of `map`, with the events involved.

@@ -44,7 +44,7 @@ pub enum ValueErrorKind {
     },
     /// The empty path was given a value that is not a map or struct.
     NotAMap,
-    /// This integer does not fit into an `i64`.
+    /// This integer does not fit into an `i64`, and would not read back from a string of its digits.
     IntegerOutOfRange(String),
     /// Lists and maps are nested too deeply.
     TooDeep {

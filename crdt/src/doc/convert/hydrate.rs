@@ -242,7 +242,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
             Value::Map(map) => map,
             _ => return self.deserialize_any(visitor),
         };
-        // Replicas that concurrently choose different variants leave a key for each. All read the same one.
+        // An enum that is the whole document cannot be replaced as one value, so it may have several keys.
         let known = map.iter().find(|(name, _)| variants.contains(&name.as_str()));
         match known.or(map.first_key_value()) {
             Some((name, content)) => visitor.visit_enum(Variant { name, content: self.child(content)? }),

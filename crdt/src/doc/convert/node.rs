@@ -9,7 +9,7 @@ use crate::doc::{Doc, Scalar, Value};
 pub(in crate::doc) enum Node {
     Scalar(Scalar, ScalarKind),
     List(Vec<Node>, ListKind),
-    Map(BTreeMap<String, Node>, Absent),
+    Map(BTreeMap<String, Node>, Absent, MapKind),
 }
 
 /// The container that is created for a plain value.
@@ -20,6 +20,8 @@ pub(in crate::doc) enum ScalarKind {
     Tag,
     /// A register that holds a `u8`. A list of them can stand for bytes.
     Byte,
+    /// A register that holds the digits of a `u64` beyond `i64`.
+    Digits,
     Text,
     Counter,
     Flag,
@@ -36,6 +38,21 @@ pub(in crate::doc) enum ListKind {
     Tuple,
     /// The elements are the members of a set.
     Set,
+    /// Not at all, because any change replaces the list.
+    Atomic,
+}
+
+/// When a map continues the one in the document. If it does not, it replaces that one as a whole.
+#[derive(Debug)]
+pub(in crate::doc) enum MapKind {
+    /// Always, because it is a struct or a map.
+    Record,
+    /// If it has the same key, which is the name of an enum's variant.
+    Variant,
+    /// If it has the same value in this field, which is the tag of an enum.
+    Tagged(String),
+    /// Only if it is equal.
+    Atomic,
 }
 
 /// What happens to the keys that a map has in the document, but not in the new value.
@@ -67,7 +84,7 @@ impl Node {
     }
 
     pub(in crate::doc) fn field(&self, name: &str) -> Option<&Node> {
-        if let Node::Map(entries, _) = self { entries.get(name) } else { None }
+        if let Node::Map(entries, ..) = self { entries.get(name) } else { None }
     }
 
     /// The members, if this is a list of plain values.
@@ -101,7 +118,7 @@ impl Node {
             (Node::List(new, _), Value::List(old)) => {
                 new.len() == old.len() && new.iter().zip(old).all(|(new, old)| new.matches(old))
             }
-            (Node::Map(new, absent), Value::Map(old)) => {
+            (Node::Map(new, absent, _), Value::Map(old)) => {
                 new.iter().all(|(key, new)| old.get(key).is_some_and(|old| new.matches(old)))
                     && old.keys().all(|key| new.contains_key(key) || !absent.deletes(key))
             }
@@ -109,21 +126,62 @@ impl Node {
         }
     }
 
+    /// Whether two such values would be unreadable if they were created in one container and merged.
+    pub(in crate::doc) fn is_indivisible(&self) -> bool {
+        match self {
+            Node::Scalar(..) => false,
+            Node::List(_, kind) => matches!(kind, ListKind::Tuple | ListKind::Atomic),
+            Node::Map(_, _, kind) => !matches!(kind, MapKind::Record),
+        }
+    }
+
+    /// Whether this is another variant than `old`, a tuple of another length, or atomic. It must not match `old`.
+    pub(in crate::doc) fn replaces(&self, old: &Value) -> bool {
+        match (self, old) {
+            (Node::List(new, ListKind::Tuple), Value::List(old)) => new.len() != old.len(),
+            (Node::Map(new, _, MapKind::Variant), Value::Map(old)) => !new.keys().eq(old.keys()),
+            (Node::Map(new, _, MapKind::Tagged(tag)), Value::Map(old)) => {
+                new.get(tag).zip(old.get(tag)).is_none_or(|(new, old)| !new.matches(old))
+            }
+            (Node::List(_, ListKind::Atomic) | Node::Map(_, _, MapKind::Atomic), _) => true,
+            _ => false,
+        }
+    }
+
+    /// Refuses a `u64` beyond `i64`. Serde reads some values without telling their types, so that the digits of
+    /// such a number would come back as a string.
+    pub(in crate::doc) fn refuse_digits(&self) -> Result<(), ValueError> {
+        self.check(0, &|node, _| match node {
+            Node::Scalar(Scalar::Str(n), ScalarKind::Digits) => {
+                Err(ValueErrorKind::IntegerOutOfRange(n.to_string()))
+            }
+            _ => Ok(()),
+        })
+    }
+
     /// Checks that the node fits into a document when it is written at the level `depth`.
     pub(in crate::doc) fn check_depth(&self, depth: usize) -> Result<(), ValueError> {
-        if depth > Doc::MAX_DEPTH {
-            return Err(ValueErrorKind::TooDeep { limit: Doc::MAX_DEPTH }.into());
-        }
+        let too_deep = ValueErrorKind::TooDeep { limit: Doc::MAX_DEPTH };
+        self.check(depth, &|_, depth| if depth > Doc::MAX_DEPTH { Err(too_deep.clone()) } else { Ok(()) })
+    }
+
+    /// Calls `check` with each part and its level, and returns the first error with the path of that part.
+    fn check(
+        &self,
+        depth: usize,
+        check: &dyn Fn(&Node, usize) -> Result<(), ValueErrorKind>,
+    ) -> Result<(), ValueError> {
+        check(self, depth)?;
         match self {
             Node::Scalar(..) => {}
             Node::List(items, _) => {
                 for (index, item) in items.iter().enumerate() {
-                    item.check_depth(depth + 1).map_err(|error| error.under(index))?;
+                    item.check(depth + 1, check).map_err(|error| error.under(index))?;
                 }
             }
-            Node::Map(entries, _) => {
+            Node::Map(entries, ..) => {
                 for (key, entry) in entries {
-                    entry.check_depth(depth + 1).map_err(|error| error.under(key))?;
+                    entry.check(depth + 1, check).map_err(|error| error.under(key))?;
                 }
             }
         }

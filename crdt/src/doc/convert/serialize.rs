@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use serde::ser::{self, Error as _, Serialize};
 
-use super::node::{Absent, ListKind, Node, ScalarKind};
+use super::node::{Absent, ListKind, MapKind, Node, ScalarKind};
 use super::{MAX_DEPTH, ValueError, ValueErrorKind};
 use crate::doc::Scalar;
 
@@ -17,7 +17,7 @@ const MAX_WRAPPERS: usize = 4 * MAX_DEPTH;
 const JSON_PRIVATE: &str = "$serde_json::private::";
 
 pub(in crate::doc) fn to_node<T: Serialize + ?Sized>(value: &T) -> Result<Node, ValueError> {
-    value.serialize(Serializer::default())
+    Serializer::default().node(value)
 }
 
 #[derive(Clone, Copy, Default)]
@@ -26,11 +26,19 @@ struct Serializer {
     wrappers: usize,
     /// Whether the value is a map key, which becomes a string and so may be an integer of any size.
     is_key: bool,
+    /// Whether the value is part of a `serde_json` type, which would read the digits of a number as a string.
+    is_json: bool,
     /// The name of the struct that the value is a field of.
     field_of: Option<&'static str>,
 }
 
 impl Serializer {
+    fn node<T: Serialize + ?Sized>(self, value: &T) -> Result<Node, ValueError> {
+        let is_json =
+            self.is_json || std::any::type_name::<T>().trim_start_matches('&').starts_with("serde_json::");
+        value.serialize(Serializer { is_json, ..self })
+    }
+
     fn nested(self) -> Result<Self, ValueError> {
         if self.depth == MAX_DEPTH {
             return Err(too_deep());
@@ -45,11 +53,14 @@ impl Serializer {
         Ok(Serializer { wrappers: self.wrappers + 1, ..self })
     }
 
-    fn integer(self, n: impl TryInto<i64> + Display + Copy) -> Result<Node, ValueError> {
-        match n.try_into() {
+    fn integer(self, n: impl TryInto<i64> + TryInto<u64> + Display + Copy) -> Result<Node, ValueError> {
+        match TryInto::<i64>::try_into(n) {
             Ok(n) => Ok(Node::plain(n)),
             Err(_) if self.is_key => Ok(Node::plain(n.to_string())),
-            Err(_) => Err(ValueErrorKind::IntegerOutOfRange(n.to_string()).into()),
+            Err(_) => match TryInto::<u64>::try_into(n) {
+                Ok(n) if !self.is_json => Ok(Node::Scalar(n.into(), ScalarKind::Digits)),
+                _ => Err(ValueErrorKind::IntegerOutOfRange(n.to_string()).into()),
+            },
         }
     }
 
@@ -60,7 +71,7 @@ impl Serializer {
     fn map(self, name: &'static str, variant: Option<&'static str>) -> Result<MapBuilder, ValueError> {
         let (entries, skipped) = (BTreeMap::new(), Vec::new());
         let inner = Serializer { field_of: variant.is_none().then_some(name), ..self.nested()? };
-        Ok(MapBuilder { inner, entries, skipped, key: String::new(), name, variant })
+        Ok(MapBuilder { inner, entries, skipped, key: String::new(), name, variant, is_flattened: false })
     }
 }
 
@@ -72,7 +83,7 @@ fn too_deep() -> ValueError {
 /// Wraps the content of an enum variant in a map with the variant's name as its only key.
 fn in_variant(variant: Option<&str>, content: Node) -> Node {
     match variant {
-        Some(name) => Node::Map([(name.to_owned(), content)].into(), Absent::Delete),
+        Some(name) => Node::Map([(name.to_owned(), content)].into(), Absent::Delete, MapKind::Variant),
         None => content,
     }
 }
@@ -146,7 +157,7 @@ impl ser::Serializer for Serializer {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<Node, ValueError> {
-        value.serialize(self.wrapped()?)
+        self.wrapped()?.node(value)
     }
 
     fn serialize_unit(self) -> Result<Node, ValueError> {
@@ -173,7 +184,7 @@ impl ser::Serializer for Serializer {
         _: &'static str,
         value: &T,
     ) -> Result<Node, ValueError> {
-        value.serialize(self.wrapped()?)
+        self.wrapped()?.node(value)
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -183,7 +194,7 @@ impl ser::Serializer for Serializer {
         variant: &'static str,
         value: &T,
     ) -> Result<Node, ValueError> {
-        let content = value.serialize(self.nested()?).map_err(|error| error.under(variant))?;
+        let content = self.nested()?.node(value).map_err(|error| error.under(variant))?;
         Ok(in_variant(Some(variant), content))
     }
 
@@ -209,8 +220,8 @@ impl ser::Serializer for Serializer {
         self.list(ListKind::Tuple, Some(variant))
     }
 
-    fn serialize_map(self, _: Option<usize>) -> Result<MapBuilder, ValueError> {
-        self.map("", None)
+    fn serialize_map(self, len: Option<usize>) -> Result<MapBuilder, ValueError> {
+        Ok(MapBuilder { is_flattened: len.is_none(), ..self.map("", None)? })
     }
 
     fn serialize_struct(self, name: &'static str, _: usize) -> Result<MapBuilder, ValueError> {
@@ -249,7 +260,7 @@ macro_rules! list_traits {
             type Error = ValueError;
 
             fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), ValueError> {
-                self.push(value.serialize(self.inner))
+                self.push(self.inner.node(value))
             }
 
             fn end(self) -> Result<Node, ValueError> {
@@ -273,6 +284,8 @@ struct MapBuilder {
     /// The name of the struct, if this is one.
     name: &'static str,
     variant: Option<&'static str>,
+    /// Whether the length is unknown, which is how serde presents a struct with `#[serde(flatten)]`.
+    is_flattened: bool,
 }
 
 impl MapBuilder {
@@ -284,11 +297,14 @@ impl MapBuilder {
 
     fn end_struct(self) -> Result<Node, ValueError> {
         let Some(private) = self.name.strip_prefix(JSON_PRIVATE) else {
-            // A unit variant cannot be read if the content of an earlier variant remains next to its tag.
-            let is_enum =
-                self.entries.values().any(|field| matches!(field, Node::Scalar(_, ScalarKind::Tag)));
-            let absent = if is_enum { Absent::Delete } else { Absent::Keep { skipped: self.skipped } };
-            return Ok(in_variant(self.variant, Node::Map(self.entries, absent)));
+            let tag =
+                self.entries.iter().find(|(_, field)| matches!(field, Node::Scalar(_, ScalarKind::Tag)));
+            let Some(tag) = tag.map(|(tag, _)| tag.clone()) else {
+                let absent = Absent::Keep { skipped: self.skipped };
+                return Ok(in_variant(self.variant, Node::Map(self.entries, absent, MapKind::Record)));
+            };
+            let node = Node::Map(self.entries, Absent::Delete, MapKind::Tagged(tag));
+            return node.refuse_digits().map(|()| node);
         };
         match (private, self.entries.get(self.name).and_then(Node::as_scalar)) {
             ("Number", Some(Scalar::Str(text))) => parse_number(text).map(Node::plain),
@@ -316,11 +332,15 @@ impl ser::SerializeMap for MapBuilder {
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), ValueError> {
         let key = std::mem::take(&mut self.key);
-        self.insert(key, value.serialize(self.inner))
+        self.insert(key, self.inner.node(value))
     }
 
     fn end(self) -> Result<Node, ValueError> {
-        Ok(Node::Map(self.entries, Absent::Delete))
+        let node = Node::Map(self.entries, Absent::Delete, MapKind::Record);
+        if self.is_flattened {
+            node.refuse_digits()?;
+        }
+        Ok(node)
     }
 }
 
@@ -335,7 +355,7 @@ macro_rules! struct_traits {
                 key: &'static str,
                 value: &T,
             ) -> Result<(), ValueError> {
-                self.insert(key.to_owned(), value.serialize(self.inner))
+                self.insert(key.to_owned(), self.inner.node(value))
             }
 
             fn skip_field(&mut self, key: &'static str) -> Result<(), ValueError> {

@@ -1,17 +1,19 @@
 //! The edits that decide whether a container exists: creating one that stays while it is empty, and deleting
-//! one so that concurrent edits do not bring it back.
+//! or replacing one so that concurrent edits do not bring it back.
 //!
 //! An empty container is a placeholder value under the same name, of a type with lower precedence, so it is
 //! shown exactly while the container has no content. For a text, this is a register with the empty string.
-//! `state/generation.rs` explains the deletion of keys.
+//! `state/generation.rs` explains the deletion and replacement of keys.
 
-use super::{ListMut, Place, Spot};
-use crate::doc::Doc;
+use super::{ListMut, Place, Spot, Tx};
+use crate::clock::hlc::Hlc;
 use crate::doc::path::{ContainerType, Key, Name, Path};
 use crate::doc::state::container::Container;
 use crate::doc::state::generation::Generation;
-use crate::doc::undo::Inverse;
+use crate::doc::undo::{IdMap, Inverse, run};
+use crate::doc::{Doc, Scalar};
 use crate::dots::DotStore;
+use crate::types::register::LwwRegister;
 
 /// The part of an [`Inverse`] that reverts one of these edits. Each variant says what its path leads to.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -53,7 +55,8 @@ impl Existence {
             (Existence::Keep, ..) if key.is_text() => place.keep_text(),
             (Existence::Keep, ..) => place.set_marker(),
             (Existence::Renew(restored), Some(key), _) => {
-                place.at(above).renew(key, |current| current.next_restoring(restored));
+                let mut map = place.at(above);
+                map.renew(key, map.replacing(key).restoring(restored));
             }
             (Existence::Resume(generation), ..) if place.container().is_none() => {
                 place.set_generation(generation);
@@ -75,6 +78,7 @@ impl Place<'_> {
 
     /// Removes what is visible under a key of this map.
     pub(super) fn remove_key(&mut self, key: &str) {
+        self.drop_losers(key);
         for key in Key::all_named(&self.doc.current_name(&self.path, key)) {
             self.child(key).clear();
         }
@@ -82,6 +86,7 @@ impl Place<'_> {
 
     /// Removes the container of one type under a key of this map, even if it is kept while empty.
     pub(in crate::doc) fn remove_container(&mut self, key: &str, ty: ContainerType) {
+        self.drop_losers(key);
         let mut place = self.child(Key::new(key, ty));
         let placeholder = place.doc.placeholder_of(&place.path);
         place.clear();
@@ -94,19 +99,76 @@ impl Place<'_> {
     pub(in crate::doc) fn delete_key(&mut self, key: &str) {
         let name = self.doc.current_name(&self.path, key);
         if Key::all_named(&name).any(|key| !key.ty.is_plain() && self.doc.exists(&self.path.child(key))) {
-            self.renew(key, Generation::next);
+            self.renew(key, Generation::greatest(self.doc.children(&self.path), key).deleted());
         } else {
             self.remove_key(key);
         }
     }
 
-    /// Starts the next generation of a key of this map, and removes the content of the current one.
-    fn renew(&mut self, key: &str, next: impl FnOnce(Generation) -> Generation) {
+    /// Empties a key of this map for a new value, which will not merge with any concurrent one.
+    #[cfg(feature = "serde")]
+    pub(in crate::doc) fn replace_key(&mut self, key: &str) {
+        self.renew(key, self.replacing(key));
+    }
+
+    /// The generation for a replacement of the value of a key of this map.
+    fn replacing(&self, key: &str) -> Generation {
+        let mut stamp = self.stamp;
+        if let Some(mut seen) = self.plain_value(key).and_then(LwwRegister::stamp) {
+            stamp.observe(seen.tick(0));
+        }
+        Generation::greatest(self.doc.children(&self.path), key).replaced(stamp, self.doc.author)
+    }
+
+    fn plain_value(&self, key: &str) -> Option<&LwwRegister<Scalar>> {
+        let path = self.doc.child_path(&self.path, Key::new(key, ContainerType::Register));
+        match self.doc.container(path.keys())? {
+            Container::Register(register) => Some(register),
+            _ => None,
+        }
+    }
+
+    /// If a key of this map [is overridden](Generation::is_overridden), copies its value to a new generation.
+    /// Otherwise, removing the value or writing a map or list next to it would bring back the loser.
+    pub(super) fn settle(&mut self, key: &str) {
+        if !Generation::is_overridden(self.doc.children(&self.path), key) {
+            return;
+        }
         let name = self.doc.current_name(&self.path, key);
+        if let Some(copy) = Existence::restore_key(self.doc, &self.path, &name) {
+            run(&mut Tx::new(self.doc, self.stamp), copy, &mut IdMap::for_rebase());
+        }
+    }
+
+    /// Removes the values that have lost against the current one of a key of this map, which is about to be
+    /// overwritten or removed. This resolves their conflict.
+    pub(super) fn drop_losers(&mut self, key: &str) {
+        if Generation::greatest(self.doc.children(&self.path), key).replacement().is_none() {
+            return;
+        }
+        self.settle(key);
+        let mut names = self.doc.generation_names(&self.path, key);
+        names.remove(&self.doc.current_name(&self.path, key));
+        for name in &names {
+            self.clear_generation(name);
+        }
+    }
+
+    /// Starts a generation of a key of this map, and removes the content of all earlier ones.
+    fn renew(&mut self, key: &str, generation: Generation) {
+        let name = self.doc.current_name(&self.path, key);
+        let mut names = self.doc.generation_names(&self.path, key);
         // The generation is written first, so that no part of a split delta shows a half-removed value.
-        self.child(Key::generation_of(key)).set_generation(next(name.generation()));
+        self.child(Key::generation_of(key)).set_generation(generation);
         self.undoable(|map| Existence::restore_key(map.doc, &map.path, &name));
-        for key in Key::all_named(&name) {
+        names.insert(name);
+        for name in &names {
+            self.clear_generation(name);
+        }
+    }
+
+    fn clear_generation(&mut self, name: &Name) {
+        for key in Key::all_named(name) {
             let path = self.path.child(key);
             self.clear_texts(&path);
             if self.doc.container(path.keys()).is_some() {
@@ -115,11 +177,16 @@ impl Place<'_> {
         }
     }
 
-    fn set_generation(&mut self, generation: Generation) {
+    /// Records the current generation of the key at this place, before an edit that may change it.
+    pub(super) fn touch_generation(&mut self) {
         let Doc { observers, root, .. } = &mut *self.doc;
         if let Some(recorder) = observers.recorder_mut() {
             recorder.generation(&self.path, root);
         }
+    }
+
+    fn set_generation(&mut self, generation: Generation) {
+        self.touch_generation();
         self.mutate(|container, cx| {
             if let Container::Generation(register) = container {
                 register.set(generation, cx);
@@ -158,13 +225,16 @@ impl Place<'_> {
         if self.doc.is_kept_text(&self.path) {
             return;
         }
+        let is_written = self.doc.texts.get(&self.path).is_some_and(|text| text.is_written());
         // A deleted character tells an empty text from an empty string that `put` wrote.
-        if !self.doc.texts.get(&self.path).is_some_and(|text| text.is_written()) {
+        if !is_written {
             let mut text = self.here().into_text();
             text.put_placeholder(Spot::At(0));
             text.delete_unrecorded(0..1);
         }
-        self.at(self.path.beside(ContainerType::Register)).put("".into());
+        // Keeping an existing text is no new value, and must not win over a concurrent replacement.
+        let stamp = if is_written { Hlc::ZERO } else { self.stamp };
+        Place { stamp, ..self.at(self.path.beside(ContainerType::Register)) }.put("".into());
     }
 
     /// Writes the placeholder of an empty list or map at this place, unless it is there.

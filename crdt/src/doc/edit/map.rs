@@ -100,9 +100,9 @@ impl MapMut<'_> {
     /// Deletes a key together with all concurrent edits inside its value, so that a record never comes back with
     /// only some of its fields. [`Doc::conflicts`](crate::Doc::conflicts) reports the edits that were lost.
     ///
-    /// The key can be used again. Edits that were concurrent with the deletion do not appear in its new value. To
-    /// replace a container, delete the key and then write the new value: this survives a concurrent deletion, and
-    /// merges with a concurrent replacement. Undo restores what the deleting replica had seen.
+    /// The key can be used again. Edits that were concurrent with the deletion do not appear in its new value.
+    /// That value survives a concurrent deletion, and merges with what others create after deleting the same value.
+    /// Use `put_value` if only one of them should win. Undo restores what the deleting replica had seen.
     ///
     /// A plain value, such as a register or a flag, is only [removed](Self::remove), and a concurrent write
     /// stays. Any other value leaves a tombstone of the key and a few bytes, which garbage collection keeps.

@@ -43,7 +43,7 @@ pub(in crate::doc) struct Recorder {
     logs: BTreeMap<Path, LogDiff>,
     /// The trees that changed, with where their nodes were.
     trees: BTreeMap<Path, TreeDiff>,
-    /// The generation registers that changed, with their old values.
+    /// The keys whose current generation may have changed, by the paths of their registers, with the old one.
     generations: BTreeMap<Path, Generation>,
     texts: Vec<(Path, TextPatch)>,
     /// For texts that had marks before: the spans that were inserted, each in one place.
@@ -221,9 +221,9 @@ impl Recorder {
                 let logs = containers.into_iter().flatten().filter_map(Container::log);
                 self.log(path, root, logs.flat_map(|log| log.written_by(ended)));
             }
-            ContainerType::Generation => self.generation(path, root),
             _ => {}
         }
+        self.generation(path, root);
         if !key.ty.nests() {
             self.touch(path, self.before(path, root));
         }

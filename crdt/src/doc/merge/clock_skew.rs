@@ -106,6 +106,13 @@ fn each_stamp(children: &Children, f: &mut dyn FnMut(Dot, Hlc)) {
                 Container::Tree(tree) => tree.each_stamp(f),
                 Container::Marks(marks) => marks.iter().for_each(|(dot, mark)| f(dot, mark.stamp)),
                 Container::Log(log) => log.stamped().for_each(|(stamp, dot, _)| f(dot, stamp)),
+                Container::Generation(register) => {
+                    for (dot, generation) in register.candidates() {
+                        if let Some((stamp, _)) = generation.replacement() {
+                            f(dot, stamp);
+                        }
+                    }
+                }
                 // Time decides nothing for these.
                 Container::Empty
                 | Container::Map(_)
@@ -119,7 +126,6 @@ fn each_stamp(children: &Children, f: &mut dyn FnMut(Dot, Hlc)) {
                 | Container::RwSet(_)
                 | Container::EmptyList(_)
                 | Container::EmptyMap(_)
-                | Container::Generation(_)
                 | Container::Deleted(_) => {}
             }
         }

@@ -1,13 +1,39 @@
 //! Translates the keys of maps into the names of their current [generations](Generation).
 
+use std::collections::BTreeSet;
+
 use crate::doc::Doc;
 use crate::doc::path::{ContainerType, Key, Name, Path};
-use crate::doc::state::generation::{Generation, is_deleted};
+use crate::doc::state::container::Container;
+use crate::doc::state::generation::{Generation, in_all_generations, is_deleted};
 
 impl Doc {
     /// The name that a key of the map at `map` has now.
     pub(in crate::doc) fn current_name(&self, map: &Path, key: &str) -> Name {
         Name::in_generation(key, Generation::current(self.children(map), key))
+    }
+
+    /// The names of the generations of a key that may have content. Empty if the key has only its first one.
+    pub(in crate::doc) fn generation_names(&self, map: &Path, key: &str) -> BTreeSet<Name> {
+        let children =
+            self.children(map).filter(|map| Generation::greatest(Some(map), key) != Generation::FIRST);
+        let mut names = BTreeSet::new();
+        for (child, container) in children.into_iter().flat_map(|map| in_all_generations(map, key)) {
+            match container {
+                // A generation that holds only a text has no container.
+                Container::Generation(register) => {
+                    names.extend(register.candidates().map(|(_, held)| Name::in_generation(key, *held)));
+                }
+                _ => _ = names.insert(child.name.clone()),
+            }
+        }
+        names
+    }
+
+    /// Whether a path ends in a key that [is overridden](Generation::is_overridden).
+    pub(in crate::doc) fn is_overridden(&self, path: &Path) -> bool {
+        let Some((map, key)) = path.parent() else { return false };
+        key.name.as_str().is_some_and(|key| Generation::is_overridden(self.children(&Path::from(map)), key))
     }
 
     /// The path of a child. A string stands for the current generation of that key.

@@ -3,8 +3,8 @@
 use super::{map, matching};
 use crate::clock::id::Dot;
 use crate::doc::convert::node::{ListKind, Node, ScalarKind};
-use crate::doc::path::{ContainerType, Name};
-use crate::doc::{ListMut, Scalar, Value};
+use crate::doc::path::{ContainerType, Name, Path};
+use crate::doc::{Doc, ListMut, Scalar, Value};
 
 /// Inserts a new element.
 pub(super) fn insert(list: &mut ListMut<'_>, index: usize, new: &Node) {
@@ -12,7 +12,7 @@ pub(super) fn insert(list: &mut ListMut<'_>, index: usize, new: &Node) {
         Node::Scalar(Scalar::Str(text), ScalarKind::Text) => list.insert_text(index).insert(0, text),
         Node::Scalar(scalar, _) => list.insert(index, scalar.clone()),
         Node::List(items, _) => fill(&mut list.insert_list(index), items),
-        Node::Map(entries, _) => map::fill(&mut list.insert_map(index), entries),
+        Node::Map(entries, ..) => map::fill(&mut list.insert_map(index), entries),
     }
 }
 
@@ -28,15 +28,31 @@ pub(super) fn element_type(list: &ListMut<'_>, element: Dot) -> Option<Container
     list.0.doc().shown(list.0.path(), &Name::Item(element)).map(|key| key.ty)
 }
 
-/// Whether an element of this type can be edited to hold `new`. If not, it has to be replaced.
-pub(super) fn can_hold(ty: Option<ContainerType>, new: &Node) -> bool {
-    match (ty, new) {
-        (Some(ContainerType::Register), Node::Scalar(_, kind)) => *kind != ScalarKind::Text,
-        (Some(ContainerType::Text), Node::Scalar(Scalar::Str(_), _))
-        | (Some(ContainerType::List), Node::List(..))
-        | (Some(ContainerType::Map), Node::Map(..)) => true,
+/// Whether an element of the list at `list`, which shows `old`, can be edited to hold `new`. If not, it has to be
+/// replaced.
+pub(super) fn can_hold(doc: &Doc, list: &Path, element: Dot, old: &Value, new: &Node) -> bool {
+    if new.matches(old) {
+        return true;
+    }
+    let Some(key) = doc.shown(list, &Name::Item(element)).filter(|_| !new.replaces(old)) else {
+        return false;
+    };
+    match (key.ty, new) {
+        (ContainerType::Register, Node::Scalar(_, kind)) => *kind != ScalarKind::Text,
+        (ContainerType::Text, Node::Scalar(Scalar::Str(_), _)) | (ContainerType::Map, Node::Map(..)) => true,
+        (ContainerType::List, Node::List(..)) => {
+            keeps_positions(doc, &list.child(key), old.as_list().unwrap_or_default(), new)
+        }
         _ => false,
     }
+}
+
+/// Whether `new` is no tuple, or all its elements can be edited in place. Two replicas that each replaced an
+/// element would make the tuple longer, so the whole tuple is replaced instead.
+pub(super) fn keeps_positions(doc: &Doc, list: &Path, old: &[Value], new: &Node) -> bool {
+    let Node::List(new, ListKind::Tuple) = new else { return true };
+    let mut elements = doc.elements(list).into_iter().zip(old).zip(new);
+    elements.all(|((element, old), new)| can_hold(doc, list, element, old, new))
 }
 
 /// Edits an element that [can hold](can_hold) `new`.
@@ -55,7 +71,7 @@ pub(super) fn update(list: &mut ListMut<'_>, index: usize, old: &Value, new: &No
                 Plan::new(&inner, old, new, kind).apply(&mut inner);
             }
         }
-        (Value::Map(old), Node::Map(new, absent)) => {
+        (Value::Map(old), Node::Map(new, absent, _)) => {
             if let Some(mut inner) = list.map(index) {
                 map::reconcile(&mut inner, old, new, absent);
             }
@@ -78,9 +94,7 @@ impl<'a> Plan<'a> {
         let elements = list.0.doc().elements(list.0.path());
         let mut sources = matching::sources(old, new, kind);
         for (source, new) in sources.iter_mut().zip(new) {
-            source.take_if(|from| {
-                !new.matches(&old[*from]) && !can_hold(element_type(list, elements[*from]), new)
-            });
+            source.take_if(|from| !can_hold(list.0.doc(), list.0.path(), elements[*from], &old[*from], new));
         }
         Plan { old, new, elements, sources }
     }

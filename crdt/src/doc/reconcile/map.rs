@@ -4,6 +4,10 @@
 //! list is marked when it is empty, and also when it loses an entry, because another replica may concurrently
 //! delete the rest. Other maps and lists stay unmarked, which saves an event and keeps them readable by older
 //! replicas.
+//!
+//! A value that takes the place of another one starts a generation of its key, so that it never merges with a
+//! concurrent replacement. So does a tuple or enum under a new key, unless its map is new and belongs to this write
+//! alone. Other values under a new key merge with those that are created there concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,10 +25,28 @@ pub(super) fn shown_type(map: &MapMut<'_>, key: &str) -> Option<ContainerType> {
     map.0.doc().shown(map.0.path(), &Name::from(key)).map(|key| key.ty)
 }
 
-/// Fills an empty map.
+/// Fills an empty map that no other replica can have created too.
 pub(super) fn fill(map: &mut MapMut<'_>, entries: &Entries) {
     for (key, new) in entries {
         create(map, key, new);
+    }
+}
+
+/// Writes a value under a key that shows nothing, and at which other replicas may create a value too.
+pub(super) fn create_shared(map: &mut MapMut<'_>, key: &str, new: &Node) {
+    if new.is_indivisible() {
+        return replace(map, key, new);
+    }
+    // Tombstones may be left under the key.
+    map.delete(key);
+    match new {
+        Node::Map(entries, ..) if !entries.is_empty() => {
+            let mut inner = map.map(key);
+            for (key, new) in entries {
+                create_shared(&mut inner, key, new);
+            }
+        }
+        _ => create(map, key, new),
     }
 }
 
@@ -45,16 +67,19 @@ fn create(map: &mut MapMut<'_>, key: &str, new: &Node) {
             update_set(&mut map.set(key), &[], items.iter().filter_map(Node::as_scalar).collect());
         }
         Node::List(items, _) => list::fill(&mut map.list(key), items),
-        Node::Map(entries, _) if entries.is_empty() => _ = map.create_map(key),
-        Node::Map(entries, _) => fill(&mut map.map(key), entries),
+        Node::Map(entries, ..) if entries.is_empty() => _ = map.create_map(key),
+        Node::Map(entries, ..) => fill(&mut map.map(key), entries),
     }
 }
 
-/// Deletes what is under a key, and writes a new value in its place.
+/// Writes a value in place of what is under a key. Of concurrent replacements, the latest wins as a whole.
 pub(super) fn replace(map: &mut MapMut<'_>, key: &str, new: &Node) {
-    let is_plain = matches!(new, Node::Scalar(_, ScalarKind::Register | ScalarKind::Tag | ScalarKind::Byte));
-    if !is_plain || shown_type(map, key) != Some(ContainerType::Register) {
-        map.delete(key);
+    use ScalarKind::{Counter, Flag, Text};
+    let is_plain = matches!(new, Node::Scalar(_, kind) if !matches!(kind, Text | Counter | Flag));
+    match shown_type(map, key) {
+        Some(ContainerType::Register) if is_plain => {}
+        None if is_plain => map.delete(key),
+        _ => map.0.replace_key(key),
     }
     create(map, key, new);
 }
@@ -83,10 +108,11 @@ pub(super) fn reconcile_entry(map: &mut MapMut<'_>, key: &str, old: Option<&Valu
         return;
     }
     let ty = emptied_type(map, key, old).or_else(|| shown_type(map, key));
+    let ty = ty.filter(|_| old.is_none_or(|old| !new.replaces(old)));
     let is_updated = ty.is_some_and(|ty| match new {
         Node::Scalar(scalar, kind) => update_scalar(map, key, ty, old, scalar, *kind),
         Node::List(..) => update_list(map, key, ty, old, new),
-        Node::Map(entries, absent) => match old {
+        Node::Map(entries, absent, _) => match old {
             Some(Value::Map(old)) => {
                 update_map(map, key, old, entries, absent);
                 true
@@ -94,8 +120,10 @@ pub(super) fn reconcile_entry(map: &mut MapMut<'_>, key: &str, old: Option<&Valu
             _ => false,
         },
     });
-    if !is_updated {
-        replace(map, key, new);
+    match old {
+        _ if is_updated => {}
+        Some(_) => replace(map, key, new),
+        None => create_shared(map, key, new),
     }
 }
 
@@ -183,6 +211,10 @@ fn update_list(map: &mut MapMut<'_>, key: &str, ty: ContainerType, old: Option<&
             update_set(&mut map.set(key), &[], members);
         }
         (ContainerType::List, _) => {
+            let (doc, key_of_list) = (map.0.doc(), Key::new(key, ContainerType::List));
+            if !list::keeps_positions(doc, &doc.child_path(map.0.path(), key_of_list), old_items, new) {
+                return false;
+            }
             let plan = list::Plan::new(&map.list(key), old_items, items, kind);
             let mut list = if plan.deletes_elements() { map.create_list(key) } else { map.list(key) };
             plan.apply(&mut list);

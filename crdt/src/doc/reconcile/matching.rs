@@ -146,7 +146,7 @@ impl<'a> Hashes<'a> {
             match node {
                 Node::Scalar(..) => {}
                 Node::List(items, _) => pending.extend(items),
-                Node::Map(entries, _) => {
+                Node::Map(entries, ..) => {
                     known_keys.extend(entries.keys().map(String::as_str));
                     pending.extend(entries.values());
                 }
@@ -187,7 +187,7 @@ impl<'a> Hashes<'a> {
         match node {
             Node::Scalar(scalar, _) => words(scalar),
             Node::List(items, _) => items.iter().map(Self::of_node).collect(),
-            Node::Map(entries, _) => {
+            Node::Map(entries, ..) => {
                 entries.iter().map(|(key, entry)| hash((key, Self::of_node(entry)))).collect()
             }
         }

@@ -1,7 +1,7 @@
 //! [`Shape`]: says which parts of a value are texts, counters, flags or sets, and how list elements are matched.
 
 use crate::doc::convert::hydrate::keys_of;
-use crate::doc::convert::node::{Absent, ListKind, Node, ScalarKind};
+use crate::doc::convert::node::{Absent, ListKind, MapKind, Node, ScalarKind};
 use crate::doc::{Scalar, ValueError, ValueErrorKind};
 
 /// Says how the parts of a value are stored and merged, for
@@ -21,7 +21,8 @@ use crate::doc::{Scalar, ValueError, ValueErrorKind};
 /// doc.transact(0, |tx| tx.reconcile_with("/board", &board, &shape))?;
 /// assert_eq!(doc.text("/board/cards/0/notes").unwrap().len(), 8);
 ///
-/// let other = Shape::new().flag("/done").set("/tags").bytes("/photo").exact("/payment");
+/// let other = Shape::new().flag("/done").set("/tags").bytes("/photo").exact("/settings");
+/// let enums = Shape::new().tag("/payment", "type").atomic("/amount");
 /// # Ok::<(), crdt::doc::ValueError>(())
 /// ```
 #[derive(Clone, Debug, Default)]
@@ -38,6 +39,8 @@ enum Rule {
     Bytes,
     Key(String),
     Exact,
+    Tag(String),
+    Atomic,
 }
 
 impl Shape {
@@ -84,11 +87,24 @@ impl Shape {
         self.rule(pattern, Rule::Key(field.to_owned()))
     }
 
-    /// Deletes the keys that these structs do not have, which reconciling otherwise keeps. Use it for an enum
-    /// with `#[serde(untagged)]` or `#[serde(tag = "..")]`, so that no fields of an earlier variant remain.
+    /// Deletes the keys that these structs do not have, which reconciling otherwise keeps.
     #[must_use]
     pub fn exact(self, pattern: &str) -> Self {
         self.rule(pattern, Rule::Exact)
+    }
+
+    /// Names the tag of these enums with `#[serde(tag = "..")]`, which serde presents as structs. A value with
+    /// another tag then replaces the old one as a whole. Without this rule, the fields of different variants mix.
+    #[must_use]
+    pub fn tag(self, pattern: &str, field: &str) -> Self {
+        self.rule(pattern, Rule::Tag(field.to_owned()))
+    }
+
+    /// Replaces these maps and lists as a whole whenever they change, so that concurrent changes never mix.
+    /// An enum with `#[serde(untagged)]` needs this rule, because serde does not tell its variant.
+    #[must_use]
+    pub fn atomic(self, pattern: &str) -> Self {
+        self.rule(pattern, Rule::Atomic)
     }
 
     fn rule(mut self, pattern: &str, rule: Rule) -> Self {
@@ -120,7 +136,7 @@ impl Rule {
                     self.apply_below(item, rest).map_err(|error| error.under(index))?;
                 }
             }
-            Node::Map(entries, _) => {
+            Node::Map(entries, ..) => {
                 for (key, entry) in entries.iter_mut().filter(|(key, _)| any || *key == first) {
                     self.apply_below(entry, rest).map_err(|error| error.under(key))?;
                 }
@@ -131,7 +147,9 @@ impl Rule {
 
     fn apply(&self, node: &mut Node) -> Result<(), ValueError> {
         match (self, &mut *node) {
-            (Rule::Text, Node::Scalar(Scalar::Str(_), kind)) => *kind = ScalarKind::Text,
+            (Rule::Text, Node::Scalar(Scalar::Str(_), kind)) if *kind != ScalarKind::Digits => {
+                *kind = ScalarKind::Text
+            }
             (Rule::Counter, Node::Scalar(Scalar::Int(_), kind)) => *kind = ScalarKind::Counter,
             (Rule::Flag, Node::Scalar(Scalar::Bool(_), kind)) => *kind = ScalarKind::Flag,
             (Rule::Set, Node::List(items, kind)) if items.iter().all(|item| item.as_scalar().is_some()) => {
@@ -147,11 +165,38 @@ impl Rule {
                 if let Some(index) = items.iter().position(lacks_key) {
                     return Err(ValueError::from(ValueErrorKind::MissingKey(field.clone())).under(index));
                 }
-                *kind = ListKind::Keyed(field.clone());
+                if !matches!(kind, ListKind::Atomic) {
+                    *kind = ListKind::Keyed(field.clone());
+                }
             }
-            (Rule::Exact, Node::Map(_, absent)) => *absent = Absent::Delete,
+            (Rule::Exact, Node::Map(_, absent, _)) => *absent = Absent::Delete,
+            (Rule::Tag(field), Node::Map(entries, _, kind)) if entries.contains_key(field) => {
+                if !matches!(kind, MapKind::Atomic) {
+                    *kind = MapKind::Tagged(field.clone());
+                }
+                node.refuse_digits()?;
+            }
+            (Rule::Atomic, _) => {
+                node.refuse_digits()?;
+                make_atomic(node);
+            }
             _ => {}
         }
         Ok(())
+    }
+}
+
+/// The structs inside become exact, so that a variant with fewer fields counts as a change.
+fn make_atomic(node: &mut Node) {
+    match node {
+        Node::Scalar(..) | Node::List(_, ListKind::Set) => {}
+        Node::List(items, kind) => {
+            *kind = ListKind::Atomic;
+            items.iter_mut().for_each(make_atomic);
+        }
+        Node::Map(entries, absent, kind) => {
+            (*absent, *kind) = (Absent::Delete, MapKind::Atomic);
+            entries.values_mut().for_each(make_atomic);
+        }
     }
 }

@@ -19,8 +19,8 @@ struct Row<'a> {
 fn rows(items: &[Node]) -> Option<Vec<Row<'_>>> {
     let (mut rows, mut ancestors) = (Vec::new(), Vec::new());
     for (index, item) in items.iter().enumerate() {
-        let Node::Map(fields, _) = item else { return None };
-        let Node::Map(data, absent) = fields.get("data")? else { return None };
+        let Node::Map(fields, ..) = item else { return None };
+        let Node::Map(data, absent, _) = fields.get("data")? else { return None };
         let Scalar::Int(depth) = fields.get("depth")?.as_scalar()? else { return None };
         let id = match fields.get("id") {
             Some(Node::Scalar(Scalar::Str(id), _)) => Some(id.as_str()),

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::{Shape, list, map};
 use crate::doc::convert::hydrate::keys_of;
-use crate::doc::convert::node::{Absent, ListKind, Node};
+use crate::doc::convert::node::{Absent, ListKind, MapKind, Node};
 use crate::doc::convert::serialize::to_node;
 use crate::doc::path::ContainerType;
 use crate::doc::{Doc, ListMut, MapMut, TreeMut, Value, ValueError, ValueErrorKind};
@@ -15,15 +15,16 @@ use crate::doc::{Doc, ListMut, MapMut, TreeMut, Value, ValueError, ValueErrorKin
 const APPEND: &str = "-";
 
 impl MapMut<'_> {
-    /// Writes a [`Value`], a `serde_json::Value` or any other `Serialize` type at a path, and
-    /// [deletes](Self::delete) what was there. To change a value that others may be editing, use
+    /// Writes a [`Value`], a `serde_json::Value` or any other `Serialize` type at a path, in place of what was
+    /// there. Concurrent edits inside the old value are lost. Of concurrent writes to one key, the latest wins as a
+    /// whole, and [`Doc::conflicts`] lists the others. To change a value that others may be editing, use
     /// [`reconcile`](Self::reconcile).
     ///
     /// The path is a JSON pointer that starts at this map, or one key without a leading slash. The empty path is
     /// the map itself. Missing maps on the way are created, and the index `-` appends to a list.
     ///
     /// # Errors
-    /// Nothing is written if an integer does not fit into an `i64`, if the document would be nested more than
+    /// Nothing is written if an integer is out of range, if the document would be nested more than
     /// [`Doc::MAX_DEPTH`] levels deep, if the path leads into a plain value or past the end of a list, or if
     /// the value fails to serialize.
     ///
@@ -72,6 +73,8 @@ impl MapMut<'_> {
     ///   possible are moved.
     /// - Missing map keys and list elements are [deleted](Self::delete), which wins over concurrent edits inside
     ///   them. A struct keeps the keys that it does not know.
+    /// - Another variant of an enum, or a value of another type, replaces the old value as `put_value` does. Enums
+    ///   with `#[serde(tag = "..")]` need [`Shape::tag`] for this, and untagged ones need [`Shape::atomic`].
     ///
     /// The value is compared with the document as it is now. If the document has merged remote edits since you
     /// read the value, this call reverts them. [Read](Self::hydrate), change and reconcile in one transaction.
@@ -161,12 +164,13 @@ impl Write {
     }
 
     fn whole_map(self, map: &mut MapMut<'_>) -> Result<(), ValueError> {
-        let Node::Map(entries, absent) = &self.node else { return Err(ValueErrorKind::NotAMap.into()) };
+        let Node::Map(entries, absent, _) = &self.node else { return Err(ValueErrorKind::NotAMap.into()) };
         let (doc, path) = (map.0.doc(), map.0.path());
         self.node.check_depth(path.depth())?;
         let old = if path.depth() == 0 { Some(doc.value()) } else { doc.value_of(path) };
+        let is_replaced = old.as_ref().is_some_and(|old| !self.node.matches(old) && self.node.replaces(old));
         let old = if let Some(Value::Map(old)) = old { old } else { BTreeMap::new() };
-        if self.mode == Mode::Reconcile {
+        if self.mode == Mode::Reconcile && !is_replaced {
             map::reconcile(map, &old, entries, absent);
             return Ok(());
         }
@@ -185,15 +189,24 @@ impl Write {
         self.node
             .check_depth(depth)
             .map_err(|error| error.under_all(&missing[..missing.len().min(Doc::MAX_DEPTH)]))?;
-        let new = missing.iter().rev().fold(self.node, |inner, key| match key.as_str() {
-            APPEND => Node::List(vec![inner], ListKind::Sequence),
-            _ => Node::Map([(key.clone(), inner)].into(), Absent::Delete),
-        });
-        match self.mode {
-            Mode::Replace => map::replace(map, key, &new),
-            Mode::Reconcile => map::reconcile_entry(map, key, map.get(key).as_ref(), &new),
-        }
+        self.checked_entry(map, key, missing);
         Ok(())
+    }
+
+    /// The containers around the value are not replaced, so they merge with those that others create.
+    fn checked_entry(self, map: &mut MapMut<'_>, key: &str, missing: &[String]) {
+        match missing {
+            [] if self.mode == Mode::Replace => map::replace(map, key, &self.node),
+            [] => map::reconcile_entry(map, key, map.get(key).as_ref(), &self.node),
+            [next, rest @ ..] if next != APPEND => self.checked_entry(&mut map.map(key), next, rest),
+            _ => {
+                let new = missing.iter().rev().fold(self.node, |inner, key| match key.as_str() {
+                    APPEND => Node::List(vec![inner], ListKind::Sequence),
+                    _ => Node::Map([(key.clone(), inner)].into(), Absent::Delete, MapKind::Record),
+                });
+                map::create_shared(map, key, &new);
+            }
+        }
     }
 
     fn in_list(self, list: &mut ListMut<'_>, keys: &[String]) -> Result<(), ValueError> {
@@ -228,7 +241,8 @@ impl Write {
             if reconciles && new.matches(&old) {
                 return Ok(());
             }
-            if list::can_hold(ty, new) && (reconciles || ty == Some(ContainerType::Register)) {
+            let fits = list::can_hold(list.0.doc(), list.0.path(), element, &old, new);
+            if fits && (reconciles || ty == Some(ContainerType::Register)) {
                 list::update(list, index, &old, new);
                 return Ok(());
             }

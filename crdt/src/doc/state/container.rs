@@ -154,7 +154,7 @@ containers! {
     Log(Log<Scalar>);
     EmptyList(EwFlag);
     EmptyMap(EwFlag);
-    Generation(MaxRegister<Generation>);
+    Generation(Box<MaxRegister<Generation>>) = |r: &mut Reader<'_>| MaxRegister::decode(r).map(Box::new);
     Deleted(EwFlag);
 }
 

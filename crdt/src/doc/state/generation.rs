@@ -1,44 +1,74 @@
-//! [`Generation`]: how the deletion of a key wins over concurrent edits inside its value.
+//! [`Generation`]: how the deletion or replacement of a key's value wins over concurrent edits inside it.
 //!
-//! A container is identified by its path, so an edit inside a removed map would create that map again. To
-//! prevent this, [`delete`](crate::doc::MapMut::delete) starts a new generation of the key. Each generation is
-//! a different [`Name`], and only the current one is shown. An edit that is concurrent with the deletion goes
-//! to an earlier generation, where it stays hidden like an edit inside a removed list element.
+//! A container is identified by its path, so an edit inside a removed map would create that map again, and two
+//! maps that replace it would merge. To prevent this, a deletion or replacement starts a new generation of the
+//! key. Each generation is a different [`Name`], and only the current one is shown. A concurrent edit goes to
+//! another generation, where it stays hidden like an edit inside a removed list element.
 //!
-//! A max register next to the key holds its current generation. A key that was never deleted has no such
-//! register, and its name is a plain string.
+//! A max register next to the key holds its greatest generation. A key that was never deleted or replaced has no
+//! such register, and its name is a plain string.
+//!
+//! The greatest generation is the current one, with one exception. Writing a plain value starts no generation,
+//! but it has to win over an earlier, concurrent replacement. Its generation then *overrides* the greatest one,
+//! until the next edit of the key copies the value to a new generation.
 
+use crate::clock::hlc::Hlc;
+use crate::clock::id::ReplicaId;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::doc::path::{ContainerType, Key, Name};
 use crate::dots::{Cx, DotStore};
 
 use super::container::{Children, Container};
 
-/// One lifetime of a key of a map, from one deletion to the next.
-///
-/// Replicas that delete a key concurrently choose the same next generation, so the values that they then
-/// create there merge, as they do under a new key.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+/// One lifetime of a key of a map, from one deletion or replacement to the next.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(in crate::doc) struct Generation {
-    number: u64,
-    /// The number of the generation that this one continues. It differs from `number` after the undo of a
-    /// deletion, so that earlier undo steps find the restored value.
-    origin: u64,
+    id: Id,
+    /// The generation that this one continues. It differs from `id` after an undo, so that earlier undo steps
+    /// find the restored value.
+    origin: Id,
+}
+
+/// Each replacement has an id of its own, so the latest one wins as a whole. Replicas that delete a value
+/// concurrently choose the same id, so the values that they then create merge, as they do under a new key.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Id {
+    /// The timestamp and author of the last replacement.
+    replacement: Option<(Hlc, ReplicaId)>,
+    /// The number of deletions since then.
+    deletions: u64,
 }
 
 impl Generation {
-    /// The generation of a key that was never deleted.
-    pub(in crate::doc) const FIRST: Generation = Generation { number: 0, origin: 0 };
+    /// The generation of a key that was never deleted or replaced.
+    pub(in crate::doc) const FIRST: Generation = Generation::new(Id { replacement: None, deletions: 0 });
 
-    /// The generation that a deletion starts.
-    pub(in crate::doc) fn next(self) -> Generation {
-        let number = self.number.saturating_add(1);
-        Generation { number, origin: number }
+    const LAST: Generation = Generation::new(Id {
+        replacement: Some((Hlc::from_bits(u64::MAX), ReplicaId::from_u128(u128::MAX))),
+        deletions: u64::MAX,
+    });
+
+    const fn new(id: Id) -> Generation {
+        Generation { id, origin: id }
     }
 
-    /// The generation that follows this one and takes the restored value of `restored`.
-    pub(in crate::doc) fn next_restoring(self, restored: Generation) -> Generation {
-        Generation { origin: restored.origin, ..self.max(restored).next() }
+    /// The generation that a deletion starts.
+    pub(in crate::doc) fn deleted(self) -> Generation {
+        Generation::new(Id { deletions: self.id.deletions.saturating_add(1), ..self.id })
+    }
+
+    /// The generation that a replacement starts. It follows this one even if the author's clock is behind.
+    pub(in crate::doc) fn replaced(self, mut stamp: Hlc, author: ReplicaId) -> Generation {
+        if let Some((mut seen, _)) = self.id.replacement {
+            stamp.observe(seen.tick(0));
+        }
+        // The greatest timestamp has no successor.
+        Generation::new(Id { replacement: Some((stamp, author)), deletions: 0 }).max(self.deleted())
+    }
+
+    /// This generation, as the one that takes the restored value of `restored`.
+    pub(in crate::doc) fn restoring(self, restored: Generation) -> Generation {
+        Generation { origin: restored.origin, ..self }
     }
 
     /// Whether both hold the same value, perhaps restored by an undo.
@@ -46,39 +76,102 @@ impl Generation {
         self.origin == other.origin
     }
 
-    /// The generation that the register of a key holds.
-    pub(in crate::doc) fn stored_in(register: Option<&Container>) -> Generation {
-        match register {
-            Some(Container::Generation(register)) => register.get().copied().unwrap_or_default(),
+    /// The timestamp and author of the last replacement up to this generation.
+    pub(in crate::doc) fn replacement(self) -> Option<(Hlc, ReplicaId)> {
+        self.id.replacement
+    }
+
+    /// Whether a replacement started this generation, and not a deletion.
+    pub(in crate::doc) fn is_replacement(self) -> bool {
+        self.id.replacement.is_some() && self.id.deletions == 0
+    }
+
+    /// The greatest generation of a key of the map with these children.
+    pub(in crate::doc) fn greatest(children: Option<&Children>, key: &str) -> Generation {
+        let children = children.filter(|children| has_deleted_keys(children));
+        match children.and_then(|children| children.get(&Key::generation_of(key))) {
+            Some(Container::Generation(register)) => register.get().copied().unwrap_or(Generation::FIRST),
             _ => Generation::FIRST,
         }
     }
 
-    /// The current generation of a key of the map with these children.
+    /// The generation that a key of the map with these children shows.
     pub(in crate::doc) fn current(children: Option<&Children>, key: &str) -> Generation {
-        let children = children.filter(|children| has_deleted_keys(children));
-        Generation::stored_in(children.and_then(|children| children.get(&Key::generation_of(key))))
+        let greatest = Generation::greatest(children, key);
+        let (Some(children), Some(replacement)) = (children, greatest.replacement()) else { return greatest };
+        // A map or list would hide the plain value next to it, and may have lost a part of its content.
+        let can_override = |name: &Name| {
+            let has = |ty| children.get(&Key { name: name.clone(), ty }).is_some();
+            name.generation().replacement() < Some(replacement)
+                && !has(ContainerType::Map)
+                && !has(ContainerType::List)
+        };
+        let mut latest = (replacement, greatest);
+        for (Key { name, .. }, container) in in_all_generations(children, key) {
+            if let Container::Register(register) = container
+                && let Some((dot, stamp, _)) = register.latest()
+                && (name.generation() == greatest || can_override(name))
+                && (stamp, dot.replica) > latest.0
+            {
+                latest = ((stamp, dot.replica), name.generation());
+            }
+        }
+        latest.1
+    }
+
+    /// Whether a key shows a plain value that has won over a concurrent replacement.
+    pub(in crate::doc) fn is_overridden(children: Option<&Children>, key: &str) -> bool {
+        let greatest = Generation::greatest(children, key);
+        greatest.replacement().is_some() && Generation::current(children, key) != greatest
+    }
+}
+
+impl Encode for Id {
+    fn encode(&self, w: &mut Writer) {
+        self.replacement.is_some().encode(w);
+        if let Some((stamp, author)) = self.replacement {
+            stamp.encode(w);
+            w.replica(author);
+        }
+        w.u64(self.deletions);
+    }
+}
+
+impl Decode for Id {
+    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let replacement = if bool::decode(r)? { Some((Hlc::decode(r)?, r.replica()?)) } else { None };
+        Ok(Id { replacement, deletions: r.u64()? })
     }
 }
 
 impl Encode for Generation {
     fn encode(&self, w: &mut Writer) {
-        w.u64(self.number);
-        w.u64(self.origin);
+        self.id.encode(w);
+        (self.origin != self.id).then_some(self.origin).encode(w);
     }
 }
 
 impl Decode for Generation {
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        let (number, origin) = (r.u64()?, r.u64()?);
-        if number == 0 || origin > number {
-            return Err(r.invalid("the generation of a key is 0 or less than its origin"));
+        let (id, origin) = (Id::decode(r)?, Option::<Id>::decode(r)?);
+        if id == Generation::FIRST.id || origin == Some(id) {
+            return Err(r.invalid("a generation is the first one, or names itself as its origin"));
         }
-        Ok(Generation { number, origin })
+        Ok(Generation { id, origin: origin.unwrap_or(id) })
     }
 }
 
-/// Whether any key of a map was deleted. This needs no search, because the names of such keys sort last.
+/// The containers of all generations of a key, and its generation register.
+pub(in crate::doc) fn in_all_generations<'a>(
+    children: &'a Children,
+    key: &str,
+) -> impl Iterator<Item = (&'a Key, &'a Container)> + use<'a> {
+    let last = |generation| Key { name: Name::in_generation(key, generation), ty: ContainerType::LAST };
+    let first = children.range(Key::new(key, ContainerType::FIRST)..=last(Generation::FIRST));
+    first.chain(children.range(Key::generation_of(key)..=last(Generation::LAST)))
+}
+
+/// Whether any key of a map has a generation. This needs no search, because the names of such keys sort last.
 #[inline]
 pub(in crate::doc) fn has_deleted_keys(children: &Children) -> bool {
     children.iter().next_back().is_some_and(|(key, _)| matches!(key.name, Name::Renewed(_)))

@@ -9,7 +9,6 @@ use crate::clock::id::{Dot, Span};
 use crate::doc::edit::Existence;
 use crate::doc::path::{ContainerType, Key, Name, Path};
 use crate::doc::state::container::Container;
-use crate::doc::state::generation::Generation;
 use crate::doc::state::marks::{Index, Rank, Style};
 use crate::doc::state::tree::Spot as NodeSpot;
 use crate::doc::{Doc, Scalar};
@@ -164,7 +163,7 @@ impl Inverse {
 }
 
 fn restore_into(doc: &Doc, path: &Path, all: &mut Vec<Inverse>) {
-    let Some((_, key)) = path.parent() else { return };
+    let Some((above, key)) = path.parent() else { return };
     if doc.is_kept_text(path) {
         all.push(Existence::Keep.at(path.clone()));
     }
@@ -195,6 +194,11 @@ fn restore_into(doc: &Doc, path: &Path, all: &mut Vec<Inverse>) {
             }
             let removed = tree.trash().map(|node| Inverse::Stand { tree: path.clone(), node, at: None });
             all.extend(removed);
+        }
+        // Resuming the greatest generation would hide the value that overrides it.
+        (ContainerType::Generation, _) if doc.is_overridden(path) => {
+            let (map, key) = (Path::from(above), key.name.as_str().unwrap_or_default());
+            all.extend(Existence::restore_key(doc, &map, &doc.current_name(&map, key)));
         }
         (_, Some(container)) => restore_leaf(container, path, all),
         (_, None) => {}
@@ -231,8 +235,8 @@ fn restore_leaf(container: &Container, path: &Path, all: &mut Vec<Inverse>) {
             entry: entry.clone(),
         })),
         Container::EmptyList(_) | Container::EmptyMap(_) => all.push(Existence::Keep.at(path())),
-        Container::Generation(_) => {
-            all.push(Existence::Resume(Generation::stored_in(Some(container))).at(path()))
+        Container::Generation(register) => {
+            all.extend(register.get().map(|generation| Existence::Resume(*generation).at(path())));
         }
         Container::Empty
         | Container::Deleted(_)

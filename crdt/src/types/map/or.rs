@@ -150,6 +150,12 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
         self.0.last_up_to(key)
     }
 
+    /// The entries in a range of keys.
+    #[cfg(feature = "doc")]
+    pub(crate) fn range(&self, keys: core::ops::RangeInclusive<K>) -> impl Iterator<Item = (&K, &V)> {
+        self.0.range(keys)
+    }
+
     /// The keys under which something written by one of these events is visible.
     #[cfg(feature = "doc")]
     pub(crate) fn keys_within(&self, events: &DotRanges) -> alloc::collections::BTreeSet<K> {

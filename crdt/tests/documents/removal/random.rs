@@ -1,4 +1,4 @@
-//! Random concurrent histories with deletions and empty containers.
+//! Random concurrent histories with deletions, replacements and empty containers.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, channel};
@@ -11,10 +11,11 @@ use proptest::prelude::*;
 use super::{id, pull};
 
 /// The choices for one step.
-struct Choices(std::array::IntoIter<u8, 12>);
+#[derive(Clone)]
+pub(crate) struct Choices(std::array::IntoIter<u8, 12>);
 
 impl Choices {
-    fn below(&mut self, n: usize) -> usize {
+    pub(crate) fn below(&mut self, n: usize) -> usize {
         usize::from(self.0.next().unwrap_or_default()) % n.max(1)
     }
 
@@ -24,8 +25,8 @@ impl Choices {
 }
 
 /// A replica, with a copy of its value that follows the patches.
-struct Replica {
-    doc: Doc,
+pub(crate) struct Replica {
+    pub(crate) doc: Doc,
     undo: UndoManager,
     mirror: Value,
     patches: Receiver<Vec<Patch>>,
@@ -58,7 +59,7 @@ impl Replica {
 }
 
 /// Runs a history on three replicas, and checks `law` on each state. A quarter of the steps are merges.
-fn run(steps: Vec<[u8; 12]>, edit: fn(&mut Replica, u64, &mut Choices), law: fn(&Value)) {
+pub(crate) fn run(steps: Vec<[u8; 12]>, edit: fn(&mut Replica, u64, &mut Choices), law: fn(&Value)) {
     let mut replicas = [1, 2, 3].map(Replica::new);
     for (n, step) in (1..).zip(steps) {
         let mut choices = Choices(step.into_iter());
@@ -200,7 +201,7 @@ fn edit_whole_records(Replica { doc, undo, .. }: &mut Replica, now: u64, choices
 
 /// Makes any edit, with several types under the same keys.
 fn edit_map(map: &mut MapMut<'_>, choices: &mut Choices) {
-    let (what, key) = (choices.below(20), choices.key());
+    let (what, key) = (choices.below(24), choices.key());
     match what {
         1 => _ = map.create_map(key),
         2 => _ = map.create_list(key),
@@ -220,6 +221,9 @@ fn edit_map(map: &mut MapMut<'_>, choices: &mut Choices) {
             }
         }
         15..20 => edit_map(&mut map.map(key), choices),
+        20 => map.put_value(key, &serde_json::json!({"a": [1], "b": "plain"})).unwrap(),
+        21 => map.put_value(key, &(1, 2)).unwrap(),
+        22 => map.put_value(key, &3).unwrap(),
         _ => map.put(key, ["", "plain"][choices.below(2)]),
     }
 }
@@ -232,7 +236,7 @@ fn edit_anything(Replica { doc, undo, .. }: &mut Replica, now: u64, choices: &mu
     }
 }
 
-fn histories() -> impl Strategy<Value = Vec<[u8; 12]>> {
+pub(crate) fn histories() -> impl Strategy<Value = Vec<[u8; 12]>> {
     prop::collection::vec(any::<[u8; 12]>(), 0..48)
 }
 

@@ -1,19 +1,29 @@
-//! Records the deletions of keys, and reports each by one patch with the key's whole new value.
+//! Records the deletions and replacements of keys, and reports each by one patch with the key's whole new value.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Recorder;
-use crate::doc::path::{Key, Name, Path, point};
-use crate::doc::state::container::Children;
+use crate::doc::path::{ContainerType, Key, Name, Path, point};
+use crate::doc::state::container::{Children, Container};
 use crate::doc::state::generation::Generation;
 use crate::doc::{Doc, Patch, Value, read};
 
 impl Recorder {
-    /// Records the generation of a key before the register at `path` changes.
+    /// Records the current generation of a key before its container at `path` changes, if that can change it.
     pub(in crate::doc) fn generation(&mut self, path: &Path, root: &Children) {
-        if self.watched {
-            let before = Generation::stored_in(read::container(root, path.keys()));
-            self.generations.entry(path.clone()).or_insert(before);
+        use ContainerType::{List, Map, Register};
+        let Some((map, key)) = path.parent().filter(|_| self.watched) else { return };
+        let is_register = key.ty == ContainerType::Generation;
+        let matters = is_register || matches!(key.ty, Register | Map | List);
+        let Some(name) = key.name.as_str().filter(|_| matters) else { return };
+        let children = if map.is_empty() {
+            Some(root)
+        } else {
+            read::container(root, map).and_then(Container::children)
+        };
+        if is_register || Generation::greatest(children, name).replacement().is_some() {
+            let register = Path::from(map).child(Key::generation_of(name));
+            self.generations.entry(register).or_insert_with(|| Generation::current(children, name));
         }
     }
 
@@ -21,8 +31,9 @@ impl Recorder {
     pub(in crate::doc) fn ended_generations(&self, doc: &Doc) -> impl Iterator<Item = (Path, Name)> {
         self.generations.iter().filter_map(|(path, before)| {
             let (map, key) = path.parent()?;
-            let name = Name::in_generation(key.name.as_str()?, *before);
-            (Generation::stored_in(doc.container(path.keys())) != *before).then(|| (Path::from(map), name))
+            let (map, key) = (Path::from(map), key.name.as_str()?);
+            let has_ended = Generation::current(doc.children(&map), key) != *before;
+            has_ended.then(|| (map, Name::in_generation(key, *before)))
         })
     }
 
