@@ -172,8 +172,8 @@ fn two_changes_with_one_name_are_refused() {
 
 /// A change of so many characters was written, and refused by all who were sent it, and by the disk.
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow")]
-fn a_long_text_comes_and_goes_in_one_change() {
+#[cfg_attr(debug_assertions, ignore = "takes minutes without optimization; .ci/full runs it")]
+fn a_long_text_comes_and_goes_in_one_change_release_only() {
     let (mut a, mut b) = (AutomergeDoc::new(id(0)), AutomergeDoc::new(id(1)));
     let text = a.edit(|doc| {
         let text = doc.put_object(ROOT, "text", ObjType::Text).unwrap();

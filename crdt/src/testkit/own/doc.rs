@@ -279,12 +279,10 @@ mod tests {
             let sender = sender.clone();
             let _listens = doc
                 .subscribe(move |change| change.patches.iter().for_each(|p| sender.send(told(p)).unwrap()));
-            for n in 0..=255u8 {
-                Model::edit(
-                    &mut doc,
-                    0,
-                    &[n.wrapping_mul(a * 2 + 1), n.wrapping_add(a), n.wrapping_mul(37), n.wrapping_mul(91)],
-                );
+            for n in 0..256_u32 {
+                // A checksum gives four bytes that do not depend on each other.
+                let command = crc32fast::hash(format!("{a} {n}").as_bytes()).wrapping_mul(0x9e37_79b9);
+                Model::edit(&mut doc, 0, &command.to_be_bytes());
             }
         }
         let seen: BTreeSet<&str> = changes.try_iter().collect();
