@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use crdt::counter::{BoundedCounter, NotEnoughRights};
+use crdt::counter::BoundedCounter;
 use crdt::sync::DocId;
 use sync_daemon::{Peer, PeerConfig, PeerError};
 
@@ -69,10 +69,9 @@ async fn main() -> Result<()> {
 async fn serve(shop: &Peer, stock: &DocId, customers: u64) -> std::result::Result<u64, PeerError> {
     let mut sold = 0;
     for _ in 0..customers {
-        match shop.update(stock, |tickets: &mut BoundedCounter, cx| tickets.take(1, cx)).await?.value {
-            Ok(()) => sold += 1,
-            Err(NotEnoughRights { .. }) => {} // sold out here, even if another shop has tickets left
-        }
+        // `take` fails once this shop has no rights, even if another one has tickets left.
+        let sale = shop.update(stock, |tickets: &mut BoundedCounter, cx| tickets.take(1, cx)).await?;
+        sold += u64::from(sale.value.is_ok());
     }
     Ok(sold)
 }

@@ -1,7 +1,7 @@
 //! Shows and changes typed documents of built-in types, for the HTTP API and the command line.
 //!
 //! The built-in types are generic and nest freely, so they cannot all be compiled in. Instead, the type name
-//! that a document records is parsed into a [`Shape`], and one dynamic type stands in for whatever it describes.
+//! that a document records is parsed into a `Shape`, and one dynamic type stands in for whatever it describes.
 //! A daemon needs none of this to store or relay a document.
 
 mod change;
