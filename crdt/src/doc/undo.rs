@@ -2,8 +2,9 @@
 //!
 //! While a transaction runs, each edit records its [`Inverse`] (`undo/inverse.rs`). Content that an undo
 //! restores gets new ids, so [`IdMap`] maps the ids in older inverses to the current ones.
-//! `undo/marks.rs` restores formatting.
+//! `undo/marks.rs` restores formatting, and `undo/copies.rs` lets cursors follow restored content.
 
+mod copies;
 mod inverse;
 mod marks;
 
@@ -16,7 +17,7 @@ use crate::dots::DotStore;
 use crate::text::Cursor;
 
 use super::Doc;
-use super::edit::{ListMut, Place, Priority, Spot, TreeMut, Tx};
+use super::edit::{Existence, ListMut, Place, Priority, Spot, TextMut, TreeMut, Tx};
 use super::events::Origin;
 use super::events::backlog::Backlog;
 use super::path::{Key, Name, Path};
@@ -24,6 +25,7 @@ use super::state::container::Container;
 use super::state::marks::Style;
 use super::state::tree::Spot as NodeSpot;
 
+use copies::Copies;
 pub(super) use inverse::{ElementContent, Inverse, Inverses, InversesEnd};
 pub(super) use marks::Reformat;
 
@@ -63,10 +65,11 @@ impl Default for UndoOptions {
 
 /// Undoes and redoes what was edited here, never what others did.
 ///
-/// Undoing writes new events, which others see as ordinary edits. Deleted text returns to its place. A register gets
-/// back the value it had before the undone edit, even if others have written it since (Stewen, Kleppmann, "Undo and
-/// redo support for replicated registers", 2024); if it had several values, one of them. A counter is moved back by
-/// what was added. Log entries, and greatest or least numbers that were set, cannot be undone. In a flag or set where
+/// Undoing writes new events, which others see as ordinary edits. Deleted characters and elements return to
+/// their places, around what others have inserted among them. A register gets back the value it had before
+/// the undone edit, even if others have written it since (Stewen, Kleppmann, "Undo and redo support for
+/// replicated registers", 2024); if it had several values, one of them. A counter is moved back by what was
+/// added. Log entries, and greatest or least numbers that were set, cannot be undone. In a flag or set where
 /// removing wins, what others have removed as well stays removed.
 ///
 /// Restored text has the attributes that it had, and those that others have given it since. Undoing a mark
@@ -335,6 +338,7 @@ impl UndoManager {
         let inverses = doc.transact_with_inverses(now_ms, Origin::Undo, |tx| {
             step.inverses.all.into_iter().rev().for_each(|inverse| run(tx, inverse, ids));
         });
+        ids.copies.note_deletions(&inverses.all);
         share_ids(doc, Arc::clone(&self.ids));
         Step { inverses, first_ms: now_ms, last_ms: now_ms }
     }
@@ -352,6 +356,7 @@ pub(super) struct IdMap {
     /// Characters, and the placeholders of elements.
     characters: IdRuns,
     elements: IdRuns,
+    copies: Copies,
     /// The marks that have been undone, and those that undoing and redoing wrote.
     own_marks: DotRanges,
     /// Whether this is a rebase instead of an undo. Rebased edits also override removals by other replicas.
@@ -413,15 +418,20 @@ impl IdRuns {
     }
 
     /// The current id of an event.
-    fn now(&self, mut dot: Dot) -> Dot {
+    fn now(&self, dot: Dot) -> Dot {
+        self.later(dot).last().unwrap_or(dot)
+    }
+
+    /// The ids that an event has been given, oldest first.
+    fn later(&self, dot: Dot) -> impl Iterator<Item = Dot> {
         // Each step leads to a later event, so this terminates.
-        while let Some((first, (len, new))) = self.runs.range(..=dot).next_back()
-            && first.replica == dot.replica
-            && dot.seq - first.seq < *len
-        {
-            dot = Dot::new(new.replica, new.seq + (dot.seq - first.seq));
-        }
-        dot
+        std::iter::successors(self.next(dot), |dot| self.next(*dot))
+    }
+
+    fn next(&self, dot: Dot) -> Option<Dot> {
+        let (first, (len, new)) = self.runs.range(..=dot).next_back()?;
+        (first.replica == dot.replica && dot.seq - first.seq < *len)
+            .then(|| Dot::new(new.replica, new.seq + (dot.seq - first.seq)))
     }
 }
 
@@ -476,7 +486,14 @@ pub(super) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
         Inverse::Retract { path, event } => {
             with_place(tx, &path, ids, |mut place| place.retract(event));
         }
-        Inverse::Existence { path, edit } => with_place(tx, &path, ids, |place| edit.run(place)),
+        Inverse::Existence { path, edit } => {
+            let restores_key = matches!(edit, Existence::Renew(_));
+            with_place(tx, &path, ids, |place| edit.run(place));
+            if restores_key {
+                let path = ids.path(&path);
+                ids.copies.note_key(tx.place(&Path::default()).doc(), &path);
+            }
+        }
         Inverse::RemoveElement { list, element } => {
             let element = ids.elements.now(element);
             with_list(tx, &list, ids, |mut list| {
@@ -500,9 +517,10 @@ pub(super) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
             let (slot, left) = (ids.character(slot), left.map(|left| ids.character(left)));
             let mut new = None;
             with_list(tx, &list, ids, |mut list| {
-                new = Some(list.insert_at(Spot::Again { slot, left }, holds));
+                new = Some((list.insert_at(Spot::Again { slot, left }, holds), list.0.path().clone()));
             });
-            if let Some(new) = new {
+            if let Some((new, list)) = new {
+                ids.copies.note_container(new, &list);
                 ids.elements.note(element, 1, new);
                 ids.characters.note(slot, 1, new);
             }
@@ -565,7 +583,7 @@ fn delete(tx: &mut Tx<'_>, path: &Path, first: Dot, len: u64, ids: &IdMap) {
     }
 }
 
-/// Inserts a deleted text at its old place.
+/// Inserts a deleted text at its old place, in several parts if anything has been inserted among its tombstones.
 fn insert(
     tx: &mut Tx<'_>,
     path: &Path,
@@ -577,12 +595,37 @@ fn insert(
     if place.doc().pointer(place.path()).is_none() {
         return;
     }
-    let new = place.doc().next_event(1);
-    let (deleted, left) = (ids.character(first), left.map(|left| ids.character(left)));
-    let (mut target, len) = (place.into_text(), text.chars().count());
-    // Rebased text was never deleted, and gets the attributes of its new surroundings.
-    let styles =
-        if ids.is_rebase { Vec::new() } else { marks::restored_styles(&target, (deleted, len), style, ids) };
-    target.insert_again((deleted, left), text, &styles);
-    ids.characters.note(first, len as u64, new);
+    ids.copies.note_container(place.doc().next_event(1), place.path());
+    let (author, mut target) = (place.doc().author(), place.into_text());
+    let (tombstone, mut left) = (ids.character(first), left.map(|left| ids.character(left)));
+    for (offset, part) in adjoining_parts(&target, tombstone, text) {
+        let [old, deleted] = [first, tombstone].map(|dot| Dot::new(dot.replica, dot.seq + offset));
+        let (new, len) = (Dot::new(author, target.graph().version().get(author) + 1), part.chars().count());
+        // Rebased text was never deleted, and gets the attributes of its new surroundings.
+        let styles = if ids.is_rebase {
+            Vec::new()
+        } else {
+            marks::restored_styles(&target, (deleted, len), style, ids)
+        };
+        target.insert_again((deleted, left), part, &styles);
+        ids.characters.note(old, len as u64, new);
+        left = Some(Dot::new(author, new.seq + len as u64 - 1));
+    }
+}
+
+/// Splits deleted text, whose tombstones are numbered from `first`, wherever other characters lie between them.
+/// Deleted characters count too, because cursors name them and an undo may restore them. Returns each part with
+/// its offset in characters.
+fn adjoining_parts<'a>(target: &TextMut<'_>, first: Dot, text: &'a str) -> Vec<(u64, &'a str)> {
+    let tombstone = |offset: u64| Dot::new(first.replica, first.seq + offset);
+    let (mut parts, mut start) = (Vec::new(), (0, 0));
+    for (offset, (byte, _)) in (0..).zip(text.char_indices()).skip(1) {
+        if !target.adjoin(tombstone(offset - 1), tombstone(offset)) && target.can_reference(tombstone(offset))
+        {
+            parts.push((start.0, &text[start.1..byte]));
+            start = (offset, byte);
+        }
+    }
+    parts.push((start.0, &text[start.1..]));
+    parts
 }

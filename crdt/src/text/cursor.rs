@@ -2,6 +2,8 @@
 
 mod restored;
 
+use std::cmp::Ordering;
+
 use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 
@@ -30,7 +32,8 @@ pub enum Side {
 
 /// A place between characters that survives local and remote edits: it names the character beside it, or the place of
 /// that character once it is deleted, until that is [dropped](crate::Doc::expire). If an undo restores the
-/// character, the cursor returns with it.
+/// character, the cursor returns with it. A range from a `Before` to an `After` cursor whose content is
+/// [replaced](crate::doc::TextMut::replace) surrounds the new text.
 ///
 /// ```
 /// use crdt::text::Side;
@@ -107,8 +110,31 @@ impl Text {
     /// at this replica, has been [dropped](crate::Doc::expire), or belongs to another text. `O(log n)`; if
     /// the character is deleted, plus the search for a restored copy.
     pub fn position(&self, cursor: &Cursor) -> Option<usize> {
-        let anchor = cursor.anchor.map(|dot| self.latest_copy(dot));
-        self.position_of_anchor(&Cursor { anchor, ..*cursor })
+        self.position_by(cursor, &|dot| self.place_of(dot))
+    }
+
+    /// Like [`position`](Self::position), but `place_of` tells where a character of this text is and whether it
+    /// is visible.
+    pub(crate) fn position_by(
+        &self,
+        cursor: &Cursor,
+        place_of: &dyn Fn(Dot) -> Option<(usize, bool)>,
+    ) -> Option<usize> {
+        let Some(mut anchor) = cursor.anchor else { return self.position_of_anchor(cursor) };
+        // A replacement is inserted after the character that it replaces, so this terminates.
+        loop {
+            let (pos, visible) = place_of(self.latest_copy(anchor))?;
+            if visible || cursor.side == Side::Before {
+                return Some(pos + usize::from(visible && cursor.side == Side::After));
+            }
+            // A replacement that was undone may have been separated from the character since.
+            let is_adjacent = |first: Dot| place_of(self.latest_copy(first)).is_some_and(|(at, _)| at == pos);
+            let replacements = self.replacements(anchor).into_iter().filter(|(first, _)| is_adjacent(*first));
+            match replacements.max_by(|(a, _), (b, _)| self.order(*a, *b).unwrap_or(Ordering::Equal)) {
+                Some((_, last)) => anchor = last,
+                None => return Some(pos),
+            }
+        }
     }
 
     /// The position of a cursor, without following restored characters.

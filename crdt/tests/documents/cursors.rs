@@ -1,8 +1,11 @@
-//! Cursors return with the text and the list elements that an undo restores.
+//! Cursors surround replaced text, and return with the text and the list elements that an undo restores.
 
-use crdt::doc::{Cursor, Expand, Tx};
+use std::ops::Range;
+
+use crdt::doc::{Cursor, Expand, Tx, Value};
 use crdt::text::Side;
 use crdt::{Doc, ReplicaId, Replicated};
+use serde_json::json;
 
 use crate::formatting::User;
 
@@ -88,6 +91,19 @@ fn equal_text_is_not_mistaken_for_restored_text() {
     assert_eq!(me.doc.position(&cursor).unwrap().1, 2);
 }
 
+/// The new word was taken for a copy as soon as the "w" that it followed was deleted too.
+#[test]
+fn a_word_typed_after_its_first_letter_is_not_mistaken_for_restored_text() {
+    let mut me = User::new("word!");
+    let cursor = me.doc.cursor("note", 1, Side::After).unwrap();
+    let last = me.doc.cursor("note", 3, Side::Before).unwrap();
+    me.edit(1, |text| text.delete(1..4));
+    me.edit(2, |text| text.insert(1, "word"));
+    me.edit(3, |text| text.delete(0..1));
+    me.edit(4, |text| text.insert(5, "?"));
+    assert_eq!(range_of(&me.doc, &[cursor, last]), 0..4);
+}
+
 #[test]
 fn cursors_return_with_a_restored_list_element_on_every_replica() {
     let mut me = User::new("");
@@ -136,4 +152,197 @@ fn a_deleted_key_returns_with_its_marks_and_cursors() {
     assert_eq!(positions(&me.doc, &cursors), before);
     // The other replica cannot tell which characters these were, and must not guess.
     assert_eq!(you.doc.position(&cursors[6]), None);
+}
+
+/// The cursors of a comment on a range.
+fn comment(doc: &Doc, pointer: &str, range: Range<usize>) -> [Cursor; 2] {
+    [(range.start, Side::Before), (range.end, Side::After)]
+        .map(|(pos, side)| doc.cursor(pointer, pos, side).unwrap())
+}
+
+fn range_of(doc: &Doc, [start, end]: &[Cursor; 2]) -> Range<usize> {
+    doc.position(start).unwrap().1..doc.position(end).unwrap().1
+}
+
+/// The range collapsed in plain text. In bold text it collapsed only after an undo and a redo.
+#[test]
+fn a_range_surrounds_its_replacement_whatever_the_formatting() {
+    let words =
+        [("quick", "slow"), ("quick", "quicker"), ("quick", "quick"), ("ab", "a"), ("a", "the"), ("👋", "é")];
+    let formats = [None, Some(Expand::None), Some(Expand::Before), Some(Expand::After), Some(Expand::Both)];
+    for ((old, new), format) in words.into_iter().flat_map(|words| formats.map(|format| (words, format))) {
+        let [before, after] = [old, new].map(|word| 4..4 + word.chars().count());
+        let mut me = User::new(&format!("The {old} fox"));
+        if let Some(expand) = format {
+            me.edit(1, |text| text.mark(before.clone(), "bold", true, expand));
+        }
+        let mut you = me.colleague();
+        let cursors = comment(&me.doc, "note", before.clone());
+        me.edit(2, |text| text.replace(before.clone(), new));
+        you.edit(3, |text| text.mark(0..99, "italic", true, Expand::After));
+        let mut check = |me: &mut User, expected: &Range<usize>| {
+            me.sync(&mut you);
+            let loaded = Doc::load(&me.doc.save(), ReplicaId::from_u128(3)).unwrap();
+            for doc in [&me.doc, &you.doc, &loaded] {
+                assert_eq!(range_of(doc, &cursors), *expected, "{old} to {new}, {format:?}");
+            }
+        };
+        for _ in 0..3 {
+            check(&mut me, &after);
+            me.undo();
+            check(&mut me, &before);
+            me.redo();
+        }
+    }
+}
+
+#[test]
+fn a_range_follows_replacements_of_its_ends_and_of_its_replacement() {
+    let mut me = User::new("The quick fox");
+    let cursors = comment(&me.doc, "note", 4..9);
+    let edits =
+        [(4..5, "Q", 4..9), (8..9, "K", 4..9), (8..9, "!?", 4..10), (4..10, "x", 4..5), (4..5, "yz", 4..6)];
+    for (range, new, expected) in edits {
+        me.edit(1, |text| text.replace(range, new));
+        assert_eq!(range_of(&me.doc, &cursors), expected, "{new}");
+    }
+}
+
+#[test]
+fn a_replaced_character_is_followed_through_many_undos() {
+    let mut me = User::new("a b c");
+    let mut you = me.colleague();
+    let cursors = comment(&me.doc, "note", 2..3);
+    me.edit(1, |text| text.replace(2..3, "new"));
+    for _ in 0..40 {
+        me.undo();
+        me.redo();
+    }
+    me.sync(&mut you);
+    assert_eq!([&me, &you].map(|user| range_of(&user.doc, &cursors)), [2..5, 2..5]);
+}
+
+#[test]
+fn a_range_surrounds_what_a_quill_delta_puts_in_its_place() {
+    let (insert, delete) = (json!({"insert": "slow", "attributes": {"i": true}}), json!({"delete": 5}));
+    for steps in [json!([{"retain": 4}, insert, delete]), json!([{"retain": 4}, delete, insert])] {
+        let delta: Value = crate::rich_text::parse(&steps);
+        let mut me = User::new("The quick fox");
+        me.edit(1, |text| text.mark(4..9, "bold", true, Expand::After));
+        let cursors = comment(&me.doc, "note", 4..9);
+        me.edit(2, |text| text.apply_delta(&delta, |_| Expand::After).unwrap());
+        assert_eq!(crate::rich_text::shown(&me.doc), "The <i:slow> fox");
+        assert_eq!(range_of(&me.doc, &cursors), 4..8);
+    }
+}
+
+#[test]
+fn a_range_around_a_replacement_returns_with_its_list_element() {
+    let mut me = User::new("");
+    me.transact(1, |tx| tx.list("list").push_text().insert(0, "The quick fox"));
+    let cursors = comment(&me.doc, "/list/0", 4..9);
+    me.transact(2, |tx| tx.list("list").text(0).unwrap().replace(4..9, "slow"));
+    me.transact(3, |tx| _ = tx.list("list").delete(0));
+    me.undo();
+    assert_eq!(range_of(&me.doc, &cursors), 4..8);
+    me.undo();
+    assert_eq!(range_of(&me.doc, &cursors), 4..9);
+    me.redo();
+    assert_eq!(range_of(&me.doc, &cursors), 4..8);
+    me.undo();
+    me.transact(4, |tx| tx.list("list").text(0).unwrap().replace(4..9, "red"));
+    assert_eq!(range_of(&me.doc, &cursors), 4..7);
+}
+
+/// The undo gave "quickXX".
+#[test]
+fn restored_text_returns_around_what_a_colleague_inserted() {
+    let mut me = User::new("The quick fox");
+    me.edit(1, |text| text.mark(4..9, "bold", true, Expand::After));
+    let mut you = me.colleague();
+    me.edit(2, |text| text.delete(4..9));
+    you.edit(3, |text| {
+        text.insert(8, "Y");
+        text.insert_with(6, "XX", [("i", true)], |_| Expand::After);
+    });
+    let cursors = all_cursors(&you.doc, "note", 16);
+    let (whole, before) = (crate::rich_text::shown(&you.doc), positions(&you.doc, &cursors));
+    assert_eq!(whole, "The <bold:qu><i:XX><bold:icYk> fox");
+    let rest = me.sync(&mut you);
+    let after = positions(&me.doc, &cursors);
+    for _ in 0..3 {
+        me.undo();
+        assert_eq!(me.sync(&mut you), whole);
+        assert_eq!([&me, &you].map(|user| positions(&user.doc, &cursors)), [before.clone(), before.clone()]);
+        me.redo();
+        assert_eq!(me.sync(&mut you), rest);
+        assert_eq!([&me, &you].map(|user| positions(&user.doc, &cursors)), [after.clone(), after.clone()]);
+    }
+}
+
+#[test]
+fn a_colleagues_deleted_insertion_returns_inside_restored_text() {
+    let mut me = User::new("quick");
+    let mut you = me.colleague();
+    me.edit(1, |text| text.clear());
+    you.edit(2, |text| text.insert(2, "XX"));
+    you.edit(3, |text| text.delete(2..4));
+    me.sync(&mut you);
+    me.undo();
+    you.undo();
+    assert_eq!(me.sync(&mut you), "quXXick");
+}
+
+#[test]
+fn restored_elements_return_around_what_a_colleague_inserted() {
+    let removals: [fn(&mut Tx<'_>); 3] = [
+        |tx| (0..4).for_each(|_| _ = tx.list("list").remove(0)),
+        |tx| (0..4).rev().for_each(|at| _ = tx.list("list").delete(at)),
+        |tx| tx.remove("list"),
+    ];
+    for remove in removals {
+        let mut me = User::new("");
+        me.transact(1, |tx| (0..4).for_each(|n| tx.list("list").push(n)));
+        let mut you = me.colleague();
+        me.transact(2, remove);
+        you.transact(3, |tx| tx.list("list").insert(2, 9));
+        let cursors = all_cursors(&you.doc, "/list", 5);
+        let before = positions(&you.doc, &cursors);
+        me.sync(&mut you);
+        me.undo();
+        me.sync(&mut you);
+        for doc in [&me.doc, &you.doc] {
+            assert_eq!(doc.get("/list").unwrap().to_string(), "[0,1,9,2,3]");
+            assert_eq!(positions(doc, &cursors), before);
+        }
+    }
+}
+
+/// Each row of the manual's table of positions past the end.
+#[test]
+fn positions_past_the_end_are_clamped_in_edits_and_refused_for_cursors() {
+    let mut me = User::new("a👋");
+    me.edit(1, |text| {
+        text.insert_utf16(99, "b");
+        text.delete_utf16(50..99);
+        text.replace_utf16(50..99, "cd");
+        text.delete_utf16(5..99);
+        text.mark_utf16(4..99, "bold", true, Expand::After);
+        assert_eq!(text.slice_utf16(3..99), "bc");
+        assert_eq!(text.utf16_to_char(99), 4);
+    });
+    assert_eq!(crate::rich_text::shown(&me.doc), "a👋b<bold:c>");
+    assert!(me.doc.cursor_utf16("note", 5, Side::After).is_some());
+    assert_eq!(me.doc.cursor_utf16("note", 6, Side::After), None);
+    assert_eq!(me.doc.cursor("note", 5, Side::After), None);
+}
+
+#[test]
+fn a_character_stays_if_its_replacement_starts_with_it() {
+    let mut me = User::new("a fox");
+    me.edit(1, |text| text.mark(0..1, "link", true, Expand::None));
+    let cursors = comment(&me.doc, "note", 0..1);
+    me.edit(2, |text| text.replace(0..1, "an"));
+    assert_eq!(crate::rich_text::shown(&me.doc), "<link:an> fox");
+    assert_eq!(range_of(&me.doc, &cursors), 0..1);
 }

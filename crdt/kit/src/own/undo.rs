@@ -1,4 +1,5 @@
-//! [`Undo`]: with one user, undoing every step and redoing them passes through exactly the earlier states.
+//! [`Undo`]: with one user, undoing every step and redoing them passes through exactly the earlier states,
+//! and returns each cursor to where it was in them.
 
 mod edits;
 mod session;

@@ -296,12 +296,6 @@ impl TextMut<'_> {
         }
     }
 
-    /// Whether text typed at `pos` would have the attributes of a style.
-    pub(super) fn is_typed_with(&self, pos: usize, style: &Style) -> bool {
-        let wanted = style.shown().map(|mark| (mark.key.as_str(), &mark.value));
-        self.attributes_for_insert(pos).iter().eq(wanted)
-    }
-
     /// Gives newly inserted characters exactly the attributes of a style.
     pub(super) fn set_style(&mut self, range: Range<usize>, style: &Style) {
         let style_at = |pos: Option<usize>| {
@@ -327,7 +321,8 @@ impl TextMut<'_> {
     /// Applies a Quill delta: a list of `{"insert": "text"}`, `{"retain": n}` and `{"delete": n}`, the first two with
     /// or without `"attributes"`; `null` removes an attribute. Lengths count characters (Unicode scalar values).
     /// `expand` gives for each key where its marks grow. As in Quill, inserted text has exactly the attributes
-    /// that the delta gives it, also when it replaces formatted text.
+    /// that the delta gives it, also when it replaces formatted text. Cursors treat an insertion next to a
+    /// deletion like a call of [`replace`](Self::replace).
     ///
     /// # Errors
     /// See [`RichTextError`]; the text is then unchanged.
@@ -356,11 +351,13 @@ impl TextMut<'_> {
         for step in &steps {
             left = left.checked_sub(step.takes()).ok_or(RichTextError::PastEnd)?;
         }
-        let mut pos = 0;
-        for step in steps {
+        let (mut pos, mut steps) = (0, steps.into_iter().peekable());
+        while let Some(step) = steps.next() {
             match step {
                 Step::Insert(text, attributes) => {
-                    self.insert_with(pos, text, attributes, &expand);
+                    let deletion = steps.next_if(|next| matches!(next, Step::Delete(_)));
+                    let replaced = pos..pos + deletion.map_or(0, |deletion| deletion.takes());
+                    self.replace_with(replaced, text, attributes, &expand);
                     pos += text.chars().count();
                 }
                 Step::Retain(n, attributes) => {
@@ -369,10 +366,36 @@ impl TextMut<'_> {
                     }
                     pos += n;
                 }
-                Step::Delete(n) => self.delete(pos..pos + n),
+                Step::Delete(n) => match steps.next_if(|next| matches!(next, Step::Insert(..))) {
+                    Some(Step::Insert(text, attributes)) => {
+                        self.replace_with(pos..pos + n, text, attributes, &expand);
+                        pos += text.chars().count();
+                    }
+                    _ => self.delete(pos..pos + n),
+                },
             }
         }
         Ok(())
+    }
+
+    /// Replaces a range, which may be empty, by a text with exactly these attributes.
+    fn replace_with(
+        &mut self,
+        range: Range<usize>,
+        s: &str,
+        attributes: Vec<(&str, Scalar)>,
+        expand: impl Fn(&str) -> Expand,
+    ) {
+        if range.is_empty() || s.is_empty() {
+            self.delete(range.clone());
+            return self.insert_with(range.start, s, attributes, expand);
+        }
+        let attributes = collect_small(attributes.into_iter().map(|(key, value)| (key.to_owned(), value)));
+        let inserted = self.replace_characters(range.clone(), s);
+        // The first range holds the replaced character if that has stayed.
+        for part in [range.start..inserted.start, inserted].into_iter().filter(|part| !part.is_empty()) {
+            self.set_attributes(part, BTreeMap::clone(&attributes), &expand);
+        }
     }
 }
 

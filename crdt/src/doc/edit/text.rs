@@ -129,10 +129,17 @@ impl<'a> TextMut<'a> {
     /// Inserts right behind the visible character before `pos`.
     #[inline]
     fn insert_plain(&mut self, pos: usize, s: &str) {
+        let first = self.insert_unrecorded(pos, s);
+        self.note_insertion(pos, first, s);
+    }
+
+    /// Returns the id of the first new character.
+    #[inline]
+    fn insert_unrecorded(&mut self, pos: usize, s: &str) -> Dot {
         let (author, len) = (self.edit.author, s.chars().count());
         let first = self.edit.graph.append(author, len as u64);
         self.text.insert(author, first, pos, s, len);
-        self.note_insertion(pos, Dot::new(author, first), s);
+        Dot::new(author, first)
     }
 
     /// Whether an edit may refer to a character: it is in this text, and is not an expired tombstone.
@@ -220,21 +227,31 @@ impl<'a> TextMut<'a> {
         if range.is_empty() {
             return;
         }
+        self.note_deletion(range.clone());
+        self.delete_unrecorded(range);
+    }
+
+    /// Records the patch and the inverse of a deletion that is about to be made.
+    #[inline]
+    fn note_deletion(&mut self, range: Range<usize>) {
         if let Some(recorder) = self.edit.recorder.take() {
             if recorder.wants_patches() {
                 recorder.text(self.path, self.text.deletion(range.clone()));
             }
             if let Some(inverses) = recorder.inverses() {
-                inverses.note_deletion(self.text, self.marks(), self.path, range.clone());
+                inverses.note_deletion(self.text, self.marks(), self.path, range);
             }
             self.edit.recorder = Some(recorder);
         }
-        self.delete_unrecorded(range);
     }
 
     /// Deletes the characters in `range` and inserts `s` there. The new text has the attributes of the first
     /// character that it replaces. An attribute that does not grow at its end, such as a link, is kept only if
     /// the last replaced character has it too.
+    ///
+    /// A range of [cursors](crate::doc::Cursor) around the replaced characters surrounds the new text afterwards.
+    /// If a single character is replaced by a text that starts with it, the character stays and the rest is
+    /// inserted after it.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -247,15 +264,41 @@ impl<'a> TextMut<'a> {
     /// ```
     pub fn replace(&mut self, range: Range<usize>, s: &str) {
         let range = range.start..range.end.min(self.len());
-        let index = self.marks().filter(|_| !range.is_empty() && !s.is_empty());
-        let style = index.map(|index| index.style_of_replacement(range.clone(), self.text));
-        let first = index.and_then(|_| self.dot_at(range.start));
-        self.delete(range.clone());
-        match style.filter(|style| !self.is_typed_with(range.start, style)) {
-            // Among the replaced characters, the text is within their marks and seldom needs new ones.
-            Some(style) => self.insert_at(range.start, s, Insertion { behind: first, style: Some(style) }),
-            None => self.insert(range.start, s),
+        if range.is_empty() || s.is_empty() {
+            self.delete(range.clone());
+            return self.insert(range.start, s);
         }
+        let style = self.marks().map(|index| index.style_of_replacement(range.clone(), self.text));
+        let inserted = self.replace_characters(range, s);
+        if let Some(style) = style.filter(|_| !inserted.is_empty()) {
+            self.set_style(inserted, &style);
+        }
+    }
+
+    /// Replaces a non-empty range by a non-empty text, and returns the range of the new characters. They go
+    /// behind the first replaced character, so that they are within the marks and cursors around the range.
+    pub(super) fn replace_characters(&mut self, range: Range<usize>, s: &str) -> Range<usize> {
+        let Range { start, end } = range;
+        let new_end = start + s.chars().count();
+        if range.len() > 1 {
+            // Cursors would mistake an insertion that follows the deletion for an undo, if it starts with the
+            // same characters. The patches and inverses still have the deletion first.
+            self.note_deletion(range);
+            let first = self.insert_unrecorded(start + 1, s);
+            self.delete_unrecorded(start..start + 1);
+            self.delete_unrecorded(new_end..new_end + (end - start - 1));
+            self.note_insertion(start, first, s);
+        } else if let Some(rest) = self.char_at(start).and_then(|old| s.strip_prefix(old)) {
+            if !rest.is_empty() {
+                self.insert_plain(end, rest);
+            }
+            return end..new_end;
+        } else if let Some(old) = self.dot_at(start) {
+            // No tombstone follows the new text, so cursors recognize this case by the order of its events.
+            self.delete(range);
+            self.insert_behind(old, s);
+        }
+        start..new_end
     }
 
     /// Deletes everything.

@@ -14,6 +14,9 @@ use crate::doc::path::Path;
 /// element that was moved earlier, where the element was created. Cursors are small: send them as presence, or store
 /// them.
 ///
+/// A range from a [`Side::Before`] to a [`Side::After`] cursor whose content is
+/// [replaced](crate::doc::TextMut::replace) surrounds the new text.
+///
 /// If an undo restores the neighbour, the cursor returns with it, on every replica. The content of a restored
 /// list element or [deleted](crate::doc::MapMut::delete) key is a new copy, though, so a cursor into it has a
 /// position only in the document whose [`UndoManager`](crate::doc::UndoManager) restored it.
@@ -103,25 +106,47 @@ impl Doc {
     /// cursor comes from a replica that has seen more, or if its deleted neighbour has been [dropped](Self::expire).
     /// `O(log n)`; if the neighbour is deleted, plus the search for a restored copy.
     pub fn position(&self, cursor: &Cursor) -> Option<(String, usize)> {
-        let restored = self.restored_here(cursor);
-        restored.and_then(|restored| self.locate(&restored)).or_else(|| self.locate(cursor))
+        self.locate_restored(cursor).or_else(|| self.locate(cursor))
     }
 
-    /// The cursor with the ids that this document's undo manager has given to what it restored.
-    fn restored_here(&self, cursor: &Cursor) -> Option<Cursor> {
+    /// Finds a cursor through the ids that this document's undo manager has given to what it restored.
+    fn locate_restored(&self, cursor: &Cursor) -> Option<(String, usize)> {
         let (ids, order) = (self.observers.undo_log()?.ids(), self.texts.get(&cursor.path)?);
-        let anchor = cursor.at.anchor().map(|dot| {
-            if cursor.path.is_list() { ids.element(dot) } else { ids.character(order.latest_copy(dot)) }
-        });
-        let path = self.current_path(&ids.path(&cursor.path));
-        Some(Cursor { path, at: text::Cursor::new(anchor, cursor.at.side()) })
+        let (path, is_list) = (self.current_path(&ids.path(&cursor.path)), cursor.is_in_list());
+        let at = |anchor| text::Cursor::new(anchor, cursor.at.side());
+        let locate = |anchor| self.locate(&Cursor { path: path.clone(), at: at(anchor) });
+        let Some(new) = self.texts.get(&path) else {
+            // It was restored while it was empty.
+            return Some((self.pointer(&path)?, 0));
+        };
+        let Some(anchor) = cursor.at.anchor() else { return locate(None) };
+        let latest = if is_list { ids.element(anchor) } else { ids.character(order.latest_copy(anchor)) };
+        if self.place_of(&path, latest).is_some_and(|(_, visible)| visible) {
+            return locate(Some(latest));
+        }
+        let (deleted_in, deleted) = ids.lasting_copy(anchor, is_list).unwrap_or((&cursor.path, anchor));
+        if *deleted_in == path {
+            return locate(Some(deleted)).or_else(|| locate(Some(latest)));
+        }
+        if !ids.has_restored(&cursor.path, &path) {
+            return None;
+        }
+        let (pointer, old) = (self.pointer(&path)?, self.texts.get(deleted_in)?);
+        let place_of = |dot| ids.place_in_copy(dot, old, new);
+        let index = if is_list {
+            let (pos, _) = place_of(deleted)?;
+            self.list(&path).map_or(pos, |list| list.before(new, pos))
+        } else {
+            old.position_by(&at(Some(deleted)), &place_of)?
+        };
+        Some((pointer, index))
     }
 
     /// The index of a list element, or of the copy that an undo made of it, and whether it is in the list.
     fn place_of_restored(&self, list: &Path, element: Dot) -> Option<(usize, bool)> {
         let order = self.texts.get(list)?;
-        let copies = std::iter::successors(Some(element), |element| order.restored(*element));
-        let mut places = copies.filter_map(|element| self.place_of(list, element));
+        let mut places =
+            order.with_copies(element).into_iter().filter_map(|element| self.place_of(list, element));
         places.find(|(_, here)| *here).or_else(|| self.place_of(list, element))
     }
 

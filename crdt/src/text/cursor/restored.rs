@@ -1,8 +1,13 @@
-//! Finds the character with which an undo has restored a deleted one, so that cursors can follow it.
+//! Finds the characters that have restored or replaced a deleted one, so that cursors can follow them.
 //!
 //! An undo inserts a copy of the deleted text directly behind its first tombstone. Nothing else marks that
 //! insertion as an undo, so it is recognized by its place, by its content, and by the fact that its author had
 //! deleted the original. This works on every replica that has not garbage-collected the undo itself.
+//!
+//! The replacement of a single character is also inserted directly behind its tombstone. It is recognized by
+//! the fact that its author's previous event deleted that character.
+
+use smallvec::SmallVec;
 
 use crate::clock::id::{Dot, Span};
 use crate::text::Text;
@@ -16,47 +21,88 @@ const MAX_RUNS: usize = 16;
 
 impl Text {
     /// The latest copy of a character that was deleted and restored any number of times; otherwise the
-    /// character itself.
-    pub(crate) fn latest_copy(&self, mut dot: Dot) -> Dot {
-        // A copy is inserted after its original was deleted, so this terminates.
-        while let Some(copy) = self.restored(dot) {
-            dot = copy;
-        }
-        dot
+    /// character itself. If it was restored more than once from the same tombstone, a visible copy is preferred.
+    pub(crate) fn latest_copy(&self, dot: Dot) -> Dot {
+        let copies = self.with_copies(dot);
+        let visible = copies.iter().find(|copy| self.position_of(**copy).is_some());
+        visible.or(copies.last()).copied().unwrap_or(dot)
     }
 
-    /// The copy that an undo made of a deleted character. Costs the deleted runs that precede it in the same
-    /// insertion and, if there is a copy, the operations of its author since the deletion.
-    pub(crate) fn restored(&self, deleted: Dot) -> Option<Dot> {
-        let core = self.core();
-        let id = core.replicas.id(deleted)?;
-        let tombstones = |id: Id| {
-            let place = core.sequence.find(id)?;
-            Some((place, core.sequence.stretch(place).filter(|run| run.deleted)?))
-        };
-        tombstones(id)?;
-        if let PendingEdit::Insert { first, left: Some(left), .. } = self.pending()
-            && let Some(copy) = core.copy_of(deleted, core.dot(*left), core.dot(*first))
-        {
-            return Some(copy);
+    /// A character and all copies that undos have made of it, each followed by its own copies.
+    pub(crate) fn with_copies(&self, dot: Dot) -> SmallVec<[Dot; 2]> {
+        let (mut all, mut pending) = (SmallVec::new(), SmallVec::<[Dot; 2]>::from_slice(&[dot]));
+        // A copy is inserted after its original was deleted, so this terminates.
+        while let Some(dot) = pending.pop() {
+            all.push(dot);
+            pending.extend(self.restored(dot).into_iter().rev());
         }
-        // The copy splits the tombstones, so the first one is the last of its run.
-        let mut head = id;
-        loop {
-            let (place, run) = tombstones(head)?;
-            let mut place = core.sequence.after(place);
-            for _ in 0..MAX_RUNS {
-                place = core.sequence.settle(place);
-                let Some(next) = core.sequence.id(place).filter(|next| *next != head.plus(1)) else { break };
-                if core.log.origins(next).0 == Some(head)
-                    && let Some(copy) = core.copy_of(deleted, core.dot(head), core.dot(next))
-                {
-                    return Some(copy);
+        all
+    }
+
+    /// The first and last character of each text that has replaced just this character or a copy of it.
+    pub(super) fn replacements(&self, character: Dot) -> Vec<(Dot, Dot)> {
+        let (core, mut found) = (self.core(), Vec::new());
+        for old in self.with_copies(character) {
+            let Some(id) = core.replicas.id(old) else { continue };
+            for first in self.inserted_behind(id).into_iter().filter(|first| first.seq > 1) {
+                let previous = Span { replica: first.replica, after: first.seq - 2, to: first.seq - 1 };
+                if core.deletes(previous, old) && core.copy_of(old, old, first).is_none() {
+                    found.extend(core.end_of_insertion(first).map(|last| (first, last)));
                 }
-                place = core.sequence.behind_run(place, None);
             }
-            head = (run.first.seq > 1).then(|| run.first.before())?;
         }
+        found
+    }
+
+    /// The copies that undos made directly of a deleted character. Costs the deleted runs that precede it in the
+    /// same insertion and, if there is a copy, the operations of its author since the deletion.
+    fn restored(&self, deleted: Dot) -> Vec<Dot> {
+        let (core, mut copies) = (self.core(), Vec::new());
+        let mut next = core.replicas.id(deleted);
+        // A copy splits the tombstones, so the first one is the last of its run, unless the copy is pending.
+        if let PendingEdit::Insert { first, left: Some(left), .. } = self.pending()
+            && next != Some(*left)
+            && self.position_of(deleted).is_none()
+        {
+            copies.extend(core.copy_of(deleted, core.dot(*left), core.dot(*first)));
+        }
+        while let Some(head) = next.filter(|_| copies.is_empty())
+            && let Some(run) = core.sequence.find(head).and_then(|place| core.sequence.stretch(place))
+            && run.deleted
+        {
+            let behind = self.inserted_behind(head).into_iter();
+            copies.extend(behind.filter_map(|first| core.copy_of(deleted, core.dot(head), first)));
+            next = (run.first.seq > 1).then(|| run.first.before());
+        }
+        copies
+    }
+
+    /// The first characters of the insertions that were made directly behind a character, except for the one
+    /// that was typed on from it.
+    fn inserted_behind(&self, left: Id) -> Vec<Dot> {
+        let (core, mut found) = (self.core(), Vec::new());
+        // The right neighbour of such an insertion is the previous one, however much has come between them.
+        let mut add_from = |mut next: Option<Id>| {
+            while let Some(id) = next.filter(|id| *id != left.plus(1) && found.len() < MAX_RUNS)
+                && let (Some(origin), right) = core.log.origins(id)
+                && origin == left
+                && !found.contains(&core.dot(id))
+            {
+                found.push(core.dot(id));
+                next = right;
+            }
+        };
+        if let PendingEdit::Insert { first, .. } = self.pending() {
+            add_from(Some(*first));
+        }
+        let mut place = core.sequence.behind(Some(left));
+        for _ in 0..MAX_RUNS {
+            place = core.sequence.settle(place);
+            let Some(next) = core.sequence.id(place).filter(|next| *next != left.plus(1)) else { break };
+            add_from(Some(next));
+            place = core.sequence.behind_run(place, None);
+        }
+        found
     }
 }
 
@@ -75,8 +121,45 @@ impl Core {
             let Op::Insert { text, .. } = op else { return None };
             original.push_str(text);
         }
-        let was_deleted = || self.was_deleted_before(deleted, first) || self.is_deletion_forgotten(deleted);
-        (copy.ends_with(&original) && was_deleted()).then(|| Dot::new(first.replica, first.seq + offset))
+        // The replacement of a longer range deletes it afterwards. Checking for that saves a long search.
+        let is_replacement = || {
+            let end = self.end_of_insertion(first).unwrap_or(first);
+            self.deletes(Span { replica: end.replica, after: end.seq, to: end.seq + 1 }, head)
+        };
+        let was_deleted = |dot| self.was_deleted_before(dot, first) || self.is_deletion_forgotten(dot);
+        let is_copy = copy.ends_with(&original)
+            && !is_replacement()
+            && was_deleted(head)
+            && (offset == 0 || (was_deleted(deleted) && self.was_one_piece(head, deleted, first)?));
+        is_copy.then(|| Dot::new(first.replica, first.seq + offset))
+    }
+
+    /// Whether the author of the insertion `first`, which follows `head`, had put nothing among the characters
+    /// from `head` to `last`. Otherwise an undo would have restored them in several parts.
+    fn was_one_piece(&self, head: Dot, last: Dot, first: Dot) -> Option<bool> {
+        let [head, last, first] =
+            [self.replicas.id(head)?, self.replicas.id(last)?, self.replicas.id(first)?];
+        let separates = |id: Id| {
+            let is_original = id.replica == head.replica && (head.seq..=last.seq).contains(&id.seq);
+            !is_original && id.replica == first.replica && id.seq < first.seq
+        };
+        if self.log.origins(first).1.is_some_and(separates) {
+            return Some(false);
+        }
+        let mut place = self.sequence.find(head.plus(1))?;
+        while let Some(id) = self.sequence.id(place).filter(|id| *id != last) {
+            if separates(id) {
+                return Some(false);
+            }
+            place = self.sequence.settle(self.sequence.behind_run(place, Some(last)));
+        }
+        Some(true)
+    }
+
+    /// The last character of the insertion that contains this one.
+    fn end_of_insertion(&self, character: Dot) -> Option<Dot> {
+        let seq = self.log.inserted_until(self.replicas.id(character)?)?;
+        Some(Dot::new(character.replica, seq))
     }
 
     /// Whether the author of `event` had deleted a character before. Searches the latest operations first.

@@ -38,6 +38,21 @@ impl Text {
         all.into_iter().map(|((pos, visible), _, dot)| (dot, pos, visible)).collect()
     }
 
+    /// The characters before one, deleted or not, from the nearest to the start of the text. It leaves out a
+    /// pending insertion. `None` if the character is not in this text.
+    pub(crate) fn preceding(&self, dot: Dot) -> Option<impl Iterator<Item = Dot>> {
+        let core = self.core();
+        let mut place = core.sequence.find(core.replicas.id(dot)?)?;
+        let runs = std::iter::from_fn(move || {
+            let (start, first) = core.sequence.previous(place, None)?;
+            let len =
+                if place.spot.offset > 0 { place.spot.offset } else { core.sequence.stretch(start)?.len };
+            place = start;
+            Some((0..len as u64).rev().map(move |offset| core.dot(first.plus(offset))))
+        });
+        Some(runs.flatten())
+    }
+
     /// The visible characters of a span, if all of it is here. Costs the runs, and the characters found.
     pub(crate) fn visible_within(&self, span: Span) -> Vec<Dot> {
         let core = self.core();

@@ -59,6 +59,7 @@ fn edit_text(mut text: TextMut<'_>, choices: &mut Choices) {
         6 => text.replace(range, typed),
         7 => text.insert_with(start, typed, [(key, 1)], |_| expand),
         8 | 9 => text.unmark(range, key, expand),
+        11 => text.replace(start..start + 1, typed),
         10 if start == 0 => text.clear(),
         _ => text.mark(range, key, Scalar::Int(choices.one_of(&[1, 2])), expand),
     }

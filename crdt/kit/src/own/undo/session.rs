@@ -1,7 +1,8 @@
 //! [`Session`]: one user edits, undoes and redoes, and each state is compared with a stack of earlier ones.
 
 use crdt::Doc;
-use crdt::doc::{UndoManager, UndoOptions, Value};
+use crdt::doc::{Cursor, UndoManager, UndoOptions, Value};
+use crdt::text::Side;
 
 use super::edits::{Choices, edit};
 
@@ -15,12 +16,16 @@ pub(crate) struct Session {
 /// The value of a document, and each of its strings as rich text.
 type State = (Value, Vec<Option<Value>>);
 
+/// The index of each cursor that existed in a state, if it had one.
+type Positions = Vec<Option<usize>>;
+
 impl Session {
     /// Returns the first difference between the document and the state that it should be in.
     pub(crate) fn run(self, doc: &mut Doc, now: u64) -> Result<(), String> {
         let mut choices = Choices::new(self.seed);
         let manager = UndoManager::new(doc, UndoOptions::default());
-        let mut user = User { states: vec![state(doc)], at: 0, doc, manager, now };
+        let mut user = User { states: Vec::new(), cursors: Vec::new(), at: 0, doc, manager, now };
+        user.remember(&mut choices);
         for _ in 0..self.actions {
             match choices.below(10) {
                 0 => user.undo()?,
@@ -41,7 +46,9 @@ struct User<'a> {
     manager: UndoManager,
     now: u64,
     /// The state before the first step and after each step, including the steps that can be redone.
-    states: Vec<State>,
+    states: Vec<(State, Positions)>,
+    /// The cursors that were taken in those states, oldest first.
+    cursors: Vec<Cursor>,
     /// The index of the state that the document should be in.
     at: usize,
 }
@@ -56,8 +63,28 @@ impl User<'_> {
         if self.manager.undo_steps(self.doc) > self.at {
             self.at += 1;
             self.states.truncate(self.at);
-            self.states.push(state(self.doc));
+            self.cursors.truncate(self.states[self.at - 1].1.len());
+            self.remember(choices);
         }
+    }
+
+    /// Takes a few cursors in each text and list, and pushes the current state.
+    fn remember(&mut self, choices: &mut Choices) {
+        let mut sequences = Vec::new();
+        visit(&mut self.doc.value(), "", &mut |pointer, value| match value {
+            Value::List(list) => sequences.push((pointer.to_owned(), list.len())),
+            _ => sequences.extend(value.as_str().map(|text| (pointer.to_owned(), text.chars().count()))),
+        });
+        for (pointer, len) in sequences {
+            for side in [Side::Before, Side::After] {
+                self.cursors.extend(self.doc.cursor(&pointer, choices.below(len + 1), side));
+            }
+        }
+        self.states.push((state(self.doc), self.positions(self.cursors.len())));
+    }
+
+    fn positions(&self, count: usize) -> Positions {
+        self.cursors[..count].iter().map(|cursor| Some(self.doc.position(cursor)?.1)).collect()
     }
 
     fn undo(&mut self) -> Result<(), String> {
@@ -73,9 +100,9 @@ impl User<'_> {
     }
 
     fn check(&self, after: &str) -> Result<(), String> {
-        let (actual, expected) = (state(self.doc), &self.states[self.at]);
+        let (actual, (expected, positions)) = (state(self.doc), &self.states[self.at]);
         if actual == *expected {
-            return Ok(());
+            return self.check_cursors(after, positions);
         }
         let show = |(value, texts): &State| {
             let texts: Vec<String> = texts.iter().flatten().map(Value::to_string).collect();
@@ -88,29 +115,45 @@ impl User<'_> {
             show(expected)
         ))
     }
+
+    fn check_cursors(&self, after: &str, expected: &Positions) -> Result<(), String> {
+        for ((cursor, is), was) in self.cursors.iter().zip(self.positions(expected.len())).zip(expected) {
+            if is != *was {
+                let (step, value) = (self.at, self.doc.value());
+                return Err(format!(
+                    "after {after} to step {step}, {cursor:?} is at {is:?}, not {was:?}, in {value}"
+                ));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// What the user sees. The ids of tree nodes are left out, because a restored node has a new one.
 pub(super) fn state(doc: &Doc) -> State {
     let (mut value, mut texts) = (doc.value(), Vec::new());
-    visit(doc, &mut value, "", &mut texts);
+    visit(&mut value, "", &mut |pointer, value| match value {
+        Value::Map(map) => _ = map.remove("id"),
+        _ if value.as_str().is_some_and(|text| !text.is_empty()) => texts.push(doc.to_delta(pointer)),
+        _ => {}
+    });
     (value, texts)
 }
 
-fn visit(doc: &Doc, value: &mut Value, pointer: &str, texts: &mut Vec<Option<Value>>) {
+/// Calls `f` with a value and with everything in it, each with its pointer.
+fn visit(value: &mut Value, pointer: &str, f: &mut dyn FnMut(&str, &mut Value)) {
+    f(pointer, value);
     match value {
         Value::Map(map) => {
-            map.remove("id");
             for (key, value) in map {
-                visit(doc, value, &format!("{pointer}/{key}"), texts);
+                visit(value, &format!("{pointer}/{key}"), f);
             }
         }
         Value::List(list) => {
             for (index, value) in list.iter_mut().enumerate() {
-                visit(doc, value, &format!("{pointer}/{index}"), texts);
+                visit(value, &format!("{pointer}/{index}"), f);
             }
         }
-        _ if value.as_str().is_some_and(|text| !text.is_empty()) => texts.push(doc.to_delta(pointer)),
         _ => {}
     }
 }
