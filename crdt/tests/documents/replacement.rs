@@ -213,6 +213,34 @@ fn two_replicas_that_undo_their_replacements_restore_the_value_once() {
 }
 
 #[test]
+fn undoing_the_creation_of_a_record_leaves_no_part_of_it() {
+    #[derive(Serialize)]
+    struct Card {
+        title: &'static str,
+        done: bool,
+    }
+    let (mut a, mut b) = pair(|tx| tx.list("l").push(1));
+    let (card, mut undo) =
+        (Card { title: "tea", done: false }, UndoManager::new(&mut a, UndoOptions::default()));
+    for path in ["/reconciled", "/l/-"] {
+        a.transact(1, |tx| tx.reconcile(path, &card)).unwrap();
+    }
+    a.transact(1, |tx| tx.put_value("/put", &card)).unwrap();
+    let created = sync(&mut a, &mut b);
+    let mut their_undo = UndoManager::new(&mut b, UndoOptions::default());
+    for path in ["/reconciled/done", "/put/done", "/l/1/done"] {
+        b.transact(2, |tx| tx.put_value(path, &true)).unwrap();
+    }
+    b.transact(2, |tx| tx.list("l").move_to(1, 0));
+    undo.undo(&mut a, 3);
+    assert_eq!(sync(&mut a, &mut b), r#"{"l":[1]}"#);
+    their_undo.undo(&mut b, 3);
+    assert_eq!(sync(&mut a, &mut b), r#"{"l":[1]}"#);
+    undo.redo(&mut a, 4);
+    assert_eq!(sync(&mut a, &mut b), created);
+}
+
+#[test]
 fn undo_restores_a_plain_value_that_has_won() {
     let drops: [fn(&mut Tx<'_>); 3] =
         [|tx| tx.remove("k"), |tx| tx.delete("k"), |tx| tx.map("k").delete("x")];

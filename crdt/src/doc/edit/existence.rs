@@ -111,6 +111,24 @@ impl Place<'_> {
         self.renew(key, self.replacing(key));
     }
 
+    /// Makes an undo delete the record that is about to be created under a key of this map. Removing only its
+    /// fields would leave those that others have edited.
+    #[cfg(feature = "serde")]
+    pub(in crate::doc) fn delete_key_on_undo(&mut self, key: &str) {
+        self.undoable(|map| {
+            Existence::restore_key(map.doc, &map.path, &map.doc.current_name(&map.path, key))
+        });
+    }
+
+    /// Makes an undo delete the element that was just inserted into this list, instead of removing it.
+    #[cfg(feature = "serde")]
+    pub(in crate::doc) fn delete_element_on_undo(&mut self, index: usize) {
+        self.undoable(|list| {
+            let tombstone = Key::item(list.doc.element(&list.path, index)?, ContainerType::Deleted);
+            Some(Existence::DeleteElement.at(list.path.child(tombstone)))
+        });
+    }
+
     /// The generation for a replacement of the value of a key of this map.
     fn replacing(&self, key: &str) -> Generation {
         let mut stamp = self.stamp;

@@ -59,7 +59,12 @@ impl Doc {
             if let Some(name) = key.name.as_str().filter(|_| key.ty != ContainerType::Generation) {
                 let (current, then) = (Generation::current(children, name), key.name.generation());
                 if current != then && current.continues(then) {
-                    key.name = Name::in_generation(name, current);
+                    let restored = Name::in_generation(name, current);
+                    // If another replica's undo has left the key empty, an edit would create part of a value.
+                    let is_own = current.replacement().is_some_and(|(_, author)| author == self.author);
+                    if is_own || self.first_visible(&now, &restored).is_some() {
+                        key.name = restored;
+                    }
                 }
             }
             children = children.and_then(|children| children.get(&key)?.children());

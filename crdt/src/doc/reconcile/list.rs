@@ -6,8 +6,15 @@ use crate::doc::convert::node::{ListKind, Node, ScalarKind};
 use crate::doc::path::{ContainerType, Name, Path};
 use crate::doc::{Doc, ListMut, Scalar, Value};
 
-/// Inserts a new element.
+/// Inserts a new element into an existing list.
 pub(super) fn insert(list: &mut ListMut<'_>, index: usize, new: &Node) {
+    create(list, index, new);
+    if new.as_scalar().is_none() {
+        list.0.delete_element_on_undo(index);
+    }
+}
+
+fn create(list: &mut ListMut<'_>, index: usize, new: &Node) {
     match new {
         Node::Scalar(Scalar::Str(text), ScalarKind::Text) => list.insert_text(index).insert(0, text),
         Node::Scalar(scalar, _) => list.insert(index, scalar.clone()),
@@ -19,7 +26,7 @@ pub(super) fn insert(list: &mut ListMut<'_>, index: usize, new: &Node) {
 /// Fills an empty list.
 pub(super) fn fill(list: &mut ListMut<'_>, items: &[Node]) {
     for (index, item) in items.iter().enumerate() {
-        insert(list, index, item);
+        create(list, index, item);
     }
 }
 

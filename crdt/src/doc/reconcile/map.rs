@@ -34,16 +34,24 @@ pub(super) fn fill(map: &mut MapMut<'_>, entries: &Entries) {
 
 /// Writes a value under a key that shows nothing, and at which other replicas may create a value too.
 pub(super) fn create_shared(map: &mut MapMut<'_>, key: &str, new: &Node) {
+    create_shared_part(map, key, new, false);
+}
+
+fn create_shared_part(map: &mut MapMut<'_>, key: &str, new: &Node, is_in_struct: bool) {
     if new.is_indivisible() {
         return replace(map, key, new);
     }
     // Tombstones may be left under the key.
     map.delete(key);
     match new {
-        Node::Map(entries, ..) if !entries.is_empty() => {
+        Node::Map(entries, absent, _) if !entries.is_empty() => {
+            let is_struct = matches!(absent, Absent::Keep { .. });
+            if is_struct && !is_in_struct {
+                map.0.delete_key_on_undo(key);
+            }
             let mut inner = map.map(key);
             for (key, new) in entries {
-                create_shared(&mut inner, key, new);
+                create_shared_part(&mut inner, key, new, is_in_struct || is_struct);
             }
         }
         _ => create(map, key, new),

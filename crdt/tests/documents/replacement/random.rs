@@ -80,7 +80,7 @@ impl Record {
             untagged: untagged(n),
             tuple: (external(n / 2), (adjacent(n / 2), n)),
             enums: Vec::new(),
-            note: (n % 3 > 0).then(|| "ab".repeat(usize::from(n % 4))),
+            note: (!n.is_multiple_of(3)).then(|| "ab".repeat(usize::from(n % 4))),
             child: None,
             skipped: None,
             list: Vec::new(),
@@ -92,7 +92,7 @@ impl Record {
     fn change(&mut self, choices: &mut Choices) {
         let (what, n) = (choices.below(12), choices.below(256) as u8);
         let (new, index) = (Record::new(n), usize::from(n) % self.list.len().max(1));
-        let optional = (n % 3 > 0).then(|| Box::new(new.clone()));
+        let optional = (!n.is_multiple_of(3)).then(|| Box::new(new.clone()));
         match what {
             0 | 1 => {
                 let Record { id, enums, child, skipped, list, map, .. } = self.clone();
