@@ -105,9 +105,20 @@ impl Spec for Typed {
                     all.push((event, dot, op));
                 }
             };
-            range.clone().for_each(|_| done(text.delete(range.start), &mut text));
-            for (n, value) in typed.chars().enumerate() {
-                done(Some(text.insert(range.start + n, value)), &mut text);
+            // New text goes behind the first replaced character. If that is the only one and the new text
+            // starts with it, it stays.
+            let first = text.text().chars().nth(range.start).filter(|_| !range.is_empty());
+            let stays = range.len() == 1 && first == typed.chars().next();
+            let mut at = range.start + usize::from(first.is_some());
+            for value in typed.chars().skip(usize::from(stays)) {
+                done(Some(text.insert(at, value)), &mut text);
+                at += 1;
+            }
+            for _ in 1..range.len() {
+                done(text.delete(at), &mut text);
+            }
+            if first.is_some() && !stays {
+                done(text.delete(range.start), &mut text);
             }
         }
         let mut text = FugueMax::new();

@@ -10,7 +10,7 @@ use crate::doc::path::point;
 /// # use crdt::{Doc, ReplicaId};
 /// use crdt::doc::ValueErrorKind;
 /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-/// let error = doc.transact(0, |tx| tx.put_value("/sizes", &[1, u64::MAX])).unwrap_err();
+/// let error = doc.transact(0, |tx| tx.put_value("/sizes", &[1, i128::MIN])).unwrap_err();
 /// assert_eq!(error.path(), "/sizes/1");
 /// assert!(matches!(error.kind(), ValueErrorKind::IntegerOutOfRange(_)));
 /// assert_eq!(doc.get("/sizes"), None);
