@@ -105,6 +105,14 @@ impl<'a> Tx<'a> {
 
     /// The place of an earlier edit, which follows keys that were deleted and restored since.
     pub(super) fn place(&mut self, path: &Path) -> Place<'_> {
+        // An undo may restore a container next to a plain value that overrides a concurrent replacement. The key
+        // then shows that replacement, which needs a patch.
+        let Doc { observers, root, .. } = &mut *self.0.0.doc;
+        if let Some(recorder) = observers.recorder_mut() {
+            for depth in 1..=path.depth() {
+                recorder.generation(&Path::from(&path.keys()[..depth]), root);
+            }
+        }
         Place { path: self.0.0.doc.current_path(path), ..self.0.0.here() }
     }
 }
