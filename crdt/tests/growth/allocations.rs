@@ -1,29 +1,18 @@
-//! Typing asks for no memory: a keystroke goes where there is room, and room is made for many at a time. An edit of a long
-//! list or log asks for as much as one of a short one. And so do bytes that say little.
-#![allow(clippy::unwrap_used)] // a test may
-
-use std::alloc::System;
+//! Typing rarely allocates, an edit allocates no more in a large container than in a small one, and short input
+//! cannot cause large allocations.
 
 use crdt::doc::{Tx, UndoManager, UndoOptions};
 use crdt::tree::Position;
 use crdt::yjs::{Awareness, Message, YjsDoc};
 use crdt::{Delta, Doc, Dot, ReplicaId, Replicated, Span};
-use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 
-#[global_allocator]
-static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+use crate::cost::{assert_flat, cost};
 
 const KEYSTROKES: usize = 10_000;
 
 /// In how many of the keystrokes something was allocated or grew.
 fn allocating(mut keystroke: impl FnMut(usize)) -> usize {
-    let allocates = |n: &usize| {
-        let region = Region::new(ALLOCATOR);
-        keystroke(*n);
-        let change = region.change();
-        change.allocations + change.reallocations > 0
-    };
-    (0..KEYSTROKES).filter(allocates).count()
+    (0..KEYSTROKES).filter(|n| cost(|| keystroke(*n)).allocations > 0).count()
 }
 
 fn typing(doc: &mut Doc, pos: usize) -> usize {
@@ -45,16 +34,7 @@ fn check(who: &str, doc: &mut Doc) {
     }
 }
 
-// One test: the allocator counts what all threads ask for.
 #[test]
-fn edits_ask_for_little_memory() {
-    one_keystroke_in_a_hundred_allocates_at_most();
-    an_edit_of_a_list_asks_for_as_much_however_long_it_is();
-    an_edit_of_a_tree_asks_for_as_much_however_many_nodes_it_has();
-    what_a_client_of_yjs_sends_takes_what_it_is_worth();
-    try_transact_does_not_copy_the_document_for_each_edit();
-}
-
 fn try_transact_does_not_copy_the_document_for_each_edit() {
     let add_record = |tx: &mut Tx<'_>, n: i64| {
         tx.list("records").push_map().text("body").insert(0, "hello");
@@ -64,26 +44,23 @@ fn try_transact_does_not_copy_the_document_for_each_edit() {
         tx.log("log").append(n);
         tx.text("note").insert(0, "a");
     };
-    let [small, large] = [500, 8_000].map(|records| {
+    let filled = |records: usize| {
         let mut doc = Doc::new(ReplicaId::from_u128(1));
-        doc.transact(0, |tx| (0..records).for_each(|n| add_record(tx, n)));
-        let mut bytes = Vec::new();
-        for n in records..records + 51 {
-            let region = Region::new(ALLOCATOR);
-            let edit = |tx: &mut Tx<'_>| {
-                add_record(tx, n);
-                Ok::<(), ()>(())
-            };
-            doc.try_transact(0, edit).unwrap();
-            bytes.push(region.change().bytes_allocated);
-        }
-        *bytes.select_nth_unstable(25).1
+        doc.transact(0, |tx| (0..records as i64).for_each(|n| add_record(tx, n)));
+        doc
+    };
+    assert_flat("try_transact", 500, filled, |doc, n| {
+        let edit = |tx: &mut Tx<'_>| {
+            add_record(tx, 10_000 + n as i64);
+            Ok::<(), ()>(())
+        };
+        doc.try_transact(0, edit).unwrap();
     });
-    assert!(large <= 2 * small, "{small} bytes for each edit, but {large} in a document 16 times as large");
 }
 
 /// Messages and items of a byte or two, each of which took a hundred: one frame could cost gigabytes.
-fn what_a_client_of_yjs_sends_takes_what_it_is_worth() {
+#[test]
+fn yjs_input_allocates_in_proportion_to_its_size() {
     const MANY: usize = 1 << 21;
     let items = [0, 1].repeat(MANY); // one event each, of which nothing is left
     let body = [&[1], &*items].concat();
@@ -94,20 +71,20 @@ fn what_a_client_of_yjs_sends_takes_what_it_is_worth() {
     // As many times null in an array.
     let values = [&[1, 1, 12, 0, 8, 1, 1, b'a', 0x80, 0x80, 0x80, 1], &*[126].repeat(MANY), &[0]].concat();
     let mut docs = [1, 2].map(|id| YjsDoc::new(ReplicaId::from_u128(id)));
-    let region = Region::new(ALLOCATOR);
-    assert!(docs[0].take(&update).unwrap());
-    docs[1].apply(&delta).unwrap();
-    assert!(Message::read(&frame).is_err());
-    let asked = region.change().bytes_allocated;
+    let receive = || {
+        assert!(docs[0].take(&update).unwrap());
+        docs[1].apply(&delta).unwrap();
+        assert!(Message::read(&frame).is_err());
+    };
+    let asked = cost(receive).bytes as usize;
     assert!(asked < 8 * MANY, "{asked} bytes");
-    let region = Region::new(ALLOCATOR);
-    assert!(YjsDoc::new(ReplicaId::from_u128(3)).take(&values).unwrap());
-    let asked = region.change().bytes_allocated;
+    let asked = cost(|| assert!(YjsDoc::new(ReplicaId::from_u128(3)).take(&values).unwrap())).bytes as usize;
     assert!(asked < 8 * MANY, "{asked} bytes for values");
     assert_eq!(docs.map(|doc| doc.version().total()), [MANY as u64; 2]);
 }
 
-fn one_keystroke_in_a_hundred_allocates_at_most() {
+#[test]
+fn at_most_one_keystroke_in_a_hundred_allocates() {
     let mut alone = Doc::new(ReplicaId::from_u128(1));
     alone.transact(0, |tx| tx.text("note").insert(0, &"hello, world. ".repeat(1000)));
 
@@ -128,15 +105,13 @@ fn one_keystroke_in_a_hundred_allocates_at_most() {
     // Who listens is given a change with each keystroke: a path, the text, and the lists that they are in.
     let mut heard = Doc::new(ReplicaId::from_u128(3));
     let _listens = heard.subscribe(|change| assert_eq!(change.patches.len(), 1));
-    let region = Region::new(ALLOCATOR);
-    typing(&mut heard, 0);
-    let change = region.change();
-    let each = (change.allocations + change.reallocations) as f64 / KEYSTROKES as f64;
+    let each = cost(|| _ = typing(&mut heard, 0)).allocations as f64 / KEYSTROKES as f64;
     assert!(each <= 7.5, "{each} allocations for each keystroke that somebody hears of");
 }
 
 /// What somebody hears of a list or a log, and can undo, was found by copying it before and after each edit.
-fn an_edit_of_a_list_asks_for_as_much_however_long_it_is() {
+#[test]
+fn a_list_edit_allocates_no_more_in_a_long_list() {
     let fill = |doc: &mut Doc, len| {
         doc.transact(0, |tx| (0..len).for_each(|n| tx.list("l").push(n)));
         doc.transact(0, |tx| (0..len).for_each(|n| tx.log("log").append(n)));
@@ -149,7 +124,8 @@ fn an_edit_of_a_list_asks_for_as_much_however_long_it_is() {
 }
 
 /// So was what somebody hears of a tree, so that to build an outline node by node took the square of its length.
-fn an_edit_of_a_tree_asks_for_as_much_however_many_nodes_it_has() {
+#[test]
+fn a_tree_edit_allocates_no_more_in_a_large_tree() {
     let fill = |doc: &mut Doc, len| {
         doc.transact(0, |tx| {
             let mut tree = tx.tree("t");
@@ -185,13 +161,9 @@ fn asks_for_as_much_however_much_there_is(
             .map(|doc| doc.subscribe(move |change| assert_eq!(change.patches.len(), patches)));
         let mut bytes = [Vec::new(), Vec::new()];
         for n in 0..51 {
-            let region = Region::new(ALLOCATOR);
-            here.transact(n, |tx| edit(tx, n));
-            bytes[0].push(region.change().bytes_allocated);
+            bytes[0].push(cost(|| here.transact(n, |tx| edit(tx, n))).bytes);
             let delta = here.delta_since(there.version());
-            let region = Region::new(ALLOCATOR);
-            there.apply(&delta).unwrap();
-            bytes[1].push(region.change().bytes_allocated);
+            bytes[1].push(cost(|| _ = there.apply(&delta).unwrap()).bytes);
         }
         // Now and then room is made for many more.
         bytes.map(|mut all| *all.select_nth_unstable(25).1)

@@ -1,0 +1,7 @@
+//! Tests of what edits cost in large or old documents. They count allocations, which are the same in every
+//! run, instead of measuring time. The allocator counts each thread separately, so the tests run in parallel.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
+
+mod allocations;
+
+mod cost;
