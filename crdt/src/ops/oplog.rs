@@ -84,6 +84,12 @@ pub trait PureOp: Clone + PartialEq + Debug {
     /// Returns `true` if `newer`, whose author had seen this operation, makes this operation redundant.
     fn is_overridden_by(&self, newer: &Self) -> bool;
 
+    /// Returns `true` if this operation makes no earlier one redundant, so that the log need not be searched
+    /// when it is applied. Returning `false` is always correct.
+    fn overrides_nothing(&self) -> bool {
+        false
+    }
+
     /// Returns `true` if the only effect of this operation is to override earlier ones, so that the log need
     /// not store it.
     fn is_done_at_once(&self) -> bool {
@@ -298,8 +304,10 @@ impl<O: PureOp> PoLog<O> {
 
     fn deliver(&mut self, op: Tagged<O>) {
         self.clock.observe(op.stamp);
-        self.stable.retain(|old| !old.is_overridden_by(&op.op));
-        self.ops.retain(|dot, (_, old)| !(op.past.contains(*dot) && old.is_overridden_by(&op.op)));
+        if !op.op.overrides_nothing() {
+            self.stable.retain(|old| !old.is_overridden_by(&op.op));
+            self.ops.retain(|dot, (_, old)| !(old.is_overridden_by(&op.op) && op.past.contains(*dot)));
+        }
         if !op.op.is_done_at_once() {
             self.ops.insert(op.dot, (op.stamp, op.op));
         }
@@ -344,6 +352,10 @@ impl PureOp for Add {
 
     fn is_overridden_by(&self, _: &Self) -> bool {
         false
+    }
+
+    fn overrides_nothing(&self) -> bool {
+        true
     }
 
     fn eval<'a>(ops: impl Iterator<Item = &'a Self>) -> i64 {
@@ -666,6 +678,10 @@ impl<T: Clone + PartialEq + Debug> PureOp for Append<T> {
 
     fn is_overridden_by(&self, _: &Self) -> bool {
         false
+    }
+
+    fn overrides_nothing(&self) -> bool {
+        true
     }
 
     fn eval<'a>(ops: impl Iterator<Item = &'a Self>) -> Vec<T>

@@ -17,8 +17,10 @@ use crate::sync::MAX_TRANSFER;
 
 /// No snapshot is written for fewer bytes of edits than this.
 const MIN_EDIT_BYTES: usize = 16 << 10;
-/// A larger state gets no snapshot, which leaves room for the version that a snapshot lists.
-const MAX_SNAPSHOT_BYTES: usize = MAX_TRANSFER - (4 << 20);
+/// The room that a transfer keeps free for the version that a snapshot lists: this much for each writer, and
+/// at least [`MIN_VERSION_BYTES`]. A state that does not fit in the rest gets no snapshot.
+const VERSION_BYTES_PER_WRITER: usize = 40;
+const MIN_VERSION_BYTES: usize = 4 << 20;
 
 /// The handle through which an edit reads and changes an operation-based document.
 ///
@@ -50,7 +52,7 @@ impl<O: PureOp> Ops<O> {
     /// # Ok::<(), crdt::typed::TypeError>(())
     /// ```
     pub fn apply(&mut self, op: O) {
-        self.applied.push(self.log.apply(self.now_ms, op));
+        self.applied.push(self.log.apply_in_order(self.now_ms, op));
     }
 
     /// The current value, including the operations of this edit.
@@ -97,13 +99,29 @@ impl<R> Prepared<'_, R> {
         self.spends_rights
     }
 
+    /// The result of the edit's closure, which may tell whether to commit it.
+    ///
+    /// ```
+    /// use crdt::counter::BoundedCounter;
+    /// # let mut doc = crdt::typed::TypedDoc::new(crdt::ReplicaId::from_u128(1));
+    /// let sale = doc.prepare(0, |stock: &mut BoundedCounter, cx| stock.take(1, cx))?;
+    /// assert!(sale.result().is_err());
+    /// # Ok::<(), crdt::typed::TypeError>(())
+    /// ```
+    pub fn result(&self) -> &R {
+        &self.result
+    }
+
     /// Adds the edit to the document, and returns the result of its closure.
     pub fn commit(self) -> R {
         let Prepared { doc, now_ms, type_name, state, entry, result, .. } = self;
         if let Some((form, payload)) = entry {
             doc.log.append(doc.author, now_ms, &type_name, form, payload);
         }
-        doc.keep_view(View { version: doc.log.version().clone(), state });
+        // Until the first entry the type is open, and one Rust type may stand for several type names.
+        if doc.type_name().is_some() {
+            doc.keep_view(View { version: doc.log.version().clone(), state });
+        }
         result
     }
 }
@@ -187,6 +205,29 @@ impl TypedDoc {
     where
         O: PureOp + Encode + Decode + Send + 'static,
     {
+        self.prepare_ops(now_ms, edit).map(Prepared::commit)
+    }
+
+    /// Runs an edit like [`update_ops`](Self::update_ops), and lets the caller decide whether to keep it.
+    ///
+    /// # Errors
+    /// See [`TypeError`].
+    ///
+    /// ```
+    /// use crdt::oplog::{Add, PoLog};
+    /// # let mut doc = crdt::typed::TypedDoc::new(crdt::ReplicaId::from_u128(1));
+    /// drop(doc.prepare_ops(0, |ops| ops.apply(Add(2)))?);
+    /// assert_eq!(doc.view(PoLog::<Add>::value)?, 0);
+    /// # Ok::<(), crdt::typed::TypeError>(())
+    /// ```
+    pub fn prepare_ops<O, R>(
+        &mut self,
+        now_ms: u64,
+        edit: impl FnOnce(&mut Ops<O>) -> R,
+    ) -> Result<Prepared<'_, R>, TypeError>
+    where
+        O: PureOp + Encode + Decode + Send + 'static,
+    {
         let mut ops = Ops { log: *self.take_state::<PoLog<O>>()?, now_ms, applied: Vec::new() };
         ops.log.set_author(self.author);
         let result = edit(&mut ops);
@@ -194,7 +235,7 @@ impl TypedDoc {
         if let Some(payload) = &payload {
             from_bytes::<Batch<O>>(payload).map_err(TypeError::Unencodable)?;
         }
-        self.finish::<PoLog<O>, R>(now_ms, Box::new(ops.log), payload, result).map(Prepared::commit)
+        self.finish::<PoLog<O>, R>(now_ms, Box::new(ops.log), payload, result)
     }
 
     /// Chooses the entry for an edit that has led to `state`: its payload, or a snapshot that includes it.
@@ -225,8 +266,10 @@ impl TypedDoc {
             return None;
         }
         // A snapshot destroys the edits that it replaces, so it is decoded once before it is trusted.
-        let snapshot = Some(state.snapshot())
-            .filter(|bytes| bytes.len() <= MAX_SNAPSHOT_BYTES && S::empty().join_snapshot(bytes).is_ok());
+        let version_bytes = (self.log.version().len() * VERSION_BYTES_PER_WRITER).max(MIN_VERSION_BYTES);
+        let snapshot = Some(state.snapshot()).filter(|bytes| {
+            bytes.len() + version_bytes <= MAX_TRANSFER && S::empty().join_snapshot(bytes).is_ok()
+        });
         self.retry_snapshot_at = if snapshot.is_some() { 0 } else { self.log.edit_bytes().saturating_mul(2) };
         snapshot
     }

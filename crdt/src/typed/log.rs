@@ -180,7 +180,9 @@ impl Replicated for OpaqueLog {
     }
 
     fn is_behind(&self, since: &VersionVector) -> bool {
-        !since.covers(&self.horizon)
+        // Comparing with the horizon itself would visit every writer, whereas `since` is usually close to the
+        // current version.
+        self.version.since(since).any(|span| span.after < self.horizon.get(span.replica))
     }
 
     fn step(&self, since: &VersionVector, events: u64) -> VersionVector {

@@ -405,3 +405,27 @@ fn rights_belong_to_a_site_whichever_of_its_ids_spends_them() {
     let left = other.view(|stock: &BoundedCounter| (stock.get(), sites.map(|site| stock.site_rights(site))));
     assert_eq!(left, Ok((1, [1, 0])));
 }
+
+/// Each operation listed every past writer in its causal past.
+#[test]
+fn the_size_of_an_edit_does_not_depend_on_past_writers() {
+    use crdt::oplog::LwwWrite;
+    let edits: [fn(&mut TypedDoc); 3] = [
+        |doc| add(doc, 0, 1),
+        |doc| doc.update_ops(0, |ops| ops.apply(Add(1))).unwrap(),
+        |doc| doc.update_ops(0, |ops| ops.apply(LwwWrite(7_u8))).unwrap(),
+    ];
+    for edit in edits {
+        let (mut doc, mut sizes) = (TypedDoc::new(id(0)), Vec::new());
+        for writer in 0..1_000 {
+            let before = doc.version().clone();
+            doc.set_author(id(writer));
+            edit(&mut doc);
+            sizes.push(doc.delta_since(&before).to_bytes().len());
+        }
+        // The few large entries are snapshots.
+        let large = sizes.iter().filter(|size| **size > 150).count();
+        let mean = sizes.iter().sum::<usize>() / sizes.len();
+        assert!(large < 10 && mean < 250, "{large} large entries, and {mean} bytes on average");
+    }
+}

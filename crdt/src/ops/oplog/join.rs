@@ -1,13 +1,36 @@
-//! Joins two logs that were never compacted, so that a saved log can stand in for its operations.
+//! What a typed document needs of a log: operations with a short causal past, and a join of two logs that were
+//! never compacted, so that a saved log can stand in for its operations.
 
 use super::{PoLog, PureOp};
-use crate::clock::id::ReplicaId;
-use crate::ops::causal::CausalBuffer;
+use crate::clock::id::{Dot, ReplicaId};
+use crate::clock::version::VersionVector;
+use crate::ops::causal::{CausalBuffer, Tagged};
+use crate::traits::OpCrdt;
 
 impl<O: PureOp> PoLog<O> {
     /// Writes as `author` from now on.
     pub(crate) fn set_author(&mut self, author: ReplicaId) {
         self.author = author;
+    }
+
+    /// Like [`apply`](Self::apply), for a transport that delivers in causal order by itself.
+    ///
+    /// The causal past lists only the author's previous operation and those that the new one overrides, so
+    /// its size does not depend on the number of writers. The effect is the same everywhere: an operation that
+    /// this log has seen but no longer holds is also gone from a receiver's log by then.
+    pub(crate) fn apply_in_order(&mut self, now_ms: u64, op: O) -> Tagged<O> {
+        let previous = self.version().get(self.author);
+        let mut past = VersionVector::new();
+        if !op.overrides_nothing() {
+            let overridden = self.ops.iter().filter(|(_, (_, old))| old.is_overridden_by(&op));
+            past = overridden.map(|(dot, _)| (dot.replica, dot.seq)).collect();
+        }
+        past.advance(self.author, previous);
+        let dot = Dot::new(self.author, previous + 1);
+        let tagged = Tagged { dot, past, stamp: self.clock.clone().tick(now_ms), op };
+        let delivered = self.effect(&tagged);
+        debug_assert!(delivered.is_ok(), "a local operation has no missing dependencies");
+        tagged
     }
 
     /// Whether some operations have lost their ids to [`compact`](Self::compact).

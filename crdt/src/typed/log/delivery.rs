@@ -91,14 +91,15 @@ impl Plan {
             self.reached.advance(dot.replica, dot.seq);
             self.order.push((dot, snapshot));
         }
-        // Each edit comes with the number of its dependencies that are known to be met, so that one with
-        // thousands of them does not check them all each time it is woken.
-        let mut ready: Vec<_> = edits.into_iter().rev().map(|(dot, edit)| (dot, edit, 0)).collect();
-        let mut blocked: BTreeMap<Dot, Vec<(Dot, Entry, usize)>> = BTreeMap::new();
-        while let Some((dot, edit, met)) = ready.pop() {
-            let missing = edit.past(dot).enumerate().skip(met).find(|(_, dot)| !self.reached.contains(*dot));
-            if let Some((met, missing)) = missing {
-                blocked.entry(missing).or_default().push((dot, edit, met));
+        // Each edit comes with the dependencies that are not known to be met, so that one with thousands of
+        // them does not check them all each time it is woken.
+        let with_past = |(dot, edit): (Dot, Entry)| (dot, edit.past(dot).collect(), edit);
+        let mut ready: Vec<(Dot, Vec<Dot>, Entry)> = edits.into_iter().rev().map(with_past).collect();
+        let mut blocked: BTreeMap<Dot, Vec<_>> = BTreeMap::new();
+        while let Some((dot, mut unmet, edit)) = ready.pop() {
+            while unmet.pop_if(|earlier| self.reached.contains(*earlier)).is_some() {}
+            if let Some(&missing) = unmet.last() {
+                blocked.entry(missing).or_default().push((dot, unmet, edit));
             } else {
                 self.reached.advance(dot.replica, dot.seq);
                 self.order.push((dot, edit));
