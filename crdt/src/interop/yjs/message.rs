@@ -10,9 +10,9 @@ use crate::sync::MAX_CLIENTS;
 
 use super::block;
 
-/// How many messages a frame may have, and clients that they name, all together: the state of the largest document, and as many
-/// again. Each takes some bytes here, and may take one there.
-const MAX_PARTS: usize = 2 * MAX_CLIENTS;
+/// How many messages and awareness states a frame may have together. Each takes dozens of bytes in memory, and
+/// may take one in the frame.
+const MAX_PARTS: usize = 1 << 17;
 
 /// The awareness (presence) state of one client, such as its cursor position. It is sent to all other clients
 /// and never stored.
@@ -89,12 +89,13 @@ impl<'a> Message<'a> {
     /// ```
     pub fn read(frame: &'a [u8]) -> Result<Vec<Self>, DecodeError> {
         let (mut r, mut messages) = (Reader::new(frame, &[]), Vec::new());
-        let mut room = Budget(MAX_PARTS);
+        let mut room = Budget { left: MAX_PARTS, what: "messages and clients in a frame" };
+        let mut writers = Budget { left: MAX_CLIENTS, what: "clients in the state vectors of a frame" };
         while r.remaining() > 0 {
             room.take(1, &r)?;
             messages.push(match r.u64()? {
                 0 => match r.u64()? {
-                    0 => Message::Ask(version(r.bytes()?, &mut room)?),
+                    0 => Message::Ask(version(r.bytes()?, &mut writers)?),
                     1 => Message::Answer(r.bytes()?.into()),
                     2 => Message::Update(r.bytes()?.into()),
                     _ => break,
@@ -202,12 +203,15 @@ impl<'a> Hocuspocus<'a> {
     }
 }
 
-/// How many parts a frame may still have.
-struct Budget(usize);
+/// How many parts of one kind a frame may still have.
+struct Budget {
+    left: usize,
+    what: &'static str,
+}
 
 impl Budget {
     fn take(&mut self, parts: usize, r: &Reader<'_>) -> Result<usize, DecodeError> {
-        self.0 = self.0.checked_sub(parts).ok_or_else(|| r.limit("messages and clients in a frame"))?;
+        self.left = self.left.checked_sub(parts).ok_or_else(|| r.limit(self.what))?;
         Ok(parts)
     }
 }

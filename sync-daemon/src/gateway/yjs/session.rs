@@ -163,7 +163,7 @@ impl Session {
         if self.asks || !has.covers(since) {
             return Err(Behind);
         }
-        has.merge(until);
+        include(has, until);
         Ok(true)
     }
 
@@ -192,7 +192,7 @@ impl Session {
     pub(super) fn sent(&mut self, Difference { until, .. }: Difference) {
         self.asks = false;
         match &mut self.has {
-            Some(has) if has.len() <= until.len().max(MAX_AHEAD) => has.merge(&until),
+            Some(has) if has.len() <= until.len().max(MAX_AHEAD) => include(has, &until),
             has => *has = Some(until),
         }
     }
@@ -328,6 +328,18 @@ impl Session {
         };
         Some(Difference { message, until: doc.version().clone() })
     }
+}
+
+/// Adds a version of the document to the version that a client has.
+///
+/// The result starts as a clone of `until`, so it shares its structure with the document's version. Comparing
+/// the two then costs only their difference, whereas a decoded state vector is compared writer by writer.
+fn include(has: &mut VersionVector, until: &VersionVector) {
+    let mut both = until.clone();
+    for ahead in has.since(until) {
+        both.advance(ahead.replica, ahead.to);
+    }
+    *has = both;
 }
 
 /// Whether the document has everything in an update from a client that may not write.
