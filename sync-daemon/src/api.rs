@@ -15,6 +15,7 @@
 #[cfg(any(feature = "cli", test))]
 #[doc(hidden)] // for the program, tests and benchmarks
 pub mod client;
+mod command;
 pub(crate) mod docs;
 mod health;
 mod metrics;
@@ -38,8 +39,9 @@ use crate::net::admission::Admission;
 use crate::net::listener::ConnectionSlot;
 use crate::peer::WeakPeer;
 use Auth::{Optional, ReadAll, Token};
-use Method::{Any, Delete, Get};
+use Method::{Any, Delete, Get, Post};
 use Path::{Endpoint, Exact, Prefix};
+use command::RecentCommands;
 use policy::Policy;
 pub(crate) use request::Request;
 use response::{Response, text};
@@ -53,6 +55,7 @@ const ROUTES: &[Route] = &[
     route(Get, Exact("/v1/status"), ReadAll, |r| status::get(r).boxed()),
     route(Get, Prefix("/v1/doc/"), Token, |r| docs::get(r).boxed()),
     route(Delete, Prefix("/v1/doc/"), Token, |r| docs::delete(r).boxed()),
+    route(Post, Prefix(crate::command::ROUTE), Token, |r| command::post(r).boxed()),
     // WebSocket endpoints. The gateways check tokens themselves, to refuse a client in its own protocol.
     route(Any, Endpoint("/sync"), Token, |r| sync::connect(r).boxed()),
     route(Any, Endpoint("/automerge-repo"), Optional, |r| gateway::connect_automerge_repo(r).boxed()),
@@ -77,6 +80,7 @@ const fn route(method: Method, path: Path, auth: Auth, handler: Handler) -> Rout
 enum Method {
     /// `GET` or `HEAD`.
     Get,
+    Post,
     Delete,
     Any,
 }
@@ -85,6 +89,7 @@ impl Method {
     fn matches(self, method: &hyper::Method) -> bool {
         match self {
             Get => method == hyper::Method::GET || method == hyper::Method::HEAD,
+            Post => method == hyper::Method::POST,
             Delete => method == hyper::Method::DELETE,
             Any => true,
         }
@@ -128,6 +133,7 @@ pub(crate) struct Api {
     policy: Policy,
     admission: Admission,
     gateways: Gateways,
+    recent_commands: RecentCommands,
 }
 
 impl Api {
@@ -136,6 +142,7 @@ impl Api {
             policy: Policy::new(config),
             admission: Admission::new(config.max_arriving, config.max_waiting),
             gateways: Gateways::default(),
+            recent_commands: RecentCommands::default(),
         }
     }
 
@@ -188,7 +195,7 @@ pub(crate) fn no_route(request: &Request) -> Response {
     } else {
         text(
             StatusCode::METHOD_NOT_ALLOWED,
-            "method not allowed: use GET or HEAD, or DELETE for a document\n",
+            "method not allowed: use GET or HEAD, DELETE for a document, or POST for a command\n",
         )
     }
 }
@@ -240,6 +247,8 @@ mod tests {
             ("GET /v1/doc/notes/a", [401, 403, 404]),
             ("GET /v1/doc/other", [401, 403, 421]),
             ("DELETE /v1/doc/notes/a", [401, 403, 403]),
+            ("POST /v1/command/notes/a", [401, 403, 403]),
+            ("POST /v1/command/other", [401, 403, 421]),
             ("GET /v1/unknown", [401, 403, 404]),
             ("GET /unknown", [401, 404, 404]),
             ("GET /sync/", [401, 426, 426]),

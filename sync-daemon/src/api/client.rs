@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Empty, Limited};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full, Limited};
 use hyper::{Method, Request, StatusCode, header};
 use hyper_util::rt::TokioIo;
 
@@ -31,6 +32,31 @@ pub async fn ask(
     path: &str,
     within: Duration,
 ) -> anyhow::Result<(StatusCode, String)> {
+    send(credentials, address, Request::builder().method(method).uri(path).body(Full::default())?, within)
+        .await
+}
+
+/// Posts a JSON body. The request is sent only once.
+///
+/// # Errors
+/// As [`get`]. The daemon may have received the request nevertheless.
+pub async fn post_json(
+    credentials: &Credentials,
+    address: &str,
+    path: &str,
+    body: Vec<u8>,
+    within: Duration,
+) -> anyhow::Result<(StatusCode, String)> {
+    let request = Request::post(path).header(header::CONTENT_TYPE, "application/json");
+    send(credentials, address, request.body(body.into())?, within).await
+}
+
+async fn send(
+    credentials: &Credentials,
+    address: &str,
+    mut request: Request<Full<Bytes>>,
+    within: Duration,
+) -> anyhow::Result<(StatusCode, String)> {
     let target = Target::parse(address)?;
     let dialer = Dialer::new(credentials, std::slice::from_ref(&target))?;
     let ask = async {
@@ -38,8 +64,7 @@ pub async fn ask(
         let stream = TokioIo::new(tokio::io::join(read, write));
         let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
         let connection = tokio::spawn(connection);
-        let request = Request::builder().method(method).uri(path).header(header::HOST, &target.host);
-        let mut request = request.body(Empty::<bytes::Bytes>::new())?;
+        request.headers_mut().insert(header::HOST, target.host.parse()?);
         request.headers_mut().extend(dialer.authorization().map(|value| (header::AUTHORIZATION, value)));
         let answer = sender.send_request(request).await?;
         let status = answer.status();

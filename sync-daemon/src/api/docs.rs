@@ -17,7 +17,7 @@ use crate::peer::version_token::Token;
 use crate::peer::write_concern::WriteConcern;
 use crate::status::describe;
 
-/// How long a request with `?covers=` waits by default, and at most.
+/// How long a request waits for a write by default, and at most.
 const DEFAULT_WAIT: Duration = Duration::from_secs(5);
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
@@ -78,8 +78,7 @@ async fn wait_until_covered(request: &Request, id: &DocId) -> Option<Response> {
         Ok(token) => token,
         Err(error) => return Some(text(StatusCode::BAD_REQUEST, &format!("{error}\n"))),
     };
-    let wait = request.query("wait").and_then(|wait| Duration::try_from_secs_f64(wait.parse().ok()?).ok());
-    let wait = wait.unwrap_or(DEFAULT_WAIT).min(MAX_WAIT);
+    let wait = wait_time(request.query("wait").and_then(|wait| wait.parse().ok()));
     match request.peer().wait_for(id, token.version(), WriteConcern::Memory, wait).await {
         Ok(outcome) if outcome.is_acked() => None,
         Ok(_) => {
@@ -87,6 +86,12 @@ async fn wait_until_covered(request: &Request, id: &DocId) -> Option<Response> {
         }
         Err(error) => Some(response::unavailable(error)),
     }
+}
+
+/// How long to wait for a client that asks for this many seconds.
+pub(super) fn wait_time(seconds: Option<f64>) -> Duration {
+    let wait = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    wait.unwrap_or(DEFAULT_WAIT).min(MAX_WAIT)
 }
 
 /// Deletes the document on every peer. Answers once the deletion is on this daemon's disk, if it has one.

@@ -2,19 +2,27 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crdt::sync::{Access, Interest};
-use hyper::Method;
-use hyper::body::Incoming;
+use http_body_util::BodyExt;
+use hyper::body::{Body, Incoming};
+use hyper::{Method, StatusCode, header};
+use serde::de::DeserializeOwned;
 
 use super::Api;
-use super::response::{self, Response};
+use super::command::RecentCommands;
+use super::response::{self, Response, text};
 use crate::auth::{Denied, Granted, Keys};
 use crate::gateway::Gateways;
 use crate::net::admission::Admission;
+use crate::net::budget::Permit;
 use crate::net::listener::ConnectionSlot;
 use crate::net::upgrade::{self, Socket};
 use crate::peer::Peer;
+
+/// How long a client may take to send the body of a request.
+const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An HTTP request, the peer that it is for, and the result of checking its access token.
 pub(crate) struct Request {
@@ -56,6 +64,50 @@ impl Request {
         query_parameter(self.http.uri().query()?, name)
     }
 
+    /// Reads a JSON body of at most `limit` bytes, which are charged to `permit`. Every error has a 4xx status.
+    pub(super) async fn json<T: DeserializeOwned>(
+        &mut self,
+        limit: usize,
+        permit: &mut Permit,
+    ) -> Result<T, Box<Response>> {
+        // A web page cannot send this type to another origin without a preflight request, which is refused.
+        let content_type =
+            self.http.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
+        let media_type = content_type.and_then(|value| value.split(';').next()).unwrap_or_default();
+        if !media_type.trim().eq_ignore_ascii_case("application/json") {
+            return Err(refuse(
+                StatusCode::UNSUPPORTED_MEDIA_TYPE,
+                "the content type must be application/json",
+            ));
+        }
+        let body = tokio::time::timeout(BODY_TIMEOUT, self.read_body(limit, permit)).await;
+        let body =
+            body.map_err(|_| refuse(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time"))??;
+        serde_json::from_slice(&body)
+            .map_err(|error| refuse(StatusCode::BAD_REQUEST, &format!("invalid request: {error}")))
+    }
+
+    async fn read_body(&mut self, limit: usize, permit: &mut Permit) -> Result<Vec<u8>, Box<Response>> {
+        let (body, mut bytes) = (self.http.body_mut(), Vec::new());
+        let too_large =
+            || refuse(StatusCode::PAYLOAD_TOO_LARGE, &format!("the body is larger than {} MiB", limit >> 20));
+        if body.size_hint().lower() > limit as u64 {
+            return Err(too_large());
+        }
+        while let Some(frame) = body.frame().await {
+            let frame = frame.map_err(|_| refuse(StatusCode::BAD_REQUEST, "the body is incomplete"))?;
+            let Some(data) = frame.data_ref() else { continue };
+            if bytes.len() + data.len() > limit {
+                return Err(too_large());
+            }
+            if !permit.resize(bytes.len() + data.len()) {
+                return Err(refuse(StatusCode::TOO_MANY_REQUESTS, "too many large requests are in progress"));
+            }
+            bytes.extend_from_slice(data);
+        }
+        Ok(bytes)
+    }
+
     /// What the client's access token grants, or why the token was rejected.
     pub(crate) fn granted(&self) -> Result<&Granted, Denied> {
         self.granted.as_ref().map_err(|denied| *denied)
@@ -88,6 +140,10 @@ impl Request {
         &self.api.gateways
     }
 
+    pub(super) fn recent_commands(&self) -> &RecentCommands {
+        &self.api.recent_commands
+    }
+
     /// Whether the client asks for a WebSocket connection.
     pub(crate) fn is_upgrade(&self) -> bool {
         upgrade::is_requested(self.http.headers())
@@ -115,6 +171,10 @@ impl Request {
         });
         handshake
     }
+}
+
+fn refuse(status: StatusCode, reason: &str) -> Box<Response> {
+    Box::new(text(status, &format!("{reason}\n")))
 }
 
 pub(super) fn query_parameter(query: &str, name: &str) -> Option<String> {

@@ -49,13 +49,16 @@ pub fn change(
     let edit_ops = |log: &mut Ops<AnyOp>| {
         apply_ops(log, words.iter().map(|word| to_op(&shape.value, change, word)).collect::<Result<_, _>>()?)
     };
-    let mut copy = doc.clone();
+    // An edit that fails halfway is dropped instead of committed.
     let edited = shape.enter(|| {
-        if shape.is_op_based { copy.update_ops(now_ms, edit_ops) } else { copy.update(now_ms, edit_value) }
+        let prepared = if shape.is_op_based {
+            doc.prepare_ops(now_ms, edit_ops)
+        } else {
+            doc.prepare(now_ms, edit_value)
+        };
+        prepared.map(|prepared| prepared.result().clone().and_then(|()| prepared.commit()))
     });
-    edited?.map_err(unsupported)?;
-    *doc = copy;
-    Ok(())
+    edited?.map_err(unsupported)
 }
 
 fn number(word: &str) -> Result<i64, String> {
@@ -130,6 +133,9 @@ fn apply_ops(log: &mut Ops<AnyOp>, ops: Vec<AnyOp>) -> Result<(), String> {
             added.insert(member.clone());
         }
         log.apply(op);
+    }
+    if added.is_empty() {
+        return Ok(()); // computing the value takes time for every operation in the log
     }
     match log.value() {
         AnyValue::TwoPhaseOp(members) if !added.is_subset(&members) => Err(REMOVED_FOR_GOOD.into()),

@@ -56,6 +56,12 @@ macro_rules! any_op {
                 }
             }
 
+            fn overrides_nothing(&self) -> bool {
+                match self {
+                    $(AnyOp::$name(op) => op.overrides_nothing(),)*
+                }
+            }
+
             fn is_done_at_once(&self) -> bool {
                 match self {
                     $(AnyOp::$name(op) => op.is_done_at_once(),)*

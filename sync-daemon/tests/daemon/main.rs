@@ -6,6 +6,7 @@ mod apps;
 mod automerge_repo;
 mod automerge_sync;
 mod cli;
+mod commands;
 mod common;
 mod damage;
 mod demo;

@@ -3,7 +3,8 @@
 use crate::text::Text;
 use crate::types::log::Log;
 
-use crate::doc::path::point;
+use super::Found;
+use crate::doc::path::{ContainerType, point};
 use crate::doc::{Doc, Scalar, TreeView, Value};
 
 /// A step of a path: a name in a map, or an index in a list.
@@ -110,6 +111,34 @@ impl<'a> Ref<'a> {
     /// ```
     pub fn value(&self) -> Option<Value> {
         self.doc.get(&self.pointer)
+    }
+
+    /// Whether there is a value. Unlike [`value`](Self::value), this does not copy it.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.map("form").put("name", "Ada"));
+    /// assert!(doc.root("form").exists() && !doc.root("form").at("age").exists());
+    /// ```
+    pub fn exists(&self) -> bool {
+        self.doc.resolve(&self.pointer).is_some()
+    }
+
+    /// Whether the value there is a map. Unlike [`value`](Self::value), this does not copy its entries.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.map("form").put("name", "Ada"));
+    /// assert!(doc.root("form").is_map() && !doc.root("form").at("name").is_map());
+    /// ```
+    pub fn is_map(&self) -> bool {
+        match self.doc.resolve(&self.pointer) {
+            Some(Found::Whole | Found::Below(Value::Map(_))) => true,
+            Some(Found::At(path)) => path.parent().is_some_and(|(_, key)| key.ty == ContainerType::Map),
+            Some(Found::Below(_)) | None => false,
+        }
     }
 
     /// The value there, as a `bool`, `i64`, `f64`, `String`, `Vec<u8>`, `Vec<Value>`, map, or a type of yours that

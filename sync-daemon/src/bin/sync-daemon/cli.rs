@@ -9,11 +9,12 @@ mod editor;
 mod inspect;
 mod json;
 mod log;
-mod path;
+mod remote;
 mod session;
 mod typed;
 mod values;
 mod watch;
+mod write;
 
 use std::time::Duration;
 

@@ -55,6 +55,12 @@ impl Client {
         rest.split_once('/').map_or(rest, |(host, _)| host)
     }
 
+    /// Whether the address has no path, or the one that a daemon serves by default.
+    pub(super) fn has_default_path(&self) -> bool {
+        let rest = self.address.split_once("://").map_or(self.address.as_str(), |(_, rest)| rest);
+        rest.split_once('/').is_none_or(|(_, path)| matches!(path, "" | "sync" | "sync/"))
+    }
+
     pub(super) fn credentials(&self) -> Credentials {
         self.credentials.clone().into()
     }

@@ -1,14 +1,17 @@
 //! The `edit` command, which changes a text field either as its flags say or in the user's editor.
 
+use std::time::Duration;
+
 use anyhow::{Context, bail};
 use clap::Args;
 use crdt::doc::TextMut;
+use crdt::sync::Kind;
 use crdt::{Doc, Replicated};
+use sync_daemon::command::{self, Command, CommandError, TextChange, normalize, to_pointer};
 
 use super::SUCCESS;
 use super::editor::Draft;
-use super::path::{normalize, to_pointer, with_parent};
-use super::session::{Session, WriteArgs};
+use super::write::{Destination, WriteArgs};
 use crate::output::{WriteError, outln};
 
 #[derive(Debug, Args)]
@@ -40,48 +43,33 @@ pub(crate) struct EditArgs {
 }
 
 pub(crate) async fn edit(args: EditArgs) -> anyhow::Result<u8> {
-    let session = Session::open(&args.doc, args.write).await?;
-    let path = normalize(&args.path);
-    if path.is_empty() {
-        bail!("PATH is empty: expected the name of a text field, such as body");
-    }
-    session.check_parents(vec![path.clone()]).await?;
-    let target = to_pointer(&path);
-    let is_other_type = move |doc: &Doc| {
-        let written = doc.text(&target).is_some_and(|text| !text.is_empty());
-        !written && doc.get(&target).is_some()
-    };
-    if session.peer().read(session.doc(), is_other_type).await?.unwrap_or_default() {
-        bail!("{path} is not a text field; overwrite it with `put`, or remove it with `rm` first");
-    }
-    let change: Box<dyn Fn(&mut TextMut<'_>) + Send> = if let Some(text) = args.append {
-        Box::new(move |body| body.insert(body.len(), &text))
+    let destination = Destination::new(&args.doc, args.write).await?;
+    let change = if let Some(text) = args.append {
+        TextChange::Append(text)
     } else if let Some([pos, text]) = args.insert.as_deref() {
-        let (pos, text) = (pos.parse::<usize>().context("POS must be a non-negative integer")?, text.clone());
-        Box::new(move |body| body.insert(pos, &text))
+        TextChange::Insert(pos.parse().context("POS must be a non-negative integer")?, text.clone())
     } else if let Some([pos, len]) = args.delete.as_deref() {
-        let range = *pos..pos.saturating_add(*len);
-        Box::new(move |body| body.delete(range.clone()))
+        TextChange::Delete(*pos, *len)
     } else {
-        return edit_interactively(session, path).await;
+        return edit_interactively(&destination, normalize(&args.path)).await;
     };
-    session.write(move |doc, now| edit_text(doc, now, &path, &*change)).await?;
-    Ok(SUCCESS)
-}
-
-/// Applies `change` to the text at `path`, in one transaction.
-fn edit_text(doc: &mut Doc, now: u64, path: &str, change: &dyn Fn(&mut TextMut<'_>)) {
-    doc.transact(now, |tx| with_parent(tx, path, &mut |map, key| change(&mut map.text(key))));
+    destination.run(Command::Edit { path: args.path, change }).await
 }
 
 /// Lets the user change the text in an editor, and merges the result with concurrent edits.
-async fn edit_interactively(session: Session, path: String) -> anyhow::Result<u8> {
+async fn edit_interactively(destination: &Destination, path: &str) -> anyhow::Result<u8> {
+    let session = destination.connect(Duration::ZERO).await?;
+    if session.kind().await? == Some(Kind::TYPED) {
+        bail!(CommandError::Typed(session.doc().clone()));
+    }
+    session.peer().open(session.doc(), Kind::DOC).await?;
     // The user edits a snapshot, so the positions of the change refer to a fork that receives no remote
     // edits.
     let snapshot = session.peer().read(session.doc(), |doc| doc.save()).await?;
     let snapshot = snapshot.context("the document was deleted or is of an unsupported kind")?;
     let mut fork = Doc::load(&snapshot, uuid::Uuid::now_v7().into())?;
-    let before = fork.text(&to_pointer(&path)).map(ToString::to_string).unwrap_or_default();
+    command::check_text(&fork, path)?;
+    let before = fork.text(&to_pointer(path)).map(ToString::to_string).unwrap_or_default();
     let (draft, after) = Draft::edit(&before).await?;
     let (start, deleted, inserted) = changed_range(&before, &after);
     if deleted == 0 && inserted.is_empty() {
@@ -90,17 +78,19 @@ async fn edit_interactively(session: Session, path: String) -> anyhow::Result<u8
     }
     let version = fork.version().clone();
     let replace = |text: &mut TextMut<'_>| text.replace(start..start + deleted, &inserted);
-    edit_text(&mut fork, sync_daemon::wall_clock_ms(), &path, &replace);
-    let delta = fork.delta_since(&version);
-    let written = session.write(move |doc, _| doc.apply(&delta)).await;
-    if let Err(error) = written.and_then(|applied| Ok(applied.map(drop)?)) {
-        // The edit was saved, and only printing the confirmation failed.
-        if error.is::<WriteError>() {
-            return Err(error);
+    command::edit_text(&mut fork, sync_daemon::wall_clock_ms(), path, &replace);
+    let (delta, events) = (fork.delta_since(&version), command::new_events(&version, fork.version()));
+    let write = async {
+        session.peer().edit(session.doc(), move |doc, _| doc.apply(&delta)).await?.value?;
+        destination.report(session.finish_write(&events, destination.disks()).await?)
+    };
+    match write.await {
+        // After a `WriteError` the edit was saved, and only printing the confirmation failed.
+        Err(error) if !error.is::<WriteError>() => {
+            Err(error.context(format!("your text is in {}", draft.keep()?.display())))
         }
-        return Err(error.context(format!("your text is in {}", draft.keep()?.display())));
+        result => result,
     }
-    Ok(SUCCESS)
 }
 
 /// Describes the difference between two texts as one replacement: its start and the number of deleted

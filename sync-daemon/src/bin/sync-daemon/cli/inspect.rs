@@ -5,11 +5,11 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::Args;
 use hyper::{Method, StatusCode};
+use sync_daemon::command::to_pointer;
 use sync_daemon::{Compaction, DocStatus, LinkStatus, Token, http};
 
 use super::client::Client;
 use super::convergence::{self, carries_all_of};
-use super::path::to_pointer;
 use super::{SUCCESS, WRITE_NOT_RECEIVED};
 use crate::output::{self, errln, escape, outln};
 

@@ -1,14 +1,12 @@
-//! The `add` command, and the parts of `rm` and `watch` that deal with typed documents.
+//! The `add` command, and the part of `watch` that deals with typed documents.
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use clap::Args;
-use crdt::doc::AnyDoc;
-use crdt::sync::Kind;
-use sync_daemon::builtin::{self, Change};
+use sync_daemon::builtin;
+use sync_daemon::command::Command;
 
-use super::SUCCESS;
-use super::session::{Session, WriteArgs};
-use crate::output::escape;
+use super::session::Session;
+use super::write::{Destination, WriteArgs};
 
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -43,33 +41,8 @@ fn parse_type(text: &str) -> Result<String, String> {
 }
 
 pub(crate) async fn add(args: AddArgs) -> anyhow::Result<u8> {
-    let session = Session::connect(&args.doc, args.write).await?;
-    change(&session, args.r#type, Change::Add, args.values).await
-}
-
-/// Changes a counter or a set. Without `type_name`, the document must exist.
-pub(super) async fn change(
-    session: &Session,
-    type_name: Option<String>,
-    change: Change,
-    words: Vec<String>,
-) -> anyhow::Result<u8> {
-    let name = escape(session.doc().as_str());
-    if session.kind().await? == Some(Kind::DOC) {
-        bail!("{name} has named fields, and is not a counter or a set; write to it with `put` or `edit`");
-    }
-    session.peer().open(session.doc(), Kind::TYPED).await?;
-    let recorded = |doc: &AnyDoc| doc.as_typed()?.type_name().map(ToOwned::to_owned);
-    let Some(type_name) = type_name.or(session.peer().read_any(session.doc(), recorded).await?.flatten())
-    else {
-        bail!("{name} does not exist; to create it, pass --type counter or --type set");
-    };
-    let edit = move |doc: &mut AnyDoc, now| {
-        let doc = doc.as_typed_mut().context("it is not a typed document")?;
-        builtin::change(doc, now, &type_name, change, &words).context(format!("cannot change {name}"))
-    };
-    session.write_any(Kind::TYPED, edit).await?;
-    Ok(SUCCESS)
+    let command = Command::Add { values: args.values, type_name: args.r#type };
+    Destination::new(&args.doc, args.write).await?.run(command).await
 }
 
 /// The current value of the session's document as JSON, or `None` if it has none.

@@ -1,14 +1,10 @@
 //! The `put` and `rm` commands, which set and remove values in a document.
 
 use clap::Args;
-use crdt::Doc;
 use crdt::doc::Scalar;
-use crdt::sync::Kind;
-use sync_daemon::builtin::Change;
+use sync_daemon::command::{Command, Literal, normalize};
 
-use super::path::{check_depth, normalize, with_parent};
-use super::session::{Session, WriteArgs};
-use super::{SUCCESS, typed};
+use super::write::{Destination, WriteArgs};
 
 #[derive(Debug, Args)]
 #[command(after_help = r#"Examples:
@@ -26,7 +22,7 @@ pub(crate) struct PutArgs {
     doc: String,
     /// Values to set: key=value or map/key=value
     #[arg(required = true, value_name = "PATH=VALUE", value_parser = parse_assignment)]
-    values: Vec<(String, Scalar)>,
+    values: Vec<(String, Literal)>,
     #[command(flatten)]
     write: WriteArgs,
 }
@@ -49,41 +45,18 @@ pub(crate) struct RmArgs {
 }
 
 pub(crate) async fn put(args: PutArgs) -> anyhow::Result<u8> {
-    let values = args.values;
-    let session = Session::open(&args.doc, args.write).await?;
-    session.check_parents(values.iter().map(|(path, _)| path.clone()).collect()).await?;
-    let write = move |doc: &mut Doc, now| {
-        doc.transact(now, |tx| {
-            for (path, value) in values {
-                with_parent(tx, &path, &mut |map, key| map.put(key, value.clone()));
-            }
-        });
-    };
-    session.write(write).await?;
-    Ok(SUCCESS)
+    Destination::new(&args.doc, args.write).await?.run(Command::Put(args.values)).await
 }
 
 pub(crate) async fn rm(args: RmArgs) -> anyhow::Result<u8> {
-    let session = Session::connect(&args.doc, args.write).await?;
-    if session.kind().await? == Some(Kind::TYPED) {
-        return typed::change(&session, None, Change::Remove, args.paths).await;
-    }
-    let paths: Vec<String> = args.paths.iter().map(|path| normalize(path)).collect();
-    check_depth(&paths)?;
-    let write = move |doc: &mut Doc, now| {
-        doc.transact(now, |tx| {
-            for path in &paths {
-                with_parent(tx, path, &mut |map, key| map.remove(key));
-            }
-        });
-    };
-    session.write(write).await?;
-    Ok(SUCCESS)
+    Destination::new(&args.doc, args.write).await?.run(Command::Rm(args.paths)).await
 }
 
-fn parse_assignment(text: &str) -> Result<(String, Scalar), &'static str> {
+fn parse_assignment(text: &str) -> Result<(String, Literal), &'static str> {
     match text.split_once('=') {
-        Some((path, value)) if !normalize(path).is_empty() => Ok((normalize(path), parse_scalar(value))),
+        Some((path, value)) if !normalize(path).is_empty() => {
+            Ok((path.to_owned(), Literal(parse_scalar(value))))
+        }
         _ => Err("it is not of the form name=value"),
     }
 }

@@ -1,0 +1,125 @@
+//! Runs a command that writes, and reports its outcome.
+//!
+//! The daemon is asked to run the command itself. If it does not offer that, the command runs on a temporary
+//! replica, which has to download the document and adds a writer to it.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail};
+use clap::Args;
+use crdt::sync::DocId;
+use sync_daemon::WriteConcern;
+use sync_daemon::command::{self, Command, CommandOutcome, CommandReply, MAX_DISKS};
+
+use super::SUCCESS;
+use super::client::Client;
+use super::remote::RemoteCommand;
+use super::session::Session;
+use crate::output::{self, escape, outln};
+
+/// The options of the commands that write.
+#[derive(Clone, Debug, Args)]
+pub(super) struct WriteArgs {
+    /// Wait until this many daemons have the write on disk: a number, majority or all. The last two require a
+    /// daemon that runs with --cluster-size
+    #[arg(long, value_name = "N", default_value = "1", value_parser = parse_write_concern)]
+    disks: WriteConcern,
+    #[command(flatten)]
+    client: Client,
+}
+
+fn parse_write_concern(text: &str) -> Result<WriteConcern, String> {
+    match (text, text.parse()) {
+        ("majority", _) => Ok(WriteConcern::Majority),
+        ("all", _) => Ok(WriteConcern::All),
+        (_, Ok(n @ 1..=MAX_DISKS)) => Ok(WriteConcern::N(n)),
+        _ => Err(format!("expected a number from 1 to {MAX_DISKS}, majority, or all")),
+    }
+}
+
+/// Where a write goes: a document, a daemon, and the number of daemons that must have it on disk.
+pub(super) struct Destination {
+    doc: DocId,
+    client: Client,
+    disks: usize,
+}
+
+impl Destination {
+    pub(super) async fn new(doc: &str, WriteArgs { disks, client }: WriteArgs) -> anyhow::Result<Self> {
+        let doc: DocId = doc.parse()?;
+        command::check_name(&doc)?;
+        let disks = match disks {
+            WriteConcern::N(disks) => disks,
+            quorum => {
+                let cluster_size = client.status().await?.cluster_size;
+                let Some(WriteConcern::N(disks)) = cluster_size.map(|size| quorum.in_cluster(size)) else {
+                    bail!(
+                        "the daemon does not know the cluster size: pass a number to --disks, \
+                         or start the daemon with --cluster-size"
+                    )
+                };
+                disks
+            }
+        };
+        Ok(Destination { doc, client, disks })
+    }
+
+    /// Runs a command, waits until enough daemons have its write on disk, and prints the outcome.
+    pub(super) async fn run(&self, command: Command) -> anyhow::Result<u8> {
+        let started = Instant::now();
+        let reply = match RemoteCommand::new(&self.client, &self.doc, self.disks).run(&command).await {
+            Some(reply) => reply,
+            None => {
+                let session = self.connect(started.elapsed()).await?;
+                let events = command.run(session.peer(), &self.doc).await?;
+                session.finish_write(&events, self.disks).await?
+            }
+        };
+        self.report(reply)
+    }
+
+    /// Downloads the document to a temporary replica. `spent` is the part of the timeout that has passed.
+    pub(super) async fn connect(&self, spent: Duration) -> anyhow::Result<Session> {
+        let timeout = self.client.timeout();
+        let left = timeout.saturating_sub(spent).max(timeout / 2);
+        Session::connect(self.doc.clone(), self.client.clone(), left).await
+    }
+
+    pub(super) fn disks(&self) -> usize {
+        self.disks
+    }
+
+    /// Prints where a write is durable and its token for `get --covers`, or fails if it is not durable.
+    pub(super) fn report(&self, reply: CommandReply) -> anyhow::Result<u8> {
+        let (doc, host) = (&self.doc, self.client.host());
+        let [token, reason] = [reply.token, reply.reason].map(|text| escape(&text.unwrap_or_default()));
+        match (reply.outcome, reply.disks) {
+            (CommandOutcome::Unchanged, _) => outln!("nothing to change in {doc}")?,
+            (CommandOutcome::Durable, disks) => {
+                let place = if disks > 1 { format!("{disks} daemons") } else { host.to_owned() };
+                // If the output fails, the error must say that the write has succeeded, so that nobody repeats it.
+                let saved = format!("saved in {doc}, durable at {place}");
+                output::line(&saved).and_then(|()| outln!("token {token}")).context(saved)?;
+            }
+            (CommandOutcome::Failed, _) => bail!(reason),
+            (CommandOutcome::InMemory, _) => {
+                bail!(
+                    "the daemon at {host} has the write in memory only, but will still replicate it: {reason}"
+                )
+            }
+            (CommandOutcome::Unknown, _) => {
+                bail!(
+                    "the connection to the daemon was lost during the write; it may or may not have been saved"
+                )
+            }
+            (CommandOutcome::Pending, 0) => bail!(
+                "timed out waiting for the daemon to acknowledge the write; it may or may not have been saved"
+            ),
+            (CommandOutcome::Pending, disks) => bail!(
+                "saved in {doc}, but durable on {disks} of {} disks so far; replication continues in the background",
+                self.disks
+            ),
+        }
+        Ok(SUCCESS)
+    }
+}

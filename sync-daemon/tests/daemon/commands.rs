@@ -1,0 +1,190 @@
+//! Commands that a daemon runs under its own replica id, and the fallback when it cannot be asked to.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use serde_json::{Value, json};
+use sync_daemon::{Peer, PeerConfig, http};
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::common::{PATIENCE, daemon, note};
+
+async fn start() -> (Peer, SocketAddr, TempDir) {
+    let dir = tempfile::tempdir().unwrap();
+    let peer =
+        Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..daemon("d", &[]) }).await.unwrap();
+    let address = peer.local_addr().unwrap();
+    (peer, address, dir)
+}
+
+/// Runs the program, and returns its exit code and everything that it printed.
+async fn run(to: SocketAddr, line: &str) -> (i32, String) {
+    let mut program = tokio::process::Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
+    let output = program.args(line.split(' ')).args(["--to", &to.to_string()]).output().await.unwrap();
+    (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+async fn ok(to: SocketAddr, line: &str) -> String {
+    let (code, printed) = run(to, line).await;
+    assert_eq!(code, 0, "{line}: {printed}");
+    printed
+}
+
+async fn writers(peer: &Peer, doc: &str) -> usize {
+    peer.version(&doc.parse().unwrap()).await.unwrap().len()
+}
+
+async fn post(to: SocketAddr, doc: &str, body: &Value) -> (u16, String) {
+    let (path, body) = (format!("/v1/command/{doc}"), body.to_string().into_bytes());
+    let answer = http::post_json(&Default::default(), &to.to_string(), &path, body, PATIENCE).await.unwrap();
+    (answer.0.as_u16(), answer.1)
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Proxy {
+    Transparent,
+    WebSocketOnly,
+    /// Closes the second connection once the daemon has begun to answer it.
+    LosesSecondAnswer,
+}
+
+/// Starts a proxy for a daemon. The counter holds the bytes that the daemon has sent over plain HTTP.
+async fn proxy(upstream: SocketAddr, kind: Proxy) -> (SocketAddr, Arc<AtomicUsize>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (address, sent) = (listener.local_addr().unwrap(), Arc::new(AtomicUsize::new(0)));
+    let counter = Arc::clone(&sent);
+    tokio::spawn(async move {
+        for number in 1.. {
+            let (mut client, _) = listener.accept().await.unwrap();
+            let counter = Arc::clone(&counter);
+            tokio::spawn(async move {
+                let mut server = TcpStream::connect(upstream).await?;
+                if kind == Proxy::WebSocketOnly {
+                    if client.read_u8().await? == b'G' {
+                        server.write_u8(b'G').await?;
+                        copy_bidirectional(&mut client, &mut server).await?;
+                    }
+                    return std::io::Result::Ok(());
+                }
+                let ((mut requests, mut to_client), (mut answers, mut to_server)) =
+                    (client.split(), server.split());
+                let answer = async {
+                    let mut buffer = [0; 4096];
+                    loop {
+                        let read = answers.read(&mut buffer).await?;
+                        if read == 0 || kind == Proxy::LosesSecondAnswer && number == 2 {
+                            return std::io::Result::Ok(());
+                        }
+                        counter.fetch_add(read, Ordering::SeqCst);
+                        to_client.write_all(&buffer[..read]).await?;
+                    }
+                };
+                tokio::select! {
+                    ended = answer => ended,
+                    ended = tokio::io::copy(&mut requests, &mut to_server) => ended.map(drop),
+                }
+            });
+        }
+    });
+    (address, sent)
+}
+
+/// Each command downloaded the document and wrote under a new replica id.
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_add_no_writers_and_download_nothing() {
+    let (peer, address, _dir) = start().await;
+    let fill = |tx: &mut crdt::doc::Tx<'_>| (0..2_000).for_each(|n| tx.map("form").put(&n.to_string(), n));
+    peer.transact(&note(), fill).await.unwrap();
+    let (to, sent) = proxy(address, Proxy::Transparent).await;
+    for line in [
+        "put notes/a form/name=Ada",
+        "rm notes/a form/7",
+        "edit notes/a form/body --append hello",
+        "add --type set tags red green",
+        "rm tags red",
+    ] {
+        assert!(ok(to, line).await.contains(&format!("durable at {to}\ntoken ")));
+        let bytes = sent.swap(0, Ordering::SeqCst);
+        assert!((1..500).contains(&bytes), "{line}: {bytes} bytes");
+    }
+    assert_eq!((writers(&peer, "notes/a").await, writers(&peer, "tags").await), (1, 1));
+    assert_eq!(ok(address, "get notes/a form/body").await, "hello\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_that_passes_only_websocket_gives_the_same_results() {
+    let ((_direct, address, _a), (behind, hidden, _b)) = (start().await, start().await);
+    let (to, _) = proxy(hidden, Proxy::WebSocketOnly).await;
+    for (line, code, part) in [
+        // A command without effect must not create the document or fix its kind.
+        ("rm n x", 0, "nothing to change in n"),
+        ("add n 1", 1, "n does not exist"),
+        ("add --type counter n 1 x", 1, "cannot change n: its type is PnCounter"),
+        ("put n x=1.0 y=2", 0, "saved in n"),
+        ("put n z=1 x/deep=1", 1, "x is not a map"),
+        ("edit n y --append !", 1, "y is not a text field"),
+        ("add n 1", 1, "n has named fields"),
+        ("edit n body --insert 9 ab", 0, "saved in n"),
+        ("add --type counter c 5", 0, "saved in c"),
+        ("add c 1 x", 1, "is not an integer"),
+        ("put c x=1", 1, "c is a typed document"),
+    ] {
+        for to in [address, to] {
+            let (exit, printed) = run(to, line).await;
+            assert!(exit == code && printed.contains(part), "{line} at {to}: {printed}");
+        }
+    }
+    for to in [address, hidden] {
+        let value: Value = serde_json::from_str(&ok(to, "get n").await).unwrap();
+        assert_eq!(value, json!({ "x": 1.0, "y": 2, "body": "ab" }));
+        assert_eq!(ok(to, "get c").await, "5\n");
+    }
+    assert_eq!(writers(&behind, "n").await, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_answer_or_a_repeated_request_adds_once() {
+    let (_peer, address, _dir) = start().await;
+    let (to, _) = proxy(address, Proxy::LosesSecondAnswer).await;
+    assert!(ok(to, "add --type counter likes 5").await.contains("saved in likes"));
+    let request = json!({ "id": "a", "command": { "add": { "values": ["2"] } }, "wait": 30 });
+    let first = post(address, "likes", &request).await;
+    assert!(first.0 == 200 && first.1.contains("durable"), "{first:?}");
+    assert_eq!(post(address, "likes", &request).await, first);
+    assert_eq!(ok(address, "get likes").await, "7\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn invalid_and_cross_site_requests_write_nothing() {
+    let (peer, address, _dir) = start().await;
+    let put = |path: &str, value: Value| json!({ "id": path.len().to_string(), "command": { "put": [[path, value]] } });
+    for (doc, body, status, part) in [
+        ("a", put("x", json!([[1]])), 400, "expected null, a boolean"),
+        ("a", put("x", json!(u64::MAX)), 400, "64-bit"),
+        ("a", json!({ "id": "" }), 400, "1 to 64 bytes"),
+        ("a", json!({ "id": "a", "disks": 0 }), 400, "1 to 1000"),
+        ("a", put(&"k/".repeat(100_000), json!(1)), 422, "at most 64 parts"),
+        ("yjs/a", put("x", json!(1)), 422, "Yjs format"),
+    ] {
+        let answer = post(address, doc, &body).await;
+        assert!(answer.0 == status && answer.1.contains(part), "{answer:?}");
+    }
+    let json = "Content-Type: application/json";
+    for (headers, length, status) in [
+        (format!("Host: localhost\r\nOrigin: https://other.example\r\n{json}"), 0, 403),
+        (format!("Host: rebound.example\r\n{json}"), 0, 403),
+        ("Host: localhost\r\nContent-Type: text/plain".to_owned(), 0, 415),
+        (format!("Host: localhost\r\n{json}"), (16 << 20) + 1, 413),
+    ] {
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        let request = format!("POST /v1/command/a HTTP/1.1\r\n{headers}\r\nContent-Length: {length}\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let mut start = [0; 12];
+        stream.read_exact(&mut start).await.unwrap();
+        assert_eq!(String::from_utf8_lossy(&start), format!("HTTP/1.1 {status}"), "{headers}");
+    }
+    assert_eq!(peer.status().await.unwrap().documents, 0);
+}
