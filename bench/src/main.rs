@@ -1,7 +1,9 @@
 //! Compares this library with others on the same work in one run.
 
 mod alloc;
+mod board;
 mod goals;
+mod growth;
 mod instructions;
 mod kept;
 mod measure;
@@ -29,7 +31,7 @@ First, every peer does everything once, on all cores. This finds the peers that 
 part several more times, each time in its own process, in turn with the others and with nothing else running. The time
 is the processor time of that process. Every peer must end with the right text; one that does not is listed, not timed.
 
-Writes tables (text.md, types.md), all figures (text.csv, types.csv) and plots (*.svg).";
+Writes tables (*.md), all figures (*.csv) and plots (*.svg).";
 
 const EXAMPLES: &str = "Examples:
   crdt-bench text --traces ../traces             all text rows, on these traces and on generated histories
@@ -37,6 +39,9 @@ const EXAMPLES: &str = "Examples:
   crdt-bench text --only branches-random --limit 900   repeat one work that takes some peers long
   crdt-bench text --traces ../traces --only rustcode --only crdt --runs 1   one peer on one trace, quickly
   crdt-bench text --traces ../traces --only rustcode --only crdt --instructions --out /tmp/results
+  crdt-bench types --only list-10k --only map-100k   two works, with all peers
+  crdt-bench board --only board-20k --runs 1
+  crdt-bench growth --only tree
   crdt-bench all --traces ../traces --out /tmp/results
 
 Traces are files in the format of the public editing-traces, plain or gzipped, sequential or concurrent. Without
@@ -55,7 +60,11 @@ enum Command {
     Text(Options),
     /// Sets, maps, counters, small documents, trees
     Types(Options),
-    /// Everything
+    /// A board of 20,000 cards, and boards after up to five years of use
+    Board(Options),
+    /// Everyday operations of this library in documents of size n and 10 n
+    Growth(growth::Options),
+    /// All comparisons with other libraries: text, types and board
     All(Options),
     /// One peer on one piece of work, for internal use
     #[command(hide = true)]
@@ -107,7 +116,9 @@ fn main() -> ExitCode {
     let result = match Cli::parse().command {
         Command::Text(options) => run::all(&["text"], &options),
         Command::Types(options) => run::all(&["types"], &options),
-        Command::All(options) => run::all(&["text", "types"], &options),
+        Command::Board(options) => run::all(&["board"], &options),
+        Command::Growth(options) => growth::run(&options),
+        Command::All(options) => run::all(&["text", "types", "board"], &options),
         Command::Cell(cell) => run::cell(&cell),
     };
     match result {

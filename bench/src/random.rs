@@ -1,5 +1,7 @@
 //! Random numbers that are the same in every run and process.
 
+use crdt::ReplicaId;
+
 /// SplitMix64 (Steele, Lea, Flood, 2014).
 #[derive(Clone, Debug)]
 pub(crate) struct Random(u64);
@@ -34,4 +36,9 @@ impl Random {
 /// The id of an agent: as long and as random as real ids, but the same in every run.
 pub(crate) fn id(agent: usize) -> u64 {
     Random::new(agent as u64 + 1).next()
+}
+
+/// The id of an agent in this library.
+pub(crate) fn replica(agent: usize) -> ReplicaId {
+    ReplicaId::from_u128(u128::from(id(agent)) << 64 | u128::from(id(agent + (1 << 32))))
 }

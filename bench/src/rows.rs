@@ -178,3 +178,20 @@ pub(crate) const TYPES: &[Row] = &[
     row("size", "Saved size", Unit::Bytes, Goal::Ratio(1.0)),
     row("memory", "Memory after loading", Unit::Bytes, Goal::Ratio(1.0)),
 ];
+
+/// The rows of the boards.
+pub(crate) const BOARD: &[Row] = &[
+    row("size", "Saved size", Unit::Bytes, Goal::None),
+    row("load", "Loaded, and one card read", Unit::Ms, Goal::Ratio(1.0)),
+    row("load-all", "Loaded, and all cards read", Unit::Ms, Goal::Ratio(1.0)),
+    row("memory", "Memory after reading one card", Unit::Bytes, Goal::Ratio(1.0)),
+    row("memory-all", "Memory after reading all cards", Unit::Bytes, Goal::Ratio(1.0)),
+    row(
+        "first-keystroke",
+        "The first keystroke after loading, to the other replica's patch",
+        Unit::Ms,
+        Goal::None,
+    ),
+    row("keystroke", "A later keystroke, to the other replica's patch", Unit::Us, Goal::Ratio(1.0)),
+    row("message-bytes", "The message of a keystroke", Unit::Bytes, Goal::None),
+];

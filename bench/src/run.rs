@@ -16,7 +16,7 @@ use crate::process::{self, Outcome};
 use crate::report::{self, Cell, Family, Measured};
 use crate::rows::{self, Peer, Rank, Row};
 use crate::workload::{GENERATED, Workload};
-use crate::{Options, text, types};
+use crate::{Options, board, text, types};
 
 const SHIPPED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../sync-daemon/traces/own.json.gz");
 
@@ -50,6 +50,7 @@ fn peers(family: &str) -> anyhow::Result<(Vec<Peer>, &'static [Row])> {
     match family {
         "text" => Ok((text::PEERS.iter().map(|(peer, _)| *peer).collect(), rows::TEXT)),
         "types" => Ok((types::PEERS.to_vec(), rows::TYPES)),
+        "board" => Ok((board::PEERS.iter().map(|(peer, _)| *peer).collect(), rows::BOARD)),
         _ => bail!("no family {family}"),
     }
 }
@@ -60,6 +61,9 @@ fn works(family: &str, options: &Options) -> anyhow::Result<Vec<String>> {
         let mut works: Vec<String> = types::ENTRIES.iter().map(|entry| entry.work.to_owned()).collect();
         works.dedup();
         return Ok(works);
+    }
+    if family == "board" {
+        return Ok(board::WORKS.map(str::to_owned).into());
     }
     let mut works = match &options.traces {
         Some(folder) => traces(folder)?,
@@ -128,7 +132,7 @@ fn measure(family: &str, options: &Options) -> anyhow::Result<Family> {
             jobs.push(Job { family, cell, parts: parts.iter().map(part).collect(), work: kept.clone(), own });
         }
     }
-    let minutes = jobs.len() as f64 * if family == "text" { 20.0 } else { 10.0 } / 60.0;
+    let minutes = jobs.len() as f64 * if family == "types" { 10.0 } else { 20.0 } / 60.0;
     println!("{family}: {} peers on {} works; about {minutes:.0} min on two cores", peers.len(), works.len());
     look(&mut jobs, options)?;
     if options.instructions {
@@ -161,8 +165,10 @@ fn measure(family: &str, options: &Options) -> anyhow::Result<Family> {
 
 /// Saves a workload for the processes, and returns its parts.
 fn prepare(family: &str, work: &str, kept: &Kept) -> anyhow::Result<(&'static str, &'static [&'static str])> {
-    if family != "text" {
-        return Ok(("types", &["all"]));
+    match family {
+        "types" => return Ok(("types", &["all"])),
+        "board" => return Ok(("board", board::PARTS)),
+        _ => {}
     }
     let workload = match GENERATED.iter().find(|(name, _)| *name == work) {
         Some((_, make)) => make(),
@@ -183,7 +189,7 @@ fn look(jobs: &mut [Job], options: &Options) -> anyhow::Result<()> {
             let outcome = process::run(job.command(job.parts[i].name, true)?, limit)?;
             let failed = job.note(i, &outcome);
             job.parts[i].look = outcome;
-            if failed && text::keeps(job.parts[i].name) {
+            if failed && (text::keeps(job.parts[i].name) || job.parts[i].name == board::WRITE) {
                 break; // the others need it
             }
         }
@@ -211,8 +217,8 @@ impl Job {
     /// Records the outcome of a part; returns whether it failed.
     fn note(&mut self, part: usize, outcome: &Outcome) -> bool {
         let why = outcome.failed.as_ref().map(|why| match self.family {
-            "text" => format!("{}: {why}", self.parts[part].name),
-            _ => why.clone(),
+            "types" => why.clone(),
+            _ => format!("{}: {why}", self.parts[part].name),
         });
         self.cell.failed.extend(why);
         outcome.failed.is_some()
@@ -365,6 +371,12 @@ pub(crate) fn cell(cell: &crate::Cell) -> anyhow::Result<()> {
             let (_, measure) = found.with_context(|| format!("no peer {}", cell.peer))?;
             let (work, own) = (Kept::open(cell.kept.clone())?, Kept::open(cell.own.clone())?);
             measure(&text::Task { part: &cell.part, first: cell.first, work, own })
+        }
+        "board" => {
+            let found = board::PEERS.iter().find(|(peer, _)| peer.name == cell.peer);
+            let (_, measure) = found.with_context(|| format!("no peer {}", cell.peer))?;
+            let own = Kept::open(cell.own.clone())?;
+            measure(&board::Task { work: &cell.work, part: &cell.part, first: cell.first, own })
         }
         _ => {
             let found = types::ENTRIES.iter().find(|e| e.work == cell.work && e.peer == cell.peer);

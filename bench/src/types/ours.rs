@@ -14,7 +14,7 @@ use crdt::replica::{Change, Replica as Kept};
 use crdt::set::AwSet;
 use crdt::traits::StateCrdt;
 use crdt::tree::{NodeId, Position, Tree as Nodes};
-use crdt::{Delta, Doc, ReplicaId, Replicated};
+use crdt::{Delta, Doc, Replicated};
 
 use super::Replica;
 use super::counter::CounterPeer;
@@ -22,11 +22,7 @@ use super::list::ListPeer;
 use super::map::MapPeer;
 use super::set::SetPeer;
 use super::tree::TreePeer;
-use crate::random::id;
-
-fn replica(agent: usize) -> ReplicaId {
-    ReplicaId::from_u128(u128::from(id(agent)) << 64 | u128::from(id(agent + (1 << 32))))
-}
+use crate::random::replica;
 
 /// The time of an edit, in milliseconds: like a real clock, but one millisecond later each time and the same in every run.
 fn now() -> u64 {
