@@ -157,8 +157,13 @@ pub struct Changes {
 }
 
 impl Changes {
-    fn len(&self) -> (usize, usize) {
+    pub(crate) fn len(&self) -> (usize, usize) {
         (self.added.len(), self.removed.len())
+    }
+
+    /// The dots that were added and removed since [`len`](Self::len) returned `before`.
+    pub(crate) fn since(&self, before: (usize, usize)) -> (&[Dot], &[Dot]) {
+        (&self.added[before.0..], &self.removed[before.1..])
     }
 
     /// Notes that a dot became live.
@@ -229,6 +234,11 @@ impl Cx {
     /// Whether the author may spend the rights of `holder`.
     pub(crate) fn holds_rights_of(&self, holder: ReplicaId) -> bool {
         holder == self.author || self.shares_rights && holder.has_site(self.author)
+    }
+
+    #[cfg(feature = "doc")]
+    pub(crate) fn changes(&self) -> &Changes {
+        &self.changes
     }
 
     pub(crate) fn spend_rights(&mut self) {
@@ -420,6 +430,19 @@ impl<V> DotFun<V> {
     pub fn set(&mut self, value: V, cx: &mut Cx) {
         self.values.drain(..).for_each(|(dot, _)| cx.remove(dot));
         self.values.push((cx.add(), value));
+    }
+
+    /// A store with one value.
+    #[cfg(feature = "doc")]
+    pub(crate) fn single(dot: Dot, value: V) -> Self {
+        DotFun { values: SmallVec::from_buf([(dot, value)]) }
+    }
+
+    /// The value, if there is exactly one.
+    #[cfg(feature = "doc")]
+    pub(crate) fn only(&self) -> Option<(Dot, &V)> {
+        let [(dot, value)] = self.values.as_slice() else { return None };
+        Some((*dot, value))
     }
 
     fn has(&self, dot: Dot) -> bool {

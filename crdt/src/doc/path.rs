@@ -135,6 +135,14 @@ impl Name {
         }
     }
 
+    /// The types that a value with this name can have, in order of precedence.
+    pub(super) fn types(&self) -> &'static [ContainerType] {
+        match self {
+            Name::Str(_) | Name::Renewed(_) => ContainerType::in_maps(),
+            Name::Item(_) => ContainerType::in_elements(),
+        }
+    }
+
     pub(super) fn generation(&self) -> Generation {
         match self {
             Name::Renewed(renewed) => renewed.1,
@@ -172,11 +180,7 @@ impl Key {
 
     /// The keys of all types with this name, in order of precedence.
     pub(super) fn all_named(name: &Name) -> impl Iterator<Item = Key> + '_ {
-        let types = match name {
-            Name::Str(_) | Name::Renewed(_) => ContainerType::in_maps(),
-            Name::Item(_) => ContainerType::in_elements(),
-        };
-        types.iter().map(move |ty| Key { name: name.clone(), ty: *ty })
+        name.types().iter().map(move |ty| Key { name: name.clone(), ty: *ty })
     }
 
     /// The element or node that it names, if it names one.

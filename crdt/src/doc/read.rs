@@ -16,8 +16,11 @@ pub(super) mod refs;
 pub(super) mod spans;
 pub(super) mod tree;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+
+use smallvec::SmallVec;
 
 use crate::clock::id::Dot;
 use crate::text::Text;
@@ -187,19 +190,13 @@ impl Doc {
     /// ```
     pub fn conflicts(&self) -> Vec<Conflict> {
         let mut found = Vec::new();
-        let mut open = vec![(Path::default(), &self.root)];
-        while let Some((path, children)) = open.pop() {
-            for (key, container) in children.iter() {
-                let path = path.child(key.clone());
-                found.extend(self.move_conflicts(&path, container, None));
-                found.extend(self.removed_node_conflicts(&path, container));
-                if let Some(children) = container.children() {
-                    open.push((path, children));
-                } else {
-                    found.extend(self.leaf_conflicts(&path, container, None));
-                }
-            }
-        }
+        self.root.walk(&Path::default(), &mut |parent, _, key, container| {
+            let path = parent.child(key.clone());
+            found.extend(self.move_conflicts(&path, container, None));
+            found.extend(self.removed_node_conflicts(&path, container));
+            found.extend(self.leaf_conflicts(&path, container, None));
+            true
+        });
         for path in self.marks.keys() {
             let len = self.texts.get(path).map_or(0, Text::len);
             found.extend(self.mark_conflicts(path, 0..len).into_iter().map(|(conflict, _)| conflict));
@@ -236,6 +233,31 @@ impl Doc {
 
     pub(super) fn container(&self, path: &[Key]) -> Option<&Container> {
         container(&self.root, path)
+    }
+
+    /// Like [`container`](Self::container), but does not cache the container if it is packed.
+    fn peek(&self, path: &Path) -> Option<Cow<'_, Container>> {
+        let (above, key) = path.parent()?;
+        let children = if above.is_empty() { &self.root } else { self.container(above)?.children()? };
+        children.peek(key)
+    }
+
+    /// Like [`Key::all_named`] for a child of `parent`, but leaves out types that cannot have content.
+    pub(super) fn keys_named<'a>(
+        &self,
+        parent: &Path,
+        name: &'a Name,
+    ) -> impl Iterator<Item = Key> + use<'a> {
+        let stored: SmallVec<[ContainerType; 4]> =
+            self.children(parent).into_iter().flat_map(|children| children.types_of(name)).collect();
+        let first = parent.child(Key::new(name.clone(), ContainerType::FIRST));
+        let text =
+            self.texts.paths_from(&first).next().and_then(|text| text.keys().strip_prefix(parent.keys()));
+        let has_texts = text.and_then(<[Key]>::first).is_some_and(|key| key.name == *name);
+        let may_exist = move |ty: &ContainerType| {
+            stored.contains(ty) || has_texts && (*ty == ContainerType::Text || ty.nests())
+        };
+        name.types().iter().copied().filter(may_exist).map(move |ty| Key::new(name.clone(), ty))
     }
 
     pub(super) fn list(&self, path: &Path) -> Option<&List> {
@@ -304,8 +326,7 @@ impl Doc {
     /// The keys of the children at a path, including texts and lists that have only placeholders. Deleted
     /// generations of keys are left out.
     pub(super) fn keys_below(&self, path: &Path, children: Option<&Children>) -> Vec<Key> {
-        let mut keys: Vec<Key> =
-            children.into_iter().flat_map(|children| children.iter().map(|(key, _)| key.clone())).collect();
+        let mut keys: Vec<Key> = children.into_iter().flat_map(Children::keys).collect();
         let depth = path.depth();
         for key in self.texts_below(path).filter_map(|text| text.keys().get(depth)) {
             if keys.last() != Some(key) {
@@ -329,23 +350,82 @@ impl Doc {
         // The texts below one child are adjacent.
         let mut last = None;
         containers.chain(texts.filter(move |key| {
-            last.replace(*key) != Some(*key) && children.is_none_or(|children| children.get(key).is_none())
+            last.replace(*key) != Some(*key) && children.is_none_or(|children| !children.contains(key))
         }))
+    }
+
+    /// Calls `f` with each child at a path in order of their keys, including those that hold only texts.
+    fn for_each_child(
+        &self,
+        path: &Path,
+        children: Option<&Children>,
+        f: &mut dyn FnMut(Key, Option<&Container>),
+    ) {
+        let mut last = None;
+        let texts = self.texts_below(path).filter_map(|text| text.keys().get(path.depth()));
+        let mut texts = texts.filter(|key| last.replace(*key) != Some(*key)).peekable();
+        for (key, container) in children.into_iter().flat_map(Children::scan) {
+            while let Some(text) = texts.next_if(|text| **text <= key) {
+                if *text != key {
+                    f(text.clone(), None);
+                }
+            }
+            f(key, Some(&container));
+        }
+        for text in texts {
+            f(text.clone(), None);
+        }
     }
 
     /// The visible entries of a map.
     fn entries(&self, path: &Path, children: Option<&Children>) -> BTreeMap<String, Value> {
         let mut entries = BTreeMap::new();
-        for key in self.keys_below(path, children) {
-            let Some(name) = key.name.as_str() else { continue };
-            if !entries.contains_key(name)
-                && let Some(value) =
-                    self.visible(&path.child(key.clone()), children.and_then(|p| p.get(&key)))
+        self.for_each_child(path, children, &mut |key, container| {
+            if let Some(name) = key.name.as_str()
+                && !is_deleted(children, &key)
+                && !entries.contains_key(name)
+                && let Some(value) = self.visible_child(path, &key, container)
             {
                 entries.insert(name.to_string(), value);
             }
-        }
+        });
         entries
+    }
+
+    /// The values of the elements of the list at a path, in order.
+    fn element_values(&self, path: &Path, list: Option<&List>) -> Vec<Value> {
+        let Some(order) = self.texts.get(path).filter(|order| !order.is_empty()) else { return Vec::new() };
+        // One pass over the contents is faster than a search for each element.
+        let mut shown: Vec<(Dot, Option<Value>)> = Vec::with_capacity(order.len());
+        self.for_each_child(path, list.map(List::items), &mut |key, container| {
+            if let Some(element) = key.item_name()
+                && shown.last().is_none_or(|(last, _)| *last != element)
+                && let Some(value) = self.visible_child(path, &key, container)
+            {
+                shown.push((element, Some(value)));
+            }
+        });
+        let (mut values, mut next) = (Vec::with_capacity(order.len()), 0);
+        for element in order.dots().filter_map(|at| list.map_or(Some(at), |list| list.element(at))) {
+            // Elements that were appended are in the order of their ids.
+            if shown.get(next).is_none_or(|(at, _)| *at != element) {
+                next = shown.partition_point(|(at, _)| *at < element);
+            }
+            let value =
+                shown.get_mut(next).filter(|(at, _)| *at == element).and_then(|(_, value)| value.take());
+            values.push(value.unwrap_or_else(|| self.empty_value(path, element)));
+            next += 1;
+        }
+        values
+    }
+
+    /// Like [`visible`](Self::visible), but builds the path of the child only if that is needed.
+    fn visible_child(&self, parent: &Path, key: &Key, container: Option<&Container>) -> Option<Value> {
+        if key.is_text() || key.ty.nests() {
+            self.visible(&parent.child(key.clone()), container)
+        } else {
+            container?.leaf()
+        }
     }
 
     /// The value of the container at a path; `None` if it has no visible content.
@@ -356,22 +436,8 @@ impl Doc {
                 self.texts.get(path).filter(|text| !text.is_empty()).map(|text| text.to_string().into())
             }
             ContainerType::List => {
-                let elements = self.elements(path);
-                // All types that are there, in order: trying each type would cost a search for every one.
-                let children = container.and_then(Container::children);
-                let keys = self.keys_below(path, children);
-                let value = |element: &Dot| {
-                    let name = Name::Item(*element);
-                    let held = &keys[keys.partition_point(|key| key.name < name)..];
-                    let shown = held.iter().take_while(|key| key.name == name).find_map(|key| {
-                        self.visible(
-                            &path.child(key.clone()),
-                            children.and_then(|children| children.get(key)),
-                        )
-                    });
-                    shown.unwrap_or_else(|| self.empty_value(path, *element))
-                };
-                (!elements.is_empty()).then(|| Value::List(elements.iter().map(value).collect()))
+                let values = self.element_values(path, container.and_then(Container::list));
+                (!values.is_empty()).then_some(Value::List(values))
             }
             ContainerType::Map => {
                 let entries = self.entries(path, container.and_then(Container::children));
@@ -384,23 +450,23 @@ impl Doc {
 
     pub(super) fn is_visible(&self, path: &Path) -> bool {
         let Some((_, key)) = path.parent() else { return true };
-        let container = self.container(path.keys());
+        let container = || self.container(path.keys());
         match key.ty {
             ContainerType::Text => self.texts.get(path).is_some_and(|text| !text.is_empty()),
             ContainerType::List => self.list_len(path) > 0,
             ContainerType::Map => {
-                let children = container.and_then(Container::children);
+                let children = container().and_then(Container::children);
                 let mut below = self.child_keys(path, children).filter(|key| !is_deleted(children, key));
                 below.any(|key| self.is_visible(&path.child(key.clone())))
             }
-            ContainerType::Tree => matches!(container, Some(Container::Tree(tree)) if !tree.is_empty()),
+            ContainerType::Tree => matches!(container(), Some(Container::Tree(tree)) if !tree.is_empty()),
             ContainerType::Present | ContainerType::Marks => false,
-            _ => container.is_some_and(Container::shows),
+            _ => self.peek(path).is_some_and(|container| container.shows()),
         }
     }
 
     pub(super) fn value_of(&self, path: &Path) -> Option<Value> {
-        self.visible(path, self.container(path.keys()))
+        self.visible(path, self.peek(path).as_deref())
     }
 
     /// The value that is shown under a key of the map at `map`.
@@ -411,7 +477,7 @@ impl Doc {
     /// The content of an element of a list; an empty container if nothing is visible in it.
     pub(super) fn element_value(&self, list: &Path, element: Dot) -> Value {
         let name = Name::Item(element);
-        let shown = Key::all_named(&name).find_map(|key| self.value_of(&list.child(key)));
+        let shown = self.keys_named(list, &name).find_map(|key| self.value_of(&list.child(key)));
         shown.unwrap_or_else(|| self.empty_value(list, element))
     }
 
@@ -427,7 +493,7 @@ impl Doc {
 
     /// The kind of container that an element of a list was created with.
     pub(super) fn container_kind(&self, list: &Path, element: Dot) -> Option<ContainerType> {
-        match self.container(list.child(Key::item(element, ContainerType::Present)).keys())? {
+        match &*self.children(list)?.peek(&Key::item(element, ContainerType::Present))? {
             Container::Present(kind) => ContainerType::container(*kind.get()?),
             _ => None,
         }
@@ -520,7 +586,7 @@ impl Doc {
     /// Like [`shown`](Self::shown), but for an empty container under a key it returns the placeholder.
     pub(super) fn first_visible(&self, path: &Path, name: &Name) -> Option<Key> {
         let visible = |key: &Key| self.is_visible(&path.child(key.clone()));
-        let mut keys = Key::all_named(name).filter(|key| key.ty != ContainerType::Present);
+        let mut keys = self.keys_named(path, name).filter(|key| key.ty != ContainerType::Present);
         match name {
             Name::Str(_) | Name::Renewed(_) => keys.find(visible),
             // An empty container in a list is there, too.
@@ -530,7 +596,7 @@ impl Doc {
         }
     }
 
-    /// Whether a container with the same name and a type of higher precedence exists. Takes one search.
+    /// Whether a container with the same name and a type of higher precedence exists.
     pub(super) fn may_be_hidden(&self, path: &Path) -> bool {
         let Some((above, key)) = path.parent() else { return false };
         let Some(last) = key.ty.higher_precedence().last() else { return false };
@@ -540,20 +606,24 @@ impl Doc {
         } else {
             self.container(above).and_then(Container::children)
         };
-        let container =
-            children.zip(last.keys().last()).and_then(|(children, last)| children.last_up_to(last));
+        if children.is_some_and(|children| children.types_of(&key.name).any(|ty| ty < key.ty)) {
+            return true;
+        }
         // For a text or list, there may be only the order.
         let text = self.texts.last_up_to(&last).filter(|text| text.keys().starts_with(above));
         let text = text.and_then(|text| text.keys().get(above.len()));
-        [container, text].into_iter().flatten().any(|other| other.name == key.name)
+        text.is_some_and(|other| other.name == key.name)
     }
 
     /// Whether no container on the path is hidden by one of another type with the same name.
     pub(super) fn is_in_view(&self, path: &Path) -> bool {
         let mut above = Path::default();
         path.keys().iter().all(|key| {
-            let mut higher_precedence = Key::all_named(&key.name).take_while(|other| other.ty < key.ty);
-            let hidden = higher_precedence.any(|other| self.is_visible(&above.child(other)));
+            let hidden = key.ty != ContainerType::FIRST
+                && self
+                    .keys_named(&above, &key.name)
+                    .take_while(|other| other.ty < key.ty)
+                    .any(|other| self.is_visible(&above.child(other)));
             above.push(key.clone());
             !hidden
         })

@@ -6,13 +6,15 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `container.rs` | `Container`, an enum of all container types, and `Children`, the entries of a map |
+//! | `container.rs` | `Container`, an enum of all container types |
+//! | `children.rs` | `Children`, the entries of a map, list or tree, and their compact storage |
 //! | `generation.rs` | the generations of deleted and replaced keys |
 //! | `list.rs` | the elements of a list, and where they were moved |
 //! | `tree.rs` | the nodes of a movable tree, and their data |
 //! | `marks.rs` | the rich-text marks of a text |
 //! | `texts.rs` | all texts, including those that order lists |
 
+mod children;
 pub(super) mod container;
 pub(super) mod generation;
 pub(super) mod list;

@@ -100,18 +100,6 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
         self.entries.iter()
     }
 
-    /// The last visible key up to this one.
-    #[cfg(feature = "doc")]
-    pub(crate) fn last_up_to(&self, key: &K) -> Option<&K> {
-        self.entries.onward(key).next().map(|(last, _)| last).filter(|last| *last <= key)
-    }
-
-    /// The visible entries in a range of keys.
-    #[cfg(feature = "doc")]
-    pub(crate) fn range(&self, keys: core::ops::RangeInclusive<K>) -> impl Iterator<Item = (&K, &S)> {
-        self.entries.range(keys)
-    }
-
     /// How many keys are visible.
     pub fn len(&self) -> usize {
         self.entries.len()
@@ -195,7 +183,7 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
 
     /// Brings the index up to the changes noted since there were `before`.
     fn reindex(&mut self, key: K, changes: &Changes, before: (usize, usize)) {
-        let (added, removed) = (&changes.added[before.0..], &changes.removed[before.1..]);
+        let (added, removed) = changes.since(before);
         if self.implicit_key.is_some() && self.index.is_built() {
             let indexed = added.iter().filter(|dot| !is_implicit(self.implicit_key, &key, **dot));
             let indexed: SmallVec<[Dot; 1]> = indexed.copied().collect();

@@ -1,5 +1,6 @@
 //! Sorts many dots and detects duplicates, in linear time when their sequence numbers are dense.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 #[cfg(feature = "doc")]
@@ -38,16 +39,9 @@ impl<T: Copy> DotSorter<T> {
         if self.in_order {
             return Some(self.dots);
         }
-        let mut replicas: Vec<(ReplicaId, Vec<(Dot, T)>)> = Vec::new();
-        let mut last = 0;
-        for (dot, note) in self.dots {
-            if replicas.get(last).is_none_or(|entry| entry.0 != dot.replica) {
-                last = replicas.binary_search_by_key(&dot.replica, |entry| entry.0).unwrap_or_else(|i| {
-                    replicas.insert(i, (dot.replica, Vec::new()));
-                    i
-                });
-            }
-            replicas[last].1.push((dot, note));
+        let mut replicas: BTreeMap<ReplicaId, Vec<(Dot, T)>> = BTreeMap::new();
+        for run in self.dots.chunk_by(|a, b| a.0.replica == b.0.replica) {
+            replicas.entry(run[0].0.replica).or_default().extend_from_slice(run);
         }
         let mut sorted = Vec::new();
         for (_, dots) in replicas {
@@ -111,7 +105,6 @@ impl DotSorter<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use alloc::collections::BTreeMap;
     use proptest::prelude::*;
 
     #[test]

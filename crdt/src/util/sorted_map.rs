@@ -167,6 +167,12 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         at.ok().map(|at| self.value(list, at))
     }
 
+    #[cfg(feature = "doc")]
+    pub(crate) fn get_key_value(&self, key: &K) -> Option<(&K, &V)> {
+        let (list, at) = self.find(key);
+        self.entry_at((list, at.ok()?))
+    }
+
     pub(crate) fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
@@ -203,7 +209,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
     }
 
     #[cfg(feature = "doc")]
-    fn into_entries(self) -> Vec<(K, V)> {
+    pub(crate) fn into_entries(self) -> Vec<(K, V)> {
         match self {
             SortedMap::Few(list) => list,
             SortedMap::Many(chunks) => chunks.into_entries(),

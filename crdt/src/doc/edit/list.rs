@@ -416,7 +416,12 @@ impl ListMut<'_> {
     }
 
     fn clear_element(&mut self, element: Dot) {
-        for key in Key::all_named(&Name::Item(element)).filter(|key| key.ty.nests() || key.is_text()) {
+        for key in self
+            .0
+            .doc
+            .keys_named(&self.0.path, &Name::Item(element))
+            .filter(|key| key.ty.nests() || key.is_text())
+        {
             let below = self.0.path.child(key);
             self.0.clear_texts(&below);
         }

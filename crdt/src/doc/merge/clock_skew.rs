@@ -95,39 +95,38 @@ impl Doc {
 
 /// Calls `f` with the event and timestamp of each stored write, including those that lost a conflict.
 fn each_stamp(children: &Children, f: &mut dyn FnMut(Dot, Hlc)) {
-    let mut open = vec![children];
-    while let Some(children) = open.pop() {
-        for (_, container) in children.iter() {
-            open.extend(container.children());
-            match container {
-                Container::Register(register) => register.each_stamp(f),
-                Container::Present(register) => register.each_stamp(f),
-                Container::List(list) => list.each_stamp(f),
-                Container::Tree(tree) => tree.each_stamp(f),
-                Container::Marks(marks) => marks.iter().for_each(|(dot, mark)| f(dot, mark.stamp)),
-                Container::Log(log) => log.stamped().for_each(|(stamp, dot, _)| f(dot, stamp)),
-                Container::Generation(register) => {
-                    for (dot, generation) in register.candidates() {
-                        if let Some((stamp, _)) = generation.replacement() {
-                            f(dot, stamp);
-                        }
+    for (_, container) in children.scan() {
+        if let Some(children) = container.children() {
+            each_stamp(children, f);
+        }
+        match &*container {
+            Container::Register(register) => register.each_stamp(f),
+            Container::Present(register) => register.each_stamp(f),
+            Container::List(list) => list.each_stamp(f),
+            Container::Tree(tree) => tree.each_stamp(f),
+            Container::Marks(marks) => marks.iter().for_each(|(dot, mark)| f(dot, mark.stamp)),
+            Container::Log(log) => log.stamped().for_each(|(stamp, dot, _)| f(dot, stamp)),
+            Container::Generation(register) => {
+                for (dot, generation) in register.candidates() {
+                    if let Some((stamp, _)) = generation.replacement() {
+                        f(dot, stamp);
                     }
                 }
-                // Time decides nothing for these.
-                Container::Empty
-                | Container::Map(_)
-                | Container::Set(_)
-                | Container::Counter(_)
-                | Container::Flag(_)
-                | Container::Values(_)
-                | Container::Max(_)
-                | Container::Min(_)
-                | Container::DwFlag(_)
-                | Container::RwSet(_)
-                | Container::EmptyList(_)
-                | Container::EmptyMap(_)
-                | Container::Deleted(_) => {}
             }
+            // Time decides nothing for these.
+            Container::Empty
+            | Container::Map(_)
+            | Container::Set(_)
+            | Container::Counter(_)
+            | Container::Flag(_)
+            | Container::Values(_)
+            | Container::Max(_)
+            | Container::Min(_)
+            | Container::DwFlag(_)
+            | Container::RwSet(_)
+            | Container::EmptyList(_)
+            | Container::EmptyMap(_)
+            | Container::Deleted(_) => {}
         }
     }
 }

@@ -13,19 +13,17 @@ use crate::dots::{Changes, Cx, DotStore};
 use crate::types::counter::PnCounter;
 use crate::types::flag::{DwFlag, EwFlag};
 use crate::types::log::Log;
-use crate::types::map::OrMap;
 use crate::types::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
 use crate::types::set::{AwSet, RwSet};
 
 use super::generation::{Generation, is_deleted};
-use super::list::{self, List};
+use super::list::List;
 use super::marks::Marks;
 use super::tree::TreeState;
-use crate::doc::path::{ContainerType, Key};
+use crate::doc::path::ContainerType;
 use crate::doc::{Scalar, Value};
 
-/// The containers directly inside a map, list or tree, or at the root of a document.
-pub(in crate::doc) type Children = OrMap<Key, Container>;
+pub(in crate::doc) use super::children::Children;
 
 /// Declares [`Container`] and forwards its traits to each variant. A variant may give a function that
 /// replaces its [`Decode`] implementation.
@@ -58,7 +56,7 @@ macro_rules! containers {
                 }
             }
 
-            fn decode(ty: ContainerType, r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+            pub(super) fn decode(ty: ContainerType, r: &mut Reader<'_>) -> Result<Self, DecodeError> {
                 match ty {
                     ContainerType::Text => Err(r.invalid("a text is encoded as a container")),
                     $(ContainerType::$variant => containers!(@read r $($read)?).map(Container::$variant),)*
@@ -202,12 +200,21 @@ impl Container {
     pub(in crate::doc) fn shows(&self) -> bool {
         match self {
             Container::Map(children) => {
-                children.iter().any(|(key, container)| container.shows() && !is_deleted(Some(children), key))
+                children.scan().any(|(key, container)| container.shows() && !is_deleted(Some(children), &key))
             }
             Container::Generation(_) | Container::Deleted(_) => false,
             Container::DwFlag(flag) => flag.is_enabled(),
             Container::RwSet(set) => !set.is_empty(),
             container => !container.is_bottom(),
+        }
+    }
+
+    /// Whether one of these events has a live dot in the container.
+    pub(super) fn holds_any(&self, events: &DotRanges) -> bool {
+        match self {
+            Container::Map(children) => children.holds_any(events),
+            Container::List(list) => list.holds_any(events),
+            other => !other.part(events).is_bottom(),
         }
     }
 
@@ -277,11 +284,5 @@ pub(in crate::doc) fn decode_children(
     above: Option<ContainerType>,
     r: &mut Reader<'_>,
 ) -> Result<Children, DecodeError> {
-    let implicit_key = (above == Some(ContainerType::List)).then_some(list::implicit_key as fn(Dot) -> Key);
-    Children::decode_with(implicit_key, r, |key: &Key, r| {
-        if !key.fits(above) {
-            return Err(r.invalid("the key is not valid in its parent container"));
-        }
-        Container::decode(key.ty, r)
-    })
+    Children::decode(above, r)
 }

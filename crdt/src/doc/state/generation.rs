@@ -101,7 +101,7 @@ impl Generation {
         let (Some(children), Some(replacement)) = (children, greatest.replacement()) else { return greatest };
         // A map or list would hide the plain value next to it, and may have lost a part of its content.
         let can_override = |name: &Name| {
-            let has = |ty| children.get(&Key { name: name.clone(), ty }).is_some();
+            let has = |ty| children.contains(&Key { name: name.clone(), ty });
             name.generation().replacement() < Some(replacement)
                 && !has(ContainerType::Map)
                 && !has(ContainerType::List)
@@ -174,7 +174,7 @@ pub(in crate::doc) fn in_all_generations<'a>(
 /// Whether any key of a map has a generation. This needs no search, because the names of such keys sort last.
 #[inline]
 pub(in crate::doc) fn has_deleted_keys(children: &Children) -> bool {
-    children.iter().next_back().is_some_and(|(key, _)| matches!(key.name, Name::Renewed(_)))
+    children.loose().next_back().is_some_and(|(key, _)| matches!(key.name, Name::Renewed(_)))
 }
 
 /// Whether `key` belongs to a generation that is not current in the map with these children.
@@ -196,7 +196,7 @@ impl Container {
         match self {
             Container::Generation(_) => false,
             Container::Map(children) if has_generations_below(children) => {
-                let keys: Vec<Key> = children.iter().map(|(key, _)| key.clone()).collect();
+                let keys: Vec<Key> = children.keys().collect();
                 keys.into_iter()
                     .fold(false, |any, key| children.update(key, cx, Container::end_content) | any)
             }
@@ -209,6 +209,6 @@ impl Container {
 fn has_generations_below(children: &Children) -> bool {
     has_deleted_keys(children)
         || children
-            .iter()
-            .any(|(_, child)| matches!(child, Container::Map(map) if has_generations_below(map)))
+            .scan()
+            .any(|(_, child)| matches!(&*child, Container::Map(map) if has_generations_below(map)))
 }

@@ -34,7 +34,7 @@ use move_index::MoveIndex;
 pub(in crate::doc) const PLACEHOLDER: &str = "-";
 
 /// The contents of a list's elements, and the slots of those that were moved.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::doc) struct List {
     items: Children,
     /// For each element that was ever moved: its slot.
@@ -42,19 +42,6 @@ pub(in crate::doc) struct List {
     /// Maps placeholders to moved elements; derived from the two fields above. An element without content was
     /// removed while another replica moved it, and is at no placeholder.
     index: MoveIndex,
-}
-
-/// The lowest key that `event` can have written when it created an element, whose id is the next event. The
-/// dot index needs no entry for a dot that is stored under its implicit key.
-pub(in crate::doc) fn implicit_key(event: Dot) -> Key {
-    Key::item(Dot::new(event.replica, event.seq + 1), ContainerType::FIRST)
-}
-
-impl Default for List {
-    fn default() -> Self {
-        let (slots, index) = (OrMap::default(), MoveIndex::default());
-        List { items: Children::with_implicit_keys(implicit_key), slots, index }
-    }
 }
 
 impl PartialEq for List {
@@ -130,7 +117,7 @@ impl List {
 
     /// The ids of all elements and slots that the list refers to. The document must have these events.
     pub(in crate::doc) fn placeholders(&self) -> impl Iterator<Item = Dot> + '_ {
-        let elements = self.items.iter().filter_map(|(key, _)| key.item_name());
+        let elements = self.items.keys().filter_map(|key| key.item_name());
         let moved = self.slots.iter().flat_map(|(element, register)| {
             register.candidates().map(|(_, _, slot)| *slot).chain([*element])
         });
@@ -161,8 +148,10 @@ impl List {
     pub(in crate::doc) fn clear_element(&mut self, element: Dot, cx: &mut Cx) {
         self.settled_after(element, |list| {
             let mut any = false;
-            for key in Key::all_named(&Name::Item(element)) {
-                any |= list.items.get(&key).is_some() && list.items.update(key, cx, Container::end);
+            let name = Name::Item(element);
+            let types: SmallVec<[ContainerType; 4]> = list.items.types_of(&name).collect();
+            for ty in types.into_iter().filter(|ty| *ty != ContainerType::Deleted) {
+                any |= list.items.update(Key::item(element, ty), cx, Container::end);
             }
             any |= list.slots.get(&element).is_some() && list.slots.update(element, cx, LwwRegister::end);
             if any {
@@ -173,23 +162,28 @@ impl List {
 
     /// Whether an element has a tombstone.
     pub(in crate::doc) fn is_deleted(&self, element: Dot) -> bool {
-        self.items.get(&Key::item(element, ContainerType::Deleted)).is_some()
+        self.items.contains(&Key::item(element, ContainerType::Deleted))
     }
 
     fn has_content(&self, element: Dot) -> bool {
-        Key::all_named(&Name::Item(element)).any(|key| self.items.get(&key).is_some())
+        self.items.types_of(&Name::Item(element)).any(|ty| ty != ContainerType::Deleted)
+    }
+
+    /// Whether one of these events has a live dot in the list.
+    pub(super) fn holds_any(&self, events: &DotRanges) -> bool {
+        self.items.holds_any(events) || !self.slots.keys_within(events).is_empty()
     }
 
     /// Drops the tombstones within `stable`, except those that hide an element. No concurrent move or edit can
     /// arrive any more.
     fn expire_tombstones(&mut self, stable: &VersionVector, cx: &mut Cx) {
         let hides = |element: Dot| self.moves(element).is_some() && self.has_content(element);
-        let is_needless = |(key, tombstone): &(&Key, &Container)| {
+        let is_needless = |key: &Key| {
             key.ty == ContainerType::Deleted
-                && is_within(*tombstone, stable)
+                && self.items.peek(key).is_some_and(|tombstone| is_within(&*tombstone, stable))
                 && !key.item_name().is_some_and(hides)
         };
-        let needless: Vec<Key> = self.items.iter().filter(is_needless).map(|(key, _)| key.clone()).collect();
+        let needless: Vec<Key> = self.items.keys().filter(is_needless).collect();
         for key in needless {
             self.items.update(key, cx, Container::end);
         }
@@ -223,7 +217,7 @@ impl List {
         let mut moved = self.slots.keys_within(ended);
         moved.extend(other.moved());
         let held = self.items.keys_within(ended).into_iter();
-        let held = held.chain(other.items.iter().map(|(key, _)| key.clone()));
+        let held = held.chain(other.items.keys());
         moved.extend(held.filter_map(|key| key.item_name()));
         moved
     }

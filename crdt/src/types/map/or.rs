@@ -7,8 +7,6 @@ use core::fmt::Debug;
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-#[cfg(feature = "doc")]
-use crate::dots::ImplicitKey;
 use crate::dots::{Changes, Cx, DotMap, DotStore, wraps_store};
 
 /// An observed-remove map from keys to nested CRDTs. A key is present as long as its value holds any live
@@ -109,12 +107,6 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
         self.0.get(key)
     }
 
-    /// The value under a key, to change what is none of its dots.
-    #[cfg(feature = "doc")]
-    pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        self.0.get_mut(key)
-    }
-
     /// Iterates over the entries in key order.
     ///
     /// ```
@@ -144,40 +136,10 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
         self.0.is_empty()
     }
 
-    /// The last key up to this one.
-    #[cfg(feature = "doc")]
-    pub(crate) fn last_up_to(&self, key: &K) -> Option<&K> {
-        self.0.last_up_to(key)
-    }
-
-    /// The entries in a range of keys.
-    #[cfg(feature = "doc")]
-    pub(crate) fn range(&self, keys: core::ops::RangeInclusive<K>) -> impl Iterator<Item = (&K, &V)> {
-        self.0.range(keys)
-    }
-
     /// The keys under which something written by one of these events is visible.
     #[cfg(feature = "doc")]
     pub(crate) fn keys_within(&self, events: &DotRanges) -> alloc::collections::BTreeSet<K> {
         self.0.keys_within(events.iter_ranges())
-    }
-}
-
-#[cfg(feature = "doc")]
-impl<K: Ord + Clone + Debug + Decode, V: DotStore> OrMap<K, V> {
-    /// Creates an empty map whose keys are derived from the events that created them, which keeps its index
-    /// small.
-    pub(crate) fn with_implicit_keys(implicit_key: ImplicitKey<K>) -> Self {
-        OrMap(DotMap::with_implicit_keys(implicit_key))
-    }
-
-    /// Decodes a map with implicit keys, in which each key determines how its value is decoded.
-    pub(crate) fn decode_with(
-        implicit_key: Option<ImplicitKey<K>>,
-        r: &mut Reader<'_>,
-        decode: impl FnMut(&K, &mut Reader<'_>) -> Result<V, DecodeError>,
-    ) -> Result<Self, DecodeError> {
-        DotMap::decode_with(implicit_key, r, decode).map(OrMap)
     }
 }
 
