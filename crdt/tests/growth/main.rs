@@ -4,4 +4,5 @@
 
 mod allocations;
 
+mod compact;
 mod cost;

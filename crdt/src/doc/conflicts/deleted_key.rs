@@ -19,16 +19,13 @@ impl Doc {
     /// The conflicts of all deleted keys.
     pub(in crate::doc) fn deleted_key_conflicts(&self) -> Vec<Conflict> {
         let mut deleted: BTreeSet<_> = self.texts.paths().filter_map(|text| self.deleted_on(text)).collect();
-        let mut open = vec![(Path::default(), &self.root)];
-        while let Some((path, children)) = open.pop() {
-            for (key, container) in children.iter() {
-                if is_deleted(Some(children), key) {
-                    deleted.insert((path.clone(), key.name.clone()));
-                } else if let Some(below) = container.children() {
-                    open.push((path.child(key.clone()), below));
-                }
+        self.root.walk(&Path::default(), &mut |path, siblings, key, _| {
+            let is_deleted = is_deleted(Some(siblings), key);
+            if is_deleted {
+                deleted.insert((path.clone(), key.name.clone()));
             }
-        }
+            !is_deleted
+        });
         self.losses(deleted).into_iter().map(|(conflict, _)| conflict).collect()
     }
 

@@ -111,16 +111,13 @@ impl Doc {
     /// The edits in removed elements of lists that the removals had not seen.
     pub(in crate::doc) fn removed_element_conflicts(&self) -> impl Iterator<Item = Conflict> {
         let mut elements = BTreeSet::new();
-        let mut open = vec![(Path::default(), &self.root)];
-        while let Some((path, children)) = open.pop() {
-            for (key, container) in children.iter() {
-                if path.is_list() {
-                    let gone = key.item_name().filter(|element| self.is_gone(&path, *element));
-                    elements.extend(gone.map(|element| (path.clone(), element)));
-                }
-                open.extend(container.children().map(|children| (path.child(key.clone()), children)));
+        self.root.walk(&Path::default(), &mut |path, _, key, _| {
+            if path.is_list() {
+                let gone = key.item_name().filter(|element| self.is_gone(path, *element));
+                elements.extend(gone.map(|element| (path.clone(), element)));
             }
-        }
+            true
+        });
         let typed = self.texts.paths().flat_map(elements_above);
         elements.extend(typed.filter(|(list, element)| self.is_gone(list, *element)));
         self.lost_elements(elements).into_iter().map(|(conflict, _)| conflict)

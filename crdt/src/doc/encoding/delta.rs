@@ -90,7 +90,7 @@ impl StateDelta {
     pub(in crate::doc) fn marks(&self) -> Vec<(Path, &Marks)> {
         let (mut found, mut open) = (Vec::new(), vec![(Path::default(), &self.fragment)]);
         while let Some((path, children)) = open.pop() {
-            for (key, container) in children.iter() {
+            for (key, container) in children.loose() {
                 if let Some(marks) = container.marks() {
                     found.push((path.child(key.clone()).beside(ContainerType::Text), marks));
                 }
