@@ -1,6 +1,7 @@
-//! Private helpers: the macro for error messages, a compact sorted map, and `Display` for the data types.
+//! Private helpers: the macro for error messages, sorted collections, and `Display` for the data types.
 
 #[macro_use]
 pub(crate) mod error_macro;
 pub(crate) mod display;
+pub(crate) mod ranked_set;
 pub(crate) mod sorted_map;

@@ -13,6 +13,7 @@
 mod deleted_key;
 pub(super) mod marks;
 pub(super) mod removed_parent;
+pub(super) mod removers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -102,7 +103,9 @@ impl Doc {
                 let met = |(member, is_in): (&Scalar, &DwFlag)| {
                     self.remove_wins_conflict(path, &is_in.0, values(member), new_events)
                 };
-                set.0.iter().filter_map(met).collect()
+                let Some(events) = new_events else { return set.0.iter().filter_map(met).collect() };
+                let members = set.0.find(events.iter_ranges(), |dot| events.contains(dot));
+                members.into_iter().filter_map(|member| met((member, set.0.get(member)?))).collect()
             }
             _ => Vec::new(),
         }
@@ -209,15 +212,21 @@ impl Doc {
 
     /// The contested dots that a merge may have affected. Besides the newly contested ones, these include
     /// dots removed by a write that was hidden before and is visible now.
-    pub(super) fn contested_in(&self, recorder: &Recorder) -> DotRanges {
+    pub(super) fn contested_in(&mut self, recorder: &Recorder) -> DotRanges {
         let mut contested = recorder.contested.clone();
         if let Some(known) = self.observers.contested().filter(|known| !known.is_empty()) {
-            for container in recorder.touched().filter_map(|path| self.container(path.keys())) {
-                for (dot, _) in shown_by(container) {
+            for path in recorder.touched() {
+                let Some(container) = self.container(path.keys()) else { continue };
+                for (dot, _) in shown_by(container, recorder.members(path)) {
                     contested
                         .extend(&self.removals.of(dot).map(|ended| ended.meet(known)).unwrap_or_default());
                 }
             }
+        }
+        if !contested.is_empty() {
+            self.observers.index_removals(&self.removals, self.graph.version());
+        }
+        if let Some(known) = self.observers.contested().filter(|known| !known.is_empty()) {
             // If an edit meets one more removal, all of its removals are reported.
             for (edit, _) in self.edits_and_removals(&contested, &mut DotRanges::new()).into_keys() {
                 contested.extend(&self.removals.of(edit).map(|ended| ended.meet(known)).unwrap_or_default());
@@ -227,7 +236,7 @@ impl Doc {
     }
 
     /// Finds the edits that survived a concurrent removal. Also returns the `contested` dots that may lead to
-    /// more reports. Scans the removal log unless `contested` is empty.
+    /// more reports.
     pub(super) fn removal_conflicts(&self, contested: &DotRanges) -> (Vec<Conflict>, DotRanges) {
         let mut unsettled = DotRanges::new();
         let mut found: BTreeMap<Dot, Vec<Dot>> = BTreeMap::new();
@@ -251,6 +260,16 @@ impl Doc {
         (told.collect(), unsettled)
     }
 
+    /// The entries of the removal log that name any of these dots. Scans the log unless its index is current.
+    fn removals_naming(&self, dots: &DotRanges) -> Vec<(Dot, &DotRanges)> {
+        match self.observers.removers().filter(|index| index.is_current(self.graph.version())) {
+            Some(index) => {
+                index.of(dots).into_iter().filter_map(|by| Some((by, self.removals.of(by)?))).collect()
+            }
+            None => self.removals.iter().filter(|(_, ended)| ended.intersects(dots)).collect(),
+        }
+    }
+
     /// Pairs each edit whose value still exists with the concurrent pure removals that removed the same dots.
     /// Dots that two edits removed are added to `unsettled`, because one of those edits may yet be removed.
     fn edits_and_removals(
@@ -262,7 +281,7 @@ impl Doc {
             return BTreeMap::new();
         }
         let mut all: Vec<(Span, Dot)> = Vec::new();
-        for (by, ended) in self.removals.iter() {
+        for (by, ended) in self.removals_naming(contested) {
             all.extend(ended.meet(contested).iter_ranges().map(|span| (span, by)));
         }
         all.sort_unstable_by_key(|(span, by)| (span.replica, span.after, *by));
@@ -315,14 +334,21 @@ impl Doc {
             Container::Set(set) => set.member_of(event)?.clone(),
             Container::Counter(counter) => Scalar::from(counter.get()),
             Container::Values(register) => register.candidates().find(|(dot, _)| *dot == event)?.1.clone(),
-            container => shown_by(container).into_iter().find(|(dot, _)| *dot == event)?.1,
+            container => {
+                let members = match container {
+                    Container::RwSet(set) => set.0.find(core::iter::once(event.into()), |dot| dot == event),
+                    _ => Vec::new(),
+                };
+                shown_by(container, members.into_iter()).into_iter().find(|(dot, _)| *dot == event)?.1
+            }
         };
         Some((path, value))
     }
 }
 
 /// The visible values of a container with their events, for types in which one value can hide another.
-fn shown_by(container: &Container) -> Vec<(Dot, Scalar)> {
+/// Of a set, only `members` are looked at.
+fn shown_by<'a>(container: &Container, members: impl Iterator<Item = &'a Scalar>) -> Vec<(Dot, Scalar)> {
     let best = |all: &mut dyn Iterator<Item = (Dot, &i64)>, best: Option<&i64>| {
         all.filter(|(_, n)| Some(*n) == best).map(|(dot, n)| (dot, Scalar::from(*n))).collect()
     };
@@ -337,7 +363,9 @@ fn shown_by(container: &Container) -> Vec<(Dot, Scalar)> {
         Container::Max(register) => best(&mut register.candidates(), register.get()),
         Container::Min(register) => best(&mut register.candidates(), register.get()),
         Container::DwFlag(flag) => added(&flag.0, &true.into()),
-        Container::RwSet(set) => set.0.iter().flat_map(|(member, is_in)| added(&is_in.0, member)).collect(),
+        Container::RwSet(set) => {
+            members.filter_map(|member| Some(added(&set.0.get(member)?.0, member))).flatten().collect()
+        }
         _ => Vec::new(),
     }
 }

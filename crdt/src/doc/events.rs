@@ -5,7 +5,7 @@
 //! | `observers.rs` | owns the subscribers, patch buffer and undo log of a document |
 //! | `recorder.rs` | records what a transaction or merge touches, and turns that into patches |
 //! | `recorder/visibility.rs` | adjusts the patches where a name now shows a container of another type |
-//! | `list_diff.rs`, `tree_diff.rs`, `marks_diff.rs` | compute the patches of lists and logs, trees, and marks |
+//! | `list_diff.rs`, `set_diff.rs`, `tree_diff.rs`, `marks_diff.rs` | compute the patches of lists and logs, sets, trees, and marks |
 //! | `backlog.rs` | a buffer that can be checkpointed without copying |
 
 pub(super) mod backlog;
@@ -13,6 +13,7 @@ pub(super) mod list_diff;
 pub(super) mod marks_diff;
 pub(super) mod observers;
 pub(super) mod recorder;
+mod set_diff;
 pub(super) mod tree_diff;
 
 use std::fmt;
@@ -80,8 +81,11 @@ pub enum Patch {
         value: Option<Scalar>,
     },
     /// Elements of a list, or entries of a log, were replaced by others. A moved element is removed and inserted.
+    ///
+    /// A set is a sorted list as plain data. Once it has more than 64 members, its changes are reported by this
+    /// patch as well, unless they replace all members. Other changes of sets are reported by [`Patch::Value`].
     List {
-        /// Where the list or log is.
+        /// Where the list, log or set is.
         path: String,
         /// The index of the first element that was removed or inserted.
         index: usize,
@@ -237,8 +241,8 @@ pub struct Change {
     /// What changed, in order.
     pub patches: Vec<Patch>,
     /// The conflicts that this change created. Finding them takes time proportional to the change. The
-    /// removal log is also scanned if an edit met a concurrent removal, and for the first merge after
-    /// subscribing.
+    /// first merge after subscribing also scans the removal log, and the first concurrent edit of one value
+    /// builds an index of it.
     pub conflicts: Vec<Conflict>,
 }
 

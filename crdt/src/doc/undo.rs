@@ -13,7 +13,6 @@ use std::sync::Arc;
 
 use crate::clock::context::DotRanges;
 use crate::clock::id::{Dot, Span};
-use crate::dots::DotStore;
 use crate::text::Cursor;
 
 use super::Doc;
@@ -464,9 +463,7 @@ pub(super) fn run(tx: &mut Tx<'_>, inverse: Inverse, ids: &mut IdMap) {
         Inverse::Add { path, n } => with_place(tx, &path, ids, |mut place| place.add(n)),
         Inverse::RemoveZero { path } => with_place(tx, &path, ids, |mut place| {
             let Some(Container::Counter(counter)) = place.container() else { return };
-            let mut is_own = true;
-            counter.for_each_dot(&mut |dot| is_own &= dot.replica == place.doc().author());
-            if is_own && counter.get() == 0 {
+            if counter.get() == 0 && counter.is_only_by(place.doc().author()) {
                 place.clear();
             }
         }),

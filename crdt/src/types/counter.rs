@@ -7,7 +7,6 @@ mod pos_neg;
 
 use alloc::vec::Vec;
 use core::fmt::Debug;
-use core::ops::Range;
 
 use smallvec::SmallVec;
 
@@ -15,7 +14,7 @@ use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotStore};
-use crate::util::sorted_map::{GallopCursor, is_small_batch};
+use crate::util::sorted_map::{SortedMap, is_small_batch};
 
 pub use bounded::{BoundedCounter, NotEnoughRights};
 pub use grow::GCounter;
@@ -27,8 +26,7 @@ pub use pos_neg::PnCounter;
 /// it left out for the later one, and that one then removed, nobody could tell whether it is to be shown.
 #[derive(Clone, Default, Debug)]
 struct Totals<N> {
-    /// Sorted by dot.
-    entries: Vec<(Dot, N)>,
+    entries: SortedMap<Dot, N>,
     /// What the last totals come to, so that reading costs nothing.
     sum: i128,
 }
@@ -46,33 +44,28 @@ impl<N: PartialEq> PartialEq for Totals<N> {
 }
 
 impl<N: Total> Totals<N> {
+    /// Takes entries that are sorted by dot.
     fn new(entries: Vec<(Dot, N)>) -> Self {
-        let mut totals = Totals { entries, sum: 0 };
-        totals.sum = totals.all();
+        let mut totals = Totals { entries: SortedMap::from_sorted(entries), sum: 0 };
+        totals.sum = totals.lasts().map(|(_, total)| total.net()).sum();
         totals
     }
 
-    /// What the last totals come to, added up.
-    fn all(&self) -> i128 {
-        self.lasts().map(|(_, total)| total.net()).sum()
+    /// The entries of a replica.
+    fn of(&self, replica: ReplicaId) -> impl DoubleEndedIterator<Item = (&Dot, &N)> {
+        self.entries.range(Dot::new(replica, 0)..=Dot::new(replica, u64::MAX))
     }
 
-    /// Where the entries of a replica are.
-    fn place(&self, replica: ReplicaId) -> Range<usize> {
-        let start = self.entries.partition_point(|entry| entry.0.replica < replica);
-        let own = self.entries[start..].iter().take_while(|entry| entry.0.replica == replica);
-        start..start + own.count()
-    }
-
-    /// What a replica's last entry is.
+    /// The latest total of a replica.
     fn last(&self, replica: ReplicaId) -> Option<&N> {
-        let end = self.entries.partition_point(|entry| entry.0.replica <= replica);
-        self.entries[..end].last().filter(|entry| entry.0.replica == replica).map(|entry| &entry.1)
+        self.of(replica).next_back().map(|(_, total)| total)
     }
 
     /// The last entry of each replica.
-    fn lasts(&self) -> impl Iterator<Item = &(Dot, N)> {
-        self.entries.chunk_by(|a, b| a.0.replica == b.0.replica).filter_map(|own| own.last())
+    fn lasts(&self) -> impl Iterator<Item = (&Dot, &N)> {
+        let next = self.entries.keys().skip(1).map(|dot| Some(dot.replica)).chain([None]);
+        let entries = self.entries.iter().zip(next);
+        entries.filter_map(|(entry, next)| (Some(entry.0.replica) != next).then_some(entry))
     }
 
     fn by_replica(&self) -> impl Iterator<Item = (ReplicaId, i128)> {
@@ -80,21 +73,29 @@ impl<N: Total> Totals<N> {
     }
 
     fn update(&mut self, cx: &mut Cx, f: impl FnOnce(&mut N)) {
-        let place = self.place(cx.author());
-        let own = &self.entries[place.clone()];
-        own.iter().for_each(|entry| cx.remove(entry.0));
-        let mut total = own.last().map(|entry| entry.1.clone()).unwrap_or_default();
+        let own: SmallVec<[Dot; 1]> = self.of(cx.author()).map(|(dot, _)| *dot).collect();
+        let mut total = N::default();
+        for dot in own {
+            cx.remove(dot);
+            total = self.entries.remove(&dot).unwrap_or_default();
+        }
         self.sum -= total.net();
         f(&mut total);
         self.sum += total.net();
-        let entry = (cx.add(), total);
-        match place.len() {
-            1 => self.entries[place.start] = entry,
-            _ => drop(self.entries.splice(place, [entry])),
-        }
+        self.entries.insert(cx.add(), total);
     }
 
-    /// The join with what is no small part of this, in one pass over both.
+    /// Inserts or removes an entry, and updates the sum.
+    fn set(&mut self, dot: Dot, total: Option<N>) {
+        self.sum -= self.last(dot.replica).map_or(0, Total::net);
+        match total {
+            Some(total) => self.entries.insert(dot, total),
+            None => self.entries.remove(&dot),
+        };
+        self.sum += self.last(dot.replica).map_or(0, Total::net);
+    }
+
+    /// Joins a large counter, in one pass over both.
     fn join_many(
         &mut self,
         ours: &CausalContext,
@@ -105,34 +106,28 @@ impl<N: Total> Totals<N> {
         let (mut ours, mut theirs) = (ours.in_order(), theirs.in_order());
         let mut all = Vec::with_capacity(self.entries.len().max(other.entries.len()));
         let mut there = other.entries.iter().peekable();
-        let here = self.entries.drain(..).map(Some).chain([None]); // the end, after which come the others
+        let here = self.entries.iter().map(Some).chain([None]); // the end, after which come the others
         for entry in here {
-            let before = |new: &&(Dot, N)| entry.as_ref().is_none_or(|entry| new.0 < entry.0);
-            while let Some(new) = there.next_if(before) {
-                if !ours.contains(new.0) {
-                    changes.add(new.0);
-                    all.push(new.clone());
+            while let Some((dot, total)) = there.next_if(|new| entry.is_none_or(|entry| new.0 < entry.0)) {
+                if !ours.contains(*dot) {
+                    changes.add(*dot);
+                    all.push((*dot, total.clone()));
                 }
             }
-            let Some(entry) = entry else { break };
-            if there.next_if(|same| same.0 == entry.0).is_some() || !theirs.contains(entry.0) {
-                all.push(entry);
+            let Some((dot, total)) = entry else { break };
+            if there.next_if(|same| same.0 == dot).is_some() || !theirs.contains(*dot) {
+                all.push((*dot, total.clone()));
             } else {
-                changes.remove(entry.0);
+                changes.remove(*dot);
             }
         }
         *self = Totals::new(all);
     }
 
     /// The entries whose dots are in one of the spans. Costs the spans and what is returned.
-    fn within(&self, spans: impl Iterator<Item = Span>) -> impl Iterator<Item = &(Dot, N)> {
-        let mut places = GallopCursor::new(&self.entries);
-        spans.flat_map(move |span| {
-            let first = Dot::new(span.replica, span.after + 1);
-            let (Ok(start) | Err(start)) = places.find(&first);
-            let inside = move |dot: Dot| dot.replica == span.replica && dot.seq <= span.to;
-            self.entries[start..].iter().take_while(move |entry| inside(entry.0))
-        })
+    fn within(&self, spans: impl Iterator<Item = Span>) -> impl Iterator<Item = (&Dot, &N)> {
+        let dots = |span: Span| Dot::new(span.replica, span.after + 1)..=Dot::new(span.replica, span.to);
+        spans.filter(|span| span.after < span.to).flat_map(move |span| self.entries.range(dots(span)))
     }
 }
 
@@ -142,72 +137,42 @@ impl<N: Total> DotStore for Totals<N> {
     }
 
     fn for_each_dot(&self, f: &mut dyn FnMut(Dot)) {
-        self.entries.iter().for_each(|entry| f(entry.0));
+        self.entries.keys().for_each(|dot| f(*dot));
     }
 
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
         if !is_small_batch(other.entries.len(), self.entries.len()) {
             return self.join_many(ours, other, theirs, changes);
         }
-        let (mut here, mut there) = (GallopCursor::new(&self.entries), GallopCursor::new(&other.entries));
-        let seen = self.within(theirs.iter_ranges()).map(|entry| entry.0);
-        let mut gone: SmallVec<[Dot; 4]> = seen.filter(|dot| there.find(dot).is_err()).collect();
-        gone.sort_unstable();
-        let is_new = |(dot, _): &&(Dot, N)| here.find(dot).is_err() && !ours.contains(*dot);
-        let news: SmallVec<[&(Dot, N); 4]> = other.entries.iter().filter(is_new).collect();
-        let dots = || gone.iter().copied().chain(news.iter().map(|entry| entry.0));
-        let mut touched: SmallVec<[ReplicaId; 4]> = dots().map(|dot| dot.replica).collect();
-        touched.sort_unstable();
-        touched.dedup();
-        let net = |totals: &Self| {
-            touched.iter().filter_map(|replica| totals.last(*replica)).map(Total::net).sum::<i128>()
-        };
-        self.sum -= net(self);
-        let (mut replaced, mut added) = (0, Vec::new());
-        for entry in news {
-            changes.add(entry.0);
-            let at = self.entries.partition_point(|here| here.0 < entry.0);
-            // Most often one comes in the place of the one before it.
-            match at.checked_sub(1).and_then(|i| self.entries.get_mut(i)) {
-                Some(before)
-                    if before.0.replica == entry.0.replica && gone.binary_search(&before.0).is_ok() =>
-                {
-                    *before = entry.clone();
-                    replaced += 1;
-                }
-                _ => added.push(entry.clone()),
+        let seen = self.within(theirs.iter_ranges()).map(|(dot, _)| *dot);
+        let gone: SmallVec<[Dot; 4]> = seen.filter(|dot| other.entries.get(dot).is_none()).collect();
+        for (dot, total) in other.entries.iter() {
+            if self.entries.get(dot).is_none() && !ours.contains(*dot) {
+                changes.add(*dot);
+                self.set(*dot, Some(total.clone()));
             }
         }
-        if replaced < gone.len() {
-            self.entries.retain(|entry| gone.binary_search(&entry.0).is_err());
+        for dot in gone {
+            changes.remove(dot);
+            self.set(dot, None);
         }
-        if let [entry] = added.as_slice() {
-            let at = self.entries.partition_point(|here| here.0 < entry.0);
-            self.entries.insert(at, entry.clone());
-        } else if !added.is_empty() {
-            self.entries.append(&mut added);
-            self.entries.sort_by_key(|entry| entry.0); // two sorted lists
-        }
-        gone.iter().for_each(|dot| changes.remove(*dot));
-        self.sum += net(self);
     }
 
     fn part(&self, wanted: &DotRanges) -> Self {
-        Totals::new(self.within(wanted.iter_ranges()).cloned().collect())
+        Totals::new(self.within(wanted.iter_ranges()).map(|(dot, total)| (*dot, total.clone())).collect())
     }
 
     fn end(&mut self, cx: &mut Cx) -> bool {
-        let any = !self.entries.is_empty();
-        self.entries.drain(..).for_each(|(dot, _)| cx.remove(dot));
-        self.sum = 0;
-        any
+        let gone = core::mem::take(self);
+        gone.entries.keys().for_each(|dot| cx.remove(*dot));
+        !gone.is_bottom()
     }
 }
 
 impl<N: Encode> Encode for Totals<N> {
     fn encode(&self, w: &mut Writer) {
         w.u64(self.entries.len() as u64);
-        for (dot, total) in &self.entries {
+        for (dot, total) in self.entries.iter() {
             w.dot(*dot);
             total.encode(w);
         }

@@ -1,6 +1,6 @@
 //! An append-only [`Log`], whose entries have the same order on every replica.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::fmt::Debug;
 
@@ -9,6 +9,7 @@ use crate::clock::hlc::Hlc;
 use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
 use crate::dots::{Changes, Cx, DotStore, within};
+use crate::util::ranked_set::{self, RankedSet};
 
 /// An append-only log. Entries from all replicas are ordered by timestamp, and ties are broken by event id.
 ///
@@ -38,12 +39,12 @@ use crate::dots::{Changes, Cx, DotStore, within};
 #[derive(Clone, PartialEq, Debug)]
 pub struct Log<T> {
     entries: BTreeMap<Dot, (Hlc, T)>,
-    order: BTreeSet<(Hlc, Dot)>,
+    order: RankedSet<(Hlc, Dot)>,
 }
 
 impl<T> Default for Log<T> {
     fn default() -> Self {
-        Log { entries: BTreeMap::new(), order: BTreeSet::new() }
+        Log { entries: BTreeMap::new(), order: RankedSet::default() }
     }
 }
 
@@ -59,7 +60,7 @@ impl<T> Log<T> {
     /// ```
     pub fn append(&mut self, entry: T, cx: &mut Cx) {
         let mut stamp = cx.stamp();
-        if let Some((last, _)) = self.order.last().filter(|(last, _)| *last >= stamp) {
+        if let Some((last, _)) = self.order.iter().next_back().filter(|(last, _)| *last >= stamp) {
             stamp.observe(*last);
             stamp.tick(0);
         }
@@ -90,16 +91,24 @@ impl<T> Log<T> {
         within(&self.entries, events.iter_ranges()).map(|(dot, _)| *dot)
     }
 
-    /// Iterates over the entries in order.
+    /// The number of entries that come before one with this stamp and event, which need not be in the log.
+    #[cfg(feature = "doc")]
+    pub(crate) fn rank(&self, stamp: Hlc, dot: Dot) -> usize {
+        self.order.rank(&(stamp, dot))
+    }
+
+    /// Iterates over the entries in order. `nth` and `skip` find an entry by its index in `O(log n)` time.
     ///
     /// ```
     /// # use crdt::{ReplicaId, log::Log, replica::Replica};
     /// let mut a: Replica<Log<&str>> = Replica::new(ReplicaId::from_u128(1));
     /// a.update(5, |log, cx| log.append("hello", cx));
-    /// assert_eq!(a.value().iter().collect::<Vec<_>>(), [&"hello"]);
+    /// a.update(6, |log, cx| log.append("again", cx));
+    /// assert_eq!(a.value().iter().collect::<Vec<_>>(), [&"hello", &"again"]);
+    /// assert_eq!(a.value().iter().nth(1), Some(&"again"));
     /// ```
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &T> {
-        self.stamped().map(|(_, _, entry)| entry)
+        Entries { log: self, order: self.order.iter(), item: |_, _, entry| entry }
     }
 
     /// Iterates over the entries in order, each with its timestamp and the event that wrote it.
@@ -112,7 +121,7 @@ impl<T> Log<T> {
     /// assert_eq!((stamp.millis(), dot.replica, *entry), (5, ReplicaId::from_u128(1), "hello"));
     /// ```
     pub fn stamped(&self) -> impl DoubleEndedIterator<Item = (Hlc, Dot, &T)> {
-        self.order.iter().filter_map(|(stamp, dot)| Some((*stamp, *dot, &self.entries.get(dot)?.1)))
+        Entries { log: self, order: self.order.iter(), item: |stamp, dot, entry| (stamp, dot, entry) }
     }
 
     /// Returns the number of entries.
@@ -135,6 +144,45 @@ impl<T> Log<T> {
     fn put(&mut self, dot: Dot, stamp: Hlc, entry: T) {
         self.order.insert((stamp, dot));
         self.entries.insert(dot, (stamp, entry));
+    }
+}
+
+/// The entries of a log in order. Unlike `Iterator::map`, it skips entries without visiting them.
+struct Entries<'a, T, Item> {
+    log: &'a Log<T>,
+    order: ranked_set::Iter<'a, (Hlc, Dot)>,
+    item: fn(Hlc, Dot, &'a T) -> Item,
+}
+
+impl<T, Item> Entries<'_, T, Item> {
+    fn look_up(&self, &(stamp, dot): &(Hlc, Dot)) -> Option<Item> {
+        Some((self.item)(stamp, dot, &self.log.entries.get(&dot)?.1))
+    }
+}
+
+impl<T, Item> Iterator for Entries<'_, T, Item> {
+    type Item = Item;
+
+    fn next(&mut self) -> Option<Item> {
+        self.order.next().and_then(|key| self.look_up(key))
+    }
+
+    fn nth(&mut self, n: usize) -> Option<Item> {
+        self.order.nth(n).and_then(|key| self.look_up(key))
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        self.order.size_hint()
+    }
+}
+
+impl<T, Item> DoubleEndedIterator for Entries<'_, T, Item> {
+    fn next_back(&mut self) -> Option<Item> {
+        self.order.next_back().and_then(|key| self.look_up(key))
+    }
+
+    fn nth_back(&mut self, n: usize) -> Option<Item> {
+        self.order.nth_back(n).and_then(|key| self.look_up(key))
     }
 }
 

@@ -2,6 +2,9 @@
 
 mod fractional_index;
 mod resolved;
+#[cfg(feature = "doc")]
+mod rows;
+mod tour;
 
 use alloc::boxed::Box;
 #[cfg(feature = "doc")]
@@ -21,8 +24,6 @@ use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, TypeName
 use crate::dots::{Changes, Cx, DotStore};
 
 pub(crate) use fractional_index::OrderKey;
-#[cfg(all(test, feature = "doc"))]
-pub(crate) use resolved::PASSED;
 use resolved::{IMPLICIT_KEY, Node, Nodes, ResolvedTree};
 
 /// The permanent id of a tree node, which is the id of the event that created it.
@@ -80,7 +81,7 @@ pub enum Position {
     First,
     /// After all siblings.
     Last,
-    /// At this zero-based index, or last if the index is past the end. Finding index `n` takes `O(n)` time.
+    /// At this zero-based index, or last if the index is past the end.
     At(usize),
     /// Directly after the given node, or last if that node is not a sibling.
     After(NodeId),
@@ -105,7 +106,8 @@ pub enum Position {
 /// all if a concurrent move breaks its cycle.
 ///
 /// A move creates one event, plus one for each ancestor whose move had been reverted. Each operation takes
-/// `O(depth + log n)` time, as does each node that a merge moves.
+/// `O(log n)` time, as does each node that a merge moves, however deep or wide the tree is. While moves are
+/// reverted, each operation also walks their cycles.
 ///
 /// Sources: the conflict rules are those of Kleppmann, Mulligan, Gomes, Beresford, "A highly-available move
 /// operation for replicated trees", 2021. That paper undoes and redoes a log of all moves. Here, each node
@@ -212,7 +214,9 @@ impl<V: DotStore> Tree<V> {
     /// ```
     pub fn move_to(&mut self, node: NodeId, parent: Option<NodeId>, position: Position, cx: &mut Cx) -> bool {
         let Some(before) = self.shape.standing(&self.nodes, node) else { return false };
-        let fits = |parent: NodeId| self.stands_below(parent).is_some() && !self.is_below(parent, node);
+        let fits = |parent: NodeId| {
+            self.stands_below(parent).is_some() && !self.shape.is_below(&self.nodes, parent, node)
+        };
         if !parent.is_none_or(fits) {
             return false;
         }
@@ -328,7 +332,7 @@ impl<V: DotStore> Tree<V> {
     /// });
     /// ```
     pub fn child_count(&self, parent: Option<NodeId>) -> usize {
-        self.shape.child_count(&self.nodes, of(parent))
+        self.shape.siblings(&self.nodes, of(parent)).len()
     }
 
     /// Iterates over the ancestors of a node, starting with its parent.
@@ -347,7 +351,7 @@ impl<V: DotStore> Tree<V> {
     }
 
     /// Returns `true` if the node is visible: it exists, and neither it nor an ancestor is in the trash or
-    /// missing. Takes `O(depth)` time.
+    /// missing. Takes `O(log n)` time.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
@@ -361,8 +365,7 @@ impl<V: DotStore> Tree<V> {
     /// });
     /// ```
     pub fn contains(&self, node: NodeId) -> bool {
-        let top = self.ancestors(node).last().unwrap_or(node);
-        self.stands_below(top) == Some(Parent::Root)
+        self.shape.visible_position(&self.nodes, node).is_some()
     }
 
     /// Iterates over all visible nodes with their depths, in depth-first order with parents before children.
@@ -465,13 +468,9 @@ impl<V: DotStore> Tree<V> {
     }
 
     #[cfg(feature = "doc")]
-    /// How many nodes right below a place stand before each of these, which are sorted and need not be there.
-    pub(crate) fn ranks<'a>(
-        &'a self,
-        parent: Parent,
-        siblings: impl Iterator<Item = &'a Sibling> + 'a,
-    ) -> impl Iterator<Item = usize> + 'a {
-        self.shape.ranks(&self.nodes, parent, siblings)
+    /// The number of children of `parent` before a sibling, which need not be there.
+    pub(crate) fn rank(&self, parent: Parent, sibling: &Sibling) -> usize {
+        self.shape.siblings(&self.nodes, parent).rank(sibling)
     }
 
     #[cfg(feature = "doc")]
@@ -505,10 +504,6 @@ impl<V: DotStore> Tree<V> {
         self.shape.children(&self.nodes, parent).map(|(_, node)| node)
     }
 
-    fn is_below(&self, node: NodeId, above: NodeId) -> bool {
-        node == above || self.ancestors(node).any(|ancestor| ancestor == above)
-    }
-
     /// Puts a node somewhere. It may be on the cycle of a move that gave way, which would count then, or make this one give
     /// way. The node of such a move is above it, and is first put where it stands; from the top, so that no event moves any.
     fn put(&mut self, node: NodeId, place: Place, cx: &mut Cx) {
@@ -516,9 +511,10 @@ impl<V: DotStore> Tree<V> {
             let (parent, order) = self.shape.standing(&self.nodes, above)?;
             Some((above, Place { parent, order: order.clone(), before: Some(Box::new((parent, order))) }))
         };
-        let above: Vec<_> = self.shape.gave_way_above(&self.nodes, node).filter_map(stays).collect();
+        let above: Vec<_> =
+            self.shape.gave_way_above(&self.nodes, node).into_iter().filter_map(stays).collect();
         self.reshape(&[node], |nodes| {
-            for (node, place) in above.into_iter().rev().chain([(node, place)]) {
+            for (node, place) in above.into_iter().chain([(node, place)]) {
                 nodes.update(node, cx, |node, cx| node.place.set(place, cx));
             }
         });
@@ -526,26 +522,24 @@ impl<V: DotStore> Tree<V> {
 
     /// The siblings between which a node is put, with their keys.
     fn gap(&self, parent: Parent, position: Position, moving: Option<NodeId>) -> [Option<Sibling>; 2] {
-        let siblings = || self.shape.children(&self.nodes, parent).filter(|(_, node)| Some(*node) != moving);
-        let (low, high) = match position {
-            Position::First => (None, siblings().next()),
-            Position::Last => (siblings().next_back(), None),
-            Position::At(n) => (
-                n.checked_sub(1)
-                    .and_then(|i| siblings().nth(i))
-                    .or_else(|| if n == 0 { None } else { siblings().next_back() }),
-                siblings().nth(n),
-            ),
-            Position::After(node) => match self.shape.standing(&self.nodes, node) {
-                Some((above, key)) if above == parent && Some(node) != moving => {
-                    let rest = self.shape.onward(&self.nodes, parent, &(key, node));
-                    let mut rest = rest.filter(|(_, node)| Some(*node) != moving);
-                    (rest.next(), rest.next())
-                }
-                _ => (siblings().next_back(), None),
-            },
+        let siblings = self.shape.siblings(&self.nodes, parent);
+        let index_of = |node: NodeId| {
+            let (above, key) = self.shape.standing(&self.nodes, node)?;
+            (above == parent).then(|| siblings.rank(&(key, node)))
         };
-        [low, high].map(|sibling| sibling.map(|(key, node)| (key.clone(), node)))
+        // The indices below leave out the moving node.
+        let skipped = moving.and_then(index_of);
+        let passes_skipped = |index: usize| usize::from(skipped.is_some_and(|skipped| skipped <= index));
+        let len = siblings.len() - usize::from(skipped.is_some());
+        let index = match position {
+            Position::First => 0,
+            Position::Last => len,
+            Position::At(index) => index.min(len),
+            Position::After(node) if Some(node) == moving => len,
+            Position::After(node) => index_of(node).map_or(len, |index| index + 1 - passes_skipped(index)),
+        };
+        [index.checked_sub(1), Some(index)]
+            .map(|index| siblings.get(index? + passes_skipped(index?)).cloned())
     }
 
     /// The siblings that leave no room in a gap: they follow it, and have the key of the one before it, since they were put
@@ -605,6 +599,17 @@ impl<V: DotStore> Tree<V> {
     }
 }
 
+/// Counts a visit of a sibling, an ancestor or a part of the tour, so that tests can check costs.
+fn count_step() {
+    #[cfg(all(test, feature = "doc"))]
+    STEPS.set(STEPS.get() + 1);
+}
+
+#[cfg(all(test, feature = "doc"))]
+std::thread_local! {
+    pub(crate) static STEPS: core::cell::Cell<u64> = const { core::cell::Cell::new(0) };
+}
+
 fn of(parent: Option<NodeId>) -> Parent {
     parent.map_or(Parent::Root, Parent::Node)
 }
@@ -620,7 +625,7 @@ impl<V: DotStore> DotStore for Tree<V> {
 
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
         let ended = self.nodes.ended(&other.nodes, theirs);
-        if self.shape.is_of_part(&self.nodes) {
+        if self.shape.is_of_part(&self.nodes) || (ended.is_empty() && other.nodes.is_empty()) {
             return self.nodes.join_ended(ended, ours, &other.nodes, theirs, changes);
         }
         let touched = ended.iter().chain(other.nodes.iter().map(|(node, _)| node));

@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
 mod allocations;
+mod edits;
+mod set_patches;
 
 mod compact;
 mod cost;

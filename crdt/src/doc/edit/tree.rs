@@ -249,27 +249,49 @@ impl TreeMut<'_> {
 mod tests {
     use super::*;
     use crate::clock::id::ReplicaId;
+    use crate::delta::Replicated;
     use crate::doc::{Doc, UndoManager, UndoOptions};
-    use crate::types::tree::PASSED;
+    use crate::types::tree::STEPS;
 
-    /// Among a thousand siblings, a node is moved, removed and restored without walking over them.
-    #[test]
-    fn an_edit_costs_no_siblings() {
+    /// The steps that some edits and their undo take, locally and on another replica, both with subscribers.
+    fn steps(len: usize, is_deep: bool) -> u64 {
         let mut doc = Doc::new(ReplicaId::from_u128(1));
-        let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
-        let nodes: Vec<NodeId> = doc.transact(0, |tx| {
-            let mut tree = tx.tree("t");
-            (0..1_000).map(|_| tree.create(None, Position::Last)).collect()
+        let mut nodes: Vec<NodeId> = Vec::new();
+        doc.transact(0, |tx| {
+            for _ in 0..len {
+                nodes.push(tx.tree("t").create(nodes.last().copied().filter(|_| is_deep), Position::Last));
+            }
         });
-        let before = PASSED.get();
+        let mut other = doc.fork(ReplicaId::from_u128(2));
+        let _subscriptions = [&mut doc, &mut other].map(|doc| doc.subscribe(|_| {}));
+        let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
+        let node = |tenths: usize| nodes[len * tenths / 10];
+
+        let before = STEPS.get();
         doc.transact(1_000, |tx| {
             let mut tree = tx.tree("t");
-            tree.create(None, Position::After(nodes[500]));
-            tree.move_to(nodes[900], None, Position::After(nodes[600]));
-            tree.remove(nodes[700]);
+            tree.create(tree.parent(node(5)), Position::After(node(5)));
+            tree.create(None, Position::At(len / 2));
+            assert!(tree.move_to(node(8), Some(node(6)), Position::First));
+            assert!(!tree.move_to(node(6), Some(node(8)), Position::First));
+            tree.data(node(9)).unwrap().put("title", "new");
+            assert!(tree.remove(nodes[len - 1]));
         });
+        other.merge(&doc).unwrap();
+        assert!(other.get(&format!("/t/{}", len / 2)).is_some());
         undo.undo(&mut doc, 2_000);
-        assert!(PASSED.get() - before < 50, "{}", PASSED.get() - before);
-        assert!(doc.tree("t").unwrap().children(None).eq(nodes));
+        other.apply(&doc.delta_since(other.version())).unwrap();
+        let steps = STEPS.get() - before;
+
+        assert!(other.tree("t").unwrap().walk().map(|(_, node)| node).eq(nodes));
+        steps
+    }
+
+    #[test]
+    fn edits_walk_neither_siblings_nor_ancestors() {
+        for is_deep in [false, true] {
+            let [small, large] = [500, 5_000].map(|len| steps(len, is_deep));
+            assert!(3 * large <= 5 * small, "{small} steps, but {large} in a tree ten times as large");
+        }
     }
 }

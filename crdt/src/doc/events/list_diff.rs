@@ -116,8 +116,7 @@ impl LogDiff {
         }
     }
 
-    /// What has changed since, from the start of the log to its end. Costs the entries from the first touched one on;
-    /// usually that is the last.
+    /// What has changed since, from the start of the log to its end. `O(log n)` for each touched entry.
     pub(in crate::doc) fn splices(&self, log: &Log<Scalar>) -> Vec<Splice> {
         let changed = self.at.iter().filter_map(|(entry, before)| {
             let now = log.stamp(*entry);
@@ -125,18 +124,9 @@ impl LogDiff {
         });
         let mut changed: Vec<(Hlc, Dot, bool)> = changed.collect();
         changed.sort_unstable();
-        let mut behind = log.stamped().rev().map(|(stamp, entry, _)| (stamp, entry)).peekable();
-        let mut index = log.len();
-        let mut indices = Vec::with_capacity(changed.len());
-        for (stamp, entry, _) in changed.iter().rev() {
-            while behind.next_if(|other| *other >= (*stamp, *entry)).is_some() {
-                index -= 1;
-            }
-            indices.push(index);
-        }
         let mut all = Vec::new();
-        for ((_, entry, came), index) in changed.into_iter().zip(indices.into_iter().rev()) {
-            Splice::add(&mut all, index, (!came).then_some(entry), came.then_some(entry));
+        for (stamp, entry, came) in changed {
+            Splice::add(&mut all, log.rank(stamp, entry), (!came).then_some(entry), came.then_some(entry));
         }
         all
     }

@@ -7,7 +7,9 @@
 pub(in crate::doc) mod checkpoint;
 
 use crate::clock::context::DotRanges;
+use crate::clock::version::VersionVector;
 use crate::doc::conflicts::contested_dots;
+use crate::doc::conflicts::removers::Removers;
 use crate::doc::undo::{Inverses, InversesEnd, UndoLog};
 use crate::dots::RemovalLog;
 
@@ -26,6 +28,8 @@ pub(in crate::doc) struct Observers {
     /// Dots that several events have removed, and that may still lead to a conflict report. This cache saves a
     /// scan of the removal log in each merge. It is dropped when a merge goes unobserved.
     contested: Option<DotRanges>,
+    /// An index of the removal log, once a conflict has needed it. It is dropped together with `contested`.
+    removers: Option<Box<Removers>>,
     /// The recorder of the running transaction or merge, if that is observed.
     recorder: Option<Box<Recorder>>,
     /// An empty recorder for the next transaction, so that a keystroke does not allocate one.
@@ -161,7 +165,7 @@ impl Observers {
     /// Records which dots become contested when `incoming` is merged into the `local` removal log.
     pub(in crate::doc) fn track_removals(&mut self, local: &RemovalLog, incoming: &RemovalLog) {
         let Some(recorder) = &mut self.recorder else {
-            self.contested = None;
+            (self.contested, self.removers) = (None, None);
             return;
         };
         let known = self.contested.get_or_insert_with(|| contested_dots(local));
@@ -171,6 +175,15 @@ impl Observers {
     /// The contested dots that may still lead to a conflict report, if they are being tracked.
     pub(in crate::doc) fn contested(&self) -> Option<&DotRanges> {
         self.contested.as_ref()
+    }
+
+    /// Builds or updates the index of the removal log of a document at `version`.
+    pub(in crate::doc) fn index_removals(&mut self, log: &RemovalLog, version: &VersionVector) {
+        self.removers.get_or_insert_default().update(log, version);
+    }
+
+    pub(in crate::doc) fn removers(&self) -> Option<&Removers> {
+        self.removers.as_deref()
     }
 
     /// Stops tracking the `examined` dots, and keeps tracking the `unsettled` ones.

@@ -16,6 +16,7 @@ use crate::util::sorted_map::collect_small;
 
 use super::Patch;
 use super::list_diff::{ListDiff, LogDiff, Splice};
+use super::set_diff::{Set, SetDiff};
 use super::tree_diff::TreeDiff;
 use crate::doc::conflicts::Moved;
 use crate::doc::conflicts::removed_parent::trees_above;
@@ -27,7 +28,7 @@ use crate::doc::state::marks::{self, Index, MarkChanges};
 use crate::doc::state::texts::Texts;
 use crate::doc::state::tree::TreeState;
 use crate::doc::undo::{Inverse, Inverses};
-use crate::doc::{Doc, Value, read};
+use crate::doc::{Doc, Scalar, Value, read};
 use visibility::Visibility;
 
 /// The changes made so far by the running transaction or merge.
@@ -41,6 +42,8 @@ pub(in crate::doc) struct Recorder {
     lists: BTreeMap<Path, ListDiff>,
     /// The logs that changed, with the entries they had.
     logs: BTreeMap<Path, LogDiff>,
+    /// The sets that changed, with the members they had.
+    sets: BTreeMap<Path, SetDiff>,
     /// The trees that changed, with where their nodes were.
     trees: BTreeMap<Path, TreeDiff>,
     /// The keys whose current generation may have changed, by the paths of their registers, with the old one.
@@ -81,7 +84,7 @@ impl Recorder {
     }
 
     /// Reads the old value of a container that is about to change, unless patches are not needed or it has
-    /// changed already. A map is returned empty, because its entries are recorded separately.
+    /// changed already. A map or a large set is returned empty, because its entries are recorded separately.
     pub(in crate::doc) fn before(&self, path: &Path, root: &Children) -> Option<Value> {
         let wanted = self.watched && !self.touched.contains_key(path);
         match read::container(root, path.keys()).filter(|_| wanted)? {
@@ -89,6 +92,7 @@ impl Recorder {
                 self.was_shown(path, container).then(|| Value::Map(BTreeMap::new()))
             }
             Container::Log(_) => None, // recorded by its entries
+            _ if self.sets.get(path).is_some_and(SetDiff::was_large) => Some(Value::List(Vec::new())),
             container => container.leaf(),
         }
     }
@@ -127,6 +131,31 @@ impl Recorder {
             };
             logged.note(log, entries);
         }
+    }
+
+    /// Records members of a set before they are added or removed.
+    pub(in crate::doc) fn set(&mut self, path: &Path, root: &Children, members: &[&Scalar]) {
+        if self.watched {
+            let set = read::container(root, path.keys()).and_then(Set::of);
+            self.sets.entry(path.clone()).or_insert_with(|| SetDiff::new(set)).note(set, members);
+        }
+    }
+
+    /// The members of the set at a path that may have changed.
+    pub(in crate::doc) fn members(&self, path: &Path) -> impl Iterator<Item = &Scalar> {
+        self.sets.get(path).into_iter().flat_map(SetDiff::members)
+    }
+
+    /// The splices of a large set; `None` if the container at the path is reported by its whole value.
+    fn set_patches(
+        &self,
+        doc: &Doc,
+        path: &Path,
+        pointer: impl FnOnce() -> Option<String>,
+    ) -> Option<Vec<Patch>> {
+        let before = self.sets.get(path).filter(|before| before.was_large())?;
+        let set = doc.container(path.keys()).and_then(Set::of)?;
+        pointer().map_or(Some(Vec::new()), |pointer| before.patches(set, &pointer))
     }
 
     /// Records where nodes of a tree are before they are created, moved or removed.
@@ -217,6 +246,12 @@ impl Recorder {
                 let [here, there] = containers.map(|side| side.and_then(Container::tree).unwrap_or(&empty));
                 self.tree(path, root, here.nodes().put_by(there.nodes(), ended).into_iter());
             }
+            ContainerType::Set | ContainerType::RwSet => {
+                let [here, there] = containers.map(|side| side.and_then(Set::of));
+                let mut members = there.map(Set::written).unwrap_or_default();
+                members.extend(here.into_iter().flat_map(|here| here.written_by(ended)));
+                self.set(path, root, &members);
+            }
             ContainerType::Log => {
                 let logs = containers.into_iter().flatten().filter_map(Container::log);
                 self.log(path, root, logs.flat_map(|log| log.written_by(ended)));
@@ -296,6 +331,10 @@ impl Recorder {
         }
         self.mark_patches(doc, |path| shown(path, &came), &mut patches);
         for (path, before) in self.touched.iter().filter(|(path, _)| !path.is_hidden()) {
+            if let Some(splices) = self.set_patches(doc, path, || shown(path, &came)) {
+                patches.extend(splices);
+                continue;
+            }
             let value = doc.value_of(path);
             // A write that lost, or that repeats the current value, changes nothing visible.
             if value != *before

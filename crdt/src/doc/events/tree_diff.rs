@@ -47,29 +47,35 @@ impl TreeDiff {
         self.at.get(&node).cloned().unwrap_or_else(|| now.put_last(node))
     }
 
-    /// The patches from this state to the current tree; `came` collects the new nodes. Costs the touched and new
-    /// nodes and those above them.
+    /// The patches from this state to the current tree; `came` collects the new nodes. Takes `O(log n)` time
+    /// for each touched or new node.
     pub(in crate::doc) fn patches(
         &self,
         now: &Tree<()>,
         came: &mut BTreeSet<Dot>,
         data: impl Fn(NodeId) -> Value,
     ) -> Vec<TreePatch> {
-        let mut before = Depths::new(|node| Some(self.stood(now, node)?.0));
-        let mut after = Depths::new(|node| now.stands_below(node));
+        let gave_way = || now.gave_way().filter(|node| !self.at.contains_key(node));
+        let touched = || self.at.keys().copied().chain(gave_way());
+        let mut before =
+            OldTree { diff: self, now, nearest_touched: now.nearest_of(touched()), shown: BTreeMap::new() };
+        let depth = |place: Parent| match place {
+            Parent::Root => Some(0),
+            Parent::Trash => None,
+            Parent::Node(node) => Some(now.depth(node)? + 1),
+        };
         // The visible places, from the top down, with what was removed and inserted at each.
         let mut places: BTreeMap<(usize, Parent), Vec<(Sibling, bool)>> = BTreeMap::new();
         let mut removed = Vec::new();
-        let gave_way = now.gave_way().filter(|node| !self.at.contains_key(node));
-        for node in self.at.keys().copied().chain(gave_way) {
+        for node in touched() {
             let (stood, stands) = (self.stood(now, node), now.standing(node));
             if stood == stands {
                 continue;
             }
-            let stands = stands.and_then(|(parent, order)| Some(((after.of(parent)?, parent), order)));
-            let stood = stood.filter(|(parent, _)| before.of(*parent).is_some());
+            let stands = stands.and_then(|(parent, order)| Some(((depth(parent)?, parent), order)));
+            let stood = stood.filter(|(parent, _)| before.shows(*parent));
             // What was below a removed node was removed with it.
-            let stood = stood.and_then(|(parent, order)| Some(((after.of(parent)?, parent), order)));
+            let stood = stood.and_then(|(parent, order)| Some(((depth(parent)?, parent), order)));
             if stood.is_some() && stands.is_none() {
                 removed.push(TreePatch::Remove { node });
             }
@@ -87,8 +93,8 @@ impl TreeDiff {
                 Parent::Root | Parent::Trash => None,
             };
             let mut splices = Vec::new();
-            let ranks = now.ranks(place, changed.iter().map(|(sibling, _)| sibling));
-            for (((_, node), has_come), index) in changed.iter().zip(ranks) {
+            for (sibling @ (_, node), has_come) in &changed {
+                let index = now.rank(place, sibling);
                 Splice::add(&mut splices, index, (!has_come).then_some(*node), has_come.then_some(*node));
             }
             // Nodes that are still to be removed, and precede the place of the next new one.
@@ -104,7 +110,7 @@ impl TreeDiff {
                     }
                     waiting.remove(&node);
                     let index = index + waiting.len();
-                    if before.of(Parent::Node(node)).is_some() {
+                    if before.shows(Parent::Node(node)) {
                         moved.insert(node);
                         patches.push(TreePatch::Move { node, parent, index });
                     } else {
@@ -124,39 +130,35 @@ impl TreeDiff {
     }
 }
 
-/// The depths of places in a tree, where `above` gives the parent of a node.
-struct Depths<F> {
-    above: F,
-    /// For each node, the depth of the place right below it; `None` if the way up does not end at the top.
-    known: BTreeMap<NodeId, Option<usize>>,
+/// The tree before a change. It equals the current tree, except for the positions of the touched nodes.
+struct OldTree<'a, F> {
+    diff: &'a TreeDiff,
+    now: &'a Tree<()>,
+    /// Finds the nearest touched node at or above a node of the current tree.
+    nearest_touched: F,
+    /// The answers so far.
+    shown: BTreeMap<NodeId, bool>,
 }
 
-impl<F: Fn(NodeId) -> Option<Parent>> Depths<F> {
-    fn new(above: F) -> Self {
-        Depths { above, known: BTreeMap::new() }
-    }
-
-    /// The depth of a place, if it is visible. Each node on the way up is visited once, however many places are asked
-    /// for.
-    fn of(&mut self, place: Parent) -> Option<usize> {
-        let (mut way, mut place) = (Vec::new(), Some(place));
-        let top = loop {
-            match place {
-                Some(Parent::Root) => break Some(0),
-                Some(Parent::Trash) | None => break None,
-                Some(Parent::Node(node)) => {
-                    if let Some(known) = self.known.get(&node) {
-                        break *known;
-                    }
-                    way.push(node);
-                    place = (self.above)(node);
-                }
+impl<F: Fn(NodeId) -> Option<NodeId>> OldTree<'_, F> {
+    /// Whether a place was visible. The way up skips the nodes that have not moved.
+    fn shows(&mut self, mut place: Parent) -> bool {
+        let mut way = Vec::new();
+        let was_shown = loop {
+            let Parent::Node(node) = place else { break place == Parent::Root };
+            if let Some(known) = self.shown.get(&node) {
+                break *known;
             }
+            way.push(node);
+            let next = match (self.nearest_touched)(node) {
+                Some(touched) => touched,
+                None if self.now.contains(node) => break true,
+                None => self.now.hidden_top(node).unwrap_or(node),
+            };
+            let Some((parent, _)) = self.diff.stood(self.now, next) else { break false };
+            place = parent;
         };
-        way.into_iter().rev().fold(top, |above, node| {
-            let depth = above.map(|above| above + 1);
-            self.known.insert(node, depth);
-            depth
-        })
+        self.shown.extend(way.into_iter().map(|node| (node, was_shown)));
+        was_shown
     }
 }

@@ -69,7 +69,7 @@ impl<'a> TreeView<'a> {
         self.tree.parent(node)
     }
 
-    /// Whether a node is shown. `O(depth)`.
+    /// Whether a node is shown. `O(log n)`.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -159,20 +159,19 @@ impl Doc {
         Value::Map(collect_small(row.map(|(key, value)| (key.to_owned(), value))))
     }
 
-    /// The node in a row. `O(rows)`.
+    /// The node in a row. `O(log n)`.
     pub(in crate::doc) fn row(&self, path: &Path, segment: &str) -> Option<NodeId> {
         let n = segment.parse().ok()?;
-        self.tree_state(path)?.walk().nth(n).map(|(_, node)| node)
+        self.tree_state(path)?.nodes().at_row(n)
     }
 
     pub(in crate::doc) fn row_value(&self, path: &Path, node: NodeId) -> Option<Value> {
         let tree = self.tree_state(path)?;
-        Some(self.row_of_node(path, tree.nodes().ancestors(node).count(), node))
+        Some(self.row_of_node(path, tree.nodes().depth(node)?, node))
     }
 
-    /// The row of a node. `O(rows)`.
+    /// The row of a node. `O(log n)`.
     pub(in crate::doc) fn row_of(&self, path: &Path, node: NodeId) -> Option<usize> {
-        let tree = self.tree_state(path).filter(|tree| tree.shows(node))?;
-        tree.walk().position(|(_, other)| other == node)
+        self.tree_state(path)?.nodes().row_of(node)
     }
 }

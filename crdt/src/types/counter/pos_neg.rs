@@ -60,6 +60,12 @@ impl PnCounter {
         more.sum::<i128>().clamp(i64::MIN.into(), i64::MAX.into()) as i64
     }
 
+    /// Whether no other replica has added to the counter.
+    #[cfg(feature = "doc")]
+    pub(crate) fn is_only_by(&self, replica: ReplicaId) -> bool {
+        self.0.entries.keys().all(|dot| dot.replica == replica)
+    }
+
     /// Returns the sum over all replicas, saturating at the bounds of `i64`.
     ///
     /// ```

@@ -1,12 +1,16 @@
 //! The remove-wins set.
 
-use core::fmt::Debug;
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::fmt::{self, Debug};
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::Dot;
-use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::dots::{Changes, Cx, DotMap, DotStore, wraps_store};
+use crate::clock::version::VersionVector;
+use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
+use crate::dots::{Changes, Cx, DotMap, DotStore};
 use crate::types::flag::DwFlag;
+use crate::util::ranked_set::RankedSet;
 
 /// A remove-wins set: a removal wins over a concurrent insertion. Use it for access rights, where a
 /// revocation must hold.
@@ -39,12 +43,16 @@ use crate::types::flag::DwFlag;
 /// b.apply(&revoked);
 /// assert!(!a.value().contains(&"mallory") && !b.value().contains(&"mallory"));
 /// ```
-#[derive(Clone, PartialEq, Debug)]
-pub struct RwSet<E: Ord + Clone + Debug>(pub(crate) DotMap<E, DwFlag>);
+#[derive(Clone)]
+pub struct RwSet<E: Ord + Clone + Debug>(
+    pub(crate) DotMap<E, DwFlag>,
+    /// The members whose flag is enabled, so that reading passes no tombstones.
+    Box<RankedSet<E>>,
+);
 
 impl<E: Ord + Clone + Debug> Default for RwSet<E> {
     fn default() -> Self {
-        RwSet(Default::default())
+        RwSet(DotMap::default(), Box::default())
     }
 }
 
@@ -58,6 +66,7 @@ impl<E: Ord + Clone + Debug> RwSet<E> {
     /// assert!(a.value().contains(&"tea"));
     /// ```
     pub fn insert(&mut self, member: E, cx: &mut Cx) {
+        self.1.insert(member.clone());
         self.0.update(member, cx, |is_in, cx| is_in.enable(cx));
     }
 
@@ -84,12 +93,8 @@ impl<E: Ord + Clone + Debug> RwSet<E> {
     /// assert!(!a.value().contains(&"mallory"));
     /// ```
     pub fn remove(&mut self, member: &E, cx: &mut Cx) -> bool {
-        let remove = |is_in: &mut DwFlag, cx: &mut Cx| {
-            let was_in = is_in.is_enabled();
-            is_in.disable(cx);
-            was_in
-        };
-        self.0.update_visible(member.clone(), cx, remove) == Some(true)
+        self.0.update_visible(member.clone(), cx, DwFlag::disable);
+        self.1.remove(member)
     }
 
     /// Returns `true` if the set contains `member`.
@@ -104,7 +109,7 @@ impl<E: Ord + Clone + Debug> RwSet<E> {
         self.0.get(member).is_some_and(DwFlag::is_enabled)
     }
 
-    /// Returns the number of members, in `O(n)` time.
+    /// Returns the number of members.
     ///
     /// ```
     /// # use crdt::{ReplicaId, set::RwSet, replica::Replica};
@@ -113,12 +118,12 @@ impl<E: Ord + Clone + Debug> RwSet<E> {
     /// assert!(a.value().len() == 1 && !a.value().is_empty());
     /// ```
     pub fn len(&self) -> usize {
-        self.iter().count()
+        self.1.len()
     }
 
     /// Returns `true` if the set has no members.
     pub fn is_empty(&self) -> bool {
-        self.iter().next().is_none()
+        self.1.is_empty()
     }
 
     /// Iterates over the members in ascending order.
@@ -131,8 +136,81 @@ impl<E: Ord + Clone + Debug> RwSet<E> {
     /// assert_eq!(a.value().iter().collect::<Vec<_>>(), [&"milk", &"tea"]);
     /// ```
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &E> {
-        self.0.iter().filter(|(_, is_in)| is_in.is_enabled()).map(|(member, _)| member)
+        self.1.iter()
+    }
+
+    /// The number of members that are less than `member`.
+    #[cfg(feature = "doc")]
+    pub(crate) fn rank(&self, member: &E) -> usize {
+        self.1.rank(member)
+    }
+
+    fn from_flags(flags: DotMap<E, DwFlag>) -> Self {
+        let enabled = flags.iter().filter(|(_, flag)| flag.is_enabled());
+        let members: Vec<E> = enabled.map(|(member, _)| member.clone()).collect();
+        RwSet(flags, Box::new(RankedSet::from_sorted(members.into_iter())))
     }
 }
 
-wraps_store!([E: Ord + Clone + Debug] RwSet<E>, [E: Ord + Clone + Debug + Encode], [E: Ord + Clone + Debug + Decode]);
+impl<E: Ord + Clone + Debug> PartialEq for RwSet<E> {
+    fn eq(&self, other: &Self) -> bool {
+        self.0 == other.0
+    }
+}
+
+impl<E: Ord + Clone + Debug> Debug for RwSet<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("RwSet").field(&self.0).finish()
+    }
+}
+
+impl<E: Ord + Clone + Debug> DotStore for RwSet<E> {
+    fn is_bottom(&self) -> bool {
+        self.0.is_bottom()
+    }
+
+    fn for_each_dot(&self, f: &mut dyn FnMut(Dot)) {
+        self.0.for_each_dot(f);
+    }
+
+    fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
+        let ended = self.0.ended(&other.0, theirs);
+        self.0.join_ended(ended.clone(), ours, &other.0, theirs, changes);
+        for member in ended.iter().chain(other.0.iter().map(|(member, _)| member)) {
+            if self.contains(member) {
+                self.1.insert(member.clone());
+            } else {
+                self.1.remove(member);
+            }
+        }
+    }
+
+    fn part(&self, wanted: &DotRanges) -> Self {
+        Self::from_flags(self.0.part(wanted))
+    }
+
+    fn end(&mut self, cx: &mut Cx) -> bool {
+        *self.1 = RankedSet::default();
+        self.0.end(cx)
+    }
+
+    fn expire(&mut self, since: &VersionVector, stable: &VersionVector, cx: &mut Cx) {
+        self.0.expire(since, stable, cx);
+    }
+}
+
+impl<E: Ord + Clone + Debug + Encode> Encode for RwSet<E> {
+    fn encode(&self, w: &mut Writer) {
+        self.0.encode(w);
+    }
+
+    fn write_type_name(name: &mut TypeName) {
+        name.generic("RwSet", &[E::write_type_name]);
+    }
+}
+
+impl<E: Ord + Clone + Debug + Decode> Decode for RwSet<E> {
+    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Decode::decode(r).map(Self::from_flags)
+    }
+}

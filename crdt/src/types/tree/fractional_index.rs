@@ -9,8 +9,10 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 /// get equal keys, and are ordered by node id.
 ///
 /// A key is an integer and a fraction. Appending and prepending change the integer, so keys stay at one to
-/// three bytes. Repeated insertions at one position in between cost one bit each. Source: fractional indexing
-/// as in Figma, with the integer part from D. Greenspan, "Implementing fractional indexing", 2020.
+/// three bytes. In between, a run of `n` insertions in one direction gives keys of `O(log n)` bytes, and any
+/// other insertion adds at most a few bits on average.
+///
+/// Source: fractional indexing as in Figma, with the integer part from D. Greenspan, "Implementing fractional indexing", 2020.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub(crate) struct OrderKey {
     whole: i64,
@@ -52,6 +54,12 @@ impl OrderKey {
 fn fraction(low: &[u8], mut high: Option<&[u8]>) -> Box<[u8]> {
     let mut digits = Vec::new();
     for i in 0.. {
+        // Halving the gap has reached its edge, which suggests a run of insertions. From here on, they count.
+        match (low.get(i), high.and_then(|high| high.get(i..))) {
+            (Some(255), _) if high.is_none() => return count(digits, &low[i..], 255),
+            (None, Some(rest @ [0, ..])) => return count(digits, rest, 0),
+            _ => {}
+        }
         let a = u16::from(low.get(i).copied().unwrap_or(0));
         let b = high.map_or(256, |high| high.get(i).map_or(256, |digit| u16::from(*digit)));
         if b > a + 1 {
@@ -63,6 +71,25 @@ fn fraction(low: &[u8], mut high: Option<&[u8]>) -> Box<[u8]> {
             // Whatever follows stays below `high`.
             high = None;
         }
+    }
+    digits.into()
+}
+
+/// Appends to `digits` the next number after `from` towards `edge`, which is 0 or 255. `from` starts with `k`
+/// digits that equal `edge`, and the following `k + 1` digits serve as a counter. When that runs out, `k`
+/// grows.
+fn count(mut digits: Vec<u8>, from: &[u8], edge: u8) -> Box<[u8]> {
+    let k = from.iter().take_while(|digit| **digit == edge).count();
+    digits.extend(from.iter().copied().chain(core::iter::repeat(0)).take(2 * k + 1));
+    for digit in digits.iter_mut().rev() {
+        let carries = *digit == edge;
+        *digit = if edge == 0 { digit.wrapping_sub(1) } else { digit.wrapping_add(1) };
+        if !carries {
+            break;
+        }
+    }
+    while digits.last() == Some(&0) {
+        digits.pop();
     }
     digits.into()
 }
@@ -91,6 +118,21 @@ mod tests {
 
     proptest! {
         #[test]
+        fn a_key_fits_between_fractions_with_extreme_digits(
+            fractions in prop::array::uniform2(prop::collection::vec(prop::sample::select(&[0_u8, 1, 254, 255][..]), 0..7)),
+        ) {
+            let mut keys = fractions.map(|mut digits| {
+                while digits.pop_if(|digit| *digit == 0).is_some() {}
+                OrderKey { whole: 0, fraction: digits.into() }
+            });
+            keys.sort();
+            let [low, high] = keys;
+            prop_assume!(low < high);
+            let key = OrderKey::between(Some(&low), Some(&high)).unwrap();
+            prop_assert!(low < key && key < high && key.fraction.last() != Some(&0));
+        }
+
+        #[test]
         fn between_any_two_there_is_room(places in prop::collection::vec(any::<prop::sample::Index>(), 0..300)) {
             let mut keys: Vec<OrderKey> = Vec::new();
             for place in places {
@@ -111,11 +153,14 @@ mod tests {
             last = OrderKey::between(last.as_ref(), None);
         }
         assert!(size(last.as_ref().unwrap()) <= 4);
-        let (low, mut high) = (OrderKey::default(), OrderKey { whole: 1, fraction: Box::default() });
-        for _ in 0..800 {
-            high = OrderKey::between(Some(&low), Some(&high)).unwrap();
+        for moving_end in [0, 1] {
+            let mut gap = [0, 1].map(|whole| OrderKey { whole, fraction: Box::default() });
+            for _ in 0..100_000 {
+                let key = OrderKey::between(Some(&gap[0]), Some(&gap[1])).unwrap();
+                assert!(gap[0] < key && key < gap[1] && key.fraction.last() != Some(&0) && size(&key) <= 8);
+                gap[moving_end] = key;
+            }
         }
-        assert!(size(&high) <= 800 / 8 + 8);
     }
 
     #[test]

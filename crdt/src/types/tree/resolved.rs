@@ -1,22 +1,23 @@
 //! Resolves each node's replicated position into the visible tree. The resulting [`ResolvedTree`] is a pure
 //! function of those positions, and is updated incrementally.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
+use crate::clock::id::{Dot, ReplicaId};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, ImplicitKey};
 use crate::types::register::LwwRegister;
-use crate::util::sorted_map::SortedMap;
+use crate::util::ranked_set::RankedSet;
 
 use super::fractional_index::OrderKey;
-use super::{NodeId, Parent, Place, Sibling};
+use super::tour::{Bracket, Tour, TourPosition};
+use super::{NodeId, Parent, Place, Sibling, count_step};
 
 /// Each node's position and value.
 pub(super) type Nodes<V> = DotMap<NodeId, Node<V>>;
@@ -37,7 +38,9 @@ pub(super) struct Node<V> {
 struct Slot(u32);
 
 impl Slot {
-    /// No node. It is the parent slot of nodes at the root, in the trash, or under a missing node.
+    /// The parent of the top-level nodes.
+    const ROOT: Slot = Slot(0);
+    /// No node. It is the parent slot of nodes in the trash or under a missing node.
     const NONE: Slot = Slot(u32::MAX);
 }
 
@@ -115,16 +118,17 @@ fn latest_move<V: DotStore>(nodes: &Nodes<V>, node: NodeId) -> Option<((Hlc, Dot
 /// The tree is updated incrementally. A new cycle must pass through a node that moved or was reverted,
 /// because all other nodes keep the positions they had when there was no cycle.
 ///
-/// Each node has a slot, so that walking up or down needs no search.
+/// Each node has a slot, which numbers it in the vectors and in the [`Tour`].
 #[derive(Clone, Debug, Default)]
 pub(super) struct ResolvedTree {
-    /// For each slot, the slot of the node's parent.
-    above: Vec<Slot>,
+    /// For each slot, the node's id.
+    ids: Vec<NodeId>,
     /// For each slot, the node's children.
     below: Vec<Siblings>,
     /// The slots of removed nodes, for reuse.
     free: Vec<Slot>,
-    root: Siblings,
+    /// The root and its descendants form one tree in it. So does each node whose parent has no slot.
+    tour: Tour,
     trash: Siblings,
     /// The children of nodes that are missing. No entry is empty.
     orphans: BTreeMap<NodeId, Siblings>,
@@ -136,62 +140,73 @@ pub(super) struct ResolvedTree {
 /// Nodes that were detached from the tree, with their slots.
 pub(super) struct Lifted(SmallVec<[(NodeId, Slot); 1]>);
 
-/// The number of ancestors to walk before trying the slower checks for a cycle.
-const NEAR: usize = 64;
+type Siblings = RankedSet<Sibling>;
 
-/// The largest subtree that is counted, as a shortcut, before walking to the root.
-const FEW_BELOW: usize = 8;
+static NO_SIBLINGS: Siblings = Siblings::Leaf(Vec::new());
 
-type Siblings = SortedMap<Sibling, ()>;
+/// Fills the root's place in the vector of ids.
+const NO_ID: NodeId = Dot { replica: ReplicaId::from_u128(0), seq: 0 };
 
 impl ResolvedTree {
     /// Builds the tree from the nodes' positions, in `O(n log n)` time.
     pub(super) fn of<V: DotStore>(nodes: &mut Nodes<V>) -> ResolvedTree {
-        let (mut all, mut slots) = (Vec::with_capacity(nodes.len()), 0);
+        let mut shape = ResolvedTree { ids: Vec::with_capacity(nodes.len() + 1), ..ResolvedTree::default() };
+        shape.ids.push(NO_ID);
+        let (mut placed, mut tops) = (Vec::with_capacity(nodes.len()), alloc::vec![Slot::ROOT]);
         nodes.each_mut(|id, node| {
-            node.slot = Slot(slots);
-            slots += 1;
-            let place = node.place.latest().map(|(_, _, place)| place);
-            all.extend(place.map(|place| (place.parent, place.order.clone(), *id, node.slot.0)));
+            node.slot = Slot(shape.ids.len() as u32);
+            shape.ids.push(*id);
+            match node.place.latest() {
+                Some((_, _, place)) => placed.push((place.parent, place.order.clone(), *id, node.slot.0)),
+                None => tops.push(node.slot),
+            }
         });
-        all.sort_unstable();
-        let (above, below) = (alloc::vec![Slot::NONE; nodes.len()], Vec::new());
-        let mut shape = ResolvedTree { above, below, ..ResolvedTree::default() };
-        shape.below.resize_with(nodes.len(), Siblings::default);
-        for stand in all.chunk_by_mut(|a, b| a.0 == b.0) {
-            let above = slot_of(nodes, stand[0].0);
-            let below = stand.iter_mut().map(|(_, order, node, _)| ((core::mem::take(order), *node), ()));
-            *shape.siblings_mut(stand[0].0, above) = Siblings::from_sorted(below.collect());
-            stand.iter().for_each(|(.., slot)| shape.above[*slot as usize] = above);
+        placed.sort_unstable();
+        shape.below.resize_with(shape.ids.len(), Siblings::default);
+        for children in placed.chunk_by_mut(|a, b| a.0 == b.0) {
+            let (parent, above) = (children[0].0, slot_of(nodes, children[0].0));
+            if above == Slot::NONE {
+                tops.extend(children.iter().map(|(.., slot)| Slot(*slot)));
+            }
+            let children = children.iter_mut().map(|(_, order, node, _)| (core::mem::take(order), *node));
+            *shape.siblings_mut(parent, above) = Siblings::from_sorted(children);
         }
-        let candidates = shape.cyclic_nodes(nodes);
-        shape.break_cycles(nodes, candidates);
+        let mut cyclic = SmallVec::new();
+        for slot in shape.build_tour(nodes, tops) {
+            shape.below[slot as usize] = Siblings::default();
+            shape.tour.build(&[Bracket::open(slot), Bracket::close(slot)]);
+            cyclic.push(shape.ids[slot as usize]);
+        }
+        shape.attach_all(nodes, cyclic);
         shape
+    }
+
+    /// Builds the tours of the trees with these tops. Returns the other slots, which are on or below a cycle.
+    fn build_tour<V: DotStore>(&mut self, nodes: &Nodes<V>, tops: Vec<Slot>) -> Vec<u32> {
+        self.tour.resize(self.ids.len());
+        let mut reached = alloc::vec![false; self.ids.len()];
+        let (mut brackets, mut stack) = (Vec::new(), Vec::new());
+        for top in tops {
+            stack.push(top);
+            while let Some(Slot(slot)) = stack.pop() {
+                if core::mem::replace(&mut reached[slot as usize], true) {
+                    brackets.push(Bracket::close(slot));
+                    continue;
+                }
+                brackets.push(Bracket::open(slot));
+                stack.push(Slot(slot));
+                let children = self.below[slot as usize].iter().rev();
+                stack.extend(children.map(|(_, child)| slot_of(nodes, Parent::Node(*child))));
+            }
+            self.tour.build(&brackets);
+            brackets.clear();
+        }
+        (0..).zip(reached).filter(|(_, reached)| !reached).map(|(slot, _)| slot).collect()
     }
 
     /// Whether the tree was not built for these nodes, as in a delta, which is joined but never read.
     pub(super) fn is_of_part<V: DotStore>(&self, nodes: &Nodes<V>) -> bool {
-        self.above.len() < nodes.len()
-    }
-
-    /// Returns the nodes that are on or below a cycle, with their slots.
-    fn cyclic_nodes<V: DotStore>(&self, nodes: &Nodes<V>) -> Vec<(NodeId, Slot)> {
-        let without_place = nodes.iter().filter(|(_, node)| node.place.is_bottom()).map(|(node, _)| node);
-        let tops = self.orphans.keys().chain(without_place).map(|node| Parent::Node(*node));
-        let mut open: Vec<Parent> = tops.chain([Parent::Root, Parent::Trash]).collect();
-        let mut reached = Vec::with_capacity(nodes.len());
-        while let Some(parent) = open.pop() {
-            for (_, node) in self.children(nodes, parent) {
-                reached.push(node);
-                open.push(Parent::Node(node));
-            }
-        }
-        if reached.len() == nodes.len() {
-            return Vec::new();
-        }
-        reached.sort_unstable();
-        let on_cycle = |(node, _): &(NodeId, Slot)| reached.binary_search(node).is_err();
-        nodes.iter().map(|(id, node)| (*id, node.slot)).filter(on_cycle).collect()
+        self.ids.len().saturating_sub(1) < nodes.len()
     }
 
     /// Detaches the nodes that are about to move, and all reverted nodes.
@@ -204,107 +219,140 @@ impl ResolvedTree {
         Lifted(lifted)
     }
 
-    /// Attaches the detached nodes that still exist at their new positions. `O(nodes · (depth + log n))`.
-    pub(super) fn settle<V: DotStore>(&mut self, nodes: &mut Nodes<V>, mut lifted: Lifted) {
-        for (id, slot) in &mut lifted.0 {
-            match nodes.get_mut(id) {
-                Some(node) if *slot == Slot::NONE => {
-                    let below = self.orphans.remove(id).unwrap_or_default();
-                    *slot = self.new_slot();
-                    node.slot = *slot;
-                    self.set_parent_slots(nodes, &below, *slot);
-                    self.below[slot.0 as usize] = below;
+    /// Attaches the detached nodes that still exist at their new positions. This takes `O(log n)` time for each,
+    /// plus the length of each cycle that it breaks.
+    pub(super) fn settle<V: DotStore>(&mut self, nodes: &mut Nodes<V>, lifted: Lifted) {
+        for (id, slot) in lifted.0.iter().copied() {
+            match nodes.get_mut(&id) {
+                Some(node) if slot == Slot::NONE => {
+                    let slot = self.new_slot(id);
+                    node.slot = slot;
+                    self.adopt_orphans(nodes, id, slot);
                 }
-                None if *slot != Slot::NONE => {
-                    let went = core::mem::take(slot);
-                    let below = core::mem::take(&mut self.below[went.0 as usize]);
-                    self.free.push(went);
-                    self.set_parent_slots(nodes, &below, Slot::NONE);
-                    if !below.is_empty() {
-                        self.orphans.insert(*id, below);
-                    }
-                }
+                None if slot != Slot::NONE => self.free_slot(nodes, id, slot),
                 _ => {}
             }
         }
-        lifted.0.iter().for_each(|(node, _)| self.attach(nodes, *node));
-        // A leaf cannot be on a cycle.
-        let has_below = |slot: Slot| self.below.get(slot.0 as usize).is_some_and(|below| !below.is_empty());
-        let candidates = lifted.0.into_iter().filter(|(_, slot)| has_below(*slot)).collect();
-        self.break_cycles(nodes, candidates);
+        self.attach_all(nodes, lifted.0.into_iter().map(|(node, _)| node).collect());
     }
 
-    fn new_slot(&mut self) -> Slot {
-        self.free.pop().unwrap_or_else(|| {
-            self.above.push(Slot::NONE);
-            self.below.push(Siblings::default());
-            Slot(self.above.len() as u32 - 1)
-        })
-    }
-
-    /// Sets the parent slot of these children.
-    fn set_parent_slots<V: DotStore>(&mut self, nodes: &Nodes<V>, below: &Siblings, above: Slot) {
-        for child in below.keys().filter_map(|(_, child)| nodes.get(child)) {
-            self.above[child.slot.0 as usize] = above;
+    fn new_slot(&mut self, id: NodeId) -> Slot {
+        if self.ids.is_empty() {
+            self.push_slot(); // the root
         }
+        let slot = self.free.pop().unwrap_or_else(|| self.push_slot());
+        self.ids[slot.0 as usize] = id;
+        slot
     }
 
-    /// Whether a root is only a few steps above the node, which is the common case.
-    fn is_near_root(&self, slot: Slot) -> bool {
-        let above = |slot: &Slot| self.above.get(slot.0 as usize).copied();
-        core::iter::successors(Some(slot), above).take(NEAR).last() == Some(Slot::NONE)
+    fn push_slot(&mut self) -> Slot {
+        let slot = self.ids.len() as u32;
+        self.ids.push(NO_ID);
+        self.below.push(Siblings::default());
+        self.tour.resize(self.ids.len());
+        self.tour.build(&[Bracket::open(slot), Bracket::close(slot)]);
+        Slot(slot)
     }
 
-    fn break_cycles<V: DotStore>(&mut self, nodes: &Nodes<V>, mut candidates: Vec<(NodeId, Slot)>) {
-        // Nodes that are known to reach a root, so that each path is walked only once.
-        let mut safe = BTreeSet::new();
-        while let Some((node, slot)) = candidates.pop() {
-            if self.is_near_root(slot) || self.has_small_subtree(nodes, node) {
+    /// Gives a new node the children that arrived before it.
+    fn adopt_orphans<V: DotStore>(&mut self, nodes: &Nodes<V>, id: NodeId, Slot(slot): Slot) {
+        let children = self.orphans.remove(&id).unwrap_or_default();
+        for (_, child) in children.iter().rev() {
+            self.tour.paste(slot_of(nodes, Parent::Node(*child)).0, Bracket::open(slot));
+        }
+        self.below[slot as usize] = children;
+    }
+
+    /// Releases the slot of a node that no longer exists. Its children become orphans.
+    fn free_slot<V: DotStore>(&mut self, nodes: &Nodes<V>, id: NodeId, slot: Slot) {
+        let children = core::mem::take(&mut self.below[slot.0 as usize]);
+        for (_, child) in children.iter() {
+            self.tour.cut(slot_of(nodes, Parent::Node(*child)).0);
+        }
+        if !children.is_empty() {
+            self.orphans.insert(id, children);
+        }
+        self.free.push(slot);
+    }
+
+    /// Attaches detached nodes, and reverts the latest move in each cycle that this would close.
+    fn attach_all<V: DotStore>(&mut self, nodes: &Nodes<V>, mut detached: SmallVec<[NodeId; 1]>) {
+        while let Some(node) = detached.pop() {
+            let Some((slot, parent, order)) = self.stand(nodes, node) else { continue };
+            let above = slot_of(nodes, parent);
+            if above == Slot::NONE || !self.position(above).is_in_tree_of(self.position(slot)) {
+                self.attach(nodes, (order, node), slot, (parent, above));
                 continue;
             }
-            if let Some(last) = self.last_on_cycle(nodes, node, &safe) {
-                let its_slot = self.detach(nodes, last);
-                *self.reverted.entry(last).or_default() += 1;
-                self.attach(nodes, last);
-                candidates.extend([(node, slot), (last, its_slot)]);
-            } else if !candidates.is_empty() {
-                let way: Vec<NodeId> =
-                    self.ancestors(nodes, node).take_while(|node| !safe.contains(node)).collect();
-                safe.extend(way);
+            let cycle = self.ancestors(nodes, node).skip(1).take_while(|above| *above != node).chain([node]);
+            let stamp = |node: &NodeId| latest_move(nodes, *node).map(|(stamp, _)| stamp);
+            let last = cycle.max_by_key(stamp).unwrap_or(node);
+            if last != node {
+                self.detach(nodes, last);
+                detached.push(node);
             }
+            *self.reverted.entry(last).or_default() += 1;
+            detached.push(last);
         }
     }
 
-    /// Whether a node's subtree is small, which proves that it is not on a cycle. Most subtrees are, and
-    /// counting one is cheaper than walking to the root.
-    fn has_small_subtree<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> bool {
-        let mut below: SmallVec<[NodeId; FEW_BELOW]> = smallvec![node];
-        let mut seen = 0;
-        while let Some(node) = below.get(seen) {
-            let children = self.children(nodes, Parent::Node(*node));
-            below.extend(children.take(FEW_BELOW + 1).map(|(_, child)| child));
-            if below.len() > FEW_BELOW {
-                return false;
-            }
-            seen += 1;
-        }
-        true
+    fn position(&self, slot: Slot) -> TourPosition {
+        self.tour.position(Bracket::open(slot.0))
     }
 
-    /// Returns the children of a parent, if it can have any.
-    fn siblings<V: DotStore>(&self, nodes: &Nodes<V>, parent: Parent) -> Option<&Siblings> {
-        match (parent, slot_of(nodes, parent)) {
-            (Parent::Root, _) => Some(&self.root),
+    /// Returns the slot of a node, if it exists.
+    fn slot<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> Option<Slot> {
+        Some(slot_of(nodes, Parent::Node(node))).filter(|slot| *slot != Slot::NONE)
+    }
+
+    /// Returns where a node's subtree starts and ends in the tour.
+    pub(super) fn extent<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> Option<[TourPosition; 2]> {
+        let Slot(slot) = self.slot(nodes, node)?;
+        Some([Bracket::open(slot), Bracket::close(slot)].map(|bracket| self.tour.position(bracket)))
+    }
+
+    /// Whether `node` is `above` or one of its descendants.
+    pub(super) fn is_below<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId, above: NodeId) -> bool {
+        let found = self.slot(nodes, node).zip(self.extent(nodes, above));
+        found.is_some_and(|(slot, [start, end])| (start..end).contains(&self.position(slot)))
+    }
+
+    /// Returns where a node is in the tour, if it is a descendant of the root.
+    pub(super) fn visible_position<V: DotStore>(
+        &self,
+        nodes: &Nodes<V>,
+        node: NodeId,
+    ) -> Option<TourPosition> {
+        let position = self.position(self.slot(nodes, node)?);
+        position.is_in_tree_of(self.position(Slot::ROOT)).then_some(position)
+    }
+
+    /// Returns the visible node with this index in depth-first order.
+    #[cfg(feature = "doc")]
+    pub(super) fn at_row(&self, row: usize) -> Option<NodeId> {
+        self.ids.get(self.tour.at_row(Slot::ROOT.0, row.checked_add(1)?)? as usize).copied()
+    }
+
+    /// Returns the top of the tree that a node is in, unless that is the root.
+    #[cfg(feature = "doc")]
+    pub(super) fn hidden_top<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> Option<NodeId> {
+        let top = self.tour.at_row(self.slot(nodes, node)?.0, 0)?;
+        (Slot(top) != Slot::ROOT).then(|| self.ids[top as usize])
+    }
+
+    /// Returns the children of a parent.
+    pub(super) fn siblings<V: DotStore>(&self, nodes: &Nodes<V>, parent: Parent) -> &Siblings {
+        let siblings = match (parent, slot_of(nodes, parent)) {
             (Parent::Trash, _) => Some(&self.trash),
             (Parent::Node(node), Slot::NONE) => self.orphans.get(&node),
             (_, Slot(slot)) => self.below.get(slot as usize),
-        }
+        };
+        siblings.unwrap_or(&NO_SIBLINGS)
     }
 
     /// Returns the children of the parent in `slot`.
     fn siblings_mut(&mut self, parent: Parent, slot: Slot) -> &mut Siblings {
         match (parent, slot) {
-            (Parent::Root, _) => &mut self.root,
             (Parent::Trash, _) => &mut self.trash,
             (Parent::Node(node), Slot::NONE) => self.orphans.entry(node).or_default(),
             (_, Slot(slot)) => &mut self.below[slot as usize],
@@ -317,8 +365,7 @@ impl ResolvedTree {
         nodes: &'a Nodes<V>,
         parent: Parent,
     ) -> impl DoubleEndedIterator<Item = (&'a OrderKey, NodeId)> + use<'a, V> {
-        let siblings = self.siblings(nodes, parent).into_iter().flat_map(SortedMap::keys);
-        siblings.inspect(|_| count_passed()).map(|(order, node)| (order, *node))
+        self.siblings(nodes, parent).iter().inspect(|_| count_step()).map(|(order, node)| (order, *node))
     }
 
     /// Returns a child and the siblings after it. Finding it takes `O(log n)` time.
@@ -328,8 +375,9 @@ impl ResolvedTree {
         parent: Parent,
         child: &Sibling,
     ) -> impl Iterator<Item = (&'a OrderKey, NodeId)> + use<'a, V> {
-        let siblings = self.siblings(nodes, parent).map(|siblings| siblings.onward(child));
-        siblings.into_iter().flatten().inspect(|_| count_passed()).map(|((order, node), ())| (order, *node))
+        let siblings = self.siblings(nodes, parent);
+        let onward = siblings.iter().skip(siblings.rank(child));
+        onward.inspect(|_| count_step()).map(|(order, node)| (order, *node))
     }
 
     #[cfg(feature = "doc")]
@@ -340,25 +388,9 @@ impl ResolvedTree {
         parent: Parent,
         child: Sibling,
     ) -> impl Iterator<Item = NodeId> + use<'a, V> {
-        let siblings =
-            self.siblings(nodes, parent).and_then(|siblings| Some((siblings.keys().next()?, siblings)));
-        let up_to = siblings.map(|(first, siblings)| siblings.range(first.clone()..=child).rev());
-        up_to.into_iter().flatten().skip(1).inspect(|_| count_passed()).map(|((_, node), ())| *node)
-    }
-
-    #[cfg(feature = "doc")]
-    /// Returns the index of each of the sorted `children` among its siblings.
-    pub(super) fn ranks<'a, V: DotStore>(
-        &'a self,
-        nodes: &'a Nodes<V>,
-        parent: Parent,
-        children: impl Iterator<Item = &'a Sibling> + 'a,
-    ) -> impl Iterator<Item = usize> + 'a {
-        self.siblings(nodes, parent).map(|siblings| siblings.ranks(children)).into_iter().flatten()
-    }
-
-    pub(super) fn child_count<V: DotStore>(&self, nodes: &Nodes<V>, parent: Parent) -> usize {
-        self.siblings(nodes, parent).map_or(0, SortedMap::len)
+        let siblings = self.siblings(nodes, parent);
+        let back = siblings.iter().rev().skip(siblings.len() - siblings.rank(&child));
+        back.inspect(|_| count_step()).map(|(_, node)| *node)
     }
 
     /// Returns a node's visible position, or `None` if the node does not exist.
@@ -377,6 +409,7 @@ impl ResolvedTree {
     }
 
     pub(super) fn parent<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> Option<Parent> {
+        count_step();
         let (_, place) = latest_move(nodes, node)?;
         Some(match (self.reverted(node), &place.before) {
             (0, _) => place.parent,
@@ -391,15 +424,13 @@ impl ResolvedTree {
         self.reverted.keys().copied()
     }
 
-    /// Returns the reverted ancestors of a node, nearest first. Takes `O(depth)` time if any node was
-    /// reverted.
-    pub(super) fn gave_way_above<V: DotStore>(
-        &self,
-        nodes: &Nodes<V>,
-        node: NodeId,
-    ) -> impl Iterator<Item = NodeId> {
-        let above = self.ancestors(nodes, node).skip(1).filter(|above| self.reverted(*above) > 0);
-        above.take(self.reverted.len())
+    /// Returns the reverted ancestors of a node, outermost first.
+    pub(super) fn gave_way_above<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> Vec<NodeId> {
+        let above =
+            self.reverted.keys().filter(|above| **above != node && self.is_below(nodes, node, **above));
+        let mut by_position = BTreeMap::new();
+        by_position.extend(above.map(|above| (self.extent(nodes, *above), *above)));
+        by_position.into_values().collect()
     }
 
     fn reverted(&self, node: NodeId) -> u8 {
@@ -414,34 +445,21 @@ impl ResolvedTree {
         })
     }
 
-    /// Returns the most recently moved node on the cycle at or above `node`, or `None` if there is no cycle.
-    /// Source: R. Brent, "An improved Monte Carlo factorization algorithm", 1980.
-    fn last_on_cycle<V: DotStore>(
-        &self,
+    /// Attaches a node that is in `slot` under the parent that is in `above`.
+    fn attach<V: DotStore>(
+        &mut self,
         nodes: &Nodes<V>,
-        node: NodeId,
-        safe: &BTreeSet<NodeId>,
-    ) -> Option<NodeId> {
-        // On a cycle, the remembered node recurs once the doubling interval reaches the cycle's length.
-        let (mut remembered, mut power, mut steps) = (node, 1, 0);
-        for at in self.ancestors(nodes, node).skip(1).take_while(|at| !safe.contains(at)) {
-            steps += 1;
-            if at == remembered {
-                let cycle = self.ancestors(nodes, at).take(steps);
-                return cycle.max_by_key(|node| latest_move(nodes, *node).map(|(stamp, _)| stamp));
-            }
-            if steps == power {
-                (remembered, power, steps) = (at, power * 2, 0);
-            }
+        node: Sibling,
+        slot: Slot,
+        (parent, above): (Parent, Slot),
+    ) {
+        let siblings = self.siblings_mut(parent, above);
+        let left = siblings.rank(&node).checked_sub(1).and_then(|index| siblings.get(index));
+        let left = left.map(|(_, left)| slot_of(nodes, Parent::Node(*left)));
+        siblings.insert(node);
+        if above != Slot::NONE {
+            self.tour.paste(slot.0, left.map_or(Bracket::open(above.0), |left| Bracket::close(left.0)));
         }
-        None
-    }
-
-    fn attach<V: DotStore>(&mut self, nodes: &Nodes<V>, node: NodeId) {
-        let Some((slot, parent, order)) = self.stand(nodes, node) else { return };
-        let above = slot_of(nodes, parent);
-        self.above[slot.0 as usize] = above;
-        self.siblings_mut(parent, above).insert((order, node), ());
     }
 
     /// Detaches a node together with its subtree, and returns its slot.
@@ -449,34 +467,24 @@ impl ResolvedTree {
         let Some((slot, parent, order)) = self.stand(nodes, id) else {
             return slot_of(nodes, Parent::Node(id));
         };
-        let above = core::mem::replace(&mut self.above[slot.0 as usize], Slot::NONE);
+        let above = slot_of(nodes, parent);
         let siblings = self.siblings_mut(parent, above);
         siblings.remove(&(order, id));
-        if siblings.is_empty() {
-            *siblings = Siblings::default(); // frees its memory
-            if let (Parent::Node(parent), Slot::NONE) = (parent, above) {
-                self.orphans.remove(&parent);
-            }
+        let is_empty = siblings.is_empty();
+        match (parent, above) {
+            (Parent::Node(parent), Slot::NONE) if is_empty => drop(self.orphans.remove(&parent)),
+            (_, Slot::NONE) => {}
+            _ => self.tour.cut(slot.0),
         }
         slot
     }
 }
 
-/// Counts a visited sibling, so that tests can check the cost of an operation.
-fn count_passed() {
-    #[cfg(all(test, feature = "doc"))]
-    PASSED.set(PASSED.get() + 1);
-}
-
-#[cfg(all(test, feature = "doc"))]
-std::thread_local! {
-    pub(crate) static PASSED: core::cell::Cell<u64> = const { core::cell::Cell::new(0) };
-}
-
-/// Returns the slot of a parent, or `Slot::NONE` if it is not an existing node.
+/// Returns the slot of a parent, or `Slot::NONE` if it is the trash or a missing node.
 fn slot_of<V: DotStore>(nodes: &Nodes<V>, parent: Parent) -> Slot {
     match parent {
         Parent::Node(node) => nodes.get(&node).map_or(Slot::NONE, |node| node.slot),
-        Parent::Root | Parent::Trash => Slot::NONE,
+        Parent::Root => Slot::ROOT,
+        Parent::Trash => Slot::NONE,
     }
 }

@@ -56,5 +56,6 @@ impl Observers {
     pub(in crate::doc) fn restore(&mut self, checkpoint: Checkpoint) {
         self.subscribers = checkpoint.deferred.map(|deferred| deferred.subscribers).unwrap_or_default();
         (self.patches, self.undo_log) = (checkpoint.patches, checkpoint.undo_log);
+        self.removers = None; // the ids of the rejected events will be used again
     }
 }
