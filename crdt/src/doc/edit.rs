@@ -408,6 +408,9 @@ impl Place<'_> {
             let (path, member) = (place.path.clone(), member.clone());
             (was_in != put_in).then_some(Inverse::Member { path, member, put_in: was_in })
         });
+        if let Some(recorder) = self.doc.observers.recorder_mut() {
+            recorder.set(&self.path, &self.doc.root, &[&member]);
+        }
         self.mutate(|container, cx| match container {
             Container::Set(set) if put_in => set.insert(member, cx),
             Container::Set(set) => drop(set.remove(&member, cx)),

@@ -525,9 +525,13 @@ impl Doc {
             let key = self.shown(&path, &name)?;
             path.push(key.clone());
             if !key.ty.nests() {
-                let value = rest.next().map(|key| (key, self.value_of(&path)));
-                let Some((key, value)) = value else { break };
-                return value?.pointer_by(std::iter::once(key).chain(rest)).cloned().map(Found::Below);
+                let Some(key) = rest.next() else { break };
+                if let Some(log) = self.container(path.keys()).and_then(Container::log) {
+                    let entry = log.iter().nth(key.parse().ok()?).filter(|_| rest.next().is_none())?;
+                    return Some(Found::Below(entry.clone().into()));
+                }
+                let value = self.value_of(&path)?;
+                return value.pointer_by(std::iter::once(key).chain(rest)).cloned().map(Found::Below);
             }
         }
         Some(if path.depth() == 0 { Found::Whole } else { Found::At(path) })

@@ -100,6 +100,12 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
         self.entries.iter()
     }
 
+    /// The number of visible keys that are less than `key`.
+    #[cfg(feature = "doc")]
+    pub(crate) fn rank(&self, key: &K) -> usize {
+        self.entries.ranks(core::iter::once(key)).sum()
+    }
+
     /// How many keys are visible.
     pub fn len(&self) -> usize {
         self.entries.len()

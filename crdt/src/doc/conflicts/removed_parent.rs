@@ -220,7 +220,7 @@ fn moved_in(recorder: &Recorder, path: &Path, tree: &TreeState) -> BTreeSet<Node
 
 /// The removed node that is this node or one above it.
 fn removed_with(tree: &TreeState, node: NodeId) -> Option<NodeId> {
-    let top = tree.path_to_top(node).last()?;
+    let top = tree.nodes().hidden_top(node)?;
     (tree.parent_of(top)? == Parent::Trash).then_some(top)
 }
 
