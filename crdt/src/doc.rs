@@ -46,7 +46,7 @@
 // encoding/   the bytes of deltas, snapshots, files and incremental saves
 // events/     observers, and the patches that they receive
 // conflicts/  reports of concurrent edits
-// history/    past versions, garbage collection, rebasing
+// history/    past versions and their replication, garbage collection, rebasing
 // undo/       the undo manager and inverse edits
 // schema/     typed access through derived structs
 // checked/    edits that are rolled back if peers would refuse them
@@ -116,6 +116,7 @@ pub use value::{Scalar, Value};
 
 #[cfg(feature = "sync")]
 pub(crate) use checked::lineage::Lineage;
+use encoding::history::without_history;
 use events::observers::Observers;
 use events::recorder::Recorder;
 use history::History;
@@ -138,7 +139,7 @@ use undo::Inverses;
 /// | sync | [`delta_since`](Replicated::delta_since), [`apply`](Replicated::apply), [`merge`](Self::merge) |
 /// | observe changes | [`subscribe`](Self::subscribe), [`conflicts`](Self::conflicts) |
 /// | save and load | [`save`](Self::save), [`load`](Self::load), [`save_incremental`](Self::save_incremental) |
-/// | read past versions | [`keep_history`](Self::keep_history), [`at`](Self::at), [`diff`](Self::diff) |
+/// | read past versions | [`keep_history`](Self::keep_history), [`at`](Self::at), [`diff`](Self::diff), [`trim_history`](Self::trim_history) |
 /// | limit growth | [`collect_garbage`](Self::collect_garbage), [`rebase`](Self::rebase) |
 ///
 /// A clone has the same author as the original, so only one of the two may be edited. Use
@@ -177,7 +178,7 @@ pub struct Doc {
     /// An index of the marks of each rich text, derived from `root` and `texts`.
     marks: Indexes,
     observers: Observers,
-    /// The deltas applied since [`keep_history`](Self::keep_history) was called, if it was.
+    /// The steps since some replica called [`keep_history`](Self::keep_history), if one did.
     history: Option<Box<History>>,
     /// What [`try_transact`](Self::try_transact) needs for a rollback, once it has been called.
     backup: BackupSlot,
@@ -219,10 +220,11 @@ impl Doc {
         self.author
     }
 
-    /// Whether the document has local state that reloading it would lose: observers or history.
+    /// Whether the document has local state that reloading it would lose: observers, or a history that the store
+    /// does not know of.
     #[cfg(feature = "sync")]
     fn is_watched(&self) -> bool {
-        self.history.is_some() || !self.observers.is_empty()
+        self.has_unannounced_history() || !self.observers.is_empty()
     }
 
     /// The event graph, which records the causal order of the document's edits.
@@ -324,16 +326,6 @@ impl Doc {
         }
         self.add_to_history(before);
         result
-    }
-
-    /// Appends the events after `since` to the history, if one is kept.
-    fn add_to_history(&mut self, since: Option<VersionVector>) {
-        if let Some(since) = since.filter(|since| since != self.version()) {
-            let delta = self.delta_since(&since);
-            if let Some(history) = &mut self.history {
-                history.add(&delta);
-            }
-        }
     }
 
     /// Merges the edits of `other` that this document lacks. This is short for [`apply`](Replicated::apply)
@@ -463,7 +455,7 @@ impl Replicated for Doc {
     }
 
     fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta {
-        self.delta_or_snapshot(since, until)
+        self.with_history(self.delta_or_snapshot(since, until), since)
     }
 
     fn is_behind(&self, since: &VersionVector) -> bool {
@@ -479,15 +471,15 @@ impl Replicated for Doc {
     }
 
     fn verify(&self, delta: &Delta) -> Result<(), ApplyError> {
-        self.verify_snapshot(delta)
+        self.verify_snapshot(&without_history(delta))
     }
 
     fn dependencies(&self, delta: &Delta) -> VersionVector {
-        buffer::dependencies::of(delta)
+        buffer::dependencies::of(&without_history(delta))
     }
 
     fn apply_stored(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
-        self.apply_from(delta, u64::MAX, Source::Storage)
+        self.apply_with_history(delta, u64::MAX, Source::Storage)
     }
 
     fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
@@ -495,10 +487,10 @@ impl Replicated for Doc {
     }
 
     fn part_until(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {
-        self.without_future_events(delta, latest_ms)
+        self.part_with_history(delta, latest_ms)
     }
 
     fn apply_until(&mut self, delta: &Delta, latest_ms: u64) -> Result<Applied, ApplyError> {
-        self.apply_from(delta, latest_ms, Source::Peer)
+        self.apply_with_history(delta, latest_ms, Source::Peer)
     }
 }

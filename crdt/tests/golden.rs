@@ -344,6 +344,22 @@ fn documents() {
     assert_eq!(doc.position(&cursor), Some(("/note".into(), 2)));
 }
 
+#[test]
+fn documents_with_history() {
+    let mut doc = doc_with_tree();
+    doc.keep_history();
+    let [first, second] = ["first", "second"].map(|title| {
+        doc.transact(4_000, |tx| tx.put("title", title));
+        doc.version().clone()
+    });
+    let loaded = Doc::load(&frozen("doc-9.bin", &doc.save()), id(9)).unwrap();
+    let mut copy = loaded.at(&first).unwrap().fork(id(8));
+    assert_eq!(copy.get("/title"), Some("first".into()));
+    let delta = frozen("history-one-edit.bin", &doc.delta_since(&first).to_bytes());
+    copy.apply(&Delta::from_bytes(&delta).unwrap()).unwrap();
+    assert_eq!((copy.value(), copy.diff(&first, &second).unwrap().len()), (doc.value(), 1));
+}
+
 /// Two programs read one update as two documents (y-crdt issue 632). Here one program has three readers, of operations, of
 /// whole documents and of files: all that was ever frozen is the same document by each of them.
 #[test]
@@ -369,7 +385,8 @@ fn every_frozen_document_reads_the_same_in_every_way() {
             by_steps.apply(&doc.delta_between(by_steps.version(), &until)).unwrap();
         }
         for copy in [&mut by_file, &mut by_delta, &mut by_steps] {
-            assert_eq!((shown(copy), copy.save()), (shown(&doc), doc.save()), "{name}");
+            let saved = [&*copy, &doc].map(Doc::save_without_history);
+            assert_eq!((shown(copy), &saved[0]), (shown(&doc), &saved[1]), "{name}");
             // And it goes on alike.
             copy.set_author(id(6));
             copy.transact(9_000, |tx| {
@@ -378,7 +395,7 @@ fn every_frozen_document_reads_the_same_in_every_way() {
             });
         }
         assert_eq!(by_file.save(), by_delta.save(), "{name}");
-        assert_eq!(by_file.save(), by_steps.save(), "{name}");
+        assert_eq!(by_file.save_without_history(), by_steps.save_without_history(), "{name}");
         count += 1;
     }
     assert!(count >= 30, "{count}");

@@ -11,6 +11,7 @@ use crate::interop::yjs::YjsDoc;
 use crate::sync::{Deleted, Document, Kind};
 use crate::typed::TypedDoc;
 
+use super::encoding::history::{has_history, split, without_history};
 use super::encoding::snapshot::unpacked;
 use super::{Doc, Scalar, Value};
 
@@ -284,7 +285,13 @@ impl Document for AnyDoc {
     }
 
     fn weight(&self, delta: &Delta) -> usize {
-        let unpacked = if let AnyDoc::Doc(_) = self { unpacked(delta) } else { 0 };
+        // The events and the history are compressed separately, each up to the limit.
+        let parts = self.as_doc().and_then(|_| split(delta).ok());
+        let unpacked = parts.map_or(0, |(events, history)| unpacked(&events).max(history.unpacked()));
         delta.body.len().max(unpacked / MAX_RATIO_OF_LONG)
+    }
+
+    fn without_history(kind: Kind, delta: &Delta) -> Option<Delta> {
+        (kind == Kind::DOC && has_history(delta)).then(|| without_history(delta).into_owned())
     }
 }

@@ -199,11 +199,16 @@ fn check_delta(doc: &AnyDoc, before: &VersionVector, delta: &Delta) -> Result<()
 
 /// Checks that the delta from `since` can be divided into [steps](Replicated::step) that every link carries.
 fn check_steps(doc: &AnyDoc, since: &VersionVector) -> Result<(), EditError> {
+    // A link leaves out a history that does not fit.
+    let delta_between = |since: &VersionVector, until: &VersionVector| match doc.as_doc() {
+        Some(doc) => doc.delta_or_snapshot(since, until),
+        None => doc.delta_between(since, until),
+    };
     let mut reached = since.clone();
     let mut events = doc.version().total().saturating_sub(since.total()).div_ceil(2);
     while !reached.covers(doc.version()) {
         let mut until = doc.step(&reached, events);
-        let mut step = doc.delta_between(&reached, &until);
+        let mut step = delta_between(&reached, &until);
         while step.is_larger_than(MAX_TRANSFER) || step.is_empty() {
             if events <= 1 {
                 return Err(EditError::TooLarge { bytes: step.encoded_len() });
@@ -211,7 +216,7 @@ fn check_steps(doc: &AnyDoc, since: &VersionVector) -> Result<(), EditError> {
             events = events.min(step.events()).div_ceil(2);
             let shorter = doc.step(&reached, events);
             if shorter != until {
-                step = doc.delta_between(&reached, &shorter);
+                step = delta_between(&reached, &shorter);
                 until = shorter;
             }
         }

@@ -104,9 +104,6 @@ impl Doc {
             (spans, _) => Some(spans.iter().filter_map(unseen_part).collect()),
         };
         self.graph.extend(&ordered, &body.parents, seen);
-        if let Some(history) = &mut self.history {
-            history.add(delta);
-        }
         if let Some(recorder) = self.observers.take_recorder() {
             self.notify(Origin::Remote, &recorder);
         }

@@ -99,6 +99,13 @@ pub trait Document: Replicated + Sized {
     fn weight(&self, delta: &Delta) -> usize {
         delta.body.len()
     }
+
+    /// Removes from a delta the history that `Doc::keep_history` adds, for a peer that does not support it.
+    /// Returns `None` if the delta has none. A type that wraps a `Doc` should forward this to `AnyDoc`.
+    fn without_history(kind: Kind, delta: &Delta) -> Option<Delta> {
+        let _ = (kind, delta);
+        None
+    }
 }
 
 /// Why a document could not be opened. Nothing was changed.

@@ -1,5 +1,7 @@
 //! The past of a document is as it was, and cursors stay with what they hold on to.
 
+mod kept;
+
 use crdt::doc::{Cursor, HistoryError};
 use crdt::text::Side;
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};

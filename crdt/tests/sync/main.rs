@@ -4,6 +4,7 @@
 mod automerge;
 mod documents;
 mod graphs;
+mod history;
 mod net;
 mod protocol;
 mod toy;

@@ -3,13 +3,13 @@
 use crate::clock::version::VersionVector;
 use crate::doc::Doc;
 use crate::doc::events::observers::checkpoint::Checkpoint;
-use crate::doc::history::History;
 
-/// The observers, history and garbage collection horizon of a document before an edit.
+/// The observers and the garbage collection horizon of a document before an edit.
 #[derive(Debug)]
 pub(super) struct Savepoint {
     observers: Checkpoint,
-    history: Option<Box<History>>,
+    /// The steps of a history are stored with the deltas, but there may be none yet.
+    keeps_history: bool,
     horizon: VersionVector,
 }
 
@@ -17,7 +17,7 @@ impl Savepoint {
     pub(super) fn before_edit(doc: &mut Doc) -> Self {
         Savepoint {
             observers: doc.observers.checkpoint(),
-            history: doc.history.as_mut().map(|history| Box::new(history.checkpoint())),
+            keeps_history: doc.keeps_history(),
             horizon: doc.forgotten().clone(),
         }
     }
@@ -31,6 +31,8 @@ impl Savepoint {
     pub(super) fn restore(self, doc: &mut Doc) {
         doc.forget(&self.horizon);
         doc.observers.restore(self.observers);
-        doc.history = self.history;
+        if self.keeps_history {
+            doc.keep_history();
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Items that a document collects for an app: patches, undo steps, past deltas.
+/// Items that a document collects for an app: patches and undo steps.
 #[derive(Debug)]
 pub(in crate::doc) struct Backlog<T> {
     /// The items from before the last checkpoint, which shares them.
@@ -26,12 +26,6 @@ impl<T> Backlog<T> {
         let mut all = std::mem::take(&mut *lock(&earlier));
         all.append(&mut self.recent);
         all
-    }
-
-    /// Visits the items in order, until `visit` fails.
-    pub(in crate::doc) fn try_for_each<E>(&self, visit: impl FnMut(&T) -> Result<(), E>) -> Result<(), E> {
-        let earlier = self.earlier.as_deref().map(lock);
-        earlier.iter().flat_map(|items| items.iter()).chain(&self.recent).try_for_each(visit)
     }
 
     /// A backlog with the items that are here now, unless they are taken first. `add` appends one recent item to the

@@ -1,0 +1,188 @@
+//! [`Timeline`]: the index that lets [`Doc::diff`] take time proportional to the changes between two versions.
+//!
+//! A patch has positions, which depend on the whole text or list at the time, so it can only be computed on a
+//! document at that version. The timeline replays the history once, as far as it is asked to, and keeps the
+//! patches of each step. The diff of two versions that it has passed through is a slice of those patches.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::clock::version::VersionVector;
+use crate::delta::Replicated;
+use crate::doc::{Doc, Patch};
+
+use super::{History, HistoryError};
+
+/// The timeline of a history, once a diff has needed it. A clone of the history starts without.
+#[derive(Debug, Default)]
+pub(super) struct TimelineSlot(Mutex<Option<Box<Timeline>>>);
+
+impl Clone for TimelineSlot {
+    fn clone(&self) -> Self {
+        TimelineSlot::default()
+    }
+}
+
+impl TimelineSlot {
+    fn lock(&self) -> MutexGuard<'_, Option<Box<Timeline>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// One sequence of versions through a history, with the patches between them.
+#[derive(Debug)]
+struct Timeline {
+    /// The document at the last version.
+    past: Doc,
+    /// The last version. It is a clone of the caller's where possible, because those compare quickly.
+    end: VersionVector,
+    patches: Vec<Patch>,
+    /// The versions in order, beginning with the empty one.
+    points: Vec<Point>,
+    /// For the last event of each author in each step, the number of events in the version after that step.
+    reached: BTreeMap<Dot, u128>,
+    /// The version that was found last and its number of events. Others are located relative to it, which avoids
+    /// a pass over all authors.
+    anchor: (VersionVector, u128),
+}
+
+/// A version on a timeline, given by how many events it has and how many patches lead to it.
+#[derive(Clone, Copy, Debug, Default)]
+struct Point {
+    events: u128,
+    patches: usize,
+}
+
+impl Timeline {
+    fn new(history: &History) -> Box<Self> {
+        let mut past = Doc::new(ReplicaId::MIN);
+        // No diff includes the start of a history, whose patches would copy the whole document.
+        if !history.starts_late() {
+            past.record_patches();
+        }
+        Box::new(Timeline {
+            past,
+            end: VersionVector::new(),
+            patches: Vec::new(),
+            points: vec![Point::default()],
+            reached: BTreeMap::new(),
+            anchor: (VersionVector::new(), 0),
+        })
+    }
+
+    /// The patches from one version to a later one; `None` if the timeline cannot pass through both.
+    fn diff(
+        &mut self,
+        doc: &Doc,
+        history: &History,
+        [from, to]: [&VersionVector; 2],
+    ) -> Result<Option<Vec<Patch>>, HistoryError> {
+        let Some(first) = self.reach(doc, history, from)? else { return Ok(None) };
+        let Some(last) = self.reach(doc, history, to)? else { return Ok(None) };
+        Ok(self.patches.get(first.patches..last.patches).map(<[Patch]>::to_vec))
+    }
+
+    /// Finds a version, after extending the timeline to it if it is later than the end.
+    fn reach(
+        &mut self,
+        doc: &Doc,
+        history: &History,
+        version: &VersionVector,
+    ) -> Result<Option<Point>, HistoryError> {
+        if version.covers(&self.end) {
+            self.extend(doc, history, version)?;
+        }
+        let point = self.find(version);
+        if let Some(point) = point {
+            self.anchor = (version.clone(), point.events);
+        }
+        Ok(point)
+    }
+
+    fn extend(&mut self, doc: &Doc, history: &History, version: &VersionVector) -> Result<(), HistoryError> {
+        let Timeline { past, end, patches, points, reached, .. } = self;
+        let result = doc.replay(history, past, [end, version], |past, _, new| {
+            past.record_patches();
+            patches.extend(past.take_patches());
+            let events = points.last().map_or(0, |point| point.events) + count(new);
+            points.push(Point { events, patches: patches.len() });
+            reached.extend(new.iter().map(|span| (Dot::new(span.replica, span.to), events)));
+        });
+        *end = if result.is_ok() { version.clone() } else { past.version().clone() };
+        result
+    }
+
+    /// The point of a version, if the timeline passes through it.
+    fn find(&self, version: &VersionVector) -> Option<Point> {
+        let (anchor, anchor_events) = &self.anchor;
+        let added: Vec<Span> = version.since(anchor).collect();
+        let removed: Vec<Span> = anchor.since(version).collect();
+        let events = anchor_events + count(&added) - count(&removed);
+        let point = self.points.get(self.points.binary_search_by_key(&events, |point| point.events).ok()?)?;
+        // The version has as many events as the point. They are the same events if the differences fit too.
+        let has = |replica, seq| {
+            let step = self.reached.range(Dot::new(replica, seq)..).next();
+            step.is_some_and(|(last, after)| last.replica == replica && *after <= events)
+        };
+        let is_same = added.iter().all(|span| has(span.replica, span.to))
+            && !removed.iter().any(|span| has(span.replica, span.after + 1));
+        is_same.then_some(*point)
+    }
+}
+
+/// The number of events in these spans. Peers can claim more events than a `u64` counts.
+fn count(spans: &[Span]) -> u128 {
+    spans.iter().map(|span| u128::from(span.len())).sum()
+}
+
+impl Doc {
+    /// Implements [`diff`](Self::diff). If concurrent edits lead the timeline past one of the versions, it is
+    /// replaced by one that passes through both.
+    pub(super) fn patches_between(
+        &self,
+        history: &History,
+        versions: [&VersionVector; 2],
+    ) -> Result<Vec<Patch>, HistoryError> {
+        let mut timeline = history.timeline().lock().take().unwrap_or_else(|| Timeline::new(history));
+        let mut patches = timeline.diff(self, history, versions);
+        if matches!(patches, Ok(None)) {
+            timeline = Timeline::new(history);
+            patches = timeline.diff(self, history, versions);
+        }
+        *history.timeline().lock() = Some(timeline);
+        patches?.ok_or(HistoryError::NeverWas)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Finding a version on the timeline is what spares a diff the replay.
+    #[test]
+    fn the_timeline_passes_through_every_version_of_its_replica_even_after_loading() {
+        let [mut doc, mut other] = [1, 2].map(|n| Doc::new(ReplicaId::from_u128(n)));
+        doc.keep_history();
+        let (mut versions, mut of_other) = (Vec::new(), Vec::new());
+        for round in 0..20 {
+            other.merge(&doc).unwrap();
+            other.transact(round, |tx| tx.text("note").insert(0, "b"));
+            of_other.push(other.version().clone());
+            doc.transact(round, |tx| tx.text("note").insert(0, "a"));
+            versions.push(doc.version().clone());
+            doc.merge(&other).unwrap();
+            versions.push(doc.version().clone());
+        }
+        let doc = Doc::load(&doc.save(), ReplicaId::from_u128(3)).unwrap();
+        assert_eq!(doc.diff(&versions[38], &versions[39]).unwrap().len(), 1);
+
+        let mut timeline = doc.history.as_ref().unwrap().timeline().lock().take().unwrap();
+        for index in (0..40).map(|n| n * 7 % 40) {
+            let point = timeline.find(&versions[index]).unwrap();
+            assert_eq!(point.patches, index + 1);
+            assert!(of_other.iter().all(|version| timeline.find(version).is_none()));
+            timeline.anchor = (versions[index].clone(), point.events);
+        }
+    }
+}
