@@ -146,7 +146,8 @@ fn every_frozen_document_is_a_seed() {
     let whole = doc.save();
     doc.forget(&crdt::Replicated::version(&doc).clone());
     doc.expire();
-    for saved in [whole, doc.save_shallow()] {
+    doc.keep_history();
+    for saved in [whole, doc.save_shallow(), doc.save()] {
         newest = newest.max(saved[4]);
     }
     assert_eq!(formats, (2..=newest).collect());

@@ -12,6 +12,7 @@ mod damage;
 mod demo;
 mod edits;
 mod eviction;
+mod history;
 mod keys;
 mod kill;
 mod limits;

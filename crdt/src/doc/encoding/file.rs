@@ -29,6 +29,7 @@ use crate::text::Text;
 use crate::util::sorted_map::collect_small;
 
 use super::delta::{StateDelta, decode_dots, decode_state, encode_dots, encode_state};
+use super::history::is_file_with_history;
 use crate::doc::Doc;
 use crate::doc::history::gc::anchors;
 use crate::doc::path::Path;
@@ -64,7 +65,8 @@ pub(in crate::doc) struct Form {
 
 impl Doc {
     /// Serializes the document with all history that has not been [garbage-collected](Self::forget). Equal
-    /// documents with the same horizon give equal bytes.
+    /// documents with the same horizon give equal bytes, unless they [keep their history](Self::keep_history),
+    /// which is saved in the order in which it arrived.
     ///
     /// ```
     /// # use crdt::{Doc, ReplicaId};
@@ -75,6 +77,11 @@ impl Doc {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn save(&self) -> Vec<u8> {
+        if self.keeps_history() { self.save_with_history() } else { self.save_content() }
+    }
+
+    /// Serializes everything except a [kept history](Self::keep_history).
+    pub(in crate::doc) fn save_content(&self) -> Vec<u8> {
         let events = self.graph.remembered();
         let shallow = !self.forgotten().is_empty();
         let mut w = Writer::new();
@@ -118,7 +125,7 @@ impl Doc {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn save_shallow(&self) -> Vec<u8> {
-        let mut copy = self.fork(self.author);
+        let mut copy = self.fork_content(self.author);
         copy.forget(self.version());
         copy.save()
     }
@@ -181,6 +188,9 @@ impl Doc {
     /// # Errors
     /// [`ApplyError::Invalid`] if the bytes are damaged, are not a saved document, or have a newer format.
     pub fn load(bytes: &[u8], author: ReplicaId) -> Result<Doc, ApplyError> {
+        if is_file_with_history(bytes) {
+            return Doc::load_with_history(bytes, author);
+        }
         let mut doc = Doc::new(author);
         let (format, content) = unseal(MAGIC, PLAIN..=EXPIRED, bytes)?;
         let form = Form {

@@ -37,7 +37,6 @@ pub(in crate::doc) fn is_snapshot(delta: &Delta) -> bool {
 }
 
 /// The decompressed size of a snapshot, read from its section headers; 0 for any other delta.
-#[cfg(feature = "sync")]
 pub(in crate::doc) fn unpacked(delta: &Delta) -> usize {
     let mut r = Reader::new(&delta.body, &[]);
     if !is_snapshot(delta) {
@@ -139,9 +138,6 @@ impl Doc {
             return self.apply_from(&snapshot.encode_delta(&here, snapshot.version()), u64::MAX, source);
         }
         self.replace_with(snapshot);
-        if let Some(history) = &mut self.history {
-            history.add(delta);
-        }
         Ok(Applied { novel: self.version().since(&here).collect() })
     }
 

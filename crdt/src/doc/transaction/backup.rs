@@ -58,7 +58,7 @@ impl Backup {
             return backup;
         }
         // A document does not accept events of its own author, so the copy gets an id that never writes.
-        let base = doc.fork(ReplicaId::MIN);
+        let base = doc.fork_content(ReplicaId::MIN);
         Box::new(Backup { base, changes: StateDelta::default(), version: doc.version().clone() })
     }
 

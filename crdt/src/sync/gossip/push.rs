@@ -1,9 +1,12 @@
 //! Pushing deltas: when a dirty document has its turn on a link, this computes what the peer lacks and sends
 //! it.
 
+use std::sync::Arc;
+
 use crate::clock::id::Span;
 use crate::sync::docs::delta_cache::events;
 use crate::sync::docs::slot::DocSlot;
+use crate::sync::link::handshake::Capabilities;
 use crate::sync::link::transfer::{FRAGMENT_BYTES, Transfer};
 use crate::sync::link::{Fault, Link};
 use crate::sync::node::Node;
@@ -136,6 +139,11 @@ impl Link {
 
         let (delta, has_all_authors) =
             resident.next_delta(state, spans, has_all_authors, atomic, max_transfer);
+        // The events matter more than their history, so that is left out if the link cannot carry it.
+        let carries_all =
+            self.handshake.supports(Capabilities::HISTORY) && !delta.is_larger_than(max_transfer);
+        let delta =
+            if carries_all { delta } else { D::without_history(kind, &delta).map_or(delta, Arc::new) };
         let is_last_step = has_all_authors && events(&delta.spans) >= missing_events;
         if has_all_authors && !is_last_step {
             self.queue.push_backlog(doc);

@@ -29,6 +29,8 @@ impl Capabilities {
     const BROADCASTS: Self = Self(64);
     /// [Atomic delivery](crate::sync::gossip::atomic), and the larger transfers that it needs.
     pub(crate) const ATOMIC: Self = Self(128);
+    /// Deltas that carry the history of a document.
+    pub(crate) const HISTORY: Self = Self(512);
 
     /// The capabilities of this program.
     fn ours(has_sketch: bool) -> Self {
@@ -37,6 +39,7 @@ impl Capabilities {
             | Self::AGES.0
             | Self::SCOPED_DIGESTS.0
             | Self::LONG_NAMES.0
+            | Self::HISTORY.0
             | Self::BROADCASTS.0
             | Self::ATOMIC.0;
         Self(always | if has_sketch { Self::SKETCHES.0 } else { 0 })
