@@ -7,6 +7,7 @@ mod conflicts;
 mod containers;
 mod convergence;
 mod cursors;
+mod erasure;
 mod exhaustive;
 mod forged_edits;
 mod formatting;

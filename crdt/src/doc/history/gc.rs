@@ -4,6 +4,10 @@
 //! horizon, but keeps tombstones. [`Doc::expire`] then writes an event after which no edit may refer to those
 //! tombstones. When the horizon passes that event too, the tombstones are dropped. `text/gc/tombstones.rs`
 //! explains why one round is not enough.
+//!
+//! `gc/erase.rs` drops only the content of deleted text, which needs no stable version.
+
+mod erase;
 
 use crate::clock::context::DotRanges;
 use crate::clock::hlc::Hlc;

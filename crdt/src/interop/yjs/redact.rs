@@ -1,16 +1,88 @@
-//! Replaces deleted content by its length, as Yjs's garbage collection does, in the blocks of an update for a client.
+//! Replaces deleted content by its length, as Yjs's garbage collection does, in the blocks of an update for a client
+//! or in the document itself.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use super::YjsDoc;
 use super::block::{Block, Content, Kind, Parent};
 use super::update::Blocks;
 use crate::clock::context::DotRanges;
 use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::clock::version::VersionVector;
+
+impl YjsDoc {
+    /// Erases the content that events in `before` deleted, and everything inside the types that they deleted.
+    /// Returns the length of what was newly erased, in Yjs clock ticks.
+    ///
+    /// Only lengths and ids stay, as after the garbage collection of Yjs. The document still merges with every
+    /// client and replica, but a client can no longer show a snapshot from before those deletions.
+    ///
+    /// The time taken is proportional to the size of the document.
+    ///
+    /// ```
+    /// # use crdt::yjs::YjsDoc;
+    /// # use crdt::{ReplicaId, Replicated, VersionVector};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// doc.take(b"\x01\x01\x07\x00\x04\x01\x01t\x06secret\x00")?; // client 7 types into the text "t"
+    /// doc.take(b"\x00\x01\x07\x01\x00\x06")?; // and deletes all of it
+    /// assert_eq!(doc.erase_deleted(&doc.version().clone()), 6);
+    /// assert!(!doc.update_since(&VersionVector::new()).windows(6).any(|bytes| bytes == b"secret"));
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn erase_deleted(&mut self, before: &VersionVector) -> u64 {
+        let deletions = self.heard.iter().flat_map(|(by, spans)| spans.iter().zip(0..before.get(*by)));
+        let deleted: DotRanges = deletions.map(|(span, _)| *span).collect();
+        if deleted.is_empty() {
+            return 0;
+        }
+        let had = self.content_len();
+        let borrowed =
+            self.written.iter().map(|(client, all)| (*client, all.iter().map(Cow::Borrowed).collect()));
+        for (client, index) in orphans(&borrowed.collect(), &deleted) {
+            if let Some(block) = self.written.get_mut(&client).and_then(|blocks| blocks.get_mut(index)) {
+                *block = Block::nothing(block.after, block.to);
+            }
+        }
+        for (client, blocks) in &mut self.written {
+            for block in std::mem::take(blocks) {
+                let mut gaps =
+                    deleted.parts(Span { replica: *client, after: block.after, to: block.to }).peekable();
+                if gaps.peek().is_none() || !has_content(&block) {
+                    Block::push(blocks, *client, block);
+                } else {
+                    for part in block.without(*client, gaps) {
+                        Block::push(blocks, *client, part);
+                    }
+                }
+            }
+        }
+        had - self.content_len()
+    }
+
+    /// The total length of the blocks that have content.
+    fn content_len(&self) -> u64 {
+        self.written
+            .values()
+            .flatten()
+            .filter(|block| has_content(block))
+            .map(|block| block.to - block.after)
+            .sum()
+    }
+}
+
+fn has_content(block: &Block) -> bool {
+    !matches!(block.content, Content::Nothing | Content::Deleted)
+}
 
 /// Removes the content of `deleted` events and of everything inside a deleted type, and joins blocks that follow each other.
 pub(super) fn redact<'a>(mut blocks: Blocks<'a>, deleted: &DotRanges) -> Blocks<'a> {
-    for (client, index) in orphans(&blocks, deleted) {
+    let is_deleted_type = |client: ReplicaId, block: &Block| {
+        matches!(block.content, Content::Whole(Kind::Type, _)) && deleted.contains(Dot::new(client, block.to))
+    };
+    let has_deleted_type =
+        blocks.iter().any(|(client, blocks)| blocks.iter().any(|block| is_deleted_type(*client, block)));
+    for (client, index) in if has_deleted_type { orphans(&blocks, deleted) } else { Vec::new() } {
         if let Some(block) = blocks.get_mut(&client).and_then(|blocks| blocks.get_mut(index)) {
             *block = Cow::Owned(Block::nothing(block.after, block.to));
         }
@@ -48,12 +120,6 @@ type Position = (ReplicaId, usize);
 /// Most blocks do not name their type but a neighbour, so this follows neighbours to a block that does. The search stays within
 /// the update, which keeps its cost proportional to the update; a block that it misses is only sent in a longer form.
 fn orphans(blocks: &Blocks<'_>, deleted: &DotRanges) -> Vec<Position> {
-    let is_deleted_type = |client: ReplicaId, block: &Block| {
-        matches!(block.content, Content::Whole(Kind::Type, _)) && deleted.contains(Dot::new(client, block.to))
-    };
-    if !blocks.iter().any(|(client, blocks)| blocks.iter().any(|block| is_deleted_type(*client, block))) {
-        return Vec::new();
-    }
     let find = |dot: Dot| -> Option<(Position, &Block)> {
         let blocks = blocks.get(&dot.replica)?;
         let index = blocks.partition_point(|block| block.to < dot.seq);

@@ -1,0 +1,129 @@
+//! `Doc::erase_deleted`: deleted text is gone, and merging gives the same content as without erasing.
+
+use crdt::doc::{Expand, UndoManager, UndoOptions};
+use crdt::text::Side;
+use crdt::{ApplyError, Doc, ReplicaId, Replicated, VersionVector};
+use proptest::prelude::*;
+
+const ERASED: char = '\u{1a}';
+
+fn id(n: u128) -> ReplicaId {
+    ReplicaId::from_u128(n)
+}
+
+fn text(doc: &Doc) -> String {
+    doc.text("t").map(ToString::to_string).unwrap_or_default()
+}
+
+fn erase_all(doc: &mut Doc) -> u64 {
+    doc.erase_deleted(&doc.version().clone())
+}
+
+#[test]
+fn only_deletions_in_the_version_are_erased() {
+    let mut doc = Doc::new(id(1));
+    doc.transact(0, |tx| tx.text("t").insert(0, "öld 👋 new kept"));
+    let typed = doc.version().clone();
+    doc.transact(0, |tx| tx.text("t").delete(0..5));
+    let before = doc.version().clone();
+    doc.transact(0, |tx| tx.text("t").delete(1..4));
+    for mut doc in [Doc::load(&doc.save(), id(2)).unwrap(), doc] {
+        assert_eq!(
+            [doc.erase_deleted(&typed), doc.erase_deleted(&before), doc.erase_deleted(&before)],
+            [0, 5, 0]
+        );
+        let mut newcomer = Doc::new(id(3));
+        newcomer.merge(&doc).unwrap();
+        for copy in [Doc::load(&doc.save(), id(4)).unwrap(), newcomer, doc] {
+            assert_eq!(copy.text("t").unwrap().at(&typed).unwrap().replace(ERASED, "#"), "##### new kept");
+            assert_eq!(text(&copy), "  kept");
+        }
+    }
+}
+
+#[test]
+fn an_erased_insertion_is_not_applied_without_its_deletion() {
+    let mut alice = Doc::new(id(1));
+    alice.transact(0, |tx| tx.text("t").insert(0, "secret"));
+    let typed = alice.version().clone();
+    let mut bob = alice.fork(id(2));
+    bob.transact(0, |tx| tx.text("t").delete(0..6));
+    let deleted = bob.version().clone();
+    bob.transact(0, |tx| tx.text("t").insert(0, "later"));
+    erase_all(&mut bob);
+    // A replica that never erased anything itself follows the same rule.
+    let mut relay = Doc::new(id(3));
+    relay.merge(&bob).unwrap();
+    for sender in [bob, relay] {
+        let nothing = VersionVector::new();
+        assert_eq!(Doc::new(id(4)).apply(&sender.delta_between(&nothing, &typed)), Err(ApplyError::Missing));
+        assert!(sender.step(&nothing, 1).covers(&deleted));
+    }
+}
+
+#[test]
+fn a_long_erased_text_takes_little_space() {
+    let long: String = (0..40_000_u64).map(|n| (n * n * 7919 % 100_003).to_string()).collect();
+    let mut doc = Doc::new(id(1));
+    doc.transact(0, |tx| tx.text("t").insert(0, &long));
+    doc.transact(0, |tx| tx.text("t").delete(3..long.len()));
+    erase_all(&mut doc);
+    let whole = doc.delta_since(&VersionVector::new());
+    assert!(whole.body.len() < long.len() / 50, "{} of {}", whole.body.len(), long.len());
+    let mut copy = Doc::new(id(2));
+    copy.verify(&whole).unwrap();
+    copy.apply(&whole).unwrap();
+    assert_eq!(text(&copy), long[..3]);
+}
+
+#[test]
+fn undo_restores_erased_text_and_cursors_follow_it() {
+    let mut doc = Doc::new(id(1));
+    doc.transact(0, |tx| tx.text("t").insert(0, "0123456789"));
+    let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
+    let cursor = doc.cursor("t", 4, Side::Before).unwrap();
+    doc.transact(1_000, |tx| tx.text("t").delete(2..8));
+    assert_eq!(erase_all(&mut doc), 6);
+    assert!(undo.undo(&mut doc, 2_000));
+    assert_eq!((text(&doc).as_str(), doc.position(&cursor).unwrap().1), ("0123456789", 4));
+}
+
+proptest! {
+    /// Three replicas that erase at any time are compared with three that never do.
+    #[test]
+    fn erasing_never_changes_what_is_shown(
+        steps in prop::collection::vec((0..8_u8, 0..3_usize, 0..3_usize, 0..99_usize), 0..60),
+    ) {
+        let mut erasing = [1, 2, 3].map(|n| Doc::new(id(n)));
+        let mut plain = erasing.clone();
+        for (now, (action, at, from, n)) in (0..).zip(steps) {
+            let len = plain[at].text("t").map_or(0, |text| text.len());
+            let start = n % (len + 1);
+            let range = start..len.min(start + 1 + from);
+            match action {
+                0..=3 => {
+                    for doc in [&mut erasing[at], &mut plain[at]] {
+                        doc.transact(now, |tx| match action {
+                            0 => tx.text("t").insert(start, &format!("ä{n}👋")),
+                            1 => tx.text("t").delete(range.clone()),
+                            2 => tx.text("t").mark(range.clone(), "bold", true, Expand::After),
+                            _ => tx.text("t").insert(len, "x"),
+                        });
+                    }
+                }
+                4 => drop(erase_all(&mut erasing[at])),
+                5 => erasing[at] = Doc::load(&erasing[at].save(), erasing[at].author()).unwrap(),
+                _ => {
+                    let since = erasing[at].version().clone();
+                    let until = erasing[from].step(&since, if action == 6 { 3 } else { u64::MAX / 2 });
+                    for docs in [&mut erasing, &mut plain] {
+                        let delta = docs[from].delta_between(&since, &until);
+                        docs[at].apply(&delta).unwrap();
+                    }
+                }
+            }
+            prop_assert_eq!(text(&erasing[at]), text(&plain[at]));
+            prop_assert_eq!(erasing[at].to_delta("t"), plain[at].to_delta("t"));
+        }
+    }
+}
