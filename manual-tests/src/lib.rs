@@ -31,6 +31,7 @@ pages! {
     formats: "docs/formats.md",
     guarantees: "docs/guarantees.md",
     monitoring: "docs/monitoring.md",
+    retention: "docs/retention.md",
     security: "docs/security.md",
     store: "docs/store.md",
     syncing: "docs/syncing.md",

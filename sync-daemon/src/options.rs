@@ -1,5 +1,8 @@
 //! [`PeerOptions`]: further settings of a peer.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use crdt::sync::DocId;
 
 /// Settings of a [`Peer`](crate::Peer) besides its [`PeerConfig`](crate::PeerConfig), for
@@ -8,6 +11,7 @@ use crdt::sync::DocId;
 /// ```
 /// let mut options = sync_daemon::PeerOptions::default();
 /// options.yjs_keep_deleted.push("yjs/history/".into());
+/// options.retention.insert("notes/".into(), std::time::Duration::from_secs(30 * 86_400));
 /// ```
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
@@ -15,6 +19,12 @@ pub struct PeerOptions {
     /// Prefixes of the names of Yjs documents whose clients are also sent deleted content, such as `yjs/history/`. Apps that show
     /// snapshots (`gc: false`) need this. Clients of all other documents get only the length of what was deleted.
     pub yjs_keep_deleted: Vec<String>,
+    /// Retention periods, by prefix of document names. The history and the deleted content of a `Doc` or a Yjs
+    /// document are trimmed once they have been in this peer's store for the period of the longest matching
+    /// prefix. The empty prefix matches all documents, and [`Duration::MAX`] exempts a prefix.
+    ///
+    /// Clients that were away for longer still merge their edits. The peer needs a data directory.
+    pub retention: BTreeMap<String, Duration>,
 }
 
 impl PeerOptions {

@@ -5,7 +5,7 @@
 //! |---|---|---|
 //! | writer | [`wal::writer`] | appends records to the log in group commits, and reports them durable after the fsync |
 //! | checkpointer | [`checkpoint`] | moves a full half of the log into the tables, and installs snapshots |
-//! | compactor | [`compact`] | merges the many deltas of a document into a snapshot |
+//! | compactor | [`compact`] | merges the many deltas of a document into a snapshot, and trims it if [`retention`] says so |
 //! | readers | [`reader`] | load documents on demand, from the tables and the [`memtable`] |
 //!
 //! The first disk error is final. After it the store saves and acknowledges nothing more, and the peer keeps
@@ -15,11 +15,11 @@
 //! so that peers send it again. If the tables themselves are damaged, the next start rebuilds them
 //! ([`recovery`]).
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 #[cfg(not(feature = "simulation"))]
 use std::sync::Mutex;
 use std::sync::{Arc, mpsc as threads};
-#[cfg(feature = "simulation")]
 use std::time::Duration;
 
 use crdt::doc::AnyDoc;
@@ -37,6 +37,7 @@ use checkpoint::Job;
 use files::{Directory, Options};
 use reader::{Reader, Request};
 use recovery::quarantine::Report;
+use retention::Retention;
 use tables::panic_guard::guarded;
 use tables::redb_file::reading;
 use wal::writer::Writer;
@@ -52,6 +53,7 @@ mod memtable;
 mod outbox;
 mod reader;
 mod recovery;
+mod retention;
 mod state;
 mod tables;
 #[cfg(any(test, feature = "simulation"))]
@@ -60,6 +62,7 @@ mod wal;
 
 pub use compact::Compaction;
 pub(crate) use outbox::OutboxState;
+pub use retention::Trimmed;
 pub(crate) use state::StoreState;
 
 /// How many records may wait for the disk, and how many bytes of them. Each lane has an eighth of both, so that a busy document
@@ -76,6 +79,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const READERS: usize = 2;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
+/// Retention periods, by prefix.
+type Periods = BTreeMap<String, Duration>;
 
 /// A delta of a document, to be stored.
 #[derive(Clone, Debug)]
@@ -110,6 +115,8 @@ enum Task {
     Rewrite([Record; 2]),
     /// Forward a job to the checkpointer, after the records that were sent before it.
     Forward(Job),
+    /// Checkpoint the records of documents with a retention period, and look for documents to trim.
+    Sweep,
 }
 
 impl Task {
@@ -118,7 +125,7 @@ impl Task {
         match self {
             Task::Append(record, _) => std::slice::from_ref(record),
             Task::Rewrite(records) => records,
-            Task::Forward(_) => &[],
+            Task::Forward(_) | Task::Sweep => &[],
         }
     }
 }
@@ -173,21 +180,31 @@ pub(crate) struct Threads {
 
 impl Store {
     /// Opens or creates the store in a directory without blocking the caller's thread. `cache_bytes` is the memory for documents.
-    pub(crate) async fn open_async(dir: PathBuf, cache_bytes: usize) -> Result<Opened, StartError> {
+    pub(crate) async fn open_async(
+        dir: PathBuf,
+        cache_bytes: usize,
+        periods: &Periods,
+    ) -> Result<Opened, StartError> {
+        let periods = periods.clone();
+        let open = move || Self::open_for(&dir, cache_bytes, &periods);
         // A simulated machine has only one thread.
-        if cfg!(feature = "simulation") {
-            return Self::open_for(&dir, cache_bytes);
-        }
-        let opened = tokio::task::spawn_blocking(move || Self::open_for(&dir, cache_bytes)).await;
-        opened.map_err(|error| StartError::Store { path: "store".into(), reason: error.to_string() })?
+        let opened = if cfg!(feature = "simulation") {
+            open()?
+        } else {
+            let opened = tokio::task::spawn_blocking(open).await;
+            opened
+                .map_err(|error| StartError::Store { path: "store".into(), reason: error.to_string() })??
+        };
+        opened.store.state.retention().spawn_timer(opened.store.tasks.downgrade());
+        Ok(opened)
     }
 
     #[cfg(test)]
     pub(crate) fn open(dir: &Path) -> Result<Opened, StartError> {
-        Self::open_for(dir, 0)
+        Self::open_for(dir, 0, &Periods::new())
     }
 
-    fn open_for(dir: &Path, cache_bytes: usize) -> Result<Opened, StartError> {
+    fn open_for(dir: &Path, cache_bytes: usize, periods: &Periods) -> Result<Opened, StartError> {
         let (least, most) = PAGES;
         let options = Options { pages: (cache_bytes / 4).clamp(least, most), ..Options::default() };
         #[cfg(feature = "simulation")]
@@ -196,16 +213,22 @@ impl Store {
                 &crate::platform::simulation::disk(dir),
                 dir,
                 options,
-                StoreState::default(),
+                StoreState::new(None, Retention::new(periods)),
             );
         }
         files::create_directory(dir)
             .map_err(|source| StartError::DataDir { path: dir.to_owned(), source })?;
-        Self::open_with(dir, options)
+        Self::open_on_disk(dir, options, periods)
     }
 
+    #[cfg(test)]
     fn open_with(dir: &Path, options: Options) -> Result<Opened, StartError> {
-        let open = || Self::open_in(dir, dir, options, StoreState::in_directory(dir.to_owned()));
+        Self::open_on_disk(dir, options, &Periods::new())
+    }
+
+    fn open_on_disk(dir: &Path, options: Options, periods: &Periods) -> Result<Opened, StartError> {
+        let state = || StoreState::new(Some(dir.to_owned()), Retention::new(periods));
+        let open = || Self::open_in(dir, dir, options, state());
         let was_requested = dir.has(files::REBUILD);
         // A database that is too large to be verified as a whole may turn out to be damaged while the log is moved into it.
         open().or_else(|error| if !was_requested && dir.has(files::REBUILD) { open() } else { Err(error) })

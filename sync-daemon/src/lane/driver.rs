@@ -27,6 +27,7 @@ mod offload;
 mod outbox;
 mod repair;
 mod replication_status;
+mod trim;
 mod write_ahead;
 
 use offload::{Finished, SlowDocs};
@@ -206,6 +207,7 @@ impl Driver {
             }
             self.handle_durable();
             let now = self.now();
+            self.handle_trimmed(now);
             if self.node.next_deadline().is_some_and(|at| at <= now) {
                 self.node.handle(now, Input::Wake);
             }

@@ -17,7 +17,7 @@ use crate::net::dial::{self, Dialer, Target};
 use crate::net::listener::{self, Listener};
 use crate::options::PeerOptions;
 use crate::platform;
-use crate::store::{Opened, Store};
+use crate::store::{Opened, Store, Trimmed};
 use crate::supervisor::Supervisor;
 
 impl Peer {
@@ -45,8 +45,9 @@ impl Peer {
             return Err(StartError::TooManyInterests);
         }
         let opened = match config.data_dir.clone() {
-            Some(dir) => Some(Store::open_async(dir, config.cache_bytes).await?),
-            None => None,
+            Some(dir) => Some(Store::open_async(dir, config.cache_bytes, &options.retention).await?),
+            None if options.retention.is_empty() => None,
+            None => return Err(StartError::RetentionWithoutStore),
         };
 
         let address = listener.as_ref().and_then(Listener::local_addr);
@@ -87,6 +88,11 @@ impl Peer {
             *peer.listening() = Some(tokio::spawn(task));
         }
         Ok(peer)
+    }
+
+    /// What [retention](PeerOptions::retention) has trimmed since this peer started.
+    pub fn trimmed(&self) -> Trimmed {
+        self.0.store.as_ref().map(|store| store.retention().trimmed()).unwrap_or_default()
     }
 }
 

@@ -13,11 +13,15 @@ use redb::Database;
 
 use super::compact::install::{Replacement, STEP_BYTES};
 use super::recovery::quarantine;
+use super::retention::sweep::Sweeper;
 use super::tables::panic_guard::abandon;
 use super::tables::{self, Checkpointed};
 use super::wal::replay;
 use super::wal::{Generations, Halves, WalFile};
 use super::{Error, Record, StoreState, compact, guarded};
+
+/// A sweep requests trimming only until this many documents are waiting for compaction.
+const MAX_WAITING: usize = 32;
 
 /// A job for the checkpointer.
 #[derive(Debug)]
@@ -28,6 +32,8 @@ pub(super) enum Job {
     Replace(Option<compact::Snapshot>),
     /// Remove the report about a loss in unknown documents.
     CaughtUp,
+    /// Look for documents that are due for trimming.
+    Sweep,
 }
 
 /// The state of the checkpointer thread.
@@ -51,6 +57,7 @@ pub(super) struct Checkpointer {
     replacing: VecDeque<Replacement>,
     /// How many bytes of them to write in one transaction.
     pub(super) step_bytes: usize,
+    sweeper: Sweeper,
 }
 
 /// The parts of a newly opened store.
@@ -71,9 +78,11 @@ impl Checkpointer {
         state: Arc<StoreState>,
     ) -> Result<Started, Error> {
         let start = || {
-            Ok((tables::id(&db)?, replay::start(&db, halves, log_bytes, &state)?, tables::interrupted(&db)?))
+            state.retention().start(&db)?;
+            let (id, log) = (tables::id(&db)?, replay::start(&db, halves, log_bytes, &state)?);
+            Ok((id, log, tables::interrupted(&db)?, Sweeper::open(&db, state.retention())?))
         };
-        let (id, (halves, generations), interrupted) = match guarded(start) {
+        let (id, (halves, generations), interrupted, sweeper) = match guarded(start) {
             Ok(started) => started,
             Err(error) => {
                 abandon(db);
@@ -96,6 +105,7 @@ impl Checkpointer {
             compacting: BTreeSet::new(),
             replacing,
             step_bytes: STEP_BYTES,
+            sweeper,
         };
         Ok(Started { checkpointer, halves, jobs, emptied })
     }
@@ -106,12 +116,12 @@ impl Checkpointer {
     pub(super) fn run(mut self) {
         loop {
             let job = match self.jobs.try_recv() {
-                Err(threads::TryRecvError::Empty) if self.replacing.is_empty() => self.jobs.recv().ok(),
+                Err(threads::TryRecvError::Empty) if self.is_idle() => self.jobs.recv().ok(),
                 // The next start removes the rest.
                 Err(threads::TryRecvError::Disconnected) => return,
                 job => job.ok(),
             };
-            if job.is_none() && self.replacing.is_empty() || !self.step(job) {
+            if job.is_none() && self.is_idle() || !self.step(job) {
                 return;
             }
         }
@@ -121,7 +131,7 @@ impl Checkpointer {
     pub(super) async fn run_simulated(mut self) {
         loop {
             match self.jobs.try_recv() {
-                Err(threads::TryRecvError::Empty) if self.replacing.is_empty() => {
+                Err(threads::TryRecvError::Empty) if self.is_idle() => {
                     tokio::time::sleep(super::POLL_INTERVAL).await;
                 }
                 Err(threads::TryRecvError::Disconnected) if self.replacing.is_empty() => return,
@@ -146,14 +156,39 @@ impl Checkpointer {
     }
 
     fn work(&mut self, job: Option<Job>) -> Result<(), Error> {
-        job.map_or(Ok(()), |job| self.carry_out(job))?;
+        match job {
+            // Most sweeps find nothing, and then write nothing.
+            Some(Job::Sweep) => return self.sweep(),
+            Some(job) => self.carry_out(job)?,
+            None if self.replacing.is_empty() && !self.is_idle() => self.sweep()?,
+            None => {}
+        }
         self.replace()?;
         if self.replacing.is_empty() { tables::flush_freed_pages(&self.db) } else { Ok(()) }
+    }
+
+    /// Whether there is nothing to do until the next job. A backlog of trimming continues when compaction is done.
+    fn is_idle(&self) -> bool {
+        self.replacing.is_empty() && !(self.sweeper.has_work() && self.state.compaction().waiting == 0)
+    }
+
+    /// Requests the compaction of documents that are due for trimming.
+    fn sweep(&mut self) -> Result<(), Error> {
+        let room = MAX_WAITING.saturating_sub(self.state.compaction().waiting).max(1);
+        for doc in self.sweeper.sweep(&self.db, self.state.retention(), room)? {
+            self.compact(doc);
+        }
+        Ok(())
     }
 
     pub(super) fn carry_out(&mut self, job: Job) -> Result<(), Error> {
         match job {
             Job::Checkpoint(half, records) => self.checkpoint(half, &records),
+            Job::Sweep => self.sweep(),
+            Job::Replace(Some(snapshot)) if snapshot.is_needless() => {
+                self.finish(snapshot);
+                Ok(())
+            }
             Job::Replace(Some(snapshot)) => {
                 self.replacing.push_back(Replacement::new(snapshot));
                 Ok(())
@@ -170,7 +205,8 @@ impl Checkpointer {
     /// Moves half of the log into the tables, and hands it back.
     fn checkpoint(&mut self, mut half: WalFile, records: &[Record]) -> Result<(), Error> {
         let generations = self.generations.advanced();
-        let Checkpointed { long, mut deleted } = tables::put(&self.db, records.iter(), generations)?;
+        let Checkpointed { long, mut deleted } =
+            tables::checkpoint(&self.db, records.iter(), generations, self.state.retention())?;
         self.state.health().check()?; // otherwise the records are only in the log
         // If its deltas are being replaced, that also removes them.
         deleted.retain(|number| self.replacing.iter().all(|replacement| replacement.number() != *number));
@@ -178,6 +214,9 @@ impl Checkpointer {
         self.generations = generations;
         self.state.memtable().drop_frozen();
         half.restart(generations.next, generations.turn)?;
+        if self.state.retention().covers_any(records) {
+            half.wipe()?;
+        }
         // The writing thread has ended if this was the last half.
         let _ = self.emptied.send(half);
         for doc in long {
@@ -198,17 +237,33 @@ impl Checkpointer {
     /// Runs one transaction of the snapshot installation that is in progress, if there is one.
     pub(super) fn replace(&mut self) -> Result<(), Error> {
         let Some(first) = self.replacing.front_mut() else { return Ok(()) };
-        if first.step(&self.db, self.step_bytes)? {
-            let snapshot = self.replacing.pop_front().and_then(Replacement::done);
-            let Some(compact::Snapshot { doc, before, bytes, .. }) = snapshot else { return Ok(()) };
-            self.compacting.remove(&doc);
-            let mut compaction = self.state.compaction_mut();
-            compaction.waiting -= 1;
+        if first.step(&self.db, self.step_bytes)?
+            && let Some(snapshot) = self.replacing.pop_front().and_then(Replacement::done)
+        {
+            self.finish(snapshot);
+        }
+        Ok(())
+    }
+
+    /// Ends the compaction of a document.
+    fn finish(&mut self, snapshot: compact::Snapshot) {
+        let is_installed = !snapshot.is_needless();
+        let compact::Snapshot { doc, before, bytes, trim, .. } = snapshot;
+        self.compacting.remove(&doc);
+        let mut compaction = self.state.compaction_mut();
+        compaction.waiting -= 1;
+        if is_installed {
             compaction.done += 1;
             compaction.bytes_before += before as u64;
             compaction.bytes_after += bytes.len() as u64;
         }
-        Ok(())
+        drop(compaction);
+        let Some(trim) = trim else { return };
+        self.sweeper.mark_trimmed(doc.clone(), trim.until);
+        if is_installed {
+            self.state.retention().report(&doc, trim.erased, before, bytes.len());
+            self.state.mark_trimmed(doc, trim);
+        }
     }
 
     /// Whether it is replacing deltas.

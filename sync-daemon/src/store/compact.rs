@@ -2,7 +2,8 @@
 //!
 //! The snapshot is loaded back and its version compared before anything is replaced. The checkpointer then
 //! [installs](install) it in short transactions. Deltas that arrive in the meantime stay, and follow the
-//! snapshot.
+//! snapshot. If some of the document's history is past its [retention period](super::retention), the snapshot
+//! leaves it out.
 
 pub(super) mod install;
 
@@ -15,6 +16,7 @@ use redb::{Database, ReadableDatabase};
 use tokio::sync::mpsc;
 
 use super::checkpoint::{Checkpointer, Job};
+use super::retention::{Retention, Trim, marks};
 use super::tables::{self, Loaded, Row};
 use super::{Error, StoreState, Task, reading};
 
@@ -42,6 +44,16 @@ pub(super) struct Snapshot {
     pub(super) deltas: u64,
     pub(super) before: usize,
     pub(super) bytes: Vec<u8>,
+    pub(super) trim: Option<Trim>,
+}
+
+impl Snapshot {
+    /// Whether the document was due for trimming, but is stored as one delta from which nothing was dropped.
+    pub(super) fn is_needless(&self) -> bool {
+        self.trim.as_ref().is_some_and(|trim| trim.erased == 0)
+            && self.deltas == 1
+            && self.bytes.len() == self.before
+    }
 }
 
 /// The state of the compactor thread.
@@ -85,8 +97,10 @@ impl Compactor {
 
     /// Returns `None` if the document cannot be compacted. Its deltas then stay as they are.
     fn snapshot(&self, doc: DocId) -> Option<Snapshot> {
-        let read = reading(|| read(&self.db, &doc)).inspect_err(|error| self.state.mark_suspect(&doc, error));
-        let snapshot = read.and_then(|(row, parts)| reading(|| encode_snapshot(doc.clone(), &row, parts)));
+        let read = reading(|| read(&self.db, &doc, self.state.retention()))
+            .inspect_err(|error| self.state.mark_suspect(&doc, error));
+        let snapshot =
+            read.and_then(|(row, parts, trim)| reading(|| encode_snapshot(doc.clone(), &row, parts, trim)));
         snapshot
             .inspect_err(
                 |error| tracing::error!(%doc, %error, "cannot compact a document; its deltas stay separate"),
@@ -95,23 +109,32 @@ impl Compactor {
     }
 }
 
-fn read(db: &Database, doc: &DocId) -> Result<(Row, Loaded), Error> {
+fn read(db: &Database, doc: &DocId, retention: &Retention) -> Result<(Row, Loaded, Option<Trim>), Error> {
     let tx = db.begin_read()?;
     let row = tables::row_in(&tx, doc.as_str())?.ok_or("it is not in the index")?;
     let parts = tables::load_in(&tx, &row)?;
-    Ok((row, parts))
+    let trim = marks::due_trim(&tx, retention, doc.as_str(), &row)?;
+    Ok((row, parts, trim))
 }
 
 /// Loads a document and makes a snapshot of it, for tests.
 #[cfg(any(test, feature = "simulation"))]
 pub(super) fn snapshot(db: &Database, doc: DocId) -> Result<Snapshot, Error> {
-    let (row, parts) = read(db, &doc)?;
-    encode_snapshot(doc, &row, parts)
+    let (row, parts, trim) = read(db, &doc, &Retention::default())?;
+    encode_snapshot(doc, &row, parts, trim)
 }
 
 /// Encodes a document as a snapshot. Fails if the snapshot does not load back to the same version, which
 /// would be a bug and not a disk fault.
-fn encode_snapshot(doc: DocId, row: &Row, parts: Loaded) -> Result<Snapshot, Error> {
+fn encode_snapshot(
+    doc: DocId,
+    row: &Row,
+    mut parts: Loaded,
+    mut trim: Option<Trim>,
+) -> Result<Snapshot, Error> {
+    if let Some(trim) = &mut trim {
+        trim.erased = parts.doc.trim(&trim.before);
+    }
     let bytes = parts.doc.delta_since(&VersionVector::new()).to_bytes();
     let mut copy = AnyDoc::create(row.kind, ReplicaId::MIN).ok_or("unknown kind of document")?;
     let whole = Delta::from_bytes(&bytes)?;
@@ -121,5 +144,5 @@ fn encode_snapshot(doc: DocId, row: &Row, parts: Loaded) -> Result<Snapshot, Err
         return Err("the snapshot does not load back to the same version".into());
     }
     let Loaded { last, deltas, bytes: before, .. } = parts;
-    Ok(Snapshot { doc, number: row.number, last, deltas, before, bytes })
+    Ok(Snapshot { doc, number: row.number, last, deltas, before, bytes, trim })
 }

@@ -16,6 +16,7 @@ use super::files::{self, Directory};
 use super::health::Health;
 use super::memtable::Memtable;
 use super::recovery::quarantine::Report;
+use super::retention::{Retention, Trim};
 use super::{Error, Record};
 use crate::lane::{LANES, lane};
 use crate::supervisor::Supervisor;
@@ -26,6 +27,7 @@ pub(crate) struct StoreState {
     memtable: Memtable,
     mailboxes: [Mailbox; LANES],
     compaction: Mutex<Compaction>,
+    retention: Retention,
     supervisor: Supervisor,
     /// The data directory, unless the disk is simulated.
     dir: Option<PathBuf>,
@@ -43,6 +45,7 @@ struct Unread {
     durable: BTreeMap<DocId, VersionVector>,
     /// Documents that are unreadable on disk but may be intact in memory, with the errors.
     suspects: BTreeMap<DocId, String>,
+    trimmed: Vec<(DocId, Trim)>,
 }
 
 /// Locks a mutex, even if a thread panicked while holding it.
@@ -51,9 +54,13 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl StoreState {
-    /// The state of a store in this directory on a real disk.
-    pub(super) fn in_directory(dir: PathBuf) -> Self {
-        StoreState { dir: Some(dir), ..StoreState::default() }
+    /// The state of a store in this directory, or on a simulated disk.
+    pub(super) fn new(dir: Option<PathBuf>, retention: Retention) -> Self {
+        StoreState { dir, retention, ..StoreState::default() }
+    }
+
+    pub(crate) fn retention(&self) -> &Retention {
+        &self.retention
     }
 
     pub(crate) fn health(&self) -> &Health {
@@ -100,6 +107,18 @@ impl StoreState {
         let mailbox = &self.mailboxes[usize::from(lane(doc))];
         lock(&mailbox.unread).suspects.insert(doc.clone(), error.to_string());
         mailbox.changed.notify_one();
+    }
+
+    /// Reports to a document's lane that it was trimmed in the tables.
+    pub(super) fn mark_trimmed(&self, doc: DocId, trim: Trim) {
+        let mailbox = &self.mailboxes[usize::from(lane(&doc))];
+        lock(&mailbox.unread).trimmed.push((doc, trim));
+        mailbox.changed.notify_one();
+    }
+
+    /// The documents of a lane that were trimmed since the last call.
+    pub(crate) fn take_trimmed(&self, lane: usize) -> Vec<(DocId, Trim)> {
+        std::mem::take(&mut lock(&self.mailboxes[lane].unread).trimmed)
     }
 
     /// Waits until there is something to take for a lane, or the store has failed.

@@ -17,6 +17,8 @@ use redb::{Database, ReadTransaction, ReadableDatabase, ReadableTable, TableHand
 
 use super::outbox::{self, OutboxState};
 use super::recovery::quarantine::{self, Report};
+use super::retention::Retention;
+use super::retention::marks::{self, Authors};
 use super::wal::Generations;
 use super::{Error, OUTBOX, RESET, Record};
 use crate::lane::lane;
@@ -190,6 +192,8 @@ pub(super) fn begin(db: &Database) -> Result<WriteTransaction, Error> {
     fingerprints::FOLDERS.write(&tx)?;
     fingerprints::SUMS.write(&tx)?;
     fingerprints::SKETCHES.write(&tx)?;
+    marks::MARKS.write(&tx)?;
+    marks::DUE.write(&tx)?;
     Ok(tx)
 }
 
@@ -283,13 +287,25 @@ struct Change {
     was_listed: bool,
     before: Option<Item>,
     row: Option<Row>,
+    /// The authors of the new events, if any document has a retention period.
+    authors: Authors,
 }
 
-/// Writes records into the tables and stores the log's new generations, in one transaction.
+/// Like [`checkpoint`], for a store without retention periods.
 pub(super) fn put<'a>(
     db: &Database,
     records: impl Iterator<Item = &'a Record>,
+    generations: Generations,
+) -> Result<Checkpointed, Error> {
+    checkpoint(db, records, generations, &Retention::default())
+}
+
+/// Writes records into the tables and stores the log's new generations, in one transaction.
+pub(super) fn checkpoint<'a>(
+    db: &Database,
+    records: impl Iterator<Item = &'a Record>,
     Generations { older, next, turn }: Generations,
+    retention: &Retention,
 ) -> Result<Checkpointed, Error> {
     let (mut moved, mut next_number) = (Checkpointed::default(), meta(db, NUMBER)?);
     let mut outbox: BTreeMap<&DocId, OutboxState> = BTreeMap::new();
@@ -299,19 +315,19 @@ pub(super) fn put<'a>(
         let (mut index, mut deltas) = (INDEX.write(&tx)?, DELTAS.write(&tx)?);
         let (mut whole, mut places, mut meta) = (WHOLE.write(&tx)?, PLACES.write(&tx)?, META.write(&tx)?);
         let (mut sums, mut outbox_tables) = (Sums::open(&tx)?, outbox::Tables::open(&tx)?);
-        let mut reports = quarantine::Tables::open(&tx)?;
+        let (mut reports, mut marks) = (quarantine::Tables::open(&tx)?, marks::Tables::open(&tx, retention)?);
         for record in records {
             let (doc, name) = (&record.doc, record.doc.as_str());
             if record.kind == OUTBOX {
                 outbox.entry(doc).or_default().add(&record.delta);
                 continue;
             }
-            let Change { row, .. } = match changes.entry(doc) {
+            let Change { row, authors, .. } = match changes.entry(doc) {
                 Entry::Occupied(known) => known.into_mut(),
                 Entry::Vacant(unread) => {
                     let row = index.get(name)?.map(|row| Row::read(row.value())).transpose()?;
                     let before = row.as_ref().and_then(|row| row.item(doc));
-                    unread.insert(Change { was_listed: row.is_some(), before, row })
+                    unread.insert(Change { was_listed: row.is_some(), before, row, authors: Authors::new() })
                 }
             };
             if row.as_ref().is_some_and(|row| row.kind == Kind::DELETED && record.kind != Kind::DELETED) {
@@ -335,9 +351,17 @@ pub(super) fn put<'a>(
             if deltas.insert((row.number, row.next), &bytes)? {
                 return Err("the index is older than the deltas".into());
             }
+            if retention.is_on() {
+                for span in &record.delta.spans {
+                    let had = row.version.get(span.replica);
+                    if had < span.to {
+                        authors.entry(span.replica).or_insert(had);
+                    }
+                }
+            }
             row.add(bytes.len(), &record.delta.spans);
         }
-        for (doc, Change { was_listed, before, row }) in changes {
+        for (doc, Change { was_listed, before, row, authors }) in changes {
             sums.change(doc, before, row.as_ref().and_then(|row| row.item(doc)))?;
             let Some(row) = row else {
                 index.remove(doc.as_str())?;
@@ -349,9 +373,11 @@ pub(super) fn put<'a>(
             }
             index.insert(doc.as_str(), row.value(&row.version_bytes()))?;
             reports.release_if_restored(doc.as_str(), &row)?;
+            marks.record(doc.as_str(), row.kind, authors)?;
             moved.long.extend(row.is_long().then(|| doc.clone()));
         }
         sums.finish(&index)?;
+        marks.save_clock(&mut meta)?;
         for (doc, outbox) in outbox {
             outbox_tables.add(doc.as_str(), outbox)?;
         }

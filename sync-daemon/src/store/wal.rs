@@ -149,6 +149,12 @@ impl WalFile {
         Ok(())
     }
 
+    /// Overwrites the old records of a half that was just [restarted](Self::restart), as they may have content
+    /// that is to be trimmed.
+    pub(super) fn wipe(&mut self) -> io::Result<()> {
+        self.disk.write(self.at, &vec![0; self.len.saturating_sub(self.at) as usize])
+    }
+
     /// Prepares records for writing. Returns whether there is room; an empty half has room for any.
     pub(super) fn stage<'a>(&mut self, records: impl Iterator<Item = &'a Record>) -> bool {
         self.buffer.clear();

@@ -12,6 +12,7 @@ use redb::{Database, Key, ReadTransaction, ReadableDatabase, Value};
 use super::quarantine::{self, QUARANTINE, Report, SET_ASIDE, UNKNOWN};
 use crate::lane::lane;
 use crate::store::outbox::{EDITS, ELSEWHERE};
+use crate::store::retention::{TIME, WALL_TIME, marks::MARKS};
 use crate::store::tables::checksum::Definition;
 use crate::store::tables::fingerprints::{self, FOLDERS, SKETCHES, SUMS, Sums};
 use crate::store::tables::{self, DELTAS, INDEX, META, PIECES, PLACES, Row, WHOLE};
@@ -241,6 +242,8 @@ pub(in crate::store) fn salvage(
     copy_content(&old, new, &numbers)?;
     new.copy(&old, &ELSEWHERE, |_| true)?;
     new.copy(&old, &EDITS, |_| true)?;
+    // The next start schedules these documents again, and gives a new mark to those that have lost theirs.
+    new.copy(&old, &MARKS, |_| true)?;
     copy_meta(&old, new, log_owner, numbers.last().map_or(0, |last| last + 1))?;
     new.index(&listing.rows, |_| true)?;
 
@@ -296,6 +299,8 @@ fn copy_meta(
         (tables::LOG, Some(older)),
         (tables::NEXT, Some(next)),
         (tables::TURN, Some(turn)),
+        (TIME, get(TIME)),
+        (WALL_TIME, get(WALL_TIME)),
     ];
     new.fill(&META, |meta| {
         rows.into_iter().try_for_each(|(key, value)| value.map_or(Ok(()), |value| meta.push(key, value)))

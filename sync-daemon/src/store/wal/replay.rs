@@ -43,15 +43,19 @@ pub(in crate::store) fn start(
     // count again after new ones.
     let turn = headers.iter().flatten().fold(stored.turn, |turn, header| turn.max(header.turn));
     let generations = Generations { turn, ..stored }.advanced().advanced();
-    tables::put(db, records.iter(), generations)?;
+    tables::checkpoint(db, records.iter(), generations, state.retention())?;
     let recovered = readable_again(db)?;
     if !recovered.is_empty() {
-        tables::put(db, recovered.iter(), generations)?;
+        tables::checkpoint(db, recovered.iter(), generations, state.retention())?;
     }
     tables::flush_freed_pages(db)?;
     state.health().check()?;
     first.restart(generations.older, generations.turn - 1)?;
     second.restart(generations.next, generations.turn)?;
+    if state.retention().is_on() {
+        first.wipe()?;
+        second.wipe()?;
+    }
     quarantine::all(db)?.into_iter().for_each(|(name, report)| state.health().report(name, report));
     Ok(([first, second], generations))
 }

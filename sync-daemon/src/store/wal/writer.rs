@@ -104,9 +104,20 @@ impl Writer {
                 Task::Rewrite(records) => batch.extend(records),
                 // If the other thread has ended, it has failed, and that is already noted.
                 Task::Forward(job) => drop(self.jobs.send(job)),
+                Task::Sweep => self.sweep()?,
             }
         }
         if batch.is_empty() { Ok(()) } else { self.commit(batch) }
+    }
+
+    /// Requests a sweep. Events get their time marks in a checkpoint, and a quiet log would not have one for long.
+    fn sweep(&mut self) -> Result<(), Error> {
+        self.other = self.other.take().or_else(|| self.emptied.try_recv().ok());
+        if self.other.is_some() && self.state.retention().covers_any(&self.logged) {
+            self.switch()?;
+        }
+        let _ = self.jobs.send(Job::Sweep);
+        Ok(())
     }
 
     /// Writes records to the log, and switches to its other half if this one is full.

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 use crdt::sync::DocId;
@@ -37,6 +38,7 @@ Configuration file:
   data-dir = "n2"
   peers = ["ws://127.0.0.1:7420"]
   origins = ["https://notes.example"]
+  retention = ["notes/=30d"]
 
 Automerge and Yjs clients connect to the same port:
   new WebSocketClientAdapter("ws://127.0.0.1:7420/automerge-repo")
@@ -92,6 +94,12 @@ pub(crate) struct RunArgs {
     /// applies a write but fails because it is not durable
     #[arg(long, help_heading = STORAGE)]
     pub(super) in_memory: bool,
+    /// Drop the history and deleted content of documents with this prefix after a period, such as notes/=30d.
+    /// The longest matching prefix wins; * matches all documents, and `forever` exempts a prefix. Clients that
+    /// were away for longer keep their edits. Can be repeated [default: keep everything]
+    #[arg(long, value_name = "PREFIX=PERIOD", env = "SYNC_RETENTION", value_delimiter = ',')]
+    #[arg(value_parser = retention, help_heading = STORAGE)]
+    pub(super) retention: Vec<(String, Duration)>,
 
     /// Sync with the daemon at ws://host:port or wss://host, reconnecting as needed. Can be repeated
     #[arg(long = "peer", value_name = "URL", env = "SYNC_PEERS", value_delimiter = ',')]
@@ -140,7 +148,7 @@ pub(crate) struct RunArgs {
     pub(super) insecure: bool,
 
     /// Send deleted content to Yjs clients of documents with this prefix, such as yjs/history/. Needed by
-    /// apps that show snapshots (gc: false). Can be repeated
+    /// apps that show snapshots (gc: false). With --retention, only within the period. Can be repeated
     #[arg(long, value_name = "PREFIX", env = "SYNC_YJS_KEEP_DELETED", value_delimiter = ',')]
     #[arg(help_heading = YJS)]
     pub(super) yjs_keep_deleted: Vec<String>,
@@ -151,6 +159,30 @@ pub(super) fn listen_address(text: &str) -> Result<SocketAddr, String> {
     let text = text.trim().to_ascii_lowercase();
     let address = text.strip_prefix("localhost:").map(|port| format!("127.0.0.1:{port}")).unwrap_or(text);
     address.parse().map_err(|_| "expected an IP address and a port, such as 127.0.0.1:7420".to_owned())
+}
+
+/// Parses a prefix and its retention period, such as `notes/=30d`.
+pub(super) fn retention(text: &str) -> Result<(String, Duration), String> {
+    let (names, period) = text.rsplit_once('=').ok_or("expected PREFIX=PERIOD, such as notes/=30d")?;
+    let names = match names.trim() {
+        "*" => String::new(),
+        names => prefix(names.trim_end_matches('*'))?,
+    };
+    let period =
+        if period.trim() == "forever" { Duration::MAX } else { crate::cli::duration(period.trim())? };
+    Ok((names, period))
+}
+
+/// Formats a prefix and its period as [`retention`] parses them.
+pub(super) fn format_retention((prefix, period): (&String, &Duration)) -> String {
+    let prefix = if prefix.is_empty() { "*" } else { prefix };
+    if *period == Duration::MAX {
+        return format!("{prefix}=forever");
+    }
+    let (millis, units) =
+        (period.as_millis(), [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)]);
+    let (unit, size) = units.into_iter().find(|(_, size)| millis % size == 0).unwrap_or(("ms", 1));
+    format!("{prefix}={}{unit}", millis / size)
 }
 
 /// Parses a prefix of document names, which must itself be a valid name.

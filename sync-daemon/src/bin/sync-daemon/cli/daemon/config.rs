@@ -9,7 +9,7 @@ use crdt::sync::{Fleet, Interest};
 use serde::Deserialize;
 use sync_daemon::{Certificate, Keys, PeerConfig, PeerOptions, http};
 
-use super::args::{MAX_CLUSTER_SIZE, RunArgs, listen_address, prefix};
+use super::args::{MAX_CLUSTER_SIZE, RunArgs, format_retention, listen_address, prefix, retention};
 use super::defaults;
 use crate::cli::access;
 use crate::cli::client::CredentialArgs;
@@ -36,6 +36,8 @@ struct ConfigFile {
     hosts: Vec<String>,
     #[serde(default)]
     yjs_keep_deleted: Vec<String>,
+    #[serde(default)]
+    retention: Vec<String>,
     fleet_secret: Option<String>,
     keys: Option<PathBuf>,
     audience: Option<String>,
@@ -114,6 +116,12 @@ pub(super) fn resolve(args: &RunArgs) -> anyhow::Result<(PeerConfig, PeerOptions
         .filter(|text| !text.trim().is_empty())
         .map(|text| yjs_prefix(text))
         .collect::<Result<_, _>>()?;
+    let in_file = file.retention.iter().map(|text| retention(text)).collect::<Result<Vec<_>, _>>();
+    for (prefix, period) in flags_or_file(args.retention.clone(), in_file.map_err(invalid("retention"))?) {
+        if options.retention.insert(prefix.clone(), period).is_some_and(|other| other != period) {
+            bail!("the prefix {prefix:?} has two different retention periods");
+        }
+    }
     Ok((config, options, keys))
 }
 
@@ -129,7 +137,7 @@ fn read(path: &Path) -> anyhow::Result<ConfigFile> {
 }
 
 /// A list from flags or the environment replaces the list in the file; the two are not merged.
-fn flags_or_file(flags: Vec<String>, file: Vec<String>) -> Vec<String> {
+fn flags_or_file<T>(flags: Vec<T>, file: Vec<T>) -> Vec<T> {
     if flags.is_empty() { file } else { flags }
 }
 
@@ -182,6 +190,9 @@ pub(super) fn print(
     outln!("hosts = {:?}", config.hosts)?;
     if !options.yjs_keep_deleted.is_empty() {
         outln!("yjs-keep-deleted = {:?}", options.yjs_keep_deleted)?;
+    }
+    if !options.retention.is_empty() {
+        outln!("retention = {:?}", Vec::from_iter(options.retention.iter().map(format_retention)))?;
     }
     outln!("insecure = {}", config.insecure)?;
     if config.credentials.access_token.is_some() || config.fleet.is_some() {

@@ -1,0 +1,196 @@
+//! Retention periods: old deleted content leaves the store and the memory, and late edits still merge.
+
+use std::path::Path;
+use std::time::Duration;
+
+use crdt::sync::{DocId, Kind};
+use crdt::{Doc, ReplicaId, Replicated, VersionVector};
+use sync_daemon::{Event, Peer, PeerConfig, PeerOptions, StartError};
+use tokio::sync::broadcast::Receiver;
+
+use crate::common::{client, daemon, has, note, pause, url, within};
+
+const SECRET: &str = "correct horse battery staple";
+const SHORT: Duration = Duration::from_millis(200);
+const LONG: Duration = Duration::from_secs(86_400);
+
+fn options(periods: &[(&str, Duration)]) -> PeerOptions {
+    let mut options = PeerOptions::default();
+    options.retention.extend(periods.iter().map(|(prefix, period)| ((*prefix).to_owned(), *period)));
+    options
+}
+
+async fn start(dir: &Path, peers: &[String], periods: &[(&str, Duration)]) -> Peer {
+    let config = PeerConfig { data_dir: Some(dir.into()), ..daemon("daemon", peers) };
+    Peer::start_with(config, options(periods)).await.unwrap()
+}
+
+/// Returns the version at which the text has the secret.
+async fn type_secret(peer: &Peer, doc: &DocId) -> VersionVector {
+    let typed = peer.transact(doc, |tx| {
+        tx.text("t").insert(0, &format!("<{SECRET}>"));
+        tx.put("password", SECRET);
+    });
+    let version = typed.await.unwrap().version;
+    peer.wait_durable(doc, &version).await.unwrap();
+    version
+}
+
+async fn delete_secret(peer: &Peer, doc: &DocId) -> VersionVector {
+    let deleted = peer.transact(doc, |tx| {
+        tx.text("t").delete(1..1 + SECRET.len());
+        tx.put("password", "");
+    });
+    deleted.await.unwrap().version
+}
+
+async fn erased(events: &mut Receiver<Event>) -> (DocId, u64) {
+    loop {
+        if let Event::Trimmed { doc, erased } = within("trimming", events.recv()).await.unwrap()
+            && erased > 0
+        {
+            return (doc, erased);
+        }
+    }
+}
+
+fn contains_secret(bytes: &[u8]) -> bool {
+    bytes.windows(SECRET.len()).any(|window| window == SECRET.as_bytes())
+}
+
+/// These documents are too small to be compressed.
+async fn has_secret(peer: &Peer, doc: &DocId) -> bool {
+    peer.read(doc, |doc| contains_secret(&doc.delta_since(&VersionVector::new()).body))
+        .await
+        .unwrap()
+        .unwrap()
+}
+
+async fn text(peer: &Peer) -> String {
+    peer.read(&note(), |doc| doc.text("t").unwrap().to_string()).await.unwrap().unwrap()
+}
+
+#[tokio::test]
+async fn a_deleted_secret_leaves_new_clients_and_the_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let hub = start(dir.path(), &[], &[("notes/", SHORT)]).await;
+    let mut events = hub.events();
+    type_secret(&hub, &note()).await;
+    let version = delete_secret(&hub, &note()).await;
+    assert_eq!(erased(&mut events).await, (note(), SECRET.len() as u64));
+    let newcomer = Peer::start(client(&[url(&hub)])).await.unwrap();
+    has(&newcomer, &version).await;
+    assert_eq!((text(&newcomer).await.as_str(), has_secret(&newcomer, &note()).await), ("<>", false));
+    let address = hub.local_addr().unwrap().to_string();
+    let (_, metrics) = sync_daemon::http::get(&address, "/metrics", LONG).await.unwrap();
+    assert!(format!("{metrics:?}").contains(&format!("sync_daemon_trimmed_items_total {}", SECRET.len())));
+    hub.shutdown().await;
+
+    // A rebuild copies the rows and leaves the free pages behind.
+    std::fs::write(dir.path().join("store.rebuild"), "").unwrap();
+    let hub = start(dir.path(), &[], &[]).await;
+    assert_eq!(text(&hub).await, "<>");
+    hub.shutdown().await;
+    for file in std::fs::read_dir(dir.path()).unwrap() {
+        let path = file.unwrap().path();
+        assert!(!contains_secret(&std::fs::read(&path).unwrap()), "{path:?}");
+    }
+}
+
+#[tokio::test]
+async fn idle_documents_are_trimmed_by_their_longest_prefix_without_entering_the_cache() {
+    let dir = tempfile::tempdir().unwrap();
+    let names = |prefix: &str, count| {
+        Vec::from_iter((0..count).map(|n| format!("{prefix}{n}").parse::<DocId>().unwrap()))
+    };
+    // More documents than one sweep takes.
+    let (trimmed, kept) = (names("notes/", 40), [names("notes/legal/", 1), names("other/", 1)].concat());
+    let hub = start(dir.path(), &[], &[]).await;
+    for doc in trimmed.iter().chain(&kept) {
+        type_secret(&hub, doc).await;
+        delete_secret(&hub, doc).await;
+    }
+    hub.shutdown().await;
+
+    let hub = start(dir.path(), &[], &[("notes/", SHORT), ("notes/legal/", LONG)]).await;
+    within("trimming", async {
+        while hub.trimmed().documents < 40 {
+            pause().await;
+        }
+    })
+    .await;
+    assert_eq!((hub.trimmed().erased, hub.status().await.unwrap().in_memory), (40 * SECRET.len() as u64, 0));
+    for doc in trimmed.iter().chain(&kept) {
+        assert_eq!(has_secret(&hub, doc).await, kept.contains(doc), "{doc}");
+    }
+}
+
+#[tokio::test]
+async fn edits_made_before_the_trimming_merge_exactly_through_any_daemon() {
+    let [hub_dir, other_dir, app_dir] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let app =
+        |peers: &[String]| Peer::start(PeerConfig { data_dir: Some(app_dir.path().into()), ..client(peers) });
+    let hub = start(hub_dir.path(), &[], &[("", SHORT)]).await;
+    let mut events = hub.events();
+    let typed = type_secret(&hub, &note()).await;
+    // An app, and a daemon without a period, get the secret and are then cut off.
+    for peer in [app(&[url(&hub)]).await.unwrap(), start(other_dir.path(), &[url(&hub)], &[]).await] {
+        has(&peer, &typed).await;
+        peer.shutdown().await;
+    }
+    let mut in_flight = hub.read(&note(), |doc| doc.fork(ReplicaId::from_u128(7))).await.unwrap().unwrap();
+    in_flight.transact(0, |tx| tx.text("t").insert(3, "1"));
+    let offline = app(&[]).await.unwrap();
+    let doc = note();
+    let edit = offline.transact(&doc, |tx| {
+        tx.text("t").insert(9, "2");
+        tx.counter("n").add(1);
+    });
+    let mut all = edit.await.unwrap().version;
+    offline.shutdown().await;
+    let cut_off = start(other_dir.path(), &[], &[]).await;
+    all.merge(&cut_off.transact(&note(), |tx| tx.text("t").insert(20, "3")).await.unwrap().version);
+    cut_off.shutdown().await;
+
+    all.merge(&delete_secret(&hub, &note()).await);
+    erased(&mut events).await;
+    hub.apply(&note(), Kind::DOC, in_flight.delta_since(&typed)).await.unwrap();
+    all.merge(in_flight.version());
+    let other = start(other_dir.path(), &[url(&hub)], &[]).await;
+    let returned = app(&[url(&hub), url(&other)]).await.unwrap();
+    for peer in [&hub, &other, &returned] {
+        has(peer, &all).await;
+        let value = peer.read(&note(), Doc::value).await.unwrap().unwrap();
+        assert_eq!(value.to_string(), r#"{"n":1,"password":"","t":"<123>"}"#);
+    }
+    assert!(has_secret(&other, &note()).await && !has_secret(&hub, &note()).await);
+}
+
+#[tokio::test]
+async fn a_period_needs_a_data_directory() {
+    let started = Peer::start_with(daemon("daemon", &[]), options(&[("", LONG)])).await;
+    assert!(matches!(started, Err(StartError::RetentionWithoutStore)));
+}
+
+#[test]
+fn periods_are_read_from_flags_and_from_the_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("daemon.toml");
+    let printed = r#"retention = ["*=36h", "a/=30d", "a/b/=forever"]"#;
+    std::fs::write(&file, printed).unwrap();
+    let run = |args: &[&str]| {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
+        let output = command
+            .args(["run", "--print-config", "--data-dir"])
+            .arg(dir.path())
+            .args(args)
+            .output()
+            .unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    assert!(run(&["--retention", "a/=30d,a/b/=forever", "--retention", "*=1.5d"]).contains(printed));
+    assert!(run(&["--config", file.to_str().unwrap()]).contains(printed));
+    assert!(run(&["--retention", "30d"]).contains("expected PREFIX=PERIOD"));
+    assert!(run(&["--retention", "a/=30"]).contains("is not a duration"));
+    assert!(run(&["--retention", "a/=1d,a/=2d"]).contains("two different retention periods"));
+}
