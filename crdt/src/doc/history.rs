@@ -276,7 +276,7 @@ impl Doc {
     /// Drops the history before a version, including the values that had been overwritten or removed by then.
     /// [`at`](Self::at) and [`diff`](Self::diff) still accept that version and those that include it.
     ///
-    /// Deleted text is dropped too if it has been [garbage-collected](Self::forget), so collect garbage first. If
+    /// The document itself keeps deleted text until it is [erased](Self::erase_deleted) or garbage-collected. If
     /// `before` is in the [middle](HistoryError::TooCoarse) of a step, the history is dropped up to the end of that
     /// step, and if the part before it is [damaged](HistoryError::Damaged), all of it is.
     ///
@@ -299,7 +299,8 @@ impl Doc {
     pub fn trim_history(&mut self, before: &VersionVector) {
         let Some(history) = &self.history else { return };
         let end = history.round_up(before.meet(self.version()));
-        let start = self.new_start(history, &end).unwrap_or_else(|| self.fork_content(ReplicaId::MIN));
+        let mut start = self.new_start(history, &end).unwrap_or_else(|| self.fork_content(ReplicaId::MIN));
+        start.erase_deleted(&end);
         let mut trimmed = History::starting_at(&start);
         for step in history.steps() {
             trimmed.add(&step);

@@ -167,6 +167,26 @@ async fn edits_made_before_the_trimming_merge_exactly_through_any_daemon() {
 }
 
 #[tokio::test]
+async fn kept_history_is_trimmed_too() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut hub = start(dir.path(), &[], &[("", SHORT)]).await;
+    let mut events = hub.events();
+    hub.edit(&note(), |doc, _| doc.keep_history()).await.unwrap();
+    let typed = type_secret(&hub, &note()).await;
+    delete_secret(&hub, &note()).await;
+    erased(&mut events).await;
+    // First the copy in memory, then the stored one.
+    for _ in 0..2 {
+        let (name, typed) = (note(), typed.clone());
+        let history = hub.read(&name, move |doc| (doc.keeps_history(), doc.at(&typed).is_ok()));
+        assert_eq!(history.await.unwrap(), Some((true, false)));
+        assert!(!has_secret(&hub, &note()).await);
+        hub.shutdown().await;
+        hub = start(dir.path(), &[], &[]).await;
+    }
+}
+
+#[tokio::test]
 async fn a_period_needs_a_data_directory() {
     let started = Peer::start_with(daemon("daemon", &[]), options(&[("", LONG)])).await;
     assert!(matches!(started, Err(StartError::RetentionWithoutStore)));

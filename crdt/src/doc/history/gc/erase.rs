@@ -91,7 +91,10 @@ impl AnyDoc {
     /// ```
     pub fn trim(&mut self, before: &VersionVector) -> u64 {
         match self {
-            AnyDoc::Doc(doc) => doc.erase_deleted(before),
+            AnyDoc::Doc(doc) => {
+                doc.trim_history(before);
+                doc.erase_deleted(before)
+            }
             #[cfg(feature = "yjs")]
             AnyDoc::Yjs(doc) => doc.erase_deleted(before),
             _ => 0,
