@@ -100,4 +100,4 @@ pub use peer::{Peer, Written};
 pub use platform::free_address;
 pub use platform::wall_clock_ms;
 pub use status::{DocStatus, LinkStatus, PeerStatus, Phase, Progress, Status};
-pub use store::Compaction;
+pub use store::{Compaction, Trimmed};

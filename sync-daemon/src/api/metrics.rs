@@ -7,6 +7,7 @@ use crdt::sync::Traffic;
 use super::Request;
 use super::response::{self, Response};
 use crate::status::Status;
+use crate::store::Trimmed;
 
 const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -16,12 +17,12 @@ type Read = fn(&Traffic) -> u64;
 pub(super) async fn get(request: Request) -> Response {
     let prefix = request.query("within").unwrap_or_default();
     match request.peer().status_within(&prefix, 0).await {
-        Ok(status) => response::ok(CONTENT_TYPE, render(&status)),
+        Ok(status) => response::ok(CONTENT_TYPE, render(&status, request.peer().trimmed())),
         Err(error) => response::unavailable(error),
     }
 }
 
-fn render(status: &Status) -> String {
+fn render(status: &Status, trimmed: Trimmed) -> String {
     let mut text = String::new();
     let failed = u64::from(status.store.starts_with("failed"));
     let disconnected = status.peers.iter().filter(|peer| !peer.connected).count();
@@ -51,6 +52,18 @@ fn render(status: &Status) -> String {
         ("events_not_durable", "Events that are not on this daemon's disk yet.", status.undurable),
     ] {
         head(&mut text, name, "gauge", help);
+        let _ = writeln!(text, "sync_daemon_{name} {value}");
+    }
+    for (name, help, value) in [
+        ("trimmed_documents_total", "Times that retention has trimmed a document.", trimmed.documents),
+        (
+            "trimmed_items_total",
+            "Deleted characters and Yjs items that retention has erased.",
+            trimmed.erased,
+        ),
+        ("trimmed_bytes_total", "Bytes by which trimming has shrunk stored documents.", trimmed.bytes),
+    ] {
+        head(&mut text, name, "counter", help);
         let _ = writeln!(text, "sync_daemon_{name} {value}");
     }
     let roles = [("daemon", &status.daemon_traffic), ("client", &status.client_traffic)];

@@ -21,6 +21,7 @@ mod network;
 mod refusals;
 mod released_store;
 mod reporting;
+mod retention;
 mod sockets;
 mod typed;
 mod write_concern;

@@ -61,10 +61,11 @@ impl Doc {
         self.is_behind(since) || until == version && !knows_any() && much()
     }
 
-    /// Whether the document is long but was written in few operations.
+    /// Whether the document is long but was written in few operations. Erased text does not count, as it
+    /// compresses to almost nothing.
     fn is_pasted(&self) -> bool {
         self.version().total() >= PASTED_EVENTS
-            && self.texts.iter().all(|(_, text)| text.has_at_most_ops(FEW_OPERATIONS))
+            && self.texts.iter().all(|(_, text)| text.has_at_most_ops(FEW_OPERATIONS) && !text.has_erased())
     }
 
     /// Encodes the document as a snapshot.

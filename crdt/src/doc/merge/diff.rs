@@ -43,15 +43,14 @@ impl Doc {
         until: &VersionVector,
         since: &VersionVector,
     ) -> StateDelta {
-        if self.root.is_bottom() && self.removals.is_empty() {
-            return StateDelta::default();
+        let mut state = StateDelta::default();
+        if !self.root.is_bottom() || !self.removals.is_empty() {
+            let wanted: DotRanges = spans.iter().copied().collect();
+            state.needed = self.later_removals(&wanted, until, since);
+            (state.removals, state.fragment) = (self.removals.part(&wanted), self.root.part(&wanted));
         }
-        let wanted: DotRanges = spans.iter().copied().collect();
-        StateDelta {
-            needed: self.later_removals(&wanted, until, since),
-            removals: self.removals.part(&wanted),
-            fragment: self.root.part(&wanted),
-        }
+        self.add_later_erasures(spans, [since, until], &mut state.needed);
+        state
     }
 
     /// Finds the events after both versions that removed a value written by a `wanted` event. The delta cannot

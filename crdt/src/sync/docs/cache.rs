@@ -272,6 +272,24 @@ impl<D: Document> Node<D> {
         self.docs.has_room_for(documents)
     }
 
+    /// Whether a document is in memory, offloaded, or being loaded. If not, the store has the only copy.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
+    /// # use crdt::ReplicaId;
+    /// let (note, id): (DocId, _) = ("notes/a".parse()?, ReplicaId::from_u128(1));
+    /// let mut node: Node<AnyDoc> = Node::new(Config::new(id, "n1", Role::Daemon), 1);
+    /// node.park(note.clone(), Kind::DOC, [(id, 1)].into_iter().collect());
+    /// assert!(!node.is_in_use(&note));
+    /// node.ensure(&note);
+    /// assert!(node.is_in_use(&note));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn is_in_use(&self, id: &DocId) -> bool {
+        self.docs.get(id).is_some_and(|slot| !slot.is_evicted())
+    }
+
     /// Whether a document can be used now: it is in memory, or new. Otherwise the shell is asked for it with
     /// [`Output::Load`].
     ///

@@ -158,6 +158,28 @@ impl<D: Document> Offloaded<D> {
         result.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
+    /// Changes what the document keeps of its events without adding any, as trimming its history does. The
+    /// node's cached encodings of the document are dropped, so that new peers get it as it is now.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
+    /// # use crdt::{ReplicaId, Replicated};
+    /// # let note: DocId = "notes/a".parse()?;
+    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+    /// # node.open(&note, Kind::DOC)?;
+    /// let mut offloaded = node.lend(&note).unwrap();
+    /// assert_eq!(offloaded.rewrite(|doc| doc.trim(&doc.version().clone())), 0);
+    /// node.give_back(0, offloaded);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn rewrite<R>(&mut self, f: impl FnOnce(&mut D) -> R) -> R {
+        let result = self.edit(f);
+        self.resident.delta_cache = Default::default();
+        self.resident.journal.rewrite(&self.resident.doc);
+        result
+    }
+
     /// The deltas of the edits that were made since the document was offloaded. The node stores and sends them
     /// when it gets the document back, so a shell that needs them on disk first can store them now.
     ///

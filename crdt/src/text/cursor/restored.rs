@@ -12,6 +12,7 @@ use smallvec::SmallVec;
 use crate::clock::id::{Dot, Span};
 use crate::text::Text;
 use crate::text::core::Core;
+use crate::text::gc::erase::ERASED;
 use crate::text::oplog::op::Op;
 use crate::text::sequence::chunk::Id;
 use crate::text::sequence::pending_edit::PendingEdit;
@@ -127,7 +128,8 @@ impl Core {
             self.deletes(Span { replica: end.replica, after: end.seq, to: end.seq + 1 }, head)
         };
         let was_deleted = |dot| self.was_deleted_before(dot, first) || self.is_deletion_forgotten(dot);
-        let is_copy = copy.ends_with(&original)
+        let is_same = |(a, b): (char, char)| a == b || a == ERASED || b == ERASED;
+        let is_copy = copy.chars().rev().zip(original.chars().rev()).all(is_same)
             && !is_replacement()
             && was_deleted(head)
             && (offset == 0 || (was_deleted(deleted) && self.was_one_piece(head, deleted, first)?));

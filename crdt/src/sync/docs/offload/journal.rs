@@ -64,6 +64,13 @@ impl Journal {
         }
     }
 
+    /// Encodes the deltas, if there are any, again from a document that has dropped some of their content.
+    pub(crate) fn rewrite(&mut self, doc: &impl Replicated) {
+        if !self.deltas.is_empty() {
+            *self = Journal::of(Arc::new(doc.delta_since(&VersionVector::new())));
+        }
+    }
+
     /// Drops the deltas that the store has now.
     pub(crate) fn trim(&mut self, stored: &VersionVector) {
         while self.deltas.front().is_some_and(|delta| delta.is_known_to(stored)) {

@@ -1,0 +1,112 @@
+//! Erases deleted text: the operation log keeps each deleted character's id and neighbours, but not its value.
+//!
+//! Merging never reads the value of a deleted character, so an erased text still merges with every replica.
+//! The value is overwritten with [`ERASED`], which needs no new encoding.
+
+use crate::clock::context::DotRanges;
+use crate::clock::id::{Dot, Span};
+use crate::clock::version::VersionVector;
+use crate::text::Text;
+use crate::text::core::Core;
+use crate::text::oplog::op::Op;
+use crate::text::rope::metrics::byte_of_char;
+
+/// The value of an erased character: U+001A SUBSTITUTE, which takes one byte.
+pub(in crate::text) const ERASED: char = '\u{1a}';
+
+impl Text {
+    /// Erases the characters that events in `before` deleted. Returns how many were not erased yet.
+    pub(crate) fn erase_deleted(&mut self, before: &VersionVector) -> u64 {
+        let deleted = self.core().deleted_before(before);
+        if deleted.is_empty() {
+            return 0;
+        }
+        let (inserted, count) = self.core().inserted_without(&deleted);
+        if count > 0 {
+            let (core, pending) = self.edit();
+            pending.settle(core);
+            core.log.fill(std::iter::once(inserted.as_str()));
+        }
+        count
+    }
+
+    /// Whether any character is erased. A text that is not fully decoded counts as having none.
+    pub(crate) fn has_erased(&self) -> bool {
+        let core = &self.materialized().core;
+        let has_deletions = core.all_ops().any(|(_, op)| op.targets().is_some());
+        has_deletions && core.all_ops().any(|(_, op)| inserts_erased(&op))
+    }
+
+    /// If `spans` insert erased characters, returns the last event of each deletion of any erased character.
+    /// A replica that applied the insertions without those would show [`ERASED`].
+    ///
+    /// Deletions of characters outside `spans` are included, so that a caller that extends `spans` by the
+    /// result is done after one round.
+    pub(crate) fn erasures_needed_by(&self, spans: &[Span]) -> Vec<Dot> {
+        if !self.touches(spans) {
+            return Vec::new();
+        }
+        let core = self.core();
+        if !spans.iter().flat_map(|span| core.ops(*span)).any(|(_, op)| inserts_erased(&op)) {
+            return Vec::new();
+        }
+        let erased = core.erased();
+        let deletes_erased =
+            |op: &Op<'_>| op.targets().is_some_and(|span| erased.parts(span).next().is_some());
+        let deletions = core.all_ops().filter(|(_, op)| deletes_erased(op));
+        deletions.map(|(at, op)| Dot::new(at.replica, op.events(at).to)).collect()
+    }
+}
+
+fn inserts_erased(op: &Op<'_>) -> bool {
+    matches!(op, Op::Insert { text, .. } if text.contains(ERASED))
+}
+
+impl Core {
+    /// All operations, in the order of the log: by replica index and sequence number.
+    fn all_ops(&self) -> impl Iterator<Item = (Dot, Op<'_>)> {
+        self.replicas.iter().flat_map(|(_, replica)| self.ops(Span { replica, after: 0, to: Dot::MAX_SEQ }))
+    }
+
+    /// The characters that events in `before` deleted.
+    fn deleted_before(&self, before: &VersionVector) -> DotRanges {
+        let spans =
+            self.replicas.iter().map(|(_, replica)| Span { replica, after: 0, to: before.get(replica) });
+        let ops = spans.filter(|span| span.to > 0).flat_map(|span| self.ops(span));
+        ops.filter_map(|(_, op)| op.targets()).collect()
+    }
+
+    /// All inserted text in the order of the log, with the `deleted` characters erased, and how many that changes.
+    fn inserted_without(&self, deleted: &DotRanges) -> (String, u64) {
+        let (mut inserted, mut count) = (String::new(), 0);
+        for (at, op) in self.all_ops() {
+            let Op::Insert { text: mut rest, .. } = op else { continue };
+            let mut done = at.seq - 1;
+            for part in deleted.parts(op.events(at)) {
+                let (kept, tail) = rest.split_at(byte_of_char(rest, (part.after - done) as usize));
+                let (gone, tail) = tail.split_at(byte_of_char(tail, part.len() as usize));
+                inserted.push_str(kept);
+                inserted.extend(std::iter::repeat_n(ERASED, part.len() as usize));
+                count += gone.chars().filter(|character| *character != ERASED).count() as u64;
+                (rest, done) = (tail, part.to);
+            }
+            inserted.push_str(rest);
+        }
+        (inserted, count)
+    }
+
+    /// The characters whose value is [`ERASED`].
+    fn erased(&self) -> DotRanges {
+        let mut runs: Vec<Span> = Vec::new();
+        for (at, op) in self.all_ops() {
+            let Op::Insert { text, .. } = op else { continue };
+            for (seq, _) in (at.seq..).zip(text.chars()).filter(|(_, character)| *character == ERASED) {
+                match runs.last_mut() {
+                    Some(run) if run.replica == at.replica && run.to + 1 == seq => run.to = seq,
+                    _ => runs.push(Span { replica: at.replica, after: seq - 1, to: seq }),
+                }
+            }
+        }
+        runs.into_iter().collect()
+    }
+}
