@@ -5,6 +5,8 @@
 //! graph is small: it has one entry for each time that an author wrote after receiving something.
 
 // ancestry.rs      cached happened-before queries
+// landmarks.rs     past versions at which searches stop early
+// past.rs          what the author of one event had seen
 // horizon.rs       the boundary of garbage collection
 // linear_order.rs  the order of events in files
 // draw.rs          Graphviz and Mermaid output
@@ -12,7 +14,9 @@
 mod ancestry;
 mod draw;
 mod horizon;
+mod landmarks;
 mod linear_order;
+mod past;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -29,6 +33,7 @@ use crate::util::sorted_map::SortedMap;
 pub(crate) use ancestry::Ancestry;
 pub(crate) use horizon::Horizon;
 use horizon::Sightings;
+use landmarks::Landmarks;
 pub(crate) use linear_order::{LinearOrder, Turn};
 
 /// The parents of each event that has any, not counting the previous event of its own replica.
@@ -125,6 +130,7 @@ pub struct EventGraph {
     horizon: Horizon,
     /// Which heads of the horizon each event has seen; computed when first needed.
     sightings: Option<Sightings>,
+    landmarks: Landmarks,
 }
 
 impl PartialEq for EventGraph {
@@ -163,6 +169,7 @@ impl EventGraph {
             stored: None,
             horizon: Horizon::new(VersionVector::new(), Vec::new()),
             sightings: None,
+            landmarks: Landmarks::new(),
         }
     }
 
@@ -281,44 +288,6 @@ impl EventGraph {
         self.all_parents().0.get(&event).map_or(&[], SmallVec::as_slice)
     }
 
-    /// Whether `other` happened before `event`. An event below the horizon counts as seen by all others.
-    /// Visits each entry of the graph at most once.
-    pub(crate) fn saw(&self, event: Dot, other: Dot) -> bool {
-        if self.horizon.cut().contains(other) {
-            return event != other;
-        }
-        let (mut reached, mut open) = (VersionVector::new(), vec![event]);
-        while let Some(at) = open.pop() {
-            if at.replica == other.replica && at.seq >= other.seq {
-                return event != other;
-            }
-            let before = reached.get(at.replica);
-            if before < at.seq {
-                reached.advance(at.replica, at.seq);
-                let named = self.all_parents().0.range(Dot::new(at.replica, before + 1)..=at);
-                open.extend(named.flat_map(|(_, parents)| parents));
-            }
-        }
-        false
-    }
-
-    /// The events here that the author of an event had not seen; `None` if it is forgotten.
-    pub(crate) fn unseen_by(&self, event: Dot) -> Option<Vec<Span>> {
-        if self.horizon.cut().contains(event) {
-            return None;
-        }
-        let (mut seen, mut open) = (self.horizon.cut().clone(), vec![event]);
-        while let Some(at) = open.pop() {
-            let before = seen.get(at.replica);
-            if before < at.seq {
-                seen.advance(at.replica, at.seq);
-                let named = self.all_parents().0.range(Dot::new(at.replica, before + 1)..=at);
-                open.extend(named.flat_map(|(_, parents)| parents));
-            }
-        }
-        Some(self.version.since(&seen).collect())
-    }
-
     /// The prefix of `span` whose events do not depend on `of`.
     pub(crate) fn unaware(&self, span: Span, of: Dot) -> Span {
         let (mut unaware, mut aware) = (span.after, span.to + 1);
@@ -330,9 +299,18 @@ impl EventGraph {
         Span { to: unaware, ..span }
     }
 
+    /// Offers the current version as a landmark, before events with parents are added.
+    fn offer_landmark(&mut self) {
+        let entries = self.all_parents().0.len();
+        self.landmarks.offer(entries, &self.heads, &self.version);
+    }
+
     /// Adds `count` new events of `author`, which have seen everything here. Returns the number of the first one.
     #[inline]
     pub(crate) fn append(&mut self, author: ReplicaId, count: u64) -> u64 {
+        if !matches!(self.heads.as_slice(), [head] if head.replica == author) {
+            self.offer_landmark();
+        }
         let last = self.version.take(author, count);
         if let Some(sightings) = &mut self.sightings {
             self.horizon.sight_all(Dot::new(author, last + 1), sightings);
@@ -423,6 +401,9 @@ impl EventGraph {
 
     /// Adds events that have passed [`order`](Self::order) and [`check_horizon`](Self::check_horizon).
     pub(crate) fn extend(&mut self, ordered: &[Span], parents: &Parents, seen: Sightings) {
+        if !parents.0.is_empty() {
+            self.offer_landmark();
+        }
         if let Some(sightings) = &mut self.sightings {
             sightings.extend(seen.clone());
         }

@@ -6,10 +6,9 @@ mod ranges;
 use alloc::borrow::Cow;
 use core::cmp::Ordering;
 
-use crate::clock::id::{Dot, ReplicaId, Span};
-use crate::clock::version::{VersionVector, causal_order};
+use crate::clock::id::{Dot, Span};
+use crate::clock::version::{VersionVector, Walk, causal_order};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::util::sorted_map::GallopCursor;
 
 pub use ranges::DotRanges;
 
@@ -211,14 +210,13 @@ impl CausalContext {
 /// A context for one lookup after the other, which is cheap if they are in order.
 #[derive(Debug)]
 pub(crate) struct InOrder<'a> {
-    version: GallopCursor<'a, ReplicaId, u64>,
+    version: Walk<'a>,
     beyond: &'a DotRanges,
 }
 
 impl InOrder<'_> {
     pub(crate) fn contains(&mut self, dot: Dot) -> bool {
-        let before = self.version.get(&dot.replica);
-        before.is_some_and(|seen| dot.seq <= *seen) || self.beyond.contains(dot)
+        (1..=self.version.get(dot.replica)).contains(&dot.seq) || self.beyond.contains(dot)
     }
 }
 

@@ -1,19 +1,37 @@
 //! Version vectors, which record how many events of each replica have been seen.
 
+mod list;
+mod shared;
+mod tree;
+
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 use core::fmt;
+use core::hash::{Hash, Hasher};
 
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::util::sorted_map::{GallopCursor, is_small_batch};
+use list::Entry;
+#[cfg(feature = "sync")]
+pub(crate) use list::entry_hash;
+use shared::Shared;
+use tree::{Iter, Tree};
+
+/// A version with more entries than this is a tree.
+const MAX_LIST: usize = if cfg!(all(debug_assertions, feature = "small-blocks")) { 3 } else { 128 };
+/// A version with at most this many entries is short enough without its heads.
+const MAX_WITHOUT_HEADS: usize = 4;
 
 /// A version vector: for each replica, the sequence number of the latest event seen. All earlier events of
 /// that replica have been seen too.
 ///
 /// [`PartialOrd`] gives the causal order: `a < b` if `b` has seen everything that `a` has and more. If each
-/// has seen an event that the other lacks, they are concurrent and `partial_cmp` returns `None`. Comparing
-/// and merging take `O(replicas)` time.
+/// has seen an event that the other lacks, they are concurrent and `partial_cmp` returns `None`.
+///
+/// Replicas that no longer write cost little. Copies of a large vector share their memory, so cloning takes
+/// constant time. Comparing and merging take `O(replicas)` time at first, and from then on only time for the
+/// entries that have changed.
 ///
 /// Common mistakes:
 /// - *`!(a <= b)` does not mean `a > b`.* The vectors may be concurrent. Match on `partial_cmp`, or use
@@ -37,16 +55,30 @@ use crate::util::sorted_map::{GallopCursor, is_small_batch};
 /// assert!(one < both && two < both);
 /// assert!(both.contains(Dot::new(a, 3)));
 /// ```
-#[derive(Clone, Default, PartialEq, Eq, Hash)]
-pub struct VersionVector {
-    /// Sorted by replica; no entry is 0.
-    entries: Vec<(ReplicaId, u64)>,
+#[derive(Clone)]
+pub struct VersionVector(Entries);
+
+#[derive(Clone)]
+enum Entries {
+    /// Sorted by replica.
+    List(Vec<Entry>),
+    /// The entries, and the [heads](VersionVector::heads) if they are known.
+    Tree(Tree, Option<Shared<Vec<Dot>>>),
 }
 
 impl VersionVector {
     /// Creates an empty version vector.
     pub const fn new() -> Self {
-        VersionVector { entries: Vec::new() }
+        VersionVector(Entries::List(Vec::new()))
+    }
+
+    /// The entries must be strictly sorted by replica, and none may be 0.
+    fn from_sorted(entries: Vec<Entry>) -> Self {
+        VersionVector(if entries.len() > MAX_LIST {
+            Entries::Tree(Tree::from_sorted(&entries), None)
+        } else {
+            Entries::List(entries)
+        })
     }
 
     /// Returns the sequence number of the latest event seen from `replica`, or 0 if there is none. Takes
@@ -59,9 +91,9 @@ impl VersionVector {
     /// assert_eq!((version.get(a), version.get(ReplicaId::from_u128(9))), (3, 0));
     /// ```
     pub fn get(&self, replica: ReplicaId) -> u64 {
-        match self.entries.binary_search_by_key(&replica, |e| e.0) {
-            Ok(i) => self.entries[i].1,
-            Err(_) => 0,
+        match &self.0 {
+            Entries::List(entries) => list::get(entries, replica),
+            Entries::Tree(tree, _) => tree.get(replica),
         }
     }
 
@@ -78,8 +110,11 @@ impl VersionVector {
     }
 
     /// The entries, for lookups in order.
-    pub(crate) fn walk(&self) -> GallopCursor<'_, ReplicaId, u64> {
-        GallopCursor::new(&self.entries)
+    pub(crate) fn walk(&self) -> Walk<'_> {
+        match &self.0 {
+            Entries::List(entries) => Walk::List(GallopCursor::new(entries)),
+            Entries::Tree(..) => Walk::Tree(self),
+        }
     }
 
     /// Returns `true` if no event has been seen.
@@ -92,12 +127,15 @@ impl VersionVector {
     /// assert!(!version.is_empty());
     /// ```
     pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.len() == 0
     }
 
     /// Returns the number of replicas from which events have been seen.
     pub fn len(&self) -> usize {
-        self.entries.len()
+        match &self.0 {
+            Entries::List(entries) => entries.len(),
+            Entries::Tree(tree, _) => tree.sums().len,
+        }
     }
 
     /// Returns the total number of events that have been seen.
@@ -108,7 +146,19 @@ impl VersionVector {
     /// assert_eq!((version.total(), version.len()), (7, 2));
     /// ```
     pub fn total(&self) -> u64 {
-        self.entries.iter().fold(0, |n, e| n.saturating_add(e.1))
+        match &self.0 {
+            Entries::List(entries) => entries.iter().fold(0, |n, entry| n.saturating_add(entry.1)),
+            Entries::Tree(tree, _) => u64::try_from(tree.sums().events).unwrap_or(u64::MAX),
+        }
+    }
+
+    /// A hash of all entries, by which peers recognize a version.
+    #[cfg(feature = "sync")]
+    pub(crate) fn fingerprint(&self) -> u128 {
+        match &self.0 {
+            Entries::List(entries) => tree::Sums::of(entries).fingerprint,
+            Entries::Tree(tree, _) => tree.sums().fingerprint,
+        }
     }
 
     /// Iterates over the replicas and their latest sequence numbers, in order of replica id.
@@ -120,7 +170,10 @@ impl VersionVector {
     /// assert_eq!(version.iter().collect::<Vec<_>>(), [(a, 3), (b, 4)]);
     /// ```
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (ReplicaId, u64)> + '_ {
-        self.entries.iter().copied()
+        match &self.0 {
+            Entries::List(entries) => Iter::of_list(entries),
+            Entries::Tree(tree, _) => Iter::of_tree(tree),
+        }
     }
 
     /// Raises the entry of `replica` to at least `seq`. Returns whether that changed anything.
@@ -133,72 +186,67 @@ impl VersionVector {
     /// assert_eq!(version.get(a), 3);
     /// ```
     pub fn advance(&mut self, replica: ReplicaId, seq: u64) -> bool {
-        if seq == 0 {
-            return false;
-        }
-        if self.entries.last().is_none_or(|last| last.0 < replica) {
-            self.insert(self.entries.len(), (replica, seq)); // the usual case: entries arrive in order
-            return true;
-        }
-        match self.entries.binary_search_by_key(&replica, |e| e.0) {
-            Ok(i) if self.entries[i].1 >= seq => false,
-            Ok(i) => {
-                self.entries[i].1 = seq;
-                true
-            }
-            Err(i) => {
-                self.insert(i, (replica, seq));
-                true
-            }
-        }
+        self.update(replica, |old| old.max(seq)) < seq
     }
 
-    fn insert(&mut self, at: usize, entry: (ReplicaId, u64)) {
-        self.entries.reserve_exact(usize::from(self.entries.is_empty())); // there may be very many vectors with one author
-        self.entries.insert(at, entry);
+    /// Changes the entry of a replica, where 0 stands for none. Returns its old value.
+    #[inline]
+    fn update(&mut self, replica: ReplicaId, change: impl FnOnce(u64) -> u64) -> u64 {
+        match &mut self.0 {
+            Entries::List(entries) => match list::find(entries, replica) {
+                Ok(at) => {
+                    let old = entries[at].1;
+                    list::set(entries, Ok(at), (replica, change(old)));
+                    old
+                }
+                absent => {
+                    list::set(entries, absent, (replica, change(0)));
+                    if entries.len() > MAX_LIST {
+                        self.0 = Entries::Tree(Tree::from_sorted(entries), None);
+                    }
+                    0
+                }
+            },
+            Entries::Tree(tree, heads) => {
+                let old = tree.get(replica);
+                let new = change(old);
+                if new != old {
+                    tree.replace(replica, old, new);
+                    *heads = None;
+                }
+                if tree.sums().len == 0 {
+                    *self = VersionVector::new();
+                }
+                old
+            }
+        }
     }
 
     /// Adds the next `n` events of a replica; `n` must not be 0. Returns the number of the event before them.
     #[cfg(feature = "doc")]
     #[inline]
     pub(crate) fn take(&mut self, replica: ReplicaId, n: u64) -> u64 {
-        match self.entries.binary_search_by_key(&replica, |e| e.0) {
-            Ok(i) => {
-                self.entries[i].1 += n;
-                self.entries[i].1 - n
-            }
-            Err(i) => {
-                self.insert(i, (replica, n));
-                0
-            }
-        }
+        self.update(replica, |old| old + n)
     }
 
     /// Adds a run of events if it leaves no gap after those seen; returns whether it did.
     pub(crate) fn follow(&mut self, span: Span) -> bool {
-        match self.entries.binary_search_by_key(&span.replica, |e| e.0) {
-            Ok(i) if span.after <= self.entries[i].1 => {
-                self.entries[i].1 = self.entries[i].1.max(span.to);
-                true
-            }
-            Err(i) if span.after == 0 && span.to > 0 => {
-                self.insert(i, (span.replica, span.to));
-                true
-            }
-            _ => false,
-        }
+        let follows = |seen: u64| span.after <= seen && seen.max(span.to) > 0;
+        follows(self.update(span.replica, |seen| if follows(seen) { seen.max(span.to) } else { seen }))
     }
 
     /// Lowers the entry of `replica` to at most `seq`.
-    #[cfg(feature = "sync")]
-    pub(crate) fn lower(&mut self, replica: ReplicaId, seq: u64) {
-        if let Ok(i) = self.entries.binary_search_by_key(&replica, |e| e.0) {
-            if seq == 0 {
-                self.entries.remove(i);
-            } else {
-                self.entries[i].1 = self.entries[i].1.min(seq);
-            }
-        }
+    ///
+    /// ```
+    /// use crdt::{ReplicaId, VersionVector};
+    /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
+    /// let mut version: VersionVector = [(a, 3), (b, 1)].into_iter().collect();
+    /// version.lower(a, 2);
+    /// version.lower(b, 0);
+    /// assert_eq!(version, [(a, 2)].into_iter().collect());
+    /// ```
+    pub fn lower(&mut self, replica: ReplicaId, seq: u64) {
+        self.update(replica, |old| old.min(seq));
     }
 
     /// Raises every entry to at least that of `other` (the join).
@@ -213,27 +261,28 @@ impl VersionVector {
     /// assert_eq!((both.get(a), both.get(b)), (3, 1));
     /// ```
     pub fn merge(&mut self, other: &VersionVector) {
-        if self.entries.is_empty() {
-            self.entries.clone_from(&other.entries);
-            return;
-        }
-        if is_small_batch(other.len(), self.len()) {
-            for (replica, seq) in other.iter() {
-                self.advance(replica, seq);
+        match (&mut self.0, &other.0) {
+            (Entries::List(ours), Entries::List(theirs)) if ours.is_empty() => ours.clone_from(theirs),
+            (Entries::List(ours), Entries::List(theirs)) if !is_small_batch(theirs.len(), ours.len()) => {
+                *self = VersionVector::from_sorted(list::merged(ours, theirs));
             }
-            return;
-        }
-        let mut theirs = other.iter().peekable();
-        let mut all = Vec::with_capacity(self.len().max(other.len()));
-        for (replica, seq) in self.entries.drain(..) {
-            while let Some(new) = theirs.next_if(|new| new.0 < replica) {
-                all.push(new);
+            (_, Entries::List(theirs)) => {
+                for (replica, seq) in theirs {
+                    self.advance(*replica, *seq);
+                }
             }
-            let there = theirs.next_if(|entry| entry.0 == replica).map_or(0, |entry| entry.1);
-            all.push((replica, seq.max(there)));
+            (_, Entries::Tree(theirs, _)) => {
+                // The result shares its nodes with the version that has more events.
+                let mut smaller = VersionVector(Entries::Tree(theirs.clone(), None));
+                if self.total() < other.total() {
+                    core::mem::swap(self, &mut smaller);
+                }
+                let missing: Vec<Span> = smaller.since(self).collect();
+                for span in missing {
+                    self.advance(span.replica, span.to);
+                }
+            }
         }
-        all.extend(theirs);
-        self.entries = all;
     }
 
     /// Like [`merge`](Self::merge), but consumes `self` and returns the result.
@@ -254,7 +303,16 @@ impl VersionVector {
     /// ```
     #[must_use]
     pub fn meet(&self, other: &VersionVector) -> Self {
-        self.iter().map(|(r, seq)| (r, seq.min(other.get(r)))).collect()
+        let (shorter, longer) = if self.len() <= other.len() { (self, other) } else { (other, self) };
+        if matches!(shorter.0, Entries::List(_)) || shorter.len() < longer.len() / 2 {
+            return shorter.iter().map(|(replica, seq)| (replica, seq.min(longer.get(replica)))).collect();
+        }
+        // The result shares its nodes with this version.
+        let mut both = self.clone();
+        for span in self.since(other) {
+            both.lower(span.replica, span.after);
+        }
+        both
     }
 
     /// Returns `true` if this vector contains every event of `other`.
@@ -268,8 +326,11 @@ impl VersionVector {
     /// assert!(one.covers(&one.meet(&two)));
     /// ```
     pub fn covers(&self, other: &VersionVector) -> bool {
+        if let (Entries::Tree(ours, _), Entries::Tree(theirs, _)) = (&self.0, &other.0) {
+            return ours.covers(theirs);
+        }
         let mut here = self.walk();
-        other.iter().all(|(r, seq)| here.get(&r).is_some_and(|seen| *seen >= seq))
+        other.iter().all(|(replica, seq)| here.get(replica) >= seq)
     }
 
     /// Iterates over the runs of events that this vector contains and `other` lacks, in order of replica id.
@@ -283,23 +344,122 @@ impl VersionVector {
     /// assert_eq!((lacks.len(), lacks[0].replica, lacks[0].after, lacks[0].to), (1, a, 2, 3));
     /// ```
     pub fn since<'a>(&'a self, other: &'a VersionVector) -> impl Iterator<Item = Span> + 'a {
-        // Both are sorted, so one pass finds all of them.
-        let mut rest = other.entries.iter().peekable();
-        self.iter().filter_map(move |(replica, to)| {
-            while rest.next_if(|entry| entry.0 < replica).is_some() {}
-            let after = rest.peek().filter(|entry| entry.0 == replica).map_or(0, |entry| entry.1);
-            (after < to).then_some(Span { replica, after, to })
-        })
+        match (&self.0, &other.0) {
+            (Entries::List(ours), Entries::List(theirs)) => list::since(ours, theirs).chain(Vec::new()),
+            _ => list::since(&[], &[]).chain(self.since_with_tree(other)),
+        }
+    }
+
+    fn since_with_tree(&self, other: &VersionVector) -> Vec<Span> {
+        let mut spans = Vec::new();
+        if let (Entries::Tree(ours, _), Entries::Tree(theirs, _)) = (&self.0, &other.0) {
+            ours.since(Some(theirs), &mut spans);
+        } else {
+            let all = self.iter().map(|(replica, to)| Span { replica, after: other.get(replica), to });
+            spans.extend(all.filter(|span| span.after < span.to));
+        }
+        spans
+    }
+
+    /// Attaches the heads of this version: a few of its events that a replica can have only together with the
+    /// others, such as the heads of a document's event graph. They then stand in for
+    /// the version wherever it must be short, as in a token.
+    ///
+    /// Heads do not affect comparisons and are not encoded. They are dropped when the version changes, and are
+    /// not attached if the version is short already or lacks one of them.
+    ///
+    /// ```
+    /// use crdt::{Dot, ReplicaId, VersionVector};
+    /// let version: VersionVector = (1..=1000).map(|n| (ReplicaId::from_u128(n), 5)).collect();
+    /// let last = Dot::new(ReplicaId::from_u128(1000), 5);
+    /// let version = version.with_heads(&[last]);
+    /// assert_eq!((version.len(), version.heads().len()), (1000, 1));
+    /// ```
+    #[must_use]
+    pub fn with_heads(self, heads: &[Dot]) -> Self {
+        let is_shorter = self.len() > MAX_WITHOUT_HEADS && (1..self.len()).contains(&heads.len());
+        if !is_shorter || !heads.iter().all(|head| self.contains(*head)) {
+            return self;
+        }
+        let tree = match self.0 {
+            Entries::List(entries) => Tree::from_sorted(&entries),
+            Entries::Tree(tree, _) => tree,
+        };
+        VersionVector(Entries::Tree(tree, Some(Shared::new(heads.to_vec()))))
+    }
+
+    /// Returns the entries of the [attached heads](Self::with_heads), or all entries if none are attached. A
+    /// replica that covers the result has this version.
+    ///
+    /// ```
+    /// use crdt::{ReplicaId, VersionVector};
+    /// let version: VersionVector = [(ReplicaId::from_u128(1), 3)].into_iter().collect();
+    /// assert_eq!(version.heads(), version);
+    /// ```
+    #[must_use]
+    pub fn heads(&self) -> Self {
+        match &self.0 {
+            Entries::Tree(_, Some(heads)) => heads.iter().map(|head| (head.replica, head.seq)).collect(),
+            _ => self.clone(),
+        }
+    }
+}
+
+/// A version, for one lookup after another. They are fastest in order of replica id.
+#[derive(Debug)]
+pub(crate) enum Walk<'a> {
+    List(GallopCursor<'a, ReplicaId, u64>),
+    Tree(&'a VersionVector),
+}
+
+impl Walk<'_> {
+    #[inline]
+    pub(crate) fn get(&mut self, replica: ReplicaId) -> u64 {
+        match self {
+            Walk::List(cursor) => cursor.get(&replica).copied().unwrap_or(0),
+            Walk::Tree(version) => version.get(replica),
+        }
+    }
+}
+
+impl Default for VersionVector {
+    fn default() -> Self {
+        VersionVector::new()
     }
 }
 
 impl FromIterator<(ReplicaId, u64)> for VersionVector {
     fn from_iter<I: IntoIterator<Item = (ReplicaId, u64)>>(iter: I) -> Self {
-        let mut v = VersionVector::new();
-        for (replica, seq) in iter {
-            v.advance(replica, seq);
+        let mut entries: Vec<Entry> = Vec::new();
+        for entry in iter.into_iter().filter(|entry| entry.1 > 0) {
+            let end = entries.len();
+            list::set(&mut entries, Err(end), entry);
         }
-        v
+        if !entries.is_sorted_by(|a, b| a.0 < b.0) {
+            entries.sort_unstable_by_key(|&(replica, seq)| (replica, core::cmp::Reverse(seq)));
+            entries.dedup_by_key(|entry| entry.0);
+        }
+        VersionVector::from_sorted(entries)
+    }
+}
+
+impl PartialEq for VersionVector {
+    fn eq(&self, other: &Self) -> bool {
+        match (&self.0, &other.0) {
+            (Entries::List(ours), Entries::List(theirs)) => ours == theirs,
+            _ => self.len() == other.len() && self.covers(other) && other.covers(self),
+        }
+    }
+}
+
+impl Eq for VersionVector {}
+
+impl Hash for VersionVector {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.len().hash(state);
+        for entry in self.iter() {
+            entry.hash(state);
+        }
     }
 }
 
@@ -327,7 +487,7 @@ impl fmt::Debug for VersionVector {
 
 impl Encode for VersionVector {
     fn encode(&self, w: &mut Writer) {
-        w.u64(self.entries.len() as u64);
+        w.u64(self.len() as u64);
         for (replica, seq) in self.iter() {
             w.replica(replica);
             w.u64(seq);
@@ -350,62 +510,9 @@ impl Decode for VersionVector {
             }
             entries.push((replica, seq));
         }
-        Ok(VersionVector { entries })
+        Ok(VersionVector::from_sorted(entries))
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const A: ReplicaId = ReplicaId::from_u128(1);
-    const B: ReplicaId = ReplicaId::from_u128(2);
-
-    #[test]
-    fn order_is_causality() {
-        let empty = VersionVector::new();
-        let a1: VersionVector = [(A, 1)].into_iter().collect();
-        let b1: VersionVector = [(B, 1)].into_iter().collect();
-        assert!(empty < a1);
-        assert_eq!(a1.partial_cmp(&b1), None);
-        assert_eq!(a1.clone().merged(&b1).meet(&a1), a1);
-        assert_eq!(a1.meet(&b1), empty);
-    }
-
-    #[test]
-    fn since_names_what_the_other_lacks() {
-        let mine: VersionVector = [(A, 5), (B, 2)].into_iter().collect();
-        let theirs: VersionVector = [(A, 3), (B, 9)].into_iter().collect();
-        let lacks: Vec<Span> = mine.since(&theirs).collect();
-        assert_eq!(lacks, [Span { replica: A, after: 3, to: 5 }]);
-    }
-
-    #[test]
-    fn a_run_follows_where_it_leaves_no_gap() {
-        let mut v = VersionVector::new();
-        let span = |after, to| Span { replica: A, after, to };
-        assert!(!v.follow(span(1, 2)) && !v.follow(span(0, 0)));
-        assert!(v.follow(span(0, 2)) && v.follow(span(2, 5)) && v.follow(span(3, 4)));
-        assert!(!v.follow(span(6, 7)));
-        assert_eq!(v.get(A), 5);
-    }
-
-    #[cfg(feature = "doc")]
-    #[test]
-    fn an_entry_can_be_lowered() {
-        let mut v: VersionVector = [(A, 5), (B, 2)].into_iter().collect();
-        v.lower(A, 7);
-        assert_eq!(v.get(A), 5);
-        v.lower(A, 3);
-        assert_eq!(v.get(A), 3);
-        v.lower(A, 0);
-        assert_eq!(v, [(B, 2)].into_iter().collect());
-    }
-
-    #[test]
-    fn zero_is_absence() {
-        let mut v = VersionVector::new();
-        assert!(!v.advance(A, 0));
-        assert!(v.is_empty());
-    }
-}
+mod tests;

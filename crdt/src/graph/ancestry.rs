@@ -20,6 +20,9 @@ const RECENT_LISTS: usize = 8;
 /// The number of those newest parents.
 const RECENT_PARENTS: usize = 64;
 
+/// With more authors than this, searches use the graph's landmarks.
+const FEW_AUTHORS: usize = if cfg!(all(debug_assertions, feature = "small-blocks")) { 0 } else { 128 };
+
 /// A cache of searches, by author. It must be cleared when events that it was asked about are not added to the graph.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ancestry {
@@ -85,6 +88,11 @@ impl Ancestry {
         while search.covering(other).is_none()
             && let Some(span) = search.next_open()
         {
+            if let Some(seen) = graph.seen_at_landmark(&search, other) {
+                search.reopen(span.replica);
+                search.reach(seen);
+                break;
+            }
             let is_ahead = |theirs: &Search| theirs.tip <= span.to && theirs.len() > 2 * search.len();
             if self.searches.get(&span.replica).is_some_and(is_ahead)
                 && let Some(theirs) = self.take(span.replica)
@@ -179,6 +187,16 @@ impl EventGraph {
             named.is_some_and(|named| named.binary_search(head).is_ok())
         };
         self.heads.iter().all(|head| head.replica == run.replica || is_parent(head))
+    }
+
+    /// An event that covers `other` in a landmark that the search has passed. Searches through a graph with
+    /// few authors are cheap enough without landmarks, because all of them stay in the cache.
+    fn seen_at_landmark(&self, search: &Search, other: Dot) -> Option<Dot> {
+        if self.version.len() <= FEW_AUTHORS {
+            return None;
+        }
+        let version = self.landmarks.newest_within(0, |head| search.covering(head).is_some())?;
+        version.contains(other).then(|| Dot::new(other.replica, version.get(other.replica)))
     }
 
     /// The parents of some events, which may be in the graph or `new`.

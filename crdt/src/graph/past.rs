@@ -1,0 +1,69 @@
+//! Single queries about what the author of an event had seen. [`Ancestry`](super::Ancestry) answers many in a
+//! row.
+
+use std::collections::VecDeque;
+
+use super::EventGraph;
+use crate::clock::id::{Dot, Span};
+use crate::clock::version::VersionVector;
+
+/// The ancestors of an event that a search has found so far.
+struct Past<'a> {
+    /// The newest landmark among them, or else the horizon. The search does not go below it.
+    base: &'a VersionVector,
+    /// The latest event of each replica that the search has reached.
+    reached: VersionVector,
+}
+
+impl Past<'_> {
+    fn contains(&self, event: Dot) -> bool {
+        self.reached.contains(event) || self.base.contains(event)
+    }
+}
+
+impl EventGraph {
+    /// Whether `other` happened before `event`. An event below the horizon counts as seen by all others.
+    pub(crate) fn saw(&self, event: Dot, other: Dot) -> bool {
+        event != other && (self.forgotten().contains(other) || self.past(event, Some(other)).contains(other))
+    }
+
+    /// The events here that the author of an event had not seen; `None` if it is forgotten.
+    pub(crate) fn unseen_by(&self, event: Dot) -> Option<Vec<Span>> {
+        if self.forgotten().contains(event) {
+            return None;
+        }
+        let Past { base, reached } = self.past(event, None);
+        let seen = reached.merged(base).merged(self.forgotten());
+        Some(self.version.since(&seen).collect())
+    }
+
+    /// Searches for the ancestors of `event`, nearest first, until all are found or `wanted` is.
+    fn past(&self, event: Dot, wanted: Option<Dot>) -> Past<'_> {
+        let mut past = Past { base: self.forgotten(), reached: VersionVector::new() };
+        past.reached.advance(event.replica, event.seq);
+        // The events whose parents are still to be followed.
+        let mut open = VecDeque::from([Span { replica: event.replica, after: 0, to: event.seq }]);
+        while let Some(span) = open.pop_front() {
+            if let Some(landmark) = self.landmarks.newest_within(past.base.total(), |head| past.contains(head)) {
+                past.base = landmark;
+            }
+            if wanted.is_some_and(|wanted| past.contains(wanted)) {
+                break;
+            }
+            let after = span.after.max(past.base.get(span.replica));
+            if after >= span.to {
+                continue;
+            }
+            let events = Dot::new(span.replica, after + 1)..=Dot::new(span.replica, span.to);
+            let Some((last, parents)) = self.all_parents().0.range(events).next_back() else { continue };
+            for parent in parents {
+                let after = past.reached.get(parent.replica);
+                if past.reached.advance(parent.replica, parent.seq) {
+                    open.push_back(Span { replica: parent.replica, after, to: parent.seq });
+                }
+            }
+            open.push_back(Span { to: last.seq - 1, ..span });
+        }
+        past
+    }
+}
