@@ -52,6 +52,7 @@
 //! | `anti_entropy.rs`, `anti_entropy/` | digests, change feeds, sketches, range reconciliation |
 //! | `docs.rs`, `docs/` | the documents: applying deltas, eviction, offloading, tombstones, clock skew |
 //! | `acks.rs`, `ack_query.rs` | acknowledgements from neighbours, and from peers further away |
+//! | `summaries.rs`, `summaries/` | versions with many writers, sent as fingerprints and differences |
 //! | `presence.rs`, `broadcast.rs` | ephemeral data |
 //!
 //! To add a frame:
@@ -86,6 +87,7 @@ mod model_check;
 mod node;
 mod presence;
 mod quota;
+mod summaries;
 mod traffic;
 
 pub use access::Access;
@@ -132,7 +134,9 @@ pub const MAX_BROADCAST_BYTES: usize = 512 << 10;
 /// The minimum time between presence messages on one link, in ms: of rapid changes, only the last is sent.
 pub const PRESENCE_INTERVAL: Millis = 30;
 /// The maximum number of writers of a document that the protocol can name.
-pub const MAX_VERSION_ENTRIES: usize = 65_536;
+pub const MAX_VERSION_ENTRIES: usize = 1 << 22;
+/// The maximum number of version entries in one frame.
+const MAX_FRAME_ENTRIES: usize = 65_536;
 /// A document with this many writers accepts no new local writer.
 const MAX_LOCAL_WRITERS: usize = MAX_VERSION_ENTRIES - 1024;
 /// A document with this many writers accepts no new remote writer. The limit is higher than the local one

@@ -86,7 +86,8 @@ pub struct Written<R> {
 }
 
 impl<R> Written<R> {
-    /// The version as a [`Token`], with which a reader on another peer can wait for this edit.
+    /// A [`Token`] with which a reader on another peer can wait for this edit. Its length does not depend on
+    /// the number of the document's writers.
     pub fn token(&self) -> Token {
         Token::from(&self.version)
     }
@@ -293,7 +294,7 @@ impl Peer {
     /// [`PeerError::Stopped`].
     pub async fn version(&self, doc: &DocId) -> Result<VersionVector, PeerError> {
         let id = doc.clone();
-        let version = move |driver: &mut Driver, _| driver.node.version(&id).cloned();
+        let version = move |driver: &mut Driver, _| driver.version_with_heads(&id);
         Ok(self.with(doc, version).await?.unwrap_or_default())
     }
 

@@ -43,6 +43,31 @@ pub enum AnyDoc {
 }
 
 impl AnyDoc {
+    /// The version, with its [heads](VersionVector::heads) if this is a [`Doc`]. For other kinds, the events
+    /// since `before` stand in for them: a peer that has these has the edit that made them.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Document, Kind};
+    /// # use crdt::{ReplicaId, VersionVector};
+    /// let mut doc = AnyDoc::create(Kind::DOC, ReplicaId::from_u128(1)).unwrap();
+    /// for writer in 1..=20 {
+    ///     doc.set_author(ReplicaId::from_u128(writer));
+    ///     doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("n", 1));
+    /// }
+    /// let version = doc.version_with_heads(&VersionVector::new());
+    /// assert_eq!((version.len(), version.heads().len()), (20, 1));
+    /// ```
+    pub fn version_with_heads(&self, before: &VersionVector) -> VersionVector {
+        let version = self.version().clone();
+        if let Some(doc) = self.as_doc() {
+            return version.with_heads(doc.graph().heads());
+        }
+        let written: Vec<_> =
+            version.since(before).map(|span| crate::Dot::new(span.replica, span.to)).collect();
+        version.with_heads(&written)
+    }
+
     /// The document, if it is one of this crate.
     pub fn as_doc(&self) -> Option<&Doc> {
         match self {

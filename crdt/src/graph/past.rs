@@ -44,7 +44,9 @@ impl EventGraph {
         // The events whose parents are still to be followed.
         let mut open = VecDeque::from([Span { replica: event.replica, after: 0, to: event.seq }]);
         while let Some(span) = open.pop_front() {
-            if let Some(landmark) = self.landmarks.newest_within(past.base.total(), |head| past.contains(head)) {
+            if let Some(landmark) =
+                self.landmarks.newest_within(past.base.total(), |head| past.contains(head))
+            {
                 past.base = landmark;
             }
             if wanted.is_some_and(|wanted| past.contains(wanted)) {

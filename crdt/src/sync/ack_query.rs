@@ -216,8 +216,9 @@ impl<D: Document> Node<D> {
     /// restarts gets a new id, so one disk may be reported twice.
     ///
     /// It costs a frame for each link within reach, repeated after half a second and then less and less
-    /// often, and one for each answer and link on its way back. Questions that name more than 65,535 authors,
-    /// or a document that is not here, are never answered.
+    /// often, and one for each answer and link on its way back. Only the [heads](VersionVector::heads) of `wanted` are sent.
+    /// Questions with more than 65,535 of them,
+    /// or about a document that is not here, are never answered.
     ///
     /// ```
     /// # use crdt::doc::AnyDoc;
@@ -263,7 +264,7 @@ impl<D: Document> Node<D> {
         let question = AckQuery {
             doc: doc.clone(),
             kind: None,
-            wanted,
+            wanted: wanted.heads(),
             target,
             round: 0,
             from: None,
@@ -466,7 +467,9 @@ impl<D: Document> Node<D> {
     pub(crate) fn stage_question(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let Some(query_id) = link.queries.questions.pop_first() else { return Ok(()) };
-        let Some(question) = self.queries.all.get(&query_id) else { return Ok(()) };
+        let question =
+            self.queries.all.get(&query_id).filter(|question| question.weight() <= MAX_QUERY_ENTRIES);
+        let Some(question) = question else { return Ok(()) };
         // A document that does not exist anywhere yet has no kind; it may have one when the question is
         // repeated.
         let slot = self.docs.get(&question.doc).map(DocSlot::kind);

@@ -10,6 +10,7 @@ use crate::sync::frame::{Entry, Frame};
 use crate::sync::link::Fault;
 use crate::sync::link::doc_index::DocLinks;
 use crate::sync::node::Node;
+use crate::sync::summaries::Subject;
 use crate::sync::{DocId, Document, LinkId, MAX_VERSION_ENTRIES, Millis, Role};
 
 /// How many unconfirmed documents a client announces per digest. It may have edited very many, and a daemon
@@ -126,12 +127,16 @@ impl<D: Document> Node<D> {
         let Some(doc) = link.acks.docs.pop_first() else { return Ok(()) };
         let Some(slot) = self.docs.get(&doc) else { return Ok(()) };
         link.infer_version(&self.config.interest, &doc, slot.version(), &[]);
-        let Some(entries) = link.docs.entry(&doc).next_ack(slot.durable()) else { return Ok(()) };
-        let frame = Frame::Ack {
-            doc: link.doc_index(&doc, slot.kind())?,
-            version: link.wire.encode_version(&entries)?,
-        };
-        link.wire.stage(&frame);
+        // An older peer is told only about the writers that it can hold.
+        let reduced = (!link.accepts_writers(slot.durable()))
+            .then(|| slot.durable().meet(link.docs.entry(&doc).reported()));
+        let durable = reduced.as_ref().unwrap_or(slot.durable());
+        let Some(entries) = link.docs.entry(&doc).next_ack(durable) else { return Ok(()) };
+        let index = link.doc_index(&doc, slot.kind())?;
+        if !link.stage_summary(index, Subject::Ack, durable, &entries) {
+            let frame = Frame::Ack { doc: index, version: link.wire.encode_version(&entries)? };
+            link.wire.stage(&frame);
+        }
         self.compact_peer_doc(id, &doc);
         Ok(())
     }
@@ -141,13 +146,21 @@ impl<D: Document> Node<D> {
         let (doc, kind) = link.wire.doc_at(index)?;
         let durable = link.wire.decode_version(entries)?;
         // An Ack may arrive before the document does.
-        if !self.admit_doc(id, &doc, kind) {
-            return Ok(());
-        }
+        if self.admit_doc(id, &doc, kind) { self.record_ack(id, doc, &durable, usize::MAX) } else { Ok(()) }
+    }
+
+    /// Records that events are durable at the peer, and charges for at most `max_charge` entries.
+    pub(crate) fn record_ack(
+        &mut self,
+        id: LinkId,
+        doc: DocId,
+        durable: &VersionVector,
+        max_charge: usize,
+    ) -> Result<(), Fault> {
         let version = self.docs.version(&doc);
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         link.infer_version(&self.config.interest, &doc, version, &[]);
-        link.docs.charge(&doc, |state| state.record_ack(&durable));
+        link.docs.charge_up_to(&doc, max_charge, |state| state.record_ack(durable));
         let durable = link.docs.entry(&doc).durable();
         if durable.len() > MAX_VERSION_ENTRIES {
             return Err("the peer acknowledged more writers than a document may have".into());
@@ -158,6 +171,7 @@ impl<D: Document> Node<D> {
         if let Some(peer) = link.handshake.peer_id() {
             self.unfinished.record_ack(peer, &doc, durable);
         }
+        self.share_versions(id, &doc);
         self.compact_peer_doc(id, &doc);
         self.acks.unreported.insert((id, doc));
         Ok(())

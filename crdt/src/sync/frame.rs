@@ -8,8 +8,9 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::delta::Delta;
 use crate::sync::anti_entropy::reconcile::Message;
 use crate::sync::anti_entropy::sketch::{CELLS, Cell, Estimate};
+use crate::sync::summaries::VersionFrame;
 use crate::sync::{
-    DocId, Interest, Kind, MAX_BROADCAST_BYTES, MAX_INTERESTS, MAX_PRESENCE_BYTES, MAX_VERSION_ENTRIES, Role,
+    DocId, Interest, Kind, MAX_BROADCAST_BYTES, MAX_FRAME_ENTRIES, MAX_INTERESTS, MAX_PRESENCE_BYTES, Role,
 };
 
 /// A replica, by its index in the sender's dictionary, and the number of one of its events.
@@ -98,6 +99,8 @@ pub(crate) enum Frame {
     Broadcast { doc: u64, author: u64, number: u64, hops: u8, data: Vec<u8> },
     /// Precedes Hello with the part of the interest that older peers cannot read.
     LongInterest(Interest),
+    /// A Summary, Expand or Page frame, for a version with many writers.
+    Version(VersionFrame),
 }
 
 /// A summary of all documents that both sides want.
@@ -168,6 +171,7 @@ impl Frame {
             | Frame::Presence { doc, .. }
             | Frame::Broadcast { doc, .. }
             | Frame::Resume { doc, .. }
+            | Frame::Version(VersionFrame { doc, .. })
             | Frame::Question(QueryFrame { doc, .. }) => Some(*doc),
             _ => None,
         }
@@ -301,6 +305,7 @@ impl Frame {
                 write_interest(w, interest);
                 27
             }
+            Frame::Version(frame) => frame.write(w),
         }
     }
 
@@ -337,6 +342,7 @@ impl Frame {
             24 => read_aged(r)?,
             26 => read_broadcast(r)?,
             27 => Frame::LongInterest(read_interest(r)?),
+            28..=30 => Frame::Version(VersionFrame::read(kind, r)?),
             _ => return Ok(None),
         };
         body.end()?;
@@ -481,7 +487,7 @@ fn write_entries(w: &mut Writer, version: &[Entry]) {
 
 fn read_version(r: &mut Reader<'_>, least: u64) -> Result<Vec<Entry>, DecodeError> {
     let n = r.count(2)?;
-    if n > MAX_VERSION_ENTRIES {
+    if n > MAX_FRAME_ENTRIES {
         return Err(r.limit("entries in a version"));
     }
     let mut entries = Vec::with_capacity(n);

@@ -35,6 +35,7 @@ use crate::sync::link::send_queue::SendQueue;
 use crate::sync::link::transfer::Transfers;
 use crate::sync::link::wire::Wire;
 use crate::sync::presence::LinkPresence;
+use crate::sync::summaries::Summaries;
 use crate::sync::{DocId, Interest, Kind, Millis};
 
 /// The reason why a link must be closed.
@@ -57,6 +58,7 @@ pub(crate) struct Link {
     pub(super) tree: LinkTree,
     pub(super) announcements: Announcements,
     pub(super) requests: Requests,
+    pub(super) summaries: Summaries,
 
     // Anti-entropy.
     pub(super) digests: DigestExchange,
@@ -141,6 +143,7 @@ impl Link {
             || self.acks.contains(doc)
             || self.queue.contains(doc)
             || self.requests.contains(doc)
+            || self.summaries.contains(doc)
             || self.transfers.contains(doc)
     }
 
@@ -150,6 +153,7 @@ impl Link {
             && !self.acks.has_ack()
             && self.queue.is_idle()
             && self.requests.is_idle()
+            && self.summaries.is_idle()
             && self.transfers.is_idle()
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use crdt::doc::AnyDoc;
 use crdt::sync::{Broadcast, DocId, Input, Kind, LinkId, Millis, Node, Output, Role};
-use crdt::{Delta, ReplicaId, Replicated};
+use crdt::{Delta, Replicated};
 use tokio::sync::{OwnedSemaphorePermit, broadcast, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
@@ -456,14 +456,11 @@ impl Driver {
     /// Merges the deltas of a burst, so that the store gets one record instead of thousands.
     fn coalesce(&self, doc: &DocId, deltas: Vec<Arc<Delta>>) -> Vec<Arc<Delta>> {
         let Some(held) = self.node.doc(doc).filter(|_| deltas.len() > 1) else { return deltas };
-        let mut after: BTreeMap<ReplicaId, u64> = BTreeMap::new();
+        let mut before = held.version().clone();
         for span in deltas.iter().flat_map(|delta| &delta.spans) {
-            let first = after.entry(span.replica).or_insert(span.after);
-            *first = span.after.min(*first);
+            before.lower(span.replica, span.after);
         }
-        let version = held.version();
-        let before = version.iter().map(|(id, seq)| (id, after.get(&id).copied().unwrap_or(seq)));
-        vec![Arc::new(held.delta_since(&before.collect()))]
+        vec![Arc::new(held.delta_since(&before))]
     }
 
     /// Marks the waiters that an output affects, and sends the matching [`Event`] to the app.
@@ -503,7 +500,7 @@ impl Driver {
             }
             Output::Synced { link, doc } => Event::Synced { link, doc },
             Output::Acked { link, doc, version } => {
-                self.mark_replicated(&doc, version.iter());
+                self.mark_acked(&doc, &version);
                 Event::Acked { link, doc, version }
             }
             Output::Presence { doc, from, value } => Event::Presence { doc, from, value },

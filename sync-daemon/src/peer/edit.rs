@@ -121,8 +121,9 @@ impl Peer {
         let begin = move |driver: &mut Driver, now| {
             let wall = platform::wall_clock_ms();
             let edit = move |doc: &mut AnyDoc| {
+                let before = doc.version().clone();
                 let value = edit(doc, wall);
-                (Written { value, version: doc.version().clone() }, Publish::AtOnce)
+                (Written { value, version: doc.version_with_heads(&before) }, Publish::AtOnce)
             };
             driver.edit(now, &id, kind, edit, answer)
         };

@@ -111,12 +111,15 @@ impl Peer {
     ) -> Result<Written<R>, PeerError> {
         let (id, site, (answer, written)) = (doc.clone(), self.site(), oneshot::channel());
         let edit = move |doc: &mut AnyDoc| {
+            let before = doc.version().clone();
             let edited = doc.as_typed_mut().ok_or(PeerError::OtherKind).and_then(|doc| {
                 doc.set_site(site);
                 edit(doc, platform::wall_clock_ms())
             });
             match edited {
-                Ok((value, publish)) => (Ok(Written { value, version: doc.version().clone() }), publish),
+                Ok((value, publish)) => {
+                    (Ok(Written { value, version: doc.version_with_heads(&before) }), publish)
+                }
                 Err(error) => (Err(error), Publish::AtOnce),
             }
         };

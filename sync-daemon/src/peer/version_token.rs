@@ -31,7 +31,8 @@ pub struct Token(VersionVector);
 pub struct BadToken;
 
 impl Token {
-    /// The version to wait for.
+    /// The version to wait for. It may consist of just the [heads](VersionVector::heads) of the version that
+    /// the token was made from.
     pub fn version(&self) -> &VersionVector {
         &self.0
     }
@@ -39,13 +40,13 @@ impl Token {
 
 impl From<VersionVector> for Token {
     fn from(version: VersionVector) -> Self {
-        Token(version)
+        Token(version.heads())
     }
 }
 
 impl From<&VersionVector> for Token {
     fn from(version: &VersionVector) -> Self {
-        Token(version.clone())
+        Token(version.heads())
     }
 }
 

@@ -255,6 +255,8 @@ impl Peer {
         let (id, wanted) = (doc.clone(), version.clone());
         let lasts = u64::try_from(timeout.as_millis()).unwrap_or(Millis::MAX).saturating_add(1_000);
         let ask = move |driver: &mut Driver, now: Millis| {
+            let wanted =
+                driver.version_with_heads(&id).filter(|here| wanted.heads() == *here).unwrap_or(wanted);
             driver.node.ask(now, &id, wanted, whom, now.saturating_add(lasts))
         };
         self.with(doc, ask).await

@@ -25,4 +25,5 @@ mod retention;
 mod sockets;
 mod typed;
 mod write_concern;
+mod writers;
 mod yjs;

@@ -99,7 +99,8 @@ impl Branch {
 
     /// Each child, with the part of `other` that holds its replicas.
     fn beside<'a>(&'a self, other: Option<&'a Tree>) -> impl Iterator<Item = (&'a Tree, Option<&'a Tree>)> {
-        let twin = other.and_then(Tree::as_branch).filter(|it| (it.first, it.shift) == (self.first, self.shift));
+        let twin =
+            other.and_then(Tree::as_branch).filter(|it| (it.first, it.shift) == (self.first, self.shift));
         self.children.iter().enumerate().filter_map(move |(slot, child)| {
             let child = child.as_ref()?;
             Some((child, twin.map_or_else(|| other?.around(child), |twin| twin.children[slot].as_ref())))

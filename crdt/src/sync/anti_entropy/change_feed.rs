@@ -179,6 +179,7 @@ impl<D: Document> Node<D> {
         let Some(peer) = link.handshake.peer_id() else { return };
         let has_everything = !link.scope.is_limited()
             && link.requests.awaited() == 0
+            && !link.summaries.awaits_any()
             && !link.docs.has_refused()
             && self.pending.bytes() == 0
             && self.clock_skew.is_empty();

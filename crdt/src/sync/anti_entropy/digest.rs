@@ -8,6 +8,7 @@ use crate::sync::frame::{Digest, Frame};
 use crate::sync::link::handshake::Capabilities;
 use crate::sync::link::{Fault, Link};
 use crate::sync::node::Node;
+use crate::sync::summaries::MAX_LISTED;
 use crate::sync::{DocId, Document, LinkId, Millis, Output, Role};
 
 /// How many frames of a peer may wait for a scoped index. Dropping more is harmless, because the next round
@@ -284,14 +285,20 @@ impl<D: Document> Node<D> {
     /// Hashes the shared documents one by one, for links that share too few to keep an index.
     fn hash_shared_docs(&self, id: LinkId, scope: u64) -> [u64; 2] {
         let mut hashes = [0xcbf2_9ce4_8422_2325u64, 0x6c62_272e_07bb_0142 ^ scope];
+        let summarizes =
+            self.links.get(&id).is_some_and(|link| link.handshake.supports(Capabilities::SUMMARIES));
         for doc in self.shared_docs(id) {
             let Some(slot) = self.docs.get(&doc).filter(|slot| !slot.version().is_empty()) else { continue };
             let mut w = Writer::new();
             w.str(doc.as_str());
             w.u8(slot.kind().0);
-            slot.version().encode(&mut w);
-            for (replica, _) in slot.version().iter() {
-                w.raw(replica.as_bytes());
+            if summarizes && slot.version().len() > MAX_LISTED {
+                w.raw(&slot.version().fingerprint().to_be_bytes());
+            } else {
+                slot.version().encode(&mut w);
+                for (replica, _) in slot.version().iter() {
+                    w.raw(replica.as_bytes());
+                }
             }
             for byte in w.into_body() {
                 hashes[0] = (hashes[0] ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);

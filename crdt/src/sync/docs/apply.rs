@@ -260,6 +260,7 @@ impl<D: Document> Node<D> {
 
     /// After a delta: schedules a request for what is still missing, and acknowledges what is durable.
     pub(super) fn request_and_ack(&mut self, now: Millis, id: LinkId, doc: &DocId) {
+        self.share_versions(id, doc);
         let (Some(link), Some(slot)) = (self.links.get_mut(&id), self.docs.get(doc)) else { return };
         let Some(state) = link.docs.get(doc) else { return };
         if slot.version().covers(state.reported()) || state.is_refused() {

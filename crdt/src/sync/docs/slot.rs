@@ -517,11 +517,10 @@ impl<D: Document> Resident<D> {
 
     /// The delta with exactly these spans, which must be the last events of their replicas.
     fn delta_of(&self, novel: &[Span]) -> Delta {
-        let version = self.doc.version();
-        let before = version.iter().map(|(replica, seq)| {
-            let span = novel.iter().find(|span| span.replica == replica);
-            (replica, span.map_or(seq, |span| span.after))
-        });
-        self.doc.delta_since(&before.collect())
+        let mut before = self.doc.version().clone();
+        for span in novel {
+            before.lower(span.replica, span.after);
+        }
+        self.doc.delta_since(&before)
     }
 }

@@ -7,6 +7,7 @@ use crate::sync::frame::{AGE_STEP, Entry, Frame};
 use crate::sync::link::Fault;
 use crate::sync::link::handshake::Capabilities;
 use crate::sync::node::Node;
+use crate::sync::summaries::Subject;
 use crate::sync::{DocId, Document, Kind, LinkId, MAX_VERSION_ENTRIES, Millis};
 
 /// A peer that lacks at most this many events of a document is served like one that is up to date.
@@ -102,6 +103,13 @@ impl Announcements {
     }
 }
 
+/// What to announce to a peer that cannot hold all writers of `version`: the events that it has `reported`, so
+/// that it still sends its own edits, and one that it lacks, so that it does not consider itself in sync.
+fn for_older_peer(version: &VersionVector, reported: &VersionVector) -> VersionVector {
+    let lacked = version.iter().find(|(replica, _)| reported.get(*replica) == 0);
+    version.meet(reported).merged(&lacked.into_iter().collect())
+}
+
 impl<D: Document> Node<D> {
     pub(crate) fn stage_have(&mut self, now: Millis, id: LinkId) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
@@ -115,7 +123,14 @@ impl<D: Document> Node<D> {
         link.infer_version(&self.config.interest, &doc, version, &[]);
         // A client whose last edits are not durable yet is at least told that they have arrived.
         let confirm_receipt = !link.handshake.is_daemon() && self.acks.is_owed(&doc, id);
+        let reduced = (!link.accepts_writers(version))
+            .then(|| for_older_peer(version, link.docs.entry(&doc).reported()));
+        let version = reduced.as_ref().unwrap_or(version);
         let Some(have) = link.docs.entry(&doc).next_have(version, confirm_receipt) else { return Ok(()) };
+        let index = link.doc_index(&doc, kind)?;
+        if link.stage_summary(index, Subject::Have, version, &have.entries) {
+            return Ok(());
+        }
         // Ages let the peer see whether the events would have arrived sooner over this link.
         let slot =
             self.docs.get(&doc).filter(|_| have.is_update && link.handshake.supports(Capabilities::AGES));
@@ -125,11 +140,7 @@ impl<D: Document> Node<D> {
         if ages.iter().all(|age| *age == 0) {
             ages.clear();
         }
-        let frame = Frame::Have {
-            doc: link.doc_index(&doc, kind)?,
-            version: link.wire.encode_version(&have.entries)?,
-            ages,
-        };
+        let frame = Frame::Have { doc: index, version: link.wire.encode_version(&have.entries)?, ages };
         link.wire.stage(&frame);
         self.compact_peer_doc(id, &doc);
         Ok(())
@@ -146,19 +157,10 @@ impl<D: Document> Node<D> {
         let Some(link) = self.links.get(&id) else { return Ok(()) };
         let (doc, kind) = link.wire.doc_at(index)?;
         let theirs = link.wire.decode_version(entries)?;
-        // Near the peer's memory limit, new documents are skipped. The next digest finds them again.
-        let is_full = link.docs.charged_entries() > self.max_charged_entries() / 4 * 3;
-        if is_full && !link.docs.contains(&doc) {
+        if !self.admit_have(id, &doc, kind, !theirs.is_empty()) {
             return Ok(());
         }
-        if !self.admit_doc(id, &doc, kind) {
-            if !theirs.is_empty() {
-                self.report_other_kind(id, &doc, kind);
-            }
-            return Ok(());
-        }
-        self.record_peer_version(now, id, &doc, kind, &theirs)?;
-        self.mark_version_known(id, &doc);
+        self.record_have(now, id, &doc, kind, &theirs, usize::MAX)?;
         for ((replica, seq), age) in entries.iter().zip(ages).filter(|(_, age)| **age > 0) {
             let Some(link) = self.links.get(&id) else { break };
             let author = link.wire.replica_at(*replica)?;
@@ -166,6 +168,21 @@ impl<D: Document> Node<D> {
         }
         self.compact_peer_doc(id, &doc);
         Ok(())
+    }
+
+    /// Whether to record the version that a peer announces for a document of this kind.
+    pub(crate) fn admit_have(&mut self, id: LinkId, doc: &DocId, kind: Kind, has_events: bool) -> bool {
+        let Some(link) = self.links.get(&id) else { return false };
+        // Near the peer's memory limit, new documents are skipped. The next digest finds them again.
+        let is_full = link.docs.charged_entries() > self.max_charged_entries() / 4 * 3;
+        if is_full && !link.docs.contains(doc) {
+            return false;
+        }
+        let is_admitted = self.admit_doc(id, doc, kind);
+        if !is_admitted && has_events {
+            self.report_other_kind(id, doc, kind);
+        }
+        is_admitted
     }
 
     /// Reports that the peer has written a document of the same name and another kind, which cannot be merged.
@@ -184,25 +201,42 @@ impl<D: Document> Node<D> {
         }
     }
 
+    /// Records entries of the peer's version, charges for at most `max_charge` of them, and schedules our own Have.
+    pub(crate) fn record_entries(
+        &mut self,
+        id: LinkId,
+        doc: &DocId,
+        kind: Kind,
+        theirs: &VersionVector,
+        max_charge: usize,
+    ) -> Result<(), Fault> {
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        link.infer_version(&self.config.interest, doc, self.docs.version(doc), &[]);
+        if link.docs.charge_up_to(doc, max_charge, |state| state.record_have(kind, theirs)) {
+            link.announcements.push(doc);
+        }
+        if link.docs.entry(doc).reported().len() > MAX_VERSION_ENTRIES {
+            return Err("the peer announced more writers than a document may have".into());
+        }
+        Ok(())
+    }
+
     /// Records an announced version, and schedules what follows: our own Have, a delta, or a request.
-    fn record_peer_version(
+    pub(crate) fn record_have(
         &mut self,
         now: Millis,
         id: LinkId,
         doc: &DocId,
         kind: Kind,
         theirs: &VersionVector,
+        max_charge: usize,
     ) -> Result<(), Fault> {
-        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
-        let version = self.docs.version(doc);
-        link.infer_version(&self.config.interest, doc, version, &[]);
-        if link.docs.charge(doc, |state| state.record_have(kind, theirs)) {
-            link.announcements.push(doc);
-        }
-        let state = link.docs.entry(doc);
-        if state.reported().len() > MAX_VERSION_ENTRIES {
-            return Err("the peer announced more writers than a document may have".into());
-        }
+        self.record_entries(id, doc, kind, theirs, max_charge)?;
+        // While a summary is being expanded, these entries are only a part of the peer's version.
+        let Some(link) = self.links.get_mut(&id).filter(|link| !link.summaries.awaits(doc)) else {
+            return Ok(());
+        };
+        let (version, state) = (self.docs.version(doc), link.docs.entry(doc));
         match version.since(state.known()).fold(0, |sum: u64, span| sum.saturating_add(span.len())) {
             0 => {}
             1..=NEARLY_CAUGHT_UP if !state.known().is_empty() => link.queue.push_live(doc),
@@ -213,6 +247,7 @@ impl<D: Document> Node<D> {
         if wanted && !version.covers(state.reported()) && !state.is_refused() {
             link.requests.schedule(doc, now, self.plumtree.graft_timeout(), state.reported(), version);
         }
+        self.mark_version_known(id, doc);
         Ok(())
     }
 }

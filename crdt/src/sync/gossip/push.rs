@@ -10,6 +10,7 @@ use crate::sync::link::handshake::Capabilities;
 use crate::sync::link::transfer::{FRAGMENT_BYTES, Transfer};
 use crate::sync::link::{Fault, Link};
 use crate::sync::node::Node;
+use crate::sync::summaries::MAX_WRITERS_OF_OLDER_PEERS;
 use crate::sync::{DocId, Document, LinkId, Millis, Output, Role};
 
 /// A delta that mentions more replicas than this is sent as a transfer, which does not use the dictionary.
@@ -59,6 +60,15 @@ impl<D: Document> Node<D> {
         }
         let announce_at = now.saturating_add(self.rng.jitter(self.config.have_interval));
         let Some(slot) = self.docs.get_mut(doc) else { return Ok(()) };
+        if !link.accepts_writers(slot.version())
+            && link.scope.wants(doc)
+            && link.docs.entry(doc).mark_too_large()
+        {
+            let reason = format!(
+                "not sent: the peer runs an older version that limits a document to {MAX_WRITERS_OF_OLDER_PEERS} writers"
+            );
+            self.outputs.push_back(Output::Refused { link: id, doc: doc.clone(), reason });
+        }
         let (was_sending, memory) = (link.transfers.is_sending(), slot.memory());
         let fits = link.push(slot, doc, announce_at);
         // Encoding a snapshot measures the document again.
@@ -166,6 +176,9 @@ impl Link {
         }
         // The delta may hold more than was asked for: a peer that lacks garbage-collected events gets a
         // snapshot, including pruned authors.
+        if is_last_step && delta.spans.len() > MAX_INDEXED_REPLICAS {
+            state.record_sent_all(slot.version());
+        }
         state.record_sent(&delta.spans);
         state.set_caught_up(is_last_step.then_some(total));
         Ok(true)

@@ -11,7 +11,7 @@ use crate::sync::docs::slot::DocSlot;
 use crate::sync::frame::{Entry, Frame};
 use crate::sync::link::Fault;
 use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, MAX_VERSION_ENTRIES, Millis};
+use crate::sync::{DocId, Document, LinkId, MAX_FRAME_ENTRIES, Millis};
 
 /// How many documents are requested on one link per wake-up. A peer may announce very many and send none.
 pub(crate) const MAX_REQUESTS_AT_ONCE: usize = 256;
@@ -220,8 +220,7 @@ impl<D: Document> Node<D> {
         let Some(kind) = self.docs.kind(&doc).or_else(|| link.docs.kind(&doc)) else { return Ok(()) };
         let version = self.docs.version(&doc);
         let entry = |author: &ReplicaId| Ok((link.wire.replica_index(*author)?, version.get(*author)));
-        let entries =
-            authors.iter().take(MAX_VERSION_ENTRIES).map(entry).collect::<Result<Vec<_>, Fault>>()?;
+        let entries = authors.iter().take(MAX_FRAME_ENTRIES).map(entry).collect::<Result<Vec<_>, Fault>>()?;
         let frame = Frame::Want { doc: link.doc_index(&doc, kind)?, version: entries };
         link.wire.stage(&frame);
         Ok(())

@@ -29,6 +29,8 @@ impl Capabilities {
     const BROADCASTS: Self = Self(64);
     /// [Atomic delivery](crate::sync::gossip::atomic), and the larger transfers that it needs.
     pub(crate) const ATOMIC: Self = Self(128);
+    /// [Summaries](crate::sync::summaries) of versions, and documents with more than 65,536 writers.
+    pub(crate) const SUMMARIES: Self = Self(256);
     /// Deltas that carry the history of a document.
     pub(crate) const HISTORY: Self = Self(512);
 
@@ -41,7 +43,8 @@ impl Capabilities {
             | Self::LONG_NAMES.0
             | Self::HISTORY.0
             | Self::BROADCASTS.0
-            | Self::ATOMIC.0;
+            | Self::ATOMIC.0
+            | Self::SUMMARIES.0;
         Self(always | if has_sketch { Self::SKETCHES.0 } else { 0 })
     }
 

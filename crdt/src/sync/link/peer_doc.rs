@@ -13,6 +13,34 @@ use crate::sync::{Document, Kind};
 /// What each document that a peer mentions is charged, in version entries, on top of its versions.
 pub(crate) const DOC_OVERHEAD: usize = 6;
 
+/// A charge above this is refunded once the peer's versions can share their memory with ours.
+const MIN_REFUND: usize = 1024;
+
+/// Version entries that are set aside for pages, and how many of them have arrived.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Reservation {
+    entries: usize,
+    used: usize,
+}
+
+impl Reservation {
+    pub(super) fn entries(self) -> usize {
+        self.entries
+    }
+
+    pub(super) fn used(self) -> usize {
+        self.used
+    }
+
+    /// This sum of reservations, after one of them has changed.
+    pub(super) fn replace(self, old: Self, new: Self) -> Self {
+        Reservation {
+            entries: self.entries - old.entries + new.entries,
+            used: self.used - old.used + new.used,
+        }
+    }
+}
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PeerDocState {
     /// The kind that the peer gave the document.
@@ -32,13 +60,14 @@ pub(crate) struct PeerDocState {
     acked: VersionVector,
     /// The memory charged to the peer for this document, in version entries.
     charged_entries: usize,
+    reservation: Reservation,
     /// Whether we have sent a Have, so that a Have from the peer needs no reply.
     have_sent: bool,
     /// Whether the peer's version is known, so that deltas can be sent.
     has_version: bool,
     /// Whether `Output::Synced` has been reported.
     synced: bool,
-    /// Whether the peer lacks an edit that exceeds the transfer limit. No further deltas are sent then.
+    /// Whether an edit or the number of writers exceeds the peer's limits. No further deltas are sent then.
     too_large: bool,
     /// Whether the document rejected a delta from the peer. No further deltas are accepted then.
     refused: bool,
@@ -136,7 +165,7 @@ impl PeerDocState {
     /// Whether each of these events is at the peer or has been announced to it.
     pub(crate) fn is_aware_of(&self, version: &VersionVector) -> bool {
         let announced = |replica| self.announced.as_ref().map_or(0, |announced| announced.get(replica));
-        version.iter().all(|(replica, seq)| self.known.get(replica).max(announced(replica)) >= seq)
+        version.since(&self.known).all(|span| announced(span.replica) >= span.to)
     }
 
     pub(super) fn is_settled(&self, kind: Kind, version: &VersionVector) -> bool {
@@ -152,15 +181,39 @@ impl PeerDocState {
         self.charged_entries
     }
 
-    /// Runs `record`, and also returns how many entries that adds to the charge.
-    pub(super) fn charge<R>(&mut self, record: impl FnOnce(&mut Self) -> R) -> (R, usize) {
+    pub(super) fn reservation(&self) -> Reservation {
+        self.reservation
+    }
+
+    pub(super) fn reserve(&mut self, entries: usize) {
+        self.reservation.entries += entries;
+    }
+
+    /// Whether the peer's versions take much memory, and have no events beyond `ours`.
+    pub(super) fn can_share(&self, ours: &VersionVector) -> bool {
+        let is_large = self.reservation.entries > 0 || self.charged_entries > MIN_REFUND;
+        is_large && ours.covers(&self.reported) && ours.covers(&self.durable)
+    }
+
+    /// Rebuilds the peer's versions from the nodes of `ours`, and refunds their charge.
+    pub(super) fn share(&mut self, ours: &VersionVector) {
+        for version in [&mut self.reported, &mut self.known, &mut self.durable] {
+            *version = ours.meet(version).merged(version);
+        }
+        (self.charged_entries, self.reservation) = (DOC_OVERHEAD, Reservation::default());
+    }
+
+    /// Runs `record`, and charges for the entries that it adds, up to `most`. A reservation is used up first.
+    pub(super) fn charge<R>(&mut self, most: usize, record: impl FnOnce(&mut Self) -> R) -> R {
         let entries = |state: &Self| state.reported.len() + state.durable.len();
         let before = entries(self);
         let result = record(self);
         let overhead = if self.charged_entries == 0 { DOC_OVERHEAD } else { 0 };
-        let added = entries(self) - before + overhead;
-        self.charged_entries += added;
-        (result, added)
+        let added = (entries(self) - before).min(most);
+        let reserved = added.min(self.reservation.entries - self.reservation.used);
+        self.reservation.used += reserved;
+        self.charged_entries += added - reserved + overhead;
+        result
     }
 
     /// Returns `false` if the document was refused already.
@@ -264,8 +317,12 @@ impl PeerDocState {
 
     /// The entries of the next Ack for the locally `durable` version, which then count as acknowledged.
     pub(crate) fn next_ack(&mut self, durable: &VersionVector) -> Option<VersionVector> {
-        let entries: VersionVector = durable.since(&self.acked).map(|span| (span.replica, span.to)).collect();
-        self.acked.merge(&entries);
+        let entries = if self.acked.is_empty() {
+            durable.clone()
+        } else {
+            durable.since(&self.acked).map(|span| (span.replica, span.to)).collect()
+        };
+        self.acked.merge(durable);
         (!entries.is_empty()).then_some(entries)
     }
 
@@ -289,13 +346,20 @@ impl PeerDocState {
         }
     }
 
+    /// Records that the peer is being sent everything that it lacks of this version. Unlike the spans of a large
+    /// delta, this takes no memory of its own.
+    pub(crate) fn record_sent_all(&mut self, version: &VersionVector) {
+        self.known = version.clone().merged(&self.known);
+    }
+
     /// Records the document's event count if the peer now has all of it, and `None` otherwise.
     pub(crate) fn set_caught_up(&mut self, events: Option<u64>) {
         self.caught_up_at = events.unwrap_or(0);
     }
 
-    pub(crate) fn mark_too_large(&mut self) {
-        self.too_large = true;
+    /// Stops sending deltas. Returns `false` if they were stopped already.
+    pub(crate) fn mark_too_large(&mut self) -> bool {
+        !std::mem::replace(&mut self.too_large, true)
     }
 
     /// Makes the next delta a snapshot of the whole document.

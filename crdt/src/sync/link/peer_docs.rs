@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use crate::clock::id::Span;
 use crate::clock::version::VersionVector;
-use crate::sync::link::peer_doc::PeerDocState;
+use crate::sync::link::peer_doc::{PeerDocState, Reservation};
 use crate::sync::link::scope::Scope;
-use crate::sync::{DocId, Interest, Kind};
+use crate::sync::{DocId, Interest, Kind, MAX_VERSION_ENTRIES};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PeerDocs {
@@ -21,6 +21,8 @@ pub(crate) struct PeerDocs {
     compacted: BTreeMap<[u64; 2], bool>,
     /// The sum of [`PeerDocState::charged_entries`].
     charged_entries: usize,
+    /// The sum of [`PeerDocState::reservation`].
+    reservation: Reservation,
     /// The number of documents for which the peer's deltas are refused.
     refused: usize,
     /// Whether the digests have been equal since either interest last changed.
@@ -66,9 +68,53 @@ impl PeerDocs {
 
     /// Records something that the peer reported about a document, and charges the peer for the memory.
     pub(crate) fn charge<R>(&mut self, doc: &DocId, record: impl FnOnce(&mut PeerDocState) -> R) -> R {
-        let (result, added) = self.entry(doc).charge(record);
-        self.charged_entries += added;
+        self.charge_up_to(doc, usize::MAX, record)
+    }
+
+    /// Like [`charge`](Self::charge), for a version that shares all but `most` entries with one that is here.
+    pub(crate) fn charge_up_to<R>(
+        &mut self,
+        doc: &DocId,
+        most: usize,
+        record: impl FnOnce(&mut PeerDocState) -> R,
+    ) -> R {
+        self.account(doc, |state| state.charge(most, record))
+    }
+
+    /// Changes the state of a document, and keeps the sums of its charges right.
+    fn account<R>(&mut self, doc: &DocId, change: impl FnOnce(&mut PeerDocState) -> R) -> R {
+        let state = self.entry(doc);
+        let (charged, reservation) = (state.charged_entries(), state.reservation());
+        let result = change(state);
+        let now = (state.charged_entries(), state.reservation());
+        self.charged_entries = self.charged_entries - charged + now.0;
+        self.reservation = self.reservation.replace(reservation, now.1);
         result
+    }
+
+    /// Sets memory aside for the pages of a version, beyond the peer's allowance. Returns `false` if the pages of
+    /// other versions still take too much.
+    pub(crate) fn reserve(&mut self, doc: &DocId, entries: usize) -> bool {
+        let reserved = self.reservation.entries();
+        let has_room = reserved == 0 || reserved + entries <= MAX_VERSION_ENTRIES;
+        if has_room {
+            self.account(doc, |state| state.reserve(entries));
+        }
+        has_room
+    }
+
+    /// See [`PeerDocState::share`]. Returns whether anything was refunded.
+    pub(crate) fn share(&mut self, doc: &DocId, ours: &VersionVector) -> bool {
+        let can_share = self.get(doc).is_some_and(|state| state.can_share(ours));
+        if can_share {
+            self.account(doc, |state| state.share(ours));
+        }
+        can_share
+    }
+
+    /// What the peer counts for in the limit for all peers. Entries from pages take half as much as others.
+    pub(crate) fn total_charge(&self) -> usize {
+        self.charged_entries + self.reservation.used() / 2
     }
 
     /// The memory charged to the peer, in version entries.
@@ -173,6 +219,7 @@ impl PeerDocs {
         if let Some(state) = self.states.remove(doc) {
             self.compacted.insert(doc.key, state.durable().covers(version));
             self.charged_entries -= state.charged_entries();
+            self.reservation = self.reservation.replace(state.reservation(), Reservation::default());
         }
     }
 
@@ -194,6 +241,9 @@ impl PeerDocs {
         self.states = kept;
         self.compacted.clear();
         self.charged_entries = self.states.values().map(|state| state.charged_entries()).sum();
+        for state in dropped.values() {
+            self.reservation = self.reservation.replace(state.reservation(), Reservation::default());
+        }
         Some(dropped.into_keys().collect())
     }
 }

@@ -12,7 +12,7 @@ use crate::codec::Reader;
 use crate::delta::Delta;
 use crate::sync::frame::{Entry, Frame};
 use crate::sync::link::Fault;
-use crate::sync::{DocId, Kind, Lane, MAX_MESSAGE, MAX_VERSION_ENTRIES, Traffic};
+use crate::sync::{DocId, Kind, Lane, MAX_FRAME_ENTRIES, MAX_MESSAGE, Traffic};
 
 /// The maximum number of documents in a dictionary.
 pub(crate) const MAX_DOC_INDICES: usize = 65_536;
@@ -70,7 +70,7 @@ impl Wire {
     /// writers of one version, and the two replicas of a query.
     pub(crate) fn is_dictionary_full(&self, max_docs: usize) -> bool {
         self.next_doc_index >= max_docs
-            || self.our_replicas.len() + MAX_VERSION_ENTRIES + 2 > MAX_REPLICA_INDICES
+            || self.our_replicas.len() + MAX_FRAME_ENTRIES + 2 > MAX_REPLICA_INDICES
     }
 
     /// Starts our indices again from 0. The peer must support that.
@@ -120,7 +120,7 @@ impl Wire {
     }
 
     pub(crate) fn encode_version(&mut self, version: &VersionVector) -> Result<Vec<Entry>, Fault> {
-        if version.len() > MAX_VERSION_ENTRIES {
+        if version.len() > MAX_FRAME_ENTRIES {
             return Err("a document has more writers than the protocol allows".into());
         }
         version.iter().map(|(replica, seq)| Ok((self.replica_index(replica)?, seq))).collect()

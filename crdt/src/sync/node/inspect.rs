@@ -571,6 +571,7 @@ impl<D: Document> Node<D> {
         let mut missing =
             link.docs.iter().filter(|(doc, state)| !self.docs.version(doc).covers(state.reported()));
         link.transfers.receiving().is_some()
+            || link.summaries.awaits_any()
             || missing.any(|(doc, _)| self.config.interest.includes(doc) && link.scope.may_write(doc))
     }
 

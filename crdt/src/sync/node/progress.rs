@@ -2,13 +2,13 @@
 
 use crate::sync::link::Fault;
 use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, MAX_VERSION_ENTRIES, Millis, Output, Role};
+use crate::sync::{DocId, Document, LinkId, MAX_FRAME_ENTRIES, Millis, Output, Role};
 
 /// The maximum number of version entries charged to one peer, in all documents and lanes together. An entry
 /// takes up to 72 bytes.
 pub(crate) const MAX_CHARGED: usize = 1 << 21;
-/// The allowance in each lane is at least this, which fits eight documents with the most writers.
-pub(crate) const MIN_CHARGED_PER_LANE: usize = 8 * MAX_VERSION_ENTRIES;
+/// The allowance in each lane is at least this, which fits eight versions that each fill a frame.
+pub(crate) const MIN_CHARGED_PER_LANE: usize = 8 * MAX_FRAME_ENTRIES;
 /// The maximum for all peers together. Beyond it, the link with the most is closed.
 const MAX_TOTAL_CHARGED: usize = 1 << 22;
 /// The total is checked after this many new entries from one peer, because the check scans all links.
@@ -17,7 +17,7 @@ const CHECK_TOTAL_EVERY: usize = 1 << 10;
 impl<D: Document> Node<D> {
     /// Records that the peer's version of a document is known, so that deltas and acknowledgements can flow.
     pub(crate) fn mark_version_known(&mut self, id: LinkId, doc: &DocId) {
-        let Some(link) = self.links.get_mut(&id) else { return };
+        let Some(link) = self.links.get_mut(&id).filter(|link| !link.summaries.awaits(doc)) else { return };
         let state = link.docs.entry(doc);
         let is_new = state.mark_version_known();
         if is_new {
@@ -41,7 +41,9 @@ impl<D: Document> Node<D> {
     }
 
     fn check_synced(&mut self, id: LinkId, doc: &DocId) {
-        let state = self.links.get_mut(&id).and_then(|link| link.docs.get_mut(doc));
+        self.share_versions(id, doc);
+        let link = self.links.get_mut(&id).filter(|link| !link.summaries.awaits(doc));
+        let state = link.and_then(|link| link.docs.get_mut(doc));
         match state.and_then(|state| state.check_synced(self.docs.version(doc))) {
             Some(true) => {
                 self.unsynced.remove(doc, id);
@@ -82,18 +84,20 @@ impl<D: Document> Node<D> {
         }
     }
 
-    /// Enforces the memory limits after a message took a peer's charge from `before` to `after`.
+    /// Enforces the memory limits after a message from a peer whose total charge had been `before`.
     pub(super) fn enforce_charge_limits(
         &mut self,
         now: Millis,
+        id: LinkId,
         before: usize,
-        after: usize,
     ) -> Result<(), Fault> {
-        if after > self.max_charged_entries() {
+        let Some(link) = self.links.get(&id) else { return Ok(()) };
+        let after = link.docs.total_charge();
+        if link.docs.charged_entries() > self.max_charged_entries() {
             return Err("the peer reported too many documents and writers for one connection".into());
         }
         if after / CHECK_TOTAL_EVERY > before / CHECK_TOTAL_EVERY {
-            let charges = || self.links.iter().map(|(id, link)| (link.docs.charged_entries(), id));
+            let charges = || self.links.iter().map(|(id, link)| (link.docs.total_charge(), id));
             if charges().map(|(entries, _)| entries).sum::<usize>() > MAX_TOTAL_CHARGED
                 && let Some((_, largest)) = charges().max()
             {

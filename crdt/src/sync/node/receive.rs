@@ -22,7 +22,7 @@ impl<D: Document> Node<D> {
     fn handle_frames(&mut self, now: Millis, id: LinkId, bytes: &[u8]) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         link.wire.count_received_message(bytes.len());
-        let charged_before = link.docs.charged_entries();
+        let charged_before = link.docs.total_charge();
         if bytes.len() > MAX_MESSAGE {
             return Err("a message exceeds the maximum size".into());
         }
@@ -60,8 +60,7 @@ impl<D: Document> Node<D> {
         }
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         link.finish_grafts();
-        let charged = link.docs.charged_entries();
-        self.enforce_charge_limits(now, charged_before, charged)
+        self.enforce_charge_limits(now, id, charged_before)
     }
 
     fn dispatch(&mut self, now: Millis, id: LinkId, frame: Frame) -> Result<(), Fault> {
@@ -93,6 +92,9 @@ impl<D: Document> Node<D> {
             Frame::Want { doc, version } => self.handle_want(id, doc, &version)?,
             Frame::Prune(author) => self.handle_prune(id, author)?,
             Frame::Graft(author) => self.handle_graft(id, author)?,
+
+            // summaries.rs
+            Frame::Version(frame) => self.handle_version_frame(now, id, frame)?,
 
             // anti_entropy/
             Frame::Digest(_) | Frame::Reconcile(_) => self.handle_comparison(now, id, frame),

@@ -51,6 +51,8 @@ senders! { |link|
     link.requests.has_work() => stage_want;
     // Have precedes Graft, so that the peer does not send withheld events that have arrived by another path.
     link.announcements.has_work() => stage_have;
+    link.summaries.has_request() => stage_expand;
+    link.summaries.has_answer() => stage_expansion;
     link.tree.has_graft() => stage_graft;
     link.ranges.has_work() => stage_reconcile;
     link.sketch.has_work() => stage_sketch;

@@ -2,7 +2,9 @@
 
 use crdt::codec::Encode;
 use crdt::doc::AnyDoc;
-use crdt::sync::{Config, DocId, Input, Kind, LinkId, MAX_VERSION_ENTRIES, Node, OpenError, Output, Role};
+use crdt::sync::{
+    Config, DocId, Input, Interest, Kind, LinkId, MAX_VERSION_ENTRIES, Node, OpenError, Output, Role,
+};
 use crdt::{ApplyError, Delta, ReplicaId, Span};
 
 use crate::net::{Net, config, id};
@@ -20,9 +22,97 @@ fn events(first: u128, count: usize) -> Delta {
     Delta::from_writer(spans, w)
 }
 
-/// One more than a link can name ended each link on which the document was spoken of, and the store.
+/// A daemon with a document of this many past writers, and an app that has synced it and is offline.
+fn aged(writers: usize) -> Net {
+    let mut net = Net::daemons(1, &[]);
+    net.peers[0].node.apply(0, &"aged".parse().unwrap(), Kind(7), &events(0, writers)).unwrap();
+    net.drain(0);
+    let app = net.add(Role::Client, Interest::one("aged".parse().unwrap()));
+    net.connect(app, 0, 5);
+    net.run(3_000);
+    net.assert_converged(&["aged"]);
+    net.cut(0);
+    net
+}
+
+/// Reconnects the app of [`aged`], and returns the bytes that both sides send until it is in sync and
+/// acknowledged.
+fn reconnect(net: &mut Net) -> u64 {
+    net.heal(0);
+    net.run(3_000);
+    net.assert_converged(&["aged"]);
+    let (app, link, doc) = (&net.peers[1].node, net.link(0, 0), "aged".parse().unwrap());
+    assert!(app.is_synced(link, &doc));
+    assert!(app.peer_durable(link, &doc) == app.version(&doc));
+    let (_, _, traffic) = app.links().next().unwrap();
+    let bytes = traffic.bytes_in + traffic.bytes_out;
+    net.cut(0);
+    bytes
+}
+
 #[test]
-fn a_document_with_all_the_writers_it_may_have_goes_on() {
+fn reconnecting_costs_only_what_has_changed() {
+    let mut net = aged(5_000);
+    let up_to_date = reconnect(&mut net);
+    assert!(up_to_date < 500, "{up_to_date} bytes");
+
+    net.edit(0, "aged", b"from the daemon");
+    net.crash(1, 0);
+    net.edit(1, "aged", b"from the app");
+    let edited = reconnect(&mut net);
+    assert!(edited < 4_000, "{edited} bytes");
+
+    // Listing all writers once would take 90 KB.
+    let now = net.now;
+    net.peers[0].node.apply(now, &"aged".parse().unwrap(), Kind(7), &events(10_000, 100)).unwrap();
+    net.drain(0);
+    let away = reconnect(&mut net);
+    assert!(away < 30_000, "{away} bytes");
+}
+
+#[test]
+fn large_versions_converge_while_links_break_and_everyone_writes() {
+    let mut net = Net::daemons(3, &[(0, 1), (1, 2), (2, 0)]);
+    for round in 0..12 {
+        let (peer, now) = (round % 3, net.now);
+        net.cut(peer);
+        let joined = events(round as u128 * 2_000, [1_100, 5, 70, 20][round % 4]);
+        net.peers[peer].node.apply(now, &"aged".parse().unwrap(), Kind(7), &joined).unwrap();
+        net.drain(peer);
+        net.heal(peer);
+        for _ in 0..round {
+            net.edit((peer + 1) % 3, "aged", b"x");
+            net.run(7);
+        }
+    }
+    net.run(10_000);
+    net.assert_converged(&["aged"]);
+}
+
+#[test]
+fn an_older_peer_can_still_send_its_edits_to_a_document_with_too_many_writers() {
+    let mut net = Net { legacy: true, ..Net::new() }.with_daemons(2, &[(0, 1)]);
+    net.edit(1, "crowded", b"x");
+    net.run(1_000);
+    let (doc, now): (DocId, _) = ("crowded".parse().unwrap(), net.now);
+    net.cut(0);
+    net.peers[0].node.apply(now, &doc, Kind(7), &events(0, 66_000)).unwrap();
+    net.drain(0);
+    net.edit(1, "crowded", b"y");
+    net.edit(0, "other", b"z");
+    net.heal(0);
+    net.run(2_000);
+    net.assert_converged(&["other"]);
+    assert_eq!((net.version(0, "crowded").get(id(1, 0)), net.version(1, "crowded").len()), (2, 1));
+    assert!(net.peers[1].node.lacks(net.link(0, 1)));
+    let refused = |output: &&Output| matches!(output, Output::Refused { .. });
+    assert_eq!(net.peers[0].outputs.iter().filter(refused).count(), 1);
+}
+
+/// At the limit, existing writers continue, new ones are refused, and the document can still be deleted.
+#[test]
+#[ignore = "takes minutes in a debug build"]
+fn release_only_a_document_with_all_the_writers_it_may_have_goes_on() {
     let mut net = Net::daemons(2, &[(0, 1)]);
     let doc: DocId = "crowded".parse().unwrap();
     let most = MAX_VERSION_ENTRIES - 1024;

@@ -68,6 +68,14 @@ impl Driver {
         }
     }
 
+    /// Records that a peer has acknowledged this whole version, of which usually little is new.
+    pub(super) fn mark_acked(&mut self, doc: &DocId, version: &VersionVector) {
+        if self.is_app() {
+            let known = self.outbox.remote_version(doc).cloned().unwrap_or_default();
+            self.mark_replicated(doc, version.since(&known).map(|span| (span.replica, span.to)));
+        }
+    }
+
     fn is_app(&self) -> bool {
         self.node.config().role == Role::Client
     }

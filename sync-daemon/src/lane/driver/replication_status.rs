@@ -19,6 +19,12 @@ impl Driver {
         self.configured_peers > 0 || self.node.links().any(|(_, peer, _)| peer.role == Role::Daemon)
     }
 
+    /// The version of a document, with its heads if it is in memory.
+    pub(crate) fn version_with_heads(&self, doc: &DocId) -> Option<VersionVector> {
+        let version = self.node.version(doc)?;
+        Some(self.node.doc(doc).map_or_else(|| version.clone(), |doc| doc.version_with_heads(version)))
+    }
+
     /// Which disks have the `wanted` version of a document, and how many disks there are. `asked` is the id
     /// of the acknowledgement query that was sent for it, if any.
     pub(crate) fn durability(&self, doc: &DocId, wanted: &VersionVector, asked: Option<u64>) -> Durability {
@@ -69,8 +75,10 @@ impl Driver {
     pub(crate) fn is_confirmed(&self, doc: &DocId, version: &VersionVector) -> bool {
         let own = self.node.config().id;
         let confirmed = self.outbox.remote_version(doc).map_or(0, |version| version.get(own));
-        let left = version.iter().filter(|(author, seq)| *author != own || *seq > confirmed);
-        let left: VersionVector = left.collect();
+        let mut left = version.clone();
+        if version.get(own) <= confirmed {
+            left.lower(own, 0);
+        }
         let covers = |safe: &VersionVector| safe.covers(&left);
         left.is_empty()
             || self.node.links().any(|(link, ..)| self.node.peer_durable(link, doc).is_some_and(covers))

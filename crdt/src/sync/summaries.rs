@@ -1,0 +1,302 @@
+//! Summaries: announcing and acknowledging a version with many writers without listing them.
+//!
+//! A Have or Ack frame with many entries is replaced by a Summary frame, which has only a fingerprint. A
+//! receiver that has the same version needs no more. Otherwise it sends an Expand frame, and gets a Summary
+//! with a [table] from which it recovers the differences to its own version. If they are too many for the
+//! table it asks for a larger one, and in the end for the entries themselves, which come in Page frames. Each
+//! answer describes the sender's version at that moment, so edits in between do no harm.
+
+mod frame;
+mod table;
+
+use std::collections::BTreeMap;
+
+use crate::clock::version::VersionVector;
+use crate::sync::docs::slot::DocSlot;
+use crate::sync::frame::Frame;
+use crate::sync::link::handshake::Capabilities;
+use crate::sync::link::{Fault, Link};
+use crate::sync::node::Node;
+use crate::sync::{DocId, Document, Kind, LinkId, MAX_FRAME_ENTRIES, Millis};
+use frame::{Body, MAX_CELLS, Summary};
+pub(crate) use frame::{Subject, VersionFrame};
+use table::PARTS;
+
+/// A whole version with more entries is summarized. Digests depend on this number, so it must not change.
+pub(crate) const MAX_LISTED: usize = 64;
+/// If more entries than this have changed since the last Have or Ack, the whole version is summarized.
+const MAX_LISTED_CHANGES: usize = 1024;
+/// The number of cells in the smallest table, which reveals about twenty differences.
+const MIN_CELLS: usize = 12 * PARTS;
+/// The number of entries in a page, which then about fills a message.
+const PAGE_ENTRIES: usize = 1024;
+/// A peer without summaries accepts no document with more writers.
+pub(crate) const MAX_WRITERS_OF_OLDER_PEERS: usize = MAX_FRAME_ENTRIES - 256;
+
+/// The exchanges of large versions on one link.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Summaries {
+    /// The documents whose announced version has not been recovered yet, each with the summaries that have
+    /// arrived since. Those are easier to recover afterwards.
+    awaited: BTreeMap<DocId, BTreeMap<Subject, Summary>>,
+    to_request: BTreeMap<(DocId, Subject), Request>,
+    /// Requests for pages that wait until the peer's earlier ones no longer take memory.
+    postponed: BTreeMap<(DocId, Subject), Request>,
+    to_answer: BTreeMap<(DocId, Subject), Answer>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Request {
+    kind: Kind,
+    /// The size of the table, or 0 for pages.
+    cells: usize,
+    writers: usize,
+}
+
+#[derive(Clone, Debug)]
+struct Answer {
+    kind: Kind,
+    cells: usize,
+    /// Once pages have begun: the version, and how many of its entries have been sent.
+    progress: Option<(VersionVector, usize)>,
+}
+
+impl Summaries {
+    /// Whether the peer has announced a version of this document that has not been recovered yet.
+    pub(crate) fn awaits(&self, doc: &DocId) -> bool {
+        self.awaited.contains_key(doc)
+    }
+
+    pub(crate) fn awaits_any(&self) -> bool {
+        !self.awaited.is_empty()
+    }
+
+    /// Stops waiting for the version of a document, and returns the summaries that waited for it.
+    fn finish(&mut self, doc: &DocId) -> BTreeMap<Subject, Summary> {
+        self.awaited.remove(doc).unwrap_or_default()
+    }
+
+    /// Makes the postponed requests try again, because memory has been freed.
+    pub(crate) fn resume(&mut self) {
+        self.to_request.append(&mut self.postponed);
+    }
+
+    pub(crate) fn has_request(&self) -> bool {
+        !self.to_request.is_empty()
+    }
+
+    pub(crate) fn has_answer(&self) -> bool {
+        !self.to_answer.is_empty()
+    }
+
+    pub(crate) fn contains(&self, doc: &DocId) -> bool {
+        let is_open = |subject| {
+            let key = (doc.clone(), subject);
+            self.to_request.contains_key(&key)
+                || self.postponed.contains_key(&key)
+                || self.to_answer.contains_key(&key)
+        };
+        !self.is_idle() && (self.awaits(doc) || is_open(Subject::Have) || is_open(Subject::Ack))
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        !self.awaits_any() && !self.has_request() && self.postponed.is_empty() && !self.has_answer()
+    }
+}
+
+impl Link {
+    /// Whether the peer's version of the protocol can hold a document with this version.
+    pub(crate) fn accepts_writers(&self, version: &VersionVector) -> bool {
+        version.len() <= MAX_WRITERS_OF_OLDER_PEERS || self.handshake.supports(Capabilities::SUMMARIES)
+    }
+
+    /// Stages a summary of `version` if listing its changed `entries` would take too much. Returns whether it
+    /// did.
+    pub(crate) fn stage_summary(
+        &mut self,
+        doc: u64,
+        subject: Subject,
+        version: &VersionVector,
+        entries: &VersionVector,
+    ) -> bool {
+        let most = if entries.len() == version.len() { MAX_LISTED } else { MAX_LISTED_CHANGES };
+        let is_summarized = entries.len() > most && self.handshake.supports(Capabilities::SUMMARIES);
+        if is_summarized {
+            let body = Body::Summary(Summary::of(version, Vec::new()));
+            self.wire.stage(&Frame::Version(VersionFrame { doc, subject, body }));
+        }
+        is_summarized
+    }
+}
+
+/// The number of cells to request after a summary could not be recovered from a `similar` version; 0 if pages
+/// are cheaper.
+fn cells_after(summary: &Summary, similar: &VersionVector) -> usize {
+    let expected = MIN_CELLS + summary.writers.abs_diff(similar.len()).saturating_mul(PARTS);
+    let cells = expected.max(summary.cells.len() * 8);
+    if cells <= MAX_CELLS.min(summary.writers / 2) { cells } else { 0 }
+}
+
+impl<D: Document> Node<D> {
+    pub(crate) fn handle_version_frame(
+        &mut self,
+        now: Millis,
+        id: LinkId,
+        frame: VersionFrame,
+    ) -> Result<(), Fault> {
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        let (doc, kind) = link.wire.doc_at(frame.doc)?;
+        let subject = frame.subject;
+        match frame.body {
+            Body::Expand { cells } => {
+                // The charge bounds how many answers a peer can leave waiting.
+                link.infer_version(&self.config.interest, &doc, self.docs.version(&doc), &[]);
+                link.docs.charge(&doc, |_| ());
+                link.summaries.to_answer.insert((doc, subject), Answer { kind, cells, progress: None });
+                Ok(())
+            }
+            _ if !self.admit_version(id, &doc, kind, subject) => Ok(()),
+            Body::Summary(summary) => self.handle_summary(now, id, &doc, kind, subject, summary),
+            Body::Page { entries, is_last } => {
+                let entries = entries.into_iter().collect();
+                match subject {
+                    Subject::Ack => self.record_ack(id, doc, &entries, usize::MAX),
+                    Subject::Have if is_last => self.finish_have(now, id, &doc, kind, &entries, usize::MAX),
+                    Subject::Have => self.record_entries(id, &doc, kind, &entries, usize::MAX),
+                }
+            }
+        }
+    }
+
+    /// Whether to handle a summary or page. If not, the exchange for that document is over.
+    fn admit_version(&mut self, id: LinkId, doc: &DocId, kind: Kind, subject: Subject) -> bool {
+        if subject == Subject::Ack {
+            return self.admit_doc(id, doc, kind);
+        }
+        let is_admitted = self.admit_have(id, doc, kind, true);
+        if let Some(link) = self.links.get_mut(&id).filter(|_| !is_admitted) {
+            link.summaries.finish(doc);
+        }
+        is_admitted
+    }
+
+    fn handle_summary(
+        &mut self,
+        now: Millis,
+        id: LinkId,
+        doc: &DocId,
+        kind: Kind,
+        subject: Subject,
+        summary: Summary,
+    ) -> Result<(), Fault> {
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        if summary.cells.is_empty()
+            && let Some(later) = link.summaries.awaited.get_mut(doc)
+        {
+            later.insert(subject, summary);
+            return Ok(());
+        }
+        let ours = self.docs.version(doc);
+        link.infer_version(&self.config.interest, doc, ours, &[]);
+        let (known, reported) =
+            link.docs.charge(doc, |state| (state.known().clone(), state.reported().clone()));
+        let distance = |version: &VersionVector| version.len().abs_diff(summary.writers);
+        let similar = if distance(&known) < distance(ours) { &known } else { ours };
+        let equal = [ours, &known, &reported].into_iter().find(|version| summary.describes(version));
+        let theirs = equal.cloned().or_else(|| {
+            let decoded = (!summary.cells.is_empty()).then(|| table::decode(summary.cells.clone(), similar));
+            decoded.filter(|version| summary.describes(version))
+        });
+        // The rest of the version shares its memory with one that is here already.
+        let new_entries = summary.cells.len();
+        match (theirs, subject) {
+            (Some(theirs), Subject::Have) => self.finish_have(now, id, doc, kind, &theirs, new_entries),
+            (Some(theirs), Subject::Ack) => self.record_ack(id, doc.clone(), &theirs, new_entries),
+            (None, _) => {
+                let request =
+                    Request { kind, cells: cells_after(&summary, similar), writers: summary.writers };
+                link.summaries.to_request.insert((doc.clone(), subject), request);
+                if subject == Subject::Ack {
+                    return Ok(());
+                }
+                link.summaries.awaited.entry(doc.clone()).or_default();
+                // The peer need not wait for our own version meanwhile.
+                self.record_entries(id, doc, kind, &VersionVector::new(), 0)
+            }
+        }
+    }
+
+    /// Records the last or only part of an announced version, and continues with the summaries that waited.
+    fn finish_have(
+        &mut self,
+        now: Millis,
+        id: LinkId,
+        doc: &DocId,
+        kind: Kind,
+        entries: &VersionVector,
+        max_charge: usize,
+    ) -> Result<(), Fault> {
+        let later = self.links.get_mut(&id).map(|link| link.summaries.finish(doc)).unwrap_or_default();
+        self.record_have(now, id, doc, kind, entries, max_charge)?;
+        for (subject, summary) in later {
+            self.handle_summary(now, id, doc, kind, subject, summary)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn stage_expand(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        let Some(((doc, subject), request)) = link.summaries.to_request.pop_first() else { return Ok(()) };
+        if request.cells == 0 && !link.docs.reserve(&doc, request.writers) {
+            link.summaries.postponed.insert((doc, subject), request);
+            return Ok(());
+        }
+        let (doc, body) = (link.doc_index(&doc, request.kind)?, Body::Expand { cells: request.cells });
+        link.wire.stage(&Frame::Version(VersionFrame { doc, subject, body }));
+        Ok(())
+    }
+
+    /// Sends a requested table, or the next page. The peer waits for an answer even if the document is gone.
+    pub(crate) fn stage_expansion(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        let Some(((name, subject), answer)) = link.summaries.to_answer.pop_first() else { return Ok(()) };
+        let (kind, (version, sent)) = match (answer.progress, self.docs.get(&name)) {
+            (Some(progress), _) => (answer.kind, progress),
+            (None, Some(slot)) => (slot.kind(), (version_of(slot, subject).clone(), 0)),
+            (None, None) => (answer.kind, Default::default()),
+        };
+        let doc = link.doc_index(&name, kind)?;
+        let body = if answer.cells > 0 {
+            Body::Summary(Summary::of(&version, table::encode(&version, answer.cells)))
+        } else {
+            let entries: Vec<_> = version.iter().skip(sent).take(PAGE_ENTRIES).collect();
+            let sent = sent + entries.len();
+            let is_last = sent == version.len();
+            if !is_last {
+                let rest = Answer { kind, cells: 0, progress: Some((version, sent)) };
+                link.summaries.to_answer.insert((name, subject), rest);
+            }
+            Body::Page { entries, is_last }
+        };
+        link.wire.stage(&Frame::Version(VersionFrame { doc, subject, body }));
+        Ok(())
+    }
+
+    /// Once the events that a peer has listed are all here, lets its versions share their memory with ours,
+    /// and refunds what the peer was charged for them.
+    pub(crate) fn share_versions(&mut self, id: LinkId, doc: &DocId) {
+        if let Some(link) = self.links.get_mut(&id)
+            && !link.summaries.awaits(doc)
+            && link.docs.share(doc, self.docs.version(doc))
+        {
+            link.summaries.resume();
+        }
+    }
+}
+
+fn version_of<D: Document>(slot: &DocSlot<D>, subject: Subject) -> &VersionVector {
+    match subject {
+        Subject::Have => slot.version(),
+        Subject::Ack => slot.durable(),
+    }
+}
