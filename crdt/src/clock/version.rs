@@ -19,7 +19,7 @@ use shared::Shared;
 use tree::{Iter, Tree};
 
 /// A version with more entries than this is a tree.
-const MAX_LIST: usize = if cfg!(all(debug_assertions, feature = "small-blocks")) { 3 } else { 128 };
+const MAX_LIST: usize = 128;
 /// A version with at most this many entries is short enough without its heads.
 const MAX_WITHOUT_HEADS: usize = 4;
 

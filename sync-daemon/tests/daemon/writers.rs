@@ -13,7 +13,7 @@ async fn daemon(dir: &Path, peers: Vec<String>) -> (Peer, String) {
     let listen = Some(([127, 0, 0, 1], 0).into());
     let config = PeerConfig { listen, peers, data_dir: Some(dir.to_owned()), ..PeerConfig::new("daemon") };
     let daemon = Peer::start(config).await.unwrap();
-    let url = format!("ws://{}", daemon.address().unwrap());
+    let url = format!("ws://{}", daemon.local_addr().unwrap());
     (daemon, url)
 }
 
@@ -52,7 +52,7 @@ async fn tokens_and_reconnects_stay_small(writers: u128) {
     let second = app(&dir.path().join("app"), &url, &doc).await;
     tokio::time::timeout(WAIT, second.wait_durable(&doc, &written.version)).await.unwrap().unwrap();
     let links = second.status().await.unwrap().links;
-    let bytes: u64 = links.iter().map(|link| link.bytes_in + link.bytes_out).sum();
+    let bytes: u64 = links.iter().map(|link| link.traffic.bytes_in + link.traffic.bytes_out).sum();
     assert!((1..2_000).contains(&bytes), "{bytes} bytes");
 }
 

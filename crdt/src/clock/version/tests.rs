@@ -88,7 +88,12 @@ proptest! {
         for (what, one, other, replica, seq) in steps {
             let get = |model: &Model, replica| model.get(&replica).copied().unwrap_or(0);
             let (version, model) = &all[other];
-            let theirs = if what == 0 { model.clone().into_iter().collect() } else { version.clone() };
+            let entries: Vec<Entry> = model.clone().into_iter().collect();
+let theirs = match (what, seq) {
+(0, 0) => entries.into_iter().rev().collect(),
+(0, _) if !entries.is_empty() => VersionVector(Entries::Tree(Tree::from_sorted(&entries), None)),
+_ => version.clone(),
+};
             let their_model = model.clone();
             let (ours, model) = &mut all[one];
             match what {

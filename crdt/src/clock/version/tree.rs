@@ -14,7 +14,7 @@ use super::shared::{Memo, Shared, make_mut};
 use crate::clock::id::{ReplicaId, Span};
 
 /// The maximum number of entries in a leaf.
-const LEAF: usize = if cfg!(all(debug_assertions, feature = "small-blocks")) { 3 } else { 32 };
+const LEAF: usize = if cfg!(test) { 3 } else { 32 };
 
 /// A tree or subtree. Only a root may be empty.
 #[derive(Clone, Debug)]

@@ -353,8 +353,8 @@ mod tests {
 
     #[test]
     fn a_newer_format_is_named() {
-        let error = Doc::load(&with_checksum(b"CRDT\x09what comes".to_vec()), id(3)).unwrap_err();
-        assert_eq!(error, ApplyError::Invalid(DecodeError::Version { found: 9, known: 8 }));
+        let error = Doc::load(&with_checksum(b"CRDT\x0awhat comes".to_vec()), id(3)).unwrap_err();
+        assert_eq!(error, ApplyError::Invalid(DecodeError::Version { found: 10, known: 9 }));
     }
 
     #[test]
