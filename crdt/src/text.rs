@@ -6,10 +6,9 @@
 //!
 //! Read a text with [`Doc::text`](crate::Doc::text), and edit it with [`TextMut`](crate::doc::TextMut).
 
-// A text has one of three representations: a `draft` while it has one author and is not shared, a lazily
-// decoded one after loading, and otherwise the full CRDT in `core`.
-//
+// representation.rs  the forms that a text takes, and the conversions between them
 // core.rs     the CRDT: a sequence and an operation log
+// compact/    the forms of short texts and of appended lists
 // sequence/   all characters in order, including tombstones
 // oplog/      the operations of each replica, from which deltas are built
 // fugue/      the order of concurrent insertions
@@ -19,6 +18,7 @@
 // gc/         garbage collection of operations and tombstones
 // cursor.rs, patch.rs: stable positions, and changes as editors see them
 
+mod compact;
 mod core;
 mod cursor;
 mod draft;
@@ -27,13 +27,14 @@ mod fugue;
 mod gc;
 mod oplog;
 mod patch;
+mod representation;
 mod rope;
 mod sequence;
 
 use std::borrow::Cow;
 use std::fmt;
 use std::ops::Range;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 
 use smallvec::SmallVec;
 
@@ -42,18 +43,20 @@ use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::compress::Compressed;
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::graph::{LinearOrder, StoredGraph};
+use crate::graph::LinearOrder;
 
-use self::core::Core;
+pub(crate) use compact::appended::PLACEHOLDER;
+use compact::{Compact, Either};
 pub use cursor::{Cursor, Side};
-use draft::Draft;
 use encoding::lazy::LazyText;
+pub(crate) use encoding::lazy::TextSource;
 pub(crate) use oplog::op::{Op, Ops};
 pub use patch::TextPatch;
+use representation::{Materialized, Representation};
 pub use rope::metrics::Extent;
 use rope::metrics::Unit;
 use rope::view::Pieces;
-use sequence::pending_edit::PendingEdit;
+pub(crate) use sequence::chunk::small;
 
 /// A text of a [`Doc`](crate::Doc), for reading. Positions count characters (Unicode scalar values).
 ///
@@ -68,115 +71,51 @@ use sequence::pending_edit::PendingEdit;
 /// assert_eq!(note.slice(6..7), "👋");
 /// ```
 #[derive(Clone, Default)]
-pub struct Text {
-    /// The full CRDT. It is built by the first edit that a draft or a lazily loaded text cannot take. At most
-    /// one of these three fields is set.
-    materialized: Option<Box<Materialized>>,
-    /// The text as loaded from a file, until its first edit.
-    stored: Option<Box<LazyText>>,
-    /// The text while it has a single author and has not been edited since its characters first needed ids.
-    draft: Option<Box<Draft>>,
-}
-
-/// The characters with their ids, and the pending edit.
-#[derive(Clone, Default)]
-struct Materialized {
-    core: Core,
-    pending: PendingEdit,
-}
-
-impl Materialized {
-    /// The number of characters.
-    fn len(&self) -> usize {
-        self.pending.shown(self.core.sequence.total().chars())
-    }
-}
-
-/// The contents of a text in which nothing was ever written.
-static EMPTY: LazyLock<Materialized> = LazyLock::new(Materialized::default);
+pub struct Text(Representation);
 
 impl Text {
-    /// A text read from a file; its history is decoded when first needed.
-    pub(crate) fn stored(
-        visible: String,
-        history: [Compressed; 2],
-        short: bool,
-        order: Arc<StoredGraph>,
-    ) -> Text {
-        Text { stored: Some(Box::new(LazyText::new(visible, history, short, order))), ..Text::default() }
+    /// Reads a text of a file, whose history comes next in `r` and is decoded when first needed.
+    pub(crate) fn read(
+        visible: &str,
+        r: &mut Reader<'_>,
+        source: &Arc<TextSource>,
+    ) -> Result<Text, DecodeError> {
+        Ok(Text(Representation::Stored(Box::new(LazyText::read(visible, r, source)?))))
     }
 
     /// Whether the history of a text read from a file can be decoded.
     pub(crate) fn has_readable_history(&self) -> bool {
-        self.stored.as_ref().is_none_or(|stored| stored.is_readable())
+        self.stored().is_none_or(LazyText::is_readable)
     }
 
     /// Whether anything was ever written here.
     pub(crate) fn is_written(&self) -> bool {
-        self.stored.is_some()
-            || self.draft.is_some()
-            || self.core().sequence.has_runs()
-            || !self.pending().is_none()
-    }
-
-    fn materialized(&self) -> &Materialized {
-        self.materialized.as_ref().map_or(&*EMPTY, |materialized| materialized)
-    }
-
-    fn core(&self) -> &Core {
-        match (&self.stored, &self.draft) {
-            (Some(stored), _) => stored.core(),
-            (_, Some(draft)) => draft.core(),
-            _ => &self.materialized().core,
+        match &self.0 {
+            Representation::Empty => false,
+            Representation::Materialized(text) => text.core.sequence.has_runs() || !text.pending.is_none(),
+            _ => true,
         }
     }
 
-    fn pending(&self) -> &PendingEdit {
-        &self.materialized().pending
-    }
-
-    /// The characters and the operation log, with the pending edit merged in.
-    fn settled(&self) -> Cow<'_, Core> {
-        let mut core = Cow::Borrowed(self.core());
-        if !self.pending().is_none() {
-            self.pending().clone().settle(core.to_mut());
-        }
-        core
-    }
-
-    /// The draft of `author`; a new one if nothing was written yet.
-    #[inline]
-    fn draft_of(&mut self, author: ReplicaId) -> Option<&mut Draft> {
-        if self.draft.is_none() && self.stored.is_none() && self.materialized.is_none() {
-            self.draft = Some(Box::new(Draft::new(author)));
-        }
-        self.draft.as_deref_mut().filter(|draft| draft.is_of(author))
-    }
-
-    #[inline]
-    fn edit(&mut self) -> (&mut Core, &mut PendingEdit) {
-        let Text { materialized, stored, draft } = self;
-        let materialized = materialized.get_or_insert_with(|| {
-            let stored = stored.take().map(|stored| stored.into_core());
-            let core = stored.or_else(|| draft.take().map(|draft| draft.into_core()));
-            Box::new(Materialized { core: core.unwrap_or_default(), pending: PendingEdit::None })
-        });
-        (&mut materialized.core, &mut materialized.pending)
-    }
-
-    /// The whole text, if it is still as read from a file.
-    fn stored_text(&self) -> Option<&str> {
-        self.stored.as_ref().map(|stored| stored.visible.as_str())
+    /// The text as it was read from a file, if it has not been edited since.
+    fn stored(&self) -> Option<&LazyText> {
+        if let Representation::Stored(stored) = &self.0 { Some(stored) } else { None }
     }
 
     /// The number of characters.
     #[inline]
     pub fn len(&self) -> usize {
-        match (&self.stored, &self.draft) {
-            (Some(stored), _) => stored.total().chars(),
-            (_, Some(draft)) => draft.len(),
-            _ => self.materialized.as_ref().map_or(0, |materialized| materialized.len()),
+        match &self.0 {
+            Representation::Draft(draft) => draft.len(),
+            Representation::Materialized(materialized) => materialized.len(),
+            _ => self.flat_len(),
         }
+    }
+
+    /// The number of characters of a text that is stored as one string.
+    #[inline(never)]
+    fn flat_len(&self) -> usize {
+        self.stored().map_or_else(|| self.flat().map_or(0, |flat| flat.chars), LazyText::len)
     }
 
     /// Whether there are none.
@@ -189,7 +128,7 @@ impl Text {
     /// assert!(!note.is_empty());
     /// ```
     pub fn is_empty(&self) -> bool {
-        self.stored_text().map_or_else(|| self.len() == 0, str::is_empty)
+        self.stored().map_or_else(|| self.len() == 0, |stored| stored.visible().is_empty())
     }
 
     /// How many bytes the text has in UTF-8.
@@ -261,9 +200,12 @@ impl Text {
     /// The length of the text before the character at `pos`; past the end, the whole length. `O(log n)`.
     pub(crate) fn extent_to(&self, pos: usize) -> Extent {
         let within = pos.min(self.len());
-        match (&self.stored, &self.draft) {
-            (Some(stored), _) => stored.extent_to(within),
-            (_, Some(draft)) => draft.view().extent_to(draft.rope(), within),
+        if let Some(flat) = self.flat() {
+            return flat.extent_to(within);
+        }
+        match &self.0 {
+            Representation::Stored(stored) => stored.extent_to(within),
+            Representation::Draft(draft) => draft.view().extent_to(draft.rope(), within),
             _ => self.pending().view(self.core()).extent_to(&self.core().sequence, within),
         }
     }
@@ -275,9 +217,12 @@ impl Text {
     }
 
     fn find(&self, unit: Unit, n: usize) -> usize {
-        match (&self.stored, &self.draft) {
-            (Some(stored), _) => stored.chars_in(unit, n),
-            (_, Some(draft)) => draft.view().find(draft.rope(), unit, n),
+        if let Some(flat) = self.flat() {
+            return flat.chars_in(unit, n);
+        }
+        match &self.0 {
+            Representation::Stored(stored) => stored.chars_in(unit, n),
+            Representation::Draft(draft) => draft.view().find(draft.rope(), unit, n),
             _ => self.pending().view(self.core()).find(&self.core().sequence, unit, n),
         }
     }
@@ -293,8 +238,10 @@ impl Text {
     /// ```
     pub fn chunks(&self) -> impl Iterator<Item = &str> {
         // An unedited text from a file is one piece, so no place needs to be found.
-        let end = if self.stored.is_some() { 0 } else { self.len() };
-        self.stored_text().into_iter().chain(self.chunks_in(0..end)).filter(|piece| !piece.is_empty())
+        match self.stored() {
+            Some(stored) => Either::Left(Some(stored.visible()).filter(|text| !text.is_empty()).into_iter()),
+            None => Either::Right(self.chunks_in(0..usize::MAX)),
+        }
     }
 
     /// The characters in a range that exist, in pieces, without copying.
@@ -307,16 +254,20 @@ impl Text {
     /// assert_eq!(note.chunks_in(3..5).collect::<String>(), "ße");
     /// ```
     pub fn chunks_in(&self, range: Range<usize>) -> impl Iterator<Item = &str> {
-        let Range { start, end } = range;
-        let cut = move |len: usize| start.min(end.min(len))..end.min(len);
-        let stored = self.stored.iter().filter(move |_| start < end);
-        let stored = stored.flat_map(move |stored| stored.pieces(cut(stored.total().chars())));
-        let draft = self.draft.iter().flat_map(move |d| d.view().pieces(d.rope(), cut(d.len())));
-        let materialized = self.materialized.iter().flat_map(move |materialized| {
-            let Materialized { core, pending } = &**materialized;
-            pending.view(core).pieces(&core.sequence, cut(materialized.len()))
-        });
-        stored.chain(draft).chain(materialized).filter(|piece| !piece.is_empty())
+        let end = range.end.min(self.len());
+        let range = range.start.min(end)..end;
+        let pieces = match (self.flat(), &self.0) {
+            (None, Representation::Stored(stored)) => Either::Left(Either::Left(stored.pieces(range))),
+            (None, Representation::Draft(draft)) => {
+                Either::Right(Either::Left(draft.view().pieces(draft.rope(), range)))
+            }
+            (None, Representation::Materialized(materialized)) => {
+                let Materialized { core, pending } = &**materialized;
+                Either::Right(Either::Right(pending.view(core).pieces(&core.sequence, range)))
+            }
+            (flat, _) => Either::Left(Either::Right(flat.map(|flat| flat.slice(range)).into_iter())),
+        };
+        pieces.filter(|piece| !piece.is_empty())
     }
 
     /// The characters, one by one.
@@ -435,12 +386,18 @@ impl Text {
     /// assert_eq!(note.position_of(Dot::new(alice, 2)), Some(2));
     /// ```
     pub fn dots(&self) -> impl Iterator<Item = Dot> + '_ {
+        if let Some(compact) = self.compact() {
+            return Either::Left(compact.dots());
+        }
         let core = self.core();
-        self.pending().ids(core).inspect(|_| core.count_step()).map(|id| core.dot(id))
+        Either::Right(self.pending().ids(core).inspect(|_| core.count_step()).map(|id| core.dot(id)))
     }
 
     /// The event that inserted the character at `pos`; `None` past the end. `O(log n)`.
     pub fn dot_at(&self, pos: usize) -> Option<Dot> {
+        if let Some(compact) = self.compact() {
+            return compact.dot_at(pos);
+        }
         let core = self.core();
         self.pending().id_at(core, pos).map(|id| core.dot(id))
     }
@@ -453,6 +410,9 @@ impl Text {
 
     /// The position of a character, or its former position if it was deleted; and whether it is visible.
     pub(crate) fn place_of(&self, dot: Dot) -> Option<(usize, bool)> {
+        if let Some(compact) = self.compact() {
+            return compact.locate(dot).map(|found| (found.pos, found.is_visible));
+        }
         let core = self.core();
         core.count_step();
         self.pending().place_of(core, core.replicas.id(dot)?)
@@ -498,17 +458,11 @@ impl Text {
     /// assert_eq!(note.runs(), 1); // typed in one go
     /// ```
     pub fn runs(&self) -> usize {
-        self.core().sequence.runs() + usize::from(!self.pending().is_none())
-    }
-
-    /// Inserts for `author` before the character at `pos`; the new characters are the events from `first` on.
-    #[inline]
-    pub(crate) fn insert(&mut self, author: ReplicaId, first: u64, pos: usize, text: &str, len: usize) {
-        if let Some(draft) = self.draft_of(author) {
-            return draft.insert(first, pos, text, len);
+        match self.compact() {
+            Some(Compact::Appended(appended)) => appended.spans().count(),
+            Some(Compact::Packed(packed)) => packed.pieces().count(),
+            None => self.core().sequence.runs() + usize::from(!self.pending().is_none()),
         }
-        let (core, pending) = self.edit();
-        pending.insert(core, Dot::new(author, first), pos, text, len);
     }
 
     /// Like [`insert`](Self::insert), but right after a character that is here, visible or not. Returns the position.
@@ -518,66 +472,91 @@ impl Text {
         core.insert_after(Dot::new(author, first), left, text)
     }
 
-    /// Deletes `len` characters from `pos` on for `author`; the events are those from `first` on.
-    pub(crate) fn delete(&mut self, author: ReplicaId, first: u64, pos: usize, len: usize) {
-        if let Some(draft) = self.draft_of(author) {
-            return draft.delete(first, pos, len);
-        }
-        let (core, pending) = self.edit();
-        pending.delete(core, Dot::new(author, first), pos, len);
-    }
-
     /// Whether every character in `span` exists in `text` or is in `coming`.
     pub(crate) fn has_all(text: Option<&Text>, span: Span, coming: &DotRanges) -> bool {
-        match text {
-            Some(text) => text.core().has_all(span, coming),
-            None => coming.contains_span(span),
+        let Some(text) = text else { return coming.contains_span(span) };
+        match text.compact() {
+            Some(compact) => compact.has_all(span, coming),
+            None => text.core().has_all(span, coming),
         }
-    }
-
-    /// Applies another replica's operation. Returns `None` and changes nothing if it refers to unknown
-    /// characters. To check a batch beforehand, use [`has_all`](Self::has_all).
-    pub(crate) fn apply(&mut self, at: Dot, op: Op<'_>, patches: Option<&mut Vec<TextPatch>>) -> Option<()> {
-        let (core, pending) = self.edit();
-        pending.take(core, at, op, patches)
     }
 
     /// Whether the text is known to have been written in at most `most` operations.
     pub(crate) fn has_at_most_ops(&self, most: usize) -> bool {
-        match (&self.stored, &self.draft) {
-            (Some(_), _) => false,
-            (_, Some(draft)) => draft.has_at_most_edits(most),
-            _ => self.core().log.is_of(most),
+        match &self.0 {
+            Representation::Empty => true,
+            Representation::Appended(appended) => appended.insertions().nth(most).is_none(),
+            Representation::Draft(draft) => draft.has_at_most_edits(most),
+            Representation::Materialized(materialized) => materialized.core.log.is_of(most),
+            Representation::Packed(packed) => packed.entries().nth(most).is_none(),
+            Representation::Stored(_) => false,
         }
     }
 
     /// Whether this text has operations among these events.
     pub(crate) fn touches(&self, spans: &[Span]) -> bool {
         // A text from a file contains no later events; an edit would have changed it into another kind.
-        let reaches = |stored: &LazyText| spans.iter().any(|span| stored.has_some_of(span));
-        self.stored.as_deref().is_none_or(reaches) && spans.iter().any(|span| self.core().touches(*span))
+        if self.stored().is_some_and(|stored| !spans.iter().any(|span| stored.has_some_of(span))) {
+            return false;
+        }
+        match self.compact() {
+            Some(compact) => compact.touches(spans),
+            None => spans.iter().any(|span| self.core().touches(*span)),
+        }
     }
 
     /// The operations among these events, by number.
     pub(crate) fn ops(&self, span: Span) -> impl Iterator<Item = (Dot, Op<'_>)> {
-        self.core().ops(span)
+        match self.compact() {
+            Some(compact) => Either::Left(compact.ops(span)),
+            None => Either::Right(self.core().ops(span)),
+        }
+    }
+
+    /// All operations that have not been garbage-collected, by replica and number.
+    pub(crate) fn all_ops(&self) -> impl Iterator<Item = (Dot, Op<'_>)> {
+        let mut authors = match self.compact() {
+            Some(compact) => compact.authors(),
+            None => self.core().replicas.iter().map(|(_, author)| author).collect(),
+        };
+        authors.sort_unstable();
+        authors.dedup();
+        authors.into_iter().flat_map(|replica| self.ops(Span { replica, after: 0, to: Dot::MAX_SEQ }))
+    }
+
+    /// The events of each operation, in any order. This does not decode the history of a stored text.
+    pub(crate) fn events(&self) -> Vec<Span> {
+        match self.stored() {
+            Some(stored) => stored.events().unwrap_or_default(),
+            None => self.all_ops().map(|(at, op)| op.events(at)).collect(),
+        }
     }
 
     /// The characters that these events deleted.
     pub(crate) fn deleted_by(&self, spans: &[Span]) -> Vec<Span> {
-        let ops = spans.iter().flat_map(|span| self.core().ops(*span));
+        let ops = spans.iter().flat_map(|span| self.ops(*span));
         ops.filter_map(|(_, op)| op.targets()).collect()
     }
 
     /// Writes the operations among these events, by replica and number.
     pub(crate) fn encode(&self, spans: &[Span], w: &mut Writer) {
-        self.core().encode(spans, w);
+        match self.compact() {
+            Some(compact) => compact.encode(spans, w),
+            None => self.core().encode(spans, w),
+        }
     }
 
-    /// Encodes all operations and the deleted text, for a file. `linear_order` is [`StoredGraph::of`] all
-    /// events of the document, and `replicas` are their authors.
+    /// Encodes all operations and the deleted text, for a file. `linear_order` is
+    /// [`StoredGraph::of`](crate::graph::StoredGraph::of) all events of the document, and `replicas` are their
+    /// authors.
     pub(crate) fn history(&self, linear_order: &LinearOrder, replicas: &[ReplicaId]) -> [Compressed; 2] {
-        let (ops, deleted) = encoding::columns::encode(&self.settled(), linear_order, replicas);
+        let text = self.decoded();
+        if let Some(Compact::Appended(appended)) = text.compact()
+            && let Some(ops) = encoding::columns::encode_appended(appended, linear_order)
+        {
+            return [Compressed::numbers(ops), Compressed::default()];
+        }
+        let (ops, deleted) = encoding::columns::encode(&text.settled(), linear_order, replicas);
         [Compressed::numbers(ops), Compressed::new(deleted.into_bytes())]
     }
 
@@ -598,7 +577,7 @@ impl Text {
         replicas: &[ReplicaId],
         anchors: &DotRanges,
     ) -> [Compressed; 2] {
-        let [places, ops] = gc::history::encode(&self.settled(), spans, replicas, anchors);
+        let [places, ops] = gc::history::encode(&self.decoded().settled(), spans, replicas, anchors);
         [Compressed::numbers(places), Compressed::new(ops)]
     }
 

@@ -121,15 +121,14 @@ impl Compressed {
         if bytes.len() == len { Ok(bytes.into()) } else { unpack(bytes, len).map(Cow::Owned) }
     }
 
+    /// Like [`decode`](Self::decode), but only checks the lengths and advances the reader.
+    pub(crate) fn skip(r: &mut Reader<'_>) -> Result<(), DecodeError> {
+        read_parts(r).map(drop)
+    }
+
     /// Returns the decompressed bytes.
     pub(crate) fn unpack(&self) -> Result<Vec<u8>, DecodeError> {
         if self.bytes.len() == self.len { Ok(self.bytes.clone()) } else { unpack(&self.bytes, self.len) }
-    }
-
-    /// Returns the decompressed bytes as text.
-    pub(crate) fn unpack_text(&self) -> Result<String, DecodeError> {
-        String::from_utf8(self.unpack()?)
-            .map_err(|_| DecodeError::Invalid { at: 0, what: "text is not UTF-8" })
     }
 }
 

@@ -9,11 +9,13 @@
 //! | `split.rs` | finds the versions at which a large delta may be divided |
 //! | `validate.rs` | checks that a delta fits the document |
 //! | `causality.rs` | checks that text edits refer only to characters that their author had seen |
+//! | `run_index.rs` | finds the runs of a delta's events in which a text was edited |
 //! | `clock_skew.rs` | holds back events whose timestamps are too far in the future |
 
 mod causality;
 mod clock_skew;
 mod diff;
+mod run_index;
 mod split;
 pub(super) mod validate;
 
@@ -34,6 +36,7 @@ use super::path::{ContainerType, Key, Path};
 use super::state::container::{Children, Container};
 use super::state::marks::{MarkChanges, Marks};
 use super::{Doc, Origin, read};
+use run_index::RunIndex;
 use validate::{Source, UNKNOWN_ANCHOR};
 
 impl Doc {
@@ -113,8 +116,10 @@ impl Doc {
     /// Records the list elements at the placeholders that a delta is about to insert or delete.
     fn record_lists(&mut self, ordered: &[Span], texts: &[(Path, Ops<'_>)]) {
         let Some(recorder) = self.observers.recorder_mut() else { return };
+        let runs = RunIndex::new(ordered, texts.len());
         for (path, ops) in texts.iter().filter(|(path, _)| path.is_list()) {
-            let inserted = in_order(ordered, ops).filter_map(|(at, op)| op.inserted(at)).flat_map(Span::dots);
+            let runs = runs.of(ops);
+            let inserted = in_order(&runs, ops).filter_map(|(at, op)| op.inserted(at)).flat_map(Span::dots);
             let targets = deletes(ops, self.graph.version());
             let order = self.texts.get(path).into_iter();
             let deleted = order
@@ -162,12 +167,13 @@ impl Doc {
     /// Applies text operations in causal order. This can fail only for a delta of a single operation, which
     /// validation skips, and then nothing has changed.
     fn join_texts(&mut self, ordered: &[Span], texts: &[(Path, Ops<'_>)]) -> Result<(), ApplyError> {
+        let runs = RunIndex::new(ordered, texts.len());
         for (path, ops) in texts {
             let (_, text) = self.texts.edit(path);
             let mut recorder = self.observers.recorder_mut().filter(|_| !path.is_list());
             let (mut patches, mut inserted) = (Vec::new(), Vec::new());
             let is_marked = recorder.is_some() && self.marks.contains_key(path);
-            in_order(ordered, ops).try_for_each(|(at, part)| {
+            in_order(&runs.of(ops), ops).try_for_each(|(at, part)| {
                 let wanted = recorder.is_some().then_some(&mut patches);
                 if is_marked {
                     inserted.extend(part.inserted(at));
@@ -189,6 +195,7 @@ impl Doc {
                 }
             }
         }
+        self.texts.note_merge(self.graph.version(), texts);
         Ok(())
     }
 

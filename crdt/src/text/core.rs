@@ -11,7 +11,7 @@ use super::fugue::ancestors::Ancestors;
 use super::gc::history::Forgotten;
 use super::oplog::op::{self, Op};
 use super::oplog::replica_table::ReplicaTable;
-use super::oplog::{Entry, OpKind, OpLog};
+use super::oplog::{OpKind, OpLog};
 use super::rope::metrics::byte_of_char;
 use super::sequence::chunk::{Id, by_number};
 use super::sequence::redeleted::Redeleted;
@@ -259,7 +259,11 @@ impl Core {
         entries.map(move |(entry, text)| {
             let skip = (span.after + 1).saturating_sub(entry.first);
             let take = (span.to + 1 - entry.first).min(entry.len) - skip;
-            let op = self.op(&entry, text).part(Dot::new(span.replica, entry.first), skip, take);
+            let op = entry.kind.op(entry.len, text, |id| self.dot(id)).part(
+                Dot::new(span.replica, entry.first),
+                skip,
+                take,
+            );
             (Dot::new(span.replica, entry.first + skip), op)
         })
     }
@@ -275,25 +279,6 @@ impl Core {
 
     /// Writes the operations among these events, by replica and number.
     pub(super) fn encode(&self, spans: &[Span], w: &mut Writer) {
-        for span in spans {
-            w.u64(self.ops(*span).count() as u64);
-            let mut end = span.after;
-            for (at, op) in self.ops(*span) {
-                w.u64(at.seq - end - 1);
-                op::encode(at, &op, w);
-                end = at.seq + op.len() - 1;
-            }
-        }
-    }
-
-    /// An operation in the form for transfer.
-    fn op<'a>(&self, entry: &Entry, text: &'a str) -> Op<'a> {
-        let dot = |id: Option<Id>| id.map(|id| self.dot(id));
-        match entry.kind {
-            OpKind::Insert { left, right } => {
-                Op::Insert { left: dot(left), right: dot(right), text, len: entry.len }
-            }
-            OpKind::Delete { target, back } => Op::Delete { target: self.dot(target), len: entry.len, back },
-        }
+        op::encode_all(spans, |span| self.ops(span), w);
     }
 }

@@ -14,8 +14,11 @@ pub(super) mod segmented_vec;
 
 use smallvec::SmallVec;
 
+use crate::clock::id::Dot;
+
 use super::rope::metrics::byte_of_char;
 use super::sequence::chunk::Id;
+use op::Op;
 use segmented_vec::SegmentedVec;
 
 /// The kind of an operation, and the characters that it refers to.
@@ -25,6 +28,19 @@ pub(super) enum OpKind {
     Insert { left: Option<Id>, right: Option<Id> },
     /// Deletes characters of one replica: `target` and those numbered after it, or before it if `back`.
     Delete { target: Id, back: bool },
+}
+
+impl OpKind {
+    /// The operation in the form for transfer. `dot` converts the ids.
+    #[inline]
+    pub(super) fn op(self, len: u64, text: &str, dot: impl Fn(Id) -> Dot) -> Op<'_> {
+        match self {
+            OpKind::Insert { left, right } => {
+                Op::Insert { left: left.map(&dot), right: right.map(&dot), text, len }
+            }
+            OpKind::Delete { target, back } => Op::Delete { target: dot(target), len, back },
+        }
+    }
 }
 
 /// One operation; it takes one event for each of its characters.

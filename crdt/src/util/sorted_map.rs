@@ -110,34 +110,6 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         }
     }
 
-    #[cfg(feature = "doc")]
-    /// Returns the entry at a position, which must exist.
-    #[inline]
-    pub(crate) fn entry_at_mut(&mut self, (list, at): (usize, usize)) -> (&K, &mut V) {
-        match self {
-            SortedMap::Few(few) => {
-                let (key, value) = &mut few[at];
-                (key, value)
-            }
-            SortedMap::Many(chunks) => chunks.entry_mut(list, at),
-        }
-    }
-
-    #[cfg(feature = "doc")]
-    /// Returns the position of a key, after inserting a default value if it is absent.
-    pub(crate) fn place_or_default(&mut self, key: &K) -> (usize, usize)
-    where
-        V: Default,
-    {
-        let (list, at) = match self.find(key) {
-            (list, Ok(at)) => return (list, at),
-            (list, Err(at)) => (list, at),
-        };
-        self.insert_at(list, at, key.clone(), V::default());
-        let (list, Ok(at) | Err(at)) = self.find(key); // the insertion may have split a chunk
-        (list, at)
-    }
-
     /// Inserts an entry at the position that [`find`](Self::find) returned.
     fn insert_at(&mut self, list: usize, at: usize, key: K, value: V) {
         match self {

@@ -8,3 +8,4 @@ mod set_patches;
 
 mod compact;
 mod cost;
+mod texts;

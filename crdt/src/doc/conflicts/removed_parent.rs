@@ -76,12 +76,13 @@ impl Doc {
             let counts = put.filter(|(dot, _, _)| events.contains(*dot));
             lost.extend(counts.map(|(dot, _, _)| (dot, Scalar::from(id_of(below)))));
         }
-        for (at, text) in self.texts.iter().filter(|(at, _)| !at.is_list()) {
-            if node_below(path, at).and_then(|below| removed_with(tree, below)) == Some(node) {
-                let typed = unseen.iter().filter(|span| text.touches(&[**span]));
-                lost.extend(
-                    typed.map(|span| (Dot::new(span.replica, span.to), Scalar::from(text.to_string()))),
-                );
+        for span in &unseen {
+            for (at, text) in self.texts.touched_by(&[*span]) {
+                if !at.is_list()
+                    && node_below(path, at).and_then(|below| removed_with(tree, below)) == Some(node)
+                {
+                    lost.push((Dot::new(span.replica, span.to), Scalar::from(text.to_string())));
+                }
             }
         }
         self.loss(path, Some(node), removal, lost)

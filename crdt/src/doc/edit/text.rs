@@ -9,12 +9,14 @@ use crate::doc::history::gc::can_reference;
 use crate::doc::path::Path;
 use crate::doc::state::list::PLACEHOLDER;
 use crate::doc::state::marks::{Indexes, Insertion, Style};
-use crate::doc::state::texts::Texts;
 use crate::doc::undo::Inverse;
 use crate::graph::EventGraph;
 use crate::text::{Text, TextPatch};
 
 use super::{Edit, Spot};
+
+// A text stores a long list compactly only if it recognizes the placeholders.
+const _: () = assert!(matches!(PLACEHOLDER.as_bytes(), [crate::text::PLACEHOLDER]));
 
 /// A text under edit. Positions count characters (Unicode scalar values).
 ///
@@ -66,24 +68,22 @@ impl Deref for TextMut<'_> {
 
 impl<'a> TextMut<'a> {
     pub(super) fn open(doc: &'a mut Doc, stamp: Hlc, path: &Path) -> Self {
-        Self::open_in(doc, stamp, |texts| texts.edit(path))
+        doc.texts.select(path);
+        Self::open_selected(doc, stamp)
     }
 
     #[inline]
     pub(super) fn open_root(doc: &'a mut Doc, stamp: Hlc, root: &str) -> Self {
-        Self::open_in(doc, stamp, |texts| texts.edit_root(root))
+        doc.texts.select_root(root);
+        Self::open_selected(doc, stamp)
     }
 
     #[inline]
-    fn open_in(
-        doc: &'a mut Doc,
-        stamp: Hlc,
-        find: impl FnOnce(&'a mut Texts) -> (&'a Path, &'a mut Text),
-    ) -> Self {
+    fn open_selected(doc: &'a mut Doc, stamp: Hlc) -> Self {
         let Doc { author, graph, root, removals, texts, marks, observers, .. } = doc;
+        let (path, text) = texts.edit_selected(*author, graph.version());
         let recorder = observers.recorder_mut();
         let edit = Edit { author: *author, stamp, graph, root, removals, recorder };
-        let (path, text) = find(texts);
         TextMut { edit, path, text, marks }
     }
 

@@ -25,7 +25,7 @@ use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer, 
 use crate::delta::{ApplyError, Replicated};
 use crate::dots::DotStore;
 use crate::graph::{EventGraph, Horizon, LinearOrder, StoredGraph};
-use crate::text::Text;
+use crate::text::{Text, TextSource};
 use crate::util::sorted_map::collect_small;
 
 use super::delta::{StateDelta, decode_dots, decode_state, encode_dots, encode_state};
@@ -33,6 +33,7 @@ use super::history::is_file_with_history;
 use crate::doc::Doc;
 use crate::doc::history::gc::anchors;
 use crate::doc::path::Path;
+use crate::doc::state::texts::Texts;
 
 const MAGIC: &[u8; 4] = b"CRDT";
 /// Older formats, still read, whose state does not use the compact encoding.
@@ -232,15 +233,18 @@ impl Doc {
             1 => s.with_duplicate_check(DuplicateCheck::Whole, decode_state)?,
             _ => return Err(s.invalid("unknown flag in the document state").into()),
         };
-        for _ in 0..s.count(2)? {
+        let source = Arc::new(TextSource::new(Arc::clone(&order), form.short));
+        let count = s.count(2)?;
+        // The history of a text takes at least four bytes.
+        let mut texts: Vec<(Path, Text)> = Vec::with_capacity(count.min(r.remaining() / 4));
+        for _ in 0..count {
             let (path, visible) = (Path::decode(&mut s)?, s.str()?);
-            if self.texts.last_path().is_some_and(|last| *last >= path) {
+            if texts.last().is_some_and(|(last, _)| *last >= path) {
                 return Err(s.invalid("texts must be sorted by path").into());
             }
-            let history = [Compressed::decode(r)?, Compressed::decode(r)?];
-            let text = Text::stored(visible.to_owned(), history, form.short, Arc::clone(&order));
-            self.texts.insert(path, text);
+            texts.push((path, Text::read(visible, r, &source)?));
         }
+        self.texts = Texts::loaded(texts, &version);
         s.end()?;
         r.end()?;
         self.check(&version, horizon.cut(), &heads, &all, &delta)?;

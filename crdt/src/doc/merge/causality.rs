@@ -8,6 +8,7 @@ use crate::delta::{ApplyError, Delta, Replicated};
 use crate::graph::{Ancestry, EventGraph, Parents};
 use crate::text::{Op, Ops};
 
+use super::run_index::RunIndex;
 use crate::doc::Doc;
 use crate::doc::encoding::delta::in_order;
 use crate::doc::encoding::snapshot::is_snapshot;
@@ -41,11 +42,13 @@ pub(in crate::doc) fn check(
             in_order(ordered, ops).all(|(at, op)| saw_names(at, &op))
         }
     } else {
-        let ops = texts.iter().flat_map(|(_, ops)| in_order(ordered, ops));
-        let names = ops.flat_map(|(at, op)| {
-            foreign_references(at, &op).into_iter().flatten().map(move |named| (at, named))
-        });
-        let mut names: Vec<(Dot, Dot)> = names.collect();
+        let runs = RunIndex::new(ordered, texts.len());
+        let mut names: Vec<(Dot, Dot)> = Vec::new();
+        for (_, ops) in texts {
+            for (at, op) in in_order(&runs.of(ops), ops) {
+                names.extend(foreign_references(at, &op).into_iter().flatten().map(|named| (at, named)));
+            }
+        }
         names.sort_unstable();
         let of_run = |run: &Span| {
             let until = |seq| names.partition_point(|(event, _)| *event <= Dot::new(run.replica, seq));
@@ -85,11 +88,7 @@ impl Doc {
         if !snapshot.texts.iter().all(|(_, text)| text.has_readable_history()) {
             return Err(UNREADABLE_HISTORY);
         }
-        let events = snapshot.graph.remembered();
-        let texts = snapshot.texts.iter().map(|(path, text)| {
-            let written = events.iter().filter(|span| span.after < span.to);
-            (path.clone(), written.flat_map(|span| text.ops(*span)).collect())
-        });
+        let texts = snapshot.texts.iter().map(|(path, text)| (path.clone(), text.all_ops().collect()));
         let texts: Vec<(Path, Ops<'_>)> = texts.collect();
         check(&start, &mut Ancestry::default(), &ordered, &parents, &texts)
     }

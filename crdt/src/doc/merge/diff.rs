@@ -18,7 +18,7 @@ use crate::dots::DotStore;
 impl Doc {
     /// Implements [`Replicated::delta_between`].
     pub(in crate::doc) fn delta_or_snapshot(&self, since: &VersionVector, until: &VersionVector) -> Delta {
-        let until = if std::ptr::eq(until, self.version()) {
+        let until = if std::ptr::eq(until, self.version()) || self.version().covers(until) {
             Cow::Borrowed(until)
         } else {
             Cow::Owned(until.meet(self.version()))
@@ -31,7 +31,7 @@ impl Doc {
     pub(in crate::doc) fn encode_delta(&self, since: &VersionVector, until: &VersionVector) -> Delta {
         let spans: Vec<Span> = until.since(since).collect();
         let state = self.state_delta(&spans, until, since);
-        let texts: Vec<_> = self.texts.iter().filter(|(_, text)| text.touches(&spans)).collect();
+        let texts = self.texts.touched_by(&spans);
         let parents = self.graph.parents_in(&spans);
         encode(spans, &parents, &state, &texts)
     }

@@ -51,8 +51,7 @@ impl Doc {
             return None;
         }
         let event = [Span::from(last)];
-        let mut lists = self.texts.iter().filter(|(path, _)| path.is_list());
-        let (_, order) = lists.find(|(_, order)| order.touches(&event))?;
+        let (_, order) = self.texts.touched_by(&event).into_iter().find(|(path, _)| path.is_list())?;
         let mut end = seq;
         for (at, op) in order.ops(Span { replica, after: seq, to: there }) {
             if at.seq != end + 1 || op.inserted(at).is_some() {

@@ -7,6 +7,7 @@ use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::delta::{ApplyError, Delta, Replicated};
 use crate::text::{Op, Text};
 
+use super::run_index::RunIndex;
 use crate::doc::Doc;
 use crate::doc::encoding::delta::{Body, deletes, in_order};
 use crate::doc::path::Path;
@@ -62,6 +63,7 @@ impl Doc {
         // For events that are here already, an operation no longer says what it was, so its new part is checked on
         // its own.
         let is_new = |span: &Span| self.version().get(span.replica) <= span.after;
+        let runs = RunIndex::new(ordered, body.texts.len());
         for (path, ops) in &body.texts {
             // A single operation in one piece, such as a keystroke, is checked when it is applied.
             if body.is_one_op() && ordered.len() == 1 && self.texts.contains(path) {
@@ -77,7 +79,7 @@ impl Doc {
                 continue;
             }
             let mut come = gone;
-            in_order(ordered, ops).try_for_each(|(at, op)| {
+            in_order(&runs.of(ops), ops).try_for_each(|(at, op)| {
                 let is_known = op.all_references(|span| Text::has_all(text, span, &come));
                 if let Some(span) = op.inserted(at) {
                     come.insert_span(span);

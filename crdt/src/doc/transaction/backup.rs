@@ -98,7 +98,7 @@ impl Backup {
     pub(super) fn rebuild(&mut self, doc: &Doc) -> Doc {
         let spans: Vec<Span> = self.version.since(self.base.version()).collect();
         if !spans.is_empty() {
-            let texts: Vec<_> = doc.texts.iter().filter(|(_, text)| text.touches(&spans)).collect();
+            let texts = doc.texts.touched_by(&spans);
             let parents = doc.graph.parents_in(&spans);
             let delta = encode(spans, &parents, &std::mem::take(&mut self.changes), &texts);
             let applied = self.base.apply_stored(&delta);

@@ -123,7 +123,8 @@ impl Edits {
     }
 }
 
-fn put(bytes: &mut Vec<u8>, mut n: u64) {
+/// Appends a variable-length integer.
+pub(in crate::text) fn put(bytes: &mut Vec<u8>, mut n: u64) {
     while n >= 0x80 {
         bytes.push(n as u8 | 0x80);
         n >>= 7;
@@ -131,7 +132,8 @@ fn put(bytes: &mut Vec<u8>, mut n: u64) {
     bytes.push(n as u8);
 }
 
-fn take(bytes: &mut &[u8]) -> Option<u64> {
+/// Reads what [`put`] wrote; `None` at the end.
+pub(in crate::text) fn take(bytes: &mut &[u8]) -> Option<u64> {
     let (mut n, mut shift) = (0, 0);
     loop {
         let (byte, rest) = bytes.split_first()?;

@@ -5,11 +5,12 @@
 //! insertion whose neighbours are adjacent at that time. The columns contain no text. The file stores the
 //! visible text and the deleted text separately, both in text order.
 
-use crate::clock::id::{Dot, ReplicaId};
+use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::graph::LinearOrder;
 
 use super::replay::Replay;
+use crate::text::compact::appended::{Appended, Ids};
 use crate::text::core::Core;
 use crate::text::oplog::OpKind;
 use crate::text::oplog::op::Op;
@@ -30,12 +31,18 @@ const NO_RIGHT: u8 = 32;
 
 /// The operations, column by column.
 #[derive(Debug, Default)]
-struct Columns {
+struct Columns<'a> {
     flags: Vec<u8>,
     gaps: Writer,
     lens: Writer,
     places: Writer,
-    ids: Writer,
+    /// Most texts need no ids, and setting up this writer takes time for each of the `replicas`.
+    ids: Option<Writer>,
+    replicas: &'a [ReplicaId],
+    /// The position at which the last operation ended.
+    at: usize,
+    /// How many of all events have been passed.
+    done: u64,
 }
 
 /// The operations of a text, and its deleted text.
@@ -44,84 +51,167 @@ pub(in crate::text) fn encode(
     linear_order: &LinearOrder,
     replicas: &[ReplicaId],
 ) -> (Vec<u8>, String) {
-    let linear_order = linear_order.with(core.events());
-    let mut writer =
-        Encoder { columns: Columns::new(replicas), replay: Replay::new(core, &linear_order), at: 0 };
-    let mut done = 0;
-    for (before, span) in linear_order {
+    let turns = linear_order.with(core.events());
+    let (mut columns, mut replay) = (Columns { replicas, ..Columns::default() }, Replay::new(core, &turns));
+    for (before, span) in turns {
         for (at, op) in core.ops(span) {
-            let start = before + at.seq - span.after - 1;
-            writer.op(at, op, start - done);
-            done = start + op.len();
+            columns.push(before + at.seq - span.after - 1, &op, replay.place(&op));
+            replay.apply(at, &op);
         }
     }
     let mut deleted = String::new();
     for stretch in core.sequence.stretches().filter(|stretch| stretch.deleted) {
         core.log.read(stretch.first, stretch.len, &mut deleted);
     }
-    (writer.columns.finish(), deleted)
+    (columns.finish(), deleted)
 }
 
-impl Columns {
-    fn new(replicas: &[ReplicaId]) -> Columns {
-        Columns { ids: Writer::with_table(replicas.iter().copied()).in_compact(), ..Columns::default() }
-    }
-
-    fn finish(self) -> Vec<u8> {
-        let mut w = Writer::new();
-        w.bytes(&self.flags);
-        for column in [self.gaps, self.lens, self.places, self.ids] {
-            w.bytes(&column.into_body());
+/// Like [`encode`], but needs no replay. Returns `None` if an insertion comes before its left neighbour in the
+/// linear order, which only forged dependencies can cause.
+pub(in crate::text) fn encode_appended(text: &Appended, linear_order: &LinearOrder) -> Option<Vec<u8>> {
+    let (mut columns, mut last) = (Columns::default(), None);
+    for (before, span) in linear_order.with(text.spans()) {
+        for (at, op) in text.ops(span) {
+            if !matches!(op, Op::Insert { left, .. } if left == last) {
+                return None;
+            }
+            columns.push(before + at.seq - span.after - 1, &op, Some(columns.at));
+            last = Some(Dot::new(at.replica, at.seq + op.len() - 1));
         }
-        w.into_body()
     }
+    Some(columns.finish())
 }
 
-struct Encoder<'a> {
-    columns: Columns,
-    replay: Replay<'a>,
-    /// Where the last operation ended.
-    at: usize,
-}
-
-impl Encoder<'_> {
-    fn op(&mut self, at: Dot, op: Op<'_>, gap: u64) {
-        let place = self.replay.place(&op);
-        let (kind, end) = match op {
+impl Columns<'_> {
+    /// Adds an operation that has `start` events before it. It is written by its ids if it has no `place`.
+    #[inline]
+    fn push(&mut self, start: u64, op: &Op<'_>, place: Option<usize>) {
+        let (kind, end) = match *op {
             Op::Insert { len, .. } => (0, place.map(|place| (place, place + len as usize))),
             Op::Delete { back: false, .. } => (DELETE, place.map(|place| (place, place))),
             Op::Delete { back: true, len, .. } => {
                 (DELETE | BACK, place.map(|place| (place + len as usize, place)))
             }
         };
+        let gap = start - self.done;
         let mut flags = kind | if gap > 0 { GAP } else { 0 };
         if gap > 0 {
-            self.columns.gaps.u64(gap);
+            self.gaps.u64(gap);
         }
-        self.columns.lens.u64(op.len() - 1);
+        self.lens.u64(op.len() - 1);
         match end {
             Some((start, end)) => {
-                self.columns.places.i64(start as i64 - self.at as i64);
+                self.places.i64(start as i64 - self.at as i64);
                 self.at = end;
             }
-            None => flags |= self.ids(&op),
+            None => flags |= self.push_ids(op),
         }
-        self.columns.flags.push(flags);
-        self.replay.apply(at, &op);
+        self.flags.push(flags);
+        self.done = start + op.len();
     }
 
-    fn ids(&mut self, op: &Op<'_>) -> u8 {
+    fn push_ids(&mut self, op: &Op<'_>) -> u8 {
+        let ids =
+            self.ids.get_or_insert_with(|| Writer::with_table(self.replicas.iter().copied()).in_compact());
         match op {
             Op::Insert { left, right, .. } => {
-                left.iter().chain(right).for_each(|dot| self.columns.ids.dot(*dot));
+                left.iter().chain(right).for_each(|dot| ids.dot(*dot));
                 BY_ID | if left.is_none() { NO_LEFT } else { 0 } | if right.is_none() { NO_RIGHT } else { 0 }
             }
             Op::Delete { target, .. } => {
-                self.columns.ids.dot(*target);
+                ids.dot(*target);
                 BY_ID
             }
         }
     }
+
+    fn finish(self) -> Vec<u8> {
+        let columns = [self.gaps, self.lens, self.places, self.ids.unwrap_or_default()];
+        let mut w =
+            Writer::with_capacity(self.flags.len() + columns.iter().map(Writer::len).sum::<usize>() + 16);
+        w.bytes(&self.flags);
+        for column in columns {
+            w.bytes(&column.into_body());
+        }
+        w.into_body()
+    }
+}
+
+/// The columns of a text in a file.
+struct Stored<'a> {
+    flags: &'a [u8],
+    events: Events<'a>,
+    places: &'a [u8],
+    ids: &'a [u8],
+}
+
+impl<'a> Stored<'a> {
+    fn read(bytes: &'a [u8], linear_order: &'a LinearOrder) -> Result<Stored<'a>, DecodeError> {
+        let mut r = Reader::new(bytes, &[]);
+        let [flags, gaps, lens, places, ids] = [r.bytes()?, r.bytes()?, r.bytes()?, r.bytes()?, r.bytes()?];
+        r.end()?;
+        let events =
+            Events { linear_order, done: 0, gaps: Reader::new(gaps, &[]), lens: Reader::new(lens, &[]) };
+        Ok(Stored { flags, events, places, ids })
+    }
+}
+
+/// Reads which events each operation has.
+struct Events<'a> {
+    linear_order: &'a LinearOrder,
+    /// How many of all events have been passed.
+    done: u64,
+    gaps: Reader<'a>,
+    lens: Reader<'a>,
+}
+
+impl Events<'_> {
+    /// The first event and the length of the next operation, which has these flags.
+    #[inline]
+    fn next(&mut self, flags: u8) -> Result<(Dot, u64), DecodeError> {
+        let gap = if flags & GAP != 0 { self.gaps.u64()? } else { 0 };
+        let len = self.lens.u64()?.saturating_add(1);
+        let start = self.done.saturating_add(gap);
+        let at = self.linear_order.event(start).filter(|(_, most)| len <= *most);
+        let (at, _) = at.ok_or_else(|| self.lens.invalid("an operation extends past its run of events"))?;
+        self.done = start + len;
+        Ok((at, len))
+    }
+
+    fn end(&self) -> Result<(), DecodeError> {
+        self.gaps.end().and(self.lens.end())
+    }
+}
+
+/// The events of each operation that [`encode`] wrote.
+pub(in crate::text) fn events(bytes: &[u8], linear_order: &LinearOrder) -> Result<Vec<Span>, DecodeError> {
+    let Stored { flags, mut events, .. } = Stored::read(bytes, linear_order)?;
+    let span = |(at, len): (Dot, u64)| Span { replica: at.replica, after: at.seq - 1, to: at.seq - 1 + len };
+    flags.iter().map(|flags| events.next(*flags).map(span)).collect()
+}
+
+/// Like [`decode`] for a text without deleted characters, but returns `None` unless it is valid and fits the
+/// representation [`Appended`].
+pub(in crate::text) fn decode_appended(
+    bytes: &[u8],
+    visible: &str,
+    linear_order: &LinearOrder,
+) -> Option<Appended> {
+    let Stored { flags, mut events, places, ids } = Stored::read(bytes, linear_order).ok()?;
+    let only_appends = flags.iter().all(|flags| flags & !GAP == 0)
+        && places.len() == flags.len()
+        && places.iter().all(|distance| *distance == 0)
+        && ids.is_empty();
+    if !only_appends || visible.is_empty() || !Appended::can_hold(visible) {
+        return None;
+    }
+    let (mut ids, mut left) = (Ids::default(), visible.chars().count() as u64);
+    for flags in flags {
+        let (at, len) = events.next(*flags).ok()?;
+        left = left.checked_sub(len)?;
+        ids.push(at, len as u32);
+    }
+    (left == 0 && events.end().is_ok()).then(|| Appended::new(visible, ids))
 }
 
 /// Reads what [`encode`] wrote: replays the operations, and then fills in the text. Names are in the brief form,
@@ -134,20 +224,16 @@ pub(in crate::text) fn decode(
     linear_order: &LinearOrder,
     replicas: &[ReplicaId],
 ) -> Result<Core, DecodeError> {
-    let mut r = Reader::new(bytes, replicas);
-    let flags = r.bytes()?;
-    let [gaps, lens, places, ids] = [r.bytes()?, r.bytes()?, r.bytes()?, r.bytes()?];
-    r.end()?;
-    let [gaps, lens, places, ids] = [gaps, lens, places, ids].map(|bytes| Reader::new(bytes, replicas));
+    let Stored { flags, events, places, ids } = Stored::read(bytes, linear_order)?;
+    let [places, ids] = [places, ids].map(|bytes| Reader::new(bytes, replicas));
     let ids = if compact_ids { ids.in_compact() } else { ids };
     let chars = Extent::of(visible).chars() + Extent::of(deleted).chars();
-    let mut decoder =
-        Decoder { core: Core::blank(), linear_order, done: 0, gaps, lens, places, ids, at: 0, left: chars };
+    let mut decoder = Decoder { core: Core::blank(), events, places, ids, at: 0, left: chars };
     flags.iter().try_for_each(|flags| decoder.op(*flags))?;
-    [decoder.gaps, decoder.lens, decoder.places, decoder.ids].iter().try_for_each(Reader::end)?;
+    decoder.events.end().and(decoder.places.end()).and(decoder.ids.end())?;
     let mut core = decoder.core;
     if decoder.left > 0 || core.sequence.total().chars() != Extent::of(visible).chars() {
-        return Err(r.invalid("the text does not match its history"));
+        return Err(decoder.places.invalid("the text does not match its history"));
     }
     let deleted = deleted_pieces(&core, deleted);
     core.fill(visible, deleted);
@@ -156,11 +242,7 @@ pub(in crate::text) fn decode(
 
 struct Decoder<'a> {
     core: Core,
-    linear_order: &'a LinearOrder,
-    /// How many of all events have been passed.
-    done: u64,
-    gaps: Reader<'a>,
-    lens: Reader<'a>,
+    events: Events<'a>,
     places: Reader<'a>,
     ids: Reader<'a>,
     at: usize,
@@ -170,12 +252,7 @@ struct Decoder<'a> {
 
 impl Decoder<'_> {
     fn op(&mut self, flags: u8) -> Result<(), DecodeError> {
-        let gap = if flags & GAP != 0 { self.gaps.u64()? } else { 0 };
-        let len = self.lens.u64()?.saturating_add(1);
-        let start = self.done.saturating_add(gap);
-        let at = self.linear_order.event(start).filter(|(_, most)| len <= *most);
-        let (at, _) = at.ok_or_else(|| self.lens.invalid("an operation extends past its run of events"))?;
-        self.done = start + len;
+        let (at, len) = self.events.next(flags)?;
         let id = self.core.id(at);
         match flags & !GAP {
             0 => self.insert_at(id, len),
@@ -195,8 +272,8 @@ impl Decoder<'_> {
     /// Takes this many characters for an insertion.
     fn take(&mut self, len: u64) -> Result<usize, DecodeError> {
         let taken = usize::try_from(len).ok().filter(|len| *len <= self.left);
-        let taken =
-            taken.ok_or_else(|| self.lens.invalid("the history inserts more characters than are stored"))?;
+        let taken = taken
+            .ok_or_else(|| self.events.lens.invalid("the history inserts more characters than are stored"))?;
         self.left -= taken;
         Ok(taken)
     }
@@ -235,7 +312,7 @@ impl Decoder<'_> {
 
     fn check_targets(&self, first: Id, len: u64) -> Result<(), DecodeError> {
         let here = self.core.contains_all(first, len);
-        if here { Ok(()) } else { Err(self.lens.invalid("a deletion refers to an unknown character")) }
+        if here { Ok(()) } else { Err(self.events.lens.invalid("a deletion refers to an unknown character")) }
     }
 
     fn by_id(&mut self, at: Dot, len: u64, kind: u8) -> Result<(), DecodeError> {

@@ -3,12 +3,16 @@
 //! Merging never reads the value of a deleted character, so an erased text still merges with every replica.
 //! The value is overwritten with [`ERASED`], which needs no new encoding.
 
+use std::borrow::Cow;
+
 use crate::clock::context::DotRanges;
 use crate::clock::id::{Dot, Span};
 use crate::clock::version::VersionVector;
 use crate::text::Text;
+use crate::text::compact::Compact;
 use crate::text::core::Core;
 use crate::text::oplog::op::Op;
+use crate::text::representation::Representation;
 use crate::text::rope::metrics::byte_of_char;
 
 /// The value of an erased character: U+001A SUBSTITUTE, which takes one byte.
@@ -17,11 +21,17 @@ pub(in crate::text) const ERASED: char = '\u{1a}';
 impl Text {
     /// Erases the characters that events in `before` deleted. Returns how many were not erased yet.
     pub(crate) fn erase_deleted(&mut self, before: &VersionVector) -> u64 {
-        let deleted = self.core().deleted_before(before);
-        if deleted.is_empty() {
+        if let Some(Compact::Appended(_)) = self.compact() {
             return 0;
         }
-        let (inserted, count) = self.core().inserted_without(&deleted);
+        let (inserted, count) = {
+            let core = if self.compact().is_some() { self.settled() } else { Cow::Borrowed(self.core()) };
+            let deleted = core.deleted_before(before);
+            if deleted.is_empty() {
+                return 0;
+            }
+            core.inserted_without(&deleted)
+        };
         if count > 0 {
             let (core, pending) = self.edit();
             pending.settle(core);
@@ -32,9 +42,9 @@ impl Text {
 
     /// Whether any character is erased. A text that is not fully decoded counts as having none.
     pub(crate) fn has_erased(&self) -> bool {
-        let core = &self.materialized().core;
-        let has_deletions = core.all_ops().any(|(_, op)| op.targets().is_some());
-        has_deletions && core.all_ops().any(|(_, op)| inserts_erased(&op))
+        matches!(self.0, Representation::Materialized(_) | Representation::Packed(_))
+            && self.all_ops().any(|(_, op)| op.targets().is_some())
+            && self.all_ops().any(|(_, op)| inserts_erased(&op))
     }
 
     /// If `spans` insert erased characters, returns the last event of each deletion of any erased character.
@@ -46,10 +56,10 @@ impl Text {
         if !self.touches(spans) {
             return Vec::new();
         }
-        let core = self.core();
-        if !spans.iter().flat_map(|span| core.ops(*span)).any(|(_, op)| inserts_erased(&op)) {
+        if !spans.iter().flat_map(|span| self.ops(*span)).any(|(_, op)| inserts_erased(&op)) {
             return Vec::new();
         }
+        let core = self.core();
         let erased = core.erased();
         let deletes_erased =
             |op: &Op<'_>| op.targets().is_some_and(|span| erased.parts(span).next().is_some());

@@ -64,7 +64,7 @@ impl Forgotten {
         horizon.is_some_and(|horizon| horizon.apart.binary_search(&id.seq).is_err())
     }
 
-    fn set(&mut self, replica: u32, to: u64) {
+    pub(in crate::text) fn set(&mut self, replica: u32, to: u64) {
         let replica = replica as usize;
         if replica >= self.by_replica.len() {
             self.by_replica.resize_with(replica + 1, ReplicaHorizon::default);
@@ -250,16 +250,13 @@ pub(in crate::text) fn decode(
     replicas: &[ReplicaId],
 ) -> Result<Core, DecodeError> {
     let mut core = Core::default();
-    for span in spans {
-        let replica = core.replicas.intern(span.replica);
-        core.forgotten.set(replica, span.after);
-    }
     let mut r = Reader::new(ops, replicas);
     let ops = op::decode(&remembered(spans), &mut r)?;
     r.end()?;
     let inserted = take_ops(&mut core, &ops);
     let mut r = Reader::new(places, &[]);
-    let pieces = if in_runs { runs::decode(spans, &mut r)? } else { decode_pieces(spans, &mut r)? };
+    let mut pieces = if in_runs { runs::decode(spans, &mut r)? } else { decode_pieces(spans, &mut r)? };
+    number_authors(&mut core, &mut pieces, spans);
     check(&core, &pieces, visible, inserted).map_err(|what| r.invalid(what))?;
     core.forgotten.expired = tombstones::decode(&core, &pieces, &mut r)?;
     core.rebuild(&pieces, visible);
@@ -270,6 +267,33 @@ pub(in crate::text) fn decode(
         return Err(r.invalid("a text edit refers to an unknown character"));
     }
     Ok(core)
+}
+
+/// The events of each operation in the second part of what [`encode`] wrote.
+pub(in crate::text) fn events(
+    ops: &[u8],
+    spans: &[Span],
+    replicas: &[ReplicaId],
+) -> Result<Vec<Span>, DecodeError> {
+    let ops = op::decode(&remembered(spans), &mut Reader::new(ops, replicas))?;
+    Ok(ops.iter().map(|(at, op)| op.events(*at)).collect())
+}
+
+/// Converts the pieces from the file's numbers for replicas to those of the text, and sets the horizon. The text
+/// lists only its own authors, as the document may have far more.
+fn number_authors(core: &mut Core, pieces: &mut [Piece], spans: &[Span]) {
+    for piece in pieces {
+        piece.first.replica = core.replicas.intern(spans[piece.first.replica as usize].replica);
+    }
+    // With one garbage-collected replica, the text knows that the history of its document is incomplete.
+    if let Some(span) = spans.iter().find(|span| span.after > 0) {
+        core.replicas.intern(span.replica);
+    }
+    for (number, replica) in core.replicas.iter() {
+        if let Ok(at) = spans.binary_search_by_key(&replica, |span| span.replica) {
+            core.forgotten.set(number, spans[at].after);
+        }
+    }
 }
 
 /// Adds operations to the log; returns how many characters they inserted.

@@ -19,9 +19,11 @@ use crate::codec::{DecodeError, Reader, Writer};
 
 use super::history::{self, Piece};
 use crate::text::Text;
+use crate::text::compact::Compact;
 use crate::text::core::Core;
 use crate::text::encoding::runs::{BitRunReader, BitRuns};
 use crate::text::oplog::op::Op;
+use crate::text::representation::Representation;
 use crate::text::rope::view::Pieces;
 use crate::text::sequence::Stretch;
 use crate::text::sequence::chunk::Id;
@@ -30,19 +32,34 @@ impl Text {
     /// The tombstones that may now expire. Scans all runs and the remaining operations. Empty for a text that
     /// has not been edited or collected since it was loaded.
     pub(crate) fn expirable(&self) -> DotRanges {
-        let core = &self.materialized().core;
-        core.deleted_for_good().without(&core.forgotten.expired)
+        let expirable = |core: &Core| core.deleted_for_good().without(&core.forgotten.expired);
+        match &self.0 {
+            Representation::Materialized(materialized) => expirable(&materialized.core),
+            Representation::Packed(packed) if packed.pieces().any(|piece| piece.deleted) => {
+                expirable(&packed.to_core())
+            }
+            _ => DotRanges::new(),
+        }
     }
 
     /// Whether a character is a tombstone that is still kept, although its expiry event has been
     /// garbage-collected.
     pub(crate) fn is_expired(&self, dot: Dot) -> bool {
-        self.core().forgotten.expired.contains(dot)
+        match self.compact() {
+            Some(Compact::Appended(_)) => false,
+            Some(Compact::Packed(packed)) => packed.expired().collect::<DotRanges>().contains(dot),
+            None => self.core().forgotten.expired.contains(dot),
+        }
     }
 
     /// Whether there is any tombstone for which [`is_expired`](Self::is_expired) holds.
     pub(crate) fn has_expired(&self) -> bool {
-        !self.core().forgotten.expired.is_empty()
+        let text = self.decoded();
+        match text.compact() {
+            Some(Compact::Appended(_)) => false,
+            Some(Compact::Packed(packed)) => packed.expired().next().is_some(),
+            None => !text.core().forgotten.expired.is_empty(),
+        }
     }
 
     /// The last character that the author of a dropped one inserted before it and that is still here: usually where

@@ -98,7 +98,25 @@ const BACK: u8 = 2;
 /// A deletion of one character; otherwise the length follows.
 const ONE: u8 = 4;
 
-pub(in crate::text) fn encode(at: Dot, op: &Op<'_>, w: &mut Writer) {
+/// Writes what [`decode`] reads. `ops` returns the operations among the events of a span.
+#[inline]
+pub(in crate::text) fn encode_all<'a, I: Iterator<Item = (Dot, Op<'a>)>>(
+    spans: &[Span],
+    ops: impl Fn(Span) -> I,
+    w: &mut Writer,
+) {
+    for span in spans {
+        w.u64(ops(*span).count() as u64);
+        let mut end = span.after;
+        for (at, op) in ops(*span) {
+            w.u64(at.seq - end - 1);
+            encode(at, &op, w);
+            end = at.seq + op.len() - 1;
+        }
+    }
+}
+
+fn encode(at: Dot, op: &Op<'_>, w: &mut Writer) {
     match op {
         Op::Insert { left, right, text, .. } => {
             let previous = Dot::new(at.replica, at.seq.saturating_sub(1));

@@ -10,6 +10,7 @@ use crate::text::sequence::chunk::Id;
 #[derive(Clone, Debug, Default)]
 pub(in crate::text) struct ReplicaTable {
     replicas: Vec<ReplicaId>,
+    /// The numbers of all but the first four, which are found by a scan.
     numbers: BTreeMap<ReplicaId, u32>,
 }
 
@@ -27,6 +28,10 @@ impl ReplicaTable {
             return n as u32;
         }
         let next = self.replicas.len() as u32;
+        if next < 4 {
+            self.replicas.push(replica);
+            return next;
+        }
         *self.numbers.entry(replica).or_insert_with(|| {
             self.replicas.push(replica);
             next

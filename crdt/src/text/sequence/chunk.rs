@@ -61,7 +61,7 @@ pub(in crate::text) const MAX_BYTES: usize = small(1536, 24);
 
 /// Chooses a size limit: `limit` normally, and `in_tests` with the `small-blocks` feature. Tests enable that
 /// feature so that their short texts still span many chunks.
-pub(in crate::text) const fn small(limit: usize, in_tests: usize) -> usize {
+pub(crate) const fn small(limit: usize, in_tests: usize) -> usize {
     if cfg!(all(debug_assertions, feature = "small-blocks")) { in_tests } else { limit }
 }
 

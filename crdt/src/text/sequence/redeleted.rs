@@ -124,7 +124,8 @@ mod tests {
     /// thousand runs as many times, which took minutes.
     #[test]
     fn what_is_deleted_again_is_passed_at_once() {
-        for ((name, few), (_, many)) in costs(40).into_iter().zip(costs(160)) {
+        // A text with fewer operations would be packed, which drops its count of steps.
+        for ((name, few), (_, many)) in costs(66).into_iter().zip(costs(264)) {
             // With quadratic costs it would be sixteen times as many.
             assert!(0 < few && many < 7 * few, "{name}: {few} steps, and for four times as many {many}");
         }

@@ -13,6 +13,9 @@ use crate::text::Text;
 impl Text {
     /// Which of two characters comes first, deleted or not; `None` if one is not in this text. `O(log n)`.
     pub(crate) fn order(&self, a: Dot, b: Dot) -> Option<Ordering> {
+        if let Some(compact) = self.compact() {
+            return Some(compact.locate(a)?.rank.cmp(&compact.locate(b)?.rank));
+        }
         // Deleted characters come before the visible character at their position.
         let by_position = self.place_of(a)?.cmp(&self.place_of(b)?);
         if by_position.is_ne() {
@@ -25,6 +28,11 @@ impl Text {
     /// Characters in order, deleted or not, each with the number of visible ones before it, and whether it is
     /// visible; those that are not in this text are left out. `O(log n)` for each, plus sorting.
     pub(crate) fn in_order(&self, dots: impl Iterator<Item = Dot>) -> Vec<(Dot, usize, bool)> {
+        if let Some(compact) = self.compact() {
+            let mut all: Vec<_> = dots.filter_map(|dot| Some((dot, compact.locate(dot)?))).collect();
+            all.sort_unstable_by_key(|(_, found)| found.rank);
+            return all.into_iter().map(|(dot, found)| (dot, found.pos, found.is_visible)).collect();
+        }
         let core = self.core();
         let place = |dot: Dot| {
             let (at, found) = (self.place_of(dot)?, core.sequence.find(core.replicas.id(dot)?));

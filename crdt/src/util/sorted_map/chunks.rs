@@ -87,12 +87,6 @@ impl<K: Ord + Clone, V> Chunks<K, V> {
         chunk.keys.get(at).zip(chunk.values.get(at))
     }
 
-    #[cfg(feature = "doc")]
-    pub(super) fn entry_mut(&mut self, chunk: usize, at: usize) -> (&K, &mut V) {
-        let chunk = &mut self.chunks[chunk];
-        (&chunk.keys[at], &mut chunk.values[at])
-    }
-
     /// Returns the chunk in which a key is or belongs, and the result of searching that chunk.
     pub(super) fn find<Q: Ord + ?Sized>(&self, key: &Q) -> (usize, Result<usize, usize>)
     where

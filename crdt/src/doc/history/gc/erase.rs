@@ -60,7 +60,9 @@ impl Doc {
             return;
         }
         let mut latest = VersionVector::new();
-        for deletion in self.texts.iter().flat_map(|(_, text)| text.erasures_needed_by(spans)) {
+        for deletion in
+            self.texts.touched_by(spans).into_iter().flat_map(|(_, text)| text.erasures_needed_by(spans))
+        {
             if !since.contains(deletion) && !until.contains(deletion) {
                 latest.advance(deletion.replica, deletion.seq);
             }
