@@ -21,7 +21,7 @@ use tree::{Iter, Tree};
 /// A version with more entries than this is a tree.
 const MAX_LIST: usize = 128;
 /// A version with at most this many entries is short enough without its heads.
-const MAX_WITHOUT_HEADS: usize = 4;
+pub(crate) const MAX_WITHOUT_HEADS: usize = 4;
 
 /// A version vector: for each replica, the sequence number of the latest event seen. All earlier events of
 /// that replica have been seen too.

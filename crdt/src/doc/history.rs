@@ -22,7 +22,7 @@ use std::ops::Deref;
 
 use crate::clock::context::DotRanges;
 use crate::clock::id::{ReplicaId, Span};
-use crate::clock::version::VersionVector;
+use crate::clock::version::{MAX_WITHOUT_HEADS, VersionVector};
 use crate::delta::{Delta, Replicated};
 
 use super::merge::validate::Source;
@@ -188,6 +188,7 @@ impl Doc {
     /// # Errors
     /// See [`HistoryError`].
     pub fn at(&self, version: &VersionVector) -> Result<Past, HistoryError> {
+        let version = &self.completed(version);
         let history = self.history_at(version)?;
         if version == self.version() {
             return Ok(Past(self.fork(ReplicaId::MIN)));
@@ -210,11 +211,23 @@ impl Doc {
     /// # Errors
     /// See [`HistoryError`].
     pub fn diff(&self, from: &VersionVector, to: &VersionVector) -> Result<Vec<Patch>, HistoryError> {
+        let (from, to) = (&self.completed(from), &self.completed(to));
         if !to.covers(from) {
             return Err(HistoryError::NotBefore);
         }
         self.history_at(from)?;
         self.patches_between(self.history_at(to)?, [from, to])
+    }
+
+    /// The whole version, if `version` has only its [heads](VersionVector::heads), as that of a token may.
+    fn completed(&self, version: &VersionVector) -> VersionVector {
+        let may_be_heads = version.len() <= MAX_WITHOUT_HEADS && self.version().len() > MAX_WITHOUT_HEADS;
+        let whole =
+            (may_be_heads && self.version().covers(version)).then(|| self.graph.with_ancestors(version));
+        let is_shortened = |whole: &VersionVector| whole.len() > MAX_WITHOUT_HEADS;
+        // The horizon counts as an ancestor of every event, which is wrong for the events below it.
+        let is_above_horizon = version.since(self.forgotten()).next().is_some();
+        whole.filter(|whole| is_above_horizon && is_shortened(whole)).unwrap_or_else(|| version.clone())
     }
 
     /// The history, unless it is clear without a replay that it does not have `version`.

@@ -37,6 +37,12 @@ impl EventGraph {
         Some(self.version.since(&seen).collect())
     }
 
+    /// The version that consists of these events and all that they depend on.
+    pub(crate) fn with_ancestors(&self, heads: &VersionVector) -> VersionVector {
+        let pasts = heads.iter().map(|(replica, seq)| self.past(Dot::new(replica, seq), None));
+        pasts.fold(VersionVector::new(), |all, past| all.merged(past.base).merged(&past.reached))
+    }
+
     /// Searches for the ancestors of `event`, nearest first, until all are found or `wanted` is.
     fn past(&self, event: Dot, wanted: Option<Dot>) -> Past<'_> {
         let mut past = Past { base: self.forgotten(), reached: VersionVector::new() };

@@ -132,3 +132,19 @@ fn a_version_is_shown_though_some_came_twice() {
     b.apply(&a.delta_since(&Default::default())).unwrap();
     assert_eq!(b.at(&then).unwrap().get("/x"), Some(1.into()));
 }
+
+#[test]
+fn the_heads_of_a_long_version_stand_for_it() {
+    let mut doc = Doc::new(id(1));
+    doc.keep_history();
+    let mut versions = Vec::new();
+    for writer in 1..=40 {
+        doc.set_author(id(writer));
+        doc.transact(0, |tx| tx.put("n", i64::try_from(writer).unwrap()));
+        versions.push(doc.version().clone().with_heads(doc.graph().heads()));
+    }
+    let (early, late) = (&versions[9], &versions[37]);
+    assert_eq!((early.heads().len(), late.heads().len()), (1, 1));
+    assert_eq!(doc.at(&early.heads()).unwrap().version(), early);
+    assert_eq!(doc.diff(&early.heads(), &late.heads()).unwrap(), doc.diff(early, late).unwrap());
+}

@@ -21,7 +21,7 @@ use thiserror::Error;
 /// assert_eq!(token.to_string().parse(), Ok(token));
 /// assert!("7:3".parse::<Token>().is_err());
 /// ```
-#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Token(VersionVector);
 
 /// The text is not a valid version [`Token`].
@@ -31,8 +31,8 @@ pub struct Token(VersionVector);
 pub struct BadToken;
 
 impl Token {
-    /// The version to wait for. It may consist of just the [heads](VersionVector::heads) of the version that
-    /// the token was made from.
+    /// The version to wait for. The text of a token has only the [heads](VersionVector::heads) of a long
+    /// version, and so does a token that was parsed from it.
     pub fn version(&self) -> &VersionVector {
         &self.0
     }
@@ -40,19 +40,28 @@ impl Token {
 
 impl From<VersionVector> for Token {
     fn from(version: VersionVector) -> Self {
-        Token(version.heads())
+        Token(version)
     }
 }
 
 impl From<&VersionVector> for Token {
     fn from(version: &VersionVector) -> Self {
-        Token(version.heads())
+        Token(version.clone())
     }
 }
 
+/// Tokens are equal if their texts are.
+impl PartialEq for Token {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.heads() == other.0.heads()
+    }
+}
+
+impl Eq for Token {}
+
 impl fmt::Display for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (n, (replica, seq)) in self.0.iter().enumerate() {
+        for (n, (replica, seq)) in self.0.heads().iter().enumerate() {
             let comma = if n == 0 { "" } else { "," };
             write!(f, "{comma}{replica}:{seq}")?;
         }
