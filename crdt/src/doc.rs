@@ -369,12 +369,30 @@ impl Doc {
         self.observers.subscribe(Box::new(listener))
     }
 
+    /// Makes the patches for a set of more than 64 members describe only what changed, as [`Patch::List`] splices
+    /// of its sorted members. By default, a [`Patch::Value`] has the whole set, which takes time for each member.
+    /// A change that replaces all members is still reported whole.
+    ///
+    /// ```
+    /// use crdt::doc::Patch;
+    /// # use crdt::{Doc, ReplicaId};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| (0..100).for_each(|n| tx.set("ids").insert(n)));
+    /// doc.report_sets_as_splices();
+    /// let _subscription = doc.subscribe(|change| assert!(matches!(change.patches[..], [Patch::List { index: 100, .. }])));
+    /// doc.transact(1, |tx| tx.set("ids").insert(500));
+    /// ```
+    pub fn report_sets_as_splices(&mut self) {
+        self.observers.report_sets_as_splices();
+    }
+
     /// Reports a finished transaction or merge to the observers.
     fn notify(&mut self, origin: Origin, recorder: &Recorder) {
         if !self.observers.wants_change(&origin) {
             return;
         }
-        let patches = recorder.patches(self);
+        let mut sets = self.observers.take_sets();
+        let patches = recorder.patches(self, &mut sets);
         let contested = self.contested_in(recorder);
         let (conflicts, unsettled) = self.new_conflicts(recorder, &contested);
         self.observers.settle_contested(&contested, unsettled);
@@ -383,7 +401,7 @@ impl Doc {
             _ => vec![self.author],
         };
         authors.dedup();
-        self.observers.publish(Change { origin, authors, patches, conflicts });
+        self.observers.publish(Change { origin, authors, patches, conflicts }, sets);
     }
 
     /// The id of the `n`-th next local event. For 0, it is the id of the latest one.

@@ -29,7 +29,10 @@ impl Session {
     pub(super) fn new(mut local: Doc, size: usize) -> Self {
         local.set_author(replica(1 << 24));
         let mut remote = local.fork(replica(1 << 25));
-        let subscribe = |doc: &mut Doc| doc.subscribe(|change| _ = black_box(change));
+        let subscribe = |doc: &mut Doc| {
+            doc.report_sets_as_splices();
+            doc.subscribe(|change| _ = black_box(change))
+        };
         Session {
             _subscriptions: [subscribe(&mut local), subscribe(&mut remote)],
             undo: UndoManager::new(&mut local, UndoOptions::default()),

@@ -5,6 +5,7 @@
 //! | `observers.rs` | owns the subscribers, patch buffer and undo log of a document |
 //! | `recorder.rs` | records what a transaction or merge touches, and turns that into patches |
 //! | `recorder/visibility.rs` | adjusts the patches where a name now shows a container of another type |
+//! | `set_values.rs` | turns the splices of a set into its whole value |
 //! | `list_diff.rs`, `set_diff.rs`, `tree_diff.rs`, `marks_diff.rs` | compute the patches of lists and logs, sets, trees, and marks |
 //! | `backlog.rs` | a buffer that can be checkpointed without copying |
 
@@ -14,6 +15,7 @@ pub(super) mod marks_diff;
 pub(super) mod observers;
 pub(super) mod recorder;
 mod set_diff;
+pub(super) mod set_values;
 pub(super) mod tree_diff;
 
 use std::fmt;
@@ -82,8 +84,8 @@ pub enum Patch {
     },
     /// Elements of a list, or entries of a log, were replaced by others. A moved element is removed and inserted.
     ///
-    /// A set is a sorted list as plain data. Once it has more than 64 members, its changes are reported by this
-    /// patch as well, unless they replace all members. Other changes of sets are reported by [`Patch::Value`].
+    /// Changes of sets are reported by [`Patch::Value`], unless the app has
+    /// [asked for splices](crate::Doc::report_sets_as_splices).
     List {
         /// Where the list, log or set is.
         path: String,

@@ -29,6 +29,7 @@ fn assert_edit_is_flat(what: &str, fill: impl Fn(&mut Tx<'_>, usize), edit: impl
         let fork = doc.fork(ReplicaId::from_u128(2));
         let mut docs = [doc, fork];
         let undo = UndoManager::new(&mut docs[0], UndoOptions::default());
+        docs.iter_mut().for_each(Doc::report_sets_as_splices);
         Pair { _subscriptions: docs.each_mut().map(|doc| doc.subscribe(|_| {})), docs, undo }
     };
     assert_flat(what, 200, pair, |Pair { docs: [here, there], undo, .. }, i| {

@@ -1,4 +1,4 @@
-//! Large sets are reported by splices, so that a patch is no larger than its change.
+//! Large sets can be reported by splices, so that a patch is no larger than its change.
 
 use std::sync::mpsc;
 
@@ -15,6 +15,7 @@ fn a_set_is_reported_whole_up_to_64_members() {
     for remove_wins in [false, true] {
         let mut doc = Doc::new(ReplicaId::from_u128(1));
         doc.transact(0, |tx| (0..64).for_each(|n| set(tx, remove_wins).insert(2 * n)));
+        doc.report_sets_as_splices();
         let (sender, changes) = mpsc::channel();
         let _subscription = doc.subscribe(move |change| sender.send(change.patches.clone()).unwrap());
         let path = || "/m/s".to_owned();
@@ -34,17 +35,40 @@ fn a_set_is_reported_whole_up_to_64_members() {
     }
 }
 
+#[test]
+fn a_set_of_any_size_is_reported_whole_by_default() {
+    let mut doc = Doc::new(ReplicaId::from_u128(1));
+    doc.transact(0, |tx| (0..100).for_each(|n| set(tx, false).insert(2 * n)));
+    for round in 0..3 {
+        let (sender, changes) = mpsc::channel();
+        let subscription = doc.subscribe(move |change| sender.send(change.patches.clone()).unwrap());
+        for n in [1, 151, 7] {
+            doc.transact(0, |tx| set(tx, false).insert(n + 20 * round));
+            assert_eq!(
+                changes.try_recv().unwrap(),
+                [Patch::Value { path: "/m/s".into(), value: doc.get("/m/s") }]
+            );
+        }
+        drop(subscription);
+        doc.transact(0, |tx| set(tx, false).remove(2 * round));
+    }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(96))]
 
     #[test]
     fn patches_keep_a_mirror_equal_to_the_document(
         remove_wins: bool,
+        wants_splices: bool,
         steps in prop::collection::vec((0..2_usize, 0..6_u8, prop::collection::vec((0..24_u8, 0..80_i64), 1..4)), 1..20),
     ) {
         let fill = |tx: &mut Tx<'_>, from: i64| (from..from + 68).for_each(|n| set(tx, remove_wins).insert(n));
         let mut docs = [1, 2].map(|id| Doc::new(ReplicaId::from_u128(id)));
         docs[0].transact(0, |tx| fill(tx, 0));
+        if wants_splices {
+            docs[0].report_sets_as_splices();
+        }
         let mut mirror = docs[0].value();
         let mut undo = UndoManager::new(&mut docs[0], UndoOptions::default());
         let (sender, changes) = mpsc::channel();

@@ -154,6 +154,7 @@ impl Doc {
 
     /// Replaces the content of this document by a snapshot that includes all of its events.
     fn replace_with(&mut self, snapshot: Doc) {
+        self.observers.begin_change();
         let recorder = self.observers.wants_merges().then(|| {
             let mut recorder = self.note_replacement(&snapshot);
             recorder.new_events = snapshot.version().since(self.version()).collect();

@@ -15,6 +15,7 @@ use crate::dots::RemovalLog;
 
 use super::backlog::Backlog;
 use super::recorder::Recorder;
+use super::set_values::SetValues;
 use super::{Change, Listener, Origin, Patch, Subscribers, Subscription};
 
 /// Everything that follows the changes of one document. None of it is replicated or saved.
@@ -34,6 +35,8 @@ pub(in crate::doc) struct Observers {
     recorder: Option<Box<Recorder>>,
     /// An empty recorder for the next transaction, so that a keystroke does not allocate one.
     scratch: Option<Box<Recorder>>,
+    /// `None` until a change has been reported, or the app has asked for splices.
+    sets: Option<Box<SetValues>>,
 }
 
 impl Observers {
@@ -45,6 +48,23 @@ impl Observers {
 
     pub(in crate::doc) fn subscribe(&mut self, listener: Listener) -> Subscription {
         self.subscribers.add(listener)
+    }
+
+    pub(in crate::doc) fn report_sets_as_splices(&mut self) {
+        self.sets.get_or_insert_default().report_splices();
+    }
+
+    /// Must be called before each change of the document. The other `begin_` methods do so.
+    #[inline]
+    pub(in crate::doc) fn begin_change(&mut self) {
+        if let Some(sets) = &mut self.sets {
+            sets.begin_change();
+        }
+    }
+
+    /// Lends out what a change needs to report its sets, until it is [published](Self::publish).
+    pub(in crate::doc) fn take_sets(&mut self) -> Box<SetValues> {
+        self.sets.take().unwrap_or_default()
     }
 
     /// Starts buffering the patches of merges.
@@ -71,6 +91,7 @@ impl Observers {
     /// Starts recording a local transaction, if there is a subscriber or the undo log tracks its origin.
     #[inline]
     pub(in crate::doc) fn begin_transaction(&mut self, origin: &str, now_ms: u64) {
+        self.begin_change();
         let wants_patches = !self.subscribers.is_empty();
         let inverses = self.undo_log.as_mut().and_then(|log| log.open(origin, now_ms));
         self.recorder = None;
@@ -115,6 +136,7 @@ impl Observers {
 
     /// Starts recording a transaction whose inverses go to the caller instead of the undo log.
     pub(in crate::doc) fn begin_undo(&mut self) {
+        self.begin_change();
         self.recorder =
             Some(Box::new(Recorder::new(!self.subscribers.is_empty(), Some(Inverses::default()))));
     }
@@ -122,6 +144,7 @@ impl Observers {
     /// Starts recording a merge, if anybody observes merges.
     #[inline]
     pub(in crate::doc) fn begin_merge(&mut self) {
+        self.begin_change();
         self.recorder = self.wants_merges().then(|| Box::new(Recorder::new(true, None)));
     }
 
@@ -153,13 +176,15 @@ impl Observers {
     }
 
     /// Passes a change to the subscribers unless it is empty, and buffers its patches if it is a merge.
-    pub(in crate::doc) fn publish(&mut self, change: Change) {
+    pub(in crate::doc) fn publish(&mut self, mut change: Change, mut sets: Box<SetValues>) {
         if !change.patches.is_empty() || !change.conflicts.is_empty() {
             self.subscribers.notify(&change);
         }
         if let Some(patches) = self.patches.as_mut().filter(|_| change.origin == Origin::Remote) {
-            patches.recent().extend(change.patches);
+            patches.recent().append(&mut change.patches);
         }
+        sets.take_back(change.patches);
+        self.sets = Some(sets);
     }
 
     /// Records which dots become contested when `incoming` is merged into the `local` removal log.

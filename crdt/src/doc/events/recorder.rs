@@ -17,6 +17,7 @@ use crate::util::sorted_map::collect_small;
 use super::Patch;
 use super::list_diff::{ListDiff, LogDiff, Splice};
 use super::set_diff::{Set, SetDiff};
+use super::set_values::SetValues;
 use super::tree_diff::TreeDiff;
 use crate::doc::conflicts::Moved;
 use crate::doc::conflicts::removed_parent::trees_above;
@@ -302,7 +303,7 @@ impl Recorder {
     /// Builds the patches, in this order: lists, logs and trees from the outside in, texts, their attributes,
     /// and other values. Paths refer to the current document. The patch that inserts a list element includes
     /// all of its content.
-    pub(in crate::doc) fn patches(&self, doc: &Doc) -> Vec<Patch> {
+    pub(in crate::doc) fn patches(&self, doc: &Doc, sets: &mut SetValues) -> Vec<Patch> {
         let mut patches = Vec::new();
         let mut came = BTreeSet::new();
         let visibility = Visibility::of(self, doc);
@@ -332,7 +333,7 @@ impl Recorder {
         self.mark_patches(doc, |path| shown(path, &came), &mut patches);
         for (path, before) in self.touched.iter().filter(|(path, _)| !path.is_hidden()) {
             if let Some(splices) = self.set_patches(doc, path, || shown(path, &came)) {
-                patches.extend(splices);
+                sets.report(doc, path, splices, &mut patches);
                 continue;
             }
             let value = doc.value_of(path);
@@ -355,7 +356,7 @@ impl Recorder {
             };
             patches.push(Patch::Value { path: pointer, value });
         }
-        self.report_deleted_keys(doc, &mut patches);
+        self.report_deleted_keys(doc, &mut patches, sets);
         patches
     }
 

@@ -14,6 +14,7 @@ pub(in crate::doc) struct Checkpoint {
     deferred: Option<Deferred>,
     patches: Option<Backlog<Patch>>,
     undo_log: Option<Box<UndoLog>>,
+    wants_splices: bool,
 }
 
 /// Subscribers that are only told about an edit once it is accepted.
@@ -37,6 +38,7 @@ impl Observers {
             deferred,
             patches: self.patches.as_mut().map(|patches| patches.checkpoint(Vec::push)),
             undo_log: self.undo_log.as_mut().map(|log| Box::new(log.checkpoint())),
+            wants_splices: self.sets.as_ref().is_some_and(|sets| sets.wants_splices()),
         }
     }
 
@@ -56,6 +58,10 @@ impl Observers {
     pub(in crate::doc) fn restore(&mut self, checkpoint: Checkpoint) {
         self.subscribers = checkpoint.deferred.map(|deferred| deferred.subscribers).unwrap_or_default();
         (self.patches, self.undo_log) = (checkpoint.patches, checkpoint.undo_log);
+        self.sets = None;
+        if checkpoint.wants_splices {
+            self.report_sets_as_splices();
+        }
         self.removers = None; // the ids of the rejected events will be used again
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Recorder;
+use crate::doc::events::set_values::SetValues;
 use crate::doc::path::{ContainerType, Key, Name, Path, point};
 use crate::doc::state::container::{Children, Container};
 use crate::doc::state::generation::Generation;
@@ -50,12 +51,13 @@ impl Recorder {
 
     /// Replaces the patches under each deleted key by one at the end. They describe the new value, and so do not
     /// apply to the old one.
-    pub(super) fn report_deleted_keys(&self, doc: &Doc, patches: &mut Vec<Patch>) {
+    pub(super) fn report_deleted_keys(&self, doc: &Doc, patches: &mut Vec<Patch>, sets: &mut SetValues) {
         let mut whole = BTreeMap::new();
         whole.extend(self.ended_generations(doc).filter_map(|(map, name)| new_value(doc, map, &name)));
         if whole.is_empty() {
             return;
         }
+        sets.forget_positions();
         let pointers: BTreeSet<String> = whole.keys().cloned().collect();
         let is_below = |path: &str| path.match_indices('/').any(|(end, _)| pointers.contains(&path[..end]));
         patches.retain(|patch| !pointers.contains(patch.path()) && !is_below(patch.path()));
