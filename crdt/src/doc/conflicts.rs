@@ -223,7 +223,7 @@ impl Doc {
                 }
             }
         }
-        if !contested.is_empty() {
+        if !contested.is_empty() || self.has_lost_elements(recorder) {
             self.observers.index_removals(&self.removals, self.graph.version());
         }
         if let Some(known) = self.observers.contested().filter(|known| !known.is_empty()) {

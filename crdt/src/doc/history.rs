@@ -221,10 +221,13 @@ impl Doc {
 
     /// The whole version, if `version` has only its [heads](VersionVector::heads), as that of a token may.
     fn completed(&self, version: &VersionVector) -> VersionVector {
-        let may_be_heads = version.len() <= MAX_WITHOUT_HEADS && self.version().len() > MAX_WITHOUT_HEADS;
+        // The token of a command names only its own events, however few writers there are.
+        let is_single = version.len() == 1;
+        let may_be_heads =
+            is_single || version.len() <= MAX_WITHOUT_HEADS && self.version().len() > MAX_WITHOUT_HEADS;
         let whole =
             (may_be_heads && self.version().covers(version)).then(|| self.graph.with_ancestors(version));
-        let is_shortened = |whole: &VersionVector| whole.len() > MAX_WITHOUT_HEADS;
+        let is_shortened = |whole: &VersionVector| is_single || whole.len() > MAX_WITHOUT_HEADS;
         // The horizon counts as an ancestor of every event, which is wrong for the events below it.
         let is_above_horizon = version.since(self.forgotten()).next().is_some();
         whole.filter(|whole| is_above_horizon && is_shortened(whole)).unwrap_or_else(|| version.clone())

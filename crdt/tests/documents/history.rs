@@ -146,5 +146,6 @@ fn the_heads_of_a_long_version_stand_for_it() {
     let (early, late) = (&versions[9], &versions[37]);
     assert_eq!((early.heads().len(), late.heads().len()), (1, 1));
     assert_eq!(doc.at(&early.heads()).unwrap().version(), early);
+    assert_eq!(doc.at(&[(id(2), 1)].into_iter().collect()).unwrap().version(), &versions[1]);
     assert_eq!(doc.diff(&early.heads(), &late.heads()).unwrap(), doc.diff(early, late).unwrap());
 }

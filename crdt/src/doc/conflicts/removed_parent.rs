@@ -27,6 +27,13 @@ impl Doc {
         tree.trash().filter_map(|node| Some(self.lost_with(path, tree, node)?.0)).collect()
     }
 
+    /// Whether a merge touched a removed element in which content is left. Its removal must then be looked up.
+    pub(super) fn has_lost_elements(&self, recorder: &Recorder) -> bool {
+        let has_content =
+            |(list, element): &(Path, Dot)| !self.left_in(list, &Name::Item(*element)).is_empty();
+        self.changed_elements(recorder).iter().any(has_content)
+    }
+
     /// The conflicts of this kind that a merge created, in all trees and lists.
     pub(in crate::doc) fn new_removed_parent_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
         let is_new = |dot: &Dot| recorder.new_events.contains(*dot);
@@ -140,7 +147,7 @@ impl Doc {
         )
     }
 
-    /// What was lost with removed elements, each with its events. Costs the removal log, if there is anything.
+    /// What was lost with removed elements, each with its events.
     fn lost_elements(&self, elements: BTreeSet<(Path, Dot)>) -> Vec<(Conflict, Vec<Dot>)> {
         let lost = elements.into_iter().map(|(list, element)| {
             let left = self.left_in(&list, &Name::Item(element));
@@ -185,7 +192,7 @@ impl Doc {
         while !ended.is_empty() {
             let events: DotRanges = ended.keys().copied().collect();
             let mut later = BTreeMap::new();
-            for (by, all) in self.removals.iter().filter(|(_, all)| all.intersects(&events)) {
+            for (by, all) in self.removals_naming(&events) {
                 let of = all.meet(&events).iter_ranges().flat_map(Span::dots).collect::<Vec<Dot>>();
                 for element in of.iter().filter_map(|dot| ended.get(dot)) {
                     // What replaced it was ended in turn, or is still there; a removal leaves nothing to end.

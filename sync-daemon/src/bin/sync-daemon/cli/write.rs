@@ -72,7 +72,17 @@ impl Destination {
             None => {
                 let session = self.connect(started.elapsed()).await?;
                 let events = command.run(session.peer(), &self.doc).await?;
-                session.finish_write(&events, self.disks).await?
+                let reply = session.finish_write(&events, self.disks).await?;
+                let is_unanswered = matches!((&reply.outcome, reply.disks), (CommandOutcome::Pending, 0));
+                if is_unanswered
+                    && session.peer().read_any(&self.doc, |doc| doc.as_typed().is_some()).await? == Some(true)
+                {
+                    bail!(
+                        "timed out waiting for the daemon to acknowledge the write; a daemon of an earlier release \
+                         refuses counters and sets, and says so in its log"
+                    );
+                }
+                reply
             }
         };
         self.report(reply)
