@@ -192,7 +192,10 @@ fn one_update_does_not_bring_more_clients_than_a_link_can_name() {
         w.into_body()
     };
     let mut doc = new(1);
-    assert!(matches!(doc.take(&update(65_537)), Err(ApplyError::Refused(_))));
+    assert!(matches!(
+        doc.take(&update(crdt::sync::MAX_VERSION_ENTRIES as u32 + 1)),
+        Err(ApplyError::Refused(_))
+    ));
     assert!(doc.version().is_empty());
     assert!(doc.take(&update(1_000)).unwrap());
     assert_eq!(doc.version().len(), 1_000);

@@ -132,9 +132,9 @@ async fn from_the_command_line_over_tls() {
     let mut watches = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
     watches.args(["watch", "notes/a", "--for", "30", "--to", &first, "--access-token", &read, "--ca", ca]);
     let mut watches = watches.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let mut changes = BufReader::new(watches.stdout.take().unwrap()).lines();
+    let changes = BufReader::new(watches.stdout.take().unwrap()).lines();
     let (send, seen) = std::sync::mpsc::channel();
-    std::thread::spawn(move || send.send(changes.next()));
+    std::thread::spawn(move || changes.for_each(|line| drop(send.send(line))));
     for n in 2.. {
         // This may be written before the watch has started.
         run(&["put", "--to", &first, "--access-token", &write, "notes/a", &format!("x={n}")]);
