@@ -21,7 +21,7 @@ const RECENT_LISTS: usize = 8;
 const RECENT_PARENTS: usize = 64;
 
 /// With more authors than this, searches use the graph's landmarks.
-const FEW_AUTHORS: usize = if cfg!(all(debug_assertions, feature = "small-blocks")) { 0 } else { 128 };
+const FEW_AUTHORS: usize = if cfg!(all(debug_assertions, feature = "small-blocks")) { 1 } else { 128 };
 
 /// A cache of searches, by author. It must be cleared when events that it was asked about are not added to the graph.
 #[derive(Clone, Debug, Default)]
