@@ -104,7 +104,7 @@ mod tests {
                 match (kind, node) {
                     (0, _) => replica.update(now, |tree, cx| tree.purge(cx)),
                     (1, Some(node)) => _ = replica.update(now, |tree, cx| tree.remove(node, cx)),
-                    (2 | 3, _) => _ = StateCrdt::merge(replica, &other),
+                    (2 | 3, _) => StateCrdt::merge(replica, &other),
                     (4..12, Some(node)) => _ = replica.update(now, |tree, cx| tree.move_to(node, parent, position, cx)),
                     _ => nodes.push(replica.update(now, |tree, cx| tree.create(parent, position, cx))),
                 }
