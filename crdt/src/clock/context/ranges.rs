@@ -1,5 +1,7 @@
 //! [`DotRanges`], a set of dots stored as sorted ranges for each replica.
 
+mod by_replica;
+
 use alloc::format;
 use core::fmt;
 
@@ -8,6 +10,7 @@ use smallvec::SmallVec;
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use by_replica::ByReplica;
 
 /// A set of dots, stored for each replica as sorted ranges that neither touch nor overlap.
 ///
@@ -23,8 +26,8 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 /// ```
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct DotRanges {
-    /// The runs of each replica, sorted; no list is empty. Most sets have only one run, which needs no allocation.
-    ranges: SmallVec<[(ReplicaId, Runs); 1]>,
+    /// No replica has an empty list of runs.
+    ranges: ByReplica,
 }
 
 /// The events `after + 1 ..= to` of a replica, as `(after, to)`.
@@ -36,7 +39,7 @@ type Runs = SmallVec<[Run; 1]>;
 impl DotRanges {
     /// Creates an empty set.
     pub const fn new() -> Self {
-        DotRanges { ranges: SmallVec::new_const() }
+        DotRanges { ranges: ByReplica::new() }
     }
 
     /// Returns `true` if the set has no dots.
@@ -50,7 +53,7 @@ impl DotRanges {
     /// assert!(!ranges.is_empty());
     /// ```
     pub fn is_empty(&self) -> bool {
-        self.ranges.is_empty()
+        self.ranges.len() == 0
     }
 
     /// Returns the number of dots in the set.
@@ -91,18 +94,14 @@ impl DotRanges {
 
     /// The dot of a set with exactly one.
     pub(crate) fn only_dot(&self) -> Option<Dot> {
-        let [(replica, runs)] = self.ranges.as_slice() else { return None };
+        let (replica, runs) = self.ranges.iter().next().filter(|_| self.ranges.len() == 1)?;
         let [(after, to)] = runs.as_slice() else { return None };
-        (after + 1 == *to).then_some(Dot::new(*replica, *to))
-    }
-
-    fn find(&self, replica: ReplicaId) -> Result<usize, usize> {
-        self.ranges.binary_search_by_key(&replica, |entry| entry.0)
+        (after + 1 == *to).then_some(Dot::new(replica, *to))
     }
 
     /// The runs of one replica.
     pub(super) fn runs(&self, replica: ReplicaId) -> &[Run] {
-        self.find(replica).map_or(&[], |i| &self.ranges[i].1)
+        self.ranges.get(replica).map_or(&[], |runs| runs)
     }
 
     /// Adds a dot.
@@ -138,11 +137,9 @@ impl DotRanges {
         if span.after >= span.to {
             return;
         }
-        match self.find(span.replica) {
-            Ok(i) => insert_run(&mut self.ranges[i].1, span.after, span.to),
-            Err(i) => {
-                self.ranges.insert(i, (span.replica, SmallVec::from_buf([(span.after, span.to)])));
-            }
+        match self.ranges.get_mut(span.replica) {
+            Some(runs) => insert_run(runs, span.after, span.to),
+            None => self.ranges.insert(span.replica, SmallVec::from_buf([(span.after, span.to)])),
         }
     }
 
@@ -156,19 +153,8 @@ impl DotRanges {
     /// assert_eq!(ranges.len(), 3);
     /// ```
     pub fn extend(&mut self, other: &DotRanges) {
-        if other.ranges.len() <= FEW {
-            other.ranges.iter().for_each(|(replica, runs)| self.extend_runs(*replica, runs));
-        } else {
-            // Sorting two sorted lists merges them.
-            self.ranges.extend(other.ranges.iter().cloned());
-            self.ranges.sort_by_key(|entry| entry.0);
-            self.ranges.dedup_by(|next, kept| {
-                let same = next.0 == kept.0;
-                if same {
-                    extend_runs(&mut kept.1, &next.1);
-                }
-                same
-            });
+        for (replica, runs) in other.ranges.iter() {
+            self.extend_runs(replica, runs);
         }
     }
 
@@ -180,9 +166,9 @@ impl DotRanges {
     }
 
     fn extend_runs(&mut self, replica: ReplicaId, runs: &Runs) {
-        match self.find(replica) {
-            Ok(i) => extend_runs(&mut self.ranges[i].1, runs),
-            Err(i) => self.ranges.insert(i, (replica, runs.clone())),
+        match self.ranges.get_mut(replica) {
+            Some(ours) => extend_runs(ours, runs),
+            None => self.ranges.insert(replica, runs.clone()),
         }
     }
 
@@ -230,9 +216,9 @@ impl DotRanges {
 
     /// Iterates over the runs of dots, sorted by replica and sequence number.
     pub fn iter_ranges(&self) -> impl Iterator<Item = Span> + '_ {
-        self.ranges.iter().flat_map(|(replica, ranges)| {
-            ranges.iter().map(|&(after, to)| Span { replica: *replica, after, to })
-        })
+        self.ranges
+            .iter()
+            .flat_map(|(replica, ranges)| ranges.iter().map(move |&(after, to)| Span { replica, after, to }))
     }
 
     /// Returns `true` if `version` contains every dot of the set.
@@ -276,26 +262,24 @@ impl DotRanges {
 
     /// Moves the runs of a replica that have no gap before them into `version`.
     pub(super) fn settle(&mut self, replica: ReplicaId, version: &mut VersionVector) {
-        if let Ok(i) = self.find(replica)
-            && settle(&mut self.ranges[i], version)
-        {
-            self.ranges.remove(i);
+        if self.ranges.get_mut(replica).is_some_and(|runs| settle(replica, runs, version)) {
+            self.ranges.remove(replica);
         }
     }
 
     /// [`settle`](Self::settle) for all replicas.
     pub(super) fn settle_all(&mut self, version: &mut VersionVector) {
-        self.ranges.retain(|entry| !settle(entry, version));
+        self.ranges.retain(|replica, runs| !settle(replica, runs, version));
     }
 }
 
 /// Moves the runs without a gap before them into `version`; returns whether none is left.
-fn settle((replica, runs): &mut (ReplicaId, Runs), version: &mut VersionVector) -> bool {
-    let seen = version.get(*replica);
+fn settle(replica: ReplicaId, runs: &mut Runs, version: &mut VersionVector) -> bool {
+    let seen = version.get(replica);
     let done = runs.partition_point(|r| r.0 <= seen);
     if let Some(last) = done.checked_sub(1).and_then(|i| runs.get(i)) {
         // Runs do not touch, so only the last of those that start in `version` can extend beyond it.
-        version.advance(*replica, last.1);
+        version.advance(replica, last.1);
         runs.drain(..done);
     }
     runs.is_empty()
@@ -370,8 +354,8 @@ impl Encode for DotRanges {
         } else {
             w.u64(self.ranges.len() as u64);
         }
-        for (replica, ranges) in &self.ranges {
-            w.replica(*replica);
+        for (replica, ranges) in self.ranges.iter() {
+            w.replica(replica);
             w.u64(ranges.len() as u64);
             let mut end = 0;
             for &(after, to) in ranges {
@@ -394,12 +378,13 @@ impl Decode for DotRanges {
         } else {
             r.count(4)?
         };
+        let mut last = None;
         for _ in 0..n {
             let replica = r.replica()?;
-            if set.ranges.last().is_some_and(|last| last.0 >= replica) {
+            if last.replace(replica).is_some_and(|last| last >= replica) {
                 return Err(r.invalid("dot ranges must be sorted by replica"));
             }
-            set.ranges.push((replica, decode_runs(r)?));
+            set.ranges.insert(replica, decode_runs(r)?);
         }
         if r.is_compact() && set.only_dot().is_some() {
             return Err(r.invalid("a single dot is encoded as a range"));
