@@ -62,15 +62,15 @@ pub enum StartError {
         "too many names and prefixes in the interest: use one prefix for many documents instead of their names"
     )]
     TooManyInterests,
-    /// A retention period is set, but there is no store to trim.
-    #[error("a retention period needs a data directory")]
-    RetentionWithoutStore,
     /// A peer's address is not of the form `ws://host:port` or `wss://host`.
     #[error("{address:?} is not a valid peer address: expected ws://host:port or wss://host")]
     Address {
         /// The invalid address.
         address: String,
     },
+    /// A retention period is set, but there is no store to trim.
+    #[error("a retention period needs a data directory")]
+    RetentionWithoutStore,
 }
 
 /// A call on a peer failed.

@@ -99,14 +99,6 @@ pub enum Event {
         /// The version that is now durable.
         version: VersionVector,
     },
-    /// A document's old history and deleted content were dropped from this peer, because their
-    /// [retention period](crate::PeerOptions::retention) has ended. Its content and version are unchanged.
-    Trimmed {
-        /// The document.
-        doc: DocId,
-        /// How many deleted characters and Yjs items were erased.
-        erased: u64,
-    },
     /// A peer's presence has changed.
     Presence {
         /// The document.
@@ -115,5 +107,13 @@ pub enum Event {
         from: ReplicaId,
         /// The new value, or `None` if the peer has left.
         value: Option<Vec<u8>>,
+    },
+    /// A document's old history and deleted content were dropped from this peer, because their
+    /// [retention period](crate::PeerOptions::retention) has ended. Its content and version are unchanged.
+    Trimmed {
+        /// The document.
+        doc: DocId,
+        /// How many deleted characters and Yjs items were erased.
+        erased: u64,
     },
 }
