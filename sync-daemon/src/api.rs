@@ -12,20 +12,28 @@
 //! A client sends its access token as `Authorization: Bearer TOKEN` or, if it cannot set that header, as
 //! `?access_token=TOKEN`. A daemon without keys allows every client everything.
 
+mod authors;
+mod backup;
 #[cfg(any(feature = "cli", test))]
 #[doc(hidden)] // for the program, tests and benchmarks
 pub mod client;
+mod clients;
 mod command;
+mod console;
 pub(crate) mod docs;
 mod health;
+mod maintenance;
 mod metrics;
 mod page;
+mod peers;
 mod policy;
 mod request;
 pub(crate) mod response;
+mod revocations;
 mod status;
 mod sync;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -33,12 +41,13 @@ use futures_util::future::BoxFuture;
 use hyper::StatusCode;
 use hyper::body::Incoming;
 
+use crate::auth::{Authenticator, Granted};
 use crate::config::PeerConfig;
 use crate::gateway::{self, Gateways};
 use crate::net::admission::Admission;
 use crate::net::listener::ConnectionSlot;
 use crate::peer::WeakPeer;
-use Auth::{Optional, ReadAll, Token};
+use Auth::{Admin, Metrics, Optional, ReadAll, Token};
 use Method::{Any, Delete, Get, Post};
 use Path::{Endpoint, Exact, Prefix};
 use command::RecentCommands;
@@ -47,11 +56,26 @@ pub(crate) use request::Request;
 use response::{Response, text};
 
 /// Every route. The first one that matches the method and the path handles the request.
+fn routes() -> impl Iterator<Item = &'static Route> + Clone {
+    [
+        backup::ROUTES,
+        maintenance::ROUTES,
+        peers::ROUTES,
+        revocations::ROUTES,
+        authors::ROUTES,
+        console::ROUTES,
+        clients::ROUTES,
+        ROUTES,
+    ]
+    .into_iter()
+    .flatten()
+}
+
 const ROUTES: &[Route] = &[
     route(Get, Exact("/"), Optional, |r| page::get(r).boxed()),
     route(Get, Exact("/healthz"), Optional, |r| health::live(r).boxed()),
     route(Get, Exact("/readyz"), Optional, |r| health::ready(r).boxed()),
-    route(Get, Exact("/metrics"), ReadAll, |r| metrics::get(r).boxed()),
+    route(Get, Exact("/metrics"), Metrics, |r| metrics::get(r).boxed()),
     route(Get, Exact("/v1/status"), ReadAll, |r| status::get(r).boxed()),
     route(Get, Prefix("/v1/doc/"), Token, |r| docs::get(r).boxed()),
     route(Delete, Prefix("/v1/doc/"), Token, |r| docs::delete(r).boxed()),
@@ -125,21 +149,27 @@ enum Auth {
     Token,
     /// A token that may read every document.
     ReadAll,
+    /// A token that may read the metrics, or every document.
+    Metrics,
+    /// An operator's token.
+    Admin,
 }
 
 /// The state that all requests to one peer share.
 #[derive(Debug)]
 pub(crate) struct Api {
     policy: Policy,
+    authenticator: Authenticator,
     admission: Admission,
     gateways: Gateways,
     recent_commands: RecentCommands,
 }
 
 impl Api {
-    pub(crate) fn new(config: &PeerConfig) -> Self {
+    pub(crate) fn new(config: &PeerConfig, authenticator: Authenticator) -> Self {
         Api {
             policy: Policy::new(config),
+            authenticator,
             admission: Admission::new(config.max_arriving, config.max_waiting),
             gateways: Gateways::default(),
             recent_commands: RecentCommands::default(),
@@ -150,6 +180,7 @@ impl Api {
     pub(crate) async fn handle(
         self: Arc<Self>,
         http: hyper::Request<Incoming>,
+        address: SocketAddr,
         slot: Arc<ConnectionSlot>,
         peer: WeakPeer,
     ) -> Response {
@@ -158,14 +189,14 @@ impl Api {
             return text(StatusCode::FORBIDDEN, "this origin is not allowed to connect\n");
         }
         let path = http.uri().path();
-        let mut on_path = ROUTES.iter().filter_map(|route| Some((route, route.path.tail(path)?)));
+        let mut on_path = routes().filter_map(|route| Some((route, route.path.tail(path)?)));
         let found = on_path.clone().find(|(route, _)| route.method.matches(http.method()));
         // An unknown path requires a token too, so that anonymous clients learn nothing from a 404.
         let auth = found.or_else(|| on_path.next()).map_or(Token, |(route, _)| route.auth);
-        let needs_allowed_host = path.starts_with("/v1/") || auth == ReadAll;
+        let needs_allowed_host = path.starts_with("/v1/") || matches!(auth, ReadAll | Metrics | Admin);
         let (handler, tail) = found.map(|(route, tail)| (route.handler, tail.to_owned())).unzip();
 
-        let request = Request::new(self, http, slot, peer, &tail.unwrap_or_default());
+        let request = Request::new(self, http, address, slot, peer, &tail.unwrap_or_default()).await;
         if let Err(denied) = request.granted()
             && auth != Optional
         {
@@ -178,10 +209,16 @@ impl Api {
             );
         }
         let Some(handler) = handler else { return no_route(&request) };
-        if auth == ReadAll && !request.may_read_all() {
+        let lacks = match auth {
+            ReadAll if !request.may_read_all() => Some("may read everything"),
+            Metrics if !request.granted().is_ok_and(Granted::may_read_metrics) => Some("may read metrics"),
+            Admin if !request.granted().is_ok_and(Granted::is_admin) => Some("was made with --admin"),
+            _ => None,
+        };
+        if let Some(right) = lacks {
             return text(
                 StatusCode::FORBIDDEN,
-                "this route requires an access token that may read everything\n",
+                &format!("this route requires an access token that {right}\n"),
             );
         }
         handler(request).await

@@ -5,16 +5,20 @@
 //! [`Keys`] verifies the signature, the claims are a [`Grant`], and a connection holds the result as
 //! [`Granted`].
 
+mod authenticator;
 mod grant;
 mod key_file;
 mod keys;
 
 use std::fmt;
+use std::sync::Arc;
 
-use crdt::sync::Access;
+use crdt::sync::{Access, Interest};
 use thiserror::Error;
 
 use crate::platform;
+pub use authenticator::AuthOptions;
+pub(crate) use authenticator::Authenticator;
 pub use grant::{BadGrant, Grant};
 use keys::KeyId;
 pub use keys::{BadKeys, Keys};
@@ -75,6 +79,9 @@ pub(crate) enum Denied {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Granted {
     pub(crate) access: Access,
+    /// The `sub` claim.
+    subject: Option<Arc<str>>,
+    admin: bool,
     /// Milliseconds since 1970.
     expires_at: Option<u64>,
     /// The daemon's keys, and the id of the one that signed the token.
@@ -83,7 +90,21 @@ pub(crate) struct Granted {
 
 impl Granted {
     pub(crate) fn everything() -> Self {
-        Granted { access: Access::everything(), expires_at: None, signed_by: None }
+        Granted { access: Access::everything(), admin: true, ..Granted::default() }
+    }
+
+    /// The user that the token names.
+    pub(crate) fn subject(&self) -> Option<&Arc<str>> {
+        self.subject.as_ref()
+    }
+
+    /// Whether the holder may operate the daemon: take backups, change peers and revoke tokens.
+    pub(crate) fn is_admin(&self) -> bool {
+        self.admin
+    }
+
+    pub(crate) fn may_read_metrics(&self) -> bool {
+        self.access.readable().includes_all(&Interest::everything())
     }
 
     /// Allows everything until this time, in milliseconds since 1970.

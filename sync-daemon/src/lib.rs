@@ -70,6 +70,7 @@ mod event;
 #[cfg_attr(not(feature = "gateways"), path = "gateway/disabled.rs")]
 mod gateway;
 mod lane;
+mod metrics;
 mod net;
 mod platform;
 #[cfg(any(feature = "cli", test))]
@@ -83,7 +84,7 @@ mod status;
 mod store;
 mod supervisor;
 
-pub use auth::{AccessToken, BadGrant, BadKeys, Grant, Keys};
+pub use auth::{AccessToken, AuthOptions, BadGrant, BadKeys, Grant, Keys};
 pub use config::PeerConfig;
 pub use error::{PeerError, StartError};
 pub use event::Event;

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use crdt::sync::DocId;
 
+use crate::auth::AuthOptions;
+
 /// Settings of a [`Peer`](crate::Peer) besides its [`PeerConfig`](crate::PeerConfig), for
 /// [`Peer::start_with`](crate::Peer::start_with). More may be added, so start from the default.
 ///
@@ -25,6 +27,8 @@ pub struct PeerOptions {
     ///
     /// Clients that were away for longer still merge their edits. The peer needs a data directory.
     pub retention: BTreeMap<String, Duration>,
+    /// How clients are authenticated, besides with [`PeerConfig::keys`](crate::PeerConfig::keys).
+    pub auth: AuthOptions,
 }
 
 impl PeerOptions {

@@ -11,11 +11,12 @@ use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use tokio::sync::{broadcast, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
-use crate::auth::AccessToken;
+use crate::auth::{AccessToken, Authenticator};
 use crate::error::PeerError;
 use crate::event::Event;
 use crate::lane::driver::{Command, Driver, Work};
 use crate::lane::{self, Lanes};
+use crate::metrics::Metrics;
 use crate::net::dial::Dialer;
 use crate::options::PeerOptions;
 use crate::platform;
@@ -49,6 +50,8 @@ struct Inner {
     /// The configuration that all lanes share.
     config: Config,
     options: PeerOptions,
+    authenticator: Authenticator,
+    metrics: Metrics,
     site: ReplicaId,
     address: Option<SocketAddr>,
     cluster_size: Option<usize>,
@@ -105,6 +108,14 @@ impl Peer {
 
     pub(crate) fn options(&self) -> &PeerOptions {
         &self.0.options
+    }
+
+    pub(crate) fn authenticator(&self) -> &Authenticator {
+        &self.0.authenticator
+    }
+
+    pub(crate) fn metrics(&self) -> &Metrics {
+        &self.0.metrics
     }
 
     /// The address that this peer listens on, if any.

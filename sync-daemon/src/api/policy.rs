@@ -1,11 +1,9 @@
-//! [`Policy`]: the origins, host names and access tokens that the API accepts.
+//! [`Policy`]: the origins and host names that the API accepts.
 
 use std::net::IpAddr;
 
 use hyper::header::{self, HeaderMap};
 
-use super::request::query_parameter;
-use crate::auth::{Denied, Granted, Keys};
 use crate::config::PeerConfig;
 
 #[derive(Debug)]
@@ -13,27 +11,11 @@ pub(super) struct Policy {
     origins: Vec<String>,
     /// The host names that requests may use, besides IP addresses and `localhost`.
     hosts: Vec<String>,
-    keys: Option<Keys>,
 }
 
 impl Policy {
     pub(super) fn new(config: &PeerConfig) -> Self {
-        Policy { origins: config.origins.clone(), hosts: config.hosts.clone(), keys: config.keys.clone() }
-    }
-
-    pub(super) fn keys(&self) -> Option<&Keys> {
-        self.keys.as_ref()
-    }
-
-    /// Verifies the access token of a request, and returns the permissions that it grants.
-    pub(super) fn authenticate<B>(&self, request: &hyper::Request<B>) -> Result<Granted, Denied> {
-        let Some(keys) = &self.keys else { return Ok(Granted::everything()) };
-        let header = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-        let bearer = header.and_then(|value| value.split_once(' '));
-        let bearer = bearer.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-        let token = bearer.map(|(_, token)| token.trim().to_owned());
-        let token = token.or_else(|| query_parameter(request.uri().query()?, "access_token"));
-        keys.check(&token.ok_or(Denied::NoToken)?)
+        Policy { origins: config.origins.clone(), hosts: config.hosts.clone() }
     }
 
     /// Whether the `Host` header names this daemon. This stops DNS rebinding: a web page whose domain

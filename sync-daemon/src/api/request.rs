@@ -1,6 +1,7 @@
 //! [`Request`]: an HTTP request as a handler receives it.
 
 use std::borrow::Cow;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use serde::de::DeserializeOwned;
 use super::Api;
 use super::command::RecentCommands;
 use super::response::{self, Response, text};
-use crate::auth::{Denied, Granted, Keys};
+use crate::auth::{Denied, Granted};
 use crate::gateway::Gateways;
 use crate::net::admission::Admission;
 use crate::net::budget::Permit;
@@ -28,6 +29,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Request {
     api: Arc<Api>,
     http: hyper::Request<Incoming>,
+    address: SocketAddr,
     slot: Arc<ConnectionSlot>,
     peer: Peer,
     tail: String,
@@ -35,15 +37,16 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    pub(super) fn new(
+    pub(super) async fn new(
         api: Arc<Api>,
         http: hyper::Request<Incoming>,
+        address: SocketAddr,
         slot: Arc<ConnectionSlot>,
         peer: Peer,
         tail: &str,
     ) -> Self {
-        let granted = api.policy.authenticate(&http);
-        Request { api, http, slot, peer, tail: decode_percent(tail), granted }
+        let granted = api.authenticator.check(access_token(&http).as_deref(), http.headers()).await;
+        Request { api, http, address, slot, peer, tail: decode_percent(tail), granted }
     }
 
     pub(crate) fn peer(&self) -> &Peer {
@@ -127,9 +130,13 @@ impl Request {
         self.api.policy.is_allowed_host(self.http.headers())
     }
 
-    /// The keys that verify access tokens, if the daemon has any.
-    pub(crate) fn keys(&self) -> Option<&Keys> {
-        self.api.policy.keys()
+    /// The address of the client, or of the proxy in front of it.
+    pub(crate) fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    pub(crate) fn headers(&self) -> &header::HeaderMap {
+        self.http.headers()
     }
 
     pub(crate) fn admission(&self) -> &Admission {
@@ -177,7 +184,16 @@ fn refuse(status: StatusCode, reason: &str) -> Box<Response> {
     Box::new(text(status, &format!("{reason}\n")))
 }
 
-pub(super) fn query_parameter(query: &str, name: &str) -> Option<String> {
+/// The access token in the `Authorization` header or, without one, in the query.
+fn access_token<B>(request: &hyper::Request<B>) -> Option<String> {
+    let header = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+    let bearer = header.and_then(|value| value.split_once(' '));
+    let bearer = bearer.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+    let token = bearer.map(|(_, token)| token.trim().to_owned());
+    token.or_else(|| query_parameter(request.uri().query()?, "access_token"))
+}
+
+fn query_parameter(query: &str, name: &str) -> Option<String> {
     let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
     pairs.find(|(key, _)| *key == name).map(|(_, value)| decode_percent(value))
 }

@@ -3,8 +3,8 @@
 use std::fmt::Display;
 use std::time::{Duration, UNIX_EPOCH};
 
+use axum::body::Body;
 use bytes::Bytes;
-use http_body_util::Full;
 use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
 
@@ -17,11 +17,11 @@ const MAX_UNREAD_BYTES: usize = 256 << 20;
 /// A response up to this length is not charged to a budget. The connection limit bounds their number.
 const SMALL_BODY: usize = 64 << 10;
 
-pub(crate) type Response = hyper::Response<Full<Bytes>>;
+pub(crate) type Response = hyper::Response<Body>;
 
 /// A 200 response with this content type.
 pub(crate) fn ok(content_type: &'static str, body: impl Into<Bytes>) -> Response {
-    let mut response = Response::new(Full::new(body.into()));
+    let mut response = Response::new(Body::from(body.into()));
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
     let now = UNIX_EPOCH + Duration::from_millis(wall_clock_ms());
     if let Ok(date) = httpdate::fmt_http_date(now).try_into() {

@@ -199,7 +199,13 @@ impl Keys {
         if grant.nbf.is_some_and(|from| ms(from) > platform::wall_clock_ms()) {
             return Err(Denied::Early);
         }
-        let granted = Granted { access, expires_at: grant.exp.map(ms), signed_by: Some((self.clone(), by)) };
+        let granted = Granted {
+            access,
+            subject: grant.sub.as_deref().map(Into::into),
+            admin: false,
+            expires_at: grant.exp.map(ms),
+            signed_by: Some((self.clone(), by)),
+        };
         if granted.has_expired() { Err(Denied::Expired) } else { Ok(granted) }
     }
 }

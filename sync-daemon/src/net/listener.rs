@@ -9,8 +9,7 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
-use http_body_util::Full;
+use axum::body::Body;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{HttpService, service_fn};
@@ -19,7 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 
 use crate::api::Api;
-use crate::auth::MAX_TOKEN;
+use crate::auth::{Authenticator, MAX_TOKEN};
 use crate::config::PeerConfig;
 use crate::error::StartError;
 use crate::net::tls::Identity;
@@ -47,10 +46,13 @@ pub(crate) struct Listener {
 
 impl Listener {
     /// Binds the configured address. Returns `None` if the peer does not listen.
-    pub(crate) async fn bind(config: &PeerConfig) -> Result<Option<Self>, StartError> {
+    pub(crate) async fn bind(
+        config: &PeerConfig,
+        authenticator: &Authenticator,
+    ) -> Result<Option<Self>, StartError> {
         let tls = config.tls.clone().map(Identity::load).transpose()?.map(Arc::new);
         let Some(address) = config.listen else { return Ok(None) };
-        let is_protected = config.keys.is_some() && tls.is_some();
+        let is_protected = authenticator.is_required() && tls.is_some();
         if !(address.ip().is_loopback() || is_protected || config.insecure) {
             return Err(StartError::Exposed { address });
         }
@@ -61,7 +63,7 @@ impl Listener {
             max_per_address: config.max_connections_per_address,
             open: Mutex::default(),
         });
-        Ok(Some(Listener { socket, tls, limits, api: Arc::new(Api::new(config)) }))
+        Ok(Some(Listener { socket, tls, limits, api: Arc::new(Api::new(config, authenticator.clone())) }))
     }
 
     pub(crate) fn local_addr(&self) -> Option<SocketAddr> {
@@ -113,7 +115,7 @@ async fn serve_connection(
     let slot = Arc::new(slot);
     let service = service_fn(move |request| {
         let (api, slot, peer) = (Arc::clone(&api), Arc::clone(&slot), peer.clone());
-        async move { Ok::<_, Infallible>(api.handle(request, slot, peer).await) }
+        async move { Ok::<_, Infallible>(api.handle(request, address, slot, peer).await) }
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT).max_buf_size(MAX_HEADER_BYTES);
@@ -139,7 +141,7 @@ async fn serve_http<S>(
     service: S,
 ) -> hyper::Result<()>
 where
-    S: HttpService<Incoming, ResBody = Full<Bytes>, Error = Infallible>,
+    S: HttpService<Incoming, ResBody = Body, Error = Infallible>,
 {
     let mut served = pin!(http.serve_connection(TokioIo::new(stream), service).with_upgrades());
     if let Ok(end) = tokio::time::timeout(HTTP_TIMEOUT, served.as_mut()).await {

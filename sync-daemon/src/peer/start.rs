@@ -8,11 +8,13 @@ use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinSet;
 
 use super::{Inner, Peer, restore};
+use crate::auth::Authenticator;
 use crate::config::PeerConfig;
 use crate::error::StartError;
 use crate::event::{EVENT_BUFFER, Event};
 use crate::lane::driver::{COMMAND_QUEUE, Driver};
 use crate::lane::{self, LANES, Lanes};
+use crate::metrics::Metrics;
 use crate::net::dial::{self, Dialer, Target};
 use crate::net::listener::{self, Listener};
 use crate::options::PeerOptions;
@@ -39,7 +41,8 @@ impl Peer {
     pub async fn start_with(config: PeerConfig, options: PeerOptions) -> Result<Peer, StartError> {
         let targets = config.peers.iter().map(|peer| Target::parse(peer)).collect::<Result<Vec<_>, _>>()?;
         let dialer = Dialer::new(&config.credentials, &targets)?;
-        let listener = Listener::bind(&config).await?;
+        let (authenticator, metrics) = (Authenticator::new(&config, &options).await?, Metrics::default());
+        let listener = Listener::bind(&config, &authenticator).await?;
         let parts = (0..LANES).map(|number| lane::part(&config.interest, number));
         if parts.map(|part| part.prefixes.len() + part.names.len()).any(|wanted| wanted > MAX_INTERESTS) {
             return Err(StartError::TooManyInterests);
@@ -71,6 +74,8 @@ impl Peer {
         let peer = Peer(Arc::new(Inner {
             config: node_config,
             options,
+            authenticator,
+            metrics,
             address,
             cluster_size: config.cluster_size,
             dialer,

@@ -1,6 +1,8 @@
 //! The command line: subcommands, exit codes, and dispatch to the module that implements each command.
 
 mod access;
+mod authors;
+mod backup;
 mod client;
 mod convergence;
 mod daemon;
@@ -9,7 +11,11 @@ mod editor;
 mod inspect;
 mod json;
 mod log;
+mod maintenance;
+mod manual;
+mod peers;
 mod remote;
+mod revoke;
 mod session;
 mod typed;
 mod values;
@@ -91,6 +97,18 @@ enum Command {
     Delete(inspect::DeleteArgs),
     /// Create an access token for daemons that run with --keys
     AccessToken(access::TokenArgs),
+    #[command(flatten)]
+    Backup(backup::Command),
+    #[command(flatten)]
+    Maintenance(maintenance::Command),
+    #[command(flatten)]
+    Peers(peers::Command),
+    #[command(flatten)]
+    Revoke(revoke::Command),
+    #[command(flatten)]
+    Authors(authors::Command),
+    #[command(flatten)]
+    Manual(manual::Command),
     /// Run a local cluster and watch it sync edits and recover from faults
     Demo(demo::DemoArgs),
     /// Test a local cluster under sustained load and random faults
@@ -131,6 +149,12 @@ pub(crate) async fn run(args: Args) -> u8 {
         Command::Edit(args) => edit::edit(args).await,
         Command::Delete(args) => inspect::delete(args).await,
         Command::AccessToken(args) => access::token(args),
+        Command::Backup(command) => backup::run(command).await,
+        Command::Maintenance(command) => maintenance::run(command).await,
+        Command::Peers(command) => peers::run(command).await,
+        Command::Revoke(command) => revoke::run(command).await,
+        Command::Authors(command) => authors::run(command).await,
+        Command::Manual(command) => manual::run(command).await,
         Command::Demo(args) => until_interrupted(demo::run(args)).await,
         Command::Soak(args) => until_interrupted(soak::run(args)).await,
         Command::Chaos(args) => until_interrupted(chaos::run(args)).await,

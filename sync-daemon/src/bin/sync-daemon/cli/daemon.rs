@@ -1,6 +1,7 @@
 //! The `run` command: starts a daemon, prints the startup banner, and shuts down on a signal.
 
 mod args;
+mod auth_args;
 mod config;
 mod defaults;
 

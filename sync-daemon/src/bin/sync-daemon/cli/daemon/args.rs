@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use crdt::sync::DocId;
 
+use super::auth_args::AuthArgs;
 use crate::cli::client::CredentialArgs;
 use crate::cli::log::LogFormat;
 
@@ -136,6 +137,8 @@ pub(crate) struct RunArgs {
     /// contains this name. Requires --keys
     #[arg(long, value_name = "NAME", env = "SYNC_AUDIENCE", help_heading = SECURITY)]
     pub(super) audience: Option<String>,
+    #[command(flatten, next_help_heading = SECURITY)]
+    pub(super) auth: AuthArgs,
     /// Require TLS, using the certificate chain in this PEM file. The file is reloaded when it changes
     #[arg(long, value_name = "FILE", env = "SYNC_TLS_CERT", requires = "tls_key", help_heading = SECURITY)]
     pub(super) tls_cert: Option<PathBuf>,

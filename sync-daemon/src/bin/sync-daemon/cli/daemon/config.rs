@@ -122,6 +122,7 @@ pub(super) fn resolve(args: &RunArgs) -> anyhow::Result<(PeerConfig, PeerOptions
             bail!("the prefix {prefix:?} has two different retention periods");
         }
     }
+    args.auth.apply(&mut options)?;
     Ok((config, options, keys))
 }
 

@@ -1,0 +1,5 @@
+//! The web console and the routes that it reads.
+
+use super::Route;
+
+pub(super) const ROUTES: &[Route] = &[];

@@ -1,0 +1,5 @@
+//! `/v1/peers`: the peers that the daemon dials.
+
+use super::Route;
+
+pub(super) const ROUTES: &[Route] = &[];

@@ -1,0 +1,1 @@
+//! Which subject may write under which replica id.

@@ -1,0 +1,1 @@
+//! HTTP details, proxies and certificates.

@@ -1,0 +1,1 @@
+//! Identity providers, the authorization endpoint and revocation.

@@ -1,0 +1,1 @@
+//! Reclaiming space, full disks and copied data directories.

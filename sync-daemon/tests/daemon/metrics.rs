@@ -1,0 +1,1 @@
+//! Metrics, and the state and lag of peers.

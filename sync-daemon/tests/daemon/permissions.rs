@@ -1,0 +1,1 @@
+//! Every route and frame, with every kind of token.

@@ -1,0 +1,1 @@
+//! Quotas for prefixes and subjects.

@@ -1,0 +1,1 @@
+//! The configuration, and changing it while the daemon runs.
