@@ -58,6 +58,7 @@ mod state;
 mod tables;
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) mod testing;
+mod usage;
 mod wal;
 
 pub use compact::Compaction;

@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 use crdt::VersionVector;
 use crdt::sync::DocId;
@@ -17,6 +18,7 @@ use super::health::Health;
 use super::memtable::Memtable;
 use super::recovery::quarantine::Report;
 use super::retention::{Retention, Trim};
+use super::usage::DiskUsage;
 use super::{Error, Record};
 use crate::lane::{LANES, lane};
 use crate::supervisor::Supervisor;
@@ -31,6 +33,16 @@ pub(crate) struct StoreState {
     supervisor: Supervisor,
     /// The data directory, unless the disk is simulated.
     dir: Option<PathBuf>,
+    commit_observer: OnceLock<CommitObserver>,
+}
+
+/// Is told how long each commit took.
+struct CommitObserver(Box<dyn Fn(Duration) + Send + Sync>);
+
+impl std::fmt::Debug for CommitObserver {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("CommitObserver")
+    }
 }
 
 /// What the store has to report to one lane.
@@ -82,6 +94,23 @@ impl StoreState {
 
     pub(super) fn compaction_mut(&self) -> MutexGuard<'_, Compaction> {
         lock(&self.compaction)
+    }
+
+    /// The store's size and the disk's free space, at the cost of four system calls.
+    pub(crate) fn disk_usage(&self) -> DiskUsage {
+        self.dir.as_deref().map(DiskUsage::of).unwrap_or_default()
+    }
+
+    /// Has the writer thread call `observer` with the duration of each commit: any wait for a checkpoint, the
+    /// write and the fsync. Only the first observer counts.
+    pub(crate) fn observe_commits(&self, observer: impl Fn(Duration) + Send + Sync + 'static) {
+        let _ = self.commit_observer.set(CommitObserver(Box::new(observer)));
+    }
+
+    pub(super) fn record_commit(&self, took: Duration) {
+        if let Some(CommitObserver(observer)) = self.commit_observer.get() {
+            observer(took);
+        }
     }
 
     /// Reports to the lanes that these versions are on disk.

@@ -122,6 +122,7 @@ impl Writer {
 
     /// Writes records to the log, and switches to its other half if this one is full.
     pub(in crate::store) fn commit(&mut self, mut batch: Vec<Record>) -> Result<(), Error> {
+        let began = std::time::Instant::now();
         let mut durable: BTreeMap<DocId, VersionVector> = BTreeMap::new();
         for record in batch.iter().filter(|record| record.is_content()) {
             durable.entry(record.doc.clone()).or_default().merge(&record.version());
@@ -135,6 +136,7 @@ impl Writer {
         self.half.write()?;
         if batch.iter().any(|record| record.kind != OUTBOX) {
             self.half.sync()?;
+            self.state.record_commit(began.elapsed());
         }
         self.state.memtable().insert(&batch);
         self.logged.append(&mut batch);
