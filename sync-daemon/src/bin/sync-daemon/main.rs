@@ -7,12 +7,12 @@
 
 mod cli;
 mod harness;
+mod input;
 mod output;
 mod signal;
 
 use std::process::ExitCode;
 
-use clap::Parser;
 use mimalloc::MiMalloc;
 
 /// An edit makes dozens of small allocations, and takes a fifth less CPU time with mimalloc than with glibc.
@@ -37,7 +37,7 @@ fn main() -> ExitCode {
 }
 
 fn run() -> ExitCode {
-    let args = match cli::Args::try_parse() {
+    let args = match input::parse() {
         Ok(args) => args,
         Err(usage) => return ExitCode::from(cli::print_usage(&usage)),
     };

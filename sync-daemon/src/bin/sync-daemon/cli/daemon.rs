@@ -4,6 +4,10 @@ mod args;
 mod auth_args;
 mod config;
 mod defaults;
+mod file;
+mod schema;
+mod show;
+mod sources;
 
 use std::path::PathBuf;
 
@@ -11,19 +15,29 @@ use anyhow::Context;
 use sync_daemon::{Peer, PeerConfig, PeerOptions};
 
 use super::log::Log;
-use super::{FAILED, INTERRUPTED, SUCCESS, access};
+use super::{FAILED, INTERRUPTED, SUCCESS, USAGE, access};
 use crate::{output, signal};
-pub(crate) use args::RunArgs;
+use config::Config;
+pub(crate) use sources::RunArgs;
+use sources::UsageError;
 
 pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
-    let (config, options, keys_file) = config::resolve(&args)?;
-    if args.print_config {
-        config::print(&config, &options, keys_file.as_deref())?;
+    let config = match Config::load(&args) {
+        Err(error) if error.is::<UsageError>() => {
+            output::errln!("error: {error}");
+            return Ok(USAGE);
+        }
+        config => config?,
+    };
+    if args.prints_config() {
+        show::print(&config.values)?;
         return Ok(SUCCESS);
     }
-    let log = Log::install(args.log_format).context("cannot start the logging thread")?;
+    let log = Log::install(config.settings.log_format, &config.settings.log_level);
+    let (log, _level) = log.context("cannot start the logging thread")?;
     let _flush = log.flush_on_drop();
-    let result = serve(config, options, keys_file).await.inspect_err(|error| log.fatal(error));
+    let result = serve(config.peer, config.options, config.settings.keys).await;
+    let result = result.inspect_err(|error| log.fatal(error));
     Ok(if result.is_ok() { SUCCESS } else { FAILED })
 }
 

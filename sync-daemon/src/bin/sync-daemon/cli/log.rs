@@ -11,10 +11,13 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use clap::ValueEnum;
-use tracing_subscriber::EnvFilter;
+use tracing::level_filters::LevelFilter;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{EnvFilter, Registry, reload};
 
 use crate::output;
 
@@ -31,6 +34,37 @@ const PAUSE_WHEN_FULL: Duration = Duration::from_millis(10);
 pub(super) enum LogFormat {
     Text,
     Json,
+}
+
+/// Parses a log level, or a filter in the syntax of [`EnvFilter`].
+pub(super) fn filter(text: &str) -> Result<String, String> {
+    const EXPECTED: &str =
+        "expected error, warn, info, debug, trace or off, or a filter such as warn,sync_daemon::net=debug";
+    let directives = text.split(',').map(str::trim).filter(|directive| !directive.is_empty());
+    let directives = directives.map(|text| if text.eq_ignore_ascii_case("warning") { "warn" } else { text });
+    let directives = Vec::from_iter(directives);
+    // Any other word would be taken for the name of a module, so a misspelled level would silence the log.
+    let is_clear = |directive: &&str| {
+        directive.parse::<LevelFilter>().is_ok()
+            || directive.contains(['=', '_', ':', '['])
+            || *directive == "crdt"
+    };
+    let filter = directives.join(",");
+    let is_valid =
+        !filter.is_empty() && directives.iter().all(is_clear) && EnvFilter::try_new(&filter).is_ok();
+    if is_valid { Ok(filter) } else { Err(EXPECTED.to_owned()) }
+}
+
+/// Changes the level of the installed log.
+#[derive(Debug)]
+pub(super) struct LogLevel(reload::Handle<EnvFilter, Registry>);
+
+impl LogLevel {
+    /// Applies a result of [`filter`].
+    pub(super) fn set(&self, filter: &str) {
+        // This fails only if the subscriber is gone, and the global one never is.
+        let _ = self.0.reload(EnvFilter::new(filter));
+    }
 }
 
 /// A handle to the thread that writes the log. Queuing a line never blocks or fails.
@@ -57,17 +91,17 @@ struct Counts {
 
 impl Log {
     /// Sends all events and panics of this process to standard error, through a new log.
-    pub(super) fn install(format: LogFormat) -> io::Result<Log> {
+    pub(super) fn install(format: LogFormat, filter: &str) -> io::Result<(Log, LogLevel)> {
         let log = Log::start(format, io::stderr())?;
-        let filter = EnvFilter::try_from_env("SYNC_LOG").unwrap_or_else(|_| EnvFilter::new("info"));
+        let (filter, level) = reload::Layer::new(EnvFilter::new(filter));
         let writer = log.clone();
-        let subscriber = tracing_subscriber::fmt()
-            .with_env_filter(filter)
+        let subscriber = tracing_subscriber::registry().with(filter);
+        let lines = tracing_subscriber::fmt::layer()
             .with_writer(move || writer.clone())
             .with_ansi(output::stderr_supports_ansi());
         match format {
-            LogFormat::Text => subscriber.fmt_fields(EscapedFields).init(),
-            LogFormat::Json => subscriber.json().init(),
+            LogFormat::Text => subscriber.with(lines.fmt_fields(EscapedFields)).init(),
+            LogFormat::Json => subscriber.with(lines.json()).init(),
         }
         // The default hook writes to standard error itself, and would block the thread that panics.
         let panics = log.clone();
@@ -77,7 +111,7 @@ impl Log {
             let message = if is_captured { format!("{panic}\n{backtrace}") } else { panic.to_string() };
             panics.push(format.line("ERROR", &message));
         }));
-        Ok(log)
+        Ok((log, LogLevel(level)))
     }
 
     fn start(format: LogFormat, out: impl Write + Send + 'static) -> io::Result<Log> {

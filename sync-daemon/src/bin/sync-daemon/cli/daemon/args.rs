@@ -1,4 +1,7 @@
 //! The flags of `run` and their help text.
+//!
+//! A flag that is declared here, or in a flattened struct, also works in the configuration file, the
+//! environment and `--print-config` (see `schema`). Mark a secret with `hide_env_values`.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -9,15 +12,16 @@ use crdt::sync::DocId;
 
 use super::auth_args::AuthArgs;
 use crate::cli::client::CredentialArgs;
-use crate::cli::log::LogFormat;
+use crate::cli::log::{self, LogFormat};
 
-pub(super) const MAX_CLUSTER_SIZE: u16 = 1000;
+const MAX_CLUSTER_SIZE: u16 = 1000;
 
 const NETWORK: &str = "Network";
 const STORAGE: &str = "Storage";
 const REPLICATION: &str = "Replication";
 const SECURITY: &str = "Authentication and TLS";
 const YJS: &str = "Yjs";
+const SHUTDOWN: &str = "Shutdown";
 
 const AFTER_HELP: &str = r#"Examples:
   # Start a daemon on 127.0.0.1:7420
@@ -32,7 +36,7 @@ const AFTER_HELP: &str = r#"Examples:
 
 Configuration file:
   Flags override environment variables, which override the file. Its keys are named like the flags,
-  except for the lists `peers`, `origins` and `hosts`. --in-memory and --log-format are flags only.
+  with plurals for lists such as `peers`, `origins` and `hosts`.
 
   name = "n2"
   listen = "127.0.0.1:7421"
@@ -46,29 +50,29 @@ Automerge and Yjs clients connect to the same port:
   new WebsocketProvider("ws://127.0.0.1:7420/yjs", "notes", new Y.Doc())
   new HocuspocusProvider({ url: "ws://127.0.0.1:7420/hocuspocus", name: "notes" })
 
-Logs go to standard error. SYNC_LOG sets the level: error, warn, info (the default), debug or trace.
+Logs go to standard error. SIGHUP or `sync-daemon reload` reloads the configuration.
 Ctrl-C or SIGTERM shuts the daemon down gracefully; a second signal exits immediately."#;
 
-// Settings that the configuration file can also provide have no clap default, which would override the file.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
-pub(crate) struct RunArgs {
+pub(super) struct Settings {
     /// Display name of this daemon [default: the host name if known, else "daemon"]
     #[arg(long, env = "SYNC_NAME")]
     pub(super) name: Option<String>,
     /// Read settings from a TOML file
     #[arg(long, value_name = "FILE", env = "SYNC_CONFIG")]
     pub(super) config: Option<PathBuf>,
-    /// Print the effective configuration, without secrets, and exit
-    #[arg(long)]
-    pub(super) print_config: bool,
+    /// Log level: error, warn, info, debug or trace, or a filter such as warn,sync_daemon::net=debug
+    #[arg(long, value_name = "LEVEL", env = "SYNC_LOG", default_value = "info", value_parser = log::filter)]
+    pub(super) log_level: String,
     /// Log format
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t = LogFormat::Text)]
     pub(super) log_format: LogFormat,
 
-    /// IP address and port for WebSocket and HTTP connections [default: 127.0.0.1:7420]
+    /// IP address and port for WebSocket and HTTP connections. :PORT stands for 0.0.0.0:PORT
     #[arg(long, value_name = "ADDRESS", env = "SYNC_LISTEN", value_parser = listen_address, help_heading = NETWORK)]
-    pub(super) listen: Option<SocketAddr>,
+    #[arg(default_value = "127.0.0.1:7420")]
+    pub(super) listen: SocketAddr,
     /// Accept HTTP API requests for this host name. IP addresses and localhost are always accepted. Can be
     /// repeated
     #[arg(long = "host", value_name = "NAME", env = "SYNC_HOSTS", value_delimiter = ',', help_heading = NETWORK)]
@@ -79,18 +83,20 @@ pub(crate) struct RunArgs {
     #[arg(help_heading = NETWORK)]
     pub(super) origins: Vec<String>,
     /// Maximum number of connections per IP address. Local connections, such as those of a reverse proxy, are
-    /// exempt [default: 1000]
+    /// exempt
     #[arg(long, value_name = "N", env = "SYNC_MAX_PER_ADDRESS", help_heading = NETWORK)]
-    pub(super) max_per_address: Option<usize>,
+    #[arg(default_value_t = 1000)]
+    pub(super) max_per_address: usize,
 
     /// Directory to store documents in [default: sync-daemon in $XDG_DATA_HOME, else in $HOME/.local/share,
     /// else in %APPDATA% on Windows]
     #[arg(long, value_name = "DIR", env = "SYNC_DATA_DIR", help_heading = STORAGE)]
     pub(super) data_dir: Option<PathBuf>,
     /// Size of the document cache, in MiB. Documents that do not fit are loaded from disk on demand. The
-    /// database uses up to 25% more for its own cache [default: 256]
+    /// database uses up to 25% more for its own cache
     #[arg(long, value_name = "MIB", env = "SYNC_CACHE_MB", help_heading = STORAGE)]
-    pub(super) cache_mb: Option<usize>,
+    #[arg(default_value_t = 256)]
+    pub(super) cache_mb: usize,
     /// Store nothing on disk, for testing. Overrides --data-dir. Documents are lost on exit, and `put`
     /// applies a write but fails because it is not durable
     #[arg(long, help_heading = STORAGE)]
@@ -118,9 +124,10 @@ pub(crate) struct RunArgs {
     #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_CLUSTER_SIZE)))]
     pub(super) cluster_size: Option<u16>,
     /// Maximum clock skew, in seconds. An edit stamped further in the future is delayed until the local clock
-    /// catches up [default: 60]
+    /// catches up
     #[arg(long, value_name = "SECONDS", env = "SYNC_MAX_DRIFT_S", help_heading = REPLICATION)]
-    pub(super) max_drift_s: Option<u64>,
+    #[arg(default_value_t = 60)]
+    pub(super) max_drift_s: u64,
     /// Secret shared by your daemons that lets them compare documents with an eighth of the traffic. It
     /// grants no access. Prefer the environment variable or the configuration file
     #[arg(long, value_name = "SECRET", env = "SYNC_FLEET_SECRET", hide_env_values = true)]
@@ -128,6 +135,9 @@ pub(crate) struct RunArgs {
     pub(super) fleet_secret: Option<String>,
     #[command(flatten, next_help_heading = REPLICATION)]
     pub(super) credentials: CredentialArgs,
+    /// File that contains the access token for --peer. It is read again on a reload
+    #[arg(long, value_name = "FILE", help_heading = REPLICATION)]
+    pub(super) access_token_file: Option<PathBuf>,
 
     /// Require access tokens signed with a key in this file (see `access-token`). The file is reloaded when
     /// it changes; removing a key revokes its tokens [default: no authentication]
@@ -155,17 +165,35 @@ pub(crate) struct RunArgs {
     #[arg(long, value_name = "PREFIX", env = "SYNC_YJS_KEEP_DELETED", value_delimiter = ',')]
     #[arg(help_heading = YJS)]
     pub(super) yjs_keep_deleted: Vec<String>,
+
+    /// How long to keep serving after SIGTERM while /readyz answers 503, so that load balancers can notice
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = pause, help_heading = SHUTDOWN)]
+    pub(super) shutdown_delay: Duration,
+    /// How long to wait after that for requests to finish, for peers to receive all edits, and for
+    /// connections to close
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = pause, help_heading = SHUTDOWN)]
+    pub(super) shutdown_timeout: Duration,
 }
 
-/// Parses an IP address with a port. `localhost` stands for 127.0.0.1.
-pub(super) fn listen_address(text: &str) -> Result<SocketAddr, String> {
+/// Parses an IP address with a port. `localhost` stands for 127.0.0.1, and no address for all interfaces,
+/// which the daemon refuses unless it is protected or runs with `--insecure`.
+fn listen_address(text: &str) -> Result<SocketAddr, String> {
     let text = text.trim().to_ascii_lowercase();
-    let address = text.strip_prefix("localhost:").map(|port| format!("127.0.0.1:{port}")).unwrap_or(text);
+    let address = match text.split_once(':') {
+        Some(("localhost", port)) => format!("127.0.0.1:{port}"),
+        Some(("", port)) => format!("0.0.0.0:{port}"),
+        _ => text,
+    };
     address.parse().map_err(|_| "expected an IP address and a port, such as 127.0.0.1:7420".to_owned())
 }
 
+/// Parses a duration, where zero needs no unit.
+fn pause(text: &str) -> Result<Duration, String> {
+    if text == "0" { Ok(Duration::ZERO) } else { crate::cli::duration(text) }
+}
+
 /// Parses a prefix and its retention period, such as `notes/=30d`.
-pub(super) fn retention(text: &str) -> Result<(String, Duration), String> {
+fn retention(text: &str) -> Result<(String, Duration), String> {
     let (names, period) = text.rsplit_once('=').ok_or("expected PREFIX=PERIOD, such as notes/=30d")?;
     let names = match names.trim() {
         "*" => String::new(),
@@ -189,7 +217,7 @@ pub(super) fn format_retention((prefix, period): (&String, &Duration)) -> String
 }
 
 /// Parses a prefix of document names, which must itself be a valid name.
-pub(super) fn prefix(text: &str) -> Result<String, String> {
+fn prefix(text: &str) -> Result<String, String> {
     match text.parse::<DocId>() {
         Ok(name) => Ok(name.to_string()),
         Err(_) => Err("expected the beginning of a document's name, such as notes/".to_owned()),

@@ -1,0 +1,38 @@
+//! Parses the command line of every command as people type it: `~` in a path stands for the home directory,
+//! and an empty environment variable counts as unset.
+
+use std::any::TypeId;
+use std::path::{Path, PathBuf};
+
+use clap::builder::{PathBufValueParser, TypedValueParser};
+use clap::{Arg, Command, Parser};
+
+/// Parses the arguments of this process.
+pub(crate) fn parse<P: Parser>() -> Result<P, clap::Error> {
+    let mut command = relax(P::command());
+    let mut matches = command.try_get_matches_from_mut(std::env::args_os())?;
+    P::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
+}
+
+fn relax(command: Command) -> Command {
+    command.mut_subcommands(relax).mut_args(|mut arg| {
+        if arg.get_env().and_then(std::env::var_os).is_some_and(|value| value.is_empty()) {
+            arg = arg.env(None);
+        }
+        if is_path(&arg) {
+            arg = arg.value_parser(PathBufValueParser::new().try_map(|path| expand_home(&path)));
+        }
+        arg
+    })
+}
+
+pub(crate) fn is_path(arg: &Arg) -> bool {
+    arg.get_value_parser().type_id() == TypeId::of::<PathBuf>()
+}
+
+/// Replaces a leading `~`, which a shell leaves alone in `--flag=~/file`, in quotes and in files.
+pub(crate) fn expand_home(path: &Path) -> Result<PathBuf, &'static str> {
+    let Ok(rest) = path.strip_prefix("~") else { return Ok(path.to_owned()) };
+    let home = std::env::home_dir().ok_or("cannot expand ~, because there is no home directory")?;
+    Ok(home.join(rest))
+}
