@@ -19,7 +19,7 @@ use thiserror::Error;
 use crate::platform;
 pub use authenticator::AuthOptions;
 pub(crate) use authenticator::Authenticator;
-pub use grant::{BadGrant, Grant};
+pub use grant::{BadGrant, Grant, Rights};
 use keys::KeyId;
 pub use keys::{BadKeys, Keys};
 
@@ -73,6 +73,33 @@ pub(crate) enum Denied {
     NoAudience,
     #[error("the access token's aud claim does not name this daemon's audience")]
     OtherAudience,
+    #[error("the access token's iss claim does not name this daemon's issuer")]
+    OtherIssuer,
+    #[error("the access token or its user has been revoked")]
+    Revoked,
+    #[error("the app's backend has refused these credentials")]
+    Backend,
+    /// The identity provider or the app's backend did not answer. The client should try again.
+    #[error("the credentials cannot be checked at the moment; try again later")]
+    Unavailable,
+}
+
+impl Denied {
+    /// A short name for logs and metrics.
+    pub(crate) fn cause(self) -> &'static str {
+        match self {
+            Denied::NoToken => "no_token",
+            Denied::Unknown => "bad_signature",
+            Denied::Expired => "expired",
+            Denied::Early => "not_yet_valid",
+            Denied::Grant | Denied::Time => "bad_claims",
+            Denied::NoAudience | Denied::OtherAudience => "audience",
+            Denied::OtherIssuer => "issuer",
+            Denied::Revoked => "revoked",
+            Denied::Backend => "backend",
+            Denied::Unavailable => "auth_unavailable",
+        }
+    }
 }
 
 /// The permissions of a connection, and what ends them. The default allows nothing.
@@ -81,7 +108,7 @@ pub(crate) struct Granted {
     pub(crate) access: Access,
     /// The `sub` claim.
     subject: Option<Arc<str>>,
-    admin: bool,
+    rights: Rights,
     /// Milliseconds since 1970.
     expires_at: Option<u64>,
     /// The daemon's keys, and the id of the one that signed the token.
@@ -90,7 +117,7 @@ pub(crate) struct Granted {
 
 impl Granted {
     pub(crate) fn everything() -> Self {
-        Granted { access: Access::everything(), admin: true, ..Granted::default() }
+        Granted { access: Access::everything(), rights: Rights::ADMIN, ..Granted::default() }
     }
 
     /// The user that the token names.
@@ -100,11 +127,16 @@ impl Granted {
 
     /// Whether the holder may operate the daemon: take backups, change peers and revoke tokens.
     pub(crate) fn is_admin(&self) -> bool {
-        self.admin
+        self.rights.admin
+    }
+
+    /// Whether the holder may see the daemon's status, which names documents, peers and clients.
+    pub(crate) fn may_read_status(&self) -> bool {
+        self.rights.admin || self.access.readable().includes_all(&Interest::everything())
     }
 
     pub(crate) fn may_read_metrics(&self) -> bool {
-        self.access.readable().includes_all(&Interest::everything())
+        self.rights.metrics || self.may_read_status()
     }
 
     /// Allows everything until this time, in milliseconds since 1970.

@@ -28,10 +28,6 @@ impl Authenticator {
         self.keys.is_some()
     }
 
-    pub(crate) fn keys(&self) -> Option<&Keys> {
-        self.keys.as_ref()
-    }
-
     /// Returns the permissions of a client that shows this token and these request headers.
     pub(crate) async fn check(&self, token: Option<&str>, _headers: &HeaderMap) -> Result<Granted, Denied> {
         let Some(keys) = &self.keys else { return Ok(Granted::everything()) };

@@ -3,11 +3,13 @@
 //! Nothing here depends on how a token is signed.
 
 use crdt::sync::{Access, DocId, Interest};
+use data_encoding::HEXLOWER;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use thiserror::Error;
 
 use super::Denied;
+use crate::platform;
 
 /// The maximum number of names and prefixes in a token.
 const MAX_NAMES: usize = 256;
@@ -43,6 +45,39 @@ pub struct Grant {
     /// When the token expires, in seconds since 1970. Its connections are closed then.
     #[serde(deserialize_with = "seconds", skip_serializing_if = "Option::is_none")]
     pub exp: Option<u64>,
+}
+
+/// What the holder of a token may do with the daemon itself. A [`Grant`] says what it may do with documents.
+///
+/// ```
+/// use sync_daemon::{Grant, Keys, Rights};
+/// let keys: Keys = "a secret of at least thirty-two bytes".parse()?;
+/// let prometheus = Grant { sub: Some("prometheus".into()), ..Grant::default() };
+/// println!("{}", keys.sign_with(&prometheus, Rights::METRICS)?);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Rights {
+    /// Whether the holder may operate the daemon: read its status and metrics, take backups, change peers and revoke tokens.
+    #[serde(deserialize_with = "is_true", skip_serializing_if = "std::ops::Not::not")]
+    pub admin: bool,
+    /// Whether the holder may read the metrics.
+    #[serde(deserialize_with = "is_true", skip_serializing_if = "std::ops::Not::not")]
+    pub metrics: bool,
+}
+
+impl Rights {
+    /// The rights of an operator.
+    pub const ADMIN: Rights = Rights { admin: true, metrics: false };
+    /// The right to read the metrics, and no other.
+    pub const METRICS: Rights = Rights { admin: false, metrics: true };
+}
+
+/// An app may use a claim of the same name for something else, so other values than `true` are ignored.
+fn is_true<'de, D: Deserializer<'de>>(from: D) -> Result<bool, D::Error> {
+    Ok(Value::deserialize(from)? == true)
 }
 
 /// JWT times may have fractions.
@@ -87,6 +122,10 @@ impl Validity {
 struct Claims<'a> {
     #[serde(flatten)]
     grant: &'a Grant,
+    #[serde(flatten)]
+    rights: Rights,
+    iat: u64,
+    jti: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     aud: Option<&'a str>,
 }
@@ -99,8 +138,10 @@ impl Grant {
     }
 
     /// The claims of a token with this grant, as JSON.
-    pub(super) fn to_claims(&self, audience: Option<&str>) -> Vec<u8> {
-        serde_json::to_vec(&Claims { grant: self, aud: audience }).unwrap_or_default()
+    pub(super) fn to_claims(&self, rights: Rights, audience: Option<&str>) -> Vec<u8> {
+        let (iat, jti) =
+            (platform::wall_clock_ms() / 1_000, HEXLOWER.encode(platform::new_identity().as_bytes()));
+        serde_json::to_vec(&Claims { grant: self, rights, iat, jti, aud: audience }).unwrap_or_default()
     }
 
     pub(super) fn access(&self) -> Result<Access, BadGrant> {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error;
 
-use super::{AccessToken, BadGrant, Denied, Grant, Granted, MAX_TOKEN, key_file};
+use super::{AccessToken, BadGrant, Denied, Grant, Granted, MAX_TOKEN, Rights, key_file};
 use crate::platform;
 
 /// The minimum length of a key, in bytes, which is that of the signature (RFC 7518, section 3.2).
@@ -164,14 +164,23 @@ impl Keys {
         Ok(BASE64URL_NOPAD.encode(&key))
     }
 
-    /// Signs a token.
+    /// Signs a token. It gets the time of issue (`iat`), and a unique id (`jti`) by which it can be revoked.
     ///
     /// # Errors
     /// See [`BadGrant`].
     pub fn sign(&self, grant: &Grant) -> Result<AccessToken, BadGrant> {
+        self.sign_with(grant, Rights::default())
+    }
+
+    /// Signs a token that also has [rights](Rights) to the daemon itself.
+    ///
+    /// # Errors
+    /// See [`BadGrant`].
+    pub fn sign_with(&self, grant: &Grant, rights: Rights) -> Result<AccessToken, BadGrant> {
         grant.access()?;
         let header = Header { alg: ALGORITHM.to_owned(), crit: None };
-        let parts = [serde_json::to_vec(&header).unwrap_or_default(), grant.to_claims(self.audience())];
+        let parts =
+            [serde_json::to_vec(&header).unwrap_or_default(), grant.to_claims(rights, self.audience())];
         let signed = parts.map(|json| BASE64URL_NOPAD.encode(&json)).join(".");
         let all = self.all();
         let Some(Key { key, .. }) = all.first() else { return Ok(AccessToken(signed)) };
@@ -202,7 +211,7 @@ impl Keys {
         let granted = Granted {
             access,
             subject: grant.sub.as_deref().map(Into::into),
-            admin: false,
+            rights: serde_json::from_slice(&claims).unwrap_or_default(),
             expires_at: grant.exp.map(ms),
             signed_by: Some((self.clone(), by)),
         };

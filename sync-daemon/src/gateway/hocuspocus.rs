@@ -11,6 +11,7 @@ use bytes::Bytes;
 use crdt::codec::Writer;
 use crdt::sync::DocId;
 use crdt::yjs::Hocuspocus;
+use hyper::HeaderMap;
 use tokio::io::AsyncRead;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
@@ -19,7 +20,8 @@ use tokio_tungstenite::WebSocketStream;
 
 use super::yjs::{self, Rooms, Source, Way};
 use super::{admit, log_refusal};
-use crate::auth::{Granted, Keys};
+use crate::api::Request;
+use crate::auth::{Authenticator, Denied, Granted};
 use crate::net::admission::Admission;
 use crate::net::budget::Permit;
 use crate::net::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
@@ -51,13 +53,35 @@ const MAX_ANSWERED_NAME: usize = 64 << 10;
 /// How many documents a connection may have open.
 const MAX_OPEN: usize = 16_384;
 
+/// Checks the tokens that a client shows after its upgrade request.
+pub(super) struct Login {
+    authenticator: Authenticator,
+    /// The headers of that request.
+    headers: HeaderMap,
+}
+
+impl Login {
+    pub(super) fn new(request: &Request) -> Self {
+        Login { authenticator: request.peer().authenticator().clone(), headers: request.headers().clone() }
+    }
+
+    pub(super) fn is_required(&self) -> bool {
+        self.authenticator.is_required()
+    }
+
+    async fn check(&self, token: &[u8]) -> Result<Granted, Denied> {
+        let token = String::from_utf8_lossy(token);
+        self.authenticator.check(Some(&*token).filter(|token| !token.is_empty()), &self.headers).await
+    }
+}
+
 /// Serves a connection until either side ends it.
-pub(crate) async fn serve<R>(
+pub(super) async fn serve<R>(
     ws: WebSocketStream<Pipe<R>>,
     wire: Arc<Wire>,
     peer: WeakPeer,
     rooms: Arc<Rooms>,
-    keys: Option<Keys>,
+    login: Login,
     admission: Admission,
 ) where
     R: AsyncRead + Send + Unpin,
@@ -68,7 +92,7 @@ pub(crate) async fn serve<R>(
         way,
         peer,
         rooms,
-        keys,
+        login,
         admission,
         open: BTreeMap::new(),
         room: Arc::new(Semaphore::new(MAX_WAITING_BYTES)),
@@ -84,7 +108,7 @@ struct Client {
     way: Way,
     peer: WeakPeer,
     rooms: Arc<Rooms>,
-    keys: Option<Keys>,
+    login: Login,
     admission: Admission,
     /// The client's open documents, by the names that it uses for them.
     open: BTreeMap<Vec<u8>, Open>,
@@ -195,7 +219,7 @@ impl Client {
             Hocuspocus::Close => drop(self.open.remove(name)),
             Hocuspocus::Messages(messages) => {
                 // Older providers without a token skip the authentication.
-                if self.keys.is_none() && messages.starts_with(ASK) && !self.open.contains_key(name) {
+                if !self.login.is_required() && messages.starts_with(ASK) && !self.open.contains_key(name) {
                     self.admit(name.to_vec(), &[]).await?;
                 }
                 if let Some(open) = self.open.get(name) {
@@ -216,7 +240,7 @@ impl Client {
         let way = self.way_to(&name);
         let (doc, granted) = match self.check(&name, token).await {
             Ok(admitted) => admitted,
-            Err(refusal) if refusal.code() == Code::Stopping => return Err(refusal),
+            Err(refusal) if matches!(refusal.code(), Code::Stopping | Code::Retry) => return Err(refusal),
             Err(refusal) => return self.deny(&name, &refusal).await,
         };
         if self.way.wire.mark_identified() {
@@ -246,12 +270,7 @@ impl Client {
     }
 
     async fn check(&self, name: &[u8], token: &[u8]) -> Result<(DocId, Granted), Refusal> {
-        if token.is_empty() && self.keys.is_some() {
-            return Err(crate::auth::Denied::NoToken.into());
-        }
-        let token = std::str::from_utf8(token).unwrap_or_default();
-        let granted =
-            self.keys.as_ref().map_or_else(|| Ok(Granted::everything()), |keys| keys.check(token))?;
+        let granted = self.login.check(token).await?;
         // After a zero byte, clients may number several sessions on one document.
         let room = name.split(|byte| *byte == 0).next().and_then(|room| std::str::from_utf8(room).ok());
         let room = room.ok_or_else(|| Code::Invalid.because("the room name is not UTF-8"))?;

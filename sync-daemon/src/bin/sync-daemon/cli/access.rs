@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Args;
-use sync_daemon::{BadKeys, Grant, Keys, wall_clock_ms};
+use sync_daemon::{BadKeys, Grant, Keys, Rights, wall_clock_ms};
 
 use crate::output::{errln, outln};
 
@@ -21,6 +21,10 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
   # A token for other daemons to connect with
   sync-daemon access-token --keys keys --daemon
+
+  # An operator's token for one day, and a token for Prometheus
+  sync-daemon access-token --keys keys --admin --sub ada --for 1d
+  sync-daemon access-token --keys keys --metrics
 
   # Read everything under news/ and write one document, for 12 hours
   sync-daemon access-token --keys keys --read "news/*" --write notes/a --for 12h
@@ -42,10 +46,17 @@ pub(crate) struct TokenArgs {
     /// documents
     #[arg(long)]
     daemon: bool,
+    /// Allow the holder to operate the daemon: read its status and metrics, take backups, change peers and
+    /// revoke tokens
+    #[arg(long)]
+    admin: bool,
+    /// Allow the holder to read /metrics
+    #[arg(long)]
+    metrics: bool,
     /// Lifetime of the token, such as 12h or 30d [default: never expires]
     #[arg(long = "for", value_name = "DURATION", value_parser = super::duration)]
     lifetime: Option<Duration>,
-    /// Display name of the token's holder (the `sub` claim)
+    /// The user that the token belongs to (the `sub` claim)
     #[arg(long = "sub", value_name = "NAME")]
     sub: Option<String>,
     /// Restrict the token to daemons that run with this --audience (the `aud` claim)
@@ -57,18 +68,21 @@ pub(crate) fn token(args: TokenArgs) -> anyhow::Result<u8> {
     let mut grant = Grant { sub: args.sub, read: args.read, write: args.write, ..Grant::default() };
     grant.daemon = args.daemon;
     if grant.read.is_empty() && grant.write.is_empty() {
-        if !args.daemon {
-            bail!("the token would grant no access: pass --read, --write or --daemon");
+        if args.daemon {
+            grant.write = vec!["*".to_owned()];
+        } else if !args.admin && !args.metrics {
+            bail!("the token would grant no access: pass --read, --write, --daemon, --admin or --metrics");
         }
-        grant.write = vec!["*".to_owned()];
     }
+    let mut rights = Rights::default();
+    (rights.admin, rights.metrics) = (args.admin, args.metrics);
     grant.exp = args.lifetime.map(|lifetime| wall_clock_ms() / 1_000 + lifetime.as_secs());
     if !args.keys.exists() {
         create_key_file(&args.keys)
             .with_context(|| format!("cannot create the key file {}", args.keys.display()))?;
         errln!("created the key file {}; start your daemons with --keys {0}", args.keys.display());
     }
-    outln!("{}", with_audience(read(&args.keys)?, args.audience.as_deref()).sign(&grant)?)?;
+    outln!("{}", with_audience(read(&args.keys)?, args.audience.as_deref()).sign_with(&grant, rights)?)?;
     Ok(super::SUCCESS)
 }
 
@@ -171,22 +185,27 @@ mod tests {
             std::fs::File::options().append(true).open(&path).unwrap().set_modified(at).unwrap();
         };
         let [old, new] = [(); 2].map(|()| Keys::generate().unwrap());
-        let sign = |keys: &Keys| keys.sign(&Grant::default()).unwrap();
-        let of_new = sign(&new.parse().unwrap());
+        let hmac = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, new.as_bytes());
+        let signs_with_new = |keys: &Keys| {
+            let token = keys.sign(&Grant::default()).unwrap().to_string();
+            let (signed, signature) = token.rsplit_once('.').unwrap();
+            signature
+                == data_encoding::BASE64URL_NOPAD.encode(ring::hmac::sign(&hmac, signed.as_bytes()).as_ref())
+        };
         let keys: Keys = old.parse().unwrap();
         write(&new);
         tokio::spawn(reload_on_change(path.clone(), keys.clone()));
         tokio::time::sleep(POLL_INTERVAL * 3 / 2).await;
-        assert_eq!(sign(&keys), of_new);
+        assert!(signs_with_new(&keys));
         for _ in 0..2 {
             write("");
             tokio::time::sleep(POLL_INTERVAL).await;
-            assert_eq!(sign(&keys), of_new, "the file may be half written");
+            assert!(signs_with_new(&keys), "the file may be half written");
             tokio::time::sleep(POLL_INTERVAL).await;
-            assert_ne!(sign(&keys), of_new, "all keys were removed");
+            assert!(!signs_with_new(&keys), "all keys were removed");
             write(&new);
             tokio::time::sleep(POLL_INTERVAL).await;
-            assert_eq!(sign(&keys), of_new);
+            assert!(signs_with_new(&keys));
         }
     }
 }
