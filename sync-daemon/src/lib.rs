@@ -84,7 +84,7 @@ mod status;
 mod store;
 mod supervisor;
 
-pub use auth::{AccessToken, AuthOptions, BadGrant, BadKeys, Grant, Keys};
+pub use auth::{AccessToken, AuthOptions, BadGrant, BadKeys, Grant, Keys, Rights};
 pub use config::PeerConfig;
 pub use error::{PeerError, StartError};
 pub use event::Event;

@@ -34,11 +34,11 @@ pub(crate) async fn connect_automerge_repo(request: Request) -> Response {
 /// `/hocuspocus`. The client sends an access token for each document, and is admitted after the first one.
 pub(crate) async fn connect_hocuspocus(request: Request) -> Response {
     let (peer, rooms) = (request.peer().downgrade(), Arc::clone(&request.gateways().yjs));
-    let (admission, keys) = (request.admission().clone(), request.peer().authenticator().keys().cloned());
-    let granted = if keys.is_some() { Granted::default() } else { Granted::everything() };
+    let (admission, login) = (request.admission().clone(), hocuspocus::Login::new(&request));
+    let granted = if login.is_required() { Granted::default() } else { Granted::everything() };
     request.upgrade(granted, |socket| async move {
         let (ws, wire) = open(socket).await;
-        hocuspocus::serve(ws, wire, peer, rooms, keys, admission).await;
+        hocuspocus::serve(ws, wire, peer, rooms, login, admission).await;
     })
 }
 

@@ -103,6 +103,7 @@ impl From<Denied> for Refusal {
     fn from(denied: Denied) -> Self {
         match denied {
             Denied::Expired | Denied::Early => Code::Expired.because(denied),
+            Denied::Unavailable => Code::Retry.because(denied),
             _ => Code::Unauthorized.because(denied),
         }
     }
