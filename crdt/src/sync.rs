@@ -76,6 +76,7 @@ mod doc_id;
 mod docs;
 mod document;
 pub(crate) mod frame;
+mod gate;
 mod gossip;
 mod interest;
 mod io;
@@ -101,6 +102,7 @@ pub use docs::catalogue::{Catalogue, Entry, Page};
 pub use docs::offload::Offloaded;
 pub use docs::tombstone::Deleted;
 pub use document::{Document, Kind, OpenError};
+pub use gate::Gate;
 pub use interest::Interest;
 pub use io::{Input, LinkId, Output, PeerInfo};
 #[cfg(feature = "testkit")]

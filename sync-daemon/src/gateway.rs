@@ -14,7 +14,6 @@ mod automerge_repo;
 mod fanout;
 mod hocuspocus;
 mod routes;
-mod throttle;
 mod yjs;
 
 use std::sync::Arc;
@@ -31,8 +30,8 @@ use crate::lane::driver::Driver;
 use crate::lane::waiters::Condition;
 use crate::net::conn::{Code, End, Incoming, Refusal};
 use crate::peer::WeakPeer;
+use crate::throttle::warn_throttled;
 pub(crate) use routes::{Gateways, connect_automerge_repo, connect_hocuspocus, connect_y_websocket};
-use throttle::warn_throttled;
 
 /// The longest message: a whole document may come in one.
 const MAX_MESSAGE: usize = MAX_TRANSFER + (64 << 10);

@@ -80,9 +80,11 @@ mod options;
 mod peer;
 #[cfg(feature = "simulation")]
 pub use platform::simulation;
+mod quota;
 mod status;
 mod store;
 mod supervisor;
+mod throttle;
 
 pub use auth::{AccessToken, AuthOptions, BadGrant, BadKeys, Grant, Keys, Rights};
 pub use config::PeerConfig;
@@ -100,5 +102,6 @@ pub use peer::{Peer, Written};
 #[doc(hidden)] // for tests and benchmarks
 pub use platform::free_address;
 pub use platform::wall_clock_ms;
+pub use quota::{Quota, QuotaScope};
 pub use status::{DocStatus, LinkStatus, PeerStatus, Phase, Progress, Status};
 pub use store::{Compaction, Trimmed};

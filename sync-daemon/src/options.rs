@@ -6,6 +6,7 @@ use std::time::Duration;
 use crdt::sync::DocId;
 
 use crate::auth::AuthOptions;
+use crate::quota::Quota;
 
 /// Settings of a [`Peer`](crate::Peer) besides its [`PeerConfig`](crate::PeerConfig), for
 /// [`Peer::start_with`](crate::Peer::start_with). More may be added, so start from the default.
@@ -29,6 +30,8 @@ pub struct PeerOptions {
     pub retention: BTreeMap<String, Duration>,
     /// How clients are authenticated, besides with [`PeerConfig::keys`](crate::PeerConfig::keys).
     pub auth: AuthOptions,
+    /// Limits for the clients of a daemon. [`Peer::set_quotas`](crate::Peer::set_quotas) changes them later.
+    pub quotas: Vec<Quota>,
 }
 
 impl PeerOptions {

@@ -20,6 +20,7 @@ use crate::metrics::Metrics;
 use crate::net::dial::Dialer;
 use crate::options::PeerOptions;
 use crate::platform;
+use crate::quota::Quotas;
 use crate::status::{self, PeerStatus, Progress, Status};
 use crate::store::StoreState;
 use crate::supervisor::Supervisor;
@@ -52,6 +53,7 @@ struct Inner {
     options: PeerOptions,
     authenticator: Authenticator,
     metrics: Metrics,
+    quotas: Quotas,
     site: ReplicaId,
     address: Option<SocketAddr>,
     cluster_size: Option<usize>,
@@ -114,6 +116,10 @@ impl Peer {
         &self.0.authenticator
     }
 
+    pub(crate) fn quotas(&self) -> &Quotas {
+        &self.0.quotas
+    }
+
     pub(crate) fn metrics(&self) -> &Metrics {
         &self.0.metrics
     }
@@ -159,7 +165,7 @@ impl Peer {
     }
 
     /// Runs `work` in the driver of each lane in turn.
-    async fn with_each<R: Send + 'static>(
+    pub(crate) async fn with_each<R: Send + 'static>(
         &self,
         work: impl Fn(&mut Driver) -> R + Clone + Send + 'static,
     ) -> Result<Vec<R>, PeerError> {
@@ -449,6 +455,7 @@ impl Peer {
         for lane in self.0.lanes.all() {
             let _ = lane.send(Command::Stop).await;
         }
+        self.stop_quotas().await;
         let mut running = self.0.running.clone();
         while running.changed().await.is_ok() {}
     }

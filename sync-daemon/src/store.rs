@@ -54,6 +54,7 @@ mod outbox;
 mod reader;
 mod recovery;
 mod retention;
+mod sizes;
 mod state;
 mod tables;
 #[cfg(any(test, feature = "simulation"))]

@@ -101,6 +101,8 @@ pub(crate) enum Frame {
     LongInterest(Interest),
     /// A Summary, Expand or Page frame, for a version with many writers.
     Version(VersionFrame),
+    /// Says why the sender takes no more deltas for a document on this link.
+    Refused { name: DocId, reason: String },
 }
 
 /// A summary of all documents that both sides want.
@@ -135,8 +137,8 @@ pub(crate) struct QueryFrame {
     pub(crate) wanted: Vec<Entry>,
 }
 
-/// The maximum length of the name and the address in a Hello, in bytes.
-const MAX_LABEL: usize = 1024;
+/// The maximum length of the name and the address in a Hello, and of the reason for a refusal, in bytes.
+pub(crate) const MAX_LABEL: usize = 1024;
 
 impl Frame {
     /// Whether it carries events.
@@ -306,6 +308,11 @@ impl Frame {
                 27
             }
             Frame::Version(frame) => frame.write(w),
+            Frame::Refused { name, reason } => {
+                w.str(name.as_str());
+                w.str(reason);
+                31
+            }
         }
     }
 
@@ -343,6 +350,7 @@ impl Frame {
             26 => read_broadcast(r)?,
             27 => Frame::LongInterest(read_interest(r)?),
             28..=30 => Frame::Version(VersionFrame::read(kind, r)?),
+            31 => Frame::Refused { name: read_doc_id(r)?, reason: read_label(r)? },
             _ => return Ok(None),
         };
         body.end()?;
@@ -605,6 +613,7 @@ mod tests {
         assert_eq!(hex(&Frame::Have { doc: 2, version: vec![(0, 5)], ages: vec![] }), "050402010005");
         assert_eq!(hex(&Frame::Have { doc: 2, version: vec![(0, 5)], ages: vec![300] }), "180602010005ac02");
         assert_eq!(hex(&Frame::Prune(3)), "0a0103");
+        assert_eq!(hex(&Frame::Refused { name: "a".parse().unwrap(), reason: "b".into() }), "1f0401610162");
         let taken = Interest { prefixes: vec!["a/".into()], names: vec!["b".parse().unwrap()] };
         assert_eq!(hex(&Frame::Writable(taken)), "17070102612f010162");
         let (wanted, peer) = (vec![(3, 300)], Some(5));

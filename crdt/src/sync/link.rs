@@ -15,6 +15,8 @@ pub(super) mod table;
 pub(super) mod transfer;
 pub(super) mod wire;
 
+use std::sync::Arc;
+
 use crate::clock::id::{ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::sync::ack_query::LinkQueries;
@@ -36,7 +38,7 @@ use crate::sync::link::transfer::Transfers;
 use crate::sync::link::wire::Wire;
 use crate::sync::presence::LinkPresence;
 use crate::sync::summaries::Summaries;
-use crate::sync::{DocId, Interest, Kind, Millis};
+use crate::sync::{DocId, Gate, Interest, Kind, Millis};
 
 /// The reason why a link must be closed.
 pub(crate) type Fault = String;
@@ -47,6 +49,7 @@ pub(crate) struct Link {
     // The connection and the peer.
     pub(super) handshake: Handshake,
     pub(super) scope: Scope,
+    pub(super) gate: Option<Arc<dyn Gate>>,
     pub(super) wire: Wire,
     pub(super) docs: PeerDocs,
 

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::Request;
 use super::docs::{readable_doc, wait_time};
 use super::response::{self, Response, text};
-use crate::auth::Denied;
+use crate::auth::{Denied, Granted};
 use crate::command::{
     self, Command, CommandError, CommandOutcome, CommandReply, CommandRequest, MAX_DISKS, MAX_REQUEST_BYTES,
 };
@@ -22,6 +22,7 @@ use crate::error::PeerError;
 use crate::net::budget::Budget;
 use crate::peer::Peer;
 use crate::peer::write_concern::WriteConcern;
+use crate::quota::{Exceeded, Limit};
 
 /// How many commands are remembered by their ids.
 const MAX_REMEMBERED: usize = 16_384;
@@ -57,6 +58,14 @@ struct Recent {
 }
 
 impl RecentCommands {
+    fn contains(&self, doc: &DocId, id: &str) -> bool {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .by_id
+            .contains_key(&(doc.clone(), id.to_owned()))
+    }
+
     /// Returns the execution with this id. If there is none, starts `command`, if there is one.
     fn get_or_start(
         &self,
@@ -103,6 +112,12 @@ async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
         return Ok(text(StatusCode::BAD_REQUEST, &limits));
     }
     let (peer, deadline) = (request.peer(), Instant::now() + wait_time(wait));
+    if command.is_some() && !request.recent_commands().contains(&doc, &id) {
+        let subject = request.granted().ok().and_then(Granted::subject);
+        peer.quotas()
+            .admit_request(subject, &doc, permit.held())
+            .map_err(|exceeded| over_quota(&exceeded))?;
+    }
     let Some(execution) = request.recent_commands().get_or_start(peer, &doc, id, command) else {
         return Ok(respond(&CommandReply::new(CommandOutcome::Unknown)));
     };
@@ -186,6 +201,18 @@ async fn wait_for_disks(
         Err(error @ PeerError::Store(_)) => Ok(CommandReply::in_memory(events, error.to_string())),
         Err(error) => Err(error),
     }
+}
+
+/// 429 if the request can be repeated soon, and 403 if the quota is used up.
+fn over_quota(exceeded: &Exceeded) -> Box<Response> {
+    let reason = Some(exceeded.to_string());
+    let mut response = respond(&CommandReply { reason, ..CommandReply::new(CommandOutcome::Failed) });
+    *response.status_mut() = StatusCode::FORBIDDEN;
+    if exceeded.limit == Limit::Edits {
+        *response.status_mut() = StatusCode::TOO_MANY_REQUESTS;
+        response.headers_mut().insert(hyper::header::RETRY_AFTER, 1.into());
+    }
+    Box::new(response)
 }
 
 fn respond(reply: &CommandReply) -> Response {

@@ -27,7 +27,6 @@ use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 
 use super::fanout::EncodedUpdate;
-use super::throttle::warn_throttled;
 use super::{AT_ONCE, SEARCH, when_saved};
 use crate::lane::OFFLOAD_BYTES;
 use crate::lane::driver::Driver;
@@ -35,6 +34,8 @@ use crate::net::budget::{Budget, Permit};
 use crate::net::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
 use crate::peer::{Peer, WeakPeer};
 use crate::platform;
+use crate::quota::{Allowance, Exceeded};
+use crate::throttle::warn_throttled;
 use inbox::Inbox;
 pub(crate) use rooms::Rooms;
 use rooms::{Change, SHOWN, Saved};
@@ -68,6 +69,8 @@ struct Talk {
     /// Whether everything in the document is on disk.
     is_saved: bool,
     reply: Result<Option<Vec<u8>>, ApplyError>,
+    /// The quota that has made the document read-only for this client.
+    exceeded: Option<Exceeded>,
 }
 
 /// Serves a connection until either side ends it.
@@ -133,7 +136,9 @@ impl Client {
     where
         R: AsyncRead + Unpin,
     {
-        let mut session = new_session(self.peer.upgrade().ok_or_else(Refusal::stopping)?).await?;
+        let peer = self.peer.upgrade().ok_or_else(Refusal::stopping)?;
+        self.wire.allowance(peer.quotas()).enter(self.wire.subject(), None)?;
+        let mut session = new_session(peer).await?;
         loop {
             let has_room = self.unsent_bytes < AT_ONCE;
             tokio::select! {
@@ -325,6 +330,9 @@ impl Client {
             let talk = self.exchange(session, &doc, long).await?;
             session = talk.session;
             permit = permit.filter(|_| !long);
+            if let Some(exceeded) = talk.exceeded.filter(|_| told.is_ok()) {
+                told = self.tell(repo::error(&format!("{doc}: {exceeded}")), None).await;
+            }
             if told.is_ok() {
                 told = self.answer(&mut session, doc, talk.is_saved, talk.reply).await;
             }
@@ -334,15 +342,16 @@ impl Client {
 
     /// Exchanges messages between the client and a document. A `long` exchange does not block other documents.
     async fn exchange(&mut self, session: Session, doc: &DocId, long: bool) -> Result<Talk, Refusal> {
+        let Some(peer) = self.peer.upgrade() else { return Err(Refusal::stopping()) };
+        let allowance = self.wire.allowance(peer.quotas());
+        allowance.enter(self.wire.subject(), Some(doc.as_str()))?;
         if self.open.insert(doc.clone()) {
             let news = self.rooms.enter(&self.peer, doc, &self.inbox);
             self.listen(doc.clone(), news);
         }
-        let Some(peer) = self.peer.upgrade() else { return Err(Refusal::stopping()) };
         let (answer, talk) = oneshot::channel();
-        let (id, may_write) = (doc.clone(), self.wire.access().writes(doc));
-        let talks =
-            move |driver: &mut Driver, now| talk_in(driver, now, session, id, may_write, long, answer);
+        let (id, writer) = (doc.clone(), self.wire.access().writes(doc).then_some(allowance));
+        let talks = move |driver: &mut Driver, now| talk_in(driver, now, session, id, writer, long, answer);
         peer.with_doc(doc, talks).await?;
         talk.await.map_err(|_| Refusal::stopping())
     }
@@ -418,17 +427,17 @@ async fn new_session(peer: Peer) -> Result<Session, Refusal> {
     Ok(session.with_storage_id(&format!("{:016x}", platform::store_of(peer.id()))))
 }
 
-/// Applies what the client sent to a document, and computes the answer.
+/// Applies what the client sent to a document, and computes the answer. `writer` is the allowance of a client that may write.
 fn talk_in(
     driver: &mut Driver,
     now: Millis,
     mut session: Session,
     id: DocId,
-    may_write: bool,
+    writer: Option<Arc<Allowance>>,
     long: bool,
     answer: oneshot::Sender<Talk>,
 ) {
-    let mut news = None;
+    let (mut news, mut exceeded, may_write) = (None, None, writer.is_some());
     if !may_write {
         session.only_tell(&id);
     }
@@ -439,6 +448,12 @@ fn talk_in(
         let made = found.and_then(|delta| {
             let is_new = may_write && (long || delta.is_some());
             news = delta;
+            exceeded =
+                writer.as_ref().filter(|_| is_new).and_then(|allowance| allowance.reserve_new(&id).err());
+            if exceeded.is_some() {
+                session.only_tell(&id);
+                return Ok(false);
+            }
             if is_new {
                 driver.node.open(&id, Kind::AUTOMERGE).map_err(|_| CLOSED)?;
             }
@@ -446,7 +461,7 @@ fn talk_in(
         });
         if made != Ok(true) {
             let reply = made.and_then(|_| session.reply(&id, &mut nothing));
-            let _ = answer.send(Talk { session, is_saved: true, reply });
+            let _ = answer.send(Talk { session, is_saved: true, reply, exceeded });
             return;
         }
     }
@@ -457,15 +472,21 @@ fn talk_in(
         let reply = lent.edit(|doc| {
             doc.as_automerge_mut().ok_or(OTHER).and_then(|doc| {
                 let news = news.map_or_else(|| session.news(&name, doc), |delta| Ok(Some(delta)))?;
-                match news {
-                    Some(delta) if may_write => wrote = !doc.apply(&delta)?.novel.is_empty(),
+                match news.zip(writer) {
+                    Some((delta, allowance)) => match allowance.charge(&name, delta.body.len()) {
+                        Ok(()) => wrote = !doc.apply(&delta)?.novel.is_empty(),
+                        Err(quota) => {
+                            exceeded = Some(quota);
+                            session.only_tell(&name);
+                        }
+                    },
                     // Changes that the client may not make are ignored; it can still read.
-                    _ => {}
+                    None => {}
                 }
                 session.reply(&name, doc)
             })
         });
-        Talk { session, is_saved: was_saved && !wrote, reply }
+        Talk { session, is_saved: was_saved && !wrote, reply, exceeded }
     };
     driver.work_in(now, &id, long, talk, answer);
 }

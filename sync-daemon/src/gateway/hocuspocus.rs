@@ -161,6 +161,10 @@ impl Source for About {
     fn may_write(&self, _: &Wire, doc: &DocId) -> bool {
         self.granted.borrow().access.writes(doc)
     }
+
+    fn subject(&self, _: &Wire) -> Option<Arc<str>> {
+        self.granted.borrow().subject().cloned()
+    }
 }
 
 impl Client {

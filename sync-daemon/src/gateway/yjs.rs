@@ -3,6 +3,7 @@
 
 mod awareness;
 mod loading;
+mod quota;
 mod rooms;
 mod session;
 
@@ -33,6 +34,7 @@ use crate::net::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
 use crate::peer::WeakPeer;
 use awareness::Seat;
 use loading::Loading;
+use quota::Payer;
 pub(crate) use rooms::Rooms;
 use session::{Behind, Deleted, Input, NOTHING, Reply, Session};
 
@@ -72,10 +74,13 @@ pub(super) async fn converse(
     rooms: &Arc<Rooms>,
     doc: &DocId,
 ) -> End {
+    let allowance = way.wire.allowance(peer.upgrade().ok_or_else(Refusal::stopping)?.quotas());
+    let payer = Payer { allowance, subject: source.subject(&way.wire) };
+    payer.enter(doc)?;
     let keeps_deleted = peer.upgrade().is_some_and(|peer| peer.options().keeps_deleted_in(doc));
     let deleted = if keeps_deleted { Deleted::Included } else { Deleted::Omitted };
     let (mut seat, news) = rooms.enter(peer, doc, deleted);
-    let end = Client { peer, way, doc, deleted }.talk(source, &mut seat, news).await;
+    let end = Client { peer, way, doc, deleted, payer }.talk(source, &mut seat, news).await;
     rooms.leave(peer, doc, seat).await;
     end
 }
@@ -91,6 +96,11 @@ pub(super) trait Source: Send {
     /// Whether the client may write to a document. By default, that depends on the token of its connection.
     fn may_write(&self, wire: &Wire, doc: &DocId) -> bool {
         wire.access().writes(doc)
+    }
+
+    /// The subject of the client's token for this document.
+    fn subject(&self, wire: &Wire) -> Option<Arc<str>> {
+        wire.subject().cloned()
     }
 }
 
@@ -136,6 +146,7 @@ struct Client<'a> {
     way: Way,
     doc: &'a DocId,
     deleted: Deleted,
+    payer: Payer,
 }
 
 /// A change to a document, as a message for all clients.
@@ -181,7 +192,8 @@ impl Client<'_> {
                 inputs.push(Input::End);
             }
             let reply;
-            (session, reply) = exchange(self.peer, self.doc, session, std::mem::take(&mut inputs)).await?;
+            (session, reply) =
+                exchange(self.peer, self.doc, &self.payer, session, std::mem::take(&mut inputs)).await?;
             source.mark_processed(); // does not wait for the client to read the answer
             if let Some(end) = ended {
                 return end;
@@ -253,7 +265,8 @@ impl Client<'_> {
                 if room.is_none() {
                     drop(difference);
                     room = Some(SENDING.acquire_many(size).await.map_err(|_| Refusal::stopping())?);
-                    (session, reply) = exchange(self.peer, self.doc, session, Vec::new()).await?;
+                    (session, reply) =
+                        exchange(self.peer, self.doc, &self.payer, session, Vec::new()).await?;
                     continue;
                 }
             }
@@ -320,12 +333,15 @@ fn hear(frame: &[u8], seat: &mut Seat, heard: &mut Vec<Input>) -> Result<(), Ref
 async fn exchange(
     peer: &WeakPeer,
     doc: &DocId,
+    payer: &Payer,
     session: Session,
     inputs: Vec<Input>,
 ) -> Result<(Session, Reply), Refusal> {
     let Some(peer) = peer.upgrade() else { return Err(Refusal::stopping()) };
     let ((answer, handled), id) = (oneshot::channel(), doc.clone());
-    let handle = move |driver: &mut Driver, now| exchange_in(driver, now, &id, session, inputs, answer);
+    let payer = payer.clone();
+    let handle =
+        move |driver: &mut Driver, now| exchange_in(driver, now, &id, &payer, session, inputs, answer);
     peer.with_doc(doc, handle).await??;
     handled.await.map_err(|_| Refusal::stopping())?
 }
@@ -334,22 +350,27 @@ fn exchange_in(
     driver: &mut Driver,
     now: Millis,
     id: &DocId,
+    payer: &Payer,
     mut session: Session,
     inputs: Vec<Input>,
     answer: oneshot::Sender<Result<(Session, Reply), Refusal>>,
 ) -> Result<(), Refusal> {
     let written = session.bytes_to_write(&inputs);
-    if written > 0 {
+    let over_quota = payer.charge(id, if written > 0 { &inputs } else { &[] });
+    if written > 0 && over_quota.is_none() {
         // Creates the document if needed; fails if it cannot be written.
         driver.node.edit(now, id, Kind::YJS, |_| ())?;
     }
     let asks = inputs.iter().any(|input| matches!(input, Input::Has(_)));
-    let handle = move |doc: &mut YjsDoc| match session.handle(doc, inputs) {
-        Ok(reply) => Ok((session, reply)),
-        Err(error @ (ApplyError::Refused(_) | ApplyError::Invalid(DecodeError::Limit { .. }))) => {
-            Err(Code::OverLimit.because(error))
+    let handle = move |doc: &mut YjsDoc| {
+        over_quota.map_or(Ok(()), |over_quota| over_quota.refuse_new(doc, &inputs))?;
+        match session.handle(doc, inputs) {
+            Ok(reply) => Ok((session, reply)),
+            Err(error @ (ApplyError::Refused(_) | ApplyError::Invalid(DecodeError::Limit { .. }))) => {
+                Err(Code::OverLimit.because(error))
+            }
+            Err(error) => Err(Code::Invalid.because(error)),
         }
-        Err(error) => Err(Code::Invalid.because(error)),
     };
     let Some(version) = driver.node.version(id) else {
         let _ = answer.send(handle(&mut YjsDoc::new(ReplicaId::MIN)));

@@ -21,7 +21,9 @@ use super::waiters::{Condition, Waiters};
 use crate::event::Event;
 use crate::net::conn::Wire;
 use crate::platform;
+use crate::quota::{Exceeded, Quotas};
 use crate::store::{Read, Record, Store};
+use crate::throttle::warn_throttled;
 
 mod offload;
 mod outbox;
@@ -129,6 +131,7 @@ pub(crate) struct Driver {
     write_ahead: WriteAhead,
     store_failed: bool,
     repair: Repair,
+    quotas: Quotas,
     commands: mpsc::WeakSender<Command>,
 }
 
@@ -163,8 +166,13 @@ impl Driver {
             write_ahead: WriteAhead::default(),
             store_failed: false,
             repair: Repair::new(),
+            quotas: Quotas::default(),
             commands,
         }
+    }
+
+    pub(crate) fn with_quotas(self, quotas: Quotas) -> Self {
+        Driver { quotas, ..self }
     }
 
     fn now(&self) -> Millis {
@@ -269,7 +277,6 @@ impl Driver {
         }
     }
 
-    #[cfg(test)]
     pub(crate) fn store(&self) -> Option<&Store> {
         self.store.as_ref()
     }
@@ -288,6 +295,9 @@ impl Driver {
             self.node.handle(now, Input::LinkUp { link, dialed });
             if let Some(connection) = self.connections.get(&link) {
                 self.node.limit(link, connection.wire.access().clone());
+                if !dialed {
+                    self.node.set_gate(link, connection.wire.allowance(&self.quotas));
+                }
             }
         }
     }
@@ -404,6 +414,7 @@ impl Driver {
                 Output::Load { doc } => self.load(doc),
                 Output::Aside { .. } => self.offload_next(),
                 Output::Store { doc, kind, delta } => {
+                    self.quotas.record_stored(&doc, kind, delta.body.len());
                     let (known, deltas) = self.to_store.entry(doc).or_insert((kind, Vec::new()));
                     if std::mem::replace(known, kind) != kind {
                         deltas.clear(); // the document was deleted
@@ -415,7 +426,7 @@ impl Driver {
                     self.close(link, CloseCode::Policy, reason);
                 }
                 Output::Refused { link, doc, reason } => {
-                    tracing::error!(link = link.0, %doc, %reason, "cannot sync a document on this link; the document is unchanged");
+                    warn_throttled!(link = link.0, %doc, %reason, "cannot sync a document on this link; the document is unchanged");
                     self.waiters.mark_changed(doc.clone());
                     // An error only means that there is no subscriber.
                     let _ = self.events.send(Event::Refused { link, doc, reason });
@@ -492,6 +503,12 @@ impl Driver {
             }
             Output::Deleted { doc } => Event::Deleted { doc },
             Output::Hello { link, peer } => {
+                if peer.role == Role::Client
+                    && let Err(exceeded) = self.count_connection(link)
+                {
+                    // The connection ends once the close frame is sent, and the client retries.
+                    return self.close(link, CloseCode::Again, exceeded.to_string());
+                }
                 if !self.connections.get(&link).is_some_and(|connection| connection.wire.mark_identified()) {
                     return;
                 }
@@ -508,6 +525,17 @@ impl Driver {
         };
         // An error only means that there is no subscriber.
         let _ = self.events.send(event);
+    }
+
+    /// Counts a client's connection for its subject, and for the prefixes that it subscribes to.
+    fn count_connection(&self, link: LinkId) -> Result<(), Exceeded> {
+        let Some(Connection { wire, dialed: false }) = self.connections.get(&link) else { return Ok(()) };
+        let (allowance, subject) = (wire.allowance(&self.quotas), wire.subject());
+        allowance.enter(subject, None)?;
+        let Some(interest) = self.node.peer_takes(link) else { return Ok(()) };
+        let prefixes = interest.prefixes.iter().map(String::as_str);
+        let mut wanted = prefixes.chain(interest.names.iter().map(DocId::as_str));
+        wanted.try_for_each(|name| allowance.enter(subject, Some(name)))
     }
 
     fn close(&mut self, link: LinkId, code: CloseCode, reason: String) {

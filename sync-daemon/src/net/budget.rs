@@ -62,7 +62,6 @@ impl Budget {
 }
 
 impl Permit {
-    #[cfg(test)]
     pub(crate) fn held(&self) -> usize {
         self.held
     }

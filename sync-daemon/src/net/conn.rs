@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use crdt::sync::LinkId;
 use futures_util::StreamExt;
+use futures_util::future::OptionFuture;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf, Take};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
@@ -318,9 +319,15 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, End> {
         self.ws.get_mut().hold(); // releases the share of the last message
         loop {
+            let pause = self.wire.paused_until();
+            if pause.is_some() {
+                // The peer is not to blame for what is not read.
+                (self.heard, self.begun) = (Instant::now(), None);
+            }
             let next = tokio::select! {
                 biased;
-                next = self.ws.next() => Some(next),
+                next = self.ws.next(), if pause.is_none() => Some(next),
+                Some(()) = OptionFuture::from(pause.map(tokio::time::sleep_until)) => continue,
                 _ = self.look.tick() => None,
             };
             if self.wire.granted.has_expired() {
@@ -332,6 +339,11 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
                 self.heard = Instant::now();
             }
             let message = match next {
+                None if self.wire.has_room_again() => {
+                    return Err(Err(
+                        Code::Retry.because("the quota has room again; reconnect to send the edits")
+                    ));
+                }
                 None if self.wire.is_stuck() => {
                     return Err(Ok("the peer stopped reading".to_owned()));
                 }

@@ -19,6 +19,7 @@ use crate::net::dial::{self, Dialer, Target};
 use crate::net::listener::{self, Listener};
 use crate::options::PeerOptions;
 use crate::platform;
+use crate::quota::Quotas;
 use crate::store::{Opened, Store, Trimmed};
 use crate::supervisor::Supervisor;
 
@@ -60,7 +61,9 @@ impl Peer {
         let store = opened.as_ref().map(|opened| Arc::clone(&opened.store.state));
         let supervisor = store.as_ref().map(|store| store.supervisor()).unwrap_or_default();
         let events = broadcast::channel(EVENT_BUFFER).0;
-        let (lanes, running) = spawn_lanes(&node_config, opened, targets.len(), &events, &supervisor)?;
+        let quotas = Quotas::new(&options.quotas, metrics.clone());
+        let (lanes, running) =
+            spawn_lanes(&node_config, opened, targets.len(), &events, &quotas, &supervisor)?;
 
         let mut peers = Vec::new();
         for target in targets {
@@ -76,6 +79,7 @@ impl Peer {
             options,
             authenticator,
             metrics,
+            quotas,
             address,
             cluster_size: config.cluster_size,
             dialer,
@@ -88,6 +92,7 @@ impl Peer {
             events,
             listening: Mutex::new(None),
         }));
+        peer.start_quotas(config.data_dir.as_deref()).await;
         if let Some(listener) = listener {
             let task = peer.supervisor().watch("the accept loop".to_owned(), listener.run(peer.downgrade()));
             *peer.listening() = Some(tokio::spawn(task));
@@ -127,6 +132,7 @@ fn spawn_lanes(
     opened: Option<Opened>,
     configured_peers: usize,
     events: &broadcast::Sender<Event>,
+    quotas: &Quotas,
     supervisor: &Supervisor,
 ) -> Result<(Lanes, watch::Receiver<()>), StartError> {
     let new_node = |number| {
@@ -148,6 +154,7 @@ fn spawn_lanes(
         let (sender, commands) = mpsc::channel(COMMAND_QUEUE);
         let (store, events) = (store.clone(), events.clone());
         let driver = Driver::new(number, node, store, configured_peers, sender.downgrade(), events, outbox);
+        let driver = driver.with_quotas(quotas.clone());
         drivers.spawn(supervisor.watch(format!("lane {number}"), driver.run(commands)));
         senders.push(sender);
     }

@@ -133,6 +133,11 @@ impl Row {
         self.deltas = (self.deltas + 1).saturating_sub(deltas);
     }
 
+    /// The size of all deltas.
+    pub(super) fn bytes(&self) -> u64 {
+        self.first_bytes + self.tail_bytes
+    }
+
     /// Whether the document should be compacted.
     pub(super) fn is_long(&self) -> bool {
         self.deltas > COMPACT_AFTER && self.tail_bytes > self.first_bytes

@@ -29,7 +29,7 @@ impl<D: Document> Node<D> {
         if delta.is_empty() {
             return Err("a delta contains no events".into());
         }
-        if !self.admit_doc(id, &doc, kind) {
+        if !self.admit_doc(id, &doc, kind) || !self.passes_gate(id, &doc, kind, &delta) {
             return Ok(());
         }
         if let Err(error) = self.slot_or_create(&doc, kind) {

@@ -129,6 +129,11 @@ impl PeerDocs {
         is_new
     }
 
+    /// How many documents are refused.
+    pub(crate) fn refused(&self) -> usize {
+        self.refused
+    }
+
     pub(crate) fn has_refused(&self) -> bool {
         self.refused > 0
     }

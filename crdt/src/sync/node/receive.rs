@@ -72,6 +72,9 @@ impl<D: Document> Node<D> {
             Frame::Interest(interest) => self.handle_interest(now, id, &interest),
             Frame::Writable(writable) => link.scope.handle_writable(writable),
 
+            // gate.rs
+            Frame::Refused { name, reason } => self.handle_refused(id, name, &reason),
+
             // link/wire.rs
             Frame::DefineDoc { kind, name } => link.wire.handle_define_doc(name, kind, self.config.lane)?,
             Frame::DefineReplica(replica) => link.wire.handle_define_replica(replica)?,

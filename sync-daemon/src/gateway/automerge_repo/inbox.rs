@@ -7,7 +7,7 @@ use crdt::automerge::repo::Ephemeral;
 use tokio::sync::Notify;
 
 use crate::gateway::AT_ONCE;
-use crate::gateway::throttle::warn_throttled;
+use crate::throttle::warn_throttled;
 
 /// How many bytes may wait; beyond that, the oldest messages are dropped. Clients share the memory of a message.
 const MAX_BYTES: usize = 8 << 20;

@@ -15,9 +15,9 @@ use serde::de::IgnoredAny;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use crate::gateway::throttle::warn_throttled;
 use crate::gateway::{Shown, show};
 use crate::peer::WeakPeer;
+use crate::throttle::warn_throttled;
 
 /// For how many clients a connection may speak; apps also pass on what they hear from others.
 const MAX_CLIENTS: usize = 8;

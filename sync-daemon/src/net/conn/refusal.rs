@@ -7,6 +7,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 use crate::auth::Denied;
 use crate::error::PeerError;
+use crate::quota::{Exceeded, Limit};
 
 /// The code of a close frame. y-websocket stops reconnecting after a code from 4400 to 4499, and retries after all others.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -16,7 +17,7 @@ pub(crate) enum Code {
     Stopping = 1001,
     /// Any other condition that may pass.
     Retry = 1008,
-    /// There is no memory for a message of this length now, or not before the client has shown a token.
+    /// There is no room for the connection or for a message of this length now, or not before the client has shown a token.
     NoRoom = 1013,
     /// A document name or a message is not valid.
     Invalid = 4400,
@@ -89,6 +90,13 @@ impl Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.reason)
+    }
+}
+
+impl From<Exceeded> for Refusal {
+    fn from(exceeded: Exceeded) -> Self {
+        let code = if exceeded.limit == Limit::Connections { Code::NoRoom } else { Code::OverLimit };
+        code.because(exceeded)
     }
 }
 

@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::hash::{BuildHasher, RandomState};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -18,6 +18,7 @@ use crate::auth::Granted;
 use crate::lane::Lanes;
 use crate::lane::driver::Command;
 use crate::net::admission::{Admission, TimedTicket};
+use crate::quota::{Allowance, Quotas};
 
 /// A peer that reads less than [`LEAST_TAKEN`] bytes of its backlog in this time is dead, or makes others pay for the memory.
 const STUCK_AFTER: Duration = Duration::from_secs(45);
@@ -139,6 +140,7 @@ pub(crate) struct Wire {
     disconnected: AtomicBool,
     /// The admission slot of a gateway client.
     ticket: Mutex<Option<TimedTicket>>,
+    allowance: OnceLock<Arc<Allowance>>,
 }
 
 impl std::fmt::Debug for Wire {
@@ -182,6 +184,7 @@ impl Wire {
             identified: AtomicBool::new(false),
             disconnected: AtomicBool::new(false),
             ticket: Mutex::default(),
+            allowance: OnceLock::new(),
         })
     }
 
@@ -195,6 +198,28 @@ impl Wire {
     /// Releases the admission slot, because the client has received what it first asked for.
     pub(crate) fn release_admission(&self) {
         self.ticket.lock().unwrap_or_else(PoisonError::into_inner).take();
+    }
+
+    /// The subject of the connection's token.
+    pub(crate) fn subject(&self) -> Option<&Arc<str>> {
+        self.granted.subject()
+    }
+
+    /// The connection's share of these quotas.
+    pub(crate) fn allowance(&self, quotas: &Quotas) -> Arc<Allowance> {
+        Arc::clone(
+            self.allowance.get_or_init(|| Arc::new(Allowance::new(quotas.clone(), self.subject().cloned()))),
+        )
+    }
+
+    /// Until when a quota keeps the connection from being read.
+    pub(super) fn paused_until(&self) -> Option<Instant> {
+        self.allowance.get()?.paused_until()
+    }
+
+    /// Whether a write that a quota has refused would fit now.
+    pub(super) fn has_room_again(&self) -> bool {
+        self.allowance.get().is_some_and(|allowance| allowance.has_room_again())
     }
 
     pub(super) fn out(&self) -> MutexGuard<'_, Out> {

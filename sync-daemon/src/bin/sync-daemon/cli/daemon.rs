@@ -5,6 +5,7 @@ mod auth_args;
 mod config;
 mod defaults;
 mod file;
+mod quota_args;
 mod schema;
 mod show;
 mod sources;

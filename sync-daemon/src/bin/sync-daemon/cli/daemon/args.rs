@@ -11,6 +11,7 @@ use clap::Args;
 use crdt::sync::DocId;
 
 use super::auth_args::AuthArgs;
+use super::quota_args::QuotaArgs;
 use crate::cli::client::CredentialArgs;
 use crate::cli::log::{self, LogFormat};
 
@@ -159,6 +160,9 @@ pub(super) struct Settings {
     /// without TLS (traffic is not encrypted)
     #[arg(long, help_heading = SECURITY)]
     pub(super) insecure: bool,
+
+    #[command(flatten, next_help_heading = "Quotas")]
+    pub(super) quotas: QuotaArgs,
 
     /// Send deleted content to Yjs clients of documents with this prefix, such as yjs/history/. Needed by
     /// apps that show snapshots (gc: false). With --retention, only within the period. Can be repeated

@@ -88,6 +88,7 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
         prefixes.collect::<Result<_, _>>().map_err(|error| values.invalid("yjs-keep-deleted", error))?;
     options.retention = retention(&settings.retention).map_err(|error| values.invalid("retention", error))?;
     settings.auth.apply(&mut options)?;
+    settings.quotas.apply(&mut options)?;
     Ok(options)
 }
 

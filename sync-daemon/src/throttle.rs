@@ -11,24 +11,24 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// Logs like `tracing::warn!`, but at most once in [`INTERVAL`]. The field `suppressed` counts the warnings left out before it.
 macro_rules! warn_throttled {
     ($($arguments:tt)*) => {{
-        static THROTTLE: $crate::gateway::throttle::Throttle = $crate::gateway::throttle::Throttle::new();
+        static THROTTLE: $crate::throttle::Throttle = $crate::throttle::Throttle::new();
         if let Some(suppressed) = THROTTLE.pass() {
             tracing::warn!(suppressed, $($arguments)*);
         }
     }};
 }
-pub(super) use warn_throttled;
+pub(crate) use warn_throttled;
 
 /// When the last warning was logged, and how many were suppressed since.
-pub(super) struct Throttle(Mutex<(Option<Instant>, u64)>);
+pub(crate) struct Throttle(Mutex<(Option<Instant>, u64)>);
 
 impl Throttle {
-    pub(super) const fn new() -> Self {
+    pub(crate) const fn new() -> Self {
         Throttle(Mutex::new((None, 0)))
     }
 
     /// The number of suppressed warnings, if it is time for another one.
-    pub(super) fn pass(&self) -> Option<u64> {
+    pub(crate) fn pass(&self) -> Option<u64> {
         let (last, suppressed) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if last.is_some_and(|last| last.elapsed() < INTERVAL) {
             *suppressed += 1;

@@ -1,0 +1,101 @@
+//! [`Quotas`]: shares a peer's ledger among its lanes and connections, and logs and counts refusals.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crdt::sync::{DocId, Kind};
+use tokio::time::Instant;
+
+use super::Quota;
+use super::ledger::{Exceeded, Ledger, Limit};
+use super::recount::Recounts;
+use super::rules::Rules;
+use crate::metrics::Metrics;
+use crate::throttle::warn_throttled;
+
+/// The quotas of a peer. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Quotas(Arc<Inner>);
+
+#[derive(Debug, Default)]
+struct Inner {
+    /// Whether there are any quotas. Without them, lanes do not take the lock.
+    is_active: AtomicBool,
+    ledger: Mutex<Ledger>,
+    recounts: Recounts,
+    metrics: Metrics,
+}
+
+impl Quotas {
+    pub(crate) fn new(quotas: &[Quota], metrics: Metrics) -> Self {
+        let new = Quotas(Arc::new(Inner { metrics, ..Inner::default() }));
+        new.replace(quotas);
+        new
+    }
+
+    pub(super) fn replace(&self, quotas: &[Quota]) {
+        self.ledger().set_rules(Rules::new(quotas));
+        self.0.is_active.store(!quotas.is_empty(), Ordering::Relaxed);
+    }
+
+    pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.0.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The ledger, unless there are no quotas.
+    pub(super) fn active(&self) -> Option<MutexGuard<'_, Ledger>> {
+        self.0.is_active.load(Ordering::Relaxed).then(|| self.ledger())
+    }
+
+    pub(super) fn recounts(&self) -> &Recounts {
+        &self.0.recounts
+    }
+
+    /// Records that a lane has passed a delta to the store.
+    pub(crate) fn record_stored(&self, doc: &DocId, kind: Kind, bytes: usize) {
+        match self.active() {
+            Some(mut ledger) if kind == Kind::DELETED => ledger.record_deleted(doc),
+            Some(mut ledger) => ledger.record_stored(doc, bytes as u64),
+            None => {}
+        }
+    }
+
+    /// Admits one edit that arrives in an HTTP request. Unlike a connection, a request that exceeds the rate
+    /// of edits is refused.
+    pub(crate) fn admit_request(
+        &self,
+        subject: Option<&Arc<str>>,
+        doc: &DocId,
+        bytes: usize,
+    ) -> Result<(), Exceeded> {
+        let Some(mut ledger) = self.active() else { return Ok(()) };
+        let (now, accounts) = (Instant::now(), ledger.rules().accounts(Some(doc.as_str()), subject));
+        let admitted = match ledger.count_edits(now, &accounts, 0) {
+            Some(overdrawn) => Err(overdrawn.exceeded),
+            None => ledger.reserve(now, subject, doc, bytes as u64),
+        };
+        ledger.count_edits(now, &accounts, admitted.is_ok().into());
+        drop(ledger);
+        admitted.inspect_err(|exceeded| self.report(exceeded, subject))
+    }
+
+    /// Counts and logs that a quota was enforced.
+    pub(super) fn report(&self, exceeded: &Exceeded, subject: Option<&Arc<str>>) {
+        self.0.metrics.limit_hit(match exceeded.limit {
+            Limit::Documents => "quota_documents",
+            Limit::Bytes => "quota_bytes",
+            Limit::Connections => "quota_connections",
+            Limit::Edits => "quota_edits",
+        });
+        let subject = subject.map(|subject| &**subject);
+        // A flood of edits must not hide the refusals, so each has its own throttle.
+        if exceeded.limit == Limit::Edits {
+            warn_throttled!(subject, reason = %exceeded, "slowing down a client");
+        } else {
+            warn_throttled!(subject, reason = %exceeded, "refused a client");
+        }
+        if exceeded.limit == Limit::Bytes {
+            self.recounts().request();
+        }
+    }
+}

@@ -1,0 +1,350 @@
+//! [`Ledger`]: the usage of each account, and whether a write or a connection fits in. It does no I/O.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crdt::sync::DocId;
+use thiserror::Error;
+use tokio::time::Instant;
+
+use super::rules::{Account, Rules};
+
+/// How long room stays reserved for an accepted write that has not reached the store.
+const RESERVED_FOR: Duration = Duration::from_secs(10);
+/// The edits of this much time may arrive at once.
+const BURST: Duration = Duration::from_secs(1);
+/// The longest time for which a connection is paused.
+const MAX_PAUSE: Duration = Duration::from_secs(60);
+
+/// What a quota limits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Limit {
+    Documents,
+    Bytes,
+    Connections,
+    Edits,
+}
+
+impl Limit {
+    fn unit(self) -> &'static str {
+        match self {
+            Limit::Documents => "documents",
+            Limit::Bytes => "bytes",
+            Limit::Connections => "connections",
+            Limit::Edits => "edits per second",
+        }
+    }
+}
+
+/// A quota that does not allow something. The account comes last, because a close frame cuts the text short.
+#[derive(Clone, Debug, Error)]
+#[error("quota exceeded: at most {most} {} for {account}", limit.unit())]
+pub(crate) struct Exceeded {
+    pub(crate) limit: Limit,
+    most: u64,
+    account: Account,
+}
+
+/// An account that is above its rate of edits, and until when.
+#[derive(Debug)]
+pub(super) struct Overdrawn {
+    pub(super) until: Instant,
+    pub(super) exceeded: Exceeded,
+}
+
+#[derive(Default, Debug)]
+struct Usage {
+    documents: u64,
+    bytes: u64,
+    connections: u64,
+    /// When the edits so far would have ended at the allowed rate.
+    busy_until: Option<Instant>,
+}
+
+#[derive(Clone, Default, Debug)]
+struct Document {
+    /// `None` until a write has reached the store.
+    stored: Option<u64>,
+    reserved: u64,
+    /// The subject that it is charged to.
+    owner: Option<Arc<str>>,
+    /// A deleted document is remembered until the store has it too, or a recount would bring it back.
+    is_deleted: bool,
+}
+
+#[derive(Default, Debug)]
+pub(super) struct Ledger {
+    rules: Rules,
+    documents: BTreeMap<DocId, Document>,
+    usage: BTreeMap<Account, Usage>,
+    /// Documents with reserved room, and when it expires, in that order.
+    reservations: VecDeque<(Instant, DocId)>,
+    /// Owners that have not been saved yet.
+    new_owners: Vec<(DocId, Arc<str>)>,
+}
+
+impl Ledger {
+    pub(super) fn rules(&self) -> &Rules {
+        &self.rules
+    }
+
+    /// Documents that only the new rules count are missing until they are [recounted](Self::recount).
+    pub(super) fn set_rules(&mut self, rules: Rules) {
+        self.rules = rules;
+        for usage in self.usage.values_mut() {
+            (usage.documents, usage.bytes) = (0, 0);
+        }
+        for (doc, document) in std::mem::take(&mut self.documents) {
+            if self.rules.counts(doc.as_str()) {
+                self.charge(&doc, &document, u64::saturating_add);
+                self.documents.insert(doc, document);
+            }
+        }
+    }
+
+    /// Checks that a subject's write of this size fits into all quotas on documents and bytes.
+    pub(super) fn check_room(
+        &self,
+        subject: Option<&Arc<str>>,
+        doc: &DocId,
+        bytes: u64,
+    ) -> Result<(), Exceeded> {
+        let known = self.documents.get(doc);
+        let owner = known.and_then(|document| document.owner.as_ref()).or(subject);
+        for account in self.rules.accounts(Some(doc.as_str()), owner) {
+            let (limits, usage) = (self.rules.limits(&account), self.usage.get(&account));
+            let (documents, used) = usage.map_or((0, 0), |usage| (usage.documents, usage.bytes));
+            if let Some(most) = limits.documents.filter(|most| known.is_none() && documents >= *most) {
+                return Err(Exceeded { limit: Limit::Documents, most, account });
+            }
+            if let Some(most) = limits.bytes.filter(|most| used.saturating_add(bytes) > *most) {
+                return Err(Exceeded { limit: Limit::Bytes, most, account });
+            }
+        }
+        Ok(())
+    }
+
+    /// Reserves room for a write, so that concurrent writes cannot exceed a quota together.
+    pub(super) fn reserve(
+        &mut self,
+        now: Instant,
+        subject: Option<&Arc<str>>,
+        doc: &DocId,
+        bytes: u64,
+    ) -> Result<(), Exceeded> {
+        if !self.rules.counts(doc.as_str()) {
+            return Ok(());
+        }
+        self.check_room(subject, doc, bytes)?;
+        let new_owner = subject.filter(|_| self.rules.has_owners());
+        let new_owner = new_owner.filter(|_| self.documents.get(doc).is_none_or(|it| it.owner.is_none()));
+        self.new_owners.extend(new_owner.map(|owner| (doc.clone(), Arc::clone(owner))));
+        self.update(doc, |document| {
+            document.reserved = document.reserved.saturating_add(bytes);
+            document.owner = document.owner.take().or(new_owner.cloned());
+        });
+        if self.reservations.back().is_none_or(|(_, last)| last != doc) {
+            self.reservations.push_back((now + RESERVED_FOR, doc.clone()));
+        }
+        Ok(())
+    }
+
+    /// Records that a delta of this size was passed to the store, whoever wrote it.
+    pub(super) fn record_stored(&mut self, doc: &DocId, bytes: u64) {
+        if self.rules.counts(doc.as_str()) {
+            self.update(doc, |document| {
+                document.stored = Some(document.stored.unwrap_or(0).saturating_add(bytes));
+                document.reserved = 0;
+            });
+        }
+    }
+
+    pub(super) fn record_deleted(&mut self, doc: &DocId) {
+        if self.rules.counts(doc.as_str()) {
+            self.update(doc, |document| document.is_deleted = true);
+        }
+    }
+
+    /// Sets the size that a document has in the store; `None` if it is deleted there.
+    pub(super) fn recount(&mut self, doc: &DocId, bytes: Option<u64>) {
+        if bytes.is_none() {
+            self.remove(doc);
+        } else if self.rules.counts(doc.as_str()) {
+            self.update(doc, |document| document.stored = bytes);
+        }
+    }
+
+    /// Restores a saved owner. Returns whether the document still exists and has this owner.
+    pub(super) fn restore_owner(&mut self, doc: &DocId, owner: &Arc<str>) -> bool {
+        let Some(document) = self.documents.get(doc).filter(|document| !document.is_deleted) else {
+            return false;
+        };
+        if let Some(known) = &document.owner {
+            return known == owner;
+        }
+        self.update(doc, |document| document.owner = Some(Arc::clone(owner)));
+        true
+    }
+
+    pub(super) fn take_new_owners(&mut self) -> Vec<(DocId, Arc<str>)> {
+        std::mem::take(&mut self.new_owners)
+    }
+
+    /// Releases the room of writes that never reached the store, and forgets unused accounts.
+    pub(super) fn expire(&mut self, now: Instant) {
+        let due = self.reservations.partition_point(|(expiry, _)| *expiry <= now);
+        for (_, doc) in self.reservations.drain(..due).collect::<Vec<_>>() {
+            match self.documents.get(&doc) {
+                Some(Document { stored: None, is_deleted: false, .. }) => self.remove(&doc),
+                Some(Document { reserved: 1.., .. }) => self.update(&doc, |document| document.reserved = 0),
+                _ => {}
+            }
+        }
+        self.usage.retain(|_, usage| {
+            usage.documents > 0 || usage.connections > 0 || usage.busy_until.is_some_and(|until| until > now)
+        });
+    }
+
+    /// Counts a connection in all of these accounts, or in none.
+    pub(super) fn connect(&mut self, accounts: &[Account]) -> Result<(), Exceeded> {
+        for account in accounts {
+            let open = self.usage.get(account).map_or(0, |usage| usage.connections);
+            if let Some(most) = self.rules.limits(account).connections.filter(|most| open >= *most) {
+                return Err(Exceeded { limit: Limit::Connections, most, account: account.clone() });
+            }
+        }
+        for account in accounts {
+            self.usage.entry(account.clone()).or_default().connections += 1;
+        }
+        Ok(())
+    }
+
+    pub(super) fn disconnect(&mut self, account: &Account) {
+        if let Some(usage) = self.usage.get_mut(account) {
+            usage.connections = usage.connections.saturating_sub(1);
+        }
+    }
+
+    /// Counts edits, which may be none. Returns the account that is furthest above its rate, if any is.
+    pub(super) fn count_edits(
+        &mut self,
+        now: Instant,
+        accounts: &[Account],
+        edits: usize,
+    ) -> Option<Overdrawn> {
+        let overdrawn = accounts.iter().filter_map(|account| {
+            let most = self.rules.limits(account).edits_per_second?;
+            let cost = Duration::try_from_secs_f64(edits as f64 / most.max(1) as f64).unwrap_or(MAX_PAUSE);
+            let usage = self.usage.entry(account.clone()).or_default();
+            let before =
+                usage.busy_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now));
+            let busy = before.saturating_add(cost).min(BURST + MAX_PAUSE);
+            usage.busy_until = Some(now + busy);
+            let pause = busy.checked_sub(BURST).filter(|pause| !pause.is_zero())?;
+            let exceeded = Exceeded { limit: Limit::Edits, most, account: account.clone() };
+            Some(Overdrawn { until: now + pause, exceeded })
+        });
+        overdrawn.max_by_key(|overdrawn| overdrawn.until)
+    }
+
+    /// Changes a document, which is added if it is unknown, and keeps the usage of its accounts up to date.
+    fn update(&mut self, doc: &DocId, change: impl FnOnce(&mut Document)) {
+        let mut document = self.documents.get(doc).cloned().unwrap_or_default();
+        change(&mut document);
+        self.charge(doc, &document, u64::saturating_add);
+        if let Some(before) = self.documents.insert(doc.clone(), document) {
+            self.charge(doc, &before, u64::saturating_sub);
+        }
+    }
+
+    fn remove(&mut self, doc: &DocId) {
+        if let Some(before) = self.documents.remove(doc) {
+            self.charge(doc, &before, u64::saturating_sub);
+        }
+    }
+
+    /// Adds a document to its accounts, or subtracts it.
+    fn charge(&mut self, doc: &DocId, document: &Document, operation: fn(u64, u64) -> u64) {
+        if document.is_deleted {
+            return;
+        }
+        let bytes = document.stored.unwrap_or(0).saturating_add(document.reserved);
+        for account in self.rules.accounts(Some(doc.as_str()), document.owner.as_ref()) {
+            let usage = self.usage.entry(account).or_default();
+            (usage.documents, usage.bytes) = (operation(usage.documents, 1), operation(usage.bytes, bytes));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::quota::{Quota, QuotaScope};
+
+    fn ledger(quotas: &[Quota]) -> Ledger {
+        let mut ledger = Ledger::default();
+        ledger.set_rules(Rules::new(quotas));
+        ledger
+    }
+
+    fn doc(name: &str) -> DocId {
+        name.parse().unwrap()
+    }
+
+    #[test]
+    fn each_folder_has_its_own_allowance_within_that_of_the_whole() {
+        let documents = |scope, most| Quota { documents: Some(most), ..Quota::new(scope) };
+        let mut ledger = ledger(&[
+            documents(QuotaScope::EachFolder("teams/".into()), 1),
+            documents(QuotaScope::Prefix("teams/big/".into()), u64::MAX),
+            documents(QuotaScope::Prefix("teams/".into()), 5),
+        ]);
+        let mut write =
+            |name| ledger.reserve(Instant::now(), None, &doc(name), 1).map_err(|it| it.to_string());
+        for name in
+            ["teams/a/1", "teams/a/1", "teams/é/x/1", "teams/big/1", "teams/big/2", "teams/c", "other"]
+        {
+            assert_eq!(write(name), Ok(()), "{name}");
+        }
+        assert_eq!(write("teams/big/3").unwrap_err(), "quota exceeded: at most 5 documents for teams/*");
+        ledger.record_deleted(&doc("teams/c"));
+        let refused = ledger.check_room(None, &doc("teams/é/y/1"), 1).unwrap_err();
+        assert_eq!(refused.to_string(), "quota exceeded: at most 1 documents for teams/é/*");
+    }
+
+    #[test]
+    fn room_that_was_reserved_in_vain_is_released() {
+        let quota = Quota { documents: Some(1), bytes: Some(100), ..Quota::new(QuotaScope::EachSubject) };
+        let (mut ledger, now, ada) = (ledger(&[quota]), Instant::now(), "ada".into());
+        ledger.reserve(now, Some(&ada), &doc("a"), 100).unwrap();
+        assert_eq!(ledger.check_room(Some(&ada), &doc("a"), 1).unwrap_err().limit, Limit::Bytes);
+        assert_eq!(ledger.check_room(Some(&ada), &doc("b"), 0).unwrap_err().limit, Limit::Documents);
+        ledger.expire(now + RESERVED_FOR);
+        assert!(ledger.usage.is_empty() && ledger.documents.is_empty());
+    }
+
+    #[test]
+    fn a_recount_frees_compacted_bytes_and_does_not_revive_a_deleted_document() {
+        let mut ledger =
+            ledger(&[Quota { bytes: Some(100), ..Quota::new(QuotaScope::Prefix(String::new())) }]);
+        ledger.record_stored(&doc("a"), 90);
+        ledger.record_stored(&doc("b"), 90);
+        ledger.record_deleted(&doc("b"));
+        ledger.recount(&doc("a"), Some(30));
+        ledger.recount(&doc("b"), Some(90));
+        assert_eq!([70, 71].map(|bytes| ledger.check_room(None, &doc("a"), bytes).is_ok()), [true, false]);
+    }
+
+    #[test]
+    fn edits_beyond_a_burst_are_paid_for_with_a_pause() {
+        let mut ledger =
+            ledger(&[Quota { edits_per_second: Some(10), ..Quota::new(QuotaScope::EachSubject) }]);
+        let (now, ada) = (Instant::now(), [Account::Subject("ada".into())]);
+        assert!(ledger.count_edits(now, &ada, 10).is_none());
+        assert_eq!(ledger.count_edits(now, &ada, 20).unwrap().until, now + Duration::from_secs(2));
+        assert!(ledger.count_edits(now, &[Account::Subject("bob".into())], 1).is_none());
+        assert!(ledger.count_edits(now + Duration::from_secs(2), &ada, 0).is_none());
+        assert_eq!(ledger.count_edits(now, &ada, usize::MAX).unwrap().until, now + MAX_PAUSE);
+    }
+}
