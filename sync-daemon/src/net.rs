@@ -5,5 +5,6 @@ pub(crate) mod budget;
 pub(crate) mod conn;
 pub(crate) mod dial;
 pub(crate) mod listener;
+pub(crate) mod peers;
 pub(crate) mod tls;
 pub(crate) mod upgrade;

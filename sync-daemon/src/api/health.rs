@@ -3,7 +3,7 @@
 use hyper::StatusCode;
 
 use super::Request;
-use super::response::{Response, text, unavailable};
+use super::response::{Response, stopping, text, unavailable};
 use crate::peer::Peer;
 
 /// `/healthz` fails once a task or thread of the peer has died.
@@ -14,13 +14,16 @@ pub(super) async fn live(request: Request) -> Response {
     }
 }
 
-/// `/readyz` also fails once the store has failed, and reports quarantined documents.
+/// `/readyz` also fails once the store has failed or the daemon is about to stop, and reports quarantined documents.
 pub(super) async fn ready(request: Request) -> Response {
     let peer = request.peer();
     // Document names and panic messages are only for clients that may read everything.
     let show_details = request.may_read_all() && request.is_allowed_host();
     if let Some(death) = peer.supervisor().death() {
         return unavailable(if show_details { death.to_string() } else { death.summary() });
+    }
+    if peer.is_leaving() {
+        return stopping();
     }
     match peer.store_failure().await {
         Ok(None) => text(StatusCode::OK, &summary(peer, show_details)),

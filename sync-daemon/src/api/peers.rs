@@ -1,5 +1,117 @@
-//! `/v1/peers`: the peers that the daemon dials.
+//! Changing a running daemon: `/v1/peers` for the peers that it dials, and `/v1/reload`.
 
-use super::Route;
+use futures_util::FutureExt;
+use hyper::StatusCode;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::sync::oneshot;
 
-pub(super) const ROUTES: &[Route] = &[];
+use super::Auth::Admin;
+use super::Method::{Delete, Get, Post};
+use super::Path::Exact;
+use super::response::{self, Response, text};
+use super::{Request, Route, route};
+use crate::net::budget::Budget;
+use crate::net::dial::Target;
+use crate::net::peers::Source;
+use crate::peer::Peer;
+use crate::peer::reconfigure::ReconfigureError;
+use crate::status::PeerStatus;
+
+pub(super) const ROUTES: &[Route] = &[
+    route(Get, Exact("/v1/peers"), Admin, |r| list(r).boxed()),
+    route(Post, Exact("/v1/peers"), Admin, |r| add(r).boxed()),
+    route(Delete, Exact("/v1/peers"), Admin, |r| remove(r).boxed()),
+    route(Post, Exact("/v1/reload"), Admin, |r| reload(r).boxed()),
+];
+
+/// The longest request to add a peer.
+const MAX_BODY: usize = 1 << 20;
+/// The bodies of all such requests that are being received.
+static BODIES: Budget = Budget::new(8 * MAX_BODY);
+
+#[derive(Serialize)]
+struct Listed {
+    #[serde(flatten)]
+    status: PeerStatus,
+    source: Source,
+}
+
+#[derive(Deserialize)]
+struct NewPeer {
+    url: String,
+}
+
+async fn list(request: Request) -> Response {
+    json_response(StatusCode::OK, &json!({ "peers": Vec::from_iter(listed(request.peer())) }))
+}
+
+async fn add(mut request: Request) -> Response {
+    let NewPeer { url } = match request.json(MAX_BODY, &mut BODIES.permit()).await {
+        Ok(body) => body,
+        Err(refusal) => return *refusal,
+    };
+    let peer = request.peer();
+    match peer.add_peer(&url).await {
+        Ok(is_new) => {
+            let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
+            json_response(status, &json!({ "peer": find(peer, &url), "saved": peer.has_store() }))
+        }
+        Err(error) => failure(&error),
+    }
+}
+
+async fn remove(request: Request) -> Response {
+    let Some(url) = request.query("url") else {
+        return text(StatusCode::BAD_REQUEST, "name the peer to remove with ?url=ADDRESS\n");
+    };
+    let removed = find(request.peer(), &url);
+    match request.peer().remove_peer(&url).await {
+        Ok(true) => json_response(StatusCode::OK, &json!({ "peer": removed })),
+        Ok(false) => text(StatusCode::NOT_FOUND, "this daemon does not dial that peer\n"),
+        Err(error) => failure(&error),
+    }
+}
+
+/// Passes the request to the program, which owns the configuration file.
+async fn reload(request: Request) -> Response {
+    let Some(requests) = &request.peer().options().reload_requests else {
+        return text(
+            StatusCode::NOT_IMPLEMENTED,
+            "this peer is part of an app, and has no configuration to reload\n",
+        );
+    };
+    let (reply, outcome) = oneshot::channel();
+    // If the program has stopped listening, this drops `reply`.
+    let _ = requests.send(reply).await;
+    match outcome.await {
+        Ok(Ok(report)) => json_response(StatusCode::OK, &json!(report)),
+        Ok(Err(message)) => text(StatusCode::UNPROCESSABLE_ENTITY, &format!("{message}\n")),
+        Err(_) => response::stopping(),
+    }
+}
+
+fn listed(peer: &Peer) -> impl Iterator<Item = Listed> + use<> {
+    peer.dialed().statuses().into_iter().map(|(status, source)| Listed { status, source })
+}
+
+fn find(peer: &Peer, address: &str) -> Option<Listed> {
+    let url = Target::parse(address.trim()).ok()?.status().url;
+    listed(peer).find(|listed| listed.status.url == url)
+}
+
+fn json_response(status: StatusCode, body: &serde_json::Value) -> Response {
+    let mut response = response::ok("application/json", body.to_string());
+    *response.status_mut() = status;
+    response
+}
+
+fn failure(error: &ReconfigureError) -> Response {
+    let status = match error {
+        ReconfigureError::Invalid(_) => StatusCode::BAD_REQUEST,
+        ReconfigureError::TooManyPeers => StatusCode::CONFLICT,
+        ReconfigureError::Save(_) => StatusCode::INTERNAL_SERVER_ERROR,
+        ReconfigureError::Stopped => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    text(status, &format!("{error}\n"))
+}

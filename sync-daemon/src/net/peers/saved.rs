@@ -1,0 +1,48 @@
+//! The file in the data directory that keeps the peers that were added at run time, one address in each line.
+
+use std::fs::OpenOptions;
+use std::io::{self, ErrorKind, Write};
+use std::path::Path;
+
+use super::{Member, Source};
+use crate::error::StartError;
+use crate::platform;
+
+const FILE: &str = "added-peers";
+const HEADER: &str =
+    "# The peers that `sync-daemon peers add` has added. The daemon reads this file when it starts.\n";
+
+/// Reads the added peers of a data directory, which need not exist yet.
+pub(crate) fn read(dir: &Path) -> Result<Vec<Member>, StartError> {
+    let unusable = |source| StartError::DataDir { path: dir.to_owned(), source };
+    let text = match std::fs::read_to_string(dir.join(FILE)) {
+        Ok(text) => text,
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => String::new(),
+        Err(error) => return Err(unusable(io::Error::new(error.kind(), format!("{FILE}: {error}")))),
+    };
+    let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
+    let parse = |(number, line): (usize, &str)| {
+        Member::parse(line, Source::Added).map_err(|_| {
+            let message = format!("line {number} of {FILE} is not a valid peer address");
+            unusable(io::Error::new(ErrorKind::InvalidData, message))
+        })
+    };
+    lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).map(parse).collect()
+}
+
+/// Replaces the file atomically and durably.
+pub(crate) fn write(dir: &Path, addresses: &[String]) -> io::Result<()> {
+    let temporary = dir.join(FILE).with_extension("new");
+    let mut options = OpenOptions::new();
+    options.write(true).create(true).truncate(true);
+    // An address may contain an access token.
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let mut file = options.open(&temporary)?;
+    let text = addresses.iter().fold(HEADER.to_owned(), |text, address| text + address + "\n");
+    file.write_all(text.as_bytes())?;
+    file.sync_all()?;
+    drop(file);
+    std::fs::rename(&temporary, dir.join(FILE))?;
+    platform::fs::sync_directory(dir)
+}
