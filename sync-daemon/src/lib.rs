@@ -95,6 +95,7 @@ pub use lane::lane;
 pub use net::dial::Credentials;
 pub use net::tls::Certificate;
 pub use options::PeerOptions;
+pub use peer::reconfigure::{ReconfigureError, ReloadReport, ReloadRequest};
 pub use peer::typed::Observer;
 pub use peer::version_token::{BadToken, BadToken as BadVersionToken, Token, Token as VersionToken};
 pub use peer::write_concern::{Outcome, WriteConcern};

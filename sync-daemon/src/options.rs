@@ -32,6 +32,9 @@ pub struct PeerOptions {
     pub auth: AuthOptions,
     /// Limits for the clients of a daemon. [`Peer::set_quotas`](crate::Peer::set_quotas) changes them later.
     pub quotas: Vec<Quota>,
+    /// Receives the requests of `POST /v1/reload`.
+    #[doc(hidden)] // for the program
+    pub reload_requests: Option<tokio::sync::mpsc::Sender<crate::ReloadRequest>>,
 }
 
 impl PeerOptions {

@@ -18,16 +18,19 @@ use crate::lane::driver::{Command, Driver, Work};
 use crate::lane::{self, Lanes};
 use crate::metrics::Metrics;
 use crate::net::dial::Dialer;
+use crate::net::peers::Peers;
 use crate::options::PeerOptions;
 use crate::platform;
 use crate::quota::Quotas;
-use crate::status::{self, PeerStatus, Progress, Status};
+use crate::status::{self, Progress, Status};
 use crate::store::StoreState;
 use crate::supervisor::Supervisor;
 use version_token::Token;
 
 mod edit;
+pub(crate) mod reconfigure;
 mod restore;
+pub(crate) mod shutdown;
 mod start;
 pub(crate) mod typed;
 pub(crate) mod version_token;
@@ -58,8 +61,9 @@ struct Inner {
     address: Option<SocketAddr>,
     cluster_size: Option<usize>,
     dialer: Dialer,
-    /// The state of the connection to each configured peer.
-    peers: Vec<watch::Receiver<PeerStatus>>,
+    peers: Peers,
+    changes: reconfigure::Changes,
+    sockets: shutdown::Sockets,
     supervisor: Supervisor,
     lanes: Lanes,
     /// The state of the store, which can be read without waiting for a lane.
@@ -436,7 +440,7 @@ impl Peer {
             cluster_size: self.0.cluster_size,
             store: failed.unwrap_or_else(|| fine.to_owned()),
             failure: self.supervisor().death().map(ToString::to_string),
-            peers: self.0.peers.iter().map(|peer| peer.borrow().clone()).collect(),
+            peers: self.peers(),
             quarantined: self.quarantined(),
             compaction: store.map(StoreState::compaction).unwrap_or_default(),
             ..whole

@@ -25,6 +25,7 @@ use crate::quota::{Exceeded, Quotas};
 use crate::store::{Read, Record, Store};
 use crate::throttle::warn_throttled;
 
+mod membership;
 mod offload;
 mod outbox;
 mod repair;

@@ -47,6 +47,8 @@ const MESSAGE_WITHIN: Duration = Duration::from_secs(30);
 const EACH_MEGABYTE: Duration = Duration::from_secs(4);
 /// How long a peer has to receive a close frame.
 const GOODBYE_WITHIN: Duration = Duration::from_secs(1);
+/// How long a peer has to read the rest and answer the close frame, when this side [leaves](Wire::leave).
+const LEAVE_WITHIN: Duration = Duration::from_secs(10);
 /// How often these limits are checked.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// Bytes that may be read ahead without counting as an unfinished message.
@@ -106,6 +108,10 @@ impl<R: AsyncRead> Pipe<R> {
 }
 
 impl<R> Pipe<R> {
+    pub(crate) fn wire(&self) -> &Arc<Wire> {
+        &self.wire
+    }
+
     /// Records that a message is complete.
     fn mark_complete(&mut self) {
         self.whole = self.read;
@@ -198,9 +204,10 @@ where
         }
     }
     let mut flushing = std::pin::pin!(wire.flush(link, &lanes));
+    let mut reading = std::pin::pin!(read(ws, link, dialed, &wire, &lanes));
     let reason = tokio::select! {
         biased; // deterministic, so that simulations are reproducible
-        end = read(ws, link, dialed, &wire, &lanes) => {
+        end = &mut reading => {
             if let Err(refusal) = &end {
                 wire.close(CloseCode::Policy, refusal.reason());
             }
@@ -209,7 +216,13 @@ where
             }
             end.unwrap_or_else(|refusal| refusal.to_string())
         }
-        reason = &mut flushing => reason,
+        reason = &mut flushing => {
+            // Closing a socket with unread input resets it, which would lose what is still on its way.
+            if wire.is_leaving() {
+                let _ = tokio::time::timeout(LEAVE_WITHIN, &mut reading).await;
+            }
+            reason
+        }
         never = watch_handshake(link, &wire, &lanes, ticket) => match never {},
     };
     tracing::debug!(link = link.0, reason, "a connection ended");

@@ -1,4 +1,4 @@
-//! Outgoing connections: dials each configured peer, and reconnects with exponential backoff and jitter.
+//! Outgoing connections: the address of a daemon, and one attempt to connect to it.
 
 use std::io;
 use std::path::PathBuf;
@@ -7,8 +7,6 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
-use tokio::sync::{broadcast, watch};
-use tokio::time::Instant;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::{TlsConnector, rustls};
 use tokio_tungstenite::WebSocketStream;
@@ -17,17 +15,11 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 
 use crate::auth::AccessToken;
 use crate::error::StartError;
-use crate::event::Event;
-use crate::lane::WeakLanes;
 use crate::net::conn::{self, Pipe, Reader, Wire, Writer};
 use crate::net::tls;
 use crate::platform::TcpStream;
 use crate::status::PeerStatus;
 
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const CONNECT_WITHIN: Duration = Duration::from_secs(5);
-/// A link that lasted this long counts as stable, so that the next pause is short again.
-const STABLE_AFTER: Duration = Duration::from_secs(10);
 /// The longest delay that a peer may ask for before the next attempt, in seconds.
 const AGAIN_AT_MOST: u64 = 3600;
 /// The default port for TLS.
@@ -52,7 +44,7 @@ pub struct Credentials {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Target {
     /// As a person would write it.
-    url: String,
+    pub(super) url: String,
     /// `host:port`.
     pub(crate) host: String,
     /// The name that the certificate must match, with TLS.
@@ -139,7 +131,7 @@ impl Dialer {
         Ok((Box::new(read), Box::new(write)))
     }
 
-    async fn connect(&self, target: &Target) -> Result<WebSocketStream<Pipe<Reader>>, Error> {
+    pub(super) async fn connect(&self, target: &Target) -> Result<WebSocketStream<Pipe<Reader>>, Error> {
         let (read, write) = self.open(target).await?;
         let mut request = target.url.as_str().into_client_request()?;
         request.headers_mut().extend(self.authorization().map(|value| (header::AUTHORIZATION, value)));
@@ -160,65 +152,8 @@ fn explain_tls(error: io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{cause} ({error})"))
 }
 
-/// Keeps a link to a peer until this one is stopped, and keeps its `status` up to date.
-pub(crate) async fn stay_connected(
-    target: Target,
-    dialer: Dialer,
-    longest: Duration,
-    lanes: WeakLanes,
-    events: broadcast::Sender<Event>,
-    status: watch::Sender<PeerStatus>,
-) {
-    let report = |error: Option<String>| {
-        status.send_replace(PeerStatus { connected: error.is_none(), error, ..target.status() });
-    };
-    // The failure that was logged last. A peer that stays down is logged once, not at every attempt.
-    let mut logged = None;
-    let mut attempted = |reason: Option<String>| {
-        if let Some(reason) = reason.as_ref().filter(|&reason| logged.as_ref() != Some(reason)) {
-            tracing::warn!(peer = %target.status().url, %reason, "cannot connect to a peer; will keep trying");
-        }
-        logged.clone_from(&reason);
-        report(reason);
-    };
-    let mut pause = FIRST_PAUSE;
-    loop {
-        // Held only while connected, so that dialing does not keep a stopped peer alive.
-        let Some(lanes) = lanes.upgrade().filter(|lanes| !lanes.is_stopped()) else { return };
-        let started = Instant::now();
-        match tokio::time::timeout(CONNECT_WITHIN, dialer.connect(&target)).await {
-            Ok(Ok(ws)) => {
-                attempted(None);
-                conn::serve(ws, true, None, lanes).await;
-                report(Some("the connection was closed".to_owned()));
-            }
-            Ok(Err(error)) => {
-                drop(lanes);
-                attempted(Some(refusal_reason(&error).unwrap_or_else(|| describe(&error))));
-                if let Some(told) = retry_after(&error) {
-                    tokio::time::sleep(told.min(longest)).await;
-                    continue;
-                }
-                if let Some(reason) = refusal_reason(&error) {
-                    let _ = events.send(Event::TurnedAway { peer: target.url.clone(), reason });
-                }
-            }
-            Err(_) => {
-                drop(lanes);
-                attempted(Some(format!("no answer within {CONNECT_WITHIN:?}")));
-            }
-        }
-        if started.elapsed() > STABLE_AFTER {
-            pause = FIRST_PAUSE;
-        }
-        let jitter = 0.5 + fastrand::f64();
-        tokio::time::sleep(pause.mul_f64(jitter)).await;
-        pause = (pause * 2).min(longest);
-    }
-}
-
 /// The cause of a failed attempt, without the WebSocket library's prefix.
-fn describe(error: &Error) -> String {
+pub(super) fn describe(error: &Error) -> String {
     match error {
         Error::Io(error) => error.to_string(),
         error => error.to_string(),
@@ -226,7 +161,7 @@ fn describe(error: &Error) -> String {
 }
 
 /// The delay that a busy peer asked for.
-fn retry_after(error: &Error) -> Option<Duration> {
+pub(super) fn retry_after(error: &Error) -> Option<Duration> {
     let Error::Http(reply) = error else { return None };
     let seconds = reply.headers().get("retry-after")?.to_str().ok()?.parse::<u64>().ok()?;
     Some(Duration::from_secs(seconds.clamp(1, AGAIN_AT_MOST)).mul_f64(1.0 + fastrand::f64() / 4.0))
@@ -234,7 +169,7 @@ fn retry_after(error: &Error) -> Option<Duration> {
 
 /// Why the peer refuses this one, or cannot prove its identity: waiting does not help. A proxy whose daemon is restarting answers
 /// 502, which is not a refusal.
-fn refusal_reason(error: &Error) -> Option<String> {
+pub(super) fn refusal_reason(error: &Error) -> Option<String> {
     match error {
         Error::Http(reply) if reply.status() == StatusCode::NOT_FOUND => {
             Some("no daemon answers at this path (404 Not Found); check the URL".to_owned())

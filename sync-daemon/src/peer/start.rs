@@ -7,6 +7,8 @@ use crdt::sync::{Config, Lane, MAX_INTERESTS, Node, Role};
 use tokio::sync::{broadcast, mpsc, watch};
 use tokio::task::JoinSet;
 
+use super::reconfigure::Changes;
+use super::shutdown::Sockets;
 use super::{Inner, Peer, restore};
 use crate::auth::Authenticator;
 use crate::config::PeerConfig;
@@ -15,8 +17,9 @@ use crate::event::{EVENT_BUFFER, Event};
 use crate::lane::driver::{COMMAND_QUEUE, Driver};
 use crate::lane::{self, LANES, Lanes};
 use crate::metrics::Metrics;
-use crate::net::dial::{self, Dialer, Target};
+use crate::net::dial::Dialer;
 use crate::net::listener::{self, Listener};
+use crate::net::peers::{Connector, Peers};
 use crate::options::PeerOptions;
 use crate::platform;
 use crate::quota::Quotas;
@@ -40,7 +43,8 @@ impl Peer {
     /// # Errors
     /// See [`StartError`].
     pub async fn start_with(config: PeerConfig, options: PeerOptions) -> Result<Peer, StartError> {
-        let targets = config.peers.iter().map(|peer| Target::parse(peer)).collect::<Result<Vec<_>, _>>()?;
+        let (changes, members) = Changes::load(&config)?;
+        let targets = Vec::from_iter(members.iter().map(|member| member.target.clone()));
         let dialer = Dialer::new(&config.credentials, &targets)?;
         let (authenticator, metrics) = (Authenticator::new(&config, &options).await?, Metrics::default());
         let listener = Listener::bind(&config, &authenticator).await?;
@@ -65,14 +69,15 @@ impl Peer {
         let (lanes, running) =
             spawn_lanes(&node_config, opened, targets.len(), &events, &quotas, &supervisor)?;
 
-        let mut peers = Vec::new();
-        for target in targets {
-            let (dialer, lanes, events) = (dialer.clone(), lanes.downgrade(), events.clone());
-            let (report, status) = watch::channel(target.status());
-            peers.push(status);
-            let task = dial::stay_connected(target, dialer, config.dial_backoff_max, lanes, events, report);
-            tokio::spawn(supervisor.watch(format!("the dialer of peer {}", peers.len()), task));
-        }
+        let sockets = Sockets::default();
+        let connector = Connector {
+            dialer: dialer.clone(),
+            longest_pause: config.dial_backoff_max,
+            lanes: lanes.downgrade(),
+            events: events.clone(),
+            sockets: sockets.clone(),
+        };
+        let peers = Peers::start(members, connector, supervisor.clone());
 
         let peer = Peer(Arc::new(Inner {
             config: node_config,
@@ -85,6 +90,8 @@ impl Peer {
             dialer,
             site,
             peers,
+            changes,
+            sockets,
             supervisor,
             lanes,
             store,
@@ -97,6 +104,7 @@ impl Peer {
             let task = peer.supervisor().watch("the accept loop".to_owned(), listener.run(peer.downgrade()));
             *peer.listening() = Some(tokio::spawn(task));
         }
+        peer.forget_configured_peers().await;
         Ok(peer)
     }
 

@@ -138,6 +138,7 @@ pub(crate) struct Wire {
     pub(super) granted: Granted,
     identified: AtomicBool,
     disconnected: AtomicBool,
+    leaving: AtomicBool,
     /// The admission slot of a gateway client.
     ticket: Mutex<Option<TimedTicket>>,
     allowance: OnceLock<Arc<Allowance>>,
@@ -183,6 +184,7 @@ impl Wire {
             granted,
             identified: AtomicBool::new(false),
             disconnected: AtomicBool::new(false),
+            leaving: AtomicBool::new(false),
             ticket: Mutex::default(),
             allowance: OnceLock::new(),
         })
@@ -285,6 +287,16 @@ impl Wire {
         if let Some(flusher) = out.flusher.take() {
             flusher.wake();
         }
+    }
+
+    /// Like [`close`](Self::close), but the connection keeps reading until the peer has answered.
+    pub(crate) fn leave(&self, code: CloseCode, reason: &str) {
+        self.leaving.store(true, Ordering::Release);
+        self.close(code, reason);
+    }
+
+    pub(super) fn is_leaving(&self) -> bool {
+        self.leaving.load(Ordering::Acquire)
     }
 
     /// Whether a close frame was sent, or waits to be sent.
