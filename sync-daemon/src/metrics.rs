@@ -1,13 +1,171 @@
 //! [`Metrics`]: the counters and histograms that a peer's parts update as things happen.
+//!
+//! Whatever can be read from the peer's state is not kept here, but collected for each scrape (`metrics/scrape.rs`).
+
+pub(crate) mod backlog;
+pub(crate) mod clients;
+pub(crate) mod meter;
+pub(crate) mod scrape;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::histogram::Histogram;
+use prometheus_client::registry::Registry;
+
+use crate::peer::Peer;
+use crate::platform;
+use clients::Clients;
+
+/// The upper bounds of the histograms' buckets, in seconds.
+const BUCKETS: [f64; 16] =
+    [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0];
+
+// These label values are exported as 0 from the start, because Prometheus does not see the first increase of a new series.
+const LIMITS: &[&str] = &[
+    "admission",
+    "connections",
+    "connections_per_address",
+    "quota_bytes",
+    "quota_connections",
+    "quota_documents",
+    "quota_edits",
+    "request_memory",
+    "request_size",
+    "response_memory",
+];
+const CAUSES: &[&str] = &["host", "origin", "permission", "token"];
+const IDENTITY_SOURCES: &[&str] = &["auth_url", "jwks"];
 
 /// The peer's instruments. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Metrics {}
+pub(crate) struct Metrics(Arc<Instruments>);
+
+#[derive(Debug)]
+struct Instruments {
+    limits: Counters,
+    refusals: Counters,
+    identity_failures: Counters,
+    reloads: Counters,
+    reload_failed: Gauge,
+    last_backup: Gauge,
+    commit: Histogram,
+    delivery: Histogram,
+    clients: Clients,
+}
+
+impl Default for Instruments {
+    fn default() -> Self {
+        Instruments {
+            limits: Counters::new("limit", LIMITS),
+            refusals: Counters::new("cause", CAUSES),
+            identity_failures: Counters::new("source", IDENTITY_SOURCES),
+            reloads: Counters::new("result", &["failed", "ok"]),
+            reload_failed: Gauge::default(),
+            last_backup: Gauge::default(),
+            commit: Histogram::new(BUCKETS),
+            delivery: Histogram::new(BUCKETS),
+            clients: Clients::default(),
+        }
+    }
+}
+
+/// Counters that differ in one label. Its values are constants, which bounds their number.
+#[derive(Debug)]
+struct Counters {
+    label: &'static str,
+    family: Family<[(&'static str, &'static str); 1], Counter>,
+}
+
+impl Counters {
+    fn new(label: &'static str, values: &[&'static str]) -> Self {
+        let counters = Counters { label, family: Family::default() };
+        values.iter().for_each(|value| counters.add(value, 0));
+        counters
+    }
+
+    fn add(&self, value: &'static str, count: u64) {
+        self.family.get_or_create(&[(self.label, value)]).inc_by(count);
+    }
+}
 
 impl Metrics {
     /// Counts a refusal because of a limit or a quota, such as `connections` or `quota_bytes`.
-    pub(crate) fn limit_hit(&self, _limit: &'static str) {}
+    pub(crate) fn limit_hit(&self, limit: &'static str) {
+        self.0.limits.add(limit, 1);
+    }
 
     /// Counts a client that was refused, for a cause such as `token` or `origin`.
-    pub(crate) fn refused(&self, _cause: &'static str) {}
+    pub(crate) fn refused(&self, cause: &'static str) {
+        self.0.refusals.add(cause, 1);
+    }
+
+    /// Counts a failed request to the identity provider: `jwks` or `auth_url`.
+    pub(crate) fn identity_failed(&self, source: &'static str) {
+        self.0.identity_failures.add(source, 1);
+    }
+
+    /// Records that a backup was sent to its end.
+    pub(crate) fn backup_completed(&self) {
+        self.0.last_backup.set((platform::wall_clock_ms() / 1000) as i64);
+    }
+
+    /// Records how long the store took to make a batch of edits durable.
+    pub(crate) fn committed(&self, took: Duration) {
+        self.0.commit.observe(took.as_secs_f64());
+    }
+
+    /// Records how long it took until another daemon had received an edit.
+    fn delivered(&self, took: Duration) {
+        self.0.delivery.observe(took.as_secs_f64());
+    }
+
+    pub(crate) fn clients(&self) -> &Clients {
+        &self.0.clients
+    }
+
+    fn register(&self, registry: &mut Registry) {
+        let all = &self.0;
+        for (name, help, counters) in [
+            ("limits_hit", "Refusals because of a limit or a quota", &all.limits),
+            ("refusals", "Clients refused for lack of a right", &all.refusals),
+            ("identity_failures", "Failed requests to the identity provider", &all.identity_failures),
+            ("reloads", "Reloads of the configuration", &all.reloads),
+        ] {
+            registry.register(name, help, counters.family.clone());
+        }
+        for (name, help, gauge) in [
+            ("reload_failed", "1 if the last reload of the configuration failed", &all.reload_failed),
+            (
+                "last_backup_timestamp_seconds",
+                "When the last complete backup was sent; 0 if none was since the start",
+                &all.last_backup,
+            ),
+        ] {
+            registry.register(name, help, gauge.clone());
+        }
+        for (name, help, histogram) in [
+            ("commit_duration_seconds", "Time to write and fsync a batch of edits", &all.commit),
+            (
+                "delivery_duration_seconds",
+                "Time until a linked daemon confirms that it has received an edit, sampled",
+                &all.delivery,
+            ),
+        ] {
+            registry.register(name, help, histogram.clone());
+        }
+    }
+}
+
+impl Peer {
+    /// Records in the metrics whether a reload of the configuration succeeded.
+    #[doc(hidden)] // for the program
+    pub fn record_reload(&self, ok: bool) {
+        let all = &self.metrics().0;
+        all.reloads.add(if ok { "ok" } else { "failed" }, 1);
+        all.reload_failed.set((!ok).into());
+    }
 }

@@ -1,12 +1,20 @@
 //! The status of a peer, in Rust and as JSON.
 
+mod peers;
+
+use std::collections::BTreeMap;
+
 use crdt::doc::AnyDoc;
 use crdt::sync::{Interest, Kind, Node, Role, Traffic};
 use crdt::{Replicated, VersionVector};
 use serde::{Deserialize, Serialize};
 
 use crate::lane::LANES;
+use crate::metrics::Metrics;
+use crate::metrics::backlog::Lag;
 use crate::store::Compaction;
+pub use peers::PeerStatus;
+pub(crate) use peers::Reached;
 
 /// How many documents are listed by default. Their versions may have to be read from disk while others wait.
 pub(crate) const DEFAULT_LISTED: usize = 1_000;
@@ -52,8 +60,16 @@ pub struct Status {
     /// The peers that it is configured to connect to.
     #[serde(default)]
     pub peers: Vec<PeerStatus>,
-    /// Its links.
+    /// What the lanes know about the configured peers that have answered, by URL, and the lag of the others.
+    #[serde(skip)]
+    pub(crate) reached: BTreeMap<String, Reached>,
+    #[serde(skip)]
+    pub(crate) unreached: Lag,
+    /// Its links to daemons, and to apps that speak the native protocol.
     pub links: Vec<LinkStatus>,
+    /// How many clients are connected, by protocol: `native`, `y-websocket`, `hocuspocus` and `automerge-repo`.
+    #[serde(default)]
+    pub clients: BTreeMap<String, usize>,
     /// How many documents it has.
     #[serde(default)]
     pub documents: usize,
@@ -81,7 +97,7 @@ pub struct Status {
     pub docs: Vec<DocStatus>,
     /// Traffic on all links to daemons since it started.
     pub daemon_traffic: Traffic,
-    /// Traffic on all links to clients since it started.
+    /// Traffic with clients of all protocols since it started.
     pub client_traffic: Traffic,
 }
 
@@ -170,25 +186,6 @@ pub(crate) fn progress(lanes: &[LaneProgress]) -> Progress {
     Progress { phase, unsynced, stranded, undurable }
 }
 
-/// One of the [peers to stay connected to](crate::PeerConfig::peers).
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct PeerStatus {
-    /// Its address, without any query.
-    pub url: String,
-    /// Whether a connection to it is open.
-    pub connected: bool,
-    /// Why the last attempt to connect failed, or that the last connection ended.
-    pub error: Option<String>,
-}
-
-impl std::fmt::Display for PeerStatus {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} to {}", if self.connected { "connected" } else { "not connected" }, self.url)?;
-        self.error.as_ref().map_or(Ok(()), |error| write!(f, ": {error}"))
-    }
-}
-
 /// A link.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LinkStatus {
@@ -200,8 +197,17 @@ pub struct LinkStatus {
     pub address: String,
     /// `daemon` or `client`.
     pub role: String,
-    /// Events that the peer is not yet known to have.
+    /// Whether this side opened the connection.
+    #[serde(default)]
+    pub dialed: bool,
+    /// If it did, the [`url`](PeerStatus::url) of the configured peer.
+    #[serde(default)]
+    pub url: Option<String>,
+    /// Between daemons, the events that the peer has not confirmed. Otherwise, those that have not been sent to it.
     pub behind: u64,
+    /// Between daemons, the age of the oldest of these events, in milliseconds. Otherwise 0.
+    #[serde(default)]
+    pub lag_ms: u64,
     /// Traffic on the link.
     pub traffic: Traffic,
     /// Identifies the link when the reports of all lanes are combined.
@@ -235,16 +241,20 @@ impl Status {
         self.undurable += other.undurable;
         self.hash = self.hash.wrapping_add(other.hash);
         self.fingerprint = format!("{:016x}", self.hash);
-        for link in other.links {
-            match self.links.iter_mut().find(|known| known.link == link.link) {
-                Some(known) => {
-                    known.behind += link.behind;
-                    known.traffic += link.traffic;
-                }
-                None => self.links.push(link),
-            }
-        }
+        self.links.extend(other.links);
         self.links.sort_by_key(|link| link.link);
+        self.links.dedup_by(|link, known| {
+            if link.link == known.link {
+                known.behind = known.behind.saturating_add(link.behind);
+                known.lag_ms = known.lag_ms.max(link.lag_ms);
+                known.traffic += link.traffic;
+            }
+            link.link == known.link
+        });
+        for (url, reached) in other.reached {
+            self.reached.entry(url).and_modify(|known| known.lag += reached.lag).or_insert(reached);
+        }
+        self.unreached += other.unreached;
         self.early.extend(other.early);
         self.early.truncate(DEFAULT_LISTED);
         self.docs.extend(other.docs);
@@ -252,6 +262,17 @@ impl Status {
         self.docs.truncate(list);
         self.daemon_traffic += other.daemon_traffic;
         self.client_traffic += other.client_traffic;
+    }
+
+    /// Finishes the combined report of all lanes: ties the configured peers to their daemons, and adds the clients.
+    pub(crate) fn complete(mut self, metrics: &Metrics) -> Self {
+        for peer in &mut self.peers {
+            peer.complete(self.reached.get(&peer.url), self.unreached);
+        }
+        let (clients, gateway_traffic) = metrics.clients().totals();
+        self.clients = clients;
+        self.client_traffic += gateway_traffic;
+        self
     }
 }
 
@@ -312,7 +333,10 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         name: peer.name.clone(),
         address: peer.address.clone(),
         role: if peer.role == Role::Daemon { "daemon" } else { "client" }.to_owned(),
+        dialed: false,
+        url: None,
         behind: node.behind(link),
+        lag_ms: 0,
         traffic: *traffic,
         link: link.0,
     });
@@ -331,6 +355,9 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         store: String::new(),
         failure: None,
         peers: Vec::new(),
+        reached: BTreeMap::new(),
+        unreached: Lag::default(),
+        clients: BTreeMap::new(),
         quarantined: Vec::new(),
         early: Vec::new(),
         cluster_size: None,

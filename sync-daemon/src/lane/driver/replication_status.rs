@@ -163,8 +163,12 @@ impl Driver {
     }
 
     /// The status of the lane, and of its documents whose names start with `prefix`. Lists its share of `list` documents.
-    pub(crate) fn status(&self, prefix: &str, list: usize) -> Status {
-        Status { uptime_ms: self.now(), early: self.early(), ..status::of(&self.node, prefix, list) }
+    pub(crate) fn status(&mut self, prefix: &str, list: usize) -> Status {
+        self.handle_outputs(); // edits are counted from these
+        let mut status =
+            Status { uptime_ms: self.now(), early: self.early(), ..status::of(&self.node, prefix, list) };
+        self.report_lag(&mut status);
+        status
     }
 }
 

@@ -6,7 +6,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use hyper::{Method, StatusCode};
 use sync_daemon::command::to_pointer;
-use sync_daemon::{Compaction, DocStatus, LinkStatus, Token, http};
+use sync_daemon::{Compaction, DocStatus, LinkStatus, PeerStatus, Status, Token, http};
 
 use super::client::Client;
 use super::convergence::{self, carries_all_of};
@@ -117,7 +117,7 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
         outln!("restart required: {failure}")?;
     }
     for peer in status.peers.iter().filter(|peer| !peer.connected) {
-        outln!("{peer}")?;
+        outln!("{}", describe_outage(peer))?;
     }
     for what in &status.quarantined {
         outln!("quarantined: {what}")?;
@@ -130,12 +130,17 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
             link.name.clone(),
             link.role.clone(),
             link.address.clone(),
-            format!("{} events", link.behind),
+            if link.dialed { "outgoing" } else { "incoming" }.to_owned(),
+            describe_lag(link.behind, link.lag_ms),
             format!("{} B", link.traffic.bytes_out),
             format!("{} B", link.traffic.bytes_in),
         ]
     };
-    output::table(&["peer", "role", "address", "behind", "sent", "received"], status.links.iter().map(row))?;
+    let header = ["peer", "role", "address", "direction", "behind", "sent", "received"];
+    output::table(&header, status.links.iter().map(row))?;
+    if let Some(clients) = describe_clients(&status) {
+        outln!("{clients}")?;
+    }
     let mib = |bytes: usize| bytes.div_ceil(1 << 20);
     outln!(
         "{} documents, {} in memory, using about {} MiB{}",
@@ -174,6 +179,41 @@ pub(crate) async fn docs(args: DocsArgs) -> anyhow::Result<u8> {
     };
     output::table(&["document", "kind", "events", "durable", "digest"], status.docs.iter().map(row))?;
     Ok(SUCCESS)
+}
+
+/// Says why a configured peer is down, for how long, and what it has missed.
+fn describe_outage(peer: &PeerStatus) -> String {
+    // An older daemon reports no more than the cause.
+    if peer.since_ms == 0 {
+        return peer.to_string();
+    }
+    let name = peer.name.as_ref().map(|name| format!("{name}, ")).unwrap_or_default();
+    let down = describe_duration(sync_daemon::wall_clock_ms().saturating_sub(peer.since_ms));
+    format!("{peer} ({name}down for {down}, behind by {})", describe_lag(peer.behind, peer.lag_ms))
+}
+
+fn describe_lag(events: u64, ms: u64) -> String {
+    if ms < 1000 { format!("{events} events") } else { format!("{events} events, {}", describe_duration(ms)) }
+}
+
+fn describe_duration(ms: u64) -> String {
+    match ms / 1000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ ..7200 => format!("{} min", seconds / 60),
+        seconds => format!("{} h", seconds / 3600),
+    }
+}
+
+/// The number of clients by protocol, and their traffic. An older daemon does not report them.
+fn describe_clients(status: &Status) -> Option<String> {
+    let total = status.clients.values().copied().reduce(usize::saturating_add)?;
+    let connected = status.clients.iter().filter(|(_, count)| **count > 0);
+    let kinds: Vec<String> = connected.map(|(protocol, count)| format!("{count} {protocol}")).collect();
+    let kinds = if kinds.is_empty() { String::new() } else { format!(" ({})", kinds.join(", ")) };
+    let (sent, received) = (status.client_traffic.bytes_out, status.client_traffic.bytes_in);
+    Some(format!(
+        "{total} clients{kinds}; {sent} B sent to clients and {received} B received since the start"
+    ))
 }
 
 pub(crate) async fn delete(args: DeleteArgs) -> anyhow::Result<u8> {
