@@ -376,6 +376,10 @@ impl Peer {
         Ok(status::progress(&self.with_each(|driver| driver.progress()).await?))
     }
 
+    pub(crate) fn store_state(&self) -> Option<&Arc<StoreState>> {
+        self.0.store.as_ref()
+    }
+
     /// Whether documents are stored at all.
     pub(crate) fn has_store(&self) -> bool {
         self.0.store.is_some()
@@ -444,7 +448,8 @@ impl Peer {
             quarantined: self.quarantined(),
             compaction: store.map(StoreState::compaction).unwrap_or_default(),
             ..whole
-        })
+        }
+        .complete(self.metrics()))
     }
 
     /// Stops the peer: it stops accepting connections, saves all edits, and closes its links. When this

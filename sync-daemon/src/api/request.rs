@@ -16,6 +16,7 @@ use super::command::RecentCommands;
 use super::response::{self, Response, text};
 use crate::auth::{Denied, Granted};
 use crate::gateway::Gateways;
+use crate::metrics::clients::Protocol;
 use crate::net::admission::Admission;
 use crate::net::budget::Permit;
 use crate::net::listener::ConnectionSlot;
@@ -169,9 +170,12 @@ impl Request {
         if self.peer.is_stopped() {
             return response::stopping();
         }
+        let (clients, address) = (self.peer.metrics().clients().clone(), self.address());
+        let protocol = Protocol::of_path(self.http.uri().path());
         let (upgraded, slot) = (hyper::upgrade::on(self.http), self.slot);
         tokio::spawn(async move {
             if let Some(socket) = upgraded.await.ok().and_then(|upgraded| Socket::new(upgraded, granted)) {
+                let _registered = clients.register(protocol, address, socket.wire());
                 serve(socket).await;
             }
             drop(slot); // the connection counts towards the limits until here

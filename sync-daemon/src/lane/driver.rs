@@ -19,12 +19,14 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 use super::waiters::{Condition, Waiters};
 use crate::event::Event;
+use crate::metrics::Metrics;
 use crate::net::conn::Wire;
 use crate::platform;
 use crate::quota::{Exceeded, Quotas};
 use crate::store::{Read, Record, Store};
 use crate::throttle::warn_throttled;
 
+mod lag;
 mod membership;
 mod offload;
 mod outbox;
@@ -133,6 +135,8 @@ pub(crate) struct Driver {
     store_failed: bool,
     repair: Repair,
     quotas: Quotas,
+    followers: lag::Followers,
+    pub(crate) metrics: Metrics,
     commands: mpsc::WeakSender<Command>,
 }
 
@@ -168,6 +172,8 @@ impl Driver {
             store_failed: false,
             repair: Repair::new(),
             quotas: Quotas::default(),
+            followers: lag::Followers::default(),
+            metrics: Metrics::default(),
             commands,
         }
     }
@@ -184,7 +190,8 @@ impl Driver {
     pub(crate) async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
         let (lane, store) = (self.lane, self.store.as_ref().map(|store| Arc::clone(&store.state)));
         loop {
-            let deadline = self.node.next_deadline().into_iter().chain(self.outbox.flush_at()).min();
+            let deadline = [self.node.next_deadline(), self.outbox.flush_at(), self.followers.deadline()];
+            let deadline = deadline.into_iter().flatten().min();
             let sleep = deadline.map(|at| at.saturating_sub(self.now()).min(3_600_000));
             let committed = async {
                 match &store {
@@ -368,6 +375,7 @@ impl Driver {
         // Try each write now. If each counted as a step of this task, the runtime would put off most of them.
         tokio::task::unconstrained(async { self.transmit() }).await;
         self.handle_outputs();
+        self.send_probes();
         let to_store = std::mem::take(&mut self.to_store);
         if let Some(store) = &self.store {
             for (doc, (kind, deltas)) in to_store {
@@ -477,6 +485,7 @@ impl Driver {
 
     /// Marks the waiters that an output affects, and sends the matching [`Event`] to the app.
     fn publish(&mut self, output: Output) {
+        self.track_lag(&output);
         match &output {
             Output::Changed { doc, .. }
             | Output::Deleted { doc }
@@ -549,6 +558,7 @@ impl Driver {
     fn remove_link(&mut self, link: LinkId) {
         self.ready.remove(&link);
         self.unopened.remove(&link);
+        self.followers.remove_link(self.now(), link);
         self.waiters.mark_all_changed();
         if self.connections.remove(&link).is_some_and(|connection| connection.wire.mark_disconnected()) {
             tracing::info!(link = link.0, "disconnected");

@@ -226,6 +226,7 @@ where
         never = watch_handshake(link, &wire, &lanes, ticket) => match never {},
     };
     tracing::debug!(link = link.0, reason, "a connection ended");
+    wire.meter().set_end(&reason);
     for lane in lanes.all() {
         let _ = lane.send(Command::LinkDown { link }).await;
     }
@@ -381,6 +382,7 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
             };
             match &message {
                 Some(Message::Binary(bytes)) => {
+                    self.wire.meter().received(bytes);
                     self.begun = None;
                     self.ws.get_mut().mark_complete();
                     self.shrink(bytes.len()).await?;
@@ -412,7 +414,8 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
                     self.wire.close(frame.as_ref().map_or(CloseCode::Normal, |frame| frame.code), "");
                     return Err(Ok(frame.map_or_else(String::new, |frame| frame.reason.to_string())));
                 }
-                Message::Ping(_) | Message::Pong(_) | Message::Frame(_) => {}
+                Message::Pong(payload) => self.wire.meter().handle_pong(&payload),
+                Message::Ping(_) | Message::Frame(_) => {}
             }
         }
     }

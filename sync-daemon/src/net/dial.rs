@@ -77,7 +77,7 @@ impl Target {
     /// The status of this target before the first attempt to connect. It omits the query, which may hold an access token.
     pub(crate) fn status(&self) -> PeerStatus {
         let url = self.url.split_once('?').map_or(self.url.as_str(), |(url, _)| url);
-        PeerStatus { url: url.to_owned(), connected: false, error: None }
+        PeerStatus::new(url.to_owned())
     }
 }
 

@@ -63,11 +63,15 @@ impl Peer {
         let node_config = node_config(&config, url, opened.as_ref().map(|opened| opened.id));
         let site = platform::site(opened.as_ref().map_or_else(platform::new_number, |opened| opened.id));
         let store = opened.as_ref().map(|opened| Arc::clone(&opened.store.state));
+        if let Some(store) = &store {
+            let metrics = metrics.clone();
+            store.observe_commits(move |took| metrics.committed(took));
+        }
         let supervisor = store.as_ref().map(|store| store.supervisor()).unwrap_or_default();
         let events = broadcast::channel(EVENT_BUFFER).0;
         let quotas = Quotas::new(&options.quotas, metrics.clone());
         let (lanes, running) =
-            spawn_lanes(&node_config, opened, targets.len(), &events, &quotas, &supervisor)?;
+            spawn_lanes(&node_config, opened, targets.len(), &events, &quotas, &supervisor, &metrics)?;
 
         let sockets = Sockets::default();
         let connector = Connector {
@@ -142,6 +146,7 @@ fn spawn_lanes(
     events: &broadcast::Sender<Event>,
     quotas: &Quotas,
     supervisor: &Supervisor,
+    metrics: &Metrics,
 ) -> Result<(Lanes, watch::Receiver<()>), StartError> {
     let new_node = |number| {
         let interest = lane::part(&config.interest, number);
@@ -162,7 +167,7 @@ fn spawn_lanes(
         let (sender, commands) = mpsc::channel(COMMAND_QUEUE);
         let (store, events) = (store.clone(), events.clone());
         let driver = Driver::new(number, node, store, configured_peers, sender.downgrade(), events, outbox);
-        let driver = driver.with_quotas(quotas.clone());
+        let driver = driver.with_quotas(quotas.clone()).with_metrics(metrics.clone());
         drivers.spawn(supervisor.watch(format!("lane {number}"), driver.run(commands)));
         senders.push(sender);
     }

@@ -17,6 +17,7 @@ use super::{LOOK_EVERY, SILENT_AT_MOST};
 use crate::auth::Granted;
 use crate::lane::Lanes;
 use crate::lane::driver::Command;
+use crate::metrics::meter::Meter;
 use crate::net::admission::{Admission, TimedTicket};
 use crate::quota::{Allowance, Quotas};
 
@@ -142,6 +143,7 @@ pub(crate) struct Wire {
     /// The admission slot of a gateway client.
     ticket: Mutex<Option<TimedTicket>>,
     allowance: OnceLock<Arc<Allowance>>,
+    meter: Meter,
 }
 
 impl std::fmt::Debug for Wire {
@@ -178,6 +180,8 @@ impl Wire {
             failed: None,
             flusher: None,
         };
+        let meter = Meter::default();
+        meter.set_subject(granted.subject());
         Arc::new(Wire {
             out: Mutex::new(out),
             masks,
@@ -187,7 +191,12 @@ impl Wire {
             leaving: AtomicBool::new(false),
             ticket: Mutex::default(),
             allowance: OnceLock::new(),
+            meter,
         })
+    }
+
+    pub(crate) fn meter(&self) -> &Meter {
+        &self.meter
     }
 
     /// Waits for an admission slot, and holds it until it is [released](Self::release_admission) or times
@@ -240,6 +249,7 @@ impl Wire {
 
     /// Sends frames of a lane for which there is room. `scratch` is a buffer that callers reuse.
     pub(crate) fn send(&self, lane: usize, message: &[u8], scratch: &mut Vec<u8>) {
+        self.meter.sent(1, message);
         scratch.clear();
         self.frame(BINARY, &[message, &[lane as u8]], scratch);
         let mut out = self.out();
@@ -256,6 +266,7 @@ impl Wire {
 
     /// The same for several messages, each prefixed with `front`.
     pub(crate) async fn send_each(&self, front: &[u8], messages: &[impl AsRef<[u8]>]) -> Result<(), String> {
+        messages.iter().for_each(|message| self.meter.sent(front.len(), message.as_ref()));
         let mut frames = Vec::new();
         messages.iter().for_each(|message| self.frame(BINARY, &[front, message.as_ref()], &mut frames));
         self.out().put(&frames);
@@ -276,6 +287,7 @@ impl Wire {
 
     /// Sends a close frame after the backlog, unless one was sent already.
     pub(crate) fn close(&self, code: CloseCode, reason: &str) {
+        self.meter.set_end(reason);
         // The reason in a close frame has at most 123 bytes.
         let end = (0..=reason.len().min(120)).rev().find(|end| reason.is_char_boundary(*end)).unwrap_or(0);
         let reason = reason.get(..end).unwrap_or_default();
@@ -317,6 +329,13 @@ impl Wire {
     pub(super) fn ping(&self) {
         let mut frame = Vec::new();
         self.frame(PING, &[], &mut frame);
+        self.out().put(&frame);
+    }
+
+    /// Sends a ping with this number. The [`Meter`] learns of its answer.
+    pub(crate) fn probe(&self, number: u64) {
+        let mut frame = Vec::new();
+        self.frame(PING, &[&number.to_be_bytes()], &mut frame);
         self.out().put(&frame);
     }
 

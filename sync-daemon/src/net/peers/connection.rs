@@ -61,16 +61,14 @@ impl Connector {
         mut orders: watch::Receiver<Order>,
     ) {
         let url = target.status().url;
-        let report = |error: Option<String>| {
-            status.send_replace(PeerStatus { connected: error.is_none(), error, ..target.status() });
-        };
+        let report = |error: Option<String>| status.send_modify(|status| status.set(error));
         // The tasks of the current link and of the one that it replaces. Each returns its wire.
         let mut tasks = FuturesUnordered::<BoxFuture<'_, Arc<Wire>>>::new();
         let mut current: Option<(Arc<Wire>, Instant)> = None;
         let mut backoff = Backoff { pause: FIRST_PAUSE, longest: self.longest_pause };
         let mut next_attempt = Some(Duration::ZERO);
         // A peer that stays down is logged once, not at every attempt.
-        let mut logged = None;
+        let (mut logged, mut last_end) = (None, None);
         while self.running_lanes().is_some() {
             tokio::select! {
                 biased; // deterministic, so that simulations are reproducible
@@ -82,8 +80,13 @@ impl Connector {
                 }
                 Some(ended) = tasks.next() => {
                     let Some((_, since)) = current.take_if(|(wire, _)| Arc::ptr_eq(wire, &ended)) else { continue };
-                    report(Some("the connection was closed".to_owned()));
-                    if since.elapsed() > STABLE_AFTER {
+                    let (reason, was_stable) = (ended.meter().end(), since.elapsed() > STABLE_AFTER);
+                    let is_news = last_end.replace(reason.clone()).as_ref() != Some(&reason);
+                    if (is_news || was_stable) && self.running_lanes().is_some() {
+                        tracing::warn!(peer = %url, %reason, "lost the link to a peer; will keep trying");
+                    }
+                    report(Some(reason));
+                    if was_stable {
                         backoff.pause = FIRST_PAUSE;
                     }
                     next_attempt = Some(backoff.next_pause());
@@ -92,6 +95,7 @@ impl Connector {
                     Ok(ws) => {
                         let Some(lanes) = self.running_lanes() else { break };
                         let wire = Arc::clone(ws.get_ref().wire());
+                        wire.meter().set_url(url.clone());
                         if let Some((old, _)) = current.replace((wire, Instant::now())) {
                             tracing::info!(peer = %url, "connected to a peer with the new access token");
                             tasks.push(retire(old).boxed());
