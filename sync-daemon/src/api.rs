@@ -1,19 +1,21 @@
-//! The HTTP API: the table of routes, and the checks that a request passes before it reaches its handler.
+//! The HTTP API: the tables of routes, and the state that requests share. [`router`] builds an axum router from
+//! the tables, and checks each request before it reaches its handler.
 //!
 //! # Adding a route
 //!
 //! 1. Write a handler, `async fn(Request) -> Response`, in a file under `api/`. [`Request`] gives it the
 //!    peer, the query parameters and the client's permissions, and [`response`] has the usual responses.
 //!    `api/health.rs` is a short example with tests.
-//! 2. Add a line to [`ROUTES`] with the method, the path and the [`Auth`] that it requires. Put routes that
-//!    return data under `/v1/`, where the `Host` header is checked.
-//! 3. Describe the route in the manual, under `docs/`.
+//! 2. Add a line to a `ROUTES` table with the method, the path and the [`Auth`] that it requires. Put routes
+//!    that return data under `/v1/`, where the `Host` header is checked.
+//! 3. Add the route to `docs/http.md` and to `tests/daemon/permissions.rs`.
 //!
 //! A client sends its access token as `Authorization: Bearer TOKEN` or, if it cannot set that header, as
-//! `?access_token=TOKEN`. A daemon without keys allows every client everything.
+//! `?access_token=TOKEN`. A daemon without authentication allows every client every document.
 
 mod authors;
 mod backup;
+mod caller;
 #[cfg(any(feature = "cli", test))]
 #[doc(hidden)] // for the program, tests and benchmarks
 pub mod client;
@@ -26,37 +28,34 @@ mod maintenance;
 mod metrics;
 mod page;
 mod peers;
-mod policy;
+pub(crate) mod policy;
 mod request;
 pub(crate) mod response;
 mod revocations;
+pub(crate) mod router;
 mod status;
 mod sync;
 
-use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use hyper::StatusCode;
-use hyper::body::Incoming;
 
-use crate::auth::{Authenticator, Granted};
 use crate::config::PeerConfig;
 use crate::gateway::{self, Gateways};
 use crate::net::admission::Admission;
-use crate::net::listener::ConnectionSlot;
-use crate::peer::WeakPeer;
-use Auth::{Admin, Metrics, Optional, ReadAll, Token};
-use Method::{Any, Delete, Get, Post};
+use Auth::{Gateway, Metrics, Optional, Public, ReadAll, Token};
+use Method::{Delete, Get, Post};
 use Path::{Endpoint, Exact, Prefix};
+pub(crate) use caller::Caller;
+use caller::RefusalLog;
 use command::RecentCommands;
 use policy::Policy;
 pub(crate) use request::Request;
-use response::{Response, text};
+use response::Response;
 
-/// Every route. The first one that matches the method and the path handles the request.
-fn routes() -> impl Iterator<Item = &'static Route> + Clone {
+/// Every route. Of two with the same method and path, the first one counts.
+fn routes() -> impl Iterator<Item = &'static Route> {
     [
         backup::ROUTES,
         maintenance::ROUTES,
@@ -72,19 +71,19 @@ fn routes() -> impl Iterator<Item = &'static Route> + Clone {
 }
 
 const ROUTES: &[Route] = &[
-    route(Get, Exact("/"), Optional, |r| page::get(r).boxed()),
-    route(Get, Exact("/healthz"), Optional, |r| health::live(r).boxed()),
+    route(Get, Exact("/"), Public, |r| page::get(r).boxed()),
+    route(Get, Exact("/healthz"), Public, |r| health::live(r).boxed()),
     route(Get, Exact("/readyz"), Optional, |r| health::ready(r).boxed()),
     route(Get, Exact("/metrics"), Metrics, |r| metrics::get(r).boxed()),
     route(Get, Exact("/v1/status"), ReadAll, |r| status::get(r).boxed()),
     route(Get, Prefix("/v1/doc/"), Token, |r| docs::get(r).boxed()),
     route(Delete, Prefix("/v1/doc/"), Token, |r| docs::delete(r).boxed()),
     route(Post, Prefix(crate::command::ROUTE), Token, |r| command::post(r).boxed()),
-    // WebSocket endpoints. The gateways check tokens themselves, to refuse a client in its own protocol.
-    route(Any, Endpoint("/sync"), Token, |r| sync::connect(r).boxed()),
-    route(Any, Endpoint("/automerge-repo"), Optional, |r| gateway::connect_automerge_repo(r).boxed()),
-    route(Any, Endpoint("/hocuspocus"), Optional, |r| gateway::connect_hocuspocus(r).boxed()),
-    route(Any, Prefix("/yjs/"), Optional, |r| gateway::connect_y_websocket(r).boxed()),
+    // WebSocket endpoints. Hocuspocus clients send their tokens after the upgrade.
+    route(Get, Endpoint("/sync"), Token, |r| sync::connect(r).boxed()),
+    route(Get, Endpoint("/automerge-repo"), Gateway, |r| gateway::connect_automerge_repo(r).boxed()),
+    route(Get, Endpoint("/hocuspocus"), Public, |r| gateway::connect_hocuspocus(r).boxed()),
+    route(Get, Prefix("/yjs/"), Gateway, |r| gateway::connect_y_websocket(r).boxed()),
 ];
 
 struct Route {
@@ -100,24 +99,15 @@ const fn route(method: Method, path: Path, auth: Auth, handler: Handler) -> Rout
     Route { method, path, auth, handler }
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[allow(dead_code, reason = "not every method has a route")]
 enum Method {
     /// `GET` or `HEAD`.
     Get,
     Post,
+    Put,
+    Patch,
     Delete,
-    Any,
-}
-
-impl Method {
-    fn matches(self, method: &hyper::Method) -> bool {
-        match self {
-            Get => method == hyper::Method::GET || method == hyper::Method::HEAD,
-            Post => method == hyper::Method::POST,
-            Delete => method == hyper::Method::DELETE,
-            Any => true,
-        }
-    }
 }
 
 #[derive(Clone, Copy)]
@@ -129,112 +119,59 @@ enum Path {
     Prefix(&'static str),
 }
 
-impl Path {
-    /// If `path` matches, returns the part of it that follows the pattern.
-    fn tail(self, path: &str) -> Option<&str> {
-        match self {
-            Exact(exact) => (path == exact).then_some(""),
-            Endpoint(endpoint) => matches!(path.strip_prefix(endpoint)?, "" | "/").then_some(""),
-            Prefix(prefix) => path.strip_prefix(prefix),
-        }
-    }
-}
-
 /// The access token that a route requires.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Auth {
+    /// None. Credentials are not checked, which may take a request to another server.
+    Public,
     /// The handler runs even without a valid token.
     Optional,
+    /// Any valid token. The handler runs even without one, to refuse the client in its own protocol.
+    Gateway,
     /// Any valid token. The handler checks whether the token covers the document.
     Token,
-    /// A token that may read every document.
+    /// A token that may read every document, or an operator's token.
     ReadAll,
     /// A token that may read the metrics, or every document.
     Metrics,
-    /// An operator's token.
+    /// An operator's token or, on a daemon without authentication, a client on the same machine.
     Admin,
 }
 
 /// The state that all requests to one peer share.
 #[derive(Debug)]
 pub(crate) struct Api {
-    policy: Policy,
-    authenticator: Authenticator,
+    policy: RwLock<Arc<Policy>>,
+    refusals: Arc<RefusalLog>,
     admission: Admission,
     gateways: Gateways,
     recent_commands: RecentCommands,
 }
 
 impl Api {
-    pub(crate) fn new(config: &PeerConfig, authenticator: Authenticator) -> Self {
+    pub(crate) fn new(config: &PeerConfig, policy: Policy) -> Self {
         Api {
-            policy: Policy::new(config),
-            authenticator,
+            policy: RwLock::new(Arc::new(policy)),
+            refusals: Arc::default(),
             admission: Admission::new(config.max_arriving, config.max_waiting),
             gateways: Gateways::default(),
             recent_commands: RecentCommands::default(),
         }
     }
 
-    /// Checks a request and passes it to the handler of its route.
-    pub(crate) async fn handle(
-        self: Arc<Self>,
-        http: hyper::Request<Incoming>,
-        address: SocketAddr,
-        slot: Arc<ConnectionSlot>,
-        peer: WeakPeer,
-    ) -> Response {
-        let Some(peer) = peer.upgrade() else { return response::stopping() };
-        if !self.policy.is_allowed_origin(http.headers()) {
-            return text(StatusCode::FORBIDDEN, "this origin is not allowed to connect\n");
-        }
-        let path = http.uri().path();
-        let mut on_path = routes().filter_map(|route| Some((route, route.path.tail(path)?)));
-        let found = on_path.clone().find(|(route, _)| route.method.matches(http.method()));
-        // An unknown path requires a token too, so that anonymous clients learn nothing from a 404.
-        let auth = found.or_else(|| on_path.next()).map_or(Token, |(route, _)| route.auth);
-        let needs_allowed_host = path.starts_with("/v1/") || matches!(auth, ReadAll | Metrics | Admin);
-        let (handler, tail) = found.map(|(route, tail)| (route.handler, tail.to_owned())).unzip();
+    pub(crate) fn policy(&self) -> Arc<Policy> {
+        Arc::clone(&self.policy.read().unwrap_or_else(PoisonError::into_inner))
+    }
 
-        let request = Request::new(self, http, address, slot, peer, &tail.unwrap_or_default()).await;
-        if let Err(denied) = request.granted()
-            && auth != Optional
-        {
-            return response::unauthorized(denied);
-        }
-        if needs_allowed_host && !request.is_allowed_host() {
-            return text(
-                StatusCode::FORBIDDEN,
-                "unknown host name: run the daemon with --host NAME, or use its IP address\n",
-            );
-        }
-        let Some(handler) = handler else { return no_route(&request) };
-        let lacks = match auth {
-            ReadAll if !request.may_read_all() => Some("may read everything"),
-            Metrics if !request.granted().is_ok_and(Granted::may_read_metrics) => Some("may read metrics"),
-            Admin if !request.granted().is_ok_and(Granted::is_admin) => Some("was made with --admin"),
-            _ => None,
-        };
-        if let Some(right) = lacks {
-            return text(
-                StatusCode::FORBIDDEN,
-                &format!("this route requires an access token that {right}\n"),
-            );
-        }
-        handler(request).await
+    /// Applies another policy to future requests.
+    pub(crate) fn set_policy(&self, policy: Policy) {
+        *self.policy.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(policy);
     }
 }
 
-/// The response to a request that no route matches.
-pub(crate) fn no_route(request: &Request) -> Response {
-    if Get.matches(request.method()) {
-        text(StatusCode::NOT_FOUND, "not found\n")
-    } else {
-        text(
-            StatusCode::METHOD_NOT_ALLOWED,
-            "method not allowed: use GET or HEAD, DELETE for a document, or POST for a command\n",
-        )
-    }
+/// The response to a request for a path that does not exist.
+pub(crate) fn no_route(_: &Request) -> Response {
+    response::text(hyper::StatusCode::NOT_FOUND, "not found\n")
 }
 
 #[cfg(test)]

@@ -3,15 +3,72 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::{Method, Request, StatusCode, header};
-use hyper_util::rt::TokioIo;
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
+use hyper::{HeaderMap, Method, Request, Response, StatusCode, header};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
+pub use super::policy::{check_host, check_origin};
 use crate::error::StartError;
 use crate::net::dial::{Credentials, Dialer, Target};
 
-/// The maximum length of an answer.
+/// The maximum length of an answer that is read at once.
 const MAX_ANSWER: usize = 256 << 20;
+/// The routes that clients of earlier releases requested at the root of a host, whatever path the address had.
+const ROOT_ROUTES: [&str; 4] = ["/v1/status", "/v1/doc/", "/healthz", "/readyz"];
+
+/// A response whose body is read as it arrives.
+#[derive(Debug)]
+pub struct Answer {
+    response: Response<Incoming>,
+    /// The longest wait for the next chunk.
+    within: Duration,
+}
+
+impl Answer {
+    /// The status code.
+    pub fn status(&self) -> StatusCode {
+        self.response.status()
+    }
+
+    /// The headers.
+    pub fn headers(&self) -> &HeaderMap {
+        self.response.headers()
+    }
+
+    /// The next part of the body, or `None` at its end.
+    ///
+    /// # Errors
+    /// If the body is cut short, or the daemon is silent for too long.
+    pub async fn chunk(&mut self) -> anyhow::Result<Option<Bytes>> {
+        loop {
+            let body = self.response.body_mut();
+            let Some(frame) = limit(self.within, async { Ok(body.frame().await.transpose()?) }).await? else {
+                return Ok(None);
+            };
+            if let Ok(data) = frame.into_data() {
+                return Ok(Some(data));
+            }
+        }
+    }
+
+    /// The rest of the body.
+    ///
+    /// # Errors
+    /// As [`chunk`](Self::chunk), or if the body is too long or not UTF-8.
+    pub async fn text(mut self) -> anyhow::Result<String> {
+        let mut body = Vec::new();
+        while let Some(chunk) = self.chunk().await? {
+            anyhow::ensure!(
+                body.len() + chunk.len() <= MAX_ANSWER,
+                "the answer is longer than {} MiB",
+                MAX_ANSWER >> 20
+            );
+            body.extend_from_slice(&chunk);
+        }
+        Ok(String::from_utf8(body)?)
+    }
+}
 
 /// Gets a path from a daemon at `host:port`. Returns the status and body of the answer.
 ///
@@ -32,8 +89,54 @@ pub async fn ask(
     path: &str,
     within: Duration,
 ) -> anyhow::Result<(StatusCode, String)> {
-    send(credentials, address, Request::builder().method(method).uri(path).body(Full::default())?, within)
-        .await
+    limit(within, async { read(stream(credentials, address, method, path, within).await?).await }).await
+}
+
+/// Like [`ask`], for a body of any length. The time limit applies to each silence, not to the whole response.
+///
+/// # Errors
+/// As [`get`].
+pub async fn stream(
+    credentials: &Credentials,
+    address: &str,
+    method: Method,
+    path: &str,
+    within: Duration,
+) -> anyhow::Result<Answer> {
+    let target = Target::parse(address)?;
+    let dialer = Dialer::new(credentials, std::slice::from_ref(&target))?;
+    let send = async {
+        let response = send_empty(&dialer, &target, method.clone(), path).await?;
+        let may_be_at_root = is_missing(&response) && ROOT_ROUTES.iter().any(|route| path.starts_with(route));
+        if may_be_at_root && is_only_an_endpoint(&dialer, &target).await? {
+            return send_empty(&dialer, &target.at_root(), method, path).await;
+        }
+        Ok(response)
+    };
+    Ok(Answer { response: limit(within, send).await?, within })
+}
+
+async fn send_empty(
+    dialer: &Dialer,
+    target: &Target,
+    method: Method,
+    path: &str,
+) -> anyhow::Result<Response<Incoming>> {
+    Ok(dialer.request(target, Request::builder().method(method).uri(path).body(Full::default())?).await?)
+}
+
+fn is_missing(response: &Response<Incoming>) -> bool {
+    [StatusCode::NOT_FOUND, StatusCode::METHOD_NOT_ALLOWED, StatusCode::UPGRADE_REQUIRED]
+        .contains(&response.status())
+}
+
+/// Whether a proxy passes only the WebSocket endpoint under the target's path, and no other routes.
+async fn is_only_an_endpoint(dialer: &Dialer, target: &Target) -> anyhow::Result<bool> {
+    if !target.has_prefix() || !is_missing(&send_empty(dialer, target, Method::GET, "/healthz").await?) {
+        return Ok(false);
+    }
+    let endpoint = send_empty(dialer, &target.at_root(), Method::GET, target.path()).await?;
+    Ok(endpoint.status() == StatusCode::UPGRADE_REQUIRED)
 }
 
 /// Posts a JSON body. The request is sent only once.
@@ -47,36 +150,36 @@ pub async fn post_json(
     body: Vec<u8>,
     within: Duration,
 ) -> anyhow::Result<(StatusCode, String)> {
-    let request = Request::post(path).header(header::CONTENT_TYPE, "application/json");
-    send(credentials, address, request.body(body.into())?, within).await
+    send_json(credentials, address, Method::POST, path, body, within).await
 }
 
-async fn send(
+/// Like [`post_json`], with any method.
+///
+/// # Errors
+/// As [`post_json`].
+pub async fn send_json(
     credentials: &Credentials,
     address: &str,
-    mut request: Request<Full<Bytes>>,
+    method: Method,
+    path: &str,
+    body: Vec<u8>,
     within: Duration,
 ) -> anyhow::Result<(StatusCode, String)> {
     let target = Target::parse(address)?;
     let dialer = Dialer::new(credentials, std::slice::from_ref(&target))?;
-    let ask = async {
-        let (read, write) = dialer.open(&target).await?;
-        let stream = TokioIo::new(tokio::io::join(read, write));
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
-        let connection = tokio::spawn(connection);
-        request.headers_mut().insert(header::HOST, target.host.parse()?);
-        request.headers_mut().extend(dialer.authorization().map(|value| (header::AUTHORIZATION, value)));
-        let answer = sender.send_request(request).await?;
-        let status = answer.status();
-        let body = Limited::new(answer.into_body(), MAX_ANSWER).collect().await;
-        let body = body.map_err(|error| anyhow::anyhow!("{error}"))?.to_bytes();
-        connection.abort();
-        Ok((status, String::from_utf8(body.to_vec())?))
-    };
-    match tokio::time::timeout(within, ask).await {
-        Ok(answer) => answer,
-        Err(_) => anyhow::bail!("no answer within {within:?}"),
-    }
+    let request =
+        Request::builder().method(method).uri(path).header(header::CONTENT_TYPE, "application/json");
+    let request = request.body(body.into())?;
+    limit(within, async { read(Answer { response: dialer.request(&target, request).await?, within }).await })
+        .await
+}
+
+async fn read(answer: Answer) -> anyhow::Result<(StatusCode, String)> {
+    Ok((answer.status(), answer.text().await?))
+}
+
+async fn limit<T>(within: Duration, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    tokio::time::timeout(within, work).await.map_err(|_| anyhow::anyhow!("no answer within {within:?}"))?
 }
 
 /// Checks that an address has a form that peers and [`ask`] accept.
@@ -87,8 +190,19 @@ pub fn check_address(address: &str) -> Result<(), StartError> {
     Target::parse(address).map(drop)
 }
 
-/// Percent-encodes a name for use in a path.
+/// A daemon's address for messages: `host:port` and the path prefix, without the query, which may hold a token.
+///
+/// # Errors
+/// As [`check_address`].
+pub fn display_address(address: &str) -> Result<String, StartError> {
+    Ok(Target::parse(address)?.display())
+}
+
+/// Percent-encodes a name for use in a path or a query. Slashes are encoded only in a name that a proxy would
+/// normalize, such as `a//b` or `a/../b`.
 pub fn encode_percent(name: &str) -> String {
-    let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.~/".contains(&b);
-    name.bytes().map(|b| if plain(b) { char::from(b).to_string() } else { format!("%{b:02X}") }).collect()
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+    const KEEPING_SLASHES: &AsciiSet = &RESERVED.remove(b'/');
+    let is_normal = !name.contains("//") && name.split('/').all(|part| part != "." && part != "..");
+    utf8_percent_encode(name, if is_normal { KEEPING_SLASHES } else { RESERVED }).to_string()
 }

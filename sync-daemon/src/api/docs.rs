@@ -101,7 +101,7 @@ pub(super) async fn delete(request: Request) -> Response {
         Err(refusal) => return *refusal,
     };
     if !request.access().writes(&id) {
-        return text(StatusCode::FORBIDDEN, "you may read it but not delete it\n");
+        return request.forbid(StatusCode::FORBIDDEN, "you may read it but not delete it");
     }
     let peer = request.peer();
     let deleted = match peer.delete(&id).await {
@@ -123,16 +123,18 @@ pub(crate) fn readable_doc(request: &Request, name: &str) -> Result<DocId, Box<R
         return Err(Box::new(text(StatusCode::BAD_REQUEST, "not a document name\n")));
     };
     let (access, config) = (request.access(), request.peer().config());
-    let reason = if !access.reads(&id) {
-        format!("the access token does not allow this document; it allows {}\n", describe(&access.readable()))
-    } else if !config.carries(&id) {
+    if !access.reads(&id) {
+        let allowed = describe(&access.readable());
+        let reason = format!("the access token does not allow this document; it allows {allowed}");
+        return Err(Box::new(request.forbid(StatusCode::MISDIRECTED_REQUEST, &reason)));
+    }
+    if !config.carries(&id) {
         // A client learns only about the documents that it may read.
         let carried = describe(&config.interest.meet(&access.readable()));
-        format!("this daemon does not carry it, but only {carried}; ask another daemon\n")
-    } else {
-        return Ok(id);
-    };
-    Err(Box::new(text(StatusCode::MISDIRECTED_REQUEST, &reason)))
+        let reason = format!("this daemon does not carry it, but only {carried}; ask another daemon\n");
+        return Err(Box::new(text(StatusCode::MISDIRECTED_REQUEST, &reason)));
+    }
+    Ok(id)
 }
 
 pub(crate) fn gone() -> Response {

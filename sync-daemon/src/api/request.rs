@@ -2,18 +2,21 @@
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use crdt::sync::{Access, Interest};
+use axum::body::Body;
+use crdt::sync::Access;
 use http_body_util::BodyExt;
-use hyper::body::{Body, Incoming};
+use hyper::body::Body as _;
 use hyper::{Method, StatusCode, header};
+use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
 
-use super::Api;
 use super::command::RecentCommands;
 use super::response::{self, Response, text};
+use super::router::Context;
+use super::{Api, Auth, Caller};
 use crate::auth::{Denied, Granted};
 use crate::gateway::Gateways;
 use crate::metrics::clients::Protocol;
@@ -29,8 +32,9 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(60);
 /// An HTTP request, the peer that it is for, and the result of checking its access token.
 pub(crate) struct Request {
     api: Arc<Api>,
-    http: hyper::Request<Incoming>,
-    address: SocketAddr,
+    /// The mutex is never locked. It lets handlers hold a reference to the request across an `await`.
+    http: hyper::Request<Mutex<Body>>,
+    caller: Caller,
     slot: Arc<ConnectionSlot>,
     peer: Peer,
     tail: String,
@@ -38,16 +42,15 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    pub(super) async fn new(
-        api: Arc<Api>,
-        http: hyper::Request<Incoming>,
-        address: SocketAddr,
-        slot: Arc<ConnectionSlot>,
-        peer: Peer,
-        tail: &str,
-    ) -> Self {
-        let granted = api.authenticator.check(access_token(&http).as_deref(), http.headers()).await;
-        Request { api, http, address, slot, peer, tail: decode_percent(tail), granted }
+    pub(super) async fn new(context: Context, http: axum::extract::Request, auth: Auth, tail: &str) -> Self {
+        let Context { api, caller, slot, peer, .. } = context;
+        let (authenticator, http) = (peer.authenticator(), http.map(Mutex::new));
+        let granted = if auth == Auth::Public && authenticator.is_required() {
+            Err(Denied::NoToken)
+        } else {
+            authenticator.check(access_token(&http).as_deref(), http.headers()).await
+        };
+        Request { api, http, caller, slot, peer, tail: decode_percent(tail), granted }
     }
 
     pub(crate) fn peer(&self) -> &Peer {
@@ -74,7 +77,7 @@ impl Request {
         limit: usize,
         permit: &mut Permit,
     ) -> Result<T, Box<Response>> {
-        // A web page cannot send this type to another origin without a preflight request, which is refused.
+        // A web page cannot send this type to another origin without a preflight request.
         let content_type =
             self.http.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
         let media_type = content_type.and_then(|value| value.split(';').next()).unwrap_or_default();
@@ -92,9 +95,14 @@ impl Request {
     }
 
     async fn read_body(&mut self, limit: usize, permit: &mut Permit) -> Result<Vec<u8>, Box<Response>> {
-        let (body, mut bytes) = (self.http.body_mut(), Vec::new());
-        let too_large =
-            || refuse(StatusCode::PAYLOAD_TOO_LARGE, &format!("the body is larger than {} MiB", limit >> 20));
+        let (body, mut bytes) =
+            (self.http.body_mut().get_mut().unwrap_or_else(PoisonError::into_inner), Vec::new());
+        let metrics = self.peer.metrics();
+        let too_large = || {
+            metrics.limit_hit("request_size");
+            let (size, unit) = if limit >= 1 << 20 { (limit >> 20, "MiB") } else { (limit, "bytes") };
+            refuse(StatusCode::PAYLOAD_TOO_LARGE, &format!("the body is larger than {size} {unit}"))
+        };
         if body.size_hint().lower() > limit as u64 {
             return Err(too_large());
         }
@@ -105,6 +113,7 @@ impl Request {
                 return Err(too_large());
             }
             if !permit.resize(bytes.len() + data.len()) {
+                metrics.limit_hit("request_memory");
                 return Err(refuse(StatusCode::TOO_MANY_REQUESTS, "too many large requests are in progress"));
             }
             bytes.extend_from_slice(data);
@@ -122,18 +131,30 @@ impl Request {
         self.granted().map_or_else(|_| Cow::default(), |granted| Cow::Borrowed(&granted.access))
     }
 
+    /// Whether the client may see the names of all documents.
     pub(crate) fn may_read_all(&self) -> bool {
-        self.access().readable().includes_all(&Interest::everything())
+        self.granted().is_ok_and(Granted::may_read_status)
     }
 
     /// Whether the `Host` header names this daemon.
     pub(crate) fn is_allowed_host(&self) -> bool {
-        self.api.policy.is_allowed_host(self.http.headers())
+        self.api.policy().is_allowed_host(self.http.headers())
     }
 
     /// The address of the client, or of the proxy in front of it.
     pub(crate) fn address(&self) -> SocketAddr {
-        self.address
+        self.caller.address()
+    }
+
+    /// The client, for recording that it was refused.
+    pub(crate) fn caller(&self) -> &Caller {
+        &self.caller
+    }
+
+    /// Records that the client lacks a permission, and returns the response that says so.
+    pub(super) fn forbid(&self, status: StatusCode, reason: &str) -> Response {
+        self.caller.refused_permission(&reason);
+        text(status, &format!("{reason}\n"))
     }
 
     pub(crate) fn headers(&self) -> &header::HeaderMap {
@@ -154,7 +175,7 @@ impl Request {
 
     /// Whether the client asks for a WebSocket connection.
     pub(crate) fn is_upgrade(&self) -> bool {
-        upgrade::is_requested(self.http.headers())
+        self.method() == Method::GET && upgrade::is_requested(self.http.headers())
     }
 
     /// Accepts a WebSocket upgrade, and runs `serve` on the connection in a new task. The connection has the
@@ -164,7 +185,10 @@ impl Request {
         granted: Granted,
         serve: impl FnOnce(Socket) -> F + Send + 'static,
     ) -> Response {
-        let Some(handshake) = upgrade::handshake(self.http.headers()) else {
+        let Some(handshake) = upgrade::handshake(self.http.headers()).filter(|_| self.is_upgrade()) else {
+            if self.is_upgrade() {
+                return text(StatusCode::BAD_REQUEST, "the Sec-WebSocket-Key header is missing\n");
+            }
             return response::upgrade_required();
         };
         if self.peer.is_stopped() {
@@ -204,21 +228,7 @@ fn query_parameter(query: &str, name: &str) -> Option<String> {
 
 /// Decodes percent-encoding. Invalid escapes stay as they are, because browsers do not encode a lone `%`.
 fn decode_percent(s: &str) -> String {
-    let mut bytes = Vec::with_capacity(s.len());
-    let mut rest = s.as_bytes();
-    let digit = |b: u8| char::from(b).to_digit(16).map(|digit| digit as u8);
-    while let Some((first, after)) = rest.split_first() {
-        let escaped = match rest {
-            [b'%', high, low, after @ ..] => {
-                digit(*high).zip(digit(*low)).map(|of| (of.0 << 4 | of.1, after))
-            }
-            _ => None,
-        };
-        let (byte, after) = escaped.unwrap_or((*first, after));
-        bytes.push(byte);
-        rest = after;
-    }
-    String::from_utf8(bytes).unwrap_or_else(|_| s.to_owned())
+    percent_decode_str(s).decode_utf8().map_or_else(|_| s.to_owned(), Cow::into_owned)
 }
 
 #[cfg(test)]

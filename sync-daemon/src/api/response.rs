@@ -1,7 +1,6 @@
 //! The responses that handlers return.
 
 use std::fmt::Display;
-use std::time::{Duration, UNIX_EPOCH};
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -10,7 +9,6 @@ use hyper::header::{self, HeaderValue};
 
 use crate::auth::Denied;
 use crate::net::budget::{Budget, Permit};
-use crate::platform::wall_clock_ms;
 
 /// How many bytes of large JSON responses may wait for clients to read them, for each [`json_budget`].
 const MAX_UNREAD_BYTES: usize = 256 << 20;
@@ -19,14 +17,14 @@ const SMALL_BODY: usize = 64 << 10;
 
 pub(crate) type Response = hyper::Response<Body>;
 
+/// Marks a response that refuses a request because of this limit, so that the router counts it.
+#[derive(Clone, Copy)]
+pub(super) struct LimitHit(pub(super) &'static str);
+
 /// A 200 response with this content type.
 pub(crate) fn ok(content_type: &'static str, body: impl Into<Bytes>) -> Response {
     let mut response = Response::new(Body::from(body.into()));
     response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
-    let now = UNIX_EPOCH + Duration::from_millis(wall_clock_ms());
-    if let Ok(date) = httpdate::fmt_http_date(now).try_into() {
-        response.headers_mut().insert(header::DATE, date);
-    }
     response
 }
 
@@ -46,7 +44,11 @@ pub(super) const fn json_budget() -> Budget {
 pub(super) fn json(body: String, budget: &'static Budget) -> Response {
     match ChargedBody::charge(body, budget) {
         Some(body) => ok("application/json", body),
-        None => retry_after(1, "too many large responses are in progress; try again later\n"),
+        None => {
+            let mut response = retry_after(1, "too many large responses are in progress; try again later\n");
+            response.extensions_mut().insert(LimitHit("response_memory"));
+            response
+        }
     }
 }
 
@@ -66,6 +68,9 @@ pub(super) fn stopping() -> Response {
 }
 
 pub(crate) fn unauthorized(denied: Denied) -> Response {
+    if denied == Denied::Unavailable {
+        return retry_after(1, &format!("{denied}\n"));
+    }
     let mut response = text(StatusCode::UNAUTHORIZED, &format!("{denied}\n"));
     response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     response
@@ -73,7 +78,13 @@ pub(crate) fn unauthorized(denied: Denied) -> Response {
 
 /// The response to a plain HTTP request for a WebSocket endpoint.
 pub(crate) fn upgrade_required() -> Response {
-    text(StatusCode::UPGRADE_REQUIRED, "this path is for WebSocket connections\n")
+    let mut response = text(StatusCode::UPGRADE_REQUIRED, "this path is for WebSocket connections\n");
+    response.headers_mut().extend([
+        (header::UPGRADE, HeaderValue::from_static("websocket")),
+        (header::CONNECTION, HeaderValue::from_static("upgrade")),
+        (header::SEC_WEBSOCKET_VERSION, HeaderValue::from_static("13")),
+    ]);
+    response
 }
 
 /// A large body, which is charged to a budget until it has been sent. There may be thousands of clients,

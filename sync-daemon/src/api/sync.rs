@@ -7,9 +7,13 @@ use crate::net::conn;
 
 /// Upgrades the connection to a link. Answers 503 with `Retry-After` while too many clients are connecting.
 pub(super) async fn connect(request: Request) -> Response {
+    if !request.is_upgrade() {
+        return response::upgrade_required();
+    }
     let ticket = match request.admission().admit().await {
         Ok(ticket) => ticket,
         Err(RetryAfter { seconds }) => {
+            request.peer().metrics().limit_hit("admission");
             return response::retry_after(seconds, "too many clients are connecting; try again later\n");
         }
     };

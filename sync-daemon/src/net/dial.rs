@@ -1,29 +1,37 @@
-//! Outgoing connections: the address of a daemon, and one attempt to connect to it.
+//! [`Dialer`]: opens a WebSocket connection to a daemon, or sends it an HTTP request.
 
+use std::collections::VecDeque;
 use std::io;
+use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use hyper::StatusCode;
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::body::Incoming;
 use hyper::header::{self, HeaderValue};
+use hyper::{Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_rustls::{TlsConnector, rustls};
+use tokio_rustls::rustls::{self, CertificateError, ClientConfig};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Error;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+use tokio_tungstenite::tungstenite::error::ProtocolError;
 
 use crate::auth::AccessToken;
 use crate::error::StartError;
+pub(crate) use crate::net::address::Target;
 use crate::net::conn::{self, Pipe, Reader, Wire, Writer};
-use crate::net::tls;
+use crate::net::{happy_eyeballs, tls};
 use crate::platform::TcpStream;
-use crate::status::PeerStatus;
 
 /// The longest delay that a peer may ask for before the next attempt, in seconds.
 const AGAIN_AT_MOST: u64 = 3600;
-/// The default port for TLS.
-const HTTPS: u16 = 443;
+/// How many socket addresses that did not complete a handshake are remembered.
+const MAX_SUSPECTS: usize = 256;
 
 /// What to show to the daemons that a peer connects to, and which certificates to trust.
 ///
@@ -36,108 +44,165 @@ const HTTPS: u16 = 443;
 pub struct Credentials {
     /// The access token to show.
     pub access_token: Option<AccessToken>,
-    /// A file in PEM format with a private certificate authority. Those that the system trusts are always trusted.
+    /// A file in PEM format with a private certificate authority, or with a daemon's self-signed certificate. The
+    /// authorities that the system trusts are always trusted.
     pub authority: Option<PathBuf>,
 }
 
-/// A daemon's address.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct Target {
-    /// As a person would write it.
-    pub(super) url: String,
-    /// `host:port`.
-    pub(crate) host: String,
-    /// The name that the certificate must match, with TLS.
-    tls: Option<ServerName<'static>>,
-}
-
-impl Target {
-    /// Parses `ws://host:port`, `wss://host`, `host:port`, or one of these with a path.
-    pub(crate) fn parse(address: &str) -> Result<Target, StartError> {
-        let bad = || StartError::Address { address: address.to_owned() };
-        let (tls, rest) = match address.split_once("://") {
-            Some(("ws" | "http", rest)) => (false, rest),
-            Some(("wss" | "https", rest)) => (true, rest),
-            Some(_) => return Err(bad()),
-            None => (false, address),
-        };
-        let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let port = host.rsplit_once(':').and_then(|(name, port)| Some((name, port.parse::<u16>().ok()?)));
-        let (name, port) =
-            port.or(tls.then_some((host, HTTPS))).filter(|(name, _)| !name.is_empty()).ok_or_else(bad)?;
-        let of = name.trim_start_matches('[').trim_end_matches(']').to_owned();
-        let path = if path.is_empty() { "sync" } else { path };
-        Ok(Target {
-            url: format!("{}://{name}:{port}/{path}", if tls { "wss" } else { "ws" }),
-            host: format!("{name}:{port}"),
-            tls: tls.then(|| ServerName::try_from(of)).transpose().map_err(|_| bad())?,
-        })
-    }
-
-    /// The status of this target before the first attempt to connect. It omits the query, which may hold an access token.
-    pub(crate) fn status(&self) -> PeerStatus {
-        let url = self.url.split_once('?').map_or(self.url.as_str(), |(url, _)| url);
-        PeerStatus::new(url.to_owned())
-    }
-}
-
-/// Opens connections.
+/// Opens connections. Clones share their credentials.
 #[derive(Clone, Debug)]
-pub(crate) struct Dialer {
-    token: Arc<Mutex<Option<AccessToken>>>,
-    tls: Option<Connector>,
-}
+pub(crate) struct Dialer(Arc<Mutex<State>>);
 
-#[derive(Clone)]
-struct Connector(TlsConnector);
-
-impl std::fmt::Debug for Connector {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Connector")
-    }
+#[derive(Clone, Debug)]
+struct State {
+    credentials: Credentials,
+    /// Loaded for the first target that needs it, because reading the system's authorities is slow.
+    tls: Option<Arc<ClientConfig>>,
+    /// The addresses that accepted a connection but have not answered on it, oldest first. They are tried last.
+    suspects: VecDeque<SocketAddr>,
 }
 
 impl Dialer {
-    /// A dialer for these targets.
+    /// A dialer for any target. It fails now if it could not be used for these.
     pub(crate) fn new(credentials: &Credentials, targets: &[Target]) -> Result<Self, StartError> {
-        let tls = targets.iter().any(|target| target.tls.is_some());
-        let tls = tls.then(|| tls::connector(credentials.authority.as_deref()).map(Connector)).transpose()?;
-        Ok(Dialer { token: Arc::new(Mutex::new(credentials.access_token.clone())), tls })
+        let state = State { credentials: credentials.clone(), tls: None, suspects: VecDeque::new() };
+        let dialer = Dialer(Arc::new(Mutex::new(state)));
+        targets.iter().try_for_each(|target| dialer.prepare(target))?;
+        Ok(dialer)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Loads the authorities to trust, if this target needs them.
+    pub(crate) fn prepare(&self, target: &Target) -> Result<(), StartError> {
+        if target.is_tls() { self.connector().map(drop) } else { Ok(()) }
+    }
+
+    fn connector(&self) -> Result<TlsConnector, StartError> {
+        let mut state = self.state();
+        let config = match state.tls.take() {
+            Some(config) => config,
+            None => Arc::new(tls::client_config(state.credentials.authority.as_deref())?),
+        };
+        Ok(Arc::clone(state.tls.insert(config)).into())
+    }
+
+    /// Uses the token and the authorities of another dialer from now on.
+    pub(crate) fn replace(&self, other: &Dialer) {
+        let state = other.state().clone();
+        *self.state() = state;
     }
 
     /// Uses another token from now on.
     pub(crate) fn set_token(&self, token: Option<AccessToken>) {
-        *self.token.lock().unwrap_or_else(PoisonError::into_inner) = token;
+        self.state().credentials.access_token = token;
     }
 
     /// The `Authorization` header.
     pub(crate) fn authorization(&self) -> Option<HeaderValue> {
-        let token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut value = HeaderValue::try_from(format!("Bearer {}", token.as_ref()?)).ok()?;
+        let bearer = format!("Bearer {}", self.state().credentials.access_token.as_ref()?);
+        let mut value = HeaderValue::try_from(bearer).ok()?;
         value.set_sensitive(true);
         Some(value)
     }
 
-    /// Opens a connection; returns its incoming and outgoing halves.
-    pub(crate) async fn open(&self, target: &Target) -> io::Result<(Reader, Writer)> {
-        let stream = TcpStream::connect(&target.host).await?;
-        stream.set_nodelay(true)?;
-        let Some(name) = &target.tls else {
-            let (read, write) = stream.into_split();
-            return Ok((Box::new(read), Box::new(write)));
-        };
-        let Some(Connector(tls)) = &self.tls else { return Err(io::ErrorKind::Unsupported.into()) };
-        let (read, write) = tokio::io::split(tls.connect(name.clone(), stream).await.map_err(explain_tls)?);
-        Ok((Box::new(read), Box::new(write)))
+    /// Connects to the address of the target that answers first. Returns that address, and the incoming and
+    /// outgoing halves of the connection.
+    async fn open(&self, target: &Target) -> io::Result<(SocketAddr, Reader, Writer)> {
+        let tls = target.server_name().map(|name| self.connector().map(|tls| (tls, name)));
+        let tls = tls.transpose().map_err(io::Error::other)?;
+        let mut addresses = happy_eyeballs::resolve(target.name(), target.port()).await?;
+        let suspects = self.state().suspects.clone();
+        addresses.sort_by_key(|address| suspects.iter().position(|suspect| suspect == address));
+        happy_eyeballs::race(addresses, |address| open_address(address, tls.clone())).await
     }
 
+    /// Waits for a server's answer. Its address is tried last from now on, unless it answers.
+    async fn watch<T, E>(
+        &self,
+        address: SocketAddr,
+        answer: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        {
+            let suspects = &mut self.state().suspects;
+            suspects.retain(|suspect| *suspect != address);
+            suspects.push_back(address);
+            if suspects.len() > MAX_SUSPECTS {
+                suspects.pop_front();
+            }
+        }
+        let answer = answer.await?;
+        self.state().suspects.retain(|suspect| *suspect != address);
+        Ok(answer)
+    }
+
+    /// Sends one HTTP request with this dialer's token. Its URI is that of a route, such as `/v1/status`, to
+    /// which the target's path prefix is added. The caller sets the time limit.
+    pub(crate) async fn request(
+        &self,
+        target: &Target,
+        mut request: Request<Full<Bytes>>,
+    ) -> io::Result<Response<Incoming>> {
+        *request.uri_mut() = target.route(&request.uri().to_string()).parse().map_err(io::Error::other)?;
+        request.headers_mut().insert(header::HOST, target.host_header().parse().map_err(io::Error::other)?);
+        request.headers_mut().extend(self.authorization().map(|value| (header::AUTHORIZATION, value)));
+        let (address, read, write) = self.open(target).await?;
+        let exchange = async {
+            let stream = TokioIo::new(tokio::io::join(read, write));
+            let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
+            tokio::spawn(connection); // ends when the response is read or dropped
+            sender.send_request(request).await
+        };
+        self.watch(address, exchange).await.map_err(|error| {
+            if error.is_parse() && !target.is_tls() {
+                return io::Error::other(format!("{NOT_HTTP} ({error})"));
+            }
+            io::Error::other(error)
+        })
+    }
+
+    /// Opens a WebSocket connection. A path such as `/crdt` may be the endpoint itself or a prefix, so it is
+    /// tried as both.
     pub(super) async fn connect(&self, target: &Target) -> Result<WebSocketStream<Pipe<Reader>>, Error> {
-        let (read, write) = self.open(target).await?;
-        let mut request = target.url.as_str().into_client_request()?;
+        match (self.connect_to(target, target.url()).await, target.url_under_prefix()) {
+            (Err(Error::Http(reply)), Some(url)) if is_not_an_endpoint(reply.status()) => {
+                self.connect_to(target, url).await
+            }
+            (result, _) => result,
+        }
+    }
+
+    async fn connect_to(&self, target: &Target, url: String) -> Result<WebSocketStream<Pipe<Reader>>, Error> {
+        let (address, read, write) = self.open(target).await?;
+        let mut request = url.into_client_request()?;
         request.headers_mut().extend(self.authorization().map(|value| (header::AUTHORIZATION, value)));
         let pipe = Pipe::new(read, Wire::dialed(write));
-        Ok(tokio_tungstenite::client_async_with_config(request, pipe, Some(conn::settings())).await?.0)
+        let handshake = tokio_tungstenite::client_async_with_config(request, pipe, Some(conn::settings()));
+        Ok(self.watch(address, handshake).await?.0)
     }
+}
+
+const NOT_HTTP: &str = "the server does not speak plain HTTP; try wss:// in place of ws://";
+
+/// Whether this answer to an upgrade comes from something other than a daemon's WebSocket endpoint.
+fn is_not_an_endpoint(status: StatusCode) -> bool {
+    !status.is_server_error() && ![401, 403, 429].contains(&status.as_u16())
+}
+
+async fn open_address(
+    address: SocketAddr,
+    tls: Option<(TlsConnector, ServerName<'static>)>,
+) -> io::Result<(SocketAddr, Reader, Writer)> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    let Some((tls, name)) = tls else {
+        let (read, write) = stream.into_split();
+        return Ok((address, Box::new(read), Box::new(write)));
+    };
+    let (read, write) = tokio::io::split(tls.connect(name, stream).await.map_err(explain_tls)?);
+    Ok((address, Box::new(read), Box::new(write)))
 }
 
 /// Adds the likely cause to the error of a TLS handshake.
@@ -145,6 +210,9 @@ fn explain_tls(error: io::Error) -> io::Error {
     let cause = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
         Some(rustls::Error::InvalidMessage(_)) => {
             "the server does not speak TLS; try ws:// in place of wss://"
+        }
+        Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
+            "the server's certificate is not trusted; pass it or its authority with --ca"
         }
         Some(rustls::Error::InvalidCertificate(_)) => "the server's certificate is not trusted",
         _ => "the TLS handshake failed",
@@ -156,6 +224,7 @@ fn explain_tls(error: io::Error) -> io::Error {
 pub(super) fn describe(error: &Error) -> String {
     match error {
         Error::Io(error) => error.to_string(),
+        Error::Protocol(ProtocolError::HttparseError(_)) => NOT_HTTP.to_owned(),
         error => error.to_string(),
     }
 }
@@ -187,7 +256,6 @@ pub(super) fn refusal_reason(error: &Error) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio_tungstenite::tungstenite::http::Response;
 
     #[test]
     fn only_who_is_refused_is_turned_away() {
@@ -207,21 +275,6 @@ mod tests {
             let reply = Response::builder().status(503).header(header::RETRY_AFTER, told);
             let again = retry_after(&Error::Http(Box::new(reply.body(None).unwrap()))).unwrap();
             assert!((least..=most).contains(&again.as_secs()), "{told}: {again:?}");
-        }
-    }
-
-    #[test]
-    fn addresses_are_read_as_people_write_them() {
-        let host =
-            |address: &str| Target::parse(address).map(|target| (target.host, target.tls.is_some())).ok();
-        let is = |host: &str, tls| Some((host.to_owned(), tls));
-        assert_eq!(host("127.0.0.1:7420"), is("127.0.0.1:7420", false));
-        assert_eq!(host("ws://sync.example:7420/sync"), is("sync.example:7420", false));
-        assert_eq!(host("wss://sync.example"), is("sync.example:443", true));
-        assert_eq!(host("https://[::1]:7420/"), is("[::1]:7420", true));
-        assert_eq!(Target::parse("wss://[::1]").unwrap().url, "wss://[::1]:443/sync");
-        for bad in ["", "sync.example", "ws://sync.example", "ftp://sync.example:1", ":7420", "wss://"] {
-            assert_eq!(host(bad), None, "{bad}");
         }
     }
 }

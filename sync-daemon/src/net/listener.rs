@@ -6,22 +6,30 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::body::Body;
-use hyper::body::Incoming;
+use http_body_util::BodyExt;
+use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
-use hyper::service::{HttpService, service_fn};
+use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::api::Api;
+use crate::api::policy::Policy;
+use crate::api::response::Response;
+use crate::api::{Api, router};
 use crate::auth::{Authenticator, MAX_TOKEN};
 use crate::config::PeerConfig;
 use crate::error::StartError;
+use crate::metrics::Metrics;
+use crate::net::address::Target;
 use crate::net::tls::Identity;
+use crate::options::PeerOptions;
 use crate::peer::WeakPeer;
 use crate::platform::{self, TcpListener, TcpStream};
 
@@ -29,7 +37,7 @@ use crate::platform::{self, TcpListener, TcpStream};
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum size of a request's headers, in bytes: the longest access token plus what browsers add.
 const MAX_HEADER_BYTES: usize = MAX_TOKEN + (8 << 10);
-/// How long an HTTP connection accepts requests, and how long its last response may take after that.
+/// How long an HTTP connection accepts requests, and how long its last response may stall after that.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(150);
 /// The pause after `accept` has failed.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
@@ -39,17 +47,52 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// A bound port, and everything that is needed to serve it.
 pub(crate) struct Listener {
     socket: TcpListener,
-    tls: Option<Arc<Identity>>,
     limits: Arc<ConnectionLimits>,
+    server: Server,
+    public_url: Option<Target>,
+}
+
+/// Controls a running [`Listener`]. Clones share their state.
+#[derive(Clone, Debug)]
+pub(crate) struct Server {
     api: Arc<Api>,
+    tls: Option<Arc<Identity>>,
+    /// The accept loop and each HTTP connection hold a receiver.
+    draining: watch::Sender<bool>,
+}
+
+impl Server {
+    /// Accepts these origins and host names from now on. Open WebSocket connections continue.
+    pub(crate) fn set_origins_and_hosts(&self, origins: &[String], hosts: &[String]) {
+        self.api.set_policy(self.api.policy().with(origins, hosts));
+    }
+
+    /// Reads the certificate again if its files have changed. After an error the old one stays in use.
+    pub(crate) fn reload_certificate(&self) -> Result<(), StartError> {
+        self.tls.as_ref().map_or(Ok(()), |tls| tls.reload())
+    }
+
+    /// When the certificate in use expires, in seconds since 1970.
+    pub(crate) fn certificate_expiry(&self) -> Option<u64> {
+        self.tls.as_ref()?.expiry()
+    }
+
+    /// Closes the port, and waits until all HTTP requests in progress are answered. WebSocket connections
+    /// continue.
+    pub(crate) async fn drain(&self) {
+        self.draining.send_replace(true);
+        self.draining.closed().await;
+    }
 }
 
 impl Listener {
     /// Binds the configured address. Returns `None` if the peer does not listen.
     pub(crate) async fn bind(
         config: &PeerConfig,
+        options: &PeerOptions,
         authenticator: &Authenticator,
     ) -> Result<Option<Self>, StartError> {
+        let public_url = options.public_url.as_deref().map(Target::parse).transpose()?;
         let tls = config.tls.clone().map(Identity::load).transpose()?.map(Arc::new);
         let Some(address) = config.listen else { return Ok(None) };
         let is_protected = authenticator.is_required() && tls.is_some();
@@ -63,24 +106,45 @@ impl Listener {
             max_per_address: config.max_connections_per_address,
             open: Mutex::default(),
         });
-        Ok(Some(Listener { socket, tls, limits, api: Arc::new(Api::new(config, authenticator.clone())) }))
+        let api = Arc::new(Api::new(config, Policy::new(config, public_url.clone())));
+        let server = Server { api, tls, draining: watch::Sender::new(false) };
+        Ok(Some(Listener { socket, limits, server, public_url }))
     }
 
     pub(crate) fn local_addr(&self) -> Option<SocketAddr> {
         self.socket.local_addr().ok()
     }
 
+    /// The URL that this daemon announces to others.
+    pub(crate) fn url(&self, config: &PeerConfig) -> Option<String> {
+        let public_url = self.public_url.as_ref().map(Target::announced);
+        public_url.or_else(|| Some(advertised_url(config, self.local_addr()?)))
+    }
+
+    pub(crate) fn server(&self) -> Server {
+        self.server.clone()
+    }
+
     /// Accepts connections until the peer stops.
     pub(crate) async fn run(self, peer: WeakPeer) {
+        let mut draining = self.server.draining.subscribe();
+        tokio::select! {
+            biased;
+            () = until_set(&mut draining) => {}
+            () = self.accept(&peer) => return,
+        }
+        drop((self, draining));
+        std::future::pending().await // the supervisor takes an early return for a failure
+    }
+
+    async fn accept(&self, peer: &WeakPeer) {
         loop {
             match self.socket.accept().await {
                 Ok((stream, address)) => {
-                    if peer.upgrade().is_none_or(|peer| peer.is_stopped()) {
-                        return;
-                    }
-                    let Some(slot) = self.limits.acquire(address.ip()) else { continue };
-                    let (tls, api) = (self.tls.clone(), Arc::clone(&self.api));
-                    tokio::spawn(serve_connection(stream, address, tls, api, slot, peer.clone()));
+                    let Some(running) = peer.upgrade().filter(|peer| !peer.is_stopped()) else { return };
+                    let Some(slot) = self.limits.acquire(address.ip(), running.metrics()) else { continue };
+                    let (server, draining) = (self.server(), self.server.draining.subscribe());
+                    tokio::spawn(serve_connection(stream, address, server, draining, slot, peer.clone()));
                 }
                 Err(error) => {
                     // The process has most likely run out of file descriptors. Open connections continue.
@@ -92,8 +156,12 @@ impl Listener {
     }
 }
 
+async fn until_set(flag: &mut watch::Receiver<bool>) {
+    let _ = flag.wait_for(|is_set| *is_set).await;
+}
+
 /// The URL at which other peers reach a daemon that listens on `address`.
-pub(crate) fn advertised_url(config: &PeerConfig, address: SocketAddr) -> String {
+fn advertised_url(config: &PeerConfig, address: SocketAddr) -> String {
     let scheme = if config.tls.is_some() { "wss" } else { "ws" };
     // A certificate names a host, and nobody can connect to an unspecified address such as 0.0.0.0.
     let needs_name = config.tls.is_some() || address.ip().is_unspecified();
@@ -106,24 +174,19 @@ pub(crate) fn advertised_url(config: &PeerConfig, address: SocketAddr) -> String
 async fn serve_connection(
     stream: TcpStream,
     address: SocketAddr,
-    tls: Option<Arc<Identity>>,
-    api: Arc<Api>,
+    Server { api, tls, .. }: Server,
+    draining: watch::Receiver<bool>,
     slot: ConnectionSlot,
     peer: WeakPeer,
 ) {
     let _ = stream.set_nodelay(true);
     let slot = Arc::new(slot);
-    let service = service_fn(move |request| {
-        let (api, slot, peer) = (Arc::clone(&api), Arc::clone(&slot), peer.clone());
-        async move { Ok::<_, Infallible>(api.handle(request, address, slot, peer).await) }
-    });
-    let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT).max_buf_size(MAX_HEADER_BYTES);
-    http.auto_date_header(false); // an upgrade needs none, and `response::ok` adds it to all other responses
+    let handle =
+        |request| router::handle(Arc::clone(&api), request, address, Arc::clone(&slot), peer.clone());
     let served = match tls {
-        None => serve_http(&http, stream, service).await,
+        None => serve_http(stream, draining, handle).await,
         Some(tls) => match tokio::time::timeout(HEADER_TIMEOUT, tls.acceptor().accept(stream)).await {
-            Ok(Ok(stream)) => serve_http(&http, stream, service).await,
+            Ok(Ok(stream)) => serve_http(stream, draining, handle).await,
             Ok(Err(error)) => return tracing::debug!(%address, %error, "TLS handshake failed"),
             Err(_) => return,
         },
@@ -134,21 +197,62 @@ async fn serve_connection(
 }
 
 /// Answers requests until the client disconnects or upgrades to WebSocket, which continues in another task.
-/// The timeouts drop clients that never read their response.
-async fn serve_http<S>(
-    http: &http1::Builder,
+/// The timeouts drop clients that do not read their response.
+async fn serve_http<F: Future<Output = Response>>(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    service: S,
-) -> hyper::Result<()>
-where
-    S: HttpService<Incoming, ResBody = Body, Error = Infallible>,
-{
+    mut draining: watch::Receiver<bool>,
+    handle: impl Fn(hyper::Request<Incoming>) -> F,
+) -> hyper::Result<()> {
+    let mut http = http1::Builder::new();
+    http.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT).max_buf_size(MAX_HEADER_BYTES);
+    http.auto_date_header(false); // an upgrade needs none, and the router adds it to all other responses
+    let progress = Arc::new(Progress::default());
+    let service = service_fn(|request| Arc::clone(&progress).track(handle(request)));
     let mut served = pin!(http.serve_connection(TokioIo::new(stream), service).with_upgrades());
-    if let Ok(end) = tokio::time::timeout(HTTP_TIMEOUT, served.as_mut()).await {
-        return end;
+    tokio::select! {
+        biased;
+        end = served.as_mut() => return end,
+        _ = tokio::time::timeout(HTTP_TIMEOUT, until_set(&mut draining)) => {}
     }
     served.as_mut().graceful_shutdown();
-    tokio::time::timeout(HTTP_TIMEOUT, served).await.unwrap_or(Ok(()))
+    loop {
+        match tokio::time::timeout(HTTP_TIMEOUT, served.as_mut()).await {
+            Ok(end) => return end,
+            Err(_) if progress.has_advanced() => {}
+            Err(_) => return Ok(()),
+        }
+    }
+}
+
+/// Whether the response on a connection is getting anywhere.
+#[derive(Default)]
+struct Progress {
+    is_handling: AtomicBool,
+    advanced: AtomicBool,
+}
+
+impl Progress {
+    /// Counts the time in a handler as progress, and each chunk of a streamed body that the client makes room for.
+    async fn track(self: Arc<Self>, handler: impl Future<Output = Response>) -> Result<Response, Infallible> {
+        self.is_handling.store(true, Ordering::Relaxed);
+        let response = handler.await;
+        self.is_handling.store(false, Ordering::Relaxed);
+        self.advanced.store(true, Ordering::Relaxed);
+        if response.body().size_hint().exact().is_some() {
+            return Ok(response);
+        }
+        Ok(response.map(|body| {
+            Body::new(body.map_frame(move |frame| {
+                self.advanced.store(true, Ordering::Relaxed);
+                frame
+            }))
+        }))
+    }
+
+    /// Whether there was progress since the last call.
+    fn has_advanced(&self) -> bool {
+        self.advanced.swap(false, Ordering::Relaxed) || self.is_handling.load(Ordering::Relaxed)
+    }
 }
 
 /// Limits the number of open connections, in total and for each client address.
@@ -177,12 +281,17 @@ impl ConnectionLimits {
     }
 
     /// Returns `None` if a connection from this address would exceed a limit.
-    fn acquire(self: &Arc<Self>, address: IpAddr) -> Option<ConnectionSlot> {
+    fn acquire(self: &Arc<Self>, address: IpAddr, metrics: &Metrics) -> Option<ConnectionSlot> {
         let (is_local, address) = (address.to_canonical().is_loopback(), counted_as(address));
         let mut open = self.open();
         let from_address = open.by_address.get(&address).copied().unwrap_or(0);
         // Local addresses are exempt, because all connections through a local proxy have the same one.
         if open.total >= self.max_total || from_address >= self.max_per_address && !is_local {
+            metrics.limit_hit(if open.total >= self.max_total {
+                "connections"
+            } else {
+                "connections_per_address"
+            });
             let now = Instant::now();
             if open.last_warning.is_none_or(|at| now >= at + WARNING_INTERVAL) {
                 open.last_warning = Some(now);
@@ -222,7 +331,7 @@ fn counted_as(address: IpAddr) -> IpAddr {
 mod tests {
     use hyper::header::{self, HeaderValue};
     use hyper::{Request, StatusCode};
-    use tokio::io::AsyncWriteExt;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
     use crate::api::response;
@@ -253,11 +362,11 @@ mod tests {
     /// A client that requested a large document and did not read it could make the daemon keep the JSON forever.
     #[tokio::test(start_paused = true)]
     async fn an_unread_response_is_dropped_and_an_upgrade_continues() {
-        let http = http1::Builder::new();
+        let draining = watch::Sender::new(false);
         for (status, upgrades) in [(StatusCode::OK, false), (StatusCode::SWITCHING_PROTOCOLS, true)] {
             let (near, mut far) = tokio::io::duplex(1 << 10);
             let (tell, mut upgraded) = tokio::sync::mpsc::channel(1);
-            let service = service_fn(move |request: Request<Incoming>| {
+            let handle = move |request: Request<Incoming>| {
                 let tell = tell.clone();
                 tokio::spawn(async move {
                     if let Ok(stream) = hyper::upgrade::on(request).await {
@@ -269,14 +378,38 @@ mod tests {
                 *reply.status_mut() = status;
                 reply.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("upgrade"));
                 reply.headers_mut().insert(header::UPGRADE, HeaderValue::from_static("websocket"));
-                std::future::ready(Ok(reply))
-            });
+                std::future::ready(reply)
+            };
             let ask = b"GET / HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n";
             far.write_all(ask).await.unwrap();
             let began = Instant::now();
-            serve_http(&http, near, service).await.unwrap();
+            serve_http(near, draining.subscribe(), handle).await.unwrap();
             assert_eq!(began.elapsed() < HEADER_TIMEOUT, upgrades);
             assert_eq!(upgraded.recv().await.is_some(), upgrades);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_streamed_response_continues_for_as_long_as_it_is_read() {
+        let draining = watch::Sender::new(false);
+        for (pause, completes) in [(HTTP_TIMEOUT / 10, true), (HTTP_TIMEOUT * 10, false)] {
+            let (near, mut far) = tokio::io::duplex(64 << 10);
+            let handle = |_| async {
+                tokio::time::sleep(3 * HTTP_TIMEOUT).await;
+                let chunks = (0..100).map(|_| Ok::<_, Infallible>(vec![b'x'; 64 << 10]));
+                Response::new(Body::from_stream(futures_util::stream::iter(chunks)))
+            };
+            far.write_all(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
+            let read = async {
+                let mut received = Vec::new();
+                while far.read_buf(&mut received).await.unwrap() > 0 {
+                    tokio::time::sleep(pause).await;
+                    received.reserve(64 << 10);
+                }
+                received.ends_with(b"\r\n0\r\n\r\n")
+            };
+            let (_, is_complete) = tokio::join!(serve_http(near, draining.subscribe(), handle), read);
+            assert_eq!(is_complete, completes);
         }
     }
 }

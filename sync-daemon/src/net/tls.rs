@@ -1,17 +1,21 @@
 //! TLS: the certificate of a daemon, and the authorities that a peer trusts.
 
+mod verifier;
+
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
+use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
-use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::pem::{self, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use x509_cert::der::Decode;
 
 use crate::error::StartError;
+use verifier::Verifier;
 
 /// How often to check whether the files of a certificate have changed.
 const LOOK_EVERY: Duration = Duration::from_secs(60);
@@ -43,6 +47,8 @@ struct Loaded {
     looked: Instant,
     changed: [Option<SystemTime>; 2],
     acceptor: TlsAcceptor,
+    /// Seconds since 1970.
+    expiry: Option<u64>,
 }
 
 impl std::fmt::Debug for Loaded {
@@ -53,30 +59,52 @@ impl std::fmt::Debug for Loaded {
 
 impl Identity {
     pub(crate) fn load(files: Certificate) -> Result<Self, StartError> {
-        let now = Loaded { looked: Instant::now(), changed: changed(&files), acceptor: acceptor(&files)? };
-        Ok(Identity { files, now: Mutex::new(now) })
+        Ok(Identity { now: Mutex::new(Loaded::read(&files)?), files })
     }
 
     /// Accepts connections with the current certificate.
     pub(crate) fn acceptor(&self) -> TlsAcceptor {
+        self.current().acceptor.clone()
+    }
+
+    /// When the current certificate expires, in seconds since 1970.
+    pub(crate) fn expiry(&self) -> Option<u64> {
+        self.current().expiry
+    }
+
+    /// Reads the files again if they have changed.
+    pub(crate) fn reload(&self) -> Result<(), StartError> {
+        self.now.lock().unwrap_or_else(PoisonError::into_inner).refresh(&self.files)
+    }
+
+    fn current(&self) -> MutexGuard<'_, Loaded> {
         let mut now = self.now.lock().unwrap_or_else(PoisonError::into_inner);
-        if now.looked.elapsed() >= LOOK_EVERY {
-            now.looked = Instant::now();
-            let changed = changed(&self.files);
-            if now.changed != changed {
-                match acceptor(&self.files) {
-                    Ok(acceptor) => {
-                        tracing::info!(chain = %self.files.chain.display(), "the certificate was renewed");
-                        (now.changed, now.acceptor) = (changed, acceptor);
-                    }
-                    // The file may be half written: keep the old certificate and try again later.
-                    Err(error) => {
-                        tracing::warn!(%error, "the changed certificate cannot be used: the old one stays in use")
-                    }
-                }
-            }
+        // A file may be half written: keep the old certificate and try again later.
+        if now.looked.elapsed() >= LOOK_EVERY
+            && let Err(error) = now.refresh(&self.files)
+        {
+            tracing::warn!(%error, "the changed certificate cannot be used: the old one stays in use");
         }
-        now.acceptor.clone()
+        now
+    }
+}
+
+impl Loaded {
+    fn read(files: &Certificate) -> Result<Self, StartError> {
+        let changed = changed(files);
+        let chain = certificates(&files.chain)?;
+        let leaf = chain.first().and_then(|leaf| x509_cert::Certificate::from_der(leaf).ok());
+        let expiry = leaf.map(|leaf| leaf.tbs_certificate.validity.not_after.to_unix_duration().as_secs());
+        Ok(Loaded { looked: Instant::now(), changed, acceptor: acceptor(files, chain)?, expiry })
+    }
+
+    fn refresh(&mut self, files: &Certificate) -> Result<(), StartError> {
+        self.looked = Instant::now();
+        if self.changed != changed(files) {
+            *self = Loaded::read(files)?;
+            tracing::info!(chain = %files.chain.display(), "the certificate was renewed");
+        }
+        Ok(())
     }
 }
 
@@ -84,9 +112,12 @@ fn changed(files: &Certificate) -> [Option<SystemTime>; 2] {
     [&files.chain, &files.key].map(|path| std::fs::metadata(path).and_then(|about| about.modified()).ok())
 }
 
-fn acceptor(files: &Certificate) -> Result<TlsAcceptor, StartError> {
-    let chain = certificates(&files.chain)?;
-    let key = PrivateKeyDer::from_pem_file(&files.key).map_err(|why| unusable(&files.key, why))?;
+fn acceptor(files: &Certificate, chain: Vec<CertificateDer<'static>>) -> Result<TlsAcceptor, StartError> {
+    let key = PrivateKeyDer::from_pem_slice(read_pem(&files.key)?.as_bytes()).map_err(|why| match why {
+        pem::Error::NoItemsFound => unusable(&files.key, "the file contains no unencrypted private key"),
+        // The details may quote the key.
+        _ => unusable(&files.key, "the file is not valid PEM"),
+    })?;
     let config = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .and_then(|config| config.with_no_client_auth().with_single_cert(chain, key));
@@ -103,9 +134,17 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
+/// Reads a PEM file without byte order marks and indentation. Concatenated files may have several marks.
+fn read_pem(path: &Path) -> Result<String, StartError> {
+    let bytes = std::fs::read(path).map_err(|why| unusable(path, why))?;
+    let text = String::from_utf8_lossy(&bytes).replace('\u{feff}', "\n");
+    Ok(text.lines().flat_map(|line| [line.trim(), "\n"]).collect())
+}
+
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, StartError> {
-    let all = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let all = all.map_err(|why| unusable(path, why))?;
+    let pem = read_pem(path)?;
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
+    let all = all.map_err(|_| unusable(path, "the file is not valid PEM"))?;
     if all.is_empty() { Err(unusable(path, "the file contains no certificate")) } else { Ok(all) }
 }
 
@@ -113,18 +152,18 @@ fn unusable(path: &Path, why: impl ToString) -> StartError {
     StartError::Certificate { path: path.to_owned(), reason: why.to_string() }
 }
 
-/// Opens connections. Trusts the authorities that this machine trusts, and those in the given file.
-pub(crate) fn connector(authority: Option<&Path>) -> Result<TlsConnector, StartError> {
+/// The settings for outgoing connections. They trust the authorities that this machine trusts, and the
+/// certificates in the given file, each as an authority or as a server's own certificate.
+pub(crate) fn client_config(authority: Option<&Path>) -> Result<ClientConfig, StartError> {
+    let path = authority.unwrap_or(Path::new(""));
+    let given = authority.map(certificates).transpose()?.unwrap_or_default();
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    if let Some(path) = authority {
-        for certificate in certificates(path)? {
-            roots.add(certificate).map_err(|why| unusable(path, why))?;
-        }
+    for certificate in &given {
+        roots.add(certificate.clone()).map_err(|why| unusable(path, why))?;
     }
-    let config = ClientConfig::builder_with_provider(provider())
-        .with_safe_default_protocol_versions()
-        .map(|config| config.with_root_certificates(roots).with_no_client_auth());
-    let config = config.map_err(|why| unusable(authority.unwrap_or(Path::new("")), why))?;
-    Ok(TlsConnector::from(Arc::new(config)))
+    let verifier = Verifier::new(roots, given, provider().signature_verification_algorithms);
+    let config = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+    let config = config.map_err(|why| unusable(path, why))?;
+    Ok(config.dangerous().with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth())
 }

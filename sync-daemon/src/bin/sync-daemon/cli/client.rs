@@ -3,26 +3,54 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use clap::Args;
 use hyper::{Method, StatusCode};
-use sync_daemon::{AccessToken, Credentials, Status, http};
+use sync_daemon::{AccessToken, Credentials, StartError, Status, http};
 
 use crate::output::escape;
+
+const DEFAULT_ADDRESS: &str = "127.0.0.1:7420";
+/// Longer timeouts are cut to this, so that adding them to a time cannot overflow.
+const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 86_400);
+/// How much of an error response is shown, in characters.
+const MAX_REASON_CHARS: usize = 2000;
 
 /// The address of a daemon and the options for connecting to it.
 // Flatten this struct last: clap applies its heading to all arguments that follow.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Connection")]
 pub(super) struct Client {
-    /// Address of the daemon: host:port, ws://host:port or wss://host
-    #[arg(long = "to", value_name = "ADDRESS", default_value = "127.0.0.1:7420", env = "SYNC_TO")]
-    address: String,
+    /// Address of the daemon: host:port, ws://host:port, or wss://host/prefix behind a proxy
+    #[arg(long = "to", value_name = "ADDRESS", default_value = DEFAULT_ADDRESS, env = "SYNC_TO", value_parser = parse_address)]
+    address: Address,
     #[command(flatten)]
     credentials: CredentialArgs,
     /// How long to wait for the daemon, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 10.0)]
-    timeout: f64,
+    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_timeout)]
+    timeout: Duration,
+}
+
+#[derive(Clone, Debug)]
+struct Address {
+    given: String,
+    /// The form for messages.
+    shown: String,
+}
+
+fn parse_address(text: &str) -> Result<Address, StartError> {
+    // An empty variable counts as unset.
+    let given = Some(text.trim()).filter(|text| !text.is_empty()).unwrap_or(DEFAULT_ADDRESS);
+    Ok(Address { given: given.to_owned(), shown: http::display_address(given)? })
+}
+
+/// Parses a number of seconds, or a duration with a unit.
+fn parse_timeout(text: &str) -> Result<Duration, String> {
+    let timeout = match text.trim().parse::<f64>() {
+        Ok(seconds) if seconds >= 0.0 => Duration::from_secs_f64(seconds.min(MAX_TIMEOUT.as_secs_f64())),
+        _ => super::duration(text.trim())?,
+    };
+    Ok(timeout.min(MAX_TIMEOUT))
 }
 
 /// The credentials for outgoing connections.
@@ -32,33 +60,27 @@ pub(super) struct CredentialArgs {
     /// can see command lines
     #[arg(long, value_name = "TOKEN", env = "SYNC_ACCESS_TOKEN", hide_env_values = true)]
     pub(super) access_token: Option<String>,
-    /// PEM file with CA certificates to trust in addition to the system's
+    /// PEM file with CA certificates, or self-signed certificates, to trust in addition to the system's
     #[arg(long, value_name = "FILE", env = "SYNC_CA")]
     pub(super) ca: Option<PathBuf>,
 }
 
 impl From<CredentialArgs> for Credentials {
     fn from(args: CredentialArgs) -> Self {
-        Credentials { access_token: args.access_token.as_deref().map(AccessToken::from), authority: args.ca }
+        let token = args.access_token.as_deref().filter(|token| !token.trim().is_empty());
+        Credentials { access_token: token.map(AccessToken::from), authority: args.ca }
     }
 }
 
 impl Client {
     /// The address as the user gave it.
     pub(super) fn address(&self) -> &str {
-        &self.address
+        &self.address.given
     }
 
-    /// The `host:port` part of the address.
+    /// The address for messages: `host:port`, and the path prefix if there is one.
     pub(super) fn host(&self) -> &str {
-        let rest = self.address.split_once("://").map_or(self.address.as_str(), |(_, rest)| rest);
-        rest.split_once('/').map_or(rest, |(host, _)| host)
-    }
-
-    /// Whether the address has no path, or the one that a daemon serves by default.
-    pub(super) fn has_default_path(&self) -> bool {
-        let rest = self.address.split_once("://").map_or(self.address.as_str(), |(_, rest)| rest);
-        rest.split_once('/').is_none_or(|(_, path)| matches!(path, "" | "sync" | "sync/"))
+        &self.address.shown
     }
 
     pub(super) fn credentials(&self) -> Credentials {
@@ -66,11 +88,11 @@ impl Client {
     }
 
     pub(super) fn has_token(&self) -> bool {
-        self.credentials.access_token.is_some()
+        self.credentials().access_token.is_some()
     }
 
     pub(super) fn timeout(&self) -> Duration {
-        Duration::try_from_secs_f64(self.timeout).unwrap_or(Duration::from_secs(10))
+        self.timeout
     }
 
     /// Returns a copy without the access token, for daemons that must not see it.
@@ -81,7 +103,8 @@ impl Client {
 
     /// Returns a copy that connects to another daemon.
     pub(super) fn with_address(&self, address: &str) -> Client {
-        Client { address: address.to_owned(), ..self.clone() }
+        let shown = http::display_address(address).unwrap_or_else(|_| escape(address));
+        Client { address: Address { given: address.to_owned(), shown }, ..self.clone() }
     }
 
     /// Fetches the daemon's status.
@@ -104,10 +127,10 @@ impl Client {
             body = cause;
         }
         if !status.is_success() {
-            bail!(Refused { host: self.address.clone(), status, reason: escape(body.trim()) });
+            return Err(self.refused(status, &body));
         }
         serde_json::from_str(&body)
-            .with_context(|| format!("unexpected response from {}; is it a sync-daemon?", self.address))
+            .with_context(|| format!("unexpected response from {}; is it a sync-daemon?", self.host()))
     }
 
     /// Sends a request and returns the status code and body of the response.
@@ -117,14 +140,92 @@ impl Client {
         path: &str,
         timeout: Duration,
     ) -> Result<(StatusCode, String), Unreachable> {
-        let response = http::ask(&self.credentials(), &self.address, method, path, timeout).await;
-        response.map_err(|error| self.unreachable(Some(error)))
+        self.reached(http::ask(&self.credentials(), self.address(), method, path, timeout).await)
+    }
+
+    /// Like [`request`](Self::request), with a JSON body.
+    pub(super) async fn send_json(
+        &self,
+        method: Method,
+        path: &str,
+        body: &impl serde::Serialize,
+        timeout: Duration,
+    ) -> Result<(StatusCode, String), Unreachable> {
+        let body = serde_json::to_vec(body).unwrap_or_default();
+        self.reached(http::send_json(&self.credentials(), self.address(), method, path, body, timeout).await)
+    }
+
+    /// Sends a request whose response is read as it arrives. The timeout applies to each silence.
+    pub(super) async fn stream(&self, method: Method, path: &str) -> Result<http::Answer, Unreachable> {
+        let answer = http::stream(&self.credentials(), self.address(), method, path, self.timeout).await;
+        answer.map_err(|error| self.unreachable(Some(error)))
+    }
+
+    /// Passes a response on, unless it is that of a proxy whose daemon is down.
+    fn reached(
+        &self,
+        response: anyhow::Result<(StatusCode, String)>,
+    ) -> Result<(StatusCode, String), Unreachable> {
+        let (status, body) = response.map_err(|error| self.unreachable(Some(error)))?;
+        match self.proxy_failure(status, &body) {
+            Some(unreachable) => Err(unreachable),
+            None => Ok((status, plain_reason(status, body))),
+        }
+    }
+
+    fn proxy_failure(&self, status: StatusCode, body: &str) -> Option<Unreachable> {
+        let is_from_proxy = [StatusCode::BAD_GATEWAY, StatusCode::GATEWAY_TIMEOUT].contains(&status)
+            || status == StatusCode::SERVICE_UNAVAILABLE && is_not_from_daemon(body);
+        is_from_proxy.then(|| self.unreachable(Some(anyhow::anyhow!("its proxy answered {status}"))))
+    }
+
+    /// The error for a response that reports a failure, with a hint where one helps.
+    pub(super) fn refused(&self, status: StatusCode, body: &str) -> anyhow::Error {
+        if let Some(unreachable) = self.proxy_failure(status, body) {
+            return unreachable.into();
+        }
+        let body = plain_reason(status, body.to_owned());
+        let reason: String = body.trim().chars().take(MAX_REASON_CHARS).collect();
+        let hint = match status {
+            StatusCode::NOT_FOUND if reason == "not found" => {
+                "; check the path in --to, and that the daemon's release has this command"
+            }
+            _ => "",
+        };
+        Refused {
+            host: self.host().to_owned(),
+            status,
+            reason: escape(&reason) + self.token_hint(status) + hint,
+        }
+        .into()
+    }
+
+    /// What to add to the reason of a response that asks for a token which was not given.
+    pub(super) fn token_hint(&self, status: StatusCode) -> &'static str {
+        if status == StatusCode::UNAUTHORIZED && !self.has_token() {
+            "; pass one with --access-token or SYNC_ACCESS_TOKEN"
+        } else {
+            ""
+        }
     }
 
     /// The error for a connection that could not be made.
     pub(super) fn unreachable(&self, cause: Option<anyhow::Error>) -> Unreachable {
         Unreachable { host: self.host().to_owned(), source: cause }
     }
+}
+
+/// A daemon explains each error in plain text or JSON. Proxies send HTML or nothing.
+fn is_not_from_daemon(body: &str) -> bool {
+    body.trim().is_empty() || body.trim_start().starts_with('<')
+}
+
+/// Replaces the error page of another server with a sentence.
+fn plain_reason(status: StatusCode, body: String) -> String {
+    if status.is_success() || !is_not_from_daemon(&body) {
+        return body;
+    }
+    format!("a proxy or another server answered {status}; check the scheme and the path in --to")
 }
 
 /// The daemon cannot be reached. This error has its own exit code.
@@ -135,7 +236,7 @@ pub(super) struct Unreachable {
     source: Option<anyhow::Error>,
 }
 
-/// The daemon answered a status request with an error.
+/// The daemon answered a request with an error.
 #[derive(Debug, thiserror::Error)]
 #[error("the daemon at {host} refused: {reason}")]
 pub(super) struct Refused {

@@ -45,9 +45,6 @@ impl<'a> RemoteCommand<'a> {
 
     /// Runs the command and waits for its disks. Returns `None` only if the command certainly has not run.
     pub(super) async fn run(&self, command: &Command) -> Option<CommandReply> {
-        if !self.client.has_default_path() {
-            return None; // the HTTP routes of this host may belong to another daemon
-        }
         // A request without a command changes nothing, so it may fail in any way.
         let timeout = self.client.timeout();
         let Answer::Reply(_) = self.request(None, Duration::ZERO, MAX_PROBE.min(timeout / 2)).await else {
