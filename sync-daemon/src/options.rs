@@ -28,6 +28,9 @@ pub struct PeerOptions {
     ///
     /// Clients that were away for longer still merge their edits. The peer needs a data directory.
     pub retention: BTreeMap<String, Duration>,
+    /// The URL at which others reach this daemon, such as `https://example.com/crdt` behind a proxy. The daemon
+    /// announces it in place of its listen address, and accepts its host name and origin.
+    pub public_url: Option<String>,
     /// How clients are authenticated, besides with [`PeerConfig::keys`](crate::PeerConfig::keys).
     pub auth: AuthOptions,
     /// Limits for the clients of a daemon. [`Peer::set_quotas`](crate::Peer::set_quotas) changes them later.

@@ -18,6 +18,7 @@ use crate::lane::driver::{Command, Driver, Work};
 use crate::lane::{self, Lanes};
 use crate::metrics::Metrics;
 use crate::net::dial::Dialer;
+use crate::net::listener::Server;
 use crate::net::peers::Peers;
 use crate::options::PeerOptions;
 use crate::platform;
@@ -59,6 +60,7 @@ struct Inner {
     quotas: Quotas,
     site: ReplicaId,
     address: Option<SocketAddr>,
+    server: Option<Server>,
     cluster_size: Option<usize>,
     dialer: Dialer,
     peers: Peers,
@@ -126,6 +128,11 @@ impl Peer {
 
     pub(crate) fn metrics(&self) -> &Metrics {
         &self.0.metrics
+    }
+
+    /// The HTTP server, if this peer listens.
+    pub(crate) fn server(&self) -> Option<&Server> {
+        self.0.server.as_ref()
     }
 
     /// The address that this peer listens on, if any.

@@ -18,7 +18,7 @@ use crate::lane::driver::{COMMAND_QUEUE, Driver};
 use crate::lane::{self, LANES, Lanes};
 use crate::metrics::Metrics;
 use crate::net::dial::Dialer;
-use crate::net::listener::{self, Listener};
+use crate::net::listener::Listener;
 use crate::net::peers::{Connector, Peers};
 use crate::options::PeerOptions;
 use crate::platform;
@@ -47,7 +47,7 @@ impl Peer {
         let targets = Vec::from_iter(members.iter().map(|member| member.target.clone()));
         let dialer = Dialer::new(&config.credentials, &targets)?;
         let (authenticator, metrics) = (Authenticator::new(&config, &options).await?, Metrics::default());
-        let listener = Listener::bind(&config, &authenticator).await?;
+        let listener = Listener::bind(&config, &options, &authenticator).await?;
         let parts = (0..LANES).map(|number| lane::part(&config.interest, number));
         if parts.map(|part| part.prefixes.len() + part.names.len()).any(|wanted| wanted > MAX_INTERESTS) {
             return Err(StartError::TooManyInterests);
@@ -59,7 +59,7 @@ impl Peer {
         };
 
         let address = listener.as_ref().and_then(Listener::local_addr);
-        let url = address.map(|address| listener::advertised_url(&config, address)).unwrap_or_default();
+        let url = listener.as_ref().and_then(|listener| listener.url(&config)).unwrap_or_default();
         let node_config = node_config(&config, url, opened.as_ref().map(|opened| opened.id));
         let site = platform::site(opened.as_ref().map_or_else(platform::new_number, |opened| opened.id));
         let store = opened.as_ref().map(|opened| Arc::clone(&opened.store.state));
@@ -90,6 +90,7 @@ impl Peer {
             metrics,
             quotas,
             address,
+            server: listener.as_ref().map(Listener::server),
             cluster_size: config.cluster_size,
             dialer,
             site,

@@ -149,7 +149,7 @@ impl Connector {
             Ok(Err(error)) => {
                 let (refusal, retry_after) = (dial::refusal_reason(&error), dial::retry_after(&error));
                 if let Some(reason) = refusal.clone().filter(|_| retry_after.is_none()) {
-                    let _ = self.events.send(Event::TurnedAway { peer: target.url.clone(), reason });
+                    let _ = self.events.send(Event::TurnedAway { peer: target.url(), reason });
                 }
                 Err(Failure { reason: refusal.unwrap_or_else(|| dial::describe(&error)), retry_after })
             }
