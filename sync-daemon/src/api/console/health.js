@@ -1,0 +1,54 @@
+// Judges the daemons and links of a network: the words and colours that the graph and the tables share.
+import { compact, duration, plural, sentence } from './format.js'
+
+/** @import { Daemon, Link, Network } from './api.js' */
+/** @typedef {{ style: 'good' | 'late' | 'bad' | 'muted', label: string }} Health */
+
+/** A busy link always has edits in flight. It counts as behind once the oldest has waited this long. */
+const LATE_MS = 1000
+
+/**
+ * @param {Link} link
+ * @returns {Health}
+ */
+export function linkHealth(link) {
+  const behind = link.from_behind + link.to_behind
+  if (link.state === 'unknown') return { style: 'muted', label: 'unknown' }
+  if (link.state === 'down') return { style: 'bad', label: 'down' }
+  if (link.lag_ms >= LATE_MS) return { style: 'late', label: `${compact(behind)} behind, ${duration(link.lag_ms)}` }
+  return { style: 'good', label: 'in sync' }
+}
+
+/**
+ * @param {Daemon} daemon
+ * @returns {Health}
+ */
+export function daemonHealth({ reachable, report }) {
+  if (!reachable) return { style: 'bad', label: 'unreachable' }
+  if (!report) return { style: 'muted', label: 'no report' }
+  return report.problem ? { style: 'bad', label: 'unhealthy' } : { style: 'good', label: 'healthy' }
+}
+
+/**
+ * A few words to go under a daemon's name.
+ * @param {Daemon} daemon
+ */
+export function daemonDetail(daemon) {
+  const { style, label } = daemonHealth(daemon)
+  return style === 'good' && daemon.report ? plural(daemon.report.clients, 'client') : label
+}
+
+/**
+ * What needs an operator's attention, as sentences.
+ * @param {Network} network
+ * @param {(id: string) => string} nameOf
+ */
+export function problems({ daemons, links }, nameOf) {
+  const ofDaemons = daemons.flatMap(({ name, reachable, report }) => {
+    if (!reachable) return `${name} is unreachable${report ? `; its last report is ${duration(report.age_ms)} old` : ''}.`
+    return report?.problem ? `${name}: ${sentence(report.problem)}` : []
+  })
+  const ofLinks = links.filter(link => link.state === 'down').map(({ from, to, error }) =>
+    `The link from ${nameOf(from)} to ${nameOf(to)} is down${error ? `: ${error}` : ''}.`)
+  return [...ofDaemons, ...ofLinks]
+}

@@ -1,0 +1,70 @@
+//! `GET /v1/docs` and `GET /v1/docs/NAME`: which documents there are, and their kinds, sizes and versions.
+
+use futures_util::FutureExt;
+use hyper::StatusCode;
+use serde::Serialize;
+
+use super::Auth::Token;
+use super::Method::Get;
+use super::Path::{Exact, Prefix};
+use super::docs::readable_doc;
+use super::response::{self, Response, text};
+use super::{Request, Route, route};
+use crate::net::budget::Budget;
+use crate::{DocInfo, DocQuery, VersionToken};
+
+pub(super) const ROUTES: &[Route] = &[
+    route(Get, Exact("/v1/docs"), Token, |r| list(r).boxed()),
+    route(Get, Prefix("/v1/docs/"), Token, |r| describe(r).boxed()),
+];
+
+static BUDGET: Budget = response::json_budget();
+
+/// Returns one page of the documents that the client may read. The parameters are the fields of [`DocQuery`].
+async fn list(request: Request) -> Response {
+    let parameter = |name| request.query(name).unwrap_or_default();
+    let mut query = DocQuery::starting_with(&parameter("prefix"));
+    (query.contains, query.after) = (parameter("contains"), parameter("after"));
+    match parameter("limit").trim() {
+        "" => {}
+        limit => match limit.parse() {
+            Ok(limit @ 1..) => query.limit = limit,
+            _ => return text(StatusCode::BAD_REQUEST, "limit must be a whole number, at least 1\n"),
+        },
+    }
+    let readable = request.access().readable();
+    match request.peer().list_docs_within(&readable, &query).await {
+        Ok(page) => json(&page),
+        Err(error) => response::unavailable(error),
+    }
+}
+
+#[derive(Serialize)]
+struct Described {
+    #[serde(flatten)]
+    info: DocInfo,
+    /// The version, in the form that `?covers=` takes.
+    version: String,
+}
+
+/// Describes one document, without loading it.
+async fn describe(request: Request) -> Response {
+    if request.tail().is_empty() {
+        return list(request).await;
+    }
+    let doc = match readable_doc(&request, request.tail()) {
+        Ok(doc) => doc,
+        Err(refusal) => return *refusal,
+    };
+    match request.peer().doc_info_with_version(&doc).await {
+        Ok(Some((info, version))) => {
+            json(&Described { info, version: VersionToken::from(version).to_string() })
+        }
+        Ok(None) => text(StatusCode::NOT_FOUND, "no such document\n"),
+        Err(error) => response::unavailable(error),
+    }
+}
+
+fn json(value: &impl Serialize) -> Response {
+    response::json(serde_json::to_string(value).unwrap_or_default(), &BUDGET)
+}

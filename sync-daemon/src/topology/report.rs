@@ -1,0 +1,105 @@
+//! [`Report`]: what a daemon tells the others about itself and its links. It names no document.
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::PeerError;
+use crate::peer::Peer;
+use crate::status::{LinkStatus, PeerStatus, Status};
+
+const MAX_NEIGHBOURS: usize = 256;
+
+/// Fields that another release does not send get their defaults.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Report {
+    pub(super) id: String,
+    pub(super) name: String,
+    pub(super) address: String,
+    pub(super) figures: Figures,
+    pub(super) neighbours: Vec<Neighbour>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Figures {
+    /// How long ago the report was made.
+    pub(super) age_ms: u64,
+    /// Of two reports of one daemon, the later one has the greater uptime.
+    pub(super) uptime_ms: u64,
+    version: String,
+    problem: Option<String>,
+    documents: usize,
+    clients: usize,
+    /// These count since the start, for daemons and clients together.
+    events_in: u64,
+    bytes_in: u64,
+    bytes_out: u64,
+}
+
+/// A daemon that is linked to the reporting one, or that the reporting one tries to dial.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Neighbour {
+    /// Its replica id or, if it has never answered, its URL.
+    pub(super) id: String,
+    pub(super) name: String,
+    pub(super) address: String,
+    /// Whether the reporting daemon dials it.
+    pub(super) dialed: bool,
+    pub(super) connected: bool,
+    pub(super) error: Option<String>,
+    pub(super) behind: u64,
+    pub(super) lag_ms: u64,
+}
+
+impl Report {
+    pub(super) async fn of(peer: &Peer) -> Result<Report, PeerError> {
+        let mut lanes = peer.with_each(|driver| driver.brief_status("", 0)).await?.into_iter();
+        let mut status = Status { peers: peer.peers(), ..lanes.next().ok_or(PeerError::Stopped)? };
+        lanes.for_each(|lane| status.add(lane, 0));
+        let status = status.complete(peer.metrics());
+
+        let mut traffic = status.daemon_traffic;
+        traffic += status.client_traffic;
+        let figures = Figures {
+            age_ms: 0,
+            uptime_ms: status.uptime_ms,
+            problem: problem(peer, &status).await?,
+            version: status.version,
+            documents: status.documents,
+            clients: status.clients.values().sum(),
+            events_in: traffic.events_in,
+            bytes_in: traffic.bytes_in,
+            bytes_out: traffic.bytes_out,
+        };
+        let down = status.peers.into_iter().filter(|peer| !peer.connected).map(Neighbour::from);
+        let up = status.links.into_iter().filter(|link| link.role == "daemon").map(Neighbour::from);
+        let neighbours = up.chain(down).take(MAX_NEIGHBOURS).collect();
+        Ok(Report { id: status.id, name: status.name, address: status.address, figures, neighbours })
+    }
+}
+
+/// The most serious thing that is wrong with a daemon. The details, which may name documents, are in its status.
+async fn problem(peer: &Peer, status: &Status) -> Result<Option<String>, PeerError> {
+    let problems = [
+        (peer.store_failure().await?.is_some(), "the store has failed, so edits are not being saved"),
+        (!peer.quarantined().is_empty(), "some documents are damaged and in quarantine"),
+        (!status.early.is_empty(), "edits are held back because a clock is wrong"),
+    ];
+    let first = problems.into_iter().find_map(|(applies, problem)| applies.then(|| problem.to_owned()));
+    Ok(peer.supervisor().death().map(|death| death.summary()).or(first))
+}
+
+impl From<LinkStatus> for Neighbour {
+    fn from(LinkStatus { id, name, address, dialed, behind, lag_ms, .. }: LinkStatus) -> Self {
+        Neighbour { id, name, address, dialed, connected: true, error: None, behind, lag_ms }
+    }
+}
+
+impl From<PeerStatus> for Neighbour {
+    fn from(PeerStatus { url, id, name, connected, error, behind, lag_ms, .. }: PeerStatus) -> Self {
+        let host = url.split_once("://").map_or(url.as_str(), |(_, rest)| rest).trim_end_matches("/sync");
+        let (id, name) = (id.unwrap_or_else(|| url.clone()), name.unwrap_or_else(|| host.to_owned()));
+        Neighbour { id, name, address: url, dialed: true, connected, error, behind, lag_ms }
+    }
+}

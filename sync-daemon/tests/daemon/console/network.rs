@@ -1,0 +1,113 @@
+//! `/v1/network`, and the exchange of reports between daemons.
+
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use sync_daemon::{Credentials, Grant, Peer, PeerConfig, http};
+
+use super::{credentials, json, keys, reader};
+use crate::common::{PATIENCE, daemon, free_address, url};
+
+fn member(name: &str, peers: &[String]) -> PeerConfig {
+    let credentials = credentials(&Grant { write: vec!["*".into()], daemon: true, ..Grant::default() });
+    PeerConfig { keys: Some(keys()), credentials, ..daemon(name, peers) }
+}
+
+/// The daemons, with `?` after those without a report and `!` after unreachable ones, and then the links.
+fn summary(network: &Value) -> String {
+    let daemons = network["daemons"].as_array().unwrap();
+    let name =
+        |id: &Value| daemons.iter().find(|daemon| daemon["id"] == *id).unwrap()["name"].as_str().unwrap();
+    let marked = daemons.iter().map(|daemon| {
+        let report = if daemon["report"].is_null() { "?" } else { "" };
+        format!("{}{report}{}", name(&daemon["id"]), if daemon["reachable"] == true { "" } else { "!" })
+    });
+    let links = network["links"].as_array().unwrap().iter();
+    let link = |link: &Value| {
+        format!("{}>{} {}", name(&link["from"]), name(&link["to"]), link["state"].as_str().unwrap())
+    };
+    let mut links: Vec<String> = links.map(link).collect();
+    links.sort();
+    format!("{}; {}", Vec::from_iter(marked).join(" "), links.join(", "))
+}
+
+async fn until(peer: &Peer, expected: &str) -> Value {
+    let started = Instant::now();
+    loop {
+        let network = json(peer, &reader(&["*"]), "/v1/network").await;
+        if summary(&network) == expected {
+            return network;
+        }
+        assert!(started.elapsed() < PATIENCE, "{} is not {expected}", summary(&network));
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// `a` dials nobody, and nobody can dial `d`, which does not listen.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_graph_crosses_one_way_links_and_survives_a_restart() {
+    let a = Peer::start(member("a", &[])).await.unwrap();
+    let b_config = PeerConfig { listen: Some(free_address()), ..member("b", &[url(&a)]) };
+    let b = Peer::start(b_config.clone()).await.unwrap();
+    let c = Peer::start(member("c", &[url(&b)])).await.unwrap();
+    let _d = Peer::start(PeerConfig { listen: None, ..member("d", &[url(&c)]) }).await.unwrap();
+    let whole = "a b c d; b>a up, c>b up, d>c up";
+    until(&a, whole).await;
+
+    b.shutdown().await;
+    until(&a, "a b! c! d!; b>a down, c>b unknown, d>c unknown").await;
+    let network = until(&c, "a! b! c d; b>a unknown, c>b down, d>c up").await;
+    assert!(
+        network["links"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .all(|link| link["error"].is_string() == (link["state"] == "down"))
+    );
+
+    // Its id is new, but it is not shown twice.
+    let _b = Peer::start(b_config).await.unwrap();
+    until(&a, whole).await;
+}
+
+#[tokio::test]
+async fn a_peer_that_never_answered_is_shown_with_the_reason() {
+    let (nobody, a) = (free_address(), Peer::start(member("a", &[])).await.unwrap());
+    let _b = Peer::start(member("b", &[url(&a), nobody.to_string()])).await.unwrap();
+    let network = until(&a, &format!("{nobody}?! a b; b>{nobody} down, b>a up")).await;
+    assert!(network["links"].to_string().contains("refused"), "{network}");
+}
+
+#[tokio::test]
+async fn only_daemons_exchange_reports_and_no_reported_address_is_contacted() {
+    let a = Peer::start(member("a", &[])).await.unwrap();
+    let trap = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    trap.set_nonblocking(true).unwrap();
+    let address = format!("ws://{}", trap.local_addr().unwrap());
+    let report = |id: &str| json!({"id": id, "name": id, "address": address, "from a later release": 1});
+    let post = async |credentials: &Credentials, body: Value| {
+        let (to, body) = (url(&a), body.to_string().into_bytes());
+        let (status, body) =
+            http::post_json(credentials, &to, "/sync/network", body, PATIENCE).await.unwrap();
+        let reports = serde_json::from_str::<Value>(&body).unwrap_or_default()["reports"].take();
+        let names = reports.as_array().into_iter().flatten().map(|report| report["name"].as_str().unwrap());
+        (status.as_u16(), Vec::from_iter(names).join(" "))
+    };
+    let writer =
+        |names: &str, daemon| credentials(&Grant { write: vec![names.into()], daemon, ..Grant::default() });
+
+    assert_eq!(post(&writer("*", false), json!({"reports": [report("app")]})).await.0, 403);
+    assert_eq!(post(&writer("*", true), json!({"reports": 7})).await.0, 400);
+    let partial = json!({"reports": [report("partial"), report("hearsay")]});
+    assert_eq!(post(&writer("notes/*", true), partial).await, (200, String::new()));
+    let huge = json!({"id": "huge", "name": "x".repeat(1 << 20)});
+    let old = json!({"id": "old", "name": "old", "figures": {"age_ms": u64::MAX}});
+    let odd = json!({"watched_ms": u64::MAX, "reports": [report(&a.id().to_string()), huge, old]});
+    assert_eq!(post(&writer("*", true), odd).await.0, 200);
+    assert_eq!(post(&writer("*", true), json!({})).await, (200, "a partial".to_owned()));
+
+    // Another daemon learns the address too, and neither of them contacts it.
+    let _b = Peer::start(member("b", &[url(&a)])).await.unwrap();
+    until(&a, "a b; b>a up").await;
+    assert_eq!(trap.accept().unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
+}
