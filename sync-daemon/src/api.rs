@@ -24,9 +24,10 @@ mod command;
 mod console;
 pub(crate) mod docs;
 mod health;
+mod listing;
 mod maintenance;
 mod metrics;
-mod page;
+mod network;
 mod peers;
 pub(crate) mod policy;
 mod request;
@@ -63,6 +64,8 @@ fn routes() -> impl Iterator<Item = &'static Route> {
         revocations::ROUTES,
         authors::ROUTES,
         console::ROUTES,
+        listing::ROUTES,
+        network::ROUTES,
         clients::ROUTES,
         ROUTES,
     ]
@@ -71,7 +74,6 @@ fn routes() -> impl Iterator<Item = &'static Route> {
 }
 
 const ROUTES: &[Route] = &[
-    route(Get, Exact("/"), Public, |r| page::get(r).boxed()),
     route(Get, Exact("/healthz"), Public, |r| health::live(r).boxed()),
     route(Get, Exact("/readyz"), Optional, |r| health::ready(r).boxed()),
     route(Get, Exact("/metrics"), Metrics, |r| metrics::get(r).boxed()),

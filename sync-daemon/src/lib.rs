@@ -32,6 +32,7 @@
 //! |---|---|
 //! | edit and read a document | [`Peer::transact`], [`Peer::edit`], [`Peer::read`] |
 //! | edit and read a counter, a set, or a struct of CRDTs | [`Peer::update`], [`Peer::update_ops`], [`Peer::view`] |
+//! | list documents | [`Peer::list_docs`], [`Peer::doc_info`] |
 //! | be notified of changes | [`Peer::events`], [`Peer::patches`], [`Peer::observe`] |
 //! | wait until an edit is on disk | [`Peer::wait_durable`], [`Peer::wait_for`] |
 //! | wait until another user has an edit | [`Peer::wait_seen`] |
@@ -85,6 +86,7 @@ mod status;
 mod store;
 mod supervisor;
 mod throttle;
+mod topology;
 
 pub use auth::{AccessToken, AuthOptions, BadGrant, BadKeys, Grant, Keys, Rights};
 pub use config::PeerConfig;
@@ -95,6 +97,7 @@ pub use lane::lane;
 pub use net::dial::Credentials;
 pub use net::tls::Certificate;
 pub use options::PeerOptions;
+pub use peer::listing::{DocInfo, DocPage, DocQuery};
 pub use peer::reconfigure::{ReconfigureError, ReloadReport, ReloadRequest};
 pub use peer::typed::Observer;
 pub use peer::version_token::{BadToken, BadToken as BadVersionToken, Token, Token as VersionToken};

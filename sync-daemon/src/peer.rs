@@ -26,9 +26,11 @@ use crate::quota::Quotas;
 use crate::status::{self, Progress, Status};
 use crate::store::StoreState;
 use crate::supervisor::Supervisor;
+use crate::topology::Topology;
 use version_token::Token;
 
 mod edit;
+pub(crate) mod listing;
 pub(crate) mod reconfigure;
 mod restore;
 pub(crate) mod shutdown;
@@ -58,6 +60,7 @@ struct Inner {
     authenticator: Authenticator,
     metrics: Metrics,
     quotas: Quotas,
+    topology: Arc<Topology>,
     site: ReplicaId,
     address: Option<SocketAddr>,
     server: Option<Server>,
@@ -124,6 +127,10 @@ impl Peer {
 
     pub(crate) fn quotas(&self) -> &Quotas {
         &self.0.quotas
+    }
+
+    pub(crate) fn topology(&self) -> &Arc<Topology> {
+        &self.0.topology
     }
 
     pub(crate) fn metrics(&self) -> &Metrics {

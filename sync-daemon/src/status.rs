@@ -277,13 +277,32 @@ impl Status {
 }
 
 /// A short digest of a version, for people to read and compare.
-fn digest(version: &VersionVector) -> String {
+pub(crate) fn digest(version: &VersionVector) -> String {
     let bytes = version
         .iter()
         .flat_map(|(id, seq)| id.as_bytes().iter().copied().chain(seq.to_le_bytes()).collect::<Vec<u8>>());
     let hash = bytes
         .fold(0xcbf2_9ce4_8422_2325u64, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3));
     format!("{:08x}", (hash ^ (hash >> 32)) as u32)
+}
+
+pub(crate) fn kind_name(kind: Kind) -> &'static str {
+    match kind {
+        Kind::AUTOMERGE => "automerge",
+        Kind::YJS => "yjs",
+        Kind::TYPED => "typed",
+        Kind::DELETED => "deleted",
+        _ => "doc",
+    }
+}
+
+/// The events of a lane that are not on disk. Documents that are not in memory have none.
+pub(crate) fn undurable(node: &Node<AnyDoc>) -> u64 {
+    let of_each = node.docs().map(|(name, doc)| {
+        let durable = node.durable(name).map_or(0, |durable| durable.meet(doc.version()).total());
+        doc.version().total().saturating_sub(durable)
+    });
+    of_each.sum()
 }
 
 fn all() -> Vec<String> {
@@ -316,14 +335,7 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
     let docs = all.filter(|(_, _, version)| !version.is_empty()).take(share);
     let docs = docs.map(|(name, kind, version)| DocStatus {
         name: name.to_string(),
-        kind: match kind {
-            Kind::AUTOMERGE => "automerge",
-            Kind::YJS => "yjs",
-            Kind::TYPED => "typed",
-            Kind::DELETED => "deleted",
-            _ => "doc",
-        }
-        .to_owned(),
+        kind: kind_name(kind).to_owned(),
         events: version.total(),
         durable: node.durable(name).map_or(0, |durable| durable.meet(version).total()),
         digest: digest(version),
@@ -341,11 +353,6 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         link: link.0,
     });
     let (in_memory, memory_bytes) = node.memory();
-    // Documents that are not in memory are on disk.
-    let undurable = node.docs().map(|(name, doc)| {
-        let durable = node.durable(name).map_or(0, |durable| durable.meet(doc.version()).total());
-        doc.version().total().saturating_sub(durable)
-    });
     Status {
         id: config.id.to_string(),
         name: config.name.clone(),
@@ -367,7 +374,7 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         in_memory,
         memory_bytes,
         cache_bytes: config.cache_bytes,
-        undurable: undurable.sum(),
+        undurable: 0,
         fingerprint: format!("{hash:016x}"),
         hash,
         compaction: Compaction::default(),

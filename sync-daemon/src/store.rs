@@ -49,6 +49,7 @@ mod compact;
 mod files;
 mod health;
 mod kinds;
+mod listing;
 mod memtable;
 mod outbox;
 mod reader;
@@ -63,6 +64,7 @@ mod usage;
 mod wal;
 
 pub use compact::Compaction;
+pub(crate) use listing::{Selection, Stored};
 pub(crate) use outbox::OutboxState;
 pub use retention::Trimmed;
 pub(crate) use state::StoreState;

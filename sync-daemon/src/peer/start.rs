@@ -89,6 +89,7 @@ impl Peer {
             authenticator,
             metrics,
             quotas,
+            topology: Arc::default(),
             address,
             server: listener.as_ref().map(Listener::server),
             cluster_size: config.cluster_size,
@@ -110,6 +111,7 @@ impl Peer {
             *peer.listening() = Some(tokio::spawn(task));
         }
         peer.forget_configured_peers().await;
+        crate::topology::exchange::spawn(&peer);
         Ok(peer)
     }
 

@@ -6,6 +6,7 @@ mod backup;
 mod client;
 mod convergence;
 mod daemon;
+mod docs;
 mod edit;
 mod editor;
 mod inspect;
@@ -80,7 +81,7 @@ enum Command {
     /// Show the status of a daemon, or check that a cluster has converged
     Status(inspect::StatusArgs),
     /// List the documents on a daemon
-    Docs(inspect::DocsArgs),
+    Docs(docs::DocsArgs),
     /// Print a document, or one value in it
     Get(inspect::GetArgs),
     /// Print changes to a document as they happen
@@ -140,7 +141,7 @@ pub(crate) async fn run(args: Args) -> u8 {
     let result = match args.command {
         Command::Run(args) => daemon::run(*args).await,
         Command::Status(args) => inspect::status(args).await,
-        Command::Docs(args) => inspect::docs(args).await,
+        Command::Docs(args) => docs::docs(args).await,
         Command::Get(args) => inspect::get(args).await,
         Command::Watch(args) => watch::watch(args).await,
         Command::Put(args) => values::put(args).await,

@@ -164,6 +164,11 @@ impl Driver {
 
     /// The status of the lane, and of its documents whose names start with `prefix`. Lists its share of `list` documents.
     pub(crate) fn status(&mut self, prefix: &str, list: usize) -> Status {
+        Status { undurable: status::undurable(&self.node), ..self.brief_status(prefix, list) }
+    }
+
+    /// The status without [`Status::undurable`], whose cost grows with the number of documents in memory.
+    pub(crate) fn brief_status(&mut self, prefix: &str, list: usize) -> Status {
         self.handle_outputs(); // edits are counted from these
         let mut status =
             Status { uptime_ms: self.now(), early: self.early(), ..status::of(&self.node, prefix, list) };

@@ -1,4 +1,4 @@
-//! The commands that use only the HTTP API: `status`, `docs`, `get` and `delete`.
+//! The commands that use only the HTTP API: `status`, `get` and `delete`.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use hyper::{Method, StatusCode};
 use sync_daemon::command::to_pointer;
-use sync_daemon::{Compaction, DocStatus, LinkStatus, PeerStatus, Status, Token, http};
+use sync_daemon::{Compaction, LinkStatus, PeerStatus, Status, Token, http};
 
 use super::client::Client;
 use super::convergence::{self, carries_all_of};
@@ -36,22 +36,6 @@ pub(crate) struct StatusArgs {
     #[arg(long, requires = "cluster")]
     share_token: bool,
     /// Print the status as JSON
-    #[arg(long)]
-    json: bool,
-    #[command(flatten)]
-    client: Client,
-}
-
-#[derive(Debug, Args)]
-#[command(after_help = "\
-Examples:
-  sync-daemon docs
-  sync-daemon docs notes/ --json")]
-pub(crate) struct DocsArgs {
-    /// List only documents whose names start with this prefix
-    #[arg(default_value = "", hide_default_value = true)]
-    prefix: String,
-    /// Print the list as JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -157,27 +141,6 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
         let Compaction { waiting, done, bytes_before, bytes_after } = status.compaction;
         outln!("compacted {done} documents from {bytes_before} B to {bytes_after} B; {waiting} pending")?;
     }
-    Ok(SUCCESS)
-}
-
-pub(crate) async fn docs(args: DocsArgs) -> anyhow::Result<u8> {
-    let status = args.client.status_of_prefix(&args.prefix, usize::MAX).await?;
-    if status.docs.len() < status.documents {
-        errln!(
-            "showing {} of {} documents; pass a PREFIX to narrow the list",
-            status.docs.len(),
-            status.documents
-        );
-    }
-    if args.json {
-        output::json(&status.docs)?;
-        return Ok(SUCCESS);
-    }
-    let row = |doc: &DocStatus| {
-        let (events, durable) = (doc.events.to_string(), doc.durable.to_string());
-        vec![doc.name.clone(), doc.kind.clone(), events, durable, doc.digest.clone()]
-    };
-    output::table(&["document", "kind", "events", "durable", "digest"], status.docs.iter().map(row))?;
     Ok(SUCCESS)
 }
 
