@@ -55,7 +55,6 @@ mod outbox;
 mod reader;
 mod recovery;
 mod retention;
-mod sizes;
 mod state;
 mod tables;
 #[cfg(any(test, feature = "simulation"))]

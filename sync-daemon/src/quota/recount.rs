@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crdt::sync::{DocId, Document, Kind};
+use crdt::sync::{DocId, Document, Interest, Kind};
 use crdt::{Replicated, VersionVector};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -17,6 +17,7 @@ use crate::error::PeerError;
 use crate::lane::driver::Driver;
 use crate::peer::{Peer, WeakPeer};
 use crate::platform;
+use crate::store::Selection;
 use crate::throttle::warn_throttled;
 
 /// How often reservations expire and new owners are saved.
@@ -25,6 +26,8 @@ const TICK: Duration = Duration::from_secs(1);
 const INTERVAL: Duration = Duration::from_secs(600);
 /// After a recount, the next one waits at least this many times as long as it took.
 const REST: u32 = 50;
+/// How many documents are read from the index at once.
+const PAGE: usize = 10_000;
 
 /// The state of the background work for a peer's quotas.
 #[derive(Debug, Default)]
@@ -112,8 +115,16 @@ async fn recount(peer: &Peer) -> Result<(), PeerError> {
     else {
         return peer.with_each(move |driver| measure_in_memory(driver, &prefixes, &record)).await.map(drop);
     };
-    let scan = move || prefixes.iter().try_for_each(|prefix| store.sizes(prefix, &record));
-    platform::offload(scan).await.ok_or(PeerError::Stopped)?.map_err(PeerError::Store)
+    let (scope, mut after) = (Interest { prefixes, names: Vec::new() }, Some(String::new()));
+    while let Some(start) = after.filter(|_| !peer.is_stopped()) {
+        let (store, selection) = (store.clone(), Selection::new(scope.clone(), &start, ""));
+        let page =
+            platform::offload(move || store.select(&selection, PAGE)).await.ok_or(PeerError::Stopped)?;
+        let docs;
+        (docs, after) = page.map_err(|error| PeerError::Store(error.to_string()))?;
+        docs.iter().for_each(|stored| record(&stored.doc, stored.kind, stored.bytes));
+    }
+    Ok(())
 }
 
 /// Measures the documents of a lane that has no store.
