@@ -1,0 +1,70 @@
+//! The records that a backup consists of. They say nothing about how a store keeps its data.
+
+use std::collections::BTreeMap;
+
+use crdt::sync::{DocId, Kind};
+use crdt::{Delta, ReplicaId};
+use serde::{Deserialize, Serialize};
+
+/// The first bytes of a backup. As in PNG, a transfer that treats the file as text changes them.
+pub(super) const MAGIC: [u8; 8] = *b"\x89SDB\r\n\x1a\n";
+/// The version of the format.
+pub(super) const FORMAT: u64 = 1;
+
+/// The number of each type of record.
+pub(super) mod tag {
+    pub(crate) const HEADER: u8 = 1;
+    pub(crate) const END: u8 = 2;
+    pub(crate) const ABORTED: u8 = 3;
+    pub(crate) const DOCUMENT: u8 = 4;
+    pub(crate) const MISSING: u8 = 5;
+}
+
+/// The first record of a backup.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Header {
+    pub(super) format: u64,
+    /// The version of the program that wrote the backup.
+    pub(super) program: String,
+    /// The name of the daemon.
+    pub(super) daemon: String,
+    /// When the backup began, in milliseconds since 1970.
+    pub(super) started_ms: u64,
+    /// About how many documents follow, for showing progress.
+    pub(super) estimated_documents: u64,
+}
+
+/// A record between the header and the end.
+#[derive(Debug)]
+pub(super) enum Record {
+    Document(Snapshot),
+    /// A document that the backup lacks in whole or in part, as `NAME: REASON`.
+    Missing(String),
+}
+
+/// A whole document, or the tombstone of a deleted one.
+#[derive(Debug)]
+pub(crate) struct Snapshot {
+    pub(crate) doc: DocId,
+    pub(crate) kind: Kind,
+    /// Brings an empty document to this one's version.
+    pub(crate) delta: Delta,
+    /// When its untrimmed events arrived, oldest first. Empty unless it has a retention period.
+    pub(crate) arrivals: Vec<Arrival>,
+}
+
+/// The events of a document that reached the daemon between two times, in milliseconds since 1970.
+#[derive(Debug)]
+pub(crate) struct Arrival {
+    pub(crate) first_ms: u64,
+    pub(crate) last_ms: u64,
+    /// For each author of these events, the last event that the document had before them.
+    pub(crate) authors: BTreeMap<ReplicaId, u64>,
+}
+
+impl Snapshot {
+    /// About how many bytes it takes, in a backup or in memory.
+    pub(crate) fn size(&self) -> usize {
+        self.doc.as_str().len() + self.delta.body.len() + size_of_val(self.delta.spans.as_slice())
+    }
+}

@@ -1,0 +1,142 @@
+//! Checking a backup, and making a new store of it.
+
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use crdt::doc::AnyDoc;
+use crdt::sync::{Document, Kind};
+use crdt::{ReplicaId, Replicated, VersionVector};
+use thiserror::Error;
+
+use super::decode::{Decoder, ReadError};
+use super::record::{Record, Snapshot};
+use crate::store::import::{self, ImportError};
+
+/// What a backup contains, as far as it has been read.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Summary {
+    /// The name of the daemon that it was taken from.
+    pub daemon: String,
+    /// When it began, in milliseconds since 1970.
+    pub started_ms: u64,
+    /// About how many documents and tombstones it has.
+    pub estimated: u64,
+    /// The number of documents that are not deleted.
+    pub documents: u64,
+    /// The number of tombstones.
+    pub deleted: u64,
+    /// Its size.
+    pub bytes: u64,
+    /// One line for each damaged document that it lacks in whole or in part, with the reason.
+    pub missing: Vec<String>,
+}
+
+/// What to do with a backup that [lacks](Summary::missing) documents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Incomplete {
+    /// Restore nothing.
+    Refuse,
+    /// Restore the other documents.
+    Allow,
+}
+
+/// Why a backup was not restored. No store was created.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum RestoreError {
+    /// The backup cannot be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// The backup lacks these documents.
+    #[error("it lacks documents that were damaged on the daemon")]
+    Incomplete(Vec<String>),
+    /// The directory has this file of a store.
+    #[error("{} exists, so the directory already holds a store; move it away, or choose another one", .0.display())]
+    Occupied(PathBuf),
+    /// The directory cannot be written.
+    #[error("cannot write the data directory: {0}")]
+    Write(String),
+}
+
+impl From<ImportError> for RestoreError {
+    fn from(error: ImportError) -> Self {
+        match error {
+            ImportError::Occupied(file) => RestoreError::Occupied(file),
+            ImportError::Write(error) => RestoreError::Write(error.to_string()),
+        }
+    }
+}
+
+/// Reads a whole backup, verifies its checksums, and loads each document. Calls `progress` after each record.
+///
+/// # Errors
+/// See [`ReadError`].
+pub fn check(input: impl Read, progress: impl FnMut(&Summary)) -> Result<Summary, ReadError> {
+    read(input, progress, |_| Ok(()))
+}
+
+/// Checks a backup as [`check`] does, and makes a store of it in `dir`. The store has a new identity.
+///
+/// # Errors
+/// See [`RestoreError`].
+pub fn restore(
+    input: impl Read,
+    dir: &Path,
+    incomplete: Incomplete,
+    progress: impl FnMut(&Summary),
+) -> Result<Summary, RestoreError> {
+    import::create_store(dir, |store| {
+        let summary = read(input, progress, |snapshot| store.add(snapshot).map_err(RestoreError::from))?;
+        if incomplete == Incomplete::Refuse && !summary.missing.is_empty() {
+            return Err(RestoreError::Incomplete(summary.missing));
+        }
+        Ok(summary)
+    })
+}
+
+fn read<E: From<ReadError>>(
+    input: impl Read,
+    mut progress: impl FnMut(&Summary),
+    mut visit: impl FnMut(Snapshot) -> Result<(), E>,
+) -> Result<Summary, E> {
+    let (mut decoder, header) = Decoder::open(input)?;
+    let mut summary = Summary {
+        daemon: header.daemon,
+        started_ms: header.started_ms,
+        estimated: header.estimated_documents,
+        ..Summary::default()
+    };
+    while let Some(record) = decoder.next_record()? {
+        match record {
+            Record::Missing(report) => summary.missing.push(report),
+            // Its checksum is right, so the other documents are still worth having.
+            Record::Document(snapshot) => match fault_in(&snapshot)? {
+                Some(fault) => summary.missing.push(format!("{}: {fault}", snapshot.doc)),
+                None => {
+                    let is_deleted = snapshot.kind == Kind::DELETED;
+                    summary.deleted += u64::from(is_deleted);
+                    summary.documents += u64::from(!is_deleted);
+                    visit(snapshot)?;
+                }
+            },
+        }
+        summary.bytes = decoder.offset();
+        progress(&summary);
+    }
+    summary.bytes = decoder.offset();
+    Ok(summary)
+}
+
+/// Loads a snapshot as a store would. Returns what is wrong with it, if anything is.
+fn fault_in(Snapshot { kind, delta, .. }: &Snapshot) -> Result<Option<String>, ReadError> {
+    let unknown = || ReadError::Newer(format!("a document of kind {}", kind.0));
+    let mut doc = AnyDoc::create(*kind, ReplicaId::MIN).ok_or_else(unknown)?;
+    let version: VersionVector = delta.spans.iter().map(|span| (span.replica, span.to)).collect();
+    Ok(match doc.apply_stored(delta) {
+        Err(error) => Some(format!("its snapshot cannot be loaded: {error}")),
+        Ok(_) if *doc.version() != version => Some("its snapshot loads to another version".to_owned()),
+        Ok(_) => None,
+    })
+}

@@ -1,0 +1,276 @@
+//! [`Source`]: produces the backup of a running peer, a chunk at a time.
+//!
+//! It goes through the documents in the order of their names, and reads each from the store, past the cache.
+//! A document with edits that were not durable when the backup began is read from its lane instead. That also
+//! covers peers without a store, and those whose disk is full.
+//!
+//! An edit moves from its lane to the log and then to the tables, and these are listed in the same order. So a
+//! document that moves meanwhile is found twice and not missed.
+//!
+//! Nothing runs between two chunks, and no transaction stays open, so a slow client delays only itself.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use crdt::doc::AnyDoc;
+use crdt::sync::{DocId, Document};
+use crdt::{Replicated, VersionVector};
+use tokio::sync::oneshot;
+
+use super::encode::Encoder;
+use super::record::{FORMAT, Header, Record, Snapshot};
+use crate::lane::driver::Driver;
+use crate::peer::{Peer, WeakPeer};
+use crate::platform;
+use crate::store::Store;
+use crate::store::export::Arrivals;
+
+/// How many names are listed at once.
+const PAGE: usize = 256;
+/// A chunk ends with the document that takes it past this size.
+const CHUNK_BYTES: usize = 256 << 10;
+/// A document in memory with more events than this is encoded outside its lane.
+const MANY_EVENTS: u64 = 1_000;
+
+const STOPPING: &str = "the daemon is stopping";
+
+/// Why a backup cannot continue.
+type Failure = String;
+
+/// Where a document is read. Of two entries for one name, the lesser counts.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Location {
+    Lane,
+    Store,
+}
+
+/// A document on its way into the backup.
+enum Step {
+    Read(Snapshot),
+    /// It has to be read from its lane. If it is not there, `fault` says why it is missing.
+    AskLane {
+        doc: DocId,
+        arrivals: Arrivals,
+        fault: String,
+    },
+}
+
+/// A backup in progress.
+pub(crate) struct Source {
+    peer: WeakPeer,
+    encoder: Encoder,
+    /// The remaining documents that the tables lacked, in whole or in part, when the backup began.
+    recent: VecDeque<(DocId, Location)>,
+    /// The name of the last document that has become a step.
+    after: String,
+    steps: VecDeque<Step>,
+    /// The damage that has been reported in the backup.
+    reported: BTreeSet<String>,
+    is_finished: bool,
+}
+
+impl Source {
+    /// Begins a backup. It will have every edit that the peer has now.
+    pub(crate) async fn begin(peer: &Peer) -> Result<Source, Failure> {
+        let unsaved = peer.with_each(unsaved).await.map_err(|_| STOPPING)?;
+        let mut recent: Vec<_> = unsaved.into_iter().flatten().map(|doc| (doc, Location::Lane)).collect();
+        let store = store_of(peer).await?;
+        let (recent, stored) = offload(move || {
+            recent.extend(store.iter().flat_map(Store::logged_names).map(|doc| (doc, Location::Store)));
+            sort_by_name(&mut recent);
+            (recent, store.map_or(0, |store| store.listed_documents()))
+        })
+        .await?;
+        let header = Header {
+            format: FORMAT,
+            program: env!("CARGO_PKG_VERSION").to_owned(),
+            daemon: peer.config().name.clone(),
+            started_ms: platform::wall_clock_ms(),
+            estimated_documents: stored.max(recent.len() as u64),
+        };
+        Ok(Source {
+            peer: peer.downgrade(),
+            encoder: Encoder::new(&header),
+            recent: recent.into(),
+            after: String::new(),
+            steps: VecDeque::new(),
+            reported: BTreeSet::new(),
+            is_finished: false,
+        })
+    }
+
+    /// Whether the last chunk has been returned.
+    pub(crate) fn is_finished(&self) -> bool {
+        self.is_finished
+    }
+
+    /// How many damaged documents the backup lacks so far.
+    pub(crate) fn missing(&self) -> usize {
+        self.reported.len()
+    }
+
+    /// The next bytes of the backup. After an error, only [`abort`](Self::abort) may follow.
+    pub(crate) async fn next_chunk(&mut self) -> Result<Vec<u8>, Failure> {
+        let peer = self.peer.upgrade().ok_or(STOPPING)?;
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        if self.steps.is_empty() {
+            // Peers may repair a document just after the backup has passed it, so every page looks for damage.
+            records.extend(self.report(peer.quarantined()));
+            self.read_page(&peer).await?;
+            self.is_finished = self.steps.is_empty();
+        }
+        while bytes < CHUNK_BYTES
+            && let Some(step) = self.steps.pop_front()
+        {
+            let snapshot = match step {
+                Step::Read(snapshot) => snapshot,
+                Step::AskLane { doc, arrivals, fault } => match read_in_lane(&peer, &doc).await? {
+                    Some(snapshot) => arrivals.add_to(snapshot),
+                    None => {
+                        records.extend(self.report_unreadable(&peer, &doc, &fault));
+                        continue;
+                    }
+                },
+            };
+            bytes += snapshot.size();
+            records.push(Record::Document(snapshot));
+        }
+        records.extend(self.report(peer.quarantined()));
+        self.encode(records).await
+    }
+
+    /// The last bytes of a backup that has failed.
+    pub(crate) fn abort(mut self, reason: &str) -> Vec<u8> {
+        self.encoder.abort(reason);
+        self.encoder.take_chunk()
+    }
+
+    /// Turns the next documents into steps. There are none if no document is left.
+    async fn read_page(&mut self, peer: &Peer) -> Result<(), Failure> {
+        let (store, after) = (store_of(peer).await?, self.after.clone());
+        let recent = self.recent.iter().take(PAGE).cloned().collect();
+        self.steps = offload(move || read_page(store.as_ref(), &after, recent)).await??;
+        if let Some(Step::Read(Snapshot { doc, .. }) | Step::AskLane { doc, .. }) = self.steps.back() {
+            doc.as_str().clone_into(&mut self.after);
+            self.recent.drain(..self.recent.partition_point(|(recent, _)| recent.as_str() <= doc.as_str()));
+        }
+        Ok(())
+    }
+
+    /// Hashing a large document takes too long for an async task.
+    async fn encode(&mut self, records: Vec<Record>) -> Result<Vec<u8>, Failure> {
+        let (mut encoder, is_finished) = (self.encoder.clone(), self.is_finished);
+        self.encoder = offload(move || {
+            for record in records {
+                encoder.push(record);
+            }
+            if is_finished {
+                encoder.finish();
+            }
+            encoder
+        })
+        .await?;
+        Ok(self.encoder.take_chunk())
+    }
+
+    /// The records for those reports that the backup does not have yet.
+    fn report(&mut self, reports: Vec<String>) -> Vec<Record> {
+        reports.into_iter().filter(|line| self.reported.insert(line.clone())).map(Record::Missing).collect()
+    }
+
+    /// Reports a document once, preferably in the words of the quarantine.
+    fn report_unreadable(&mut self, peer: &Peer, doc: &DocId, fault: &str) -> Vec<Record> {
+        let start = format!("{doc}: ");
+        let known = peer.quarantined().into_iter().find(|line| line.starts_with(&start));
+        self.report(vec![known.unwrap_or(start + fault)])
+    }
+}
+
+/// The documents of a lane with edits that are not on disk.
+fn unsaved(driver: &mut Driver) -> Vec<DocId> {
+    let is_saved = |doc, version: &VersionVector| {
+        version.is_empty()
+            || driver.store().is_some() && driver.node.durable(doc).is_some_and(|saved| saved.covers(version))
+    };
+    let docs = driver.node.versions();
+    docs.filter(|(doc, _, version)| !is_saved(doc, version)).map(|(doc, ..)| doc.clone()).collect()
+}
+
+/// A handle keeps the store from closing, so it is fetched anew for each page.
+async fn store_of(peer: &Peer) -> Result<Option<Store>, Failure> {
+    let stores = peer.with_each(|driver| driver.store().cloned()).await.map_err(|_| STOPPING)?;
+    Ok(stores.into_iter().flatten().next())
+}
+
+async fn offload<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -> Result<R, Failure> {
+    platform::offload(work).await.ok_or_else(|| "the backup has panicked".to_owned())
+}
+
+fn sort_by_name(docs: &mut Vec<(DocId, Location)>) {
+    docs.sort_unstable_by(|a, b| (a.0.as_str(), a.1).cmp(&(b.0.as_str(), b.1)));
+    docs.dedup_by(|a, b| a.0 == b.0);
+}
+
+/// Reads the documents that follow the name `after`, among those in `page` and in the tables.
+fn read_page(
+    store: Option<&Store>,
+    after: &str,
+    mut page: Vec<(DocId, Location)>,
+) -> Result<VecDeque<Step>, Failure> {
+    if let Some(store) = store {
+        let listed = store.names_after(after, PAGE);
+        let listed = listed.map_err(|error| format!("cannot read the list of documents: {error}"))?;
+        page.extend(listed.into_iter().map(|doc| (doc, Location::Store)));
+        sort_by_name(&mut page);
+    }
+    let (mut steps, mut bytes) = (VecDeque::new(), 0);
+    for (doc, location) in page.into_iter().take(PAGE) {
+        let arrivals = store.map(|store| store.arrivals(&doc)).unwrap_or_default();
+        let stored = store.filter(|_| location == Location::Store).map(|store| store.load_uncached(&doc));
+        steps.push_back(match stored {
+            Some(Ok(content)) => {
+                let snapshot = arrivals.add_to(snapshot(doc, &content));
+                bytes += snapshot.size();
+                Step::Read(snapshot)
+            }
+            // The lane may have an intact copy.
+            Some(Err(error)) => Step::AskLane { doc, arrivals, fault: error.to_string() },
+            None => Step::AskLane { doc, arrivals, fault: "the daemon cannot read it".to_owned() },
+        });
+        if bytes >= CHUNK_BYTES {
+            break;
+        }
+    }
+    Ok(steps)
+}
+
+/// Returns `None` if the lane does not have the document.
+async fn read_in_lane(peer: &Peer, doc: &DocId) -> Result<Option<Snapshot>, Failure> {
+    let (id, (reply, answer)) = (doc.clone(), oneshot::channel());
+    let read = move |driver: &mut Driver, now| {
+        let events = driver.node.version(&id).map_or(0, VersionVector::total);
+        let name = id.clone();
+        if events > 0 {
+            driver.work_in(
+                now,
+                &id,
+                events > MANY_EVENTS,
+                |lent| lent.edit(|doc| snapshot(name, doc)),
+                reply,
+            );
+        }
+    };
+    peer.with_doc(doc, read).await.map_err(|_| STOPPING)?;
+    match answer.await {
+        Err(_) if peer.is_stopped() => Err(STOPPING.to_owned()),
+        answer => Ok(answer.ok()),
+    }
+}
+
+fn snapshot(doc: DocId, content: &AnyDoc) -> Snapshot {
+    Snapshot {
+        doc,
+        kind: content.kind(),
+        delta: content.delta_since(&VersionVector::new()),
+        arrivals: Vec::new(),
+    }
+}
