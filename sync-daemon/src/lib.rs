@@ -62,6 +62,8 @@
 mod api;
 mod auth;
 #[doc(hidden)] // for the program
+pub mod backup;
+#[doc(hidden)] // for the program
 pub mod builtin;
 #[doc(hidden)] // for the program
 pub mod command;

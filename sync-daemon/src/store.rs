@@ -46,8 +46,11 @@ use wal::{Halves, LOG_BYTES};
 mod catalogue;
 mod checkpoint;
 mod compact;
+pub(crate) mod export;
 mod files;
 mod health;
+#[cfg(feature = "cli")]
+pub(crate) mod import;
 mod kinds;
 mod listing;
 mod memtable;
@@ -60,6 +63,8 @@ mod tables;
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) mod testing;
 mod usage;
+#[cfg(feature = "cli")]
+pub(crate) mod verify;
 mod wal;
 
 pub use compact::Compaction;

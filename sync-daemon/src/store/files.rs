@@ -20,9 +20,9 @@ use crate::platform;
 /// The file of the tables.
 pub(super) const TABLES: &str = "store.redb";
 /// Its name while it is being created.
-const TEMPORARY: &str = "store.new";
+pub(super) const TEMPORARY: &str = "store.new";
 /// Its name when it is complete, and the damaged file that it replaces is being moved away.
-const READY: &str = "store.ready";
+pub(super) const READY: &str = "store.ready";
 /// The files of the log, one for each half.
 pub(super) const LOG_FILES: [&str; 2] = ["store.log", "store.log2"];
 /// If this file exists, the next start rebuilds the database.
@@ -233,7 +233,7 @@ fn viewing<R>(
 
 /// Creates a database under a temporary name, and has `fill` write its content. So a power cut leaves no half-made file that
 /// would be refused forever.
-fn build<R>(
+pub(super) fn build<R>(
     dir: &(impl Directory + ?Sized),
     options: Options,
     fill: impl FnOnce(&Target<'_>) -> Result<R, Error>,

@@ -81,7 +81,7 @@ impl Reader {
         (None, Some(Task::Append(self.state.quarantine(doc, report), None)))
     }
 
-    fn read(&self, doc: &DocId, expected: &VersionVector) -> Result<(Box<AnyDoc>, usize), Error> {
+    pub(super) fn read(&self, doc: &DocId, expected: &VersionVector) -> Result<(Box<AnyDoc>, usize), Error> {
         // Read the log first: what is moved into the tables meanwhile is then seen twice, rather than missed.
         let logged = self.state.memtable().get(doc);
         // Read both in one transaction, because the deltas of a deleted document are soon removed.

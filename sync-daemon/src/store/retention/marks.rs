@@ -25,15 +25,15 @@ pub(in crate::store) type Authors = BTreeMap<ReplicaId, u64>;
 
 /// The events that arrived between two times.
 #[derive(Debug, PartialEq, Eq)]
-struct Mark {
-    first: u64,
-    last: u64,
-    authors: Authors,
+pub(in crate::store) struct Mark {
+    pub(in crate::store) first: u64,
+    pub(in crate::store) last: u64,
+    pub(in crate::store) authors: Authors,
 }
 
 /// The marks of one document, oldest first.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Marks(Vec<Mark>);
+pub(in crate::store) struct Marks(pub(in crate::store) Vec<Mark>);
 
 impl Marks {
     /// Records that events arrived at `now`.
@@ -71,7 +71,7 @@ impl Marks {
         Some(Trim { before: then.filter(|(_, seq)| *seq > 0).collect(), erased: 0, until })
     }
 
-    fn to_bytes(&self) -> Vec<u8> {
+    pub(in crate::store) fn to_bytes(&self) -> Vec<u8> {
         let (mut w, none) = (Writer::new(), Authors::new());
         for (n, mark) in self.0.iter().enumerate() {
             let authors = if n == 0 { &none } else { &mark.authors };
@@ -86,7 +86,7 @@ impl Marks {
         w.into_body()
     }
 
-    fn from_bytes(bytes: &[u8]) -> Result<Self, Error> {
+    pub(in crate::store) fn from_bytes(bytes: &[u8]) -> Result<Self, Error> {
         let (mut r, mut marks) = (Reader::new(bytes, &[]), Vec::new());
         while r.remaining() > 0 {
             let mut mark = Mark { first: r.u64()?, last: r.u64()?, authors: Authors::new() };

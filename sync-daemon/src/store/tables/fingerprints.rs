@@ -229,8 +229,8 @@ fn sketch_all(index: &Index<impl ByName>, sketches: &mut [Sketch]) -> Result<(),
     })
 }
 
-/// How many sums differ from those of the documents: for tests.
-#[cfg(any(test, feature = "simulation"))]
+/// How many sums differ from those of the documents.
+#[cfg(any(test, feature = "cli", feature = "simulation"))]
 pub(in crate::store) fn wrong(tx: &ReadTransaction) -> Result<usize, Error> {
     let (index, mut wrong) = (INDEX.read(tx)?, 0);
     for entry in FOLDERS.read(tx)?.iter()? {
@@ -240,7 +240,10 @@ pub(in crate::store) fn wrong(tx: &ReadTransaction) -> Result<usize, Error> {
             Ok(())
         })?;
         for (lane, right) in (0..).zip(right) {
-            wrong += usize::from(totals(tx, &folder, lane)? != Some(right));
+            // A range keeps its row when its last document goes into quarantine.
+            let mut stored = totals(tx, &folder, lane)?.unwrap_or_default();
+            stored.retain(|_, total| *total != Total::default());
+            wrong += usize::from(stored != right);
         }
     }
     let read = read_sketches(tx)?;

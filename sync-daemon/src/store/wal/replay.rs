@@ -70,7 +70,11 @@ pub(in crate::store) fn pending(db: &Database, contents: &[Vec<u8>; 2]) -> impl 
 }
 
 /// Reads the records that are not in the tables yet.
-fn scan(contents: &[Vec<u8>; 2], headers: [Option<Header>; 2], stored: Generations) -> Scan {
+pub(in crate::store) fn scan(
+    contents: &[Vec<u8>; 2],
+    headers: [Option<Header>; 2],
+    stored: Generations,
+) -> Scan {
     let mut scan = Scan::default();
     let halves = || LOG_FILES.iter().zip(contents).zip(headers);
     let mut faults = Vec::new();

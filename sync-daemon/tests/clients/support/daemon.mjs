@@ -59,6 +59,10 @@ export class Daemon {
     return this.#front.url
   }
 
+  get dataDir() {
+    return this.#dataDir
+  }
+
   /** Starts the process, by default with the arguments of its last start. */
   async start(args = this.#args) {
     this.#args = args
