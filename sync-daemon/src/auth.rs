@@ -1,27 +1,48 @@
-//! Authentication and authorization with access tokens.
+//! Authentication and authorization.
 //!
-//! An access token is a JSON Web Token (RFC 7519) signed with HMAC-SHA-256, for which every language has a
-//! library. An app's backend authenticates its users in any way it likes, and issues tokens to them.
-//! [`Keys`] verifies the signature, the claims are a [`Grant`], and a connection holds the result as
-//! [`Granted`].
+//! The [`Authenticator`] turns a client's token or cookies into [`Granted`], the permissions that its connection holds until
+//! they expire or are revoked. It has three ways to do so, which can be combined:
+//!
+//! | credentials | checked by | with |
+//! |---|---|---|
+//! | a JSON Web Token (RFC 7519) signed with a shared secret | `keys` | `key_file`, `grant` |
+//! | a token of an identity provider | `provider` | `key_cache`, `key_set`, `mapping` |
+//! | any other token, or cookies | `backend`, which asks the app | `endpoint` |
+//!
+//! [`revocations`] apply to all three.
 
 mod authenticator;
+mod backend;
+mod endpoint;
 mod grant;
+mod key_cache;
 mod key_file;
+mod key_set;
 mod keys;
+mod mapping;
+mod options;
+mod provider;
+pub(crate) mod revocations;
+mod ring_backend;
+mod text_file;
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crdt::sync::{Access, Interest};
 use thiserror::Error;
 
+use crate::error::StartError;
 use crate::platform;
-pub use authenticator::AuthOptions;
 pub(crate) use authenticator::Authenticator;
 pub use grant::{BadGrant, Grant, Rights};
+use key_set::PublicKey;
 use keys::KeyId;
 pub use keys::{BadKeys, Keys};
+pub use options::{AuthOptions, Jwks};
+use revocations::Holder;
+pub use text_file::read_text;
 
 /// The maximum length of a token, in bytes. It must fit into the headers of a request.
 pub(crate) const MAX_TOKEN: usize = 8 << 10;
@@ -82,6 +103,9 @@ pub(crate) enum Denied {
     /// The identity provider or the app's backend did not answer. The client should try again.
     #[error("the credentials cannot be checked at the moment; try again later")]
     Unavailable,
+    /// The identity provider may have added the key since it was last asked, a moment ago. The client should try again.
+    #[error("the access token is not signed by a key that this daemon knows at the moment")]
+    UnknownKey,
 }
 
 impl Denied {
@@ -89,7 +113,7 @@ impl Denied {
     pub(crate) fn cause(self) -> &'static str {
         match self {
             Denied::NoToken => "no_token",
-            Denied::Unknown => "bad_signature",
+            Denied::Unknown | Denied::UnknownKey => "bad_signature",
             Denied::Expired => "expired",
             Denied::Early => "not_yet_valid",
             Denied::Grant | Denied::Time => "bad_claims",
@@ -111,11 +135,41 @@ pub(crate) struct Granted {
     rights: Rights,
     /// Milliseconds since 1970.
     expires_at: Option<u64>,
-    /// The daemon's keys, and the id of the one that signed the token.
-    signed_by: Option<(Keys, KeyId)>,
+    signer: Option<Signer>,
+    holder: Option<Arc<Holder>>,
+}
+
+/// The key that has signed a token.
+#[derive(Clone, Debug)]
+enum Signer {
+    /// The daemon's keys, and the id of one of them.
+    Shared(Keys, KeyId),
+    Provider(Arc<PublicKey>),
+}
+
+impl Signer {
+    fn is_removed(&self) -> bool {
+        match self {
+            Signer::Shared(keys, id) => !keys.contains(id),
+            Signer::Provider(key) => key.is_removed(),
+        }
+    }
 }
 
 impl Granted {
+    /// The permissions in claims that are authentic, if they are valid now.
+    fn new(grant: &Grant, rights: Rights, leeway: Duration, signer: Option<Signer>) -> Result<Self, Denied> {
+        let access = grant.access().map_err(|_| Denied::Grant)?;
+        let (ms, leeway) = (|seconds: u64| seconds.saturating_mul(1_000), leeway.as_millis() as u64);
+        if grant.nbf.is_some_and(|from| ms(from).saturating_sub(leeway) > platform::wall_clock_ms()) {
+            return Err(Denied::Early);
+        }
+        let subject = grant.sub.as_deref().map(Into::into);
+        let expires_at = grant.exp.map(|exp| ms(exp).saturating_add(leeway));
+        let granted = Granted { access, subject, rights, expires_at, signer, holder: None };
+        if granted.has_expired() { Err(Denied::Expired) } else { Ok(granted) }
+    }
+
     pub(crate) fn everything() -> Self {
         Granted { access: Access::everything(), rights: Rights::ADMIN, ..Granted::default() }
     }
@@ -145,9 +199,21 @@ impl Granted {
         Granted { expires_at: Some(expires_at), ..Self::everything() }
     }
 
-    /// Whether the token has expired, or the key that signed it has been removed.
+    /// Whether the token has expired, it or its user has been revoked, or the key that signed it has been removed.
     pub(crate) fn has_expired(&self) -> bool {
         self.expires_at.is_some_and(|at| at <= platform::wall_clock_ms())
-            || self.signed_by.as_ref().is_some_and(|(keys, id)| !keys.contains(id))
+            || self.signer.as_ref().is_some_and(Signer::is_removed)
+            || self.holder.as_deref().is_some_and(Holder::is_revoked)
     }
+}
+
+/// The error for a setting, named by its flag, that cannot be used.
+fn invalid(flag: &str, cause: impl fmt::Display) -> StartError {
+    StartError::Auth { reason: format!("cannot use {flag}: {cause}") }
+}
+
+/// A name for a text that does not reveal it.
+fn fingerprint(text: &str) -> String {
+    let hash = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
+    format!("sha256:{}", data_encoding::HEXLOWER.encode(hash.as_ref()))
 }

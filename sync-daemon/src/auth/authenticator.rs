@@ -1,36 +1,130 @@
 //! [`Authenticator`]: decides who a client is and what it may do.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use hyper::HeaderMap;
 
-use super::{Denied, Granted, Keys};
+use super::backend::{self, Backend};
+use super::endpoint::Endpoint;
+use super::key_cache::KeyCache;
+use super::options::MAX_LEEWAY;
+use super::provider::Provider;
+use super::revocations::{self, Revocations};
+use super::{AuthOptions, Denied, Granted, Keys, invalid};
 use crate::config::PeerConfig;
 use crate::error::StartError;
-use crate::options::PeerOptions;
-
-/// Settings for authentication besides [`PeerConfig::keys`].
-#[derive(Clone, Debug, Default, PartialEq)]
-#[non_exhaustive]
-pub struct AuthOptions {}
+use crate::metrics::Metrics;
+use crate::peer::{Peer, WeakPeer};
 
 /// Checks the credentials of clients. Clones share their state.
 #[derive(Clone, Debug)]
-pub(crate) struct Authenticator {
+pub(crate) struct Authenticator(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
     keys: Option<Keys>,
+    provider: Option<Provider>,
+    backend: Option<Backend>,
+    leeway: Duration,
+    revocations: Revocations,
 }
 
 impl Authenticator {
-    pub(crate) async fn new(config: &PeerConfig, _options: &PeerOptions) -> Result<Self, StartError> {
-        Ok(Authenticator { keys: config.keys.clone() })
+    /// Reads the files that the settings name. This changes nothing and contacts nobody.
+    pub(crate) fn new(
+        config: &PeerConfig,
+        options: &AuthOptions,
+        metrics: &Metrics,
+    ) -> Result<Self, StartError> {
+        let (leeway, authority) = (options.clock_leeway, config.credentials.authority.as_deref());
+        if leeway > MAX_LEEWAY {
+            return Err(invalid("--clock-leeway", "the maximum is one hour"));
+        }
+        let provider = |jwks| Provider::new(KeyCache::new(jwks, config, metrics.clone())?, options);
+        let endpoint = options.auth_url.as_deref().map(|url| Endpoint::new("--auth-url", url, authority));
+        Ok(Authenticator(Arc::new(Inner {
+            keys: config.keys.clone(),
+            provider: options.jwks.as_ref().map(provider).transpose()?,
+            backend: endpoint.transpose()?.map(|endpoint| Backend::new(endpoint, leeway, metrics.clone())),
+            leeway,
+            revocations: Revocations::open(config.data_dir.as_deref())?,
+        })))
+    }
+
+    /// Starts the tasks that keep the provider's keys and the revocations up to date until the peer stops.
+    pub(crate) fn start(&self, peer: &Peer) {
+        if let Some(provider) = &self.0.provider {
+            tokio::spawn(refresh_keys(Arc::clone(provider.cache()), peer.downgrade()));
+        }
+        if peer.config().role == crdt::sync::Role::Daemon {
+            tokio::spawn(revocations::exchange::run(self.revocations().clone(), peer.downgrade()));
+        }
     }
 
     /// Whether clients have to authenticate.
     pub(crate) fn is_required(&self) -> bool {
-        self.keys.is_some()
+        self.0.keys.is_some() || self.0.provider.is_some() || self.has_backend()
     }
 
-    /// Returns the permissions of a client that shows this token and these request headers.
-    pub(crate) async fn check(&self, token: Option<&str>, _headers: &HeaderMap) -> Result<Granted, Denied> {
-        let Some(keys) = &self.keys else { return Ok(Granted::everything()) };
-        keys.check(token.ok_or(Denied::NoToken)?)
+    /// Whether the app's backend is asked, so that cookies and tokens of any form may be valid.
+    pub(crate) fn has_backend(&self) -> bool {
+        self.0.backend.is_some()
+    }
+
+    pub(crate) fn revocations(&self) -> &Revocations {
+        &self.0.revocations
+    }
+
+    /// The headers of a request that a later [`check`](Self::check) needs.
+    pub(crate) fn relevant_headers(&self, headers: &HeaderMap) -> HeaderMap {
+        if self.has_backend() { backend::forwarded(headers) } else { HeaderMap::new() }
+    }
+
+    /// Returns the permissions of a client that shows this token and these request headers. This may wait for the identity
+    /// provider or the app's backend.
+    pub(crate) async fn check(&self, token: Option<&str>, headers: &HeaderMap) -> Result<Granted, Denied> {
+        if !self.is_required() {
+            return Ok(Granted::everything());
+        }
+        let token = token.filter(|token| !token.is_empty());
+        let mut granted = self.identify(token, headers).await?;
+        let holder = self.0.revocations.holder(granted.subject.as_deref(), token);
+        if holder.is_revoked() {
+            return Err(Denied::Revoked);
+        }
+        granted.holder = Some(Arc::new(holder));
+        Ok(granted)
+    }
+
+    /// A token that a known key has signed is decided here, even if it is refused. Everything else is up to the backend.
+    async fn identify(&self, token: Option<&str>, headers: &HeaderMap) -> Result<Granted, Denied> {
+        let verified = match token {
+            Some(token) => self.verify(token).await,
+            None => Err(Denied::NoToken),
+        };
+        match (&self.0.backend, verified) {
+            (Some(backend), Err(Denied::NoToken | Denied::Unknown)) => backend.check(token, headers).await,
+            // The provider may yet turn out to have signed the token, so the client should try again.
+            (Some(backend), Err(denied @ (Denied::UnknownKey | Denied::Unavailable))) => {
+                backend.check(token, headers).await.map_err(|_| denied)
+            }
+            (_, verified) => verified,
+        }
+    }
+
+    async fn verify(&self, token: &str) -> Result<Granted, Denied> {
+        let by_keys =
+            self.0.keys.as_ref().map_or(Err(Denied::Unknown), |keys| keys.verify(token, self.0.leeway));
+        match (by_keys, &self.0.provider) {
+            (Err(Denied::Unknown), Some(provider)) => provider.check(token).await,
+            (by_keys, _) => by_keys,
+        }
+    }
+}
+
+async fn refresh_keys(cache: Arc<KeyCache>, peer: WeakPeer) {
+    while peer.upgrade().is_some_and(|peer| !peer.is_stopped()) {
+        tokio::time::sleep(cache.refresh().await).await;
     }
 }

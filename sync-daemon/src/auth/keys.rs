@@ -2,16 +2,19 @@
 
 use std::str::FromStr;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::time::Duration;
 
 use data_encoding::BASE64URL_NOPAD;
+use jsonwebtoken::{Algorithm, DecodingKey};
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use thiserror::Error;
 
-use super::{AccessToken, BadGrant, Denied, Grant, Granted, MAX_TOKEN, Rights, key_file};
-use crate::platform;
+use super::{
+    AccessToken, BadGrant, Denied, Grant, Granted, MAX_TOKEN, Rights, Signer, key_file, ring_backend,
+};
 
 /// The minimum length of a key, in bytes, which is that of the signature (RFC 7518, section 3.2).
 pub(super) const MIN_KEY_BYTES: usize = 32;
@@ -44,6 +47,7 @@ pub struct Keys {
 #[derive(Clone, Debug)]
 struct Key {
     key: hmac::Key,
+    verifies: DecodingKey,
     id: KeyId,
 }
 
@@ -80,9 +84,13 @@ impl FromStr for Keys {
             let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
             let mut id = [0; 32];
             id.copy_from_slice(hmac::sign(&key, b"which key it is").as_ref());
-            Key { key, id }
+            Ok(Key {
+                key,
+                verifies: DecodingKey::from_secret(secret.as_bytes()).map_err(|_| BadKeys::None)?,
+                id,
+            })
         };
-        let keys = key_file::secrets(text)?.into_iter().map(key).collect();
+        let keys = key_file::secrets(text)?.into_iter().map(key).collect::<Result<_, _>>()?;
         Ok(Keys { keys: Arc::new(RwLock::new(keys)), audience: None })
     }
 }
@@ -189,12 +197,16 @@ impl Keys {
         if token.len() > MAX_TOKEN { Err(BadGrant::TooLong) } else { Ok(AccessToken(token)) }
     }
 
-    /// Verifies a token and returns what it allows.
-    pub(crate) fn check(&self, token: &str) -> Result<Granted, Denied> {
+    /// Verifies a token and returns what it allows. The signature is checked on its own, because `jsonwebtoken::decode` refuses
+    /// some tokens that have always been accepted here, such as those with a numeric `kid`.
+    pub(super) fn verify(&self, token: &str, leeway: Duration) -> Result<Granted, Denied> {
         let decode = |part: &str| BASE64URL_NOPAD.decode(part.as_bytes()).ok();
         let (signed, signature) = token.rsplit_once('.').ok_or(Denied::Unknown)?;
-        let signature = decode(signature).ok_or(Denied::Unknown)?;
-        let has_signed = |key: &&Key| hmac::verify(&key.key, signed.as_bytes(), &signature).is_ok();
+        ring_backend::ensure_installed();
+        let has_signed = |key: &&Key| {
+            jsonwebtoken::crypto::verify(signature, signed.as_bytes(), &key.verifies, Algorithm::HS256)
+                .unwrap_or(false)
+        };
         let by = self.all().iter().find(has_signed).map(|key| key.id).ok_or(Denied::Unknown)?;
         let (header, claims) = signed.split_once('.').ok_or(Denied::Unknown)?;
         let header = decode(header).and_then(|json| serde_json::from_slice::<Header>(&json).ok());
@@ -203,19 +215,8 @@ impl Keys {
         }
         let claims = decode(claims).ok_or(Denied::Grant)?;
         let grant = Grant::from_claims(&claims, self.audience())?;
-        let access = grant.access().map_err(|_| Denied::Grant)?;
-        let ms = |seconds: u64| seconds.saturating_mul(1_000);
-        if grant.nbf.is_some_and(|from| ms(from) > platform::wall_clock_ms()) {
-            return Err(Denied::Early);
-        }
-        let granted = Granted {
-            access,
-            subject: grant.sub.as_deref().map(Into::into),
-            rights: serde_json::from_slice(&claims).unwrap_or_default(),
-            expires_at: grant.exp.map(ms),
-            signed_by: Some((self.clone(), by)),
-        };
-        if granted.has_expired() { Err(Denied::Expired) } else { Ok(granted) }
+        let rights = serde_json::from_slice(&claims).unwrap_or_default();
+        Granted::new(&grant, rights, leeway, Some(Signer::Shared(self.clone(), by)))
     }
 }
 
@@ -224,6 +225,13 @@ mod tests {
     use crdt::sync::Access;
 
     use super::*;
+    use crate::platform;
+
+    impl Keys {
+        fn check(&self, token: &str) -> Result<Granted, Denied> {
+            self.verify(token, Duration::ZERO)
+        }
+    }
 
     const KEY: &str = "0123456789abcdef0123456789abcdef";
 

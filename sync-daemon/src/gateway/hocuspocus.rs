@@ -11,7 +11,7 @@ use bytes::Bytes;
 use crdt::codec::Writer;
 use crdt::sync::DocId;
 use crdt::yjs::Hocuspocus;
-use hyper::HeaderMap;
+use hyper::{HeaderMap, header};
 use tokio::io::AsyncRead;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
@@ -56,22 +56,29 @@ const MAX_OPEN: usize = 16_384;
 /// Checks the tokens that a client shows after its upgrade request.
 pub(super) struct Login {
     authenticator: Authenticator,
-    /// The headers of that request.
+    /// The cookies and the origin of that request, if the app's backend decides.
     headers: HeaderMap,
 }
 
 impl Login {
     pub(super) fn new(request: &Request) -> Self {
-        Login { authenticator: request.peer().authenticator().clone(), headers: request.headers().clone() }
+        Login {
+            authenticator: request.peer().authenticator().clone(),
+            headers: request.peer().authenticator().relevant_headers(request.headers()),
+        }
     }
 
     pub(super) fn is_required(&self) -> bool {
         self.authenticator.is_required()
     }
 
+    fn has_cookies(&self) -> bool {
+        self.headers.contains_key(header::COOKIE)
+    }
+
     async fn check(&self, token: &[u8]) -> Result<Granted, Denied> {
         let token = String::from_utf8_lossy(token);
-        self.authenticator.check(Some(&*token).filter(|token| !token.is_empty()), &self.headers).await
+        self.authenticator.check(Some(&token), &self.headers).await
     }
 }
 
@@ -93,6 +100,7 @@ pub(super) async fn serve<R>(
         peer,
         rooms,
         login,
+        sends_tokens: false,
         admission,
         open: BTreeMap::new(),
         room: Arc::new(Semaphore::new(MAX_WAITING_BYTES)),
@@ -109,6 +117,8 @@ struct Client {
     peer: WeakPeer,
     rooms: Arc<Rooms>,
     login: Login,
+    /// Whether the client has sent a token, which may have been empty.
+    sends_tokens: bool,
     admission: Admission,
     /// The client's open documents, by the names that it uses for them.
     open: BTreeMap<Vec<u8>, Open>,
@@ -138,13 +148,20 @@ struct About {
     granted: watch::Receiver<Granted>,
 }
 
+impl About {
+    fn check_token(&self) -> Result<(), End> {
+        if self.granted.borrow().has_expired() { Err(Err(Refusal::expired())) } else { Ok(()) }
+    }
+}
+
 impl Source for About {
     async fn next(&mut self) -> Result<Option<Bytes>, End> {
-        if self.granted.borrow().has_expired() {
-            return Err(Err(Refusal::expired()));
-        }
+        // The caller may cancel this call at any time, and a message may arrive after the token was revoked.
+        self.check_token()?;
         self.room = None;
-        match tokio::time::timeout(LOOK_EVERY, self.messages.recv()).await {
+        let next = tokio::time::timeout(LOOK_EVERY, self.messages.recv()).await;
+        self.check_token()?;
+        match next {
             Ok(Some((message, room))) => {
                 self.room = Some(room);
                 Ok(Some(message))
@@ -219,11 +236,16 @@ impl Client {
             return Err(Code::Invalid.because("the document name is too long"));
         }
         match said {
-            Hocuspocus::Token(token) => self.admit(name.to_vec(), token).await?,
+            Hocuspocus::Token(token) => {
+                self.sends_tokens = true;
+                self.admit(name.to_vec(), token).await?;
+            }
             Hocuspocus::Close => drop(self.open.remove(name)),
             Hocuspocus::Messages(messages) => {
                 // Older providers without a token skip the authentication.
-                if !self.login.is_required() && messages.starts_with(ASK) && !self.open.contains_key(name) {
+                let needs_no_token =
+                    !self.login.is_required() || self.login.has_cookies() && !self.sends_tokens;
+                if needs_no_token && messages.starts_with(ASK) && !self.open.contains_key(name) {
                     self.admit(name.to_vec(), &[]).await?;
                 }
                 if let Some(open) = self.open.get(name) {
@@ -247,6 +269,7 @@ impl Client {
             Err(refusal) if matches!(refusal.code(), Code::Stopping | Code::Retry) => return Err(refusal),
             Err(refusal) => return self.deny(&name, &refusal).await,
         };
+        self.way.wire.meter().set_subject(granted.subject());
         if self.way.wire.mark_identified() {
             self.way.wire.wait_for_admission(&self.admission).await;
         }

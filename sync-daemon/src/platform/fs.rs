@@ -52,3 +52,18 @@ pub(crate) fn sync_directory(dir: &Path) -> io::Result<()> {
         result => result,
     }
 }
+
+/// Replaces a small file atomically and durably. On Unix, only its owner can read it.
+pub(crate) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let temporary = path.with_extension("new");
+    let mut options = File::options();
+    options.write(true).create(true).truncate(true);
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let mut file = options.open(&temporary)?;
+    io::Write::write_all(&mut file, bytes)?;
+    file.sync_all()?;
+    drop(file);
+    std::fs::rename(&temporary, path)?;
+    path.parent().map_or(Ok(()), sync_directory)
+}

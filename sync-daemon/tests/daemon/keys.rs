@@ -24,11 +24,14 @@ fn sign(dir: &Path, keys: impl AsRef<[u8]>, more: &[&str]) -> Result<String, Str
 #[test]
 fn a_key_file_may_be_saved_by_any_editor() {
     let dir = tempfile::tempdir().unwrap();
-    let token = sign(dir.path(), KEY, &[]).unwrap();
+    let key = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, KEY.as_bytes());
     let windows = format!("\u{feff}# the key of the staging cluster, by Zoë\r\n\r\n {KEY} \r\n");
     let utf16 = |bytes: fn(u16) -> [u8; 2]| windows.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
     for file in [windows.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
-        assert_eq!(sign(dir.path(), file, &[]).as_ref(), Ok(&token));
+        let token = sign(dir.path(), file, &[]).unwrap();
+        let (signed, signature) = token.rsplit_once('.').unwrap();
+        let expected = ring::hmac::sign(&key, signed.as_bytes());
+        assert_eq!(signature, data_encoding::BASE64URL_NOPAD.encode(expected.as_ref()));
     }
 }
 

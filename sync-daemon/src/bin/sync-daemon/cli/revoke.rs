@@ -1,10 +1,141 @@
-//! The `revoke` command.
+//! The `revoke` command, which revokes users and tokens, lists the revocations, and undoes them.
 
-use clap::Subcommand;
+use std::time::{Duration, UNIX_EPOCH};
+
+use anyhow::{Context, bail};
+use clap::{ArgGroup, Args, Subcommand};
+use hyper::{Method, StatusCode};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::SUCCESS;
+use super::client::Client;
+use crate::output::{self, errln, outln};
+
+const ROUTE: &str = "/v1/revocations";
+/// The end of the year 9999, in seconds since 1970. Later times cannot be shown as dates.
+const END_OF_DATES: u64 = 253_402_300_800;
 
 #[derive(Debug, Subcommand)]
-pub(super) enum Command {}
+pub(super) enum Command {
+    /// Revoke a user or an access token on all daemons, and end its connections
+    Revoke(RevokeArgs),
+}
 
-pub(super) async fn run(command: Command) -> anyhow::Result<u8> {
-    match command {}
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("what").required(true), after_help = "\
+Examples:
+  sync-daemon revoke --user ada
+  sync-daemon revoke --token - < leaked-token
+  sync-daemon revoke --list
+  sync-daemon revoke --undo --user ada
+
+This command needs an access token that was made with --admin.")]
+pub(super) struct RevokeArgs {
+    /// Refuse every token and session of this user (the `sub` claim), including new ones
+    #[arg(long, visible_alias = "sub", value_name = "SUBJECT", group = "what")]
+    user: Option<String>,
+    /// Refuse this token. With -, it is read from standard input
+    #[arg(long, value_name = "TOKEN", group = "what")]
+    token: Option<String>,
+    /// Refuse the token with this `jti` claim, or with this id in the list
+    #[arg(long, visible_alias = "jti", value_name = "ID", group = "what")]
+    token_id: Option<String>,
+    /// List the revocations that are in force
+    #[arg(long, group = "what")]
+    list: bool,
+    /// Accept the user or token again
+    #[arg(long, conflicts_with = "list")]
+    undo: bool,
+    /// Print the daemon's answer as JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    client: Client,
+}
+
+#[derive(Deserialize)]
+struct Revocation {
+    user: Option<String>,
+    token_id: Option<String>,
+    at_ms: u64,
+    exp: Option<u64>,
+}
+
+impl Revocation {
+    fn kind(&self) -> &'static str {
+        if self.user.is_some() { "user" } else { "token" }
+    }
+
+    fn name(&self) -> &str {
+        self.user.as_deref().or(self.token_id.as_deref()).unwrap_or_default()
+    }
+}
+
+#[derive(Deserialize)]
+struct List {
+    revocations: Vec<Revocation>,
+}
+
+#[derive(Deserialize)]
+struct Changed {
+    revocation: Revocation,
+    saved: bool,
+}
+
+pub(super) async fn run(Command::Revoke(args): Command) -> anyhow::Result<u8> {
+    if args.list { list(&args).await } else { change(&args).await }.map(|()| SUCCESS)
+}
+
+async fn list(args: &RevokeArgs) -> anyhow::Result<()> {
+    let answer = args.client.request(Method::GET, ROUTE, args.client.timeout()).await?;
+    let Some(List { revocations }) = args.read(answer)? else { return Ok(()) };
+    if revocations.is_empty() {
+        return Ok(outln!("no user or token is revoked")?);
+    }
+    let rows = revocations.iter().map(|revocation| {
+        let (since, expires) = (date(revocation.at_ms / 1_000), revocation.exp.map(date).unwrap_or_default());
+        vec![revocation.kind().to_owned(), revocation.name().to_owned(), since, expires]
+    });
+    Ok(output::table(&["KIND", "NAME OR ID", "REVOKED", "TOKEN EXPIRES"], rows)?)
+}
+
+async fn change(args: &RevokeArgs) -> anyhow::Result<()> {
+    let token = match args.token.as_deref() {
+        Some("-") => Some(std::io::read_to_string(std::io::stdin()).context("cannot read the token")?),
+        token => token.map(str::to_owned),
+    };
+    let [user, token, token_id] = [&args.user, &token, &args.token_id]
+        .map(|text| text.as_deref().map(|text| text.trim_start_matches('\u{feff}').trim()));
+    let body = json!({ "user": user, "token": token, "token_id": token_id });
+    let path = if args.undo { format!("{ROUTE}/undo") } else { ROUTE.to_owned() };
+    let answer = args.client.send_json(Method::POST, &path, &body, args.client.timeout()).await?;
+    let Some(Changed { revocation, saved }) = args.read(answer)? else { return Ok(()) };
+    let (kind, name) = (revocation.kind(), revocation.name());
+    outln!("the {kind} {name} is {}", if args.undo { "no longer revoked" } else { "revoked" })?;
+    if !saved {
+        errln!("note: the daemon has no data directory, so only its peers remember this when it stops");
+    }
+    Ok(())
+}
+
+impl RevokeArgs {
+    /// Parses a successful answer. With `--json`, prints it instead and returns `None`.
+    fn read<T: DeserializeOwned>(&self, (status, body): (StatusCode, String)) -> anyhow::Result<Option<T>> {
+        if !status.is_success() {
+            bail!(self.client.refused(status, &body));
+        }
+        let answer: Value = serde_json::from_str(&body).with_context(|| {
+            format!("unexpected response from {}; is it a sync-daemon?", self.client.address())
+        })?;
+        if self.json {
+            return output::json(&answer).map(|()| None);
+        }
+        Ok(Some(serde_json::from_value(answer)?))
+    }
+}
+
+fn date(seconds: u64) -> String {
+    httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_secs(seconds.min(END_OF_DATES - 1)))
 }

@@ -1,0 +1,202 @@
+//! [`Revocations`]: the users and tokens that are refused, in memory and in a file of the data directory.
+//!
+//! The list is not a document, so no client can reach it, and a daemon has all of it whichever documents it carries.
+//!
+//! | module | job |
+//! |---|---|
+//! | `target` | names a user or a token |
+//! | `list` | the replicated data type |
+//! | `exchange` | keeps the lists of linked daemons equal |
+
+pub(crate) mod exchange;
+mod list;
+mod target;
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+use crate::error::StartError;
+use crate::platform;
+use list::List;
+pub(crate) use list::{Entry, Rejected};
+pub(crate) use target::{Target, TokenFacts};
+
+/// The name of the file in the data directory.
+pub(crate) const FILE: &str = "revocations.json";
+/// The maximum length of a list as JSON.
+pub(crate) const MAX_BYTES: usize = 16 << 20;
+/// The version of the file's format.
+const FORMAT: u32 = 1;
+
+/// The list of one daemon. Clones share it.
+#[derive(Clone, Debug)]
+pub(crate) struct Revocations(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    list: watch::Sender<Arc<List>>,
+    changing: Mutex<()>,
+    dir: Option<PathBuf>,
+    /// The list that the file has. Locked while the file is written.
+    saved: Mutex<Arc<List>>,
+}
+
+/// The contents of the file.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    format: u32,
+    entries: Vec<Entry>,
+}
+
+/// The names under which the credentials of a connection can be revoked.
+pub(super) struct Holder {
+    revocations: Revocations,
+    targets: [Option<Target>; 2],
+}
+
+impl Holder {
+    pub(super) fn is_revoked(&self) -> bool {
+        let list = self.revocations.0.list.borrow();
+        self.targets.iter().flatten().any(|target| list.is_revoked(target))
+    }
+}
+
+impl std::fmt::Debug for Holder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.targets.fmt(f)
+    }
+}
+
+impl Revocations {
+    /// Loads the list of a data directory. A damaged file is an error, because ignoring it would let revoked users in.
+    pub(super) fn open(dir: Option<&Path>) -> Result<Self, StartError> {
+        let load = |dir: &Path| {
+            read(dir).map_err(|error| StartError::Auth {
+                reason: format!(
+                    "cannot read {}: {error}; if you remove it, the daemon gets the revocations from its peers",
+                    dir.join(FILE).display()
+                ),
+            })
+        };
+        let list = Arc::new(dir.map(load).transpose()?.unwrap_or_default());
+        let saved = Mutex::new(Arc::clone(&list));
+        let (list, dir) = (watch::Sender::new(list), dir.map(Path::to_owned));
+        Ok(Revocations(Arc::new(Inner { list, changing: Mutex::default(), dir, saved })))
+    }
+
+    pub(super) fn holder(&self, subject: Option<&str>, token: Option<&str>) -> Holder {
+        let targets = [subject.map(Target::user), token.map(|token| TokenFacts::of(token).target)];
+        Holder { revocations: self.clone(), targets }
+    }
+
+    fn list(&self) -> Arc<List> {
+        Arc::clone(&self.0.list.borrow())
+    }
+
+    /// The revocations that are in force.
+    pub(crate) fn in_force(&self) -> Vec<Entry> {
+        self.list().entries().filter(|entry| entry.revoked).cloned().collect()
+    }
+
+    /// Revokes a user, or a token that expires at this time, in seconds since 1970. The caller then [saves](Self::save).
+    pub(crate) fn revoke(&self, target: Target, expires: Option<u64>) -> Result<Entry, Rejected> {
+        self.change(|list, now| list.revoke(target, expires, now))
+    }
+
+    /// Undoes a revocation. The caller then [saves](Self::save).
+    pub(crate) fn undo(&self, target: &Target) -> Result<Entry, Rejected> {
+        self.change(|list, now| list.undo(target, now))
+    }
+
+    /// Merges the entries of another daemon, and drops those of expired tokens.
+    fn merge(&self, entries: Vec<Entry>) {
+        let merged = self.change(|list, now| list.merge(entries, now));
+        if merged.changed > 0 {
+            tracing::info!(changes = merged.changed, "received revocations from another daemon");
+        }
+        if merged.lost > 0 {
+            tracing::warn!(dropped = merged.lost, "there are too many revocations; dropped the oldest");
+        }
+    }
+
+    fn change<R>(&self, change: impl FnOnce(&mut List, u64) -> R) -> R {
+        // Changes are rare, and each works on a copy so that connections never wait for one.
+        let _one_at_a_time = self.0.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let old = self.list();
+        let mut new = List::clone(&old);
+        let result = change(&mut new, platform::wall_clock_ms());
+        if new.digest() != old.digest() {
+            self.0.list.send_replace(Arc::new(new));
+        }
+        result
+    }
+
+    /// Returns once the current list is on disk, or at once without a data directory.
+    pub(crate) async fn save(&self) -> io::Result<()> {
+        let is_saved = self.0.saved.try_lock().is_ok_and(|saved| Arc::ptr_eq(&saved, &self.list()));
+        let Some(dir) = self.0.dir.clone().filter(|_| !is_saved) else { return Ok(()) };
+        let this = self.clone();
+        let save = move || {
+            let mut saved = this.0.saved.lock().unwrap_or_else(PoisonError::into_inner);
+            let list = this.list();
+            if !Arc::ptr_eq(&saved, &list) {
+                platform::fs::replace(&dir.join(FILE), &encode(&list))?;
+                *saved = list;
+            }
+            Ok(())
+        };
+        tokio::task::spawn_blocking(save).await?
+    }
+
+    /// Whether the list survives a restart.
+    pub(crate) fn is_durable(&self) -> bool {
+        self.0.dir.is_some()
+    }
+
+    /// The list for a backup, or nothing if it is empty.
+    pub(crate) fn export(&self) -> Vec<u8> {
+        let list = self.list();
+        if list.entries().next().is_some() { encode(&list) } else { Vec::new() }
+    }
+}
+
+/// Writes an [exported](Revocations::export) list into the data directory of a daemon that is not running.
+#[cfg(feature = "cli")]
+pub(crate) fn import(dir: &Path, bytes: &[u8]) -> io::Result<()> {
+    if bytes.is_empty() { Ok(()) } else { platform::fs::replace(&dir.join(FILE), &encode(&decode(bytes)?)) }
+}
+
+/// Checks the list of a data directory, if it has one.
+#[cfg(feature = "cli")]
+pub(crate) fn verify(dir: &Path) -> io::Result<()> {
+    read(dir).map(drop)
+}
+
+fn read(dir: &Path) -> io::Result<List> {
+    let path = dir.join(FILE);
+    match super::read_text(&path) {
+        Ok(text) => decode(text.trim_start_matches('\u{feff}').as_bytes()),
+        // If the directory itself is unusable, the store says so.
+        Err(_) if !path.exists() => Ok(List::default()),
+        Err(error) => Err(error),
+    }
+}
+
+fn encode(list: &List) -> Vec<u8> {
+    serde_json::to_vec(&Stored { format: FORMAT, entries: list.entries().cloned().collect() })
+        .unwrap_or_default()
+}
+
+fn decode(bytes: &[u8]) -> io::Result<List> {
+    let stored: Stored = serde_json::from_slice(bytes)?;
+    if stored.format != FORMAT {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "the file is from a newer release"));
+    }
+    let mut list = List::default();
+    list.merge(stored.entries, platform::wall_clock_ms());
+    Ok(list)
+}
