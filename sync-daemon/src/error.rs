@@ -71,6 +71,12 @@ pub enum StartError {
     /// A retention period is set, but there is no store to trim.
     #[error("a retention period needs a data directory")]
     RetentionWithoutStore,
+    /// A setting for authentication, a key set, or the list of revocations cannot be used.
+    #[error("{reason}")]
+    Auth {
+        /// What cannot be used, and why.
+        reason: String,
+    },
 }
 
 /// A call on a peer failed.

@@ -90,7 +90,9 @@ mod supervisor;
 mod throttle;
 mod topology;
 
-pub use auth::{AccessToken, AuthOptions, BadGrant, BadKeys, Grant, Keys, Rights};
+#[doc(hidden)] // for the program
+pub use auth::read_text;
+pub use auth::{AccessToken, AuthOptions, BadGrant, BadKeys, Grant, Jwks, Keys, Rights};
 pub use config::PeerConfig;
 pub use error::{PeerError, StartError};
 pub use event::Event;

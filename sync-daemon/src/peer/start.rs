@@ -46,7 +46,8 @@ impl Peer {
         let (changes, members) = Changes::load(&config)?;
         let targets = Vec::from_iter(members.iter().map(|member| member.target.clone()));
         let dialer = Dialer::new(&config.credentials, &targets)?;
-        let (authenticator, metrics) = (Authenticator::new(&config, &options).await?, Metrics::default());
+        let metrics = Metrics::default();
+        let authenticator = Authenticator::new(&config, &options.auth, &metrics)?;
         let listener = Listener::bind(&config, &options, &authenticator).await?;
         let parts = (0..LANES).map(|number| lane::part(&config.interest, number));
         if parts.map(|part| part.prefixes.len() + part.names.len()).any(|wanted| wanted > MAX_INTERESTS) {
@@ -112,6 +113,7 @@ impl Peer {
         }
         peer.forget_configured_peers().await;
         crate::topology::exchange::spawn(&peer);
+        peer.authenticator().start(&peer);
         Ok(peer)
     }
 

@@ -111,7 +111,7 @@ impl From<Denied> for Refusal {
     fn from(denied: Denied) -> Self {
         match denied {
             Denied::Expired | Denied::Early => Code::Expired.because(denied),
-            Denied::Unavailable => Code::Retry.because(denied),
+            Denied::Unavailable | Denied::UnknownKey => Code::Retry.because(denied),
             _ => Code::Unauthorized.because(denied),
         }
     }

@@ -44,8 +44,8 @@ pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
 
 /// Runs the daemon until it receives a shutdown signal.
 async fn serve(config: PeerConfig, options: PeerOptions, keys_file: Option<PathBuf>) -> anyhow::Result<()> {
-    let peer = Peer::start_with(config.clone(), options).await?;
-    let banner = banner(&config, &peer.status().await?.address);
+    let peer = Peer::start_with(config.clone(), options.clone()).await?;
+    let banner = banner(&config, &options, &peer.status().await?.address);
     // Standard output is often the same pipe or file as the log, and must not stop the daemon either.
     tokio::task::spawn_blocking(move || {
         if let Err(error) = banner.iter().try_for_each(|line| output::line(line)) {
@@ -74,7 +74,7 @@ async fn serve(config: PeerConfig, options: PeerOptions, keys_file: Option<PathB
 }
 
 /// The startup banner. Scripts parse its first line, so that line must not change.
-fn banner(config: &PeerConfig, url: &str) -> Vec<String> {
+fn banner(config: &PeerConfig, options: &PeerOptions, url: &str) -> Vec<String> {
     let version = env!("CARGO_PKG_VERSION");
     let mut lines = vec![format!("sync-daemon {version} is {:?}, ready at {url}", config.name)];
     lines.push(match &config.data_dir {
@@ -87,12 +87,9 @@ fn banner(config: &PeerConfig, url: &str) -> Vec<String> {
     }
     let first = config.interest.prefixes.first().filter(|prefix| !prefix.is_empty());
     let example = first.map_or("notes/a".to_owned(), |prefix| format!("{prefix}a"));
-    let (token, fragment, access) = match config.keys {
-        Some(_) => (
-            " --access-token TOKEN",
-            "#TOKEN",
-            "token required; create a TOKEN with `sync-daemon access-token`",
-        ),
+    let required = auth_args::describe(config.keys.is_some(), &options.auth);
+    let (token, fragment, access) = match &required {
+        Some(required) => (" --access-token TOKEN", "#TOKEN", required.as_str()),
         None => ("", "", "no authentication; anyone who can connect can read and write all documents"),
     };
     lines.extend([

@@ -145,7 +145,7 @@ pub(super) struct Settings {
     #[arg(long, value_name = "FILE", env = "SYNC_KEYS", help_heading = SECURITY)]
     pub(super) keys: Option<PathBuf>,
     /// Name of this service in access tokens. A token with an `aud` claim is accepted only if the claim
-    /// contains this name. Requires --keys
+    /// contains this name. Tokens of an identity provider must have the claim
     #[arg(long, value_name = "NAME", env = "SYNC_AUDIENCE", help_heading = SECURITY)]
     pub(super) audience: Option<String>,
     #[command(flatten, next_help_heading = SECURITY)]

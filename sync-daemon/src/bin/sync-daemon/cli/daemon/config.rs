@@ -87,7 +87,7 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
     options.yjs_keep_deleted =
         prefixes.collect::<Result<_, _>>().map_err(|error| values.invalid("yjs-keep-deleted", error))?;
     options.retention = retention(&settings.retention).map_err(|error| values.invalid("retention", error))?;
-    settings.auth.apply(&mut options)?;
+    settings.auth.apply(settings.audience.as_deref(), &mut options)?;
     settings.quotas.apply(&mut options)?;
     Ok(options)
 }
@@ -96,8 +96,8 @@ fn keys(settings: &Settings, values: &Values) -> anyhow::Result<Option<Keys>> {
     let audience = settings.audience.as_deref().filter(|audience| !audience.is_empty());
     let Some(path) = &settings.keys else {
         ensure!(
-            audience.is_none(),
-            "--audience needs --keys: access tokens are not checked without a key file"
+            audience.is_none() || settings.auth.has_provider(),
+            "--audience needs --keys or --jwks: without them, no `aud` claim is checked"
         );
         return Ok(None);
     };
