@@ -8,11 +8,11 @@ use thiserror::Error;
 use tokio::sync::{Mutex, oneshot};
 
 use super::Peer;
-use crate::auth::AccessToken;
 use crate::config::PeerConfig;
 use crate::error::StartError;
 use crate::net::dial::{Dialer, Target};
 use crate::net::peers::{self, Member, Peers, Source, saved};
+use crate::net::tls;
 use crate::platform;
 use crate::status::PeerStatus;
 
@@ -52,16 +52,15 @@ pub struct ReloadReport {
     pub needs_restart: Vec<String>,
 }
 
-/// What changes to a peer depend on. They take turns with its lock.
+/// The lock with which changes to a peer take turns, and the file that they keep up to date.
 #[derive(Debug)]
-pub(super) struct Changes(Mutex<Applied>);
+pub(super) struct Changes(Mutex<SavedPeers>);
 
 #[derive(Debug)]
-struct Applied {
+struct SavedPeers {
     data_dir: Option<PathBuf>,
     /// The addresses in the file of added peers.
-    saved: Vec<String>,
-    access_token: Option<AccessToken>,
+    addresses: Vec<String>,
 }
 
 impl Changes {
@@ -69,22 +68,18 @@ impl Changes {
     pub(super) fn load(config: &PeerConfig) -> Result<(Changes, Vec<Member>), StartError> {
         let configured = peers::configured(&config.peers)?;
         let added = config.data_dir.as_deref().map(saved::read).transpose()?.unwrap_or_default();
-        let applied = Applied {
-            data_dir: config.data_dir.clone(),
-            saved: added_addresses(&added),
-            access_token: config.credentials.access_token.clone(),
-        };
-        Ok((Changes(Mutex::new(applied)), peers::join(configured, added)))
+        let saved = SavedPeers { data_dir: config.data_dir.clone(), addresses: added_addresses(&added) };
+        Ok((Changes(Mutex::new(saved)), peers::join(configured, added)))
     }
 }
 
-impl Applied {
+impl SavedPeers {
     /// Brings the file of added peers up to date.
     async fn save(&mut self, members: &[Member]) -> io::Result<()> {
         let addresses = added_addresses(members);
-        let Some(dir) = self.data_dir.clone().filter(|_| addresses != self.saved) else { return Ok(()) };
+        let Some(dir) = self.data_dir.clone().filter(|_| addresses != self.addresses) else { return Ok(()) };
         let written = platform::offload(move || saved::write(&dir, &addresses).map(|()| addresses)).await;
-        self.saved = written.ok_or(io::ErrorKind::Interrupted)??;
+        self.addresses = written.ok_or(io::ErrorKind::Interrupted)??;
         Ok(())
     }
 }
@@ -129,6 +124,7 @@ impl Peer {
     /// See [`ReconfigureError`].
     pub async fn add_peer(&self, address: &str) -> Result<bool, ReconfigureError> {
         let member = Member::parse(address, Source::Added)?;
+        self.dialer().prepare(&member.target)?;
         let add = move |members: &mut Vec<Member>| {
             let is_new = members.iter().all(|other| other.target != member.target);
             if is_new && members.len() >= MAX_PEERS {
@@ -165,13 +161,13 @@ impl Peer {
     ) -> Result<bool, ReconfigureError> {
         let peer = self.clone();
         let task = tokio::spawn(async move {
-            let mut applied = peer.0.changes.0.lock().await;
+            let mut saved = peer.0.changes.0.lock().await;
             if peer.is_stopped() {
                 return Err(ReconfigureError::Stopped);
             }
             let mut members = peer.dialed().members();
             let has_changed = change(&mut members)?;
-            applied.save(&members).await.map_err(ReconfigureError::Save)?;
+            saved.save(&members).await.map_err(ReconfigureError::Save)?;
             peer.dial_only(members).await;
             Ok(has_changed)
         });
@@ -187,8 +183,8 @@ impl Peer {
 
     /// Forgets the added peers that the configuration has taken over, so that deleting them there removes them.
     pub(super) async fn forget_configured_peers(&self) {
-        let mut applied = self.0.changes.0.lock().await;
-        if let Err(error) = applied.save(&self.dialed().members()).await {
+        let mut saved = self.0.changes.0.lock().await;
+        if let Err(error) = saved.save(&self.dialed().members()).await {
             tracing::warn!(%error, "cannot save the list of added peers");
         }
     }
@@ -203,19 +199,29 @@ impl Peer {
     /// # Errors
     /// See [`ReconfigureError`].
     pub async fn reconfigure(&self, config: &PeerConfig) -> Result<(), ReconfigureError> {
-        let mut applied = self.0.changes.0.lock().await;
+        let turn = self.0.changes.0.lock().await;
         if self.is_stopped() {
             return Err(ReconfigureError::Stopped);
         }
         let added = self.dialed().members().into_iter().filter(|member| member.source == Source::Added);
         let members = peers::join(peers::configured(&config.peers)?, added);
-        if applied.access_token != config.credentials.access_token {
-            applied.access_token.clone_from(&config.credentials.access_token);
-            self.set_access_token(applied.access_token.clone());
+        // Everything that can fail comes first. Of that, only the last step changes anything.
+        let targets = Vec::from_iter(members.iter().map(|member| member.target.clone()));
+        let dialer = Dialer::new(&config.credentials, &targets)?;
+        if let Some(authority) = &config.credentials.authority {
+            tls::client_config(Some(authority))?;
+        }
+        if let Some(server) = self.server() {
+            server.reload_certificate()?;
+            server.set_origins_and_hosts(&config.origins, &config.hosts);
+        }
+        let has_new_token = dialer.authorization() != self.dialer().authorization();
+        self.dialer().replace(&dialer);
+        if has_new_token {
             self.dialed().renew_links();
         }
         self.dial_only(members).await;
-        drop(applied);
+        drop(turn);
         self.forget_configured_peers().await;
         Ok(())
     }

@@ -118,6 +118,13 @@ impl Peer {
         let left = || limit.saturating_sub(started.elapsed());
         self.end_readiness();
         self.supervisor().stopping();
+        // A request that waits for a write may take a minute, and must leave time for the other steps.
+        if let Some(server) = self.server()
+            && timeout(limit - limit / 4, server.drain()).await.is_err()
+            && !limit.is_zero()
+        {
+            tracing::warn!("some HTTP requests did not finish in time");
+        }
         let daemons = timeout(left(), self.with_each(|driver| driver.daemon_wires())).await;
         let daemons = daemons.ok().and_then(Result::ok).unwrap_or_default().concat();
         self.sockets().close_except(&daemons, (left() / 2).min(CLIENTS_CLOSE_WITHIN)).await;

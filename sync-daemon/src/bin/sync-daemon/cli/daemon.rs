@@ -1,4 +1,4 @@
-//! The `run` command: starts a daemon, prints the startup banner, and shuts down on a signal.
+//! The `run` command: starts a daemon, prints the startup banner, and reloads or shuts down on a signal.
 
 mod args;
 mod auth_args;
@@ -6,23 +6,29 @@ mod config;
 mod defaults;
 mod file;
 mod quota_args;
+mod reload;
 mod schema;
 mod show;
 mod sources;
-
-use std::path::PathBuf;
+mod systemd;
 
 use anyhow::Context;
 use sync_daemon::{Peer, PeerConfig, PeerOptions};
+use tokio::sync::mpsc;
 
-use super::log::Log;
-use super::{FAILED, INTERRUPTED, SUCCESS, USAGE, access};
-use crate::{output, signal};
+use super::log::{Log, LogLevel};
+use super::{FAILED, INTERRUPTED, SUCCESS, USAGE};
+use crate::output;
+use crate::signal::{Hangup, Shutdown};
 use config::Config;
+use reload::Reloader;
 pub(crate) use sources::RunArgs;
 use sources::UsageError;
+use systemd::State;
 
 pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
+    // This comes first, so that a SIGHUP during startup is handled after it.
+    let hangup = Hangup::listen().context("cannot handle SIGHUP")?;
     let config = match Config::load(&args) {
         Err(error) if error.is::<UsageError>() => {
             output::errln!("error: {error}");
@@ -35,42 +41,57 @@ pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
         return Ok(SUCCESS);
     }
     let log = Log::install(config.settings.log_format, &config.settings.log_level);
-    let (log, _level) = log.context("cannot start the logging thread")?;
+    let (log, level) = log.context("cannot start the logging thread")?;
     let _flush = log.flush_on_drop();
-    let result = serve(config.peer, config.options, config.settings.keys).await;
-    let result = result.inspect_err(|error| log.fatal(error));
+    for variable in config.values.empty_variables() {
+        tracing::info!("ignoring {variable}, which is empty");
+    }
+    let result = serve(args, config, level, hangup).await.inspect_err(|error| log.fatal(error));
     Ok(if result.is_ok() { SUCCESS } else { FAILED })
 }
 
 /// Runs the daemon until it receives a shutdown signal.
-async fn serve(config: PeerConfig, options: PeerOptions, keys_file: Option<PathBuf>) -> anyhow::Result<()> {
-    let peer = Peer::start_with(config.clone(), options.clone()).await?;
-    let banner = banner(&config, &options, &peer.status().await?.address);
+async fn serve(args: RunArgs, mut config: Config, level: LogLevel, hangup: Hangup) -> anyhow::Result<()> {
+    let mut shutdown = Shutdown::listen().context("cannot handle SIGTERM")?;
+    let (requests, reload_requests) = mpsc::channel(1);
+    config.options.reload_requests = Some(requests);
+    let peer = tokio::select! {
+        started = Peer::start_with(config.peer.clone(), config.options.clone()) => started?,
+        // Recovering a store can take long, and may be interrupted at any point.
+        () = shutdown.recv() => return Ok(()),
+    };
+    let banner = banner(&config.peer, &config.options, &peer.status().await?.address);
     // Standard output is often the same pipe or file as the log, and must not stop the daemon either.
     tokio::task::spawn_blocking(move || {
         if let Err(error) = banner.iter().try_for_each(|line| output::line(line)) {
             tracing::warn!("{:#}", anyhow::Error::from(error));
         }
     });
+    systemd::notify(State::Ready);
+    tokio::spawn(systemd::feed_watchdog(peer.clone()));
+
     // This runs in the main task, so that the daemon cannot outlive it and keep accepting revoked keys.
-    let reload_keys = async {
-        match keys_file.zip(config.keys) {
-            Some((path, keys)) => access::reload_on_change(path, keys).await,
-            None => std::future::pending().await,
-        }
-    };
+    let mut reloader = Reloader::new(args, config, peer.clone(), level);
     tokio::select! {
-        result = signal::shutdown() => result?,
-        never = reload_keys => match never {},
+        () = shutdown.recv() => {}
+        never = reloader.run(hangup, reload_requests) => match never {},
     }
-    tracing::info!("stopping");
-    tokio::spawn(async {
-        if signal::shutdown().await.is_ok() {
-            std::process::exit(INTERRUPTED.into());
-        }
+    tokio::spawn(async move {
+        shutdown.recv().await;
+        std::process::exit(INTERRUPTED.into());
     });
-    peer.shutdown().await;
-    Ok(())
+    tokio::select! {
+        () = stop(&peer, reloader.settings()) => Ok(()),
+        never = reloader.watch_keys() => match never {},
+    }
+}
+
+async fn stop(peer: &Peer, settings: &args::Settings) {
+    peer.end_readiness();
+    systemd::notify(State::Stopping);
+    tracing::info!("stopping");
+    tokio::time::sleep(settings.shutdown_delay).await;
+    peer.shutdown_gracefully(settings.shutdown_timeout).await;
 }
 
 /// The startup banner. Scripts parse its first line, so that line must not change.

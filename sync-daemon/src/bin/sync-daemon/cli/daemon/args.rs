@@ -74,6 +74,10 @@ pub(super) struct Settings {
     #[arg(long, value_name = "ADDRESS", env = "SYNC_LISTEN", value_parser = listen_address, help_heading = NETWORK)]
     #[arg(default_value = "127.0.0.1:7420")]
     pub(super) listen: SocketAddr,
+    /// Address at which others reach this daemon behind a proxy, such as wss://example.com/sync-daemon
+    /// [default: derived from --listen and --host]
+    #[arg(long, value_name = "URL", help_heading = NETWORK)]
+    pub(super) public_url: Option<String>,
     /// Accept HTTP API requests for this host name. IP addresses and localhost are always accepted. Can be
     /// repeated
     #[arg(long = "host", value_name = "NAME", env = "SYNC_HOSTS", value_delimiter = ',', help_heading = NETWORK)]

@@ -47,6 +47,12 @@ fn peer_config(settings: &Settings, values: &Values) -> anyhow::Result<PeerConfi
     for peer in &settings.peers {
         http::check_address(peer).map_err(|error| values.invalid("peers", error))?;
     }
+    for origin in &settings.origins {
+        http::check_origin(origin).map_err(|error| values.invalid("origins", error))?;
+    }
+    for host in &settings.hosts {
+        http::check_host(host).map_err(|error| values.invalid("hosts", error))?;
+    }
     let data_dir = if settings.in_memory {
         None
     } else {
@@ -87,6 +93,10 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
     options.yjs_keep_deleted =
         prefixes.collect::<Result<_, _>>().map_err(|error| values.invalid("yjs-keep-deleted", error))?;
     options.retention = retention(&settings.retention).map_err(|error| values.invalid("retention", error))?;
+    if let Some(url) = settings.public_url.as_ref().filter(|url| !url.is_empty()) {
+        http::check_address(url).map_err(|error| values.invalid("public-url", error))?;
+        options.public_url = Some(url.clone());
+    }
     settings.auth.apply(settings.audience.as_deref(), &mut options)?;
     settings.quotas.apply(&mut options)?;
     Ok(options)

@@ -215,6 +215,13 @@ impl Values {
         }
     }
 
+    /// Replaces a setting's values and their source.
+    pub(super) fn replace(&mut self, new: &Value) {
+        if let Some(value) = self.0.iter_mut().find(|value| value.setting.key() == new.setting.key()) {
+            value.clone_from(new);
+        }
+    }
+
     pub(super) fn config_file(&self) -> Option<&Path> {
         self.get("config")?.items.first().map(Path::new)
     }

@@ -1,0 +1,210 @@
+//! The flags, the environment and the configuration file.
+
+use std::collections::BTreeMap;
+
+use tempfile::TempDir;
+
+use super::{program, run};
+
+const KEY: &str = "0123456789abcdef0123456789abcdef";
+
+type Printed = Result<String, (i32, String)>;
+
+fn print(dir: &TempDir, flags: &[&str], variables: &[(&str, &str)], file: impl AsRef<[u8]>) -> Printed {
+    std::fs::write(dir.path().join("sync.toml"), file).unwrap();
+    let mut command = program(dir);
+    run(command
+        .args(["run", "--print-config", "--config=sync.toml"])
+        .args(flags)
+        .envs(variables.iter().copied()))
+}
+
+fn assert_lines(printed: &str, lines: &[&str]) {
+    for line in lines {
+        assert!(printed.lines().any(|printed| printed == *line), "{line} is not in:\n{printed}");
+    }
+}
+
+/// Each flag in the help of `run`, with its placeholder and its variable.
+fn flags_in_help(dir: &TempDir) -> Vec<(String, Option<String>, String)> {
+    let help = run(program(dir).args(["run", "--help"])).unwrap();
+    let entries = help.split("\nExamples:").next().unwrap().split("\n      --").skip(1);
+    let parse = |entry: &str| {
+        let words = Vec::from_iter(entry.split_whitespace());
+        let placeholder = words[1].strip_prefix('<').map(|name| name.trim_end_matches('>').to_owned());
+        let variable = words.iter().skip_while(|word| **word != "[env:").nth(1);
+        let variable = variable.unwrap_or_else(|| panic!("--{} has no variable", words[0]));
+        (words[0].to_owned(), placeholder, variable.trim_end_matches(']').to_owned())
+    };
+    entries
+        .filter(|entry| !entry.starts_with("print-config") && !entry.starts_with("config "))
+        .map(parse)
+        .collect()
+}
+
+#[test]
+fn every_flag_works_in_the_file_and_the_environment() {
+    let dir = TempDir::new().unwrap();
+    std::fs::write(dir.path().join("secret"), KEY).unwrap();
+    let flags = flags_in_help(&dir);
+    assert!(flags.len() >= 28, "{flags:?}");
+    let manual = include_str!("../../../../docs/configuration.md");
+    // Each flag gets the first of these values that it accepts, with the first of these companions that works.
+    let values =
+        ["7", "7s", "secret", "127.0.0.1:7", "https://127.0.0.1:7", "json", "debug", "yjs/=7d", "a bytes=7"];
+    let companions: [&[&str]; 5] = [
+        &[],
+        &["--keys=secret"],
+        &["--tls-key=key"],
+        &["--tls-cert=chain"],
+        &["--jwks=https://127.0.0.1:7", "--issuer=issuer", "--audience=audience"],
+    ];
+    let mut printed_alone = BTreeMap::new();
+    for (flag, placeholder, variable) in flags {
+        assert!(manual.contains(&format!("`--{flag}")), "the manual lacks --{flag}");
+        assert!(manual.contains(&format!("`{variable}`")), "the manual lacks {variable}");
+        let values = if placeholder.is_some() { &values[..] } else { &["true"] };
+        let attempt = |(others, value): (&[&'static str], &'static str)| {
+            let others = Vec::from_iter(
+                others.iter().copied().filter(|other| !other.starts_with(&format!("--{flag}="))),
+            );
+            let given = if placeholder.is_some() { format!("--{flag}={value}") } else { format!("--{flag}") };
+            let printed = print(&dir, &[&others[..], &[&given]].concat(), &[], "").ok()?;
+            Some((others, value, printed))
+        };
+        let mut attempts =
+            companions.iter().flat_map(|others| values.iter().map(move |value| (*others, *value)));
+        let (others, value, by_flag) =
+            attempts.find_map(attempt).unwrap_or_else(|| panic!("this test needs a value for --{flag}"));
+        let without = printed_alone.entry(others.clone()).or_insert_with(|| print(&dir, &others, &[], ""));
+        assert_ne!(without.as_ref(), Ok(&by_flag), "--{flag} is not printed");
+        assert_eq!(print(&dir, &others, &[(&variable, value)], "").as_ref(), Ok(&by_flag), "{variable}");
+        assert_eq!(print(&dir, &others, &[], format!("{flag} = '{value}'")).as_ref(), Ok(&by_flag), "{flag}");
+        if !by_flag.contains("secrets are not printed") {
+            assert_eq!(print(&dir, &[], &[], &by_flag).as_ref(), Ok(&by_flag), "the output for --{flag}");
+        }
+    }
+}
+
+#[test]
+fn a_flag_overrides_the_environment_which_overrides_the_file() {
+    let dir = TempDir::new().unwrap();
+    let file =
+        "name = 'file'\ncache-mb = 1\nmax-drift-s = 1\ninsecure = true\nhosts = ['file']\ntls-key = 'key'";
+    let variables =
+        [("SYNC_NAME", "env"), ("SYNC_CACHE_MB", "2"), ("SYNC_INSECURE", "No"), ("SYNC_HOSTS", "env")];
+    let printed = print(&dir, &["--name", "007", "--tls-cert", "chain"], &variables, file).unwrap();
+    assert_lines(&printed, &["name = \"007\"", "cache-mb = 2", "max-drift-s = 1", "insecure = false"]);
+    assert_lines(
+        &printed,
+        &["hosts = [\"env\"]", "tls-cert = \"chain\"", "tls-key = \"key\"", "max-per-address = 1000"],
+    );
+}
+
+#[test]
+fn values_are_taken_as_people_type_them() {
+    let dir = TempDir::new().unwrap();
+    let plain = print(&dir, &[], &[], "").unwrap();
+    let variables = Vec::from_iter(flags_in_help(&dir).into_iter().map(|(.., variable)| variable));
+    let empty = Vec::from_iter(variables.iter().map(|variable| (variable.as_str(), "")));
+    assert_eq!(print(&dir, &[], &empty, "").unwrap(), plain);
+
+    let peers = " ws://127.0.0.1:1, ws://127.0.0.1:2,,ws://127.0.0.1:1,\r";
+    let expected = [r#"peers = ["ws://127.0.0.1:1", "ws://127.0.0.1:2"]"#];
+    assert_lines(&print(&dir, &["--peer", peers], &[], "").unwrap(), &expected);
+    assert_lines(&print(&dir, &[], &[("SYNC_PEERS", peers)], "").unwrap(), &expected);
+    assert_lines(&print(&dir, &[], &[], format!("peers = {peers:?}")).unwrap(), &expected);
+
+    for (variable, value, line) in [
+        ("SYNC_LISTEN", "LocalHost:7", "listen = \"127.0.0.1:7\""),
+        ("SYNC_LISTEN", ":7", "listen = \"0.0.0.0:7\""),
+        ("SYNC_CACHE_MB", " 7\r", "cache-mb = 7"),
+        ("SYNC_LOG_FORMAT", "JSON", "log-format = \"json\""),
+        ("SYNC_LOG_LEVEL", "debug", "log-level = \"debug\""),
+        ("SYNC_ONLY", "a/, b/,", "only = [\"a/\", \"b/\"]"),
+        ("SYNC_IN_MEMORY", "1", "in-memory = true"),
+        ("SYNC_IN_MEMORY", "Yes", "in-memory = true"),
+        ("SYNC_IN_MEMORY", "ON", "in-memory = true"),
+        ("SYNC_IN_MEMORY", "off", "in-memory = false"),
+    ] {
+        assert_lines(&print(&dir, &[], &[(variable, value)], "").unwrap(), &[line]);
+    }
+    let in_home = format!("data-dir = {:?}", dir.path().join("data"));
+    assert_lines(&print(&dir, &[], &[], "Data_Dir = '~/data'").unwrap(), &[&in_home]);
+    run(program(&dir).args(["access-token", "--keys=~/keys", "--daemon"]).env("SYNC_AUDIENCE", "")).unwrap();
+    assert!(dir.path().join("keys").exists());
+
+    // All interfaces are refused unless the daemon is protected.
+    let (_, error) = run(program(&dir).args(["run", "--in-memory", "--listen", ":0"])).unwrap_err();
+    assert!(error.contains("--insecure"), "{error}");
+}
+
+#[test]
+fn files_are_taken_as_editors_save_them() {
+    let dir = TempDir::new().unwrap();
+    let file = "name = 'küche'\npeers = [\n  'ws://127.0.0.1:1',\n]\naccess-token-file = 'token'\n";
+    let encodings: [fn(&str) -> Vec<u8>; 5] = [
+        |text| text.into(),
+        |text| text.replace('\n', "\r").into(),
+        |text| format!("\u{feff}{}", text.replace('\n', "\r\n")).into(),
+        |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_be_bytes).collect(),
+    ];
+    for encode in encodings {
+        std::fs::write(dir.path().join("token"), encode("a.b.c\n")).unwrap();
+        let printed = print(&dir, &[], &[], encode(file)).unwrap();
+        assert_lines(&printed, &["name = \"küche\"", "peers = [\"ws://127.0.0.1:1\"]"]);
+    }
+}
+
+#[test]
+fn errors_name_the_file_the_line_and_the_key() {
+    let dir = TempDir::new().unwrap();
+    for (line, cause) in [
+        ("lisen = ':1'", "unknown key `lisen`; did you mean `listen`?"),
+        ("max-per-adress = 1", "did you mean `max-per-address`?"),
+        ("cache-mb = 'much'", "`cache-mb`: expected a whole number"),
+        ("cache-mb = -1", "`cache-mb`: expected a whole number"),
+        ("data-dir = ['a']", "`data-dir`: expected one string or number"),
+        ("data-dir = ''", "`data-dir`: the value is empty"),
+        ("data-dir = data", "invalid TOML for `data-dir`"),
+        ("keys = 'missing'", "`keys`: cannot read the key file missing"),
+        ("only = ['']", "`only`: expected the beginning of a document's name"),
+        ("insecure = 'maybe'", "`insecure`: expected true or false"),
+        ("log-level = 'verbose'", "`log-level`: expected error, warn, info"),
+        ("log-format = 'xml'", "`log-format`: expected text or json"),
+        ("peers = ['ftp://a:1']", "`peers`"),
+        ("origins = ['not an origin']", "`origins`"),
+        ("quota = ['a/* files=1']", "`quota`"),
+        ("NAME = 'again'", "`name` is already set in line 1"),
+        ("[tls]", "`tls` is a table"),
+    ] {
+        let (code, error) = print(&dir, &[], &[], format!("name = 'a'\r\n\r\n{line}\r\n")).unwrap_err();
+        assert!(
+            code == 1 && error.contains("sync.toml, line 3: ") && error.contains(cause),
+            "{line}: {error}"
+        );
+    }
+    let (code, error) = print(&dir, &[], &[("SYNC_CLUSTER_SIZE", "0")], "").unwrap_err();
+    assert!(code == 2 && error.contains("SYNC_CLUSTER_SIZE"), "{error}");
+}
+
+#[test]
+fn secrets_are_neither_printed_nor_quoted_in_errors() {
+    let dir = TempDir::new().unwrap();
+    for (line, is_valid) in [
+        ("access-token = 'hunter2'", true),
+        ("fleet-secret = 'hunter2'", true),
+        ("peers = ['ws://127.0.0.1:1/sync?access_token=hunter2']", true),
+        ("access-token = hunter2", false),
+        ("access-token = 'Bearer hunter2'", false),
+        ("acess-token = 'hunter2'", false),
+        ("peers = ['ftp://ada:hunter2@127.0.0.1:1/sync?access_token=hunter2']", false),
+    ] {
+        let printed = print(&dir, &[], &[], line);
+        assert!(
+            printed.is_ok() == is_valid && !format!("{printed:?}").contains("hunter2"),
+            "{line}: {printed:?}"
+        );
+    }
+}
