@@ -1,6 +1,6 @@
 //! The flags of `run` for quotas.
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{anyhow, bail};
 use clap::Args;
 use crdt::sync::DocId;
 use sync_daemon::{PeerOptions, Quota, QuotaScope};
@@ -12,25 +12,18 @@ pub(super) struct QuotaArgs {
     /// Limit the documents under a prefix, such as 'notes/* documents=1000 bytes=1GiB connections=50
     /// edits=100'. Edits are per second. 'teams/*/*' limits each folder in teams/ by itself. Can be repeated
     #[arg(long, value_name = "PREFIX LIMITS", env = "SYNC_QUOTA", value_delimiter = ';')]
-    quota: Vec<String>,
+    #[arg(value_parser = |text: &str| parse(text, prefix))]
+    quota: Vec<Quota>,
     /// Limit a user, such as 'ada bytes=10GiB', or each user, such as '* documents=100 connections=10'. Users
     /// are the `sub` claims of tokens. Can be repeated
     #[arg(long, value_name = "SUBJECT LIMITS", env = "SYNC_SUBJECT_QUOTA", value_delimiter = ';')]
-    subject_quota: Vec<String>,
+    #[arg(value_parser = |text: &str| parse(text, subject))]
+    subject_quota: Vec<Quota>,
 }
 
 impl QuotaArgs {
     pub(super) fn apply(&self, options: &mut PeerOptions) -> anyhow::Result<()> {
-        type Scope = fn(&str) -> anyhow::Result<QuotaScope>;
-        let flags: [(_, _, Scope); 2] =
-            [("quota", &self.quota, prefix), ("subject-quota", &self.subject_quota, subject)];
-        for (flag, texts, scope) in flags {
-            for text in texts.iter().map(|text| text.trim()).filter(|text| !text.is_empty()) {
-                options
-                    .quotas
-                    .push(parse(text, scope).with_context(|| format!("invalid --{flag} {text:?}"))?);
-            }
-        }
+        options.quotas.extend(self.quota.iter().chain(&self.subject_quota).cloned());
         Ok(())
     }
 }
