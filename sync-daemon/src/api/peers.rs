@@ -32,8 +32,9 @@ static BODIES: Budget = Budget::new(8 * MAX_BODY);
 
 #[derive(Serialize)]
 struct Listed {
-    #[serde(flatten)]
-    status: PeerStatus,
+    url: String,
+    connected: bool,
+    error: Option<String>,
     source: Source,
 }
 
@@ -92,12 +93,17 @@ async fn reload(request: Request) -> Response {
 }
 
 fn listed(peer: &Peer) -> impl Iterator<Item = Listed> + use<> {
-    peer.dialed().statuses().into_iter().map(|(status, source)| Listed { status, source })
+    peer.dialed().statuses().into_iter().map(|(PeerStatus { url, connected, error, .. }, source)| Listed {
+        url,
+        connected,
+        error,
+        source,
+    })
 }
 
 fn find(peer: &Peer, address: &str) -> Option<Listed> {
     let url = Target::parse(address.trim()).ok()?.status().url;
-    listed(peer).find(|listed| listed.status.url == url)
+    listed(peer).find(|listed| listed.url == url)
 }
 
 fn json_response(status: StatusCode, body: &serde_json::Value) -> Response {

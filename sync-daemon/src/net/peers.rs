@@ -38,7 +38,8 @@ pub(crate) struct Member {
 
 impl Member {
     pub(crate) fn parse(address: &str, source: Source) -> Result<Member, StartError> {
-        let address = address.trim();
+        // A fragment means nothing, and only there could a line break hide that would damage the saved list.
+        let address = address.split_once('#').map_or(address, |(address, _)| address).trim();
         Ok(Member { address: address.to_owned(), target: Target::parse(address)?, source })
     }
 }

@@ -98,7 +98,8 @@ impl Peer {
         &self.0.dialer
     }
 
-    /// The peers that this one dials, with the state of each connection.
+    /// The peers that this one dials, with the state of each connection. This does not wait for the lanes, so it
+    /// leaves out the name, id and lag of each peer, which [`status`](Self::status) has.
     pub fn peers(&self) -> Vec<PeerStatus> {
         self.dialed().statuses().into_iter().map(|(status, _)| status).collect()
     }

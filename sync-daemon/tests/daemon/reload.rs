@@ -108,10 +108,12 @@ impl Daemon {
         until("the change of links", async || self.links().await == count).await;
     }
 
+    #[cfg(unix)]
     fn log(&self) -> String {
         std::fs::read_to_string(self.dir.path().join("log")).unwrap()
     }
 
+    #[cfg(unix)]
     async fn until_logged(&self, text: &str, times: usize) {
         until(text, async || self.log().matches(text).count() >= times).await;
     }

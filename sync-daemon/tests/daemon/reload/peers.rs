@@ -15,7 +15,9 @@ fn listed(daemon: &Daemon) -> Value {
 async fn an_added_peer_stays_until_it_is_removed() {
     let (mut a, b) = tokio::join!(Daemon::start(""), Daemon::start(""));
     let shown = format!("{}/sync", b.url());
-    assert!(a.command(&["peers", "add", &b.url()]).unwrap().starts_with("added"));
+    assert!(
+        a.command(&["peers", "add", &format!("{}#one\ntwo three", b.url())]).unwrap().starts_with("added")
+    );
     assert!(a.command(&["peers", "add", &b.address.to_string()]).unwrap().contains("dialed already"));
     a.command(&["put", "notes/a", "x=1", "--disks", "2"]).unwrap();
     assert!(a.command(&["peers", "list"]).unwrap().contains("connected"));

@@ -55,8 +55,39 @@ async fn sighup_applies_changes_and_keeps_other_links_up() {
         "{report}"
     );
     b.until_links(0).await;
-    a.until_logged("DEBUG", 1).await;
     assert!(!accepts(&a, PAGE).await && !c.log().contains("disconnected"));
+    drop(c);
+    a.until_logged("DEBUG", 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn certificates_and_authorities_are_read_again() {
+    let (mut server, mut a) = (Daemon::new(), Daemon::new());
+    let certify = |server: &Daemon| {
+        let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+        server.write("cert.pem", made.cert.pem());
+        server.write("key.pem", made.signing_key.serialize_pem());
+        made.cert.pem()
+    };
+    a.write("ca.pem", certify(&server));
+    server.configure("tls-cert = 'cert.pem'\ntls-key = 'key.pem'");
+    server.spawn(&[]);
+    let peers = format!("peers = ['wss://{}']", server.address);
+    a.configure(&format!("{peers}\nca = 'ca.pem'\naccess-token = 'hunter2'\nlog-level = 'trace'"));
+    a.restart().await;
+    a.until_links(1).await;
+
+    let renewed = certify(&server);
+    server.signal("HUP");
+    server.until_logged(RELOADED, 1).await;
+    a.command(&["peers", "remove", &format!("wss://{}", server.address)]).unwrap();
+    a.until_links(0).await;
+    a.command(&["reload"]).unwrap();
+    until("the refusal", async || a.get("/v1/peers").await.1.contains("certificate")).await;
+    a.write("ca.pem", renewed);
+    a.command(&["reload"]).unwrap();
+    a.until_links(1).await;
+    assert!(!a.log().contains("hunter2"), "{}", a.log());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -138,7 +169,9 @@ async fn keys_are_rotated_in_a_cluster_of_three_without_cutting_it() {
     b.until_logged("disconnected", 2).await;
     for daemon in &mut cluster {
         daemon.token.clone_from(&new_token);
-        daemon.write("keys", &new);
+        daemon.write("new-keys", &new);
+        let config = std::fs::read_to_string(daemon.dir.path().join("sync.toml")).unwrap();
+        daemon.write("sync.toml", config.replace("'keys'", "'new-keys'"));
         daemon.command(&["reload"]).unwrap();
     }
     cluster[0].command(&["put", "notes/a", "x=done", "--disks", "3"]).unwrap();

@@ -13,6 +13,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::layer::SubscriberExt;
@@ -55,6 +56,11 @@ pub(super) fn filter(text: &str) -> Result<String, String> {
     if is_valid { Ok(filter) } else { Err(EXPECTED.to_owned()) }
 }
 
+/// At the trace level, the WebSocket library prints whole requests and messages, with their access tokens.
+fn is_free_of_secrets(event: &tracing::Metadata<'_>) -> bool {
+    *event.level() != tracing::Level::TRACE || !event.target().contains("tungstenite")
+}
+
 /// Changes the level of the installed log.
 #[derive(Debug)]
 pub(super) struct LogLevel(reload::Handle<EnvFilter, Registry>);
@@ -95,7 +101,7 @@ impl Log {
         let log = Log::start(format, io::stderr())?;
         let (filter, level) = reload::Layer::new(EnvFilter::new(filter));
         let writer = log.clone();
-        let subscriber = tracing_subscriber::registry().with(filter);
+        let subscriber = tracing_subscriber::registry().with(filter).with(filter_fn(is_free_of_secrets));
         let lines = tracing_subscriber::fmt::layer()
             .with_writer(move || writer.clone())
             .with_ansi(output::stderr_supports_ansi());
