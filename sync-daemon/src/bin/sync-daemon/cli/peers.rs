@@ -143,7 +143,10 @@ async fn reload(options: &Options) -> anyhow::Result<()> {
         outln!("{change}, which needs a restart")?;
     }
     let is_unchanged = report.applied.is_empty() && report.needs_restart.is_empty();
-    Ok(outln!("reloaded the configuration{}", if is_unchanged { "; no setting has changed" } else { "" })?)
+    Ok(outln!(
+        "reloaded the configuration{}",
+        if is_unchanged { " and the files that it names; no setting has changed" } else { "" }
+    )?)
 }
 
 impl Options {
