@@ -37,7 +37,21 @@ const LIMITS: &[&str] = &[
     "request_size",
     "response_memory",
 ];
-const CAUSES: &[&str] = &["host", "origin", "permission", "token"];
+const CAUSES: &[&str] = &[
+    "audience",
+    "auth_unavailable",
+    "backend",
+    "bad_claims",
+    "bad_signature",
+    "expired",
+    "host",
+    "issuer",
+    "no_token",
+    "not_yet_valid",
+    "origin",
+    "permission",
+    "revoked",
+];
 const IDENTITY_SOURCES: &[&str] = &["auth_url", "jwks"];
 
 /// The peer's instruments. Clones share them.
@@ -98,7 +112,7 @@ impl Metrics {
         self.0.limits.add(limit, 1);
     }
 
-    /// Counts a client that was refused, for a cause such as `token` or `origin`.
+    /// Counts a client that was refused, for a cause such as `expired` or `origin`.
     pub(crate) fn refused(&self, cause: &'static str) {
         self.0.refusals.add(cause, 1);
     }

@@ -137,6 +137,11 @@ impl Scrape {
                 "Free space on the file system of the data directory",
                 usage.and_then(|usage| usage.free_bytes),
             ),
+            (
+                "certificate_expiry_timestamp_seconds",
+                "When the daemon's TLS certificate expires",
+                peer.server().and_then(|server| server.certificate_expiry()),
+            ),
         ] {
             if let Some(value) = value {
                 self.gauge(name, help, value);

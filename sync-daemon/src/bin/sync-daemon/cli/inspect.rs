@@ -183,7 +183,7 @@ pub(crate) async fn delete(args: DeleteArgs) -> anyhow::Result<u8> {
     let path = format!("/v1/doc/{}", http::encode_percent(&args.doc));
     let (status, body) = args.client.request(Method::DELETE, &path, args.client.timeout()).await?;
     if !status.is_success() {
-        bail!("{}: {}", escape(&args.doc), escape(body.trim()));
+        bail!("{}: {}{}", escape(&args.doc), escape(body.trim()), args.client.token_hint(status));
     }
     let deleted = format!("deleted {}, {} at {}", args.doc, body.trim(), args.client.host());
     output::line(&deleted).context(escape(&deleted))?;
@@ -204,7 +204,7 @@ pub(crate) async fn get(args: GetArgs) -> anyhow::Result<u8> {
         return Ok(WRITE_NOT_RECEIVED);
     }
     if !status.is_success() {
-        bail!("{}: {}", escape(&args.doc), escape(body.trim()));
+        bail!("{}: {}{}", escape(&args.doc), escape(body.trim()), args.client.token_hint(status));
     }
     let value = super::json::parse_document(&body)?;
     let part = args.part.as_deref().unwrap_or_default();
