@@ -27,6 +27,7 @@ const BUCKETS: [f64; 16] =
 // These label values are exported as 0 from the start, because Prometheus does not see the first increase of a new series.
 const LIMITS: &[&str] = &[
     "admission",
+    "auth_calls",
     "connections",
     "connections_per_address",
     "quota_bytes",
@@ -36,6 +37,7 @@ const LIMITS: &[&str] = &[
     "request_memory",
     "request_size",
     "response_memory",
+    "revocations",
 ];
 const CAUSES: &[&str] = &[
     "audience",

@@ -18,8 +18,8 @@ use crate::status::{Reached, Status};
 /// The other daemons that a lane replicates to.
 #[derive(Default)]
 pub(super) struct Followers {
-    /// By the number of their store, which outlasts a restart. One that is down stays only if it was dialed.
-    by_store: BTreeMap<u64, Follower>,
+    /// By the number of their store and their name, which outlast a restart. One that is down stays only if it was dialed.
+    daemons: BTreeMap<(u64, String), Follower>,
     /// All edits since the start, none of which a peer that was never reached has confirmed.
     all_edits: Batch,
     /// The events that gateways have written, which the node takes for local edits.
@@ -29,7 +29,6 @@ pub(super) struct Followers {
 
 struct Follower {
     id: ReplicaId,
-    name: String,
     /// The configured peers that led to it.
     urls: BTreeSet<String>,
     interest: Interest,
@@ -46,7 +45,6 @@ impl Follower {
     fn new(peer: &PeerInfo, missed: Batch) -> Self {
         Follower {
             id: peer.id,
-            name: peer.name.clone(),
             urls: BTreeSet::new(),
             interest: Interest::everything(),
             links: BTreeMap::new(),
@@ -108,19 +106,19 @@ impl Followers {
 
     fn add_link(&mut self, now: Millis, link: LinkId, peer: &PeerInfo, wire: &Arc<Wire>) -> &mut Follower {
         let mut missed = Batch::default();
-        let store = platform::store_of(peer.id);
+        let key = (platform::store_of(peer.id), peer.name.clone());
         if let Some(url) = wire.meter().url() {
-            // A daemon with another store may have taken over the address.
+            // Another daemon may have taken over the address.
             missed = self.all_edits;
-            for (_, former) in self.by_store.iter_mut().filter(|(known, _)| **known != store) {
+            for (_, former) in self.daemons.iter_mut().filter(|(known, _)| **known != key) {
                 if former.urls.remove(url) {
                     missed = former.backlog.unconfirmed();
                 }
             }
             self.forget_unconfigured();
         }
-        let follower = self.by_store.entry(store).or_insert_with(|| Follower::new(peer, missed));
-        (follower.id, follower.name) = (peer.id, peer.name.clone());
+        let follower = self.daemons.entry(key).or_insert_with(|| Follower::new(peer, missed));
+        follower.id = peer.id;
         follower.urls.extend(wire.meter().url().map(ToOwned::to_owned));
         follower.links.insert(link, Arc::clone(wire));
         follower.restart(now);
@@ -136,16 +134,16 @@ impl Followers {
     }
 
     fn forget_unconfigured(&mut self) {
-        self.by_store.retain(|_, follower| !follower.links.is_empty() || !follower.urls.is_empty());
+        self.daemons.retain(|_, follower| !follower.links.is_empty() || !follower.urls.is_empty());
     }
 
     fn of_link(&mut self, link: LinkId) -> Option<&mut Follower> {
-        self.by_store.values_mut().find(|follower| follower.links.contains_key(&link))
+        self.daemons.values_mut().find(|follower| follower.links.contains_key(&link))
     }
 
     fn add_edit(&mut self, now: Millis, doc: &DocId, events: u64, last: Option<&Span>, from: Option<LinkId>) {
         self.all_edits.add(now, events);
-        for follower in self.by_store.values_mut() {
+        for follower in self.daemons.values_mut() {
             let is_source = from.is_some_and(|link| follower.links.contains_key(&link));
             if !is_source && follower.interest.includes(doc) {
                 follower.add(now, doc, events, last);
@@ -196,11 +194,11 @@ impl Driver {
     /// Sends the probes that are due. Call it after the links have transmitted.
     pub(super) fn send_probes(&mut self) {
         self.followers.deadline = None;
-        if self.followers.by_store.is_empty() {
+        if self.followers.daemons.is_empty() {
             return;
         }
         let now = self.now();
-        for follower in self.followers.by_store.values_mut().filter(|follower| !follower.links.is_empty()) {
+        for follower in self.followers.daemons.values_mut().filter(|follower| !follower.links.is_empty()) {
             follower.probe(now, &self.node, &self.metrics);
             if follower.backlog.needs_probe() {
                 self.followers.deadline = Some(now + PROBE_EVERY);
@@ -211,13 +209,13 @@ impl Driver {
     /// Adds what only the driver knows to the status of its lane.
     pub(super) fn report_lag(&mut self, status: &mut Status) {
         let now = self.now();
-        self.followers.by_store.values_mut().for_each(Follower::collect_answers);
+        self.followers.daemons.values_mut().for_each(Follower::collect_answers);
         for link in &mut status.links {
             let Some(connection) = self.connections.get(&LinkId(link.link)) else { continue };
             (link.dialed, link.url) =
                 (connection.dialed, connection.wire.meter().url().map(ToOwned::to_owned));
         }
-        for follower in self.followers.by_store.values() {
+        for ((_, name), follower) in &self.followers.daemons {
             // The links are sorted by their id.
             let find = |link: &LinkId| status.links.binary_search_by_key(&link.0, |known| known.link).ok();
             let places: Vec<usize> = follower.links.keys().filter_map(find).collect();
@@ -229,9 +227,7 @@ impl Driver {
                 }
             }
             for url in &follower.urls {
-                status
-                    .reached
-                    .insert(url.clone(), Reached { id: follower.id, name: follower.name.clone(), lag });
+                status.reached.insert(url.clone(), Reached { id: follower.id, name: name.clone(), lag });
             }
         }
         status.unreached = self.followers.all_edits.lag(now);
