@@ -90,17 +90,17 @@ tests:
   - name: DiskFilling, where a large disk loses 1 GiB a minute
     interval: 1m
     input_series:
-      - { series: 'sync_daemon_store_free_bytes{instance="a"}', values: 107374182400-1073741824x20 }
-      - { series: 'sync_daemon_store_free_bytes{instance="b"}', values: 107374182400-1024x20 }
+      - { series: 'sync_daemon_store_free_bytes{instance="a"}', values: 107374182400-1073741824x80 }
+      - { series: 'sync_daemon_store_free_bytes{instance="b"}', values: 107374182400-1024x80 }
     alert_rule_test:
-      - { alertname: SyncDaemonDiskFilling, eval_time: 14m }
+      - { alertname: SyncDaemonDiskFilling, eval_time: 74m }
       - alertname: SyncDaemonDiskFilling
-        eval_time: 20m
+        eval_time: 80m
         exp_alerts:
           - exp_labels: { severity: warning, instance: a }
             exp_annotations:
               summary: The disk of a is filling up
-              description: 80GiB are free.
+              description: 20GiB are free.
 
   - name: SlowCommits
     interval: 1m

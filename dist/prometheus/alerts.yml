@@ -40,11 +40,16 @@ groups:
           summary: "{{ $labels.instance }} has damaged documents"
           description: No peer has repaired them. `sync-daemon status` lists them.
 
-      # Less than 1 GiB is free, or the disk will be full within a day at the rate of the last six hours.
+      # Less than 1 GiB is free, or the disk will be full within a day at the rate of the last six hours. The
+      # prediction waits for an hour of data.
       - alert: SyncDaemonDiskFilling
         expr: >
           sync_daemon_store_free_bytes < 2 ^ 30
-          or (sync_daemon_store_free_bytes and predict_linear(sync_daemon_store_free_bytes[6h], 86400) < 0)
+          or (
+            sync_daemon_store_free_bytes
+            and predict_linear(sync_daemon_store_free_bytes[6h], 86400) < 0
+            and sync_daemon_store_free_bytes offset 1h
+          )
         for: 15m
         labels: { severity: warning }
         annotations:
