@@ -8,6 +8,7 @@ use hyper::body::Incoming;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
+use super::Path;
 pub use super::policy::{check_host, check_origin};
 use crate::error::StartError;
 use crate::net::dial::{Credentials, Dialer, Target};
@@ -180,6 +181,18 @@ async fn read(answer: Answer) -> anyhow::Result<(StatusCode, String)> {
 
 async fn limit<T>(within: Duration, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     tokio::time::timeout(within, work).await.map_err(|_| anyhow::anyhow!("no answer within {within:?}"))?
+}
+
+/// The method and path of every route, such as `GET /v1/doc/*`.
+pub fn routes() -> Vec<String> {
+    let describe = |route: &super::Route| {
+        let method = format!("{:?}", route.method).to_uppercase();
+        match route.path {
+            Path::Exact(path) | Path::Endpoint(path) => format!("{method} {path}"),
+            Path::Prefix(prefix) => format!("{method} {prefix}*"),
+        }
+    };
+    super::routes().map(describe).collect()
 }
 
 /// Checks that an address has a form that peers and [`ask`] accept.

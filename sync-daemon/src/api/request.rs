@@ -194,14 +194,15 @@ impl Request {
         if self.peer.is_stopped() {
             return response::stopping();
         }
-        let (clients, address) = (self.peer.metrics().clients().clone(), self.address());
+        let (metrics, address) = (self.peer.metrics().clone(), self.address());
         let protocol = Protocol::of_path(self.http.uri().path());
         let sockets = self.peer.sockets().clone();
         let (upgraded, slot) = (hyper::upgrade::on(self.http), self.slot);
         tokio::spawn(async move {
             if let Some(socket) = upgraded.await.ok().and_then(|upgraded| Socket::new(upgraded, granted)) {
-                let _registered = clients.register(protocol, address, socket.wire());
                 let _open = sockets.register(socket.wire());
+                let _registered = metrics.clients().register(protocol, address, socket.wire());
+                socket.wire().metrics.get_or_init(|| metrics);
                 serve(socket).await;
             }
             drop(slot); // the connection counts towards the limits until here

@@ -2,6 +2,7 @@
 
 use crdt::sync::{Access, BadDocId, DocId, Kind};
 
+use crate::api::Caller;
 use crate::net::conn::{Code, Refusal};
 use crate::peer::Peer;
 
@@ -9,7 +10,12 @@ use crate::peer::Peer;
 pub(super) const PREFIX: &str = "yjs/";
 
 /// The document of a room, if a client with this access may open it here.
-pub(super) async fn room(peer: &Peer, access: &Access, room: &str) -> Result<DocId, Refusal> {
+pub(super) async fn room(
+    peer: &Peer,
+    caller: &Caller,
+    access: &Access,
+    room: &str,
+) -> Result<DocId, Refusal> {
     let doc: DocId = format!("{PREFIX}{room}").parse().map_err(|error| match error {
         BadDocId::TooLong { .. } => {
             let (bytes, most) = (room.len(), DocId::MAX_BYTES - PREFIX.len());
@@ -20,11 +26,13 @@ pub(super) async fn room(peer: &Peer, access: &Access, room: &str) -> Result<Doc
     if !access.reads(&doc) {
         // The name comes last, because a close frame has room for only 123 bytes.
         let lacks_prefix = room.parse().is_ok_and(|bare| access.reads(&bare));
-        return Err(Code::Forbidden.because(if lacks_prefix {
+        let reason = if lacks_prefix {
             format!("the access token names this room without the prefix {PREFIX}; it must allow {doc}")
         } else {
             format!("the access token does not allow {doc}")
-        }));
+        };
+        caller.refused_permission(&reason);
+        return Err(Code::Forbidden.because(reason));
     }
     if !peer.config().carries(&doc) {
         return Err(Code::NotCarried.because(format_args!("this daemon does not carry {doc}")));

@@ -74,6 +74,7 @@ impl Target {
         self.port
     }
 
+    #[cfg(any(feature = "cli", test))]
     pub(crate) fn path(&self) -> &str {
         &self.path
     }
@@ -85,8 +86,7 @@ impl Target {
 
     /// `host:port`.
     pub(super) fn host_header(&self) -> String {
-        let Target { name, port, .. } = self;
-        if name.contains(':') { format!("[{name}]:{port}") } else { format!("{name}:{port}") }
+        join_port(&self.name, self.port)
     }
 
     /// What a proxy puts before the paths of the daemon's routes, without a trailing slash.
@@ -100,6 +100,7 @@ impl Target {
     }
 
     /// The same host, without a path prefix.
+    #[cfg(any(feature = "cli", test))]
     pub(crate) fn at_root(&self) -> Target {
         Target { path: ENDPOINT.to_owned(), ..self.clone() }
     }
@@ -136,6 +137,7 @@ impl Target {
     }
 
     /// The host, the port and the prefix, for messages.
+    #[cfg(any(feature = "cli", test))]
     pub(crate) fn display(&self) -> String {
         format!("{}{}", self.host_header(), self.prefix())
     }
@@ -144,6 +146,11 @@ impl Target {
     pub(crate) fn status(&self) -> PeerStatus {
         PeerStatus::new(self.url_of(&self.path))
     }
+}
+
+/// `host:port`, with brackets around an IPv6 address.
+pub(super) fn join_port(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// Splits `host:port` or `host`, and removes the brackets of an IPv6 address.

@@ -20,14 +20,14 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::api::policy::Policy;
+use crate::api::policy::{Policy, parse_host};
 use crate::api::response::Response;
 use crate::api::{Api, router};
 use crate::auth::{Authenticator, MAX_TOKEN};
 use crate::config::PeerConfig;
 use crate::error::StartError;
 use crate::metrics::Metrics;
-use crate::net::address::Target;
+use crate::net::address::{Target, join_port};
 use crate::net::tls::Identity;
 use crate::options::PeerOptions;
 use crate::peer::WeakPeer;
@@ -165,8 +165,8 @@ fn advertised_url(config: &PeerConfig, address: SocketAddr) -> String {
     let scheme = if config.tls.is_some() { "wss" } else { "ws" };
     // A certificate names a host, and nobody can connect to an unspecified address such as 0.0.0.0.
     let needs_name = config.tls.is_some() || address.ip().is_unspecified();
-    match config.hosts.first().filter(|_| needs_name) {
-        Some(host) => format!("{scheme}://{host}:{}", address.port()),
+    match config.hosts.iter().find_map(|host| parse_host(host).ok()).filter(|_| needs_name) {
+        Some(host) => format!("{scheme}://{}", join_port(&host, address.port())),
         None => format!("{scheme}://{address}"),
     }
 }
@@ -354,7 +354,7 @@ mod tests {
             advertised_url(&config, address.parse().unwrap())
         };
         assert_eq!(url(&["n1.lan"], "0.0.0.0:7420"), "ws://n1.lan:7420");
-        assert_eq!(url(&["n1.lan"], "[::]:7420"), "ws://n1.lan:7420");
+        assert_eq!(url(&[" N1.lan:80"], "[::]:7420"), "ws://n1.lan:7420");
         assert_eq!(url(&["n1.lan"], "10.0.0.1:7420"), "ws://10.0.0.1:7420");
         assert_eq!(url(&[], "0.0.0.0:7420"), "ws://0.0.0.0:7420");
     }

@@ -81,7 +81,7 @@ async fn one_writes_and_another_reads() {
     assert!(ok(&["docs"]).contains("notes/a"));
 
     let alone = sync_daemon(&["put", "notes/a", "late=1", "--disks", "2", "--to", &to, "--timeout", "1"]);
-    assert_eq!(alone.status.code(), Some(1));
+    assert_eq!(alone.status.code(), Some(5));
     assert!(err(&alone).contains("durable on 1 of 2 disks so far"), "{}", err(&alone));
     ok(&["rm", "notes/a", "late", "--disks", "1"]);
     let most = sync_daemon(&["put", "notes/a", "late=1", "--disks", "majority", "--to", &to]);
@@ -148,7 +148,7 @@ async fn writes_wait_for_daemons_and_reads_for_writes() {
     assert!(most.status.success(), "{}", err(&most));
     assert!(out(&most).contains("durable at 2 daemons"), "{}", out(&most));
     let all = sync_daemon(&["put", "notes/b", "x=1", "--disks", "all", "--to", &to[0], "--timeout", "1"]);
-    assert_eq!(all.status.code(), Some(1));
+    assert_eq!(all.status.code(), Some(5));
     assert!(err(&all).contains("of 3 disks so far"), "{}", err(&all));
 
     let said = out(&most);
@@ -318,7 +318,7 @@ fn wrong_usage_is_explained() {
         (&["put", "a", "novalue"], 2, "not of the form name=value"),
         (&["run", "--config", "/no/such/file"], 1, "cannot read the configuration file /no/such/file"),
         (&["run", "--listen", "0.0.0.0:0", "--data-dir", "/tmp"], 1, "--insecure"),
-        (&["run", "--peer", "nonsense", "--print-config"], 1, "not a valid peer address"),
+        (&["run", "--peer", "host:nonsense", "--print-config"], 1, "not a valid peer address"),
         (&["run", "--listen", "localhost:7999", "--print-config"], 0, ""),
         (&["run", "--listen", "7999"], 2, "expected an IP address and a port"),
         (&["run", "--only", ""], 2, "expected the beginning of a document's name"),

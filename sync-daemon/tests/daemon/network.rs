@@ -358,7 +358,7 @@ async fn a_start_that_cannot_be_right_is_refused() {
     let taken = Peer::start(daemon("n1", &[])).await.unwrap();
     let twice = PeerConfig { listen: taken.local_addr(), ..PeerConfig::new("n2") };
     assert!(matches!(Peer::start(twice).await, Err(StartError::Listen { .. })));
-    for address in ["ftp://x:1", "ws://x", "ws://:1", "x"] {
+    for address in ["ftp://x:1", "ws://x:y", "ws://:1", "7420"] {
         let wrong = PeerConfig { peers: vec![address.into()], ..PeerConfig::new("n1") };
         assert!(matches!(Peer::start(wrong).await, Err(StartError::Address { .. })), "{address}");
     }

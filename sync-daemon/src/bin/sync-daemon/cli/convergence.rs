@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::future::join_all;
 use sync_daemon::{LinkStatus, Status};
 
-use super::client::{Client, Refused};
+use super::client::{Client, Refused, Unreachable};
 use super::{NOT_CONVERGED, SUCCESS};
 use crate::output::{self, WriteError, outln};
+
+const PROXY_HINT: &str = "; a daemon behind a proxy or NAT needs --public-url";
 
 /// A daemon that has answered.
 struct Member {
@@ -233,10 +235,11 @@ async fn query_neighbour(link: &LinkStatus, others: &Client) -> Result<Member, S
     let why = match client.status().await {
         Ok(status) if status.id == link.id => return Ok(Member { client, status }),
         // From here, an address may lead elsewhere: to this machine, or to a proxy.
-        Ok(status) => format!("another daemon, {}, answers at that address", status.name),
+        Ok(status) => format!("another daemon, {}, answers at that address{PROXY_HINT}", status.name),
         Err(error) if error.downcast_ref().is_some_and(Refused::is_unauthorized) && !client.has_token() => {
             "it requires an access token, which is sent to other daemons only with --share-token".to_owned()
         }
+        Err(error) if error.is::<Unreachable>() => format!("{}{PROXY_HINT}", error.root_cause()),
         Err(error) => error.root_cause().to_string(),
     };
     Err(format!("cannot reach {address} ({name}): {why}"))

@@ -10,7 +10,8 @@ use crdt::sync::{DocId, Document, Interest, Kind};
 use hyper::{Method, StatusCode};
 use sync_daemon::command::{self, CommandOutcome, CommandReply};
 use sync_daemon::{Event, Peer, PeerConfig, PeerError, Phase, WriteConcern};
-use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::Mutex;
+use tokio::sync::broadcast::{self, error::RecvError};
 
 use super::client::Client;
 use crate::output::escape;
@@ -23,6 +24,8 @@ pub(super) struct Session {
     peer: Peer,
     doc: DocId,
     client: Client,
+    /// The peer's events since the document was loaded.
+    events: Mutex<broadcast::Receiver<Event>>,
 }
 
 impl Session {
@@ -58,7 +61,8 @@ impl Session {
             reason = rejected => {
                 // A failed TLS handshake counts as unreachable, as it does for the commands that use HTTP.
                 client.without_token().request(Method::GET, "/healthz", client.timeout()).await?;
-                bail!("cannot connect to the daemon at {}: {reason}", client.host())
+                let hint = if reason.contains("token is required") { client.token_hint(StatusCode::UNAUTHORIZED) } else { "" };
+                bail!("cannot connect to the daemon at {}: {reason}{hint}", client.host())
             }
         };
         let Ok(synced) = synced else {
@@ -76,7 +80,7 @@ impl Session {
             );
         }
         synced?;
-        Ok(Session { peer, doc, client })
+        Ok(Session { events: Mutex::new(peer.events()), peer, doc, client })
     }
 
     pub(super) fn peer(&self) -> &Peer {
@@ -105,6 +109,7 @@ impl Session {
         let waited = tokio::select! {
             biased;
             waited = self.peer.wait_for(&self.doc, events, concern, self.client.timeout()) => waited,
+            reason = self.refusal() => bail!("cannot write to {} at {}: {}", self.doc, self.client.host(), escape(&reason)),
             reason = self.storage_unavailable(), if disks == 1 => return Ok(CommandReply::in_memory(events, reason)),
         };
         if let Err(PeerError::ReadOnly { .. }) = waited {
@@ -119,6 +124,18 @@ impl Session {
             self.peer.shutdown().await;
         }
         Ok(reply)
+    }
+
+    /// Completes, with the reason, if the daemon refuses the write, for example because of a quota.
+    async fn refusal(&self) -> String {
+        let mut events = self.events.lock().await;
+        loop {
+            match events.recv().await {
+                Ok(Event::Refused { doc, reason, .. }) if doc == self.doc => return reason,
+                Err(RecvError::Closed) => return std::future::pending().await,
+                _ => {}
+            }
+        }
     }
 
     /// Completes, with the reason, once the daemon has received all writes and reports that it cannot store

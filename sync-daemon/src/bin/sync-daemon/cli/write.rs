@@ -17,6 +17,8 @@ use super::remote::RemoteCommand;
 use super::session::Session;
 use crate::output::{self, escape, outln};
 
+const UNCERTAIN: &str = "it may or may not have been saved";
+
 /// The options of the commands that write.
 #[derive(Clone, Debug, Args)]
 pub(super) struct WriteArgs {
@@ -29,13 +31,20 @@ pub(super) struct WriteArgs {
 }
 
 fn parse_write_concern(text: &str) -> Result<WriteConcern, String> {
-    match (text, text.parse()) {
+    let text = text.trim().to_ascii_lowercase();
+    match (text.as_str(), text.parse()) {
         ("majority", _) => Ok(WriteConcern::Majority),
         ("all", _) => Ok(WriteConcern::All),
         (_, Ok(n @ 1..=MAX_DISKS)) => Ok(WriteConcern::N(n)),
         _ => Err(format!("expected a number from 1 to {MAX_DISKS}, majority, or all")),
     }
 }
+
+/// A write was sent, and may be saved or become durable later. This error has its own exit code, because
+/// repeating the command could apply the write twice.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct Unconfirmed(String);
 
 /// Where a write goes: a document, a daemon, and the number of daemons that must have it on disk.
 pub(super) struct Destination {
@@ -117,18 +126,16 @@ impl Destination {
                     "the daemon at {host} has the write in memory only, but will still replicate it: {reason}"
                 )
             }
-            (CommandOutcome::Unknown, _) => {
-                bail!(
-                    "the connection to the daemon was lost during the write; it may or may not have been saved"
-                )
-            }
-            (CommandOutcome::Pending, 0) => bail!(
-                "timed out waiting for the daemon to acknowledge the write; it may or may not have been saved"
-            ),
-            (CommandOutcome::Pending, disks) => bail!(
+            (CommandOutcome::Unknown, _) => bail!(Unconfirmed(format!(
+                "the connection to the daemon was lost during the write; {UNCERTAIN}"
+            ))),
+            (CommandOutcome::Pending, 0) => bail!(Unconfirmed(format!(
+                "timed out waiting for the daemon to acknowledge the write; {UNCERTAIN}"
+            ))),
+            (CommandOutcome::Pending, disks) => bail!(Unconfirmed(format!(
                 "saved in {doc}, but durable on {disks} of {} disks so far; replication continues in the background",
                 self.disks
-            ),
+            ))),
         }
         Ok(SUCCESS)
     }
