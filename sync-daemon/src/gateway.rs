@@ -69,6 +69,7 @@ fn log_refusal(client: &str, refusal: &Refusal) {
         Code::Stopping | Code::Retry | Code::Expired => {
             tracing::debug!(client, reason, "closed a client's connection; it may retry")
         }
+        Code::Unauthorized => {} // `Caller` has logged it with the client's address
         Code::Invalid | Code::OverLimit | Code::NoRoom => {
             warn_throttled!(client, reason, "rejected a client's message that is invalid or exceeds a limit");
         }

@@ -144,7 +144,7 @@ async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
 fn writable_doc(request: &Request) -> Result<DocId, Box<Response>> {
     let doc = readable_doc(request, request.tail())?;
     let refusal = if !request.access().writes(&doc) {
-        "you may read it but not write to it\n"
+        return Err(Box::new(request.forbid(StatusCode::FORBIDDEN, "you may read it but not write to it")));
     } else if request.peer().config().role != Role::Daemon {
         "only daemons run commands, and this peer is an app\n"
     } else {

@@ -20,7 +20,7 @@ use tokio_tungstenite::WebSocketStream;
 
 use super::yjs::{self, Rooms, Source, Way};
 use super::{admit, log_refusal};
-use crate::api::Request;
+use crate::api::{Caller, Request};
 use crate::auth::{Authenticator, Denied, Granted};
 use crate::net::admission::Admission;
 use crate::net::budget::Permit;
@@ -58,6 +58,7 @@ pub(super) struct Login {
     authenticator: Authenticator,
     /// The cookies and the origin of that request, if the app's backend decides.
     headers: HeaderMap,
+    caller: Caller,
 }
 
 impl Login {
@@ -65,6 +66,7 @@ impl Login {
         Login {
             authenticator: request.peer().authenticator().clone(),
             headers: request.peer().authenticator().relevant_headers(request.headers()),
+            caller: request.caller().clone(),
         }
     }
 
@@ -297,12 +299,13 @@ impl Client {
     }
 
     async fn check(&self, name: &[u8], token: &[u8]) -> Result<(DocId, Granted), Refusal> {
-        let granted = self.login.check(token).await?;
+        let granted =
+            self.login.check(token).await.inspect_err(|denied| self.login.caller.refused_token(*denied))?;
         // After a zero byte, clients may number several sessions on one document.
         let room = name.split(|byte| *byte == 0).next().and_then(|room| std::str::from_utf8(room).ok());
         let room = room.ok_or_else(|| Code::Invalid.because("the room name is not UTF-8"))?;
         let peer = self.peer.upgrade().ok_or_else(Refusal::stopping)?;
-        let doc = admit::room(&peer, &granted.access, room).await?;
+        let doc = admit::room(&peer, &self.login.caller, &granted.access, room).await?;
         if name.len() > MAX_NAME {
             return Err(Code::Invalid.because("the session id after the room name is too long"));
         } else if self.open.len() >= MAX_OPEN && !self.open.contains_key(name) {

@@ -48,7 +48,7 @@ pub(crate) async fn connect_y_websocket(request: Request) -> Response {
         return explain_room(&request).await;
     }
     let admitted = match request.granted() {
-        Ok(granted) => admit::room(request.peer(), &granted.access, request.tail())
+        Ok(granted) => admit::room(request.peer(), request.caller(), &granted.access, request.tail())
             .await
             .map(|doc| (doc, granted.clone())),
         Err(denied) => Err(denied.into()),

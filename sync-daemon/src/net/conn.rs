@@ -373,8 +373,12 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
                 }
                 Some(None) => return Err(Ok("the peer disconnected".to_owned())),
                 Some(Some(Err(Error::ConnectionClosed))) => return Err(Ok("closed".to_owned())),
-                Some(Some(Err(Error::Capacity(error)))) => return Err(Err(Code::OverLimit.because(error))),
+                Some(Some(Err(Error::Capacity(error)))) => {
+                    self.wire.metrics.get().inspect(|metrics| metrics.limit_hit("message_size"));
+                    return Err(Err(Code::OverLimit.because(error)));
+                }
                 Some(Some(Err(Error::Io(error)))) if error.kind() == std::io::ErrorKind::OutOfMemory => {
+                    self.wire.metrics.get().inspect(|metrics| metrics.limit_hit("message_memory"));
                     return Err(Err(Code::NoRoom.because("the message is too large to accept right now")));
                 }
                 Some(Some(Err(error))) => return Err(Ok(error.to_string())),

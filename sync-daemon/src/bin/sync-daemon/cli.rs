@@ -43,7 +43,7 @@ const USAGE: u8 = 2;
 pub(crate) const NOT_CONVERGED: u8 = 3;
 /// The daemon cannot be reached.
 const UNREACHABLE: u8 = 4;
-/// The write that `get --covers` waited for did not arrive in time.
+/// A write was not confirmed in time: not on enough disks, or not where `get --covers` waited for it.
 const WRITE_NOT_RECEIVED: u8 = 5;
 /// A second signal cut the daemon's shutdown short. Shells report the same code for SIGINT.
 const INTERRUPTED: u8 = 130;
@@ -63,7 +63,7 @@ Exit codes:
   2  Invalid command line
   3  The daemons have not converged
   4  The daemon is unreachable
-  5  The write that `get --covers` waited for did not arrive in time";
+  5  A write was not confirmed in time, but may have been saved";
 
 /// A server that stores CRDT documents and syncs them with apps and other daemons over WebSocket
 #[derive(Debug, Parser)]
@@ -170,6 +170,9 @@ fn report(error: &anyhow::Error) -> u8 {
         return CLOSED_PIPE;
     }
     output::diagnostic(&format!("error: {error:#}"));
+    if error.is::<write::Unconfirmed>() {
+        return WRITE_NOT_RECEIVED;
+    }
     if error.is::<Unreachable>() { UNREACHABLE } else { FAILED }
 }
 

@@ -17,6 +17,7 @@ use super::{LOOK_EVERY, SILENT_AT_MOST};
 use crate::auth::Granted;
 use crate::lane::Lanes;
 use crate::lane::driver::Command;
+use crate::metrics::Metrics;
 use crate::metrics::meter::Meter;
 use crate::net::admission::{Admission, TimedTicket};
 use crate::quota::{Allowance, Quotas};
@@ -144,6 +145,8 @@ pub(crate) struct Wire {
     ticket: Mutex<Option<TimedTicket>>,
     allowance: OnceLock<Arc<Allowance>>,
     meter: Meter,
+    /// Where a client's messages that exceed a limit are counted.
+    pub(crate) metrics: OnceLock<Metrics>,
 }
 
 impl std::fmt::Debug for Wire {
@@ -192,6 +195,7 @@ impl Wire {
             ticket: Mutex::default(),
             allowance: OnceLock::new(),
             meter,
+            metrics: OnceLock::new(),
         })
     }
 
