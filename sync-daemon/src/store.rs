@@ -4,12 +4,12 @@
 //! | thread | module | job |
 //! |---|---|---|
 //! | writer | [`wal::writer`] | appends records to the log in group commits, and reports them durable after the fsync |
-//! | checkpointer | [`checkpoint`] | moves a full half of the log into the tables, and installs snapshots |
+//! | checkpointer | [`checkpoint`] | moves a full half of the log into the tables, installs snapshots, and [reclaims](reclaim) space |
 //! | compactor | [`compact`] | merges the many deltas of a document into a snapshot, and trims it if [`retention`] says so |
 //! | readers | [`reader`] | load documents on demand, from the tables and the [`memtable`] |
 //!
-//! The first disk error is final. After it the store saves and acknowledges nothing more, and the peer keeps
-//! running in memory.
+//! After a disk error the store saves and acknowledges nothing, and the peer keeps running in memory. If a write
+//! only found no room, the store catches up once there is some ([`journal`]). Any other error is final.
 //!
 //! Every row and record has a checksum. A document that cannot be read is quarantined and treated as absent,
 //! so that peers send it again. If the tables themselves are damaged, the next start rebuilds them
@@ -26,50 +26,60 @@ use crdt::doc::AnyDoc;
 use crdt::sync::sketch::Sketch;
 use crdt::sync::{Catalogue, Config, DocId, Fleet, Kind};
 use crdt::{Delta, VersionVector};
+use redb::Database;
 #[cfg(test)]
 use redb::StorageBackend;
-use redb::{Database, DatabaseError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::error::StartError;
 use crate::lane::{LANES, lane};
-use checkpoint::Job;
+use checkpoint::{Checkpointer, Job};
 use files::{Directory, Options};
 use reader::{Reader, Request};
+use reclaim::Reclaimer;
 use recovery::quarantine::Report;
 use retention::Retention;
 use tables::panic_guard::guarded;
 use tables::redb_file::reading;
+use tables::shared::SharedDatabase;
 use wal::writer::Writer;
 use wal::{Halves, LOG_BYTES};
 
 mod catalogue;
 mod checkpoint;
 mod compact;
+pub(crate) mod copies;
 pub(crate) mod export;
 mod files;
 mod health;
+mod identity;
 #[cfg(feature = "cli")]
 pub(crate) mod import;
+mod journal;
 mod kinds;
 mod listing;
 mod memtable;
 mod outbox;
 mod reader;
+mod reclaim;
 mod recovery;
 mod retention;
 mod state;
 mod tables;
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) mod testing;
+mod ticker;
 mod usage;
 #[cfg(feature = "cli")]
 pub(crate) mod verify;
 mod wal;
 
 pub use compact::Compaction;
+pub use identity::renew_store_id;
 pub(crate) use listing::{Selection, Stored};
 pub(crate) use outbox::OutboxState;
+pub(crate) use reclaim::ReclaimError;
+pub use reclaim::{Reclaimed, compact_store};
 pub use retention::Trimmed;
 pub(crate) use state::StoreState;
 
@@ -125,6 +135,10 @@ enum Task {
     Forward(Job),
     /// Checkpoint the records of documents with a retention period, and look for documents to trim.
     Sweep,
+    /// Try a full disk again, and checkpoint deletions. See [`ticker`].
+    Tick,
+    /// Checkpoint the log, and give the free space of the database back to the file system.
+    Reclaim(reclaim::Reply),
 }
 
 impl Task {
@@ -133,7 +147,7 @@ impl Task {
         match self {
             Task::Append(record, _) => std::slice::from_ref(record),
             Task::Rewrite(records) => records,
-            Task::Forward(_) | Task::Sweep => &[],
+            Task::Forward(_) | Task::Sweep | Task::Tick | Task::Reclaim(_) => &[],
         }
     }
 }
@@ -174,7 +188,7 @@ pub(crate) struct Store {
     room: [Arc<Semaphore>; LANES],
     pub(crate) state: Arc<StoreState>,
     requests: threads::Sender<Request>,
-    db: Arc<Database>,
+    db: Arc<SharedDatabase>,
 }
 
 /// The threads. They end once all [`Store`] handles are dropped and all work is done.
@@ -182,7 +196,7 @@ pub(crate) struct Store {
 pub(crate) struct Threads {
     running: Vec<Running>,
     /// Closed after the threads have ended.
-    db: Arc<Database>,
+    db: Arc<SharedDatabase>,
     state: Arc<StoreState>,
 }
 
@@ -204,6 +218,7 @@ impl Store {
                 .map_err(|error| StartError::Store { path: "store".into(), reason: error.to_string() })??
         };
         opened.store.state.retention().spawn_timer(opened.store.tasks.downgrade());
+        opened.store.state.ticker().spawn(opened.store.tasks.downgrade());
         Ok(opened)
     }
 
@@ -218,7 +233,7 @@ impl Store {
         #[cfg(feature = "simulation")]
         if cfg!(not(test)) {
             return Self::open_in(
-                &crate::platform::simulation::disk(dir),
+                crate::platform::simulation::disk(dir),
                 dir,
                 options,
                 StoreState::new(None, Retention::new(periods)),
@@ -236,27 +251,25 @@ impl Store {
 
     fn open_on_disk(dir: &Path, options: Options, periods: &Periods) -> Result<Opened, StartError> {
         let state = || StoreState::new(Some(dir.to_owned()), Retention::new(periods));
-        let open = || Self::open_in(dir, dir, options, state());
+        let open = || Self::open_in(dir.to_owned(), dir, options, state());
         let was_requested = dir.has(files::REBUILD);
         // A database that is too large to be verified as a whole may turn out to be damaged while the log is moved into it.
         open().or_else(|error| if !was_requested && dir.has(files::REBUILD) { open() } else { Err(error) })
     }
 
     fn open_in(
-        files: &(impl Directory + ?Sized),
+        files: impl Directory + Clone + Send + 'static,
         dir: &Path,
         options: Options,
         state: StoreState,
     ) -> Result<Opened, StartError> {
         let (path, state) = (dir.join(files::TABLES), Arc::new(state));
-        let opened = files::open(files, options, &state).map_err(|error| {
-            match error.downcast_ref::<DatabaseError>() {
-                Some(DatabaseError::DatabaseAlreadyOpen) => StartError::InUse { path: path.clone() },
-                _ => StartError::Store { path: path.clone(), reason: error.to_string() },
-            }
-        });
-        let (db, halves) = opened?;
-        Self::start(db, halves, state, path).inspect(|_| files::started(files))
+        let (db, halves) =
+            files::open(&files, options, &state).map_err(|error| files::start_error(dir, &error))?;
+        let reclaimer = |checkpointer: &Checkpointer| {
+            Some(Reclaimer::new(Box::new(files.clone()), options.pages, checkpointer))
+        };
+        Self::start(db, halves, state, path, reclaimer).inspect(|_| files::started(&files))
     }
 
     /// Opens a store on any backend, to inject faults at every write.
@@ -268,7 +281,7 @@ impl Store {
         if is_new {
             tables::prepare(&db).unwrap();
         }
-        Self::start(db, halves, state, path)
+        Self::start(db, halves, state, path, |_| None)
     }
 
     fn start(
@@ -276,16 +289,22 @@ impl Store {
         halves: Halves,
         state: Arc<StoreState>,
         path: PathBuf,
+        reclaimer: impl FnOnce(&Checkpointer) -> Option<Reclaimer>,
     ) -> Result<Opened, StartError> {
         let failed = |error: Error| StartError::Store { path: path.clone(), reason: error.to_string() };
         let (writer, mut checkpointer) =
             Writer::open(db, halves, LOG_BYTES, Arc::clone(&state)).map_err(|error| {
-                state.fail_in_tables(&error);
+                // Nothing is wrong with the tables if only the room is missing.
+                if !state.health().is_full() {
+                    state.fail_in_tables(&error);
+                }
                 failed(state.health().failure().map_or(error, Error::from))
             })?;
-        let (id, db) = (checkpointer.id, Arc::clone(&checkpointer.db));
+        checkpointer.reclaimer = reclaimer(&checkpointer);
+        let (id, db) = (checkpointer.id, Arc::clone(&checkpointer.shared));
         let reader = Reader::new(Arc::clone(&db), Arc::clone(&state));
         let (tasks, queue) = mpsc::channel(QUEUE);
+        state.set_tasks(tasks.downgrade());
         let (requests, to_read) = threads::channel::<Request>();
         let compactor = compact::Compactor::new(&mut checkpointer, tasks.downgrade());
         #[cfg(not(feature = "simulation"))]
@@ -361,13 +380,14 @@ impl Store {
         let mut tell = |doc, row: tables::Row, outbox| {
             each(Listed { doc, kind: row.kind, version: row.version, outbox })
         };
-        reading(|| tables::list(&self.db, &mut tell)).map_err(|error| self.failed_at_start(error))
+        reading(|| tables::list(&self.db.get(), &mut tell)).map_err(|error| self.failed_at_start(error))
     }
 
     /// The sketch of each lane, if this peer belongs to a fleet. To be called at each start, before anything is stored.
     pub(crate) fn sketches(&self, fleet: Option<Fleet>) -> Result<Vec<Sketch>, StartError> {
-        guarded(|| tables::fingerprints::sketches(&self.db, fleet))
-            .map_err(|error| self.failed_at_start(error))
+        let sketches = guarded(|| tables::fingerprints::sketches(&self.db.get(), fleet));
+        let _ = self.tasks.try_send(Task::Forward(Job::Started)); // the queue is still empty
+        sketches.map_err(|error| self.failed_at_start(error))
     }
 
     /// The error for a start that cannot read the tables.
@@ -401,8 +421,8 @@ impl Store {
     }
 }
 
-#[cfg(test)]
 impl Opened {
+    #[cfg(test)]
     fn docs(&self) -> Vec<Listed> {
         let mut docs = Vec::new();
         self.store.list(&mut |listed| docs.push(listed)).unwrap();

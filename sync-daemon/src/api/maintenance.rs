@@ -1,5 +1,24 @@
 //! Maintenance of the store while the daemon runs.
 
-use super::Route;
+use futures_util::FutureExt;
+use hyper::StatusCode;
 
-pub(super) const ROUTES: &[Route] = &[];
+use super::Method::Post;
+use super::Path::Exact;
+use super::response::{Response, ok, text};
+use super::{Auth, Request, Route, route};
+use crate::store::ReclaimError;
+
+pub(super) const ROUTES: &[Route] = &[route(Post, Exact("/v1/compact"), Auth::Admin, |r| compact(r).boxed())];
+
+/// `POST /v1/compact` gives the store's free space back to the file system, and answers when that is done.
+async fn compact(request: Request) -> Response {
+    let Some(store) = request.peer().store_state() else {
+        return text(StatusCode::CONFLICT, "this daemon runs in memory, and has no store\n");
+    };
+    match store.reclaim().await {
+        Ok(sizes) => ok("application/json", serde_json::to_string(&sizes).unwrap_or_default() + "\n"),
+        Err(error @ ReclaimError::NoRoom) => text(StatusCode::INSUFFICIENT_STORAGE, &format!("{error}\n")),
+        Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error}\n")),
+    }
+}

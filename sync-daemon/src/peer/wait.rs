@@ -1,5 +1,7 @@
 //! The methods of [`Peer`] that wait until an edit has been replicated or is durable.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crdt::sync::{DocId, Millis, Role, Whom};
@@ -102,13 +104,24 @@ impl Peer {
         if own && self.0.store.is_none() {
             return Err(PeerError::NoStore);
         }
-        let (id, wanted) = (doc.clone(), version.clone());
-        self.when_carried(doc, true, move |driver| {
-            if own { driver.is_decided(&id, &wanted) } else { driver.is_confirmed(&id, &wanted) }
-        })
-        .await?;
-        let store = self.0.store.as_ref().filter(|_| own);
-        store.and_then(|store| failure(store)).map_or(Ok(()), Err)
+        let is_saved = Arc::new(AtomicBool::new(false));
+        loop {
+            let (id, wanted, seen) = (doc.clone(), version.clone(), Arc::clone(&is_saved));
+            self.when_carried(doc, true, move |driver| {
+                if !own {
+                    return driver.is_confirmed(&id, &wanted);
+                }
+                seen.store(driver.is_saved(&id, &wanted), Ordering::Relaxed);
+                driver.is_decided(&id, &wanted)
+            })
+            .await?;
+            let Some(store) = self.0.store.as_ref().filter(|_| own) else { return Ok(()) };
+            failure(store).map_or(Ok(()), Err)?;
+            // Otherwise a full disk ended the wait, and has room again already.
+            if is_saved.load(Ordering::Relaxed) {
+                return Ok(());
+            }
+        }
     }
 
     /// Waits at most `timeout` until `version` of a document satisfies a write concern.

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use crdt::sync::reconcile::{Item, Total, VersionHash};
 use crdt::sync::{Catalogue, Config, DocId, Entry, Page};
-use redb::{Database, ReadableDatabase};
 
 use super::memtable::Logged;
 use super::tables::fingerprints;
+use super::tables::shared::SharedDatabase;
 use super::tables::{self, Found, INDEX};
 use super::{Error, RESET, StoreState, reading};
 use crate::lane::lane;
@@ -18,7 +18,7 @@ use crate::lane::lane;
 /// The documents in the store that a lane serves.
 #[derive(Debug)]
 pub(super) struct StoreCatalogue {
-    pub(super) db: Arc<Database>,
+    pub(super) db: Arc<SharedDatabase>,
     pub(super) state: Arc<StoreState>,
     pub(super) lane: u8,
     pub(super) config: Config,
@@ -53,7 +53,7 @@ impl StoreCatalogue {
         Ok(entries)
     }
 
-    /// Reads something. The first disk error is final.
+    /// Reads something. An error is final for the store.
     fn read<R>(&self, work: impl FnOnce() -> Result<R, Error>) -> io::Result<R> {
         reading(work).map_err(|error| {
             self.state.fail_in_tables(&error);
@@ -68,21 +68,21 @@ impl Catalogue for StoreCatalogue {
             return Ok(None);
         }
         let logged = self.state.memtable().get(doc).map(|logged| (doc.clone(), logged));
-        let row = || Ok(Vec::from_iter(tables::find(&self.db, doc)?));
+        let row = || Ok(Vec::from_iter(tables::find(&self.db.get(), doc)?));
         self.read(|| Ok(self.join(logged.into_iter().collect(), row)?.pop()))
     }
 
     fn between(&self, prefix: &str, places: RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
         let there = |doc: &DocId| places.contains(&doc.place()) && doc.as_str().starts_with(prefix);
         let logged = self.state.memtable().select(self.lane, there);
-        self.read(|| self.join(logged, || tables::between(&self.db, self.lane, prefix, places)))
+        self.read(|| self.join(logged, || tables::between(&self.db.get(), self.lane, prefix, places)))
     }
 
     fn beginning(&self, prefix: &str, after: &str) -> io::Result<Page> {
         let from_there = |doc: &DocId| doc.as_str().starts_with(prefix) && doc.as_str() > after;
         let mut logged = self.state.memtable().select(self.lane, from_there);
         self.read(|| {
-            let (rows, next) = tables::beginning(&self.db, self.lane, prefix, after)?;
+            let (rows, next) = tables::beginning(&self.db.get(), self.lane, prefix, after)?;
             if let Some(last) = &next {
                 logged.retain(|doc, _| doc.as_str() <= last.as_str());
             }

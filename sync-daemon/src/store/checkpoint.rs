@@ -1,5 +1,5 @@
 //! The checkpointer thread, the only writer of the tables. It moves full halves of the write-ahead log into
-//! the tables, and installs the snapshots that compaction produces.
+//! the tables, installs the snapshots that compaction produces, and [reclaims](super::reclaim) free space.
 //!
 //! Checkpoints have priority. Everything else is done in short transactions between them, so that commits
 //! never wait long. A half of the log belongs either to the writer thread or to this one, which hands it back
@@ -11,10 +11,12 @@ use std::sync::{Arc, mpsc as threads};
 use crdt::sync::DocId;
 use redb::Database;
 
-use super::compact::install::{Replacement, STEP_BYTES};
+use super::compact::install::{self, Replacement, STEP_BYTES};
+use super::reclaim::{Reclaimer, Reply};
 use super::recovery::quarantine;
 use super::retention::sweep::Sweeper;
 use super::tables::panic_guard::abandon;
+use super::tables::shared::{Handle, SharedDatabase};
 use super::tables::{self, Checkpointed};
 use super::wal::replay;
 use super::wal::{Generations, Halves, WalFile};
@@ -34,12 +36,20 @@ pub(super) enum Job {
     CaughtUp,
     /// Look for documents that are due for trimming.
     Sweep,
+    /// Give the free space of the database back to the file system.
+    Reclaim(Reply),
+    /// The peer has started, and leaves the tables to this thread from now on.
+    Started,
+    /// The disk has room again.
+    Resume,
 }
 
 /// The state of the checkpointer thread.
 #[derive(Debug)]
 pub(super) struct Checkpointer {
-    pub(super) db: Arc<Database>,
+    pub(super) db: Handle,
+    /// The same database, for the threads that read.
+    pub(super) shared: Arc<SharedDatabase>,
     /// The permanent number of the store.
     pub(super) id: u64,
     pub(super) state: Arc<StoreState>,
@@ -58,6 +68,8 @@ pub(super) struct Checkpointer {
     /// How many bytes of them to write in one transaction.
     pub(super) step_bytes: usize,
     sweeper: Sweeper,
+    /// `None` if the store's files are not in a directory.
+    pub(super) reclaimer: Option<Reclaimer>,
 }
 
 /// The parts of a newly opened store.
@@ -93,8 +105,10 @@ impl Checkpointer {
         let (to_compact, compacts) = threads::channel();
         let (jobs, to_do) = threads::channel();
         let (empty, emptied) = threads::channel();
+        let shared = Arc::new(SharedDatabase::new(Arc::new(db)));
         let checkpointer = Checkpointer {
-            db: Arc::new(db),
+            db: shared.get(),
+            shared,
             id,
             state,
             jobs: to_do,
@@ -106,22 +120,26 @@ impl Checkpointer {
             replacing,
             step_bytes: STEP_BYTES,
             sweeper,
+            reclaimer: None,
         };
         Ok(Started { checkpointer, halves, jobs, emptied })
     }
 
-    /// Runs until the writing thread has ended or the disk fails. In that case the writing thread gets no half back, and fails
+    /// Runs until the writing thread has ended or the store fails for good. In that case the writing thread gets no half back, and fails
     /// too.
     #[cfg(not(feature = "simulation"))]
     pub(super) fn run(mut self) {
         loop {
             let job = match self.jobs.try_recv() {
-                Err(threads::TryRecvError::Empty) if self.is_idle() => self.jobs.recv().ok(),
+                Err(threads::TryRecvError::Empty) if self.is_idle() => {
+                    let Ok(job) = self.jobs.recv() else { return };
+                    Some(job)
+                }
                 // The next start removes the rest.
                 Err(threads::TryRecvError::Disconnected) => return,
                 job => job.ok(),
             };
-            if job.is_none() && self.is_idle() || !self.step(job) {
+            if !self.step(job) {
                 return;
             }
         }
@@ -134,7 +152,9 @@ impl Checkpointer {
                 Err(threads::TryRecvError::Empty) if self.is_idle() => {
                     tokio::time::sleep(super::POLL_INTERVAL).await;
                 }
-                Err(threads::TryRecvError::Disconnected) if self.replacing.is_empty() => return,
+                Err(threads::TryRecvError::Disconnected) if self.replacing.is_empty() || self.is_paused() => {
+                    return;
+                }
                 job => {
                     tokio::time::sleep(std::time::Duration::from_millis(fastrand::u64(0..100))).await;
                     if !self.step(job.ok()) {
@@ -146,34 +166,68 @@ impl Checkpointer {
     }
 
     /// Does a job, if there is one, and part of the writes for compaction. Returns whether there is more to do.
-    fn step(&mut self, job: Option<Job>) -> bool {
-        if !self.state.health().has_failed()
+    pub(super) fn step(&mut self, job: Option<Job>) -> bool {
+        if !self.state.health().is_broken()
             && let Err(error) = guarded(|| self.work(job))
         {
             self.state.fail_in_tables(&error);
         }
-        !self.state.health().has_failed()
+        !self.state.health().is_broken()
     }
 
     fn work(&mut self, job: Option<Job>) -> Result<(), Error> {
+        // Most of these find nothing to do, and then write nothing.
+        let may_write = !matches!(job, Some(Job::Sweep | Job::Started));
         match job {
-            // Most sweeps find nothing, and then write nothing.
-            Some(Job::Sweep) => return self.sweep(),
             Some(job) => self.carry_out(job)?,
-            None if self.replacing.is_empty() && !self.is_idle() => self.sweep()?,
+            None if self.replacing.is_empty() && self.has_sweep_backlog() => self.sweep()?,
             None => {}
         }
-        self.replace()?;
-        if self.replacing.is_empty() { tables::flush_freed_pages(&self.db) } else { Ok(()) }
+        if may_write && !self.is_paused() {
+            self.replace()?;
+            if self.replacing.is_empty() {
+                tables::flush_freed_pages(&self.db)?;
+            }
+        }
+        self.reclaim()
     }
 
-    /// Whether there is nothing to do until the next job. A backlog of trimming continues when compaction is done.
-    fn is_idle(&self) -> bool {
-        self.replacing.is_empty() && !(self.sweeper.has_work() && self.state.compaction().waiting == 0)
+    /// Takes the next step in reclaiming space, if there is one.
+    fn reclaim(&mut self) -> Result<(), Error> {
+        let Some(reclaimer) = &mut self.reclaimer else { return Ok(()) };
+        if self.state.health().has_failed() {
+            reclaimer.cancel();
+        } else if reclaimer.is_copying() {
+            let result = reclaimer.step();
+            self.db = self.shared.get();
+            return result;
+        } else if !self.replacing.iter().any(Replacement::is_removal) {
+            reclaimer.begin_if_due()?;
+        }
+        Ok(())
+    }
+
+    /// Whether only checkpoints may write to the tables: while the disk is full, or while they are being copied.
+    fn is_paused(&self) -> bool {
+        self.state.health().is_full() || self.reclaimer.as_ref().is_some_and(Reclaimer::is_copying)
+    }
+
+    /// Whether there is nothing to do until the next job.
+    pub(super) fn is_idle(&self) -> bool {
+        let has_work = !self.replacing.is_empty() || self.has_sweep_backlog();
+        (!has_work || self.is_paused()) && !self.reclaimer.as_ref().is_some_and(Reclaimer::has_work)
+    }
+
+    /// A backlog of trimming continues when compaction is done.
+    fn has_sweep_backlog(&self) -> bool {
+        self.sweeper.has_work() && self.state.compaction().waiting == 0
     }
 
     /// Requests the compaction of documents that are due for trimming.
     fn sweep(&mut self) -> Result<(), Error> {
+        if self.is_paused() {
+            return Ok(());
+        }
         let room = MAX_WAITING.saturating_sub(self.state.compaction().waiting).max(1);
         for doc in self.sweeper.sweep(&self.db, self.state.retention(), room)? {
             self.compact(doc);
@@ -183,7 +237,7 @@ impl Checkpointer {
 
     pub(super) fn carry_out(&mut self, job: Job) -> Result<(), Error> {
         match job {
-            Job::Checkpoint(half, records) => self.checkpoint(half, &records),
+            Job::Checkpoint(half, records) => self.checkpoint(half, records),
             Job::Sweep => self.sweep(),
             Job::Replace(Some(snapshot)) if snapshot.is_needless() => {
                 self.finish(snapshot);
@@ -198,27 +252,44 @@ impl Checkpointer {
                 self.state.compaction_mut().waiting -= 1;
                 Ok(())
             }
-            Job::CaughtUp => quarantine::change(&self.db, |tables| tables.remove(quarantine::UNKNOWN)),
+            Job::CaughtUp => {
+                self.reclaimer.iter_mut().for_each(Reclaimer::restart);
+                quarantine::change(&self.db, |tables| tables.remove(quarantine::UNKNOWN))
+            }
+            Job::Reclaim(reply) => {
+                if let Some(reclaimer) = &mut self.reclaimer {
+                    reclaimer.request(reply);
+                }
+                Ok(())
+            }
+            Job::Started => {
+                self.reclaimer.iter_mut().for_each(Reclaimer::mark_started);
+                Ok(())
+            }
+            Job::Resume => Ok(()),
         }
     }
 
     /// Moves half of the log into the tables, and hands it back.
-    fn checkpoint(&mut self, mut half: WalFile, records: &[Record]) -> Result<(), Error> {
+    fn checkpoint(&mut self, mut half: WalFile, records: Vec<Record>) -> Result<(), Error> {
         let generations = self.generations.advanced();
         let Checkpointed { long, mut deleted } =
             tables::checkpoint(&self.db, records.iter(), generations, self.state.retention())?;
-        self.state.health().check()?; // otherwise the records are only in the log
+        self.state.health().check_not_broken()?; // otherwise the records are only in the log
         // If its deltas are being replaced, that also removes them.
         deleted.retain(|number| self.replacing.iter().all(|replacement| replacement.number() != *number));
         self.replacing.extend(deleted.into_iter().map(Replacement::interrupted));
         self.generations = generations;
         self.state.memtable().drop_frozen();
         half.restart(generations.next, generations.turn)?;
-        if self.state.retention().covers_any(records) {
+        if self.state.retention().covers_any(&records) {
             half.wipe()?;
         }
         // The writing thread has ended if this was the last half.
         let _ = self.emptied.send(half);
+        if let Some(reclaimer) = &mut self.reclaimer {
+            reclaimer.follow(records, generations);
+        }
         for doc in long {
             self.compact(doc);
         }
@@ -236,6 +307,9 @@ impl Checkpointer {
 
     /// Runs one transaction of the snapshot installation that is in progress, if there is one.
     pub(super) fn replace(&mut self) -> Result<(), Error> {
+        if install::remove_deleted(&self.db, &mut self.replacing, self.step_bytes)? {
+            return Ok(());
+        }
         let Some(first) = self.replacing.front_mut() else { return Ok(()) };
         if first.step(&self.db, self.step_bytes)?
             && let Some(snapshot) = self.replacing.pop_front().and_then(Replacement::done)

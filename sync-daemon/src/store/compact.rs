@@ -17,6 +17,7 @@ use tokio::sync::mpsc;
 
 use super::checkpoint::{Checkpointer, Job};
 use super::retention::{Retention, Trim, marks};
+use super::tables::shared::SharedDatabase;
 use super::tables::{self, Loaded, Row};
 use super::{Error, StoreState, Task, reading};
 
@@ -58,7 +59,7 @@ impl Snapshot {
 
 /// The state of the compactor thread.
 pub(super) struct Compactor {
-    db: Arc<Database>,
+    db: Arc<SharedDatabase>,
     state: Arc<StoreState>,
     queue: threads::Receiver<DocId>,
     tasks: mpsc::WeakSender<Task>,
@@ -67,7 +68,12 @@ pub(super) struct Compactor {
 impl Compactor {
     pub(super) fn new(checkpointer: &mut Checkpointer, tasks: mpsc::WeakSender<Task>) -> Self {
         let queue = checkpointer.compacts.take().unwrap_or_else(|| threads::channel().1);
-        Compactor { db: Arc::clone(&checkpointer.db), state: Arc::clone(&checkpointer.state), queue, tasks }
+        Compactor {
+            db: Arc::clone(&checkpointer.shared),
+            state: Arc::clone(&checkpointer.state),
+            queue,
+            tasks,
+        }
     }
 
     /// Runs until the thread that writes the tables has ended.
@@ -97,7 +103,7 @@ impl Compactor {
 
     /// Returns `None` if the document cannot be compacted. Its deltas then stay as they are.
     fn snapshot(&self, doc: DocId) -> Option<Snapshot> {
-        let read = reading(|| read(&self.db, &doc, self.state.retention()))
+        let read = reading(|| read(&self.db.get(), &doc, self.state.retention()))
             .inspect_err(|error| self.state.mark_suspect(&doc, error));
         let snapshot =
             read.and_then(|(row, parts, trim)| reading(|| encode_snapshot(doc.clone(), &row, parts, trim)));

@@ -2,7 +2,7 @@
 //! at any moment leaves a whole store or none.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use redb::backends::FileBackend;
@@ -15,6 +15,7 @@ use super::tables::panic_guard::abandon;
 use super::tables::redb_file::Backend;
 use super::wal::{self, Halves, Header};
 use super::{Error, StoreState, guarded, reading, tables};
+use crate::error::StartError;
 use crate::platform;
 
 /// The file of the tables.
@@ -45,7 +46,7 @@ const ADVICE: &str = "restore all files of the data directory from one backup, o
                       empty one to get the documents from peers";
 
 /// A directory with the files of a store, on a real or a simulated disk.
-pub(super) trait Directory {
+pub(super) trait Directory: std::fmt::Debug {
     /// Makes others that open a store here wait until the result is dropped.
     fn lock(&self) -> Option<std::fs::File>;
     fn has(&self, name: &str) -> bool;
@@ -95,6 +96,9 @@ pub(super) fn open(
     }
     let db = guarded(|| {
         let db = database(dir.file(TABLES)?, options.pages, state)?;
+        if dir.has(TEMPORARY) {
+            let _ = dir.remove(TEMPORARY); // left by a crash; it only takes space
+        }
         if dir.has(ACCEPT) {
             quarantine::dismiss_all(&db)?;
             state.health().check()?;
@@ -105,6 +109,20 @@ pub(super) fn open(
     })?;
     let [first, second] = LOG_FILES;
     Ok((db, [open_half(dir, first)?, open_half(dir, second)?]))
+}
+
+/// Returns an error unless a directory has a store, for commands that must not create one.
+pub(super) fn check_exists(dir: &Path) -> Result<(), StartError> {
+    dir.join(TABLES).metadata().map(drop).map_err(|error| start_error(dir, &error.into()))
+}
+
+/// The error for a store that cannot be opened.
+pub(super) fn start_error(dir: &Path, error: &Error) -> StartError {
+    let path = dir.join(TABLES);
+    match error.downcast_ref::<DatabaseError>() {
+        Some(DatabaseError::DatabaseAlreadyOpen) => StartError::InUse { path },
+        _ => StartError::Store { path, reason: error.to_string() },
+    }
 }
 
 /// Checks an existing database without writing to it, and replaces it if it is damaged or of an earlier format.
@@ -360,7 +378,9 @@ impl Directory for Path {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        std::fs::rename(self.join(from), self.join(to))
+        let (from, to) = (self.join(from), self.join(to));
+        inherit_access(&from, &to);
+        std::fs::rename(from, to)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
@@ -370,4 +390,42 @@ impl Directory for Path {
     fn sync(&self) -> io::Result<()> {
         platform::fs::sync_directory(self)
     }
+}
+
+impl Directory for PathBuf {
+    fn lock(&self) -> Option<std::fs::File> {
+        self.as_path().lock()
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.as_path().has(name)
+    }
+
+    fn file(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
+        self.as_path().file(name)
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.as_path().rename(from, to)
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.as_path().remove(name)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.as_path().sync()
+    }
+}
+
+/// Gives a file the owner and the permissions of the one that it will replace, as far as this user may. Otherwise
+/// a daemon could not open its store after root has compacted it.
+fn inherit_access(new: &Path, old: &Path) {
+    let Ok(old) = old.metadata() else { return };
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::{MetadataExt, lchown};
+        let _ = lchown(new, Some(old.uid()), Some(old.gid()));
+    }
+    let _ = std::fs::set_permissions(new, old.permissions());
 }

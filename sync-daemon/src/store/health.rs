@@ -17,8 +17,10 @@ use crate::lane::LANES;
 
 #[derive(Debug, Default)]
 pub(crate) struct Health {
-    /// The first error. The store never recovers from it.
+    /// The first error from which the store cannot recover.
     failure: OnceLock<String>,
+    /// The error of a write that found no room, until all edits since then are on disk.
+    full: Mutex<Option<String>>,
     /// Damage that has not been repaired yet, by document name.
     reports: RwLock<BTreeMap<String, Report>>,
     /// The lanes that have been in sync with a daemon since the start.
@@ -31,18 +33,43 @@ impl Health {
         self.failure.get_or_init(|| reason);
     }
 
+    /// Records that the disk is full, or that the store has recovered from that. Returns whether this is news.
+    pub(super) fn set_full(&self, error: Option<String>) -> bool {
+        let is_full = error.is_some();
+        std::mem::replace(&mut *lock(&self.full), error).is_some() != is_full
+    }
+
+    /// Whether edits are not saved now, because the store [is broken](Self::is_broken) or its disk
+    /// [is full](Self::is_full).
     pub(crate) fn has_failed(&self) -> bool {
+        self.is_broken() || self.is_full()
+    }
+
+    /// Whether the store has failed for good.
+    pub(super) fn is_broken(&self) -> bool {
         self.failure.get().is_some()
     }
 
-    /// The reason why the store has failed, if it has.
+    /// Whether the store waits for room on its disk.
+    pub(super) fn is_full(&self) -> bool {
+        !self.is_broken() && lock(&self.full).is_some()
+    }
+
+    /// The reason why the store has failed, if it has. After a full disk has room again, there is none.
     pub(crate) fn failure(&self) -> Option<String> {
-        self.failure.get().cloned()
+        let full = || lock(&self.full).as_ref().map(|error| format!("the disk is full: {error}"));
+        self.failure.get().cloned().or_else(full)
     }
 
     /// Returns an error if the store has failed.
     pub(super) fn check(&self) -> Result<(), Error> {
         self.failure().map_or(Ok(()), |reason| Err(reason.into()))
+    }
+
+    /// Returns an error if the store has failed for good. Work can continue on a full disk, where the journal keeps
+    /// the changes in order.
+    pub(super) fn check_not_broken(&self) -> Result<(), Error> {
+        self.failure.get().map_or(Ok(()), |reason| Err(reason.as_str().into()))
     }
 
     /// Logs damage to a document, or to [`UNKNOWN`] documents, and lists it until it is repaired.

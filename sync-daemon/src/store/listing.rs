@@ -5,7 +5,6 @@ use std::ops::Bound;
 
 use crdt::VersionVector;
 use crdt::sync::{DocId, Interest, Kind};
-use redb::ReadableDatabase;
 
 use super::memtable::Logged;
 use super::tables::{self, Found, INDEX, Row};
@@ -100,7 +99,8 @@ impl Store {
         selection: &Selection,
         count: usize,
     ) -> Result<(Vec<Found>, Option<String>), Error> {
-        let index = INDEX.read(&self.db.begin_read()?)?;
+        let tx = self.db.begin_read()?;
+        let index = INDEX.read(&tx)?;
         let (after, mut rows, mut looked_at) = (selection.after.as_str(), Vec::new(), 0);
         for (start, is_prefix) in selection.ranges() {
             let from = if after < start { Bound::Included(start) } else { Bound::Excluded(after) };

@@ -8,10 +8,10 @@ use std::sync::{Mutex, PoisonError};
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Kind};
 use crdt::{Replicated, VersionVector};
-use redb::{Database, ReadableDatabase};
 use tokio::sync::{mpsc, oneshot};
 
 use super::recovery::quarantine::Report;
+use super::tables::shared::SharedDatabase;
 use super::tables::{self, Row};
 use super::{Error, RESET, Read, StoreState, Task, reading};
 
@@ -26,12 +26,12 @@ pub(super) struct Request {
 /// Reads documents.
 #[derive(Clone, Debug)]
 pub(super) struct Reader {
-    db: Arc<Database>,
+    db: Arc<SharedDatabase>,
     state: Arc<StoreState>,
 }
 
 impl Reader {
-    pub(super) fn new(db: Arc<Database>, state: Arc<StoreState>) -> Self {
+    pub(super) fn new(db: Arc<SharedDatabase>, state: Arc<StoreState>) -> Self {
         Reader { db, state }
     }
 
@@ -76,7 +76,8 @@ impl Reader {
             Err(error) => error,
         };
         let logged = self.state.memtable().get(&doc).map(|logged| logged.version()).unwrap_or_default();
-        let listed = reading(|| tables::find(&self.db, &doc)).ok().flatten().map(|(_, row)| row.version);
+        let listed =
+            reading(|| tables::find(&self.db.get(), &doc)).ok().flatten().map(|(_, row)| row.version);
         let report = Report::new(error, expected.merged(&logged).merged(&listed.unwrap_or_default()));
         (None, Some(Task::Append(self.state.quarantine(doc, report), None)))
     }

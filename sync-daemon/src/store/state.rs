@@ -4,32 +4,42 @@
 //! report what has become durable. Each lane has its own locks, so lanes do not wait for each other.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use crdt::VersionVector;
 use crdt::sync::DocId;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::compact::Compaction;
+use super::copies::Copies;
 use super::files::{self, Directory};
 use super::health::Health;
+use super::journal::{Fault, Journal};
 use super::memtable::Memtable;
+use super::reclaim::{ReclaimError, Reclaimed};
 use super::recovery::quarantine::Report;
 use super::retention::{Retention, Trim};
+use super::ticker::Ticker;
 use super::usage::DiskUsage;
-use super::{Error, Record};
+use super::{Error, Record, Task};
 use crate::lane::{LANES, lane};
 use crate::supervisor::Supervisor;
 
 #[derive(Debug, Default)]
 pub(crate) struct StoreState {
     health: Health,
+    journal: Journal,
     memtable: Memtable,
     mailboxes: [Mailbox; LANES],
     compaction: Mutex<Compaction>,
     retention: Retention,
+    copies: Copies,
+    ticker: Ticker,
+    /// The writer's queue, once it runs.
+    tasks: OnceLock<mpsc::WeakSender<Task>>,
     supervisor: Supervisor,
     /// The data directory, unless the disk is simulated.
     dir: Option<PathBuf>,
@@ -58,6 +68,7 @@ struct Unread {
     /// Documents that are unreadable on disk but may be intact in memory, with the errors.
     suspects: BTreeMap<DocId, String>,
     trimmed: Vec<(DocId, Trim)>,
+    has_failed: bool,
 }
 
 /// Locks a mutex, even if a thread panicked while holding it.
@@ -77,6 +88,40 @@ impl StoreState {
 
     pub(crate) fn health(&self) -> &Health {
         &self.health
+    }
+
+    pub(crate) fn copies(&self) -> &Copies {
+        &self.copies
+    }
+
+    pub(super) fn journal(&self) -> &Journal {
+        &self.journal
+    }
+
+    pub(super) fn ticker(&self) -> &Ticker {
+        &self.ticker
+    }
+
+    pub(super) fn set_tasks(&self, tasks: mpsc::WeakSender<Task>) {
+        let _ = self.tasks.set(tasks);
+    }
+
+    /// Gives the free space of the database back to the file system, including that of all deletions that the store
+    /// has got. Dropping the future does not stop this.
+    pub(crate) async fn reclaim(&self) -> Result<Reclaimed, ReclaimError> {
+        let (reply, answer) = oneshot::channel();
+        if let Some(tasks) = self.tasks.get().and_then(mpsc::WeakSender::upgrade) {
+            let _ = tasks.send(Task::Reclaim(reply)).await;
+        } else {
+            drop(reply);
+        }
+        answer.await.unwrap_or_else(|_| {
+            Err(match self.health.failure() {
+                _ if self.health.is_full() => ReclaimError::NoRoom,
+                Some(reason) => ReclaimError::Failed(format!("the store has failed: {reason}")),
+                None => ReclaimError::Failed("the compaction was interrupted".to_owned()),
+            })
+        })
     }
 
     pub(super) fn memtable(&self) -> &Memtable {
@@ -120,7 +165,7 @@ impl StoreState {
             let lane = usize::from(lane(&doc));
             let mut unread = lock(&self.mailboxes[lane].unread);
             // Nothing is reported durable after a failure, even one that another thread has only just hit.
-            if self.health.has_failed() {
+            if self.health.is_broken() {
                 return;
             }
             has_mail[lane] = true;
@@ -155,6 +200,11 @@ impl StoreState {
         self.mailboxes[lane].changed.notified().await;
     }
 
+    /// Whether the store has failed, or its disk has filled up, since the last call for this lane.
+    pub(crate) fn take_failure(&self, lane: usize) -> bool {
+        std::mem::take(&mut lock(&self.mailboxes[lane].unread).has_failed)
+    }
+
     /// The versions that have become durable in a lane since the last call.
     pub(crate) fn take_durable(&self, lane: usize) -> BTreeMap<DocId, VersionVector> {
         std::mem::take(&mut lock(&self.mailboxes[lane].unread).durable)
@@ -182,9 +232,38 @@ impl StoreState {
     /// Fails the store permanently, and wakes all lanes.
     pub(crate) fn fail(&self, reason: String) {
         self.health.mark_failed(reason);
+        self.announce_failure();
+    }
+
+    /// Reacts to a change of a file that has failed.
+    pub(super) fn report_fault(&self, fault: Fault) {
+        let error = match fault {
+            Fault::NoRoom(error) => error,
+            Fault::Final(error) => return self.fail_on_disk(&error),
+        };
+        if self.health.set_full(Some(error.to_string())) {
+            if self.dir.is_some() {
+                tracing::error!(%error, "the disk is full; edits are kept in memory, and saved once it has room");
+            }
+            self.announce_failure();
+        }
+        self.ticker.request();
+    }
+
+    /// Fails the store permanently because of a disk error, and stops all writing.
+    pub(super) fn fail_on_disk(&self, error: &io::Error) {
+        self.journal.hold_back();
+        // A database that is being built has no directory, and its failure is not that of the store.
+        if self.dir.is_some() && !self.health.is_broken() {
+            tracing::error!(%error, "the store has failed; edits are not saved to disk until a restart");
+        }
+        self.fail(error.to_string());
+    }
+
+    fn announce_failure(&self) {
         for mailbox in &self.mailboxes {
-            // Waits for a `mark_durable` that has not seen the failure, so that none reports after this.
-            drop(lock(&mailbox.unread));
+            // Also waits for a `mark_durable` that has not seen the failure, so that none reports after this.
+            lock(&mailbox.unread).has_failed = true;
             mailbox.changed.notify_one();
         }
     }
@@ -192,7 +271,7 @@ impl StoreState {
     /// Fails the store because the tables cannot be used. A failed write is reported before it gets here, so
     /// a first failure that is not an I/O error means that the tables are damaged.
     pub(super) fn fail_in_tables(&self, error: &Error) {
-        if !self.health.has_failed() {
+        if !self.health.is_broken() {
             let reason =
                 if error.is::<std::io::Error>() { error.to_string() } else { self.request_rebuild(error) };
             tracing::error!(reason, "the store has failed; edits are no longer saved to disk");

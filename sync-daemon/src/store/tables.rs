@@ -4,6 +4,7 @@ pub(super) mod checksum;
 pub(super) mod fingerprints;
 pub(super) mod panic_guard;
 pub(super) mod redb_file;
+pub(super) mod shared;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -22,7 +23,7 @@ use super::retention::marks::{self, Authors};
 use super::wal::Generations;
 use super::{Error, OUTBOX, RESET, Record};
 use crate::lane::lane;
-use checksum::{Checked, Definition};
+use checksum::{Checked, Definition, Writable};
 use fingerprints::Sums;
 
 pub(super) const META: Definition<&str, u64> = Definition::new("meta.checked");
@@ -49,6 +50,8 @@ pub(super) const ID: &str = "id";
 pub(super) const NUMBER: &str = "number";
 /// The number of the document whose deltas are being replaced.
 pub(super) const COMPACTING: &str = "compacting";
+/// An estimate of the free bytes in the file; see [`count_free`].
+pub(super) const FREE: &str = "free";
 
 /// How many names are looked at in one go, while a lane waits.
 const LOOKED_AT_ONCE: usize = if cfg!(test) { 32 } else { 2048 };
@@ -313,6 +316,7 @@ pub(super) fn checkpoint<'a>(
     retention: &Retention,
 ) -> Result<Checkpointed, Error> {
     let (mut moved, mut next_number) = (Checkpointed::default(), meta(db, NUMBER)?);
+    let mut added = 0;
     let mut outbox: BTreeMap<&DocId, OutboxState> = BTreeMap::new();
     let mut changes: BTreeMap<&DocId, Change> = BTreeMap::new();
     let tx = begin(db)?;
@@ -365,6 +369,7 @@ pub(super) fn checkpoint<'a>(
                 }
             }
             row.add(bytes.len(), &record.delta.spans);
+            added += bytes.len();
         }
         for (doc, Change { was_listed, before, row, authors }) in changes {
             sums.change(doc, before, row.as_ref().and_then(|row| row.item(doc)))?;
@@ -383,6 +388,7 @@ pub(super) fn checkpoint<'a>(
         }
         sums.finish(&index)?;
         marks.save_clock(&mut meta)?;
+        count_free(&mut meta, 0, added)?;
         for (doc, outbox) in outbox {
             outbox_tables.add(doc.as_str(), outbox)?;
         }
@@ -392,6 +398,21 @@ pub(super) fn checkpoint<'a>(
     }
     tx.commit()?;
     Ok(moved)
+}
+
+/// Updates the estimate of the free space: the bytes of content that were removed and not filled again. redb can
+/// tell the exact amount only by reading the whole file.
+pub(super) fn count_free(
+    meta: &mut Writable<'_, &'static str, u64>,
+    removed: usize,
+    added: usize,
+) -> Result<(), Error> {
+    let before = meta.get(FREE)?.map_or(0, |free| free.value());
+    let free = before.saturating_add(removed as u64).saturating_sub(added as u64);
+    if free != before {
+        meta.insert(FREE, free)?;
+    }
+    Ok(())
 }
 
 /// Finishes a series of transactions. After a commit, redb frees pages in a transaction that it does not write, and searches that
@@ -523,20 +544,26 @@ pub(super) fn load_in(tx: &ReadTransaction, row: &Row) -> Result<Loaded, Error> 
     Ok(parts)
 }
 
-/// Reads about this many bytes of what will be removed next for a document.
-pub(super) fn check_readable(db: &Database, number: u64, mut bytes: usize) -> Result<(), Error> {
+/// Reads about this many bytes of what will be removed next for a document, and returns how many it read.
+/// A row counts for at least `row_bytes`.
+pub(super) fn check_readable(
+    db: &Database,
+    number: u64,
+    bytes: usize,
+    row_bytes: usize,
+) -> Result<usize, Error> {
     let tx = db.begin_read()?;
     let (pieces, deltas) = (PIECES.read(&tx)?, DELTAS.read(&tx)?);
     let pieces = pieces.range((number, 0, 0)..=(number, u64::MAX, u64::MAX))?.map(|row| row.map(|row| row.1));
     let deltas = deltas.range((number, 0)..=(number, u64::MAX))?.map(|row| row.map(|row| row.1));
+    let mut read = 0;
     for row in pieces.chain(deltas) {
-        let len = row?.value().len();
-        if len >= bytes {
+        read += row?.value().len().max(row_bytes);
+        if read >= bytes {
             break;
         }
-        bytes -= len;
     }
-    Ok(())
+    Ok(read)
 }
 
 /// The numbers of documents with rows to remove, found by going through [`WHOLE`] at the start: first the one whose compaction

@@ -7,6 +7,7 @@ pub(super) mod migration;
 pub(super) mod damage;
 
 mod kinds;
+mod maintenance;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

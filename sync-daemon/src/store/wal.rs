@@ -12,6 +12,7 @@
 //! that offset is damage. An invalid record after it is a torn write that was never acknowledged, and ends
 //! the log.
 
+mod backlog;
 pub(super) mod replay;
 pub(super) mod writer;
 
@@ -93,6 +94,20 @@ pub(super) fn contents(file: &dyn StorageBackend) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; file.len()? as usize];
     file.read(0, &mut bytes)?;
     Ok(bytes)
+}
+
+/// Makes sure that the records behind a half's `synced` offset are on the disk. A program that was killed, or whose
+/// fsync failed, may have left them only in the system's cache. They count as durable from now on, even if the disk
+/// is too full for the tables.
+pub(super) fn secure_tail(file: &dyn StorageBackend, bytes: &[u8], header: Header) -> io::Result<()> {
+    let (start, mut end) = (header.synced as usize, header.synced as usize);
+    while let Some((.., next)) = record_at(bytes, header.generation, end) {
+        end = next;
+    }
+    match bytes.get(start..end) {
+        None | Some([]) => Ok(()),
+        Some(tail) => file.write(header.synced, tail).and_then(|()| file.sync_data()),
+    }
 }
 
 /// Half of a log, open for writing.

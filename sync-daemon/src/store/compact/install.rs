@@ -6,7 +6,9 @@
 //! power cut exactly one of the two is valid and complete, and the next start removes the other. A small
 //! snapshot takes a single transaction.
 
-use redb::Database;
+use std::collections::VecDeque;
+
+use redb::{Database, ReadableDatabase};
 
 use super::Snapshot;
 use crate::store::recovery::quarantine::SET_ASIDE;
@@ -55,6 +57,11 @@ impl Replacement {
         self.number
     }
 
+    /// Whether it only removes rows.
+    pub(in crate::store) fn is_removal(&self) -> bool {
+        self.snapshot.is_none()
+    }
+
     /// The snapshot that was installed, if any.
     pub(in crate::store) fn done(self) -> Option<Snapshot> {
         self.snapshot
@@ -63,7 +70,7 @@ impl Replacement {
     /// Runs one transaction of about this many bytes. Returns whether it was the last one.
     pub(in crate::store) fn step(&mut self, db: &Database, bytes: usize) -> Result<bool, Error> {
         if self.snapshot.is_none()
-            && let Err(error) = reading(|| tables::check_readable(db, self.number, bytes))
+            && let Err(error) = reading(|| tables::check_readable(db, self.number, bytes, ROW_BYTES))
         {
             // An error within a transaction would make the store fail, at every start.
             tracing::error!(%error, "cannot remove the old data of a document; it stays in the file");
@@ -88,6 +95,7 @@ impl Replacement {
             self.counts |= is_deleted;
             let (mut turn, _, mut last) = counts.unwrap_or_default();
             let (mut left, mut replaced) = (bytes.max(1), counts.is_some());
+            let (mut removed, written) = (0, self.written);
             if let Some(snapshot) = self.snapshot.as_ref().filter(|_| !self.counts) {
                 while left > 0 && self.written < snapshot.bytes.len() {
                     let end = snapshot.bytes.len().min(self.written + PIECE_BYTES.min(left));
@@ -111,12 +119,17 @@ impl Replacement {
             }
             if self.counts {
                 let (first, end) = ((self.number, 0, 0), (self.number, u64::MAX, u64::MAX));
-                remove(&mut pieces, first..(self.number, turn, 0), &mut left)?;
-                remove(&mut pieces, (self.number, turn + 1, 0)..end, &mut left)?;
+                removed += remove(&mut pieces, first..(self.number, turn, 0), &mut left)?;
+                removed += remove(&mut pieces, (self.number, turn + 1, 0)..end, &mut left)?;
                 if replaced {
-                    remove(&mut deltas, (self.number, 0)..(self.number, last.saturating_add(1)), &mut left)?;
+                    removed += remove(
+                        &mut deltas,
+                        (self.number, 0)..(self.number, last.saturating_add(1)),
+                        &mut left,
+                    )?;
                 }
             }
+            tables::count_free(&mut meta, removed, self.written - written)?;
             let done = self.counts && left > 0;
             if done && is_deleted {
                 whole.remove(self.number)?;
@@ -133,25 +146,71 @@ impl Replacement {
     }
 }
 
-/// Removes the rows in a range, as far as the transaction's budget allows.
+/// Removes the content of the deleted documents at the front of the queue in one transaction, as many as fit into
+/// this many bytes. Returns whether there were any.
+pub(in crate::store) fn remove_deleted(
+    db: &Database,
+    queue: &mut VecDeque<Replacement>,
+    bytes: usize,
+) -> Result<bool, Error> {
+    let (mut numbers, mut left) = (Vec::new(), bytes);
+    for Replacement { number, .. } in queue.iter().take_while(|next| next.is_removal()) {
+        // Any other case is left to `Replacement::step`.
+        let Ok(Some(size)) = reading(|| deleted_size(db, *number, left)) else { break };
+        left = left.saturating_sub(size.max(ROW_BYTES));
+        numbers.push(*number);
+    }
+    if numbers.is_empty() {
+        return Ok(false);
+    }
+    let tx = tables::begin(db)?;
+    {
+        let (mut whole, mut pieces) = (WHOLE.write(&tx)?, PIECES.write(&tx)?);
+        let (mut deltas, mut meta) = (DELTAS.write(&tx)?, META.write(&tx)?);
+        let (mut removed, mut unlimited) = (0, usize::MAX);
+        for number in numbers.iter().copied() {
+            removed += remove(&mut pieces, (number, 0, 0)..(number, u64::MAX, u64::MAX), &mut unlimited)?;
+            removed += remove(&mut deltas, (number, 0)..(number, u64::MAX), &mut unlimited)?;
+            whole.remove(number)?;
+        }
+        tables::count_free(&mut meta, removed, 0)?;
+    }
+    tx.commit()?;
+    queue.drain(..numbers.len());
+    Ok(true)
+}
+
+/// The cost of removing a deleted document, if it is less than `limit` and the removal has not begun.
+fn deleted_size(db: &Database, number: u64, limit: usize) -> Result<Option<usize>, Error> {
+    let tx = db.begin_read()?;
+    let is_deleted = WHOLE.read(&tx)?.get(number)?.is_some_and(|row| row.value() == DELETED);
+    let has_begun = META.read(&tx)?.get(COMPACTING)?.is_some_and(|row| row.value() == number);
+    if !is_deleted || has_begun {
+        return Ok(None);
+    }
+    Ok(Some(tables::check_readable(db, number, limit, ROW_BYTES)?).filter(|size| *size < limit))
+}
+
+/// Removes the rows in a range, as far as the transaction's budget allows. Returns the size of their values.
 fn remove<K: redb::Key + Copy + for<'a> redb::Value<SelfType<'a> = K> + 'static>(
     table: &mut Writable<'_, K, &'static [u8]>,
     range: std::ops::Range<K>,
     left: &mut usize,
-) -> Result<(), Error> {
-    let mut last = None;
+) -> Result<usize, Error> {
+    let (mut last, mut removed) = (None, 0);
     for entry in table.range(range.clone())? {
         if *left == 0 {
             break;
         }
         let (key, value) = entry?;
         *left = left.saturating_sub(value.value().len().max(ROW_BYTES));
+        removed += value.value().len();
         last = Some(key.value());
     }
     if let Some(last) = last {
         table.remove_range(range.start..=last)?;
     }
-    Ok(())
+    Ok(removed)
 }
 
 #[cfg(test)]

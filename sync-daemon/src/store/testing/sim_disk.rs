@@ -63,6 +63,12 @@ struct Image {
     pending: Vec<Renamed>,
     /// How many operations remain until a power cut; `None` if there will be none.
     fuse: Option<u64>,
+    /// How many more writes find room; `None` if all do.
+    room: Option<u64>,
+    /// Whether syncs report that there is no room.
+    refuses_syncs: bool,
+    /// If they are recorded: what a power cut during each operation would have left.
+    cuts: Option<(fastrand::Rng, Vec<Image>)>,
     /// Whether syncs return before anything is safe.
     lies: bool,
     /// The most bytes in the tables that a single sync made safe.
@@ -82,11 +88,21 @@ impl std::fmt::Debug for Between {
 
 impl Image {
     fn burn(&mut self) -> io::Result<()> {
+        if let Some((mut rng, mut cuts)) = self.cuts.take() {
+            cuts.push(self.after_power_cut(&mut rng));
+            self.cuts = Some((rng, cuts));
+        }
         match &mut self.fuse {
             Some(0) => return Err(io::Error::other("the power is off")),
             Some(left) => *left -= 1,
             None => {}
         }
+        Ok(())
+    }
+
+    fn take_room(&mut self) -> io::Result<()> {
+        let Some(room) = &mut self.room else { return Ok(()) };
+        *room = room.checked_sub(1).ok_or(io::ErrorKind::StorageFull)?;
         Ok(())
     }
 
@@ -182,6 +198,32 @@ impl Disk {
     pub(crate) fn fuse(self, operations: Option<u64>) -> Self {
         self.image().fuse = operations;
         self
+    }
+
+    /// Lets this many more writes succeed, or all. Later ones write half of their bytes, and find no room.
+    pub(crate) fn set_room(&self, writes: Option<u64>) {
+        self.image().room = writes;
+    }
+
+    /// Sets whether syncs report that there is no room, as on a network file system.
+    pub(crate) fn refuse_syncs(&self, refuses: bool) {
+        self.image().refuses_syncs = refuses;
+    }
+
+    /// Starts to record what a power cut during each operation would leave.
+    pub(crate) fn record_cuts(&self, seed: u64) {
+        self.image().cuts = Some((fastrand::Rng::with_seed(seed), Vec::new()));
+    }
+
+    /// The disks that were [recorded](Self::record_cuts) since the last call.
+    pub(crate) fn take_cuts(&self) -> Vec<Disk> {
+        let cuts = self.image().cuts.as_mut().map(|(_, cuts)| std::mem::take(cuts));
+        cuts.into_iter().flatten().map(Disk::with).collect()
+    }
+
+    /// What a power cut would leave now. This disk goes on working.
+    pub(crate) fn if_power_were_cut(&self, rng: &mut fastrand::Rng) -> Disk {
+        Disk::with(self.image().after_power_cut(rng))
     }
 
     /// Makes syncs return before anything is safe.
@@ -288,6 +330,9 @@ impl StorageBackend for Opened {
         self.let_others_work();
         let mut image = self.disk.image();
         image.burn()?;
+        if len as usize > image.files[self.file].now.len() {
+            image.take_room()?;
+        }
         let file = &mut image.files[self.file];
         file.now.resize(len as usize);
         file.pending.push(Pending::Len(len as usize));
@@ -298,6 +343,9 @@ impl StorageBackend for Opened {
         self.let_others_work();
         let mut image = self.disk.image();
         image.burn()?;
+        if image.refuses_syncs {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         if !image.lies {
             let file = &image.files[self.file];
             let written =
@@ -319,10 +367,12 @@ impl StorageBackend for Opened {
         if image.files[self.file].now.len() < end {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
+        let room = image.take_room();
+        let data = if room.is_ok() { data } else { &data[..data.len() / 2] };
         // The power may be cut in the middle, so a part may still be written.
         image.files[self.file].pending.push(Pending::Write(at, data.to_vec()));
         image.burn()?;
         image.files[self.file].now.write(at, data);
-        Ok(())
+        room
     }
 }

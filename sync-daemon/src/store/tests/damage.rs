@@ -399,16 +399,17 @@ async fn damage_that_compaction_finds_is_repaired_from_memory() {
     put("first", "kept".into()).await;
     let store = peer.with(&name, |driver, _| driver.store().cloned().unwrap()).await.unwrap();
     let large = || String::from_iter(std::iter::repeat_with(fastrand::alphanumeric).take(600_000));
-    while tables::row(&store.db, "d").unwrap().is_none() {
+    while tables::row(&store.db.get(), "d").unwrap().is_none() {
         put("large", large()).await;
     }
-    let (row, tx) = (tables::row(&store.db, "d").unwrap().unwrap(), tables::begin(&store.db).unwrap());
+    let (row, tx) =
+        (tables::row(&store.db.get(), "d").unwrap().unwrap(), tables::begin(&store.db.get()).unwrap());
     tx.open_table(tables::DELTAS.raw()).unwrap().insert((row.number, 0), &b"rubbish"[..]).unwrap();
     tx.commit().unwrap();
     for n in 0..600 {
         put("small", n.to_string()).await;
     }
-    while tables::row(&store.db, "d").unwrap().unwrap().number == row.number {
+    while tables::row(&store.db.get(), "d").unwrap().unwrap().number == row.number {
         put("large", large()).await;
     }
     assert_eq!(store.state.health().quarantined(), Vec::<String>::new());

@@ -13,6 +13,7 @@ use redb::{Database, ReadTransaction, ReadableDatabase};
 use super::{Generations, Halves, Header, Scan, WalFile};
 use crate::store::files::{LOG_FILES, TABLES};
 use crate::store::recovery::quarantine::{self, Report, SET_ASIDE, UNKNOWN};
+use crate::store::tables::redb_file::Backend;
 use crate::store::tables::{self, Row};
 use crate::store::wal;
 use crate::store::{Error, RESET, Record, StoreState, reading};
@@ -23,11 +24,10 @@ pub(in crate::store) fn start(
     db: &Database,
     halves: Halves,
     log_bytes: u64,
-    state: &StoreState,
+    state: &Arc<StoreState>,
 ) -> Result<([WalFile; 2], Generations), Error> {
     let (id, stored) = (tables::id(db)?, tables::generations(db)?);
-    let [first, second] = halves;
-    let contents = [wal::contents(&*first)?, wal::contents(&*second)?];
+    let contents = [wal::contents(&*halves[0])?, wal::contents(&*halves[1])?];
     let headers = contents.each_ref().map(|bytes| Header::read(bytes).filter(|header| header.store == id));
     let (records, reports) = applicable(db, scan(&contents, headers, stored))?;
     if !reports.is_empty() {
@@ -36,6 +36,10 @@ pub(in crate::store) fn start(
         report(db, &reports)?;
         state.health().check()?;
     }
+    for ((half, bytes), header) in halves.iter().zip(&contents).zip(headers) {
+        header.map_or(Ok(()), |header| wal::secure_tail(&**half, bytes, header))?;
+    }
+    let [first, second] = halves.map(|half| Box::new(Backend::new(half, Arc::clone(state))));
     let mut first = WalFile::open(first, log_bytes, id, headers[0].is_some())?;
     let mut second = WalFile::open(second, log_bytes, id, headers[1].is_some())?;
 
@@ -49,13 +53,13 @@ pub(in crate::store) fn start(
         tables::checkpoint(db, recovered.iter(), generations, state.retention())?;
     }
     tables::flush_freed_pages(db)?;
-    state.health().check()?;
     first.restart(generations.older, generations.turn - 1)?;
     second.restart(generations.next, generations.turn)?;
     if state.retention().is_on() {
         first.wipe()?;
         second.wipe()?;
     }
+    state.health().check_not_broken()?;
     quarantine::all(db)?.into_iter().for_each(|(name, report)| state.health().report(name, report));
     Ok(([first, second], generations))
 }

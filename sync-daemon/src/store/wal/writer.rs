@@ -1,14 +1,17 @@
 //! The writer thread: appends all waiting records to the write-ahead log with one fsync (group commit).
+//!
+//! While the disk is full, it keeps the records in a [`Backlog`], and tries the disk again at each tick.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc as threads};
 use std::time::Duration;
 
 use crdt::VersionVector;
-use crdt::sync::DocId;
+use crdt::sync::{DocId, Kind};
 use redb::Database;
 use tokio::sync::mpsc;
 
+use super::backlog::Backlog;
 use super::{Halves, WalFile};
 use crate::store::checkpoint::{Checkpointer, Job, Started};
 use crate::store::{Error, OUTBOX, Record, StoreState, Task, guarded};
@@ -32,6 +35,9 @@ pub(in crate::store) struct Writer {
     other: Option<WalFile>,
     emptied: threads::Receiver<WalFile>,
     jobs: threads::Sender<Job>,
+    /// The versions in the log that are not known to be durable, because the disk is behind.
+    unreported: BTreeMap<DocId, VersionVector>,
+    backlog: Backlog,
     pub(in crate::store) state: Arc<StoreState>,
 }
 
@@ -45,7 +51,8 @@ impl Writer {
     ) -> Result<(Self, Checkpointer), Error> {
         let started = Checkpointer::open(db, halves, log_bytes, Arc::clone(&state))?;
         let Started { checkpointer, halves: [half, other], jobs, emptied } = started;
-        let writer = Writer { half, logged: Vec::new(), other: Some(other), emptied, jobs, state };
+        let (logged, unreported, backlog) = Default::default();
+        let writer = Writer { half, logged, other: Some(other), emptied, jobs, unreported, backlog, state };
         Ok((writer, checkpointer))
     }
 
@@ -53,7 +60,7 @@ impl Writer {
     pub(in crate::store) async fn run_simulated(mut self, mut queue: mpsc::Receiver<Task>) {
         while let Some(first) = queue.recv().await {
             tokio::time::sleep(COMMIT_EVERY + Duration::from_millis(fastrand::u64(0..60))).await;
-            let tasks = gather(first, &mut queue);
+            let tasks = gather(first, || queue.try_recv().ok());
             let records = || tasks.iter().flat_map(Task::records);
             while self.must_wait(records) && !self.state.health().has_failed() {
                 tokio::time::sleep(crate::store::POLL_INTERVAL).await;
@@ -71,30 +78,73 @@ impl Writer {
                 std::thread::sleep(rest);
             }
             began = Some(std::time::Instant::now());
-            self.write(gather(first, &mut queue));
+            self.write(gather(first, || queue.try_recv().ok()));
         }
         self.end();
     }
 
     /// Requests a final checkpoint, so that the next start has nothing to replay.
-    fn end(self) {
+    fn end(mut self) {
+        if self.state.health().is_full() {
+            self.write(vec![Task::Tick]);
+        }
+        if self.state.health().is_full() && (self.backlog.len() > 0 || !self.unreported.is_empty()) {
+            tracing::error!(
+                "stopping on a full disk; the edits since it filled up are lost unless peers have them"
+            );
+        }
+        self.state.ticker().request();
         if !self.logged.is_empty() && !self.state.health().has_failed() {
             let _ = self.jobs.send(Job::Checkpoint(self.half, self.logged));
         }
     }
 
     /// Carries out tasks.
-    fn write(&mut self, tasks: Vec<Task>) {
-        if !self.state.health().has_failed()
-            && let Err(error) = guarded(|| self.carry_out(tasks))
+    pub(in crate::store) fn write(&mut self, tasks: Vec<Task>) {
+        if self.state.health().is_broken() {
+            self.backlog = Backlog::default();
+            return;
+        }
+        let is_full = self.state.health().is_full();
+        if let Err(error) = guarded(|| if is_full { self.hold(tasks) } else { self.carry_out(tasks) })
+            && !self.state.health().is_broken()
         {
             tracing::error!(%error, "the store has failed; edits are no longer saved to disk");
             self.state.fail(error.to_string());
         }
     }
 
+    /// Puts tasks into the backlog, and tries the disk again if a tick is among them.
+    fn hold(&mut self, tasks: Vec<Task>) -> Result<(), Error> {
+        let has_tick = tasks.iter().any(|task| matches!(task, Task::Tick));
+        tasks.into_iter().try_for_each(|task| self.backlog.push(task))?;
+        if has_tick { self.recover() } else { Ok(()) }
+    }
+
+    /// Writes everything that the full disk has missed. If all of it fits, the store is healthy again.
+    fn recover(&mut self) -> Result<(), Error> {
+        let (state, records) = (Arc::clone(&self.state), self.backlog.len());
+        if let Err(fault) = state.journal().catch_up() {
+            state.report_fault(fault);
+            return Ok(());
+        }
+        state.mark_durable(std::mem::take(&mut self.unreported));
+        while !state.journal().is_behind()
+            && let Some(first) = self.backlog.pop()
+        {
+            let tasks = gather(first, || self.backlog.pop());
+            self.carry_out(tasks)?;
+        }
+        if state.journal().unless_behind(|| state.health().set_full(None)).is_some() {
+            tracing::info!(records, "the disk has room again; all edits are saved, and the store is healthy");
+            let _ = self.jobs.send(Job::Resume);
+            state.ticker().request(); // for deletions that were waiting
+        }
+        Ok(())
+    }
+
     fn carry_out(&mut self, tasks: Vec<Task>) -> Result<(), Error> {
-        let (mut batch, mut permits) = (Vec::new(), Vec::new());
+        let (mut batch, mut permits, mut requests) = (Vec::new(), Vec::new(), Vec::new());
         for task in tasks {
             match task {
                 Task::Append(record, permit) => {
@@ -105,9 +155,34 @@ impl Writer {
                 // If the other thread has ended, it has failed, and that is already noted.
                 Task::Forward(job) => drop(self.jobs.send(job)),
                 Task::Sweep => self.sweep()?,
+                Task::Tick => self.checkpoint_deletions()?,
+                Task::Reclaim(reply) => requests.push(reply),
             }
         }
-        if batch.is_empty() { Ok(()) } else { self.commit(batch) }
+        if !batch.is_empty() {
+            self.commit(batch)?;
+        }
+        for reply in requests {
+            if !self.logged.is_empty() {
+                self.switch()?;
+            }
+            let _ = self.jobs.send(Job::Reclaim(reply));
+        }
+        Ok(())
+    }
+
+    /// Requests a checkpoint if the log has deletions. Only that frees their space, and a quiet log would not have
+    /// one for long.
+    fn checkpoint_deletions(&mut self) -> Result<(), Error> {
+        if !has_deletion(&self.logged) {
+            return Ok(());
+        }
+        self.other = self.other.take().or_else(|| self.emptied.try_recv().ok());
+        if self.other.is_none() {
+            self.state.ticker().request();
+            return Ok(());
+        }
+        self.switch()
     }
 
     /// Requests a sweep. Events get their time marks in a checkpoint, and a quiet log would not have one for long.
@@ -123,9 +198,8 @@ impl Writer {
     /// Writes records to the log, and switches to its other half if this one is full.
     pub(in crate::store) fn commit(&mut self, mut batch: Vec<Record>) -> Result<(), Error> {
         let began = std::time::Instant::now();
-        let mut durable: BTreeMap<DocId, VersionVector> = BTreeMap::new();
         for record in batch.iter().filter(|record| record.is_content()) {
-            durable.entry(record.doc.clone()).or_default().merge(&record.version());
+            self.unreported.entry(record.doc.clone()).or_default().merge(&record.version());
         }
         if !self.has_room(|| batch.iter()) {
             self.switch()?;
@@ -138,9 +212,15 @@ impl Writer {
             self.half.sync()?;
             self.state.record_commit(began.elapsed());
         }
+        self.state.health().check_not_broken()?;
+        if has_deletion(&batch) {
+            self.state.ticker().request();
+        }
         self.state.memtable().insert(&batch);
         self.logged.append(&mut batch);
-        self.state.mark_durable(durable);
+        if !self.state.journal().is_behind() {
+            self.state.mark_durable(std::mem::take(&mut self.unreported));
+        }
         Ok(())
     }
 
@@ -174,13 +254,17 @@ impl Writer {
     }
 }
 
+fn has_deletion(records: &[Record]) -> bool {
+    records.iter().any(|record| record.kind == Kind::DELETED)
+}
+
 /// The first task and those that wait behind it, as many as fit into one commit.
-fn gather(first: Task, queue: &mut mpsc::Receiver<Task>) -> Vec<Task> {
+fn gather(first: Task, mut next: impl FnMut() -> Option<Task>) -> Vec<Task> {
     let size = |task: &Task| task.records().iter().map(|record| record.delta.body.len()).sum::<usize>();
     let mut bytes = size(&first);
     let mut tasks = vec![first];
     while tasks.len() < COMMIT_RECORDS && bytes < COMMIT_BYTES {
-        let Ok(task) = queue.try_recv() else { break };
+        let Some(task) = next() else { break };
         bytes += size(&task);
         tasks.push(task);
     }

@@ -1,10 +1,114 @@
-//! Commands that maintain the store of a running daemon.
+//! The commands that maintain a store: `compact` and `new-identity`.
 
-use clap::Subcommand;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, bail};
+use clap::{Args, Subcommand};
+use hyper::{Method, StatusCode};
+use sync_daemon::{Reclaimed, StartError};
+
+use super::SUCCESS;
+use super::client::Client;
+use crate::output::{self, outln};
+
+/// How long a daemon that has answered at all may take to compact its store.
+const COMPACT_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
 
 #[derive(Debug, Subcommand)]
-pub(super) enum Command {}
+pub(super) enum Command {
+    /// Give the space of deleted documents back to the file system
+    Compact(CompactArgs),
+    /// Make a copied data directory count as a disk of its own
+    NewIdentity(NewIdentityArgs),
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  sync-daemon compact
+  sync-daemon compact --data-dir /var/lib/sync-daemon
+
+A running daemon keeps serving meanwhile, and needs room for a copy of the remaining documents. It also compacts \
+its store by itself when about a third of it is free. If it checks tokens, this needs one made with --admin.")]
+pub(super) struct CompactArgs {
+    /// Compact the store of a stopped daemon, instead of asking a running one
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Print the sizes as JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    client: Client,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Example:
+  sync-daemon new-identity --data-dir /var/lib/sync-daemon
+
+Run this on the copy, while its daemon is stopped. The documents stay. The rights of bounded counters stay with \
+the original. A directory that was only moved must keep its identity.")]
+pub(super) struct NewIdentityArgs {
+    /// The copied data directory
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+}
 
 pub(super) async fn run(command: Command) -> anyhow::Result<u8> {
-    match command {}
+    match command {
+        Command::Compact(args) => compact(args).await,
+        Command::NewIdentity(args) => new_identity(&args.data_dir),
+    }
+}
+
+async fn compact(args: CompactArgs) -> anyhow::Result<u8> {
+    let sizes = match &args.data_dir {
+        Some(dir) => {
+            let compacted = sync_daemon::compact_store(dir).await;
+            compacted
+                .map_err(|error| explain(error, dir, "stop it, or use --to ADDRESS instead of --data-dir"))?
+        }
+        None => ask_daemon(&args.client).await?,
+    };
+    if args.json {
+        output::json(&sizes)?;
+    } else {
+        let [before, after] =
+            [sizes.bytes_before, sizes.bytes_after].map(|bytes| bytes as f64 / f64::from(1 << 20));
+        outln!("compacted the store from {before:.1} MiB to {after:.1} MiB")?;
+    }
+    Ok(SUCCESS)
+}
+
+async fn ask_daemon(client: &Client) -> anyhow::Result<Reclaimed> {
+    // `--timeout` is for reaching the daemon. The work itself takes as long as the store is large.
+    client.request(Method::GET, "/healthz", client.timeout()).await?;
+    let (status, body) = client.request(Method::POST, "/v1/compact", COMPACT_TIMEOUT).await?;
+    if status == StatusCode::GATEWAY_TIMEOUT {
+        bail!("a proxy has stopped waiting; the daemon continues, and logs when it has compacted the store");
+    }
+    if status == StatusCode::INSUFFICIENT_STORAGE {
+        bail!("{}", output::escape(body.trim()));
+    }
+    if !status.is_success() {
+        return Err(client.refused(status, &body));
+    }
+    serde_json::from_str(&body)
+        .with_context(|| format!("unexpected response from {}; is it a sync-daemon?", client.address()))
+}
+
+fn new_identity(dir: &Path) -> anyhow::Result<u8> {
+    let (old, new) =
+        sync_daemon::renew_store_id(dir).map_err(|error| explain(error, dir, "stop it first"))?;
+    outln!("the store in {} now has the id {new:016x} instead of {old:016x}", dir.display())?;
+    Ok(SUCCESS)
+}
+
+/// Adds `advice` to the error for a directory on which a daemon is running.
+fn explain(error: StartError, dir: &Path, advice: &str) -> anyhow::Error {
+    match error {
+        StartError::InUse { .. } => anyhow!("a daemon is running on {}; {advice}", dir.display()),
+        error => error.into(),
+    }
 }

@@ -24,7 +24,8 @@ Examples:
 
 The first five attacks test one daemon at many fault points, each a system call or a size limit. At each \
 point, a client writes until the fault occurs. The daemon is then restarted without faults. It must start, \
-and have every acknowledged edit, no partial transaction, and nothing that was never written.
+and have every acknowledged edit, no partial transaction, and nothing that was never written. In disk-full, \
+the daemon must first recover without a restart, once the disk has room again.
 
 Most attacks require Linux, and none runs on Windows. An attack is skipped, with a message, if a requirement \
 is missing:
@@ -69,7 +70,7 @@ pub(crate) enum Attack {
     Enospc,
     /// Cut a write short with a file size limit, for a range of limits
     ShortWrite,
-    /// Fill up the daemon's file system
+    /// Fill up the daemon's file system, and make room again
     DiskFull,
     /// Run a cluster with kills, pauses, and cut, stalled or slow links
     Cluster,

@@ -47,10 +47,10 @@ pub(super) async fn disk_full(args: &ChaosArgs) -> anyhow::Result<Tally> {
     Ok(tally)
 }
 
-/// Writes until the disk is full, makes it larger, and checks what is there.
+/// Writes until the disk is full, makes it larger, and checks that the daemon recovers and what is there.
 async fn fill(disk: &Disk<'_>) -> anyhow::Result<RunOutcome> {
     let mut target = Target::new(disk.0)?.with_padding(PADDING);
-    let outcome = target.run_workload(&Wrapper::default(), UNTIL_FULL).await?;
+    let outcome = target.run_until_recovered(UNTIL_FULL, mount(disk.0, "remount,size=256m")).await?;
     anyhow::ensure!(mount(disk.0, "remount,size=256m").await, "cannot make the disk larger");
     target.verify().await?;
     Ok(outcome)

@@ -46,11 +46,15 @@ pub(super) struct Wrapper {
 }
 
 impl Wrapper {
-    /// Whether a call failed because of the injected fault.
-    fn fault_was_injected(&self) -> bool {
+    /// Whether a call failed because of the injected fault, and the store must stay failed. It recovers from a write
+    /// that found no room, possibly before anyone has asked.
+    fn final_fault_was_injected(&self) -> bool {
         let strace_log =
             self.strace_log.as_ref().and_then(|strace_log| std::fs::read_to_string(strace_log).ok());
-        strace_log.is_some_and(|strace_log| strace_log.contains("(INJECTED)"))
+        let is_write = |line: &str| line.contains("pwrite64") || line.contains("ftruncate");
+        let is_final =
+            |line: &str| line.contains("(INJECTED)") && !(line.contains("ENOSPC") && is_write(line));
+        strace_log.is_some_and(|strace_log| strace_log.lines().any(is_final))
     }
 }
 
@@ -111,6 +115,45 @@ impl Target {
         Ok(RunOutcome { hit: hit?, durable: (self.durable.len() - before) as u64 })
     }
 
+    /// Writes until the disk is full, and awaits `make_room`. The same daemon must then save what it has in memory,
+    /// and acknowledge new edits.
+    pub(super) async fn run_until_recovered(
+        &mut self,
+        edits: u64,
+        make_room: impl Future<Output = bool>,
+    ) -> anyhow::Result<RunOutcome> {
+        let mut daemon = self.start(&Wrapper::default())?;
+        let hit = self.fill_and_recover(&mut daemon.0, edits, make_room).await;
+        daemon.end().await;
+        Ok(RunOutcome { hit: hit?, durable: self.durable.len() as u64 })
+    }
+
+    async fn fill_and_recover(
+        &mut self,
+        child: &mut Child,
+        edits: u64,
+        make_room: impl Future<Output = bool>,
+    ) -> anyhow::Result<bool> {
+        let hit = self.write(child, edits, &Wrapper::default()).await?;
+        if child.try_wait()?.is_some() {
+            ensure!(self.written == 0, "it stopped on a full disk");
+            return Ok(hit); // there was no room for an empty store
+        }
+        ensure!(make_room.await, "cannot make the disk larger");
+        let started = Instant::now();
+        while self.reports_failure().await {
+            ensure!(
+                started.elapsed() < ACK_TIMEOUT,
+                "it has not recovered {ACK_TIMEOUT:?} after it got room"
+            );
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        let doc = self.read(child).await?;
+        self.durable.extend(keys(&doc, "left"));
+        ensure!(!self.write(child, 2, &Wrapper::default()).await?, "it failed again on a disk with room");
+        Ok(hit)
+    }
+
     fn start(&self, wrapper: &Wrapper) -> anyhow::Result<ProcessGroup> {
         let mut command = cluster::daemon(&wrapper.argv, "target", self.address, &self.data_dir())?;
         command.env("SYNC_LOG", "error").stdout(Stdio::null()).stderr(Stdio::null());
@@ -141,7 +184,7 @@ impl Target {
         peer.shutdown().await;
         // The writes to the tables that follow the last edit may also have failed.
         let started = Instant::now();
-        while !hit && wrapper.fault_was_injected() {
+        while !hit && wrapper.final_fault_was_injected() {
             hit = self.reports_failure().await || child.try_wait()?.is_some();
             ensure!(
                 hit || started.elapsed() < FAILURE_REPORT_TIMEOUT,
@@ -217,11 +260,7 @@ impl Target {
         let found = self.read(&mut daemon.0).await;
         daemon.end().await;
         let doc = found?;
-        let keys = |side: &str| -> BTreeSet<u64> {
-            let entries = doc[side].as_object().into_iter().flatten();
-            entries.filter_map(|(key, _)| key.parse().ok()).collect()
-        };
-        let (left, right) = (keys("left"), keys("right"));
+        let (left, right) = (keys(&doc, "left"), keys(&doc, "right"));
         let lost: Vec<&u64> = self.durable.difference(&left).collect();
         ensure!(lost.is_empty(), "lost {lost:?}, of {} edits reported durable", self.durable.len());
         ensure!(left == right, "half of a transaction is missing");
@@ -248,4 +287,10 @@ impl Target {
         let (status, body) = http::get(&host, &path, START_TIMEOUT).await?;
         Ok(if status.is_success() { serde_json::from_str(&body)? } else { Value::Null })
     }
+}
+
+/// The numbers of the edits in one of the document's maps.
+fn keys(doc: &Value, side: &str) -> BTreeSet<u64> {
+    let entries = doc[side].as_object().into_iter().flatten();
+    entries.filter_map(|(key, _)| key.parse().ok()).collect()
 }
