@@ -113,3 +113,5 @@ pub use platform::wall_clock_ms;
 pub use quota::{Quota, QuotaScope};
 pub use status::{DocStatus, LinkStatus, PeerStatus, Phase, Progress, Status};
 pub use store::{Compaction, Trimmed};
+#[doc(hidden)] // for the program
+pub use store::{Reclaimed, compact_store, renew_store_id};

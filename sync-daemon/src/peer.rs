@@ -29,6 +29,7 @@ use crate::supervisor::Supervisor;
 use crate::topology::Topology;
 use version_token::Token;
 
+mod copies;
 mod edit;
 pub(crate) mod listing;
 pub(crate) mod reconfigure;
@@ -460,6 +461,7 @@ impl Peer {
             failure: self.supervisor().death().map(ToString::to_string),
             peers: self.peers(),
             quarantined: self.quarantined(),
+            copies: self.copies(),
             compaction: store.map(StoreState::compaction).unwrap_or_default(),
             ..whole
         }

@@ -44,6 +44,9 @@ pub struct Status {
     pub failure: Option<String>,
     /// Documents that could not be read from the store, and why. Their data is not changed.
     pub quarantined: Vec<String>,
+    /// A warning for each running daemon that has this one's store id, because a data directory was copied.
+    #[serde(default)]
+    pub copies: Vec<String>,
     /// Edits that are held back because their timestamps are too far ahead of this machine's clock: the document, the author, and
     /// by how much.
     #[serde(default)]
@@ -366,6 +369,7 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         unreached: Lag::default(),
         clients: BTreeMap::new(),
         quarantined: Vec::new(),
+        copies: Vec::new(),
         early: Vec::new(),
         cluster_size: None,
         prefixes: config.interest.prefixes.clone(),

@@ -170,8 +170,8 @@ impl News {
     }
 }
 
-/// Whether updates were accepted, to be sent once they are saved.
-type Saving = FuturesOrdered<Pin<Box<dyn Future<Output = Vec<bool>> + Send>>>;
+/// Whether updates were accepted, to be sent once they are saved, and whether they were.
+type Saving = FuturesOrdered<Pin<Box<dyn Future<Output = (Vec<bool>, bool)> + Send>>>;
 
 impl Client<'_> {
     async fn talk(
@@ -186,6 +186,8 @@ impl Client<'_> {
         let mut loaded = std::pin::pin!(OptionFuture::from(loading.map(|it| it.wait(self.peer, self.doc))));
         let (mut alive, mut ticks) = (every(ALIVE), every(TICK));
         let (mut saving, mut ended) = (Saving::new(), None);
+        // The acknowledgements that a failed store has held up. A full disk may get room again.
+        let (mut unsaved, mut retries) = (Vec::new(), every(TICK));
         loop {
             session.set_may_write(source.may_write(&self.way.wire, self.doc));
             if ended.is_some() {
@@ -205,7 +207,7 @@ impl Client<'_> {
             let acks = session.take_acks();
             if !acks.is_empty() {
                 let saved = when_saved(self.peer, self.doc).await?;
-                saving.push_back(Box::pin(async move { if saved.await { acks } else { Vec::new() } }));
+                saving.push_back(Box::pin(async move { (acks, saved.await) }));
             }
             while inputs.is_empty() && ended.is_none() {
                 tokio::select! {
@@ -225,7 +227,15 @@ impl Client<'_> {
                         Err(end) => return end,
                     },
                     message = seat.next() => self.way.send(&message).await?,
-                    Some(acks) = saving.next(), if !saving.is_empty() => {
+                    _ = retries.tick(), if !unsaved.is_empty() => {
+                        let (acks, saved) = (std::mem::take(&mut unsaved), when_saved(self.peer, self.doc).await?);
+                        saving.push_back(Box::pin(async move { (acks, saved.await) }));
+                    }
+                    Some((acks, is_saved)) = saving.next(), if !saving.is_empty() => {
+                        if !is_saved {
+                            unsaved.extend(acks);
+                            continue;
+                        }
                         let acks: Vec<[u8; 2]> = acks.into_iter().map(|ack| [SYNC_STATUS, ack.into()]).collect();
                         self.way.send_each(&acks).await?;
                     }

@@ -132,7 +132,6 @@ pub(crate) struct Driver {
     waiters: Waiters,
     slow_docs: SlowDocs,
     write_ahead: WriteAhead,
-    store_failed: bool,
     repair: Repair,
     quotas: Quotas,
     followers: lag::Followers,
@@ -169,7 +168,6 @@ impl Driver {
             waiters: Waiters::default(),
             slow_docs: SlowDocs::default(),
             write_ahead: WriteAhead::default(),
-            store_failed: false,
             repair: Repair::new(),
             quotas: Quotas::default(),
             followers: lag::Followers::default(),
@@ -353,7 +351,7 @@ impl Driver {
     fn handle_durable(&mut self) {
         let Some(store) = &self.store else { return };
         let now = self.now();
-        let has_just_failed = !self.store_failed && store.state.health().has_failed();
+        let has_just_failed = store.state.take_failure(self.lane);
         for (doc, version) in store.state.take_durable(self.lane) {
             let _ = self.events.send(Event::Durable { doc: doc.clone(), version: version.clone() });
             self.finish_write_ahead(now, &doc, &version);
@@ -362,7 +360,6 @@ impl Driver {
             self.check_restored(&doc);
         }
         if has_just_failed {
-            self.store_failed = true;
             self.waiters.mark_all_changed();
             self.fail_write_ahead(now);
         }
@@ -411,7 +408,10 @@ impl Driver {
 
     fn handle_outputs(&mut self) {
         while let Some(broadcast) = self.node.poll_broadcast() {
-            if let Some(deliver) = &self.on_broadcast {
+            let (own, copies) =
+                (self.node.config().id, self.store.as_ref().map(|store| store.state.copies()));
+            let is_beacon = copies.is_some_and(|copies| copies.receive(Instant::now(), own, &broadcast));
+            if let Some(deliver) = self.on_broadcast.as_ref().filter(|_| !is_beacon) {
                 deliver(broadcast);
             }
         }
@@ -523,6 +523,9 @@ impl Driver {
                     return;
                 }
                 tracing::info!(link = link.0, peer = %peer.name, "connected");
+                if let Some(store) = self.store.as_ref().filter(|_| peer.role == Role::Daemon) {
+                    store.state.copies().mark_linked();
+                }
                 Event::Connected { link, peer }
             }
             Output::Synced { link, doc } => Event::Synced { link, doc },

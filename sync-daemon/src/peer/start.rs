@@ -107,6 +107,7 @@ impl Peer {
             listening: Mutex::new(None),
         }));
         peer.start_quotas(config.data_dir.as_deref()).await;
+        peer.spawn_copy_check();
         if let Some(listener) = listener {
             let task = peer.supervisor().watch("the accept loop".to_owned(), listener.run(peer.downgrade()));
             *peer.listening() = Some(tokio::spawn(task));

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use crdt::VersionVector;
 use crdt::doc::AnyDoc;
 use crdt::sync::DocId;
-use redb::ReadableDatabase;
 
 use super::reader::Reader;
 use super::retention::marks::{MARKS, Marks};
@@ -47,7 +46,7 @@ impl Store {
 
     /// How many documents the tables list; 0 if they cannot be read.
     pub(crate) fn listed_documents(&self) -> u64 {
-        reading(|| INDEX.read(&self.db.begin_read()?)?.len()).unwrap_or_default()
+        reading(|| self.db.begin_read().and_then(|tx| INDEX.read(&tx)?.len())).unwrap_or_default()
     }
 
     /// The first `limit` documents in the tables whose names come after `after`, whether or not the peer serves

@@ -27,6 +27,7 @@ use super::tables::checksum::Definition;
 use super::tables::fingerprints::{self, FOLDERS, SKETCHES, SUMS};
 use super::tables::panic_guard::abandon;
 use super::tables::redb_file::Backend;
+use super::tables::shared::SharedDatabase;
 use super::tables::{self, DELTAS, INDEX, META, PIECES, PLACES, WHOLE};
 use super::wal::{Header, replay};
 use super::{Error, OUTBOX, Record, StoreState, guarded, reading};
@@ -248,7 +249,7 @@ impl Check<'_> {
         let logged =
             records.into_iter().filter(|record| record.kind != OUTBOX).map(|record| record.doc).collect();
         self.part("the index", |check| check.stored_documents(&tx, &logged));
-        let reader = Reader::new(Arc::clone(db), state);
+        let reader = Reader::new(Arc::new(SharedDatabase::new(Arc::clone(db))), state);
         let mut read = Vec::new();
         for doc in logged {
             let content = reading(|| reader.read(&doc, &VersionVector::new()));

@@ -103,6 +103,9 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     for peer in status.peers.iter().filter(|peer| !peer.connected) {
         outln!("{}", describe_outage(peer))?;
     }
+    for warning in &status.copies {
+        outln!("warning: {warning}")?;
+    }
     for what in &status.quarantined {
         outln!("quarantined: {what}")?;
     }
