@@ -28,6 +28,7 @@ fn bash_completes_commands_and_flags() {
         (&["run", "--data"], "--data-dir"),
         (&["run", "--log-format", "j"], "json"),
         (&["access-token", "--dae"], "--daemon"),
+        (&["peers", "ad"], "add"),
     ] {
         let output = Command::new("bash").args(["-c", complete]).arg(&script).args(words).output().unwrap();
         assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), expected, "{words:?}");
@@ -54,6 +55,7 @@ fn every_page_that_the_manual_refers_to_is_written() {
         assert!(page(&name.replace('\\', "")).contains(".SH SYNOPSIS"));
     }
     let of_run = run(&["man", "run"]);
+    assert!(of_run.contains(".B SYNC_DATA_DIR\n"), "{of_run}");
     assert!(of_run.contains(r"\-\-data\-dir") && of_run.contains("\n  sync\\-daemon run\n"), "{of_run}");
 }
 

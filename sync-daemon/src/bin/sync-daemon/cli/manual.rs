@@ -46,7 +46,9 @@ pub(super) async fn run(command: Command) -> anyhow::Result<u8> {
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Args::command(), PROGRAM, &mut script);
-            output::data(String::from_utf8(script)?.trim_end())?;
+            // The script for bash spells the program's hyphen in two ways, and then completes no flags.
+            let script = String::from_utf8(script)?.replace("sync__subcmd__daemon", "sync__daemon");
+            output::data(script.trim_end())?;
         }
         Command::Man { words, dir: None } => {
             let program = program();
@@ -80,11 +82,19 @@ fn program() -> clap::Command {
 fn page(command: &clap::Command) -> anyhow::Result<String> {
     let man = Man::new(command.clone().after_help(None::<&str>).version(None::<&str>));
     let mut roff = Vec::new();
-    man.source(format!("{PROGRAM} {}", env!("CARGO_PKG_VERSION")))
-        .manual("User Commands")
-        .render(&mut roff)?;
+    man.source(format!("{PROGRAM} {}", env!("CARGO_PKG_VERSION"))).render(&mut roff)?;
     let notes = command.get_after_help().map(|notes| notes_section(&notes.to_string()));
-    Ok(String::from_utf8(roff)? + &notes.unwrap_or_default())
+    Ok(String::from_utf8(roff)? + &environment_section(command) + &notes.unwrap_or_default())
+}
+
+/// Lists the environment variables of a command, each with the flag that it stands for.
+fn environment_section(command: &clap::Command) -> String {
+    let entry = |arg: &clap::Arg| {
+        let (variable, flag) = (arg.get_env()?.to_str()?, arg.get_long()?.replace('-', r"\-"));
+        Some(format!(".TP\n.B {variable}\nSets \\-\\-{flag}\n"))
+    };
+    let entries: String = command.get_arguments().filter_map(entry).collect();
+    if entries.is_empty() { entries } else { format!(".SH ENVIRONMENT\n{entries}") }
 }
 
 /// Formats the text that follows a command's help. The library would join the lines of its examples.
