@@ -69,6 +69,12 @@ try {
   // The browser blocks storage, so a token lasts only until the page is reloaded.
 }
 
+/**
+ * The paths that this token may not read. Asking again each second would fill the daemon's log with refusals.
+ * @type {Map<string, Refused>}
+ */
+const forbidden = new Map()
+
 export const hasToken = () => token !== ''
 
 /**
@@ -76,6 +82,7 @@ export const hasToken = () => token !== ''
  * @param {string} text
  */
 export function setToken(text) {
+  forbidden.clear()
   token = text.trim().replace(/^bearer\s+/i, '').replace(/["'\s]/g, '')
   try {
     if (token) sessionStorage.setItem(STORAGE_KEY, token)
@@ -94,6 +101,7 @@ export function setToken(text) {
  */
 export async function getText(path, signal, limit = Infinity) {
   if (/[^!-~]/.test(token)) throw new Refused(401, 'this is not an access token')
+  if (forbidden.has(path)) throw forbidden.get(path)
   const request = new AbortController()
   const timer = setTimeout(() => request.abort(), TIMEOUT_MS)
   try {
@@ -105,7 +113,9 @@ export async function getText(path, signal, limit = Infinity) {
     // The daemon's own errors are plain text. Anything else is the error page of a proxy.
     const isPlain = response.headers.get('Content-Type')?.startsWith('text/plain')
     if (response.status >= 500 && !(isPlain && response.status === 503)) throw new Unreachable()
-    throw new Refused(response.status, isPlain ? await response.text() : response.statusText)
+    const refusal = new Refused(response.status, isPlain ? await response.text() : response.statusText)
+    if (refusal.status === 403 || refusal.status === 421) forbidden.set(path, refusal)
+    throw refusal
   } catch (error) {
     signal.throwIfAborted()
     throw error instanceof Refused ? error : new Unreachable()

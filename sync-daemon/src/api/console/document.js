@@ -77,6 +77,17 @@ function showNothing(reason) {
   byId('load-value').hidden = byId('download').hidden = byId('writers-section').hidden = true
 }
 
+/** @param {DocInfo} info */
+function describe(info) {
+  showFacts([
+    ['Kind', info.kind],
+    ['On disk', info.bytes === null ? 'no' : bytes(info.bytes)],
+    ['As JSON', open.json ? bytes(open.json.size) : '–'],
+    ['Events', count(info.events)],
+    ['Digest', info.digest],
+  ])
+}
+
 /**
  * Asks for the document's digest, which is cheap, and for its content only if that has changed.
  * @param {AbortSignal} signal
@@ -88,19 +99,14 @@ export async function refreshDocument(signal) {
   try {
     /** @type {DocInfo} */
     const info = await getJson(`v1/docs/${path}`, signal)
+    describe(info)
     if (info.kind === 'deleted') {
       showNothing('This document was deleted.')
     } else if (info.digest !== open.digest) {
       await Promise.all([loadValue(path, signal), loadWriters(path, signal)])
       open.digest = info.digest
+      describe(info)
     }
-    showFacts([
-      ['Kind', info.kind],
-      ['On disk', info.bytes === null ? 'no' : bytes(info.bytes)],
-      ['As JSON', open.json ? bytes(open.json.size) : '–'],
-      ['Events', count(info.events)],
-      ['Digest', info.digest],
-    ])
   } catch (error) {
     showNothing(explain(error))
     showFacts([])

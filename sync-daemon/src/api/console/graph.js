@@ -9,10 +9,10 @@ import { layout } from './layout.js'
 /** @import { Point } from './layout.js' */
 
 /** The room that the labels of the outermost daemons need, in pixels. */
-const MARGIN = { side: 56, top: 40, bottom: 64 }
+const MARGIN = { side: 56, top: 64, bottom: 64 }
 /** The area that each daemon gets at least, in square pixels. */
 const AREA = 9000
-/** With more daemons than this, they are drawn smaller. */
+/** With more daemons than this, they are drawn smaller, and only some have labels. */
 const CROWDED = 16
 
 /**
@@ -26,6 +26,8 @@ export function graph(onSelect) {
   const showDaemons = keyedList(find('graph-daemons', SVGGElement), daemon => daemon.id, daemonView)
   /** @type {Map<string, Point>} */
   let places = new Map()
+  /** @type {Set<string>} The daemons whose links mostly lead down, and whose labels are therefore above them. */
+  let labelledAbove = new Set()
   let [placedFor, ownId, selectedId, radius] = ['', '', '', 0]
 
   /** @param {string} id */
@@ -42,9 +44,17 @@ export function graph(onSelect) {
     const edges = links.map(link => [numbers.get(link.from) ?? 0, numbers.get(link.to) ?? 0])
     const shape = JSON.stringify([width, [...numbers.keys()], edges])
     if (shape === placedFor) return
-    const height = Math.round(Math.max(width < 480 && daemons.length < 3 ? 220 : 380, daemons.length * AREA / width))
+    const height = Math.round(Math.max(width < 480 && daemons.length < 3 ? 240 : 384, daemons.length * AREA / width))
     const points = layout(daemons.length, edges, width - 2 * MARGIN.side, height - MARGIN.top - MARGIN.bottom)
     places = new Map(points.map(({ x, y }, n) => [daemons[n].id, { x: x + MARGIN.side, y: y + MARGIN.top }]))
+    const descents = points.map(() => 0)
+    for (const [a, b] of edges) {
+      const [dx, dy] = [points[b].x - points[a].x, points[b].y - points[a].y]
+      const steepness = (dy / (Math.hypot(dx, dy) || 1)) ** 3
+      descents[a] += steepness
+      descents[b] -= steepness
+    }
+    labelledAbove = new Set(daemons.filter((_, n) => descents[n] > 0.1).map(daemon => daemon.id))
     placedFor = shape
     radius = daemons.length > CROWDED ? 9 : 16
     picture.classList.toggle('crowded', daemons.length > CROWDED)
@@ -83,9 +93,10 @@ export function graph(onSelect) {
         setAttributes(halo, { r: radius + 5 })
         setAttributes(disc, { r: radius })
         setAttributes(core, { r: radius / 3 })
-        setAttributes(name, { y: radius + 21 })
-        setAttributes(detail, { y: radius + 36 })
-        setText(name, shorten(daemon.name, 16))
+        const isAbove = labelledAbove.has(daemon.id)
+        setAttributes(name, { y: isAbove ? -radius - 12 : radius + 21 })
+        setAttributes(detail, { y: isAbove ? -radius - 28 : radius + 36 })
+        setText(name, shorten(daemon.name, 15))
         setText(detail, daemonDetail(daemon))
         setText(tooltip, `${daemon.name}\n${daemon.address}`)
         element.onclick = () => onSelect(daemon.id)

@@ -1,5 +1,5 @@
 // Judges the daemons and links of a network: the words and colours that the graph and the tables share.
-import { compact, duration, plural, sentence } from './format.js'
+import { duration, plural, sentence } from './format.js'
 
 /** @import { Daemon, Link, Network } from './api.js' */
 /** @typedef {{ style: 'good' | 'late' | 'bad' | 'muted', label: string }} Health */
@@ -12,10 +12,9 @@ const LATE_MS = 1000
  * @returns {Health}
  */
 export function linkHealth(link) {
-  const behind = link.from_behind + link.to_behind
   if (link.state === 'unknown') return { style: 'muted', label: 'unknown' }
   if (link.state === 'down') return { style: 'bad', label: 'down' }
-  if (link.lag_ms >= LATE_MS) return { style: 'late', label: `${compact(behind)} behind, ${duration(link.lag_ms)}` }
+  if (link.lag_ms >= LATE_MS) return { style: 'late', label: `${duration(link.lag_ms)} lag` }
   return { style: 'good', label: 'in sync' }
 }
 

@@ -2,7 +2,7 @@
 import { explain, getJson } from './api.js'
 import { chart } from './chart.js'
 import { byId, html, keyedList, setText, showText, table } from './dom.js'
-import { bytes, compact, count, duration } from './format.js'
+import { bytes, compact, count, duration, plural } from './format.js'
 import { graph } from './graph.js'
 import { daemonHealth, linkHealth, problems } from './health.js'
 import { HISTORY_MS, Rates } from './rates.js'
@@ -63,15 +63,28 @@ const showDaemons = table(byId('daemons'), daemon => daemon.id, /** @type {Colum
 const showLinks = table(byId('links'), link => `${link.from} ${link.to}`, /** @type {Column<Link>[]} */ ([
   { title: 'Link', text: link => `${nameOf(link.from)} → ${nameOf(link.to)}` },
   { title: 'State', text: link => linkHealth(link).label, style: link => `state ${linkHealth(link).style}` },
-  { title: 'Lag', layout: 'number', text: link => (link.lag_ms < 1000 ? `${link.lag_ms} ms` : duration(link.lag_ms)) },
-  { title: 'Unconfirmed events', text: unconfirmed },
+  { title: 'Lag', layout: 'number', text: lag },
+  { title: 'Unconfirmed', text: unconfirmed },
   { title: 'Last error', layout: 'wide', text: link => link.error ?? '' },
 ]))
 
+/**
+ * Whether a link has figures. One that is not up has them only if a reachable daemon is waiting to use it.
+ * @param {Link} link
+ */
+const isMeasured = link => link.state === 'up' || link.from_behind + link.to_behind > 0
+
+/** @param {Link} link */
+function lag(link) {
+  if (!isMeasured(link)) return ''
+  return link.lag_ms < 1000 ? `${link.lag_ms} ms` : duration(link.lag_ms)
+}
+
 /** @param {Link} link */
 function unconfirmed(link) {
+  if (!isMeasured(link)) return ''
   const ends = [{ id: link.from, events: link.from_behind }, { id: link.to, events: link.to_behind }]
-  return ends.filter(end => end.events > 0).map(end => `${count(end.events)} by ${nameOf(end.id)}`).join(', ') || 'none'
+  return ends.filter(end => end.events > 0).map(end => `${plural(end.events, 'event')} by ${nameOf(end.id)}`).join(', ') || 'none'
 }
 
 /**

@@ -35,13 +35,19 @@ export async function startBrowser() {
   const server = await serveEditor()
   const browser = await chromium.launch({ executablePath, args: ['--disable-gpu', ...OFFLINE] })
   const origin = `http://127.0.0.1:${server.address().port}`
+  /** Opens an empty page in a new profile. */
+  async function newPage(t, options) {
+    const page = await browser.newPage(options)
+    defer(t, () => page.close())
+    page.setDefaultTimeout(DEADLINE_MS)
+    return page
+  }
   return {
     origin,
+    newPage,
     /** Opens the editor in a new profile, and waits until it is synced. The page has the global `app`. */
     async openEditor(t, daemon, provider) {
-      const page = await browser.newPage()
-      defer(t, () => page.close())
-      page.setDefaultTimeout(DEADLINE_MS)
+      const page = await newPage(t)
       await page.goto(`${origin}/?${new URLSearchParams({ server: daemon.url, provider })}`)
       await page.waitForFunction('app.provider.synced')
       return page

@@ -49,6 +49,11 @@ export class Relay {
     return `ws://127.0.0.1:${this.port}`
   }
 
+  /** Stops reading from the open connections, which stay open. */
+  stall() {
+    for (const socket of this.#sockets) socket.pause()
+  }
+
   /** Breaks the open connections; data in flight is lost. */
   cut() {
     for (const socket of this.#sockets) socket.destroy()

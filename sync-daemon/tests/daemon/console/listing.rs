@@ -9,6 +9,8 @@ use sync_daemon::{Credentials, DocQuery, Peer, PeerConfig, PeerError, http};
 use super::{ask, json, keys, reader};
 use crate::common::daemon;
 
+type IsExpected = fn(&str) -> bool;
+
 async fn write(peer: &Peer, names: &[impl AsRef<str>]) {
     let mut written = Vec::new();
     for doc in names.iter().map(|name| name.as_ref().parse::<DocId>().unwrap()) {
@@ -51,7 +53,7 @@ async fn pages_have_every_readable_name_once_and_in_order() {
         }
         write(&peer, &all[30..]).await;
 
-        let cases: [(&[&str], &str, fn(&str) -> bool); 7] = [
+        let cases: [(&[&str], &str, IsExpected); 7] = [
             (&["*"], "prefix=", |_| true),
             (&["*"], "prefix=a/", |name| name.starts_with("a/")),
             (&["*"], "prefix=none", |_| false),
@@ -116,11 +118,10 @@ async fn a_description_follows_edits_restarts_and_the_deletion() {
     assert!(listed["kind"] == "deleted" && listed["bytes"].as_u64() < Some(200), "{listed}");
 }
 
-/// `docs` stopped after 10,000 documents.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_command_prints_more_than_one_page() {
     let peer = Peer::start(daemon("n1", &[])).await.unwrap();
-    let names: Vec<String> = (0..=DocQuery::MAX_LIMIT).map(|n| format!("notes/{n:05}")).collect();
+    let names: Vec<String> = (0..1100).map(|n| format!("notes/{n:05}")).collect();
     write(&peer, &names).await;
     let docs = async |args: &[&str]| {
         let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
@@ -133,6 +134,6 @@ async fn the_command_prints_more_than_one_page() {
     assert!(table.lines().skip(1).map(|line| line.split_whitespace().next().unwrap()).eq(&names));
     let array: Vec<Value> = serde_json::from_str(&docs(&["--json"]).await).unwrap();
     assert!(array.iter().map(|doc| doc["name"].as_str().unwrap()).eq(&names));
-    assert_eq!(docs(&["notes/", "--contains", "09999"]).await.lines().count(), 2);
+    assert_eq!(docs(&["notes/", "--contains", "00999"]).await.lines().count(), 2);
     assert_eq!(serde_json::from_str::<Vec<Value>>(&docs(&["none", "--json"]).await).unwrap().len(), 0);
 }

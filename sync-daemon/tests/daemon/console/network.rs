@@ -71,11 +71,18 @@ async fn the_graph_crosses_one_way_links_and_survives_a_restart() {
 }
 
 #[tokio::test]
-async fn a_peer_that_never_answered_is_shown_with_the_reason() {
+async fn a_peer_that_never_answered_is_shown_until_it_is_removed() {
     let (nobody, a) = (free_address(), Peer::start(member("a", &[])).await.unwrap());
-    let _b = Peer::start(member("b", &[url(&a), nobody.to_string()])).await.unwrap();
+    let b = Peer::start(member("b", &[url(&a)])).await.unwrap();
+    b.add_peer(&nobody.to_string()).await.unwrap();
     let network = until(&a, &format!("{nobody}?! a b; b>{nobody} down, b>a up")).await;
     assert!(network["links"].to_string().contains("refused"), "{network}");
+
+    // A daemon that was removed on purpose is not reported as missing, although its last report is kept.
+    for peer in [nobody.to_string(), url(&a)] {
+        assert!(b.remove_peer(&peer).await.unwrap());
+    }
+    until(&b, "b; ").await;
 }
 
 #[tokio::test]

@@ -9,6 +9,8 @@ use super::SUCCESS;
 use super::client::Client;
 use crate::output::{self, errln, escape, outln};
 
+/// The first page is small, so that the output starts at once.
+const FIRST_PAGE: usize = 1000;
 /// The first column is as wide as the longest name so far, but no wider than this.
 const MAX_NAME_WIDTH: usize = 60;
 
@@ -54,8 +56,8 @@ pub(crate) async fn docs(args: DocsArgs) -> anyhow::Result<u8> {
 /// Returns the documents of one page, and where the next one starts.
 async fn fetch(args: &DocsArgs, after: &str) -> anyhow::Result<(Vec<DocInfo>, Option<String>)> {
     let [prefix, contains, after] = [&args.prefix, &args.contains, after].map(http::encode_percent);
-    let path =
-        format!("/v1/docs?limit={}&prefix={prefix}&contains={contains}&after={after}", DocQuery::MAX_LIMIT);
+    let limit = if after.is_empty() { FIRST_PAGE } else { DocQuery::MAX_LIMIT };
+    let path = format!("/v1/docs?limit={limit}&prefix={prefix}&contains={contains}&after={after}");
     let (status, body) = args.client.request(Method::GET, &path, args.client.timeout()).await?;
     if status == StatusCode::NOT_FOUND {
         return Ok((fetch_from_status(args).await?, None));
