@@ -39,7 +39,7 @@ impl Authenticator {
     ) -> Result<Self, StartError> {
         let (leeway, authority) = (options.clock_leeway, config.credentials.authority.as_deref());
         if leeway > MAX_LEEWAY {
-            return Err(invalid("--clock-leeway", "the maximum is one hour"));
+            return Err(invalid("--clock-leeway", "it can be at most one hour"));
         }
         let provider = |jwks| Provider::new(KeyCache::new(jwks, config, metrics.clone())?, options);
         let endpoint = options.auth_url.as_deref().map(|url| Endpoint::new("--auth-url", url, authority));
