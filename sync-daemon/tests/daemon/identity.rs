@@ -12,9 +12,9 @@ use sync_daemon::{
     AccessToken, Credentials, Event, Grant, Keys, Peer, PeerConfig, PeerOptions, Rights, http,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio_rustls::rustls::{ServerConfig, pki_types::PrivateKeyDer};
+use tokio_rustls::rustls::{self, ServerConfig, pki_types::PrivateKeyDer};
 
-use crate::common::{PATIENCE, Process, client, daemon, free_address, has, pause, put, url, within};
+use crate::common::{PATIENCE, Process, client, daemon, free_address, has, note, pause, put, url, within};
 
 const KEY: &str = "0123456789abcdef0123456789abcdef";
 
@@ -137,7 +137,7 @@ async fn a_revoked_app_is_disconnected_and_its_edits_wait_for_an_undo() {
         while !matches!(events.recv().await, Ok(Event::TurnedAway { reason, .. }) if reason.contains("revoked")) {}
     })
     .await;
-    assert_eq!(hub.version(&crate::common::note()).await.unwrap(), Some(before));
+    assert_eq!(hub.version(&note()).await.unwrap(), before);
     assert_eq!(post(&hub, &admin(), "/v1/revocations/undo", json!({ "user": name })).await, 200);
     has(&hub, &after).await;
 }
@@ -196,13 +196,17 @@ async fn the_first_format_of_the_list_opens_and_a_damaged_list_stops_the_start()
 }
 
 #[tokio::test]
+#[expect(deprecated, reason = "only the ring back end of rustls is built")]
 async fn the_backend_must_have_a_trusted_certificate() {
     let dir = tempfile::tempdir().unwrap();
     let own = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     std::fs::write(dir.path().join("ca.pem"), own.cert.pem()).unwrap();
     let key = PrivateKeyDer::try_from(own.signing_key.serialize_der()).unwrap();
-    let tls =
-        ServerConfig::builder().with_no_client_auth().with_single_cert(vec![own.cert.der().clone()], key);
+    let tls = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![own.cert.der().clone()], key);
     let tls = tokio_rustls::TlsAcceptor::from(Arc::new(tls.unwrap()));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut options = PeerOptions::default();
