@@ -254,8 +254,13 @@ impl Status {
             }
             link.link == known.link
         });
-        for (url, reached) in other.reached {
-            self.reached.entry(url).and_modify(|known| known.lag += reached.lag).or_insert(reached);
+        // Each lane has its own handshake, so a peer may have answered in only some of them.
+        for (url, known) in &mut self.reached {
+            known.lag += other.reached.get(url).map_or(other.unreached, |reached| reached.lag);
+        }
+        for (url, mut reached) in other.reached {
+            reached.lag += self.unreached;
+            self.reached.entry(url).or_insert(reached);
         }
         self.unreached += other.unreached;
         self.early.extend(other.early);

@@ -39,7 +39,9 @@ async fn until(peer: &Peer, what: &str, holds: impl Fn(&Status) -> bool) -> Stat
 }
 
 fn is_level(status: &Status, links: usize) -> bool {
-    status.links.len() == links && status.links.iter().all(|link| link.behind == 0 && link.lag_ms == 0)
+    status.links.len() == links
+        && status.links.iter().all(|link| link.behind == 0 && link.lag_ms == 0)
+        && status.peers.iter().all(|peer| peer.behind == 0)
 }
 
 fn signal(process: &Process, name: &str) {
@@ -96,7 +98,7 @@ async fn lag_grows_while_a_peer_is_stopped_or_down() {
 
     let mut b = start();
     b.ready().await;
-    until(&a, "catching up", |status| is_level(status, 1) && status.peers[0].behind == 0).await;
+    until(&a, "catching up", |status| is_level(status, 1)).await;
     let (_, document) = http::get(&address.to_string(), "/v1/doc/notes/a", PATIENCE).await.unwrap();
     assert!(document.contains("\"z\""), "{document}");
     let values = scrape(&a).await;
