@@ -263,7 +263,8 @@ async fn monitoring_sees_what_went_on() {
         metrics.lines().skip_while(|line| !line.is_empty()).filter(|line| line.starts_with("sync_"));
     for sample in samples {
         let name = sample.split([' ', '{']).next().unwrap();
-        assert!(metrics.contains(&format!("# TYPE {name} ")), "{name}");
+        let family = ["_bucket", "_sum", "_count"].iter().find_map(|suffix| name.strip_suffix(suffix));
+        assert!(metrics.contains(&format!("# TYPE {} ", family.unwrap_or(name))), "{name}");
     }
     assert!(ask("/metrics", "evil.example").await.starts_with("HTTP/1.1 403"));
     let page = ask("/", "localhost").await;
