@@ -10,6 +10,7 @@ use ring::digest::{Context, SHA256};
 use thiserror::Error;
 
 use super::record::{Arrival, FORMAT, Header, MAGIC, Record, Snapshot, tag};
+use crate::auth::revocations;
 
 /// Records of unknown types from this number on are skipped. Others need a newer program.
 const FIRST_OPTIONAL_TAG: u8 = 128;
@@ -95,6 +96,10 @@ impl<R: Read> Decoder<R> {
             return match tag {
                 tag::DOCUMENT => self.document(&payload).map(Record::Document).map(Some),
                 tag::MISSING => Ok(Some(Record::Missing(text()))),
+                tag::REVOCATIONS => match revocations::validate(&payload) {
+                    Ok(()) => Ok(Some(Record::Revocations(payload))),
+                    Err(error) => Err(self.damaged(format!("invalid revocations: {error}"))),
+                },
                 tag::ABORTED => Err(ReadError::Aborted(text())),
                 tag::END if payload == digest.finish().as_ref() => self.end().map(|()| None),
                 tag::END => Err(self.damaged("the checksum of the whole backup is wrong")),

@@ -25,6 +25,7 @@ impl Encoder {
         match record {
             Record::Document(snapshot) => self.frame(tag::DOCUMENT, &document(snapshot)),
             Record::Missing(report) => self.frame(tag::MISSING, report.as_bytes()),
+            Record::Revocations(list) => self.frame(tag::REVOCATIONS, &list),
         }
     }
 

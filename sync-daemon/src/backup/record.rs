@@ -18,6 +18,7 @@ pub(super) mod tag {
     pub(crate) const ABORTED: u8 = 3;
     pub(crate) const DOCUMENT: u8 = 4;
     pub(crate) const MISSING: u8 = 5;
+    pub(crate) const REVOCATIONS: u8 = 6;
 }
 
 /// The first record of a backup.
@@ -40,6 +41,8 @@ pub(super) enum Record {
     Document(Snapshot),
     /// A document that the backup lacks in whole or in part, as `NAME: REASON`.
     Missing(String),
+    /// The revoked users and tokens, as JSON.
+    Revocations(Vec<u8>),
 }
 
 /// A whole document, or the tombstone of a deleted one.

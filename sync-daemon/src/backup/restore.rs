@@ -10,6 +10,7 @@ use thiserror::Error;
 
 use super::decode::{Decoder, ReadError};
 use super::record::{Record, Snapshot};
+use crate::auth::revocations;
 use crate::store::import::{self, ImportError};
 
 /// What a backup contains, as far as it has been read.
@@ -74,7 +75,7 @@ impl From<ImportError> for RestoreError {
 /// # Errors
 /// See [`ReadError`].
 pub fn check(input: impl Read, progress: impl FnMut(&Summary)) -> Result<Summary, ReadError> {
-    read(input, progress, |_| Ok(()))
+    read(input, progress, |_| Ok(())).map(|(summary, _)| summary)
 }
 
 /// Checks a backup as [`check`] does, and makes a store of it in `dir`. The store has a new identity.
@@ -87,20 +88,24 @@ pub fn restore(
     incomplete: Incomplete,
     progress: impl FnMut(&Summary),
 ) -> Result<Summary, RestoreError> {
-    import::create_store(dir, |store| {
-        let summary = read(input, progress, |snapshot| store.add(snapshot).map_err(RestoreError::from))?;
+    import::create_store(dir, &[revocations::FILE], |store| {
+        let (summary, revoked) =
+            read(input, progress, |snapshot| store.add(snapshot).map_err(RestoreError::from))?;
         if incomplete == Incomplete::Refuse && !summary.missing.is_empty() {
             return Err(RestoreError::Incomplete(summary.missing));
         }
+        // The list comes first, so that the store never exists without it.
+        revocations::import(dir, &revoked).map_err(ImportError::from)?;
         Ok(summary)
     })
 }
 
+/// Passes each document to `visit`. Also returns the list of revocations, which may be empty.
 fn read<E: From<ReadError>>(
     input: impl Read,
     mut progress: impl FnMut(&Summary),
     mut visit: impl FnMut(Snapshot) -> Result<(), E>,
-) -> Result<Summary, E> {
+) -> Result<(Summary, Vec<u8>), E> {
     let (mut decoder, header) = Decoder::open(input)?;
     let mut summary = Summary {
         daemon: header.daemon,
@@ -108,9 +113,11 @@ fn read<E: From<ReadError>>(
         estimated: header.estimated_documents,
         ..Summary::default()
     };
+    let mut revoked = Vec::new();
     while let Some(record) = decoder.next_record()? {
         match record {
             Record::Missing(report) => summary.missing.push(report),
+            Record::Revocations(list) => revoked = list,
             // Its checksum is right, so the other documents are still worth having.
             Record::Document(snapshot) => match fault_in(&snapshot)? {
                 Some(fault) => summary.missing.push(format!("{}: {fault}", snapshot.doc)),
@@ -126,7 +133,7 @@ fn read<E: From<ReadError>>(
         progress(&summary);
     }
     summary.bytes = decoder.offset();
-    Ok(summary)
+    Ok((summary, revoked))
 }
 
 /// Loads a snapshot as a store would. Returns what is wrong with it, if anything is.

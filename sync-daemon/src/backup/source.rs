@@ -135,6 +135,10 @@ impl Source {
             records.push(Record::Document(snapshot));
         }
         records.extend(self.report(peer.quarantined()));
+        if self.is_finished {
+            let list = peer.authenticator().revocations().export();
+            records.extend((!list.is_empty()).then_some(Record::Revocations(list)));
+        }
         self.encode(records).await
     }
 

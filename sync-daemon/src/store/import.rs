@@ -71,10 +71,11 @@ impl Importer<'_> {
     }
 }
 
-/// Creates a store with the documents that `fill` adds. After an error, the directory is as it was, or gone if
-/// it did not exist.
+/// Creates a store with the documents that `fill` adds. `fill` may also write the files `beside` it. After an
+/// error, all files and directories that were created are gone.
 pub(crate) fn create_store<R, E>(
     dir: &Path,
+    beside: &[&str],
     fill: impl FnOnce(&mut Importer<'_>) -> Result<R, E>,
 ) -> Result<R, E>
 where
@@ -83,17 +84,22 @@ where
     let dir = &std::path::absolute(dir).map_err(ImportError::from)?;
     let missing: Vec<&Path> = dir.ancestors().take_while(|path| !path.exists()).collect();
     let create = || {
+        if dir.is_file() {
+            return Err(ImportError::Write("it is a file".into()).into());
+        }
         refuse_store(dir)?;
         files::create_directory(dir).map_err(ImportError::from)?;
-        // A daemon that starts meanwhile waits for this lock, and then opens the new store.
+        // Otherwise a daemon or another restore could create a store here meanwhile.
         let _lock = Directory::lock(dir.as_path());
         refuse_store(dir)?;
-        let built = build(dir, fill).map_err(|error| match error.downcast::<E>() {
-            Ok(error) => *error,
-            Err(error) => ImportError::Write(error).into(),
-        })?;
-        install(dir).map_err(ImportError::from)?;
-        Ok(built)
+        let mut created = vec![TABLES, TEMPORARY];
+        created.extend(beside.iter().filter(|name| !dir.has(name)));
+        build(dir, fill).map_err(|error| {
+            for name in created {
+                let _ = dir.remove(name);
+            }
+            error.downcast::<E>().map_or_else(|error| ImportError::Write(error).into(), |error| *error)
+        })
     };
     create().inspect_err(|_| {
         for created in missing {
@@ -111,19 +117,14 @@ fn build<R, E: Into<Error>>(
     dir: &Path,
     fill: impl FnOnce(&mut Importer<'_>) -> Result<R, E>,
 ) -> Result<R, Error> {
-    files::build(dir, Options { pages: PAGE_CACHE_BYTES, ..Options::default() }, |target| {
+    let built = files::build(dir, Options { pages: PAGE_CACHE_BYTES, ..Options::default() }, |target| {
         let mut importer = Importer { target, records: Vec::new(), marks: Vec::new(), bytes: 0 };
         let filled = fill(&mut importer).map_err(Into::into)?;
         importer.write_batch()?;
         tables::flush_freed_pages(target.db)?;
         Ok(filled)
-    })
-}
-
-fn install(dir: &Path) -> io::Result<()> {
-    dir.rename(TEMPORARY, TABLES).and_then(|()| dir.sync()).inspect_err(|_| {
-        for name in [TEMPORARY, TABLES] {
-            let _ = dir.remove(name);
-        }
-    })
+    })?;
+    dir.rename(TEMPORARY, TABLES)?;
+    dir.sync()?;
+    Ok(built)
 }

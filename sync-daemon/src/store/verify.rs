@@ -10,10 +10,13 @@ use std::ops::Bound::Unbounded;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crdt::sync::{DocId, Kind};
+use crdt::sync::{DocId, Document, Kind};
 use crdt::{Replicated, VersionVector};
 use redb::backends::FileBackend;
-use redb::{Database, Key, ReadTransaction, ReadableDatabase, StorageBackend, Value};
+use redb::{
+    Database, DatabaseError, Key, ReadTransaction, ReadableDatabase, StorageBackend, StorageError,
+    TableError, TableHandle, Value,
+};
 use thiserror::Error;
 
 use super::files::{self, ACCEPT, LOG_FILES, READY, REBUILD, TABLES};
@@ -31,6 +34,7 @@ use super::tables::shared::SharedDatabase;
 use super::tables::{self, DELTAS, INDEX, META, PIECES, PLACES, WHOLE};
 use super::wal::{Header, replay};
 use super::{Error, OUTBOX, Record, StoreState, guarded, reading};
+use crate::auth::revocations;
 
 /// The size of the page cache.
 const PAGE_CACHE_BYTES: usize = 16 << 20;
@@ -69,6 +73,8 @@ pub enum Remedy {
     Rebuild,
     /// Edits are lost, and have to come from another daemon.
     Resync,
+    /// The list of revocations cannot be read.
+    ResetRevocations,
 }
 
 impl fmt::Display for Remedy {
@@ -89,6 +95,12 @@ impl fmt::Display for Remedy {
                 "Start the daemon with a peer that has the lost edits, such as a second daemon on a restored \
                  backup. To accept the loss instead, start it once, create the file {ACCEPT} in the data \
                  directory, and restart it."
+            ),
+            Remedy::ResetRevocations => write!(
+                f,
+                "Remove {}, and the daemon gets the revocations from its peers. Without peers, take that file \
+                 from a restored backup.",
+                revocations::FILE
             ),
         }
     }
@@ -151,6 +163,9 @@ pub fn verify_store(dir: &Path, mut progress: impl FnMut(&Findings)) -> Result<F
     }
     let [first, second] = LOG_FILES.map(|log| read_log(dir, log));
     check.store(&ReadOnly(Arc::new(file)), &[first?, second?])?;
+    if let Err(error) = revocations::verify(dir) {
+        check.report(Remedy::ResetRevocations, format!("{}: {error}", revocations::FILE));
+    }
     Ok(check.findings)
 }
 
@@ -197,7 +212,12 @@ impl Check<'_> {
         let fault = match pages {
             Ok(true) => None,
             Ok(false) => Some(format!("{TABLES}: its record of the free pages is wrong")),
-            Err(error) => Some(format!("{TABLES}: a page is damaged ({error})")),
+            Err(error) => Some(match error.downcast_ref() {
+                Some(DatabaseError::Storage(StorageError::Corrupted(_))) => {
+                    format!("{TABLES}: a page has a wrong checksum")
+                }
+                _ => format!("{TABLES}: {error}"),
+            }),
         };
         let db = Arc::new(db);
         let checked = match (reading(|| tables::format(&db)), fault) {
@@ -253,7 +273,7 @@ impl Check<'_> {
         let mut read = Vec::new();
         for doc in logged {
             let content = reading(|| reader.read(&doc, &VersionVector::new()));
-            let content = content.map(|(doc, _)| (crdt::sync::Document::kind(&*doc), doc.version().clone()));
+            let content = content.map(|(doc, _)| (doc.kind(), doc.version().clone()));
             self.document(doc.as_str(), content.as_ref().map(|(kind, _)| *kind));
             read.extend(content.ok().map(|(kind, version)| (doc, kind, version)));
         }
@@ -275,10 +295,9 @@ impl Check<'_> {
             table: &Definition<K, V>,
         ) -> Option<String> {
             // Earlier programs did not create all tables of this format.
-            let is_absent =
-                || matches!(tx.open_table(table.raw()), Err(redb::TableError::TableDoesNotExist(_)));
+            let is_absent = || matches!(tx.open_table(table.raw()), Err(TableError::TableDoesNotExist(_)));
             let is_intact = reading(|| Ok(is_absent() || table.salvage(tx, |_, _| Ok(()))?)).unwrap_or(false);
-            (!is_intact).then(|| redb::TableHandle::name(&table.unchecked()).to_owned())
+            (!is_intact).then(|| table.unchecked().name().to_owned())
         }
         let tables = [
             damaged(tx, &META),

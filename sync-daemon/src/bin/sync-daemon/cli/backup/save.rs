@@ -87,7 +87,12 @@ fn resolve(file: &Path) -> anyhow::Result<PathBuf> {
         Ok(found) if found.is_file() => Ok(file.canonicalize()?),
         Ok(found) if found.is_dir() => bail!("it is a directory; name a file in it"),
         Ok(_) => bail!("it is not a regular file; use - and redirect standard output"),
-        Err(_) => Ok(std::path::absolute(file)?),
+        Err(_) if file.to_string_lossy().ends_with(std::path::is_separator) => bail!("it names a directory"),
+        Err(_) => {
+            let file = std::path::absolute(file)?;
+            directory(&file).metadata().with_context(|| directory(&file).display().to_string())?;
+            Ok(file)
+        }
     }
 }
 
