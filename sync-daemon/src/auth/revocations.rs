@@ -164,10 +164,21 @@ impl Revocations {
     }
 }
 
-/// Writes an [exported](Revocations::export) list into the data directory of a daemon that is not running.
+/// Merges an [exported](Revocations::export) list into the data directory of a daemon that is not running.
 #[cfg(feature = "cli")]
 pub(crate) fn import(dir: &Path, bytes: &[u8]) -> io::Result<()> {
-    if bytes.is_empty() { Ok(()) } else { platform::fs::replace(&dir.join(FILE), &encode(&decode(bytes)?)) }
+    if bytes.is_empty() {
+        return Ok(());
+    }
+    let mut list = read(dir).map_err(|error| io::Error::other(format!("{FILE}: {error}")))?;
+    list.merge(decode(bytes)?.entries().cloned().collect(), platform::wall_clock_ms());
+    platform::fs::replace(&dir.join(FILE), &encode(&list))
+}
+
+/// Checks an [exported](Revocations::export) list.
+#[cfg(feature = "cli")]
+pub(crate) fn validate(bytes: &[u8]) -> io::Result<()> {
+    decode(bytes).map(drop)
 }
 
 /// Checks the list of a data directory, if it has one.
