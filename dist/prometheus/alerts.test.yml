@@ -57,7 +57,7 @@ tests:
           - exp_labels: { severity: critical, instance: a }
             exp_annotations:
               summary: a does not save edits
-              description: /readyz names the cause.
+              description: /readyz names the cause. A full disk needs room, and other errors need a restart.
 
   - name: DocumentsQuarantined
     interval: 1m

@@ -30,7 +30,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} does not save edits"
-          description: /readyz names the cause.
+          description: /readyz names the cause. A full disk needs room, and other errors need a restart.
 
       - alert: SyncDaemonDocumentsQuarantined
         expr: sync_daemon_documents_quarantined > 0

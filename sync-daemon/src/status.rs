@@ -37,7 +37,7 @@ pub struct Status {
     pub version: String,
     /// Milliseconds since it started.
     pub uptime_ms: u64,
-    /// `ok`, `memory`, or `failed: …`; a store that has failed saves nothing any more.
+    /// `ok`, `memory`, or `failed: …`; a failed store saves nothing until its disk has room again or the peer is restarted.
     pub store: String,
     /// Which task or thread of the peer has died, and why. A peer in this state needs a restart.
     #[serde(default)]
