@@ -12,6 +12,7 @@ use hyper::StatusCode;
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
+use percent_encoding::percent_decode;
 use tower::{Layer, ServiceExt};
 use tower_http::cors::{AllowCredentials, AllowHeaders, AllowMethods, AllowOrigin, Cors, CorsLayer};
 
@@ -19,6 +20,7 @@ use super::policy::{self, Page};
 use super::response::{self, LimitHit, Response, text};
 use super::{Api, Auth, Caller, Method, Path, Request, Route, no_route, routes};
 use crate::auth::Granted;
+use crate::net::dial::INTENDED_PATH;
 use crate::net::listener::ConnectionSlot;
 use crate::net::upgrade;
 use crate::peer::{Peer, WeakPeer};
@@ -179,6 +181,7 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
     };
     let needs_allowed_host =
         path.starts_with("/v1/") || matches!(auth, Auth::ReadAll | Auth::Metrics | Auth::Admin);
+    let is_misrouted = tail.is_some() && was_rewritten(path, http.headers());
     let tail = tail.unwrap_or_default().to_owned();
 
     let request = Request::new(context, http, auth, &tail).await;
@@ -199,6 +202,10 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
         return text(StatusCode::FORBIDDEN, reason);
     }
     match matched {
+        _ if is_misrouted => text(
+            StatusCode::BAD_REQUEST,
+            "a proxy has changed the document's name; make it pass paths on unchanged\n",
+        ),
         Match::Route(route) => match missing_permission(auth, &request, page) {
             Some(reason) => request.forbid(StatusCode::FORBIDDEN, reason),
             None => (route.handler)(request).await,
@@ -207,6 +214,13 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
         Match::PathOnly(_) => text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n"),
         Match::Nothing => no_route(&request),
     }
+}
+
+/// Whether the client says that it asked for another path.
+fn was_rewritten(path: &str, headers: &HeaderMap) -> bool {
+    headers
+        .get(INTENDED_PATH)
+        .is_some_and(|intended| !percent_decode(intended.as_bytes()).eq(percent_decode(path.as_bytes())))
 }
 
 /// Why a client may not use a route that requires `auth`, although it has authenticated.

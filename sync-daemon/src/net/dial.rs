@@ -145,6 +145,10 @@ impl Dialer {
         target: &Target,
         mut request: Request<Full<Bytes>>,
     ) -> io::Result<Response<Incoming>> {
+        if request.uri().path().contains("%2F") {
+            let path = request.uri().path().parse().map_err(io::Error::other)?;
+            request.headers_mut().insert(INTENDED_PATH, path);
+        }
         *request.uri_mut() = target.route(&request.uri().to_string()).parse().map_err(io::Error::other)?;
         request.headers_mut().insert(header::HOST, target.host_header().parse().map_err(io::Error::other)?);
         request.headers_mut().extend(self.authorization().map(|value| (header::AUTHORIZATION, value)));
@@ -183,6 +187,9 @@ impl Dialer {
         Ok(self.watch(address, handshake).await?.0)
     }
 }
+
+/// The header that repeats a route's path if a proxy might normalize it into the name of another document.
+pub(crate) const INTENDED_PATH: &str = "sync-intended-path";
 
 const NOT_HTTP: &str = "the server does not speak plain HTTP; try wss:// in place of ws://";
 

@@ -317,6 +317,19 @@ async fn an_address_may_name_only_the_websocket_endpoint() {
     expect(&format!("delete a --to ws://{front}/typo/sync"), 1, "not found").await;
 }
 
+/// Through nginx, `put a//b` wrote to `a/b`.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_proxy_that_merges_slashes_does_not_redirect_a_write() {
+    let dir = tempfile::tempdir().unwrap();
+    let peer =
+        Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..daemon("d", &[]) }).await.unwrap();
+    let rules = &[("/v1/command/a%2F%2F", "/v1/command/a/"), ("/v1/doc/a%2F%2F", "/v1/doc/a/"), ("/", "/")];
+    let front = proxy(peer.local_addr().unwrap(), rules).await;
+    expect(&format!("put a//b x=1 --to {front}"), 0, "saved in a//b").await;
+    expect(&format!("delete a//b --to {front}"), 1, "a proxy has changed").await;
+    assert_eq!(Vec::from_iter(peer.status().await.unwrap().docs.into_iter().map(|doc| doc.name)), ["a//b"]);
+}
+
 /// Writes a certificate that is its own authority, with a byte order mark and CRLF.
 fn self_signed(path: &Path, alternative: &[&str], common: &str, years: [i32; 2]) -> Certificate {
     let names: Vec<String> = alternative.iter().map(ToString::to_string).collect();
