@@ -116,7 +116,10 @@ fn banner(config: &PeerConfig, options: &PeerOptions, url: &str) -> Vec<String> 
     lines.extend([
         format!("  try         sync-daemon put --to {url}{token} {example} title=hello"),
         format!("              sync-daemon status --to {url}{token}"),
-        format!("  web UI      {}/{fragment}", url.replacen("ws", "http", 1)),
+        format!(
+            "  web UI      {}/{fragment}",
+            url.strip_suffix("/sync").unwrap_or(url).replacen("ws", "http", 1)
+        ),
         format!("  access      {access}"),
     ]);
     lines
