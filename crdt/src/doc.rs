@@ -184,6 +184,8 @@ pub struct Doc {
     backup: BackupSlot,
     #[cfg(feature = "sync")]
     lineage: Lineage,
+    #[cfg(feature = "sync")]
+    authors: crate::sync::Authors,
 }
 
 impl Doc {
@@ -204,6 +206,8 @@ impl Doc {
             backup: BackupSlot::default(),
             #[cfg(feature = "sync")]
             lineage: Lineage::default(),
+            #[cfg(feature = "sync")]
+            authors: crate::sync::Authors::default(),
         }
     }
 

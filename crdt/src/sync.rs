@@ -54,6 +54,7 @@
 //! | `acks.rs`, `ack_query.rs` | acknowledgements from neighbours, and from peers further away |
 //! | `summaries.rs`, `summaries/` | versions with many writers, sent as fingerprints and differences |
 //! | `presence.rs`, `broadcast.rs` | ephemeral data |
+//! | `authors.rs`, `authors/` | which subject wrote which events, and under which ids a client may write |
 //!
 //! To add a frame:
 //!
@@ -70,6 +71,7 @@ mod access;
 mod ack_query;
 mod acks;
 mod anti_entropy;
+pub(crate) mod authors;
 mod broadcast;
 mod config;
 mod doc_id;
@@ -95,6 +97,7 @@ pub use access::Access;
 pub use ack_query::QueryTarget;
 pub use anti_entropy::sketch::Fleet;
 pub use anti_entropy::{reconcile, sketch};
+pub use authors::{Attribution, Authors, Basis, Forgery, Sender};
 pub use broadcast::Broadcast;
 pub use config::{Config, Lane, Role};
 pub use doc_id::{BadDocId, DocId};

@@ -24,6 +24,8 @@ use crate::clock::version::VersionVector;
 use crate::codec::DecodeError;
 use crate::delta::{Applied, ApplyError, Delta, Replicated};
 use crate::doc::Lineage;
+use crate::sync::Authors;
+use crate::sync::authors::section;
 
 pub use edit::{Ops, Prepared};
 use log::{Form, OpaqueLog};
@@ -58,6 +60,7 @@ pub struct TypedDoc {
     /// After a state was too large for a snapshot: the size of the edits at which to try again.
     retry_snapshot_at: usize,
     lineage: Lineage,
+    pub(crate) authors: Authors,
 }
 
 /// The [`State`] that the entries up to `version` decode to.
@@ -120,6 +123,7 @@ impl TypedDoc {
             view: Mutex::default(),
             retry_snapshot_at: 0,
             lineage: Lineage::default(),
+            authors: Authors::default(),
         }
     }
 
@@ -207,7 +211,13 @@ fn is_valid_type_name(name: &str) -> bool {
 /// A clone has the same author as the original, so only one of the two may be edited.
 impl Clone for TypedDoc {
     fn clone(&self) -> Self {
-        TypedDoc { log: self.log.clone(), view: Mutex::default(), lineage: self.lineage.clone(), ..*self }
+        TypedDoc {
+            log: self.log.clone(),
+            view: Mutex::default(),
+            lineage: self.lineage.clone(),
+            authors: self.authors.clone(),
+            ..*self
+        }
     }
 }
 
@@ -238,7 +248,7 @@ impl Replicated for TypedDoc {
     }
 
     fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
-        self.log.apply(delta)
+        self.log.apply(&section::strip(delta))
     }
 
     fn dependencies(&self, delta: &Delta) -> VersionVector {
@@ -246,7 +256,7 @@ impl Replicated for TypedDoc {
     }
 
     fn apply_until(&mut self, delta: &Delta, latest_ms: u64) -> Result<Applied, ApplyError> {
-        self.log.apply_until(delta, latest_ms)
+        self.log.apply_until(&section::strip(delta), latest_ms)
     }
 
     fn part_until(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {

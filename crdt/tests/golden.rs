@@ -745,7 +745,7 @@ fn greetings() {
     let link = LinkId(1);
     let mut a = node(1);
     a.handle(0, Input::LinkUp { link, dialed: true });
-    let now = frozen("greeting-6.bin", &a.poll_transmit(0, link).unwrap());
+    let now = frozen("greeting-7.bin", &a.poll_transmit(0, link).unwrap());
     // Who greets as before does not know that names can begin anew.
     for (hello, renames) in [
         (old("greeting-1.bin"), false),
@@ -753,6 +753,7 @@ fn greetings() {
         (old("greeting-3.bin"), true),
         (old("greeting-4.bin"), true),
         (old("greeting-5.bin"), true),
+        (old("greeting-6.bin"), true),
         (now, true),
     ] {
         assert_eq!(crdt::testkit::frames(&hello), std::slice::from_ref(&hello));

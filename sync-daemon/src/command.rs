@@ -8,12 +8,15 @@ mod literal;
 mod message;
 mod path;
 
+use std::sync::Arc;
+
 use crdt::doc::{AnyDoc, TextMut};
 use crdt::sync::{DocId, Document, Kind};
 use crdt::typed::TypedDoc;
 use crdt::{Doc, Replicated, VersionVector};
 use serde::{Deserialize, Serialize};
 
+use crate::authors::attribute_to_caller;
 use crate::builtin::{self, BuiltinError, Change};
 use crate::error::PeerError;
 use crate::peer::Peer;
@@ -104,6 +107,16 @@ impl Command {
     /// # Errors
     /// See [`CommandError`].
     pub async fn run(self, peer: &Peer, name: &DocId) -> Result<VersionVector, CommandError> {
+        self.run_for(peer, name, None).await
+    }
+
+    /// Like [`run`](Self::run), and attributes the new events to the subject that sent the command.
+    pub(crate) async fn run_for(
+        self,
+        peer: &Peer,
+        name: &DocId,
+        subject: Option<Arc<str>>,
+    ) -> Result<VersionVector, CommandError> {
         let found = peer.read_any(name, AnyDoc::kind).await?;
         let kind = match (&self, found) {
             (Command::Add { .. }, Some(Kind::DOC)) => return Err(CommandError::NotTyped(name.clone())),
@@ -119,7 +132,15 @@ impl Command {
             return Ok(VersionVector::new());
         }
         let id = name.clone();
-        peer.edit_any(name, kind, move |doc, now| self.apply(doc, &id, now)).await?.value
+        let edit = move |doc: &mut AnyDoc, now| {
+            let before = doc.version().clone();
+            let result = self.apply(doc, &id, now);
+            if let Some(subject) = subject {
+                attribute_to_caller(doc, &before, subject);
+            }
+            result
+        };
+        peer.edit_any(name, kind, edit).await?.value
     }
 
     fn apply(&self, doc: &mut AnyDoc, name: &DocId, now: u64) -> Result<VersionVector, CommandError> {

@@ -1,6 +1,6 @@
 //! [`AnyDoc`]: a document of any kind, as a sync node hosts it.
 
-use crate::clock::id::ReplicaId;
+use crate::clock::id::{ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::compress::MAX_RATIO_OF_LONG;
 use crate::delta::{Applied, ApplyError, Delta, Replicated};
@@ -8,7 +8,8 @@ use crate::delta::{Applied, ApplyError, Delta, Replicated};
 use crate::interop::automerge::AutomergeDoc;
 #[cfg(feature = "yjs")]
 use crate::interop::yjs::YjsDoc;
-use crate::sync::{Deleted, Document, Kind};
+use crate::sync::authors::section;
+use crate::sync::{Authors, Deleted, Document, Kind};
 use crate::typed::TypedDoc;
 
 use super::encoding::history::{has_history, split, without_history};
@@ -216,6 +217,21 @@ impl AnyDoc {
         }
     }
 
+    /// Applies a delta with `apply`, which skips its attributions, and records those.
+    fn apply_attributed(
+        &mut self,
+        delta: &Delta,
+        apply: impl FnOnce(&mut dyn Replicated) -> Result<Applied, ApplyError>,
+    ) -> Result<Applied, ApplyError> {
+        let attributed = section::decode(delta)?;
+        let applied = apply(self.inner_mut())?;
+        for (events, attribution) in attributed {
+            let events = Span { to: events.to.min(self.version().get(events.replica)), ..events };
+            self.authors_mut().into_iter().for_each(|authors| authors.attribute(events, &attribution));
+        }
+        Ok(applied)
+    }
+
     fn inner_mut(&mut self) -> &mut dyn Replicated {
         match self {
             AnyDoc::Doc(doc) => doc,
@@ -235,7 +251,11 @@ impl Replicated for AnyDoc {
     }
 
     fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta {
-        self.inner().delta_between(since, until)
+        let delta = self.inner().delta_between(since, until);
+        match self.authors() {
+            Some(authors) => section::attach(delta, authors),
+            None => delta,
+        }
     }
 
     fn is_behind(&self, since: &VersionVector) -> bool {
@@ -251,27 +271,28 @@ impl Replicated for AnyDoc {
     }
 
     fn dependencies(&self, delta: &Delta) -> VersionVector {
-        self.inner().dependencies(delta)
+        self.inner().dependencies(&section::strip(delta))
     }
 
     fn apply_stored(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
-        self.inner_mut().apply_stored(delta)
+        self.apply_attributed(delta, |doc| doc.apply_stored(delta))
     }
 
     fn verify(&self, delta: &Delta) -> Result<(), ApplyError> {
-        self.inner().verify(delta)
+        self.inner().verify(&section::strip(delta))
     }
 
     fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
-        self.inner_mut().apply(delta)
+        self.apply_attributed(delta, |doc| doc.apply(delta))
     }
 
     fn apply_until(&mut self, delta: &Delta, latest_ms: u64) -> Result<Applied, ApplyError> {
-        self.inner_mut().apply_until(delta, latest_ms)
+        self.apply_attributed(delta, |doc| doc.apply_until(delta, latest_ms))
     }
 
     fn part_until(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {
-        self.inner().part_until(delta, latest_ms)
+        let part = self.inner().part_until(&section::strip(delta), latest_ms)?;
+        Some(section::attach_listed(part, &section::decode(delta).ok()?))
     }
 }
 
@@ -311,12 +332,44 @@ impl Document for AnyDoc {
 
     fn weight(&self, delta: &Delta) -> usize {
         // The events and the history are compressed separately, each up to the limit.
-        let parts = self.as_doc().and_then(|_| split(delta).ok());
+        let plain = self.as_doc().map(|_| section::strip(delta));
+        let parts = plain.as_ref().and_then(|plain| split(plain).ok());
         let unpacked = parts.map_or(0, |(events, history)| unpacked(&events).max(history.unpacked()));
         delta.body.len().max(unpacked / MAX_RATIO_OF_LONG)
     }
 
     fn without_history(kind: Kind, delta: &Delta) -> Option<Delta> {
-        (kind == Kind::DOC && has_history(delta)).then(|| without_history(delta).into_owned())
+        let plain = (kind == Kind::DOC).then(|| section::strip(delta)).filter(|plain| has_history(plain))?;
+        let attributed = section::decode(delta).unwrap_or_default();
+        Some(section::attach_listed(without_history(&plain).into_owned(), &attributed))
+    }
+
+    fn authors(&self) -> Option<&Authors> {
+        match self {
+            AnyDoc::Doc(doc) => Some(&doc.authors),
+            #[cfg(feature = "automerge")]
+            AnyDoc::Automerge(doc) => Some(&doc.authors),
+            #[cfg(feature = "yjs")]
+            AnyDoc::Yjs(doc) => Some(&doc.authors),
+            AnyDoc::Deleted(_) => None,
+            AnyDoc::Typed(doc) => Some(&doc.authors),
+        }
+    }
+
+    fn authors_mut(&mut self) -> Option<&mut Authors> {
+        match self {
+            AnyDoc::Doc(doc) => Some(&mut doc.authors),
+            #[cfg(feature = "automerge")]
+            AnyDoc::Automerge(doc) => Some(&mut doc.authors),
+            #[cfg(feature = "yjs")]
+            AnyDoc::Yjs(doc) => Some(&mut doc.authors),
+            AnyDoc::Deleted(_) => None,
+            AnyDoc::Typed(doc) => Some(&mut doc.authors),
+        }
+    }
+
+    fn screen(&self, delta: &Delta, subject: Option<&str>) -> Result<Option<Delta>, ApplyError> {
+        // The other kinds skip the events that they have.
+        self.as_doc().map_or(Ok(None), |doc| doc.screen(delta, subject))
     }
 }

@@ -9,6 +9,7 @@
 //! | `split.rs` | finds the versions at which a large delta may be divided |
 //! | `validate.rs` | checks that a delta fits the document |
 //! | `causality.rs` | checks that text edits refer only to characters that their author had seen |
+//! | `screen.rs` | keeps a client's delta from changing events that are here already |
 //! | `run_index.rs` | finds the runs of a delta's events in which a text was edited |
 //! | `clock_skew.rs` | holds back events whose timestamps are too far in the future |
 
@@ -16,6 +17,8 @@ mod causality;
 mod clock_skew;
 mod diff;
 mod run_index;
+#[cfg(feature = "sync")]
+mod screen;
 mod split;
 pub(super) mod validate;
 

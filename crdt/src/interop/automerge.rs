@@ -26,6 +26,8 @@ use crate::clock::version::VersionVector;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::delta::{Applied, ApplyError, Delta, Replicated};
 use crate::doc::{Lineage, Scalar, Value};
+use crate::sync::Authors;
+use crate::sync::authors::section;
 
 /// Where actor ids that have not 16 bytes are mapped from (UUID version 5).
 const ACTORS: Uuid = Uuid::from_u128(0x6f0c_5f3e_1d1b_4d52_9a57_30c7_0b1e_64a1);
@@ -76,6 +78,7 @@ pub struct AutomergeDoc {
     /// How many operations they have.
     operations: u64,
     lineage: Lineage,
+    pub(crate) authors: Authors,
 }
 
 /// So many operations a change may have whatever is there.
@@ -126,6 +129,7 @@ impl AutomergeDoc {
             by_hash: BTreeMap::new(),
             operations: 0,
             lineage: Lineage::default(),
+            authors: Authors::default(),
         }
     }
 
@@ -272,6 +276,25 @@ impl AutomergeDoc {
         result
     }
 
+    /// Which subjects the changes came from. See [`Authors`] for an example.
+    pub fn authors_mut(&mut self) -> &mut Authors {
+        &mut self.authors
+    }
+
+    /// The first change of a replica, which names its actor.
+    ///
+    /// ```
+    /// # use automerge::{ROOT, transaction::Transactable};
+    /// # use crdt::{ReplicaId, automerge::AutomergeDoc};
+    /// let mut doc = AutomergeDoc::new(ReplicaId::from_u128(1));
+    /// doc.edit(|doc| doc.put(ROOT, "title", "hello")).unwrap();
+    /// assert_eq!(doc.first_change(ReplicaId::from_u128(1)).map(|change| change.seq()), Some(1));
+    /// ```
+    pub fn first_change(&self, replica: ReplicaId) -> Option<Change> {
+        let entry = self.changes.get(*self.by_replica.get(&replica)?.first()?)?;
+        Change::try_from(&entry.bytes[..]).ok()
+    }
+
     pub(crate) fn lineage(&mut self) -> &mut Lineage {
         &mut self.lineage
     }
@@ -416,7 +439,7 @@ fn empty(author: ReplicaId) -> AutoCommit {
 
 /// Checks that the changes of a delta are within the limits that every replica applies.
 pub(crate) fn check_limits(delta: &Delta) -> Result<(), DecodeError> {
-    decode(delta)?.into_iter().try_for_each(validate::change)
+    decode(&section::strip(delta))?.into_iter().try_for_each(validate::change)
 }
 
 fn decode(delta: &Delta) -> Result<Vec<&[u8]>, DecodeError> {
@@ -459,7 +482,7 @@ impl Replicated for AutomergeDoc {
         if delta.is_known_to(&self.version) {
             return Ok(Applied::default());
         }
-        let new = self.admit(delta)?;
+        let new = self.admit(&section::strip(delta))?;
         let before = self.version.clone();
         self.take_in(new)?;
         Ok(Applied { novel: self.version.since(&before).collect() })

@@ -45,7 +45,8 @@ use crate::clock::version::VersionVector;
 use crate::codec::{DecodeError, Reader};
 use crate::delta::{Applied, ApplyError, Delta, Replicated};
 use crate::doc::{Lineage, Scalar, Value};
-use crate::sync::MAX_CLIENTS;
+use crate::sync::authors::section;
+use crate::sync::{Authors, MAX_CLIENTS};
 
 use block::{Block, IdFormat};
 pub use message::{Awareness, Hocuspocus, Message};
@@ -85,6 +86,7 @@ pub struct YjsDoc {
     heard: BTreeMap<ReplicaId, Vec<Span>>,
     deleted: DotRanges,
     pub(crate) lineage: Lineage,
+    pub(crate) authors: Authors,
 }
 
 impl YjsDoc {
@@ -98,6 +100,7 @@ impl YjsDoc {
             heard: BTreeMap::new(),
             deleted: DotRanges::new(),
             lineage: Lineage::default(),
+            authors: Authors::default(),
         }
     }
 
@@ -178,6 +181,62 @@ impl YjsDoc {
     pub fn take_reaching(&mut self, update: &[u8], version: &VersionVector) -> Result<bool, ApplyError> {
         let update = Update::read(update)?;
         if update.leads(&self.version, version) { self.integrate(update) } else { Ok(false) }
+    }
+
+    /// Applies an update without the items of some clients, if the rest has new items and none of them depends
+    /// on anything that is missing. Returns whether it was applied. The update's deletions are applied with it,
+    /// as far as their content is here.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`take`](Self::take).
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, yjs::YjsDoc};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// let both = [2, 1, 12, 0, 4, 1, 1, b'b', 1, b'B', 1, 11, 0, 4, 1, 1, b'a', 1, b'A', 0];
+    /// assert!(doc.take_without(&both, |replica| YjsDoc::client_id(replica) == Some(11))?);
+    /// assert_eq!(doc.value().to_string(), r#"{"b":"B"}"#);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn take_without(
+        &mut self,
+        update: &[u8],
+        omit: impl Fn(ReplicaId) -> bool,
+    ) -> Result<bool, ApplyError> {
+        let Update { mut written, deleted } = Update::read(update)?;
+        written.retain(|(client, _)| !omit(*client));
+        let items = Update { written, deleted: DotRanges::new() };
+        if items.new_events(&self.version).is_empty() || !items.leads(&self.version, &VersionVector::new()) {
+            return Ok(false);
+        }
+        self.integrate(Update { deleted, ..items }).map(|_| true)
+    }
+
+    /// The events of the items in an update that this document lacks, sorted by replica.
+    ///
+    /// # Errors
+    /// Returns [`ApplyError::Invalid`] if the bytes are not a valid update.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, yjs::YjsDoc};
+    /// let doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// let new = doc.new_events(&[1, 1, 11, 0, 4, 1, 1, b't', 2, b'h', b'i', 0])?;
+    /// assert_eq!((YjsDoc::client_id(new[0].replica), new[0].len()), (Some(11), 2));
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn new_events(&self, update: &[u8]) -> Result<Vec<Span>, ApplyError> {
+        Ok(Update::read(update)?.new_events(&self.version))
+    }
+
+    /// The Yjs client id that a replica stands for; `None` for a replica that records deletions. See
+    /// [`new_events`](Self::new_events) for an example.
+    pub fn client_id(replica: ReplicaId) -> Option<u64> {
+        block::client(replica)
+    }
+
+    /// Which subjects the events came from. See [`Authors`] for an example.
+    pub fn authors_mut(&mut self) -> &mut Authors {
+        &mut self.authors
     }
 
     /// Applies as much of an update as follows what is here, and returns whether that was all of it.
@@ -402,7 +461,7 @@ impl Replicated for YjsDoc {
         if delta.is_known_to(&self.version) {
             return Ok(Applied::default());
         }
-        let (written, deleted) = decode(delta)?;
+        let (written, deleted) = decode(&section::strip(delta))?;
         let mut after = self.version.clone();
         for span in &delta.spans {
             if span.after > self.version.get(span.replica) {

@@ -2,7 +2,8 @@
 //! document types apart.
 
 use crate::clock::id::ReplicaId;
-use crate::delta::{Delta, Replicated};
+use crate::delta::{ApplyError, Delta, Replicated};
+use crate::sync::Authors;
 #[cfg(doc)]
 use crate::sync::{Config, Node};
 
@@ -105,6 +106,29 @@ pub trait Document: Replicated + Sized {
     fn without_history(kind: Kind, delta: &Delta) -> Option<Delta> {
         let _ = (kind, delta);
         None
+    }
+
+    /// Which subjects the events came from; `None` if the type does not record that, in which case clients may
+    /// write under any id. A type that wraps an `AnyDoc` should forward this and the next two methods.
+    fn authors(&self) -> Option<&Authors> {
+        None
+    }
+
+    /// Like [`authors`](Self::authors), to attribute events. Do that in the edit that writes them, so that the
+    /// attribution is stored and sent with them.
+    fn authors_mut(&mut self) -> Option<&mut Authors> {
+        None
+    }
+
+    /// Checks that the delta of a client with this subject cannot change events that are here already. Returns
+    /// another delta to apply in its place, if a part had to be left out.
+    ///
+    /// # Errors
+    /// [`ApplyError::Missing`] if the client should be asked for just the new events, and any other error if
+    /// they cannot be accepted from it.
+    fn screen(&self, delta: &Delta, subject: Option<&str>) -> Result<Option<Delta>, ApplyError> {
+        let _ = (delta, subject);
+        Ok(None)
     }
 }
 

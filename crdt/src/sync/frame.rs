@@ -103,6 +103,8 @@ pub(crate) enum Frame {
     Version(VersionFrame),
     /// Says why the sender takes no more deltas for a document on this link.
     Refused { name: DocId, reason: String },
+    /// Names the subject of the Presence frame that follows.
+    Holder(String),
 }
 
 /// A summary of all documents that both sides want.
@@ -159,6 +161,7 @@ impl Frame {
                 | Frame::DefineDoc { .. }
                 | Frame::DefineReplica(_)
                 | Frame::LongInterest(_)
+                | Frame::Holder(_)
         )
     }
 
@@ -313,6 +316,10 @@ impl Frame {
                 w.str(reason);
                 31
             }
+            Frame::Holder(subject) => {
+                w.str(subject);
+                32
+            }
         }
     }
 
@@ -351,6 +358,7 @@ impl Frame {
             27 => Frame::LongInterest(read_interest(r)?),
             28..=30 => Frame::Version(VersionFrame::read(kind, r)?),
             31 => Frame::Refused { name: read_doc_id(r)?, reason: read_label(r)? },
+            32 => Frame::Holder(r.str()?.to_owned()),
             _ => return Ok(None),
         };
         body.end()?;
@@ -613,6 +621,7 @@ mod tests {
         assert_eq!(hex(&Frame::Have { doc: 2, version: vec![(0, 5)], ages: vec![] }), "050402010005");
         assert_eq!(hex(&Frame::Have { doc: 2, version: vec![(0, 5)], ages: vec![300] }), "180602010005ac02");
         assert_eq!(hex(&Frame::Prune(3)), "0a0103");
+        assert_eq!(hex(&Frame::Holder("ada".into())), "200403616461");
         assert_eq!(hex(&Frame::Refused { name: "a".parse().unwrap(), reason: "b".into() }), "1f0401610162");
         let taken = Interest { prefixes: vec!["a/".into()], names: vec!["b".parse().unwrap()] };
         assert_eq!(hex(&Frame::Writable(taken)), "17070102612f010162");

@@ -26,6 +26,7 @@ use crate::sync::anti_entropy::differences::Differences;
 use crate::sync::anti_entropy::digest::DigestExchange;
 use crate::sync::anti_entropy::range_exchange::RangeExchange;
 use crate::sync::anti_entropy::sketch_exchange::SketchExchange;
+use crate::sync::authors::LinkAuthors;
 use crate::sync::broadcast::LinkBroadcasts;
 use crate::sync::gossip::announce::Announcements;
 use crate::sync::gossip::link_tree::LinkTree;
@@ -50,6 +51,7 @@ pub(crate) struct Link {
     pub(super) handshake: Handshake,
     pub(super) scope: Scope,
     pub(super) gate: Option<Arc<dyn Gate>>,
+    pub(super) authors: LinkAuthors,
     pub(super) wire: Wire,
     pub(super) docs: PeerDocs,
 

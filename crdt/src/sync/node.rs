@@ -18,6 +18,7 @@ use crate::delta::{Applied, ApplyError, Delta};
 use crate::sync::ack_query::AckQueries;
 use crate::sync::acks::Acks;
 use crate::sync::anti_entropy::AntiEntropy;
+use crate::sync::authors::AuthorChecks;
 use crate::sync::broadcast::Broadcasts;
 use crate::sync::docs::Docs;
 use crate::sync::docs::cache::DocCache;
@@ -93,6 +94,7 @@ pub struct Node<D> {
     pub(super) queries: AckQueries,
     pub(super) presences: Presences,
     pub(super) broadcasts: Broadcasts,
+    pub(super) author_checks: AuthorChecks,
     /// The links on which `Output::Synced` is still to be reported for a document.
     pub(super) unsynced: DocLinks,
 
@@ -128,6 +130,7 @@ impl<D: Document> Node<D> {
             queries: AckQueries::default(),
             presences: Presences::default(),
             broadcasts: Broadcasts::default(),
+            author_checks: AuthorChecks::default(),
             unsynced: DocLinks::default(),
             links_dirty: false,
             already_dirty: None,
@@ -423,12 +426,13 @@ impl<D: Document> Node<D> {
         self.unsynced.forget(id, link.docs.keys());
         self.queries.handle_link_down(now, id, self.config.id);
         let Some(peer) = link.handshake.peer() else { return };
+        self.author_checks.handle_link_down(now, peer.role, link.scope.may_relay());
         self.unfinished.handle_link_down(now, peer.id, link.transfers);
         self.closed_traffic.add(peer.role, *link.wire.traffic());
         self.repair_trees(now, id);
         // The client may have reconnected already.
         if peer.role == Role::Client && self.links.to(peer.id).next().is_none() {
-            self.end_presence_of(now, peer.id);
+            self.end_presence_of(now, peer.id, link.authors.subject());
         }
     }
 
@@ -463,5 +467,6 @@ impl<D: Document> Node<D> {
     #[cfg(feature = "testkit")]
     pub(super) fn reset_counters(&mut self) {
         (self.rng, self.closed_traffic) = (Jitter::new(0), TrafficByRole::default());
+        self.forget_daemon_loss();
     }
 }

@@ -2,6 +2,7 @@
 //! replica's latest value in a document counts.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::clock::id::ReplicaId;
 use crate::sync::frame::{AGE_STEP, Frame};
@@ -88,12 +89,17 @@ pub(crate) struct PresenceState {
 
 type Key = (DocId, ReplicaId);
 
+/// The subjects that are present in one document, by the ids that they use. Edits on other threads share it.
+pub(crate) type Holders = Arc<BTreeMap<ReplicaId, Arc<str>>>;
+
 /// Everyone's presence in every document.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Presences {
     states: BTreeMap<Key, PresenceState>,
     /// The same documents by replica, and how many each replica has.
     by_replica: BTreeMap<ReplicaId, BTreeSet<DocId>>,
+    /// Whose presences these are, as far as that is known.
+    holders: BTreeMap<DocId, Holders>,
     quota: Quota,
     /// The total of [`PresenceState::large_bytes`].
     large_bytes: usize,
@@ -120,6 +126,25 @@ enum PresenceChange {
 impl Presences {
     fn get(&self, key: &Key) -> Option<&PresenceState> {
         self.states.get(key)
+    }
+
+    pub(crate) fn contains(&self, key: &Key) -> bool {
+        self.states.contains_key(key)
+    }
+
+    pub(crate) fn holders(&self, doc: &DocId) -> Option<&Holders> {
+        self.holders.get(doc)
+    }
+
+    fn holder(&self, doc: &DocId, replica: ReplicaId) -> Option<&Arc<str>> {
+        self.holders.get(doc)?.get(&replica)
+    }
+
+    /// Records whose presence this is, until it expires.
+    fn hold(&mut self, (doc, replica): &Key, subject: Arc<str>) {
+        if self.holder(doc, *replica) != Some(&subject) {
+            Arc::make_mut(self.holders.entry(doc.clone()).or_default()).insert(*replica, subject);
+        }
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Key, &PresenceState)> {
@@ -177,6 +202,12 @@ impl Presences {
         let state = self.states.remove(key)?;
         self.large_bytes -= state.large_bytes();
         self.quota.remove(key.1, 1);
+        if let Some(holders) = self.holders.get_mut(&key.0).filter(|holders| holders.contains_key(&key.1)) {
+            Arc::make_mut(holders).remove(&key.1);
+            if holders.is_empty() {
+                self.holders.remove(&key.0);
+            }
+        }
         if let Some(docs) = self.by_replica.get_mut(&key.1) {
             docs.remove(&key.0);
             if docs.is_empty() {
@@ -333,17 +364,47 @@ impl<D: Document> Node<D> {
         clock: u64,
         value: Option<Vec<u8>>,
     ) -> u64 {
+        self.set_presence_as(now, doc, replica, clock, value, None)
+    }
+
+    /// Like [`set_presence_of`](Self::set_presence_of). While the presence lasts, the id is reserved for
+    /// `subject` in this document, on all daemons. Check [`may_be_present`](Self::may_be_present) first.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, doc::AnyDoc, sync::{Config, Node, Role}};
+    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+    /// let (note, id) = ("notes/a".parse()?, ReplicaId::from_u128(7));
+    /// node.set_presence_as(0, &note, id, 1, Some(b"line 3".to_vec()), Some("ada".into()));
+    /// assert_eq!(node.present_subject(&note, id), Some(&"ada".into()));
+    /// # Ok::<(), crdt::sync::BadDocId>(())
+    /// ```
+    pub fn set_presence_as(
+        &mut self,
+        now: Millis,
+        doc: &DocId,
+        replica: ReplicaId,
+        clock: u64,
+        value: Option<Vec<u8>>,
+        subject: Option<Arc<str>>,
+    ) -> u64 {
         let key = (doc.clone(), replica);
         if value.as_ref().is_none_or(|value| value.len() <= MAX_PRESENCE_BYTES) {
             self.apply_presence(
                 now,
                 key.clone(),
                 PresenceState::new(now, clock, value, self.config.presence_ttl),
+                subject,
                 None,
             );
             self.mark_links_dirty();
         }
         self.presences.get(&key).map_or(0, |state| state.clock)
+    }
+
+    /// The subject that is present in a document under this id, or was until lately. See
+    /// [`set_presence_as`](Self::set_presence_as) for an example.
+    pub fn present_subject(&self, doc: &DocId, replica: ReplicaId) -> Option<&Arc<str>> {
+        self.presences.holder(doc, replica)
     }
 
     /// Everyone's presence in a document, ordered by replica.
@@ -368,17 +429,29 @@ impl<D: Document> Node<D> {
     }
 
     /// Ends all presences of a client that has disconnected.
-    pub(crate) fn end_presence_of(&mut self, now: Millis, replica: ReplicaId) {
-        let theirs = self.presences.iter().filter(|(key, s)| key.1 == replica && s.value.is_some());
+    pub(crate) fn end_presence_of(&mut self, now: Millis, replica: ReplicaId, subject: Option<&Arc<str>>) {
+        let is_theirs =
+            |doc| self.presences.holder(doc, replica).is_none_or(|holder| Some(holder) == subject);
+        let theirs = self
+            .presences
+            .iter()
+            .filter(|(key, s)| key.1 == replica && s.value.is_some() && is_theirs(&key.0));
         let ends: Vec<(Key, u64)> = theirs.map(|(key, s)| (key.clone(), s.clock)).collect();
         for (key, clock) in ends {
             let end = PresenceState::new(now, clock.saturating_add(1), None, self.config.presence_ttl);
-            self.apply_presence(now, key, end, None);
+            self.apply_presence(now, key, end, None, None);
         }
     }
 
     /// Records a presence, reports it if it changed, and passes it on.
-    fn apply_presence(&mut self, now: Millis, key: Key, state: PresenceState, from: Option<LinkId>) {
+    pub(crate) fn apply_presence(
+        &mut self,
+        now: Millis,
+        key: Key,
+        state: PresenceState,
+        holder: Option<Arc<str>>,
+        from: Option<LinkId>,
+    ) {
         let value = state.value.clone();
         match self.presences.apply(key.clone(), state) {
             PresenceChange::Stale => {
@@ -392,6 +465,9 @@ impl<D: Document> Node<D> {
                 let (doc, from) = key.clone();
                 self.outputs.push_back(Output::Presence { doc, from, value });
             }
+        }
+        if let Some(subject) = holder {
+            self.presences.hold(&key, subject);
         }
         if let Some(link) = from {
             self.record_first_delivery(now, link, key.1);
@@ -446,7 +522,10 @@ impl<D: Document> Node<D> {
         let has_ages = link.handshake.supports(Capabilities::AGES);
         let age = if has_ages { state.age(now, self.config.presence_ttl) / AGE_STEP } else { 0 };
         let frame = Frame::Presence { doc, replica, clock: state.clock, age, value: state.value.clone() };
-        link.queue.record_ephemeral(link.wire.stage(&frame));
+        let wants_holder = link.handshake.is_daemon() && link.handshake.supports(Capabilities::AUTHORS);
+        let holder = self.presences.holder(&key.0, key.1).filter(|_| wants_holder);
+        let named = holder.map_or(0, |subject| link.wire.stage(&Frame::Holder(subject.to_string())));
+        link.queue.record_ephemeral(named + link.wire.stage(&frame));
         Ok(())
     }
 
@@ -457,13 +536,14 @@ impl<D: Document> Node<D> {
         [doc, replica, clock, age]: [u64; 4],
         value: Option<Vec<u8>>,
     ) -> Result<(), Fault> {
+        let holder = self.take_holder(id);
         let Some(link) = self.links.get(&id) else { return Ok(()) };
         let (doc, _) = link.wire.doc_at(doc)?;
         let replica = link.wire.replica_at(replica)?;
         let wanted = self.docs.contains_key(&doc) || self.config.interest.includes(&doc);
         let ttl = self.config.presence_ttl.saturating_sub(age.saturating_mul(AGE_STEP));
         if link.handshake.may_speak_for(replica) && replica != self.config.id && wanted && ttl > 0 {
-            self.apply_presence(now, (doc, replica), PresenceState::new(now, clock, value, ttl), Some(id));
+            self.check_presence(now, id, (doc, replica), PresenceState::new(now, clock, value, ttl), holder);
         }
         Ok(())
     }

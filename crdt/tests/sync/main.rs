@@ -1,6 +1,7 @@
 //! Tests of the sync protocol on simulated networks, and of Yjs and automerge documents.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
+mod authors;
 mod automerge;
 mod documents;
 mod graphs;

@@ -4,7 +4,9 @@
 //! A daemon with a store has a storage id, and clients take the heads in its sync messages as saved there. So each of these
 //! messages waits until the changes in it are on disk, whoever wrote them.
 
+mod guard;
 mod inbox;
+mod peer_ids;
 mod rooms;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +19,7 @@ use crdt::automerge::AutomergeDoc;
 use crdt::automerge::repo::{self, Behind, Ephemeral, Event, Session};
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Kind, Lent, MAX_TRANSFER, Millis, Role};
-use crdt::{ApplyError, ReplicaId, Replicated};
+use crdt::{ApplyError, ReplicaId};
 use futures_util::stream::{FuturesOrdered, FuturesUnordered};
 use futures_util::{FutureExt, StreamExt};
 use tokio::io::AsyncRead;
@@ -28,6 +30,7 @@ use tokio_tungstenite::WebSocketStream;
 
 use super::fanout::EncodedUpdate;
 use super::{AT_ONCE, SEARCH, when_saved};
+use crate::authors::Identity;
 use crate::lane::OFFLOAD_BYTES;
 use crate::lane::driver::Driver;
 use crate::net::budget::{Budget, Permit};
@@ -36,6 +39,7 @@ use crate::peer::{Peer, WeakPeer};
 use crate::platform;
 use crate::quota::{Allowance, Exceeded};
 use crate::throttle::warn_throttled;
+use guard::Guard;
 use inbox::Inbox;
 pub(crate) use rooms::Rooms;
 use rooms::{Change, SHOWN, Saved};
@@ -95,7 +99,7 @@ pub(crate) async fn serve<R>(
         unsent: Waiting::new(),
         unsent_bytes: 0,
         open: BTreeSet::new(),
-        has_joined: false,
+        joined_as: None,
         waiting: WAITING.permit(),
         authors: BTreeMap::new(),
     };
@@ -105,6 +109,7 @@ pub(crate) async fn serve<R>(
         None => client.talk(&mut incoming).await,
     };
     client.rooms.leave(client.open.iter(), &client.inbox);
+    client.set_peer_id(None);
     if let Err(refusal) = &end {
         let _ = client.wire.send_whole(&repo::error(refusal.reason())).await;
     }
@@ -123,8 +128,8 @@ struct Client {
     unsent_bytes: usize,
     /// The client's open documents.
     open: BTreeSet<DocId>,
-    /// Whether it has identified itself.
-    has_joined: bool,
+    /// Its peer id, once it has identified itself.
+    joined_as: Option<String>,
     /// The permit for the memory that the client's sync state and pending changes use.
     waiting: Permit,
     /// The authors that spoke recently over this connection, and when.
@@ -226,9 +231,21 @@ impl Client {
         (due, None)
     }
 
+    fn identity(&self) -> Identity {
+        Identity { subject: self.wire.subject().cloned(), may_relay: self.wire.access().daemon }
+    }
+
+    fn set_peer_id(&mut self, id: Option<String>) {
+        if let Some(subject) = self.wire.subject() {
+            id.iter().for_each(|id| self.rooms.peer_ids().join(id, subject));
+            self.joined_as.iter().for_each(|id| self.rooms.peer_ids().leave(id, subject));
+        }
+        self.joined_as = id;
+    }
+
     /// Checks whether a silent client may stay.
     async fn look(&mut self) -> Result<(), Refusal> {
-        if !self.has_joined {
+        if self.joined_as.is_none() {
             return Err("the client did not identify itself in time".to_owned().into());
         } else if self.peer.upgrade().is_none_or(|peer| peer.is_stopped()) {
             return Err(Refusal::stopping());
@@ -239,8 +256,8 @@ impl Client {
     /// Handles messages that are not about the content of a document.
     async fn take(&mut self, session: &mut Session, event: Event) -> Result<(), Refusal> {
         match event {
-            Event::Joined { reply, .. } => {
-                self.has_joined = true;
+            Event::Joined { peer, reply } => {
+                self.set_peer_id(Some(peer));
                 self.wire.send_whole(&reply).await?;
             }
             // The client may not read it: answer as if it were not here, and keep nothing more that is said about it.
@@ -270,7 +287,13 @@ impl Client {
         let peer = self.peer.upgrade().ok_or_else(Refusal::stopping)?;
         let (doc, as_presence) = (message.doc.clone(), self.speaks_for(message.replica()));
         let (rooms, from) = (Arc::clone(&self.rooms), Arc::clone(&self.inbox));
-        let publish = move |driver: &mut Driver, now| rooms.publish(driver, now, message, &from, as_presence);
+        let identity = self.identity();
+        let author = identity.subject.clone().filter(|_| self.joined_as.as_ref() == Some(&message.author));
+        let publish = move |driver: &mut Driver, now| {
+            if rooms.peer_ids().admit(driver, &message, &identity) {
+                rooms.publish(driver, now, message, &from, author, as_presence);
+            }
+        };
         Ok(peer.with(&doc, publish).await?)
     }
 
@@ -350,7 +373,8 @@ impl Client {
             self.listen(doc.clone(), news);
         }
         let (answer, talk) = oneshot::channel();
-        let (id, writer) = (doc.clone(), self.wire.access().writes(doc).then_some(allowance));
+        let (id, writer) =
+            (doc.clone(), self.wire.access().writes(doc).then(|| (allowance, self.identity())));
         let talks = move |driver: &mut Driver, now| talk_in(driver, now, session, id, writer, long, answer);
         peer.with_doc(doc, talks).await?;
         talk.await.map_err(|_| Refusal::stopping())
@@ -427,24 +451,26 @@ async fn new_session(peer: Peer) -> Result<Session, Refusal> {
     Ok(session.with_storage_id(&format!("{:016x}", platform::store_of(peer.id()))))
 }
 
-/// Applies what the client sent to a document, and computes the answer. `writer` is the allowance of a client that may write.
+/// Applies what the client sent to a document, and computes the answer. `writer` is given for a client that may write.
 fn talk_in(
     driver: &mut Driver,
     now: Millis,
     mut session: Session,
     id: DocId,
-    writer: Option<Arc<Allowance>>,
+    writer: Option<(Arc<Allowance>, Identity)>,
     long: bool,
     answer: oneshot::Sender<Talk>,
 ) {
     let (mut news, mut exceeded, may_write) = (None, None, writer.is_some());
+    let (writer, identity) = writer.unzip();
+    let guard = Guard::new(driver, now, &id, &session, identity.as_ref());
     if !may_write {
         session.only_tell(&id);
     }
     if driver.node.version(&id).is_none() {
         // A missing document counts as empty, and is created once it gets content. Long messages are not checked for that.
         let mut nothing = AutomergeDoc::new(ReplicaId::MIN);
-        let found = if long && may_write { Ok(None) } else { session.news(&id, &nothing) };
+        let found = if long && may_write { Ok(None) } else { guard.news(&mut session, &id, &nothing) };
         let made = found.and_then(|delta| {
             let is_new = may_write && (long || delta.is_some());
             news = delta;
@@ -471,10 +497,11 @@ fn talk_in(
         let mut wrote = false;
         let reply = lent.edit(|doc| {
             doc.as_automerge_mut().ok_or(OTHER).and_then(|doc| {
-                let news = news.map_or_else(|| session.news(&name, doc), |delta| Ok(Some(delta)))?;
+                let news =
+                    news.map_or_else(|| guard.news(&mut session, &name, doc), |delta| Ok(Some(delta)))?;
                 match news.zip(writer) {
                     Some((delta, allowance)) => match allowance.charge(&name, delta.body.len()) {
-                        Ok(()) => wrote = !doc.apply(&delta)?.novel.is_empty(),
+                        Ok(()) => wrote = guard.apply(doc, &delta)?,
                         Err(quota) => {
                             exceeded = Some(quota);
                             session.only_tell(&name);

@@ -2,6 +2,7 @@
 //! share.
 
 mod awareness;
+mod guard;
 mod loading;
 mod quota;
 mod rooms;
@@ -28,6 +29,7 @@ use tokio_tungstenite::WebSocketStream;
 
 use super::fanout::{EncodedUpdate, FOR_ALL};
 use super::{AT_ONCE, when_saved};
+use crate::authors::{Identity, report_refusal};
 use crate::lane::OFFLOAD_BYTES;
 use crate::lane::driver::Driver;
 use crate::net::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
@@ -98,9 +100,18 @@ pub(super) trait Source: Send {
         wire.access().writes(doc)
     }
 
+    /// Whether the client's token for this document lets it pass on the edits of others.
+    fn may_relay(&self, wire: &Wire) -> bool {
+        wire.access().daemon
+    }
+
     /// The subject of the client's token for this document.
     fn subject(&self, wire: &Wire) -> Option<Arc<str>> {
         wire.subject().cloned()
+    }
+
+    fn identity(&self, wire: &Wire) -> Identity {
+        Identity { subject: self.subject(wire), may_relay: self.may_relay(wire) }
     }
 }
 
@@ -190,12 +201,13 @@ impl Client<'_> {
         let (mut unsaved, mut retries) = (Vec::new(), every(TICK));
         loop {
             session.set_may_write(source.may_write(&self.way.wire, self.doc));
+            session.guard().set_has_shown_id(seat.has_shown_id());
+            let identity = source.identity(&self.way.wire);
             if ended.is_some() {
                 inputs.push(Input::End);
             }
             let reply;
-            (session, reply) =
-                exchange(self.peer, self.doc, &self.payer, session, std::mem::take(&mut inputs)).await?;
+            (session, reply) = self.exchange(session, std::mem::take(&mut inputs), Some(identity)).await?;
             source.mark_processed(); // does not wait for the client to read the answer
             if let Some(end) = ended {
                 return end;
@@ -214,7 +226,7 @@ impl Client<'_> {
                     frame = source.next() => match frame {
                         Ok(Some(frame)) => {
                             ended = hear_all(&frame, source, seat, &mut inputs)?;
-                            let late = seat.pass_on(self.peer, self.doc).await;
+                            let late = seat.pass_on(self.peer, self.doc, source.identity(&self.way.wire)).await;
                             // What the client wrote is applied even if it has disconnected.
                             if !late.is_empty()
                                 && let Err(fault) = self.way.send(&Message::Awareness(late).to_bytes()).await
@@ -275,8 +287,7 @@ impl Client<'_> {
                 if room.is_none() {
                     drop(difference);
                     room = Some(SENDING.acquire_many(size).await.map_err(|_| Refusal::stopping())?);
-                    (session, reply) =
-                        exchange(self.peer, self.doc, &self.payer, session, Vec::new()).await?;
+                    (session, reply) = self.exchange(session, Vec::new(), None).await?;
                     continue;
                 }
             }
@@ -286,6 +297,30 @@ impl Client<'_> {
             session.sent(difference);
             return Ok(session);
         }
+    }
+
+    /// Lets a session handle its inputs in the lane of its document. Slow work does not block other documents.
+    /// `identity` is needed only with inputs.
+    async fn exchange(
+        &self,
+        mut session: Session,
+        inputs: Vec<Input>,
+        identity: Option<Identity>,
+    ) -> Result<(Session, Reply), Refusal> {
+        let Some(peer) = self.peer.upgrade() else { return Err(Refusal::stopping()) };
+        let ((answer, handled), id, payer) = (oneshot::channel(), self.doc.clone(), self.payer.clone());
+        let subject = identity.as_ref().and_then(|identity| identity.subject.clone());
+        let handle = move |driver: &mut Driver, now| {
+            session.guard().set_sender(identity.and_then(|identity| identity.sender(driver, &id)));
+            exchange_in(driver, now, &id, &payer, session, inputs, answer)
+        };
+        peer.with_doc(self.doc, handle).await??;
+        let (mut session, reply) = handled.await.map_err(|_| Refusal::stopping())??;
+        session.guard().set_sender(None);
+        for replica in session.guard().take_refused() {
+            report_refusal(peer.metrics(), self.doc, replica, subject.as_deref());
+        }
+        Ok((session, reply))
     }
 }
 
@@ -337,23 +372,6 @@ fn hear(frame: &[u8], seat: &mut Seat, heard: &mut Vec<Input>) -> Result<(), Ref
         }
     }
     Ok(())
-}
-
-/// Lets a session handle its inputs in the lane of its document. Slow work does not block other documents.
-async fn exchange(
-    peer: &WeakPeer,
-    doc: &DocId,
-    payer: &Payer,
-    session: Session,
-    inputs: Vec<Input>,
-) -> Result<(Session, Reply), Refusal> {
-    let Some(peer) = peer.upgrade() else { return Err(Refusal::stopping()) };
-    let ((answer, handled), id) = (oneshot::channel(), doc.clone());
-    let payer = payer.clone();
-    let handle =
-        move |driver: &mut Driver, now| exchange_in(driver, now, &id, &payer, session, inputs, answer);
-    peer.with_doc(doc, handle).await??;
-    handled.await.map_err(|_| Refusal::stopping())?
 }
 
 fn exchange_in(

@@ -294,7 +294,7 @@ impl Body<'_> {
     ///
     /// This stops a replica from claiming another's events by mistake. A malicious one can still claim that
     /// they were written and then overwritten, because that is what an honest replica reports after writing
-    /// one key many times. Only signatures, or binding authors to their links, would prevent that.
+    /// one key many times. A node prevents that by binding replica ids to the subjects of its clients.
     pub(in crate::doc) fn accounts_for(&self, spans: &[Span], ended: &DotRanges) -> bool {
         let Some(all) = &self.done else { return true };
         spans.iter().all(|span| {

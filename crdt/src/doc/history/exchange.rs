@@ -39,6 +39,8 @@ impl Doc {
         latest_ms: u64,
         source: Source,
     ) -> Result<Applied, ApplyError> {
+        #[cfg(feature = "sync")]
+        let delta = &*crate::sync::authors::section::strip(delta);
         if self.history.is_none() && !has_history(delta) {
             return self.apply_from(delta, latest_ms, source);
         }

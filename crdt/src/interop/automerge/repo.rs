@@ -33,7 +33,7 @@ pub use super::sync::{Behind, News};
 use crate::clock::id::ReplicaId;
 use crate::codec::DecodeError;
 use crate::delta::{ApplyError, Delta, Replicated};
-use crate::sync::{DocId, MAX_TRANSFER};
+use crate::sync::{Authors, DocId, MAX_TRANSFER};
 use frame::Frame;
 use uuid::Uuid;
 
@@ -371,8 +371,45 @@ impl Session {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn news(&mut self, id: &DocId, doc: &AutomergeDoc) -> Result<Option<Delta>, ApplyError> {
+        self.take_news(id, |exchange| exchange.news(doc))
+    }
+
+    /// Like [`news`](Self::news), for a client that may not write as every actor. A change that it may not make
+    /// waits until the document has it from elsewhere, and so do the changes that depend on it.
+    ///
+    /// # Errors
+    /// As for [`news`](Self::news).
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, automerge::{AutomergeDoc, repo::Session}};
+    /// # let (mut session, url) = (Session::new("daemon"), "automerge:a".parse()?);
+    /// # let doc = AutomergeDoc::new(ReplicaId::from_u128(1));
+    /// let news = session.news_if(&url, &doc, |_, actor| actor != ReplicaId::from_u128(1))?;
+    /// assert!(news.is_none() && !session.is_in_sync(&url)); // the client has not sent anything yet
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn news_if(
+        &mut self,
+        id: &DocId,
+        doc: &AutomergeDoc,
+        mut is_allowed: impl FnMut(&Authors, ReplicaId) -> bool,
+    ) -> Result<Option<Delta>, ApplyError> {
+        self.take_news(id, |exchange| exchange.news_if(doc, &mut |actor| is_allowed(&doc.authors, actor)))
+    }
+
+    /// Whether the client has delivered all that it had of a document, so that further changes are new edits.
+    /// See [`news_if`](Self::news_if) for an example.
+    pub fn is_in_sync(&self, id: &DocId) -> bool {
+        self.docs.get(id).is_some_and(|open| open.exchange.is_in_sync())
+    }
+
+    fn take_news(
+        &mut self,
+        id: &DocId,
+        take: impl FnOnce(&mut Exchange) -> Result<Option<Delta>, ApplyError>,
+    ) -> Result<Option<Delta>, ApplyError> {
         let Some(open) = self.docs.get_mut(id).filter(|open| !open.given_up) else { return Ok(None) };
-        let news = open.exchange.news(doc);
+        let news = take(&mut open.exchange);
         self.count(id);
         if self.waiting > MAX_TRANSFER {
             return Err(ApplyError::Refused("too much data is buffered for this client"));

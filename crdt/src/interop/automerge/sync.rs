@@ -16,7 +16,7 @@ use automerge::sync::{BloomFilter, ChunkList, Have, Message, MessageFlags, Messa
 use automerge::{AutoCommit, Change, ChangeHash, LoadOptions, TextEncoding};
 
 use super::{AutomergeDoc, FORMAT, dot, guarded, validate};
-use crate::clock::id::Span;
+use crate::clock::id::{ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::Writer;
 use crate::delta::{ApplyError, Delta};
@@ -193,6 +193,16 @@ impl Exchange {
 
     /// Returns the received changes that the document lacks and can apply. Call [`reply`](Self::reply) next.
     pub(super) fn news(&mut self, doc: &AutomergeDoc) -> Result<Option<Delta>, ApplyError> {
+        self.news_if(doc, &mut |_| true)
+    }
+
+    /// Like [`news`](Self::news), but a change whose actor is not allowed waits until the document has it from
+    /// elsewhere, and so do the changes that depend on it.
+    pub(super) fn news_if(
+        &mut self,
+        doc: &AutomergeDoc,
+        is_allowed: &mut dyn FnMut(ReplicaId) -> bool,
+    ) -> Result<Option<Delta>, ApplyError> {
         let free: Vec<ChangeHash> =
             self.waiting.keys().filter(|hash| doc.by_hash.contains_key(*hash)).copied().collect();
         let freed = free.iter().filter_map(|hash| self.waiting.remove(hash)).flatten();
@@ -206,6 +216,9 @@ impl Exchange {
                 continue;
             } else if let Some(lacks) = change.deps().iter().find(|dep| !known(dep)) {
                 self.waiting.entry(*lacks).or_default().push(change);
+                continue;
+            } else if !is_allowed(dot.replica) {
+                self.waiting.entry(hash).or_default().push(change);
                 continue;
             } else if dot.seq != version.get(dot.replica) + 1 {
                 return Err(ApplyError::Refused(
@@ -245,6 +258,11 @@ impl Exchange {
 
     fn waits(&self) -> impl Iterator<Item = &Change> {
         self.waiting.values().flatten()
+    }
+
+    /// Whether the document had all of the peer's changes at the last reply.
+    pub(super) fn is_in_sync(&self) -> bool {
+        self.peer_version.is_some()
     }
 
     /// Returns the message to send to the peer for these new changes, if it needs one.
@@ -305,13 +323,14 @@ impl Exchange {
         let received = std::mem::take(&mut self.received);
         let wrote = received.iter().any(|received| received.had_changes);
         self.claims = received.last().map_or(self.claims, |last| last.claims);
+        let sent = self.state.last_sent_heads.clone();
         let result = guarded(|| {
-            let (mut sync, sent) = (doc.doc.sync(), self.state.last_sent_heads.clone());
+            let mut sync = doc.doc.sync();
             for Received { message, .. } in received {
                 sync.receive_sync_message(&mut self.state, message).map_err(|error| error.to_string())?;
             }
             if wrote {
-                self.state.last_sent_heads = sent; // forces an acknowledgement
+                self.state.last_sent_heads = sent.clone(); // forces an acknowledgement
             }
             Ok(sync.generate_sync_message(&mut self.state))
         });
@@ -336,6 +355,10 @@ impl Exchange {
             message.need = need.copied().collect::<BTreeSet<_>>().into_iter().collect();
             if !message.need.iter().all(|hash| theirs.contains(hash)) {
                 message.have.clear(); // so that it sends just these
+            }
+            // The peer has sent all that it can. While the heads differ, it would answer every message.
+            if message.need.is_empty() && message.changes.is_empty() && message.heads == sent && !wrote {
+                return Ok(None);
             }
         }
         Ok(Some(message.encode()))

@@ -86,6 +86,17 @@ impl Update {
             && target.iter().all(|(client, seq)| seq <= end(client))
     }
 
+    /// The events of each client from `version` up to its last item here, sorted by replica.
+    pub(super) fn new_events(&self, version: &VersionVector) -> Vec<Span> {
+        let mut ends = BTreeMap::new();
+        for (client, blocks) in &self.written {
+            let end = ends.entry(*client).or_insert(0);
+            *end = blocks.last().map_or(0, |block| block.to).max(*end);
+        }
+        let spans = ends.into_iter().map(|(replica, to)| Span { replica, after: version.get(replica), to });
+        spans.filter(|span| span.after < span.to).collect()
+    }
+
     /// The bytes of an update.
     pub(super) fn write(written: &Blocks<'_>, deleted: impl Iterator<Item = Span>) -> Vec<u8> {
         let mut w = Writer::new();

@@ -78,6 +78,7 @@ impl<D: Document> Node<D> {
         if !self.admit_atomic(id, doc, &delta) {
             return Ok(());
         }
+        let Some(delta) = self.check_authors(id, doc, delta)? else { return Ok(()) };
         let Some(delta) = self.try_offload(now, id, doc, delta) else { return Ok(()) };
         let result = self.apply_delta(now, doc, &delta, Some(id));
         self.handle_apply_result(now, id, doc, delta, result.map(drop))

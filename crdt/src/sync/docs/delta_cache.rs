@@ -2,11 +2,12 @@
 //! one encoding.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use crate::clock::id::Span;
 use crate::clock::version::VersionVector;
 use crate::delta::Delta;
+use crate::sync::authors::section;
 
 /// How many small deltas are cached.
 const SMALL: usize = 4;
@@ -26,6 +27,8 @@ pub(crate) struct DeltaCache {
     small: VecDeque<Arc<Delta>>,
     /// Large deltas, with the versions that they lead to. They are used even if newer events exist.
     large: VecDeque<(VersionVector, Arc<Delta>)>,
+    /// Large deltas, with their copies without attributions that are being sent to clients.
+    plain: Vec<(Weak<Delta>, Weak<Delta>)>,
 }
 
 impl DeltaCache {
@@ -38,6 +41,22 @@ impl DeltaCache {
     /// leads to.
     pub(crate) fn large(&self, known: &VersionVector) -> Option<&(VersionVector, Arc<Delta>)> {
         self.large.iter().rfind(|(until, delta)| until.since(known).eq(delta.spans.iter().copied()))
+    }
+
+    /// The delta without its attributions. Peers that receive the same large delta share one copy.
+    pub(crate) fn without_authors(&mut self, delta: Arc<Delta>) -> Arc<Delta> {
+        if !section::is_present(&delta) {
+            return delta;
+        }
+        self.plain.retain(|(whole, plain)| whole.strong_count() > 0 && plain.strong_count() > 0);
+        let known = self.plain.iter().find(|(whole, _)| whole.as_ptr() == Arc::as_ptr(&delta));
+        known.and_then(|(_, plain)| plain.upgrade()).unwrap_or_else(|| {
+            let plain = Arc::new(section::strip(&delta).into_owned());
+            if delta.body.len() > LARGE_BYTES {
+                self.plain.push((Arc::downgrade(&delta), Arc::downgrade(&plain)));
+            }
+            plain
+        })
     }
 
     /// Caches a delta. A large one is cached only if `until` gives the version that it leads to, which a

@@ -89,6 +89,7 @@ impl<D: Document> Node<D> {
             // The deletion is reported even if the document could not be read from disk.
             self.outputs.push_back(Output::Deleted { doc: id.clone() });
         }
+        self.check_waiting_presences(now, id);
         self.evict_idle(now);
         self.mark_links_dirty();
     }

@@ -395,7 +395,9 @@ impl<D: Document> DocSlot<D> {
     /// Whether it is empty, nothing waits for it, and the app has not opened it.
     pub(crate) fn is_unused(&self) -> bool {
         let State::Resident(resident) = &self.state else { return false };
-        resident.doc.version().is_empty() && resident.is_quiet() && !resident.opened
+        // Events that a client has offered wait for another client, even in an empty document.
+        let has_offers = resident.doc.authors().is_some_and(|authors| !authors.is_empty());
+        resident.doc.version().is_empty() && resident.is_quiet() && !resident.opened && !has_offers
     }
 
     /// Returns the version if the document can be evicted, or removed if it is empty. It cannot if it has

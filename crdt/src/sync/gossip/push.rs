@@ -149,6 +149,9 @@ impl Link {
 
         let (delta, has_all_authors) =
             resident.next_delta(state, spans, has_all_authors, atomic, max_transfer);
+        let wants_authors = self.handshake.is_daemon() && self.handshake.supports(Capabilities::AUTHORS);
+        let goes_whole = wants_authors || resident.doc.authors().is_none();
+        let delta = if goes_whole { delta } else { resident.delta_cache.without_authors(delta) };
         // The events matter more than their history, so that is left out if the link cannot carry it.
         let carries_all =
             self.handshake.supports(Capabilities::HISTORY) && !delta.is_larger_than(max_transfer);

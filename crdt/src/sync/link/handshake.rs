@@ -33,9 +33,11 @@ impl Capabilities {
     pub(crate) const SUMMARIES: Self = Self(256);
     /// Deltas that carry the history of a document.
     pub(crate) const HISTORY: Self = Self(512);
+    /// Deltas that [attribute](crate::sync::authors) their events, and the Holder frame. Only daemons want these.
+    pub(crate) const AUTHORS: Self = Self(1024);
 
     /// The capabilities of this program.
-    fn ours(has_sketch: bool) -> Self {
+    fn ours(has_sketch: bool, role: Role) -> Self {
         let always = Self::DICTIONARY_RESET.0
             | Self::SCOPED_RANGES.0
             | Self::AGES.0
@@ -45,7 +47,8 @@ impl Capabilities {
             | Self::BROADCASTS.0
             | Self::ATOMIC.0
             | Self::SUMMARIES.0;
-        Self(always | if has_sketch { Self::SKETCHES.0 } else { 0 })
+        let authors = if role == Role::Daemon { Self::AUTHORS.0 } else { 0 };
+        Self(always | authors | if has_sketch { Self::SKETCHES.0 } else { 0 })
     }
 
     fn contains(self, feature: Self) -> bool {
@@ -139,7 +142,7 @@ impl<D: Document> Node<D> {
             role: self.config.role,
             interest,
             required: 0,
-            optional: Capabilities::ours(self.anti_entropy.has_sketch()).0,
+            optional: Capabilities::ours(self.anti_entropy.has_sketch(), self.config.role).0,
         }));
     }
 

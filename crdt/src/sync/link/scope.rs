@@ -100,6 +100,11 @@ impl Scope {
         self.access.as_ref().is_none_or(|access| access.writes(doc))
     }
 
+    /// Whether the peer is trusted to pass on what others have written.
+    pub(crate) fn may_relay(&self) -> bool {
+        self.access.as_ref().is_none_or(|access| access.daemon)
+    }
+
     /// Checks a received frame against the peer's permissions.
     pub(crate) fn forbids(&self, frame: &Frame, wire: &Wire) -> Result<Option<Forbidden>, Fault> {
         let (Some(access), Some(index)) = (&self.access, frame.doc()) else { return Ok(None) };

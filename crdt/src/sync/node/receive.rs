@@ -112,7 +112,8 @@ impl<D: Document> Node<D> {
             Frame::Question(query) => self.handle_question(now, id, &query)?,
             Frame::Answer { asker, number, by } => self.handle_answer(id, asker, number, by)?,
 
-            // presence.rs, broadcast.rs
+            // authors.rs, presence.rs, broadcast.rs
+            Frame::Holder(subject) => link.authors.handle_holder(subject),
             Frame::Presence { doc, replica, clock, age, value } => {
                 self.handle_presence(now, id, [doc, replica, clock, age], value)?
             }

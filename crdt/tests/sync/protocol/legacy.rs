@@ -15,12 +15,12 @@ pub(crate) fn downgrade(message: &mut Vec<u8>) {
         match frame[0] {
             0 => {
                 // The bits end the frame, and the older ones fit into the first of their two bytes.
-                assert!(frame.pop() == Some(7) && frame[1] < 128);
+                assert!(matches!(frame.pop(), Some(7 | 15)) && frame[1] < 128);
                 frame[1] -= 1;
                 *frame.last_mut().unwrap() &= 31;
             }
             12 | 25 => assert!(frame.len() < 4200, "a large presence"),
-            kind => assert!(!matches!(kind, 26 | 28..=30), "a broadcast or a summary"),
+            kind => assert!(!matches!(kind, 26 | 28..=30 | 32), "a broadcast, a summary or a holder"),
         }
     }
     *message = frames.concat();

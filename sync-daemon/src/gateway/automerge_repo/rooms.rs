@@ -18,6 +18,8 @@ use tokio::sync::broadcast::{self, error::RecvError};
 use tokio::time::Instant;
 
 use super::inbox::Inbox;
+use super::peer_ids::{self, PeerIds};
+use crate::authors::Identity;
 use crate::gateway::fanout::{EncodedUpdate, FOR_ALL, Publisher};
 use crate::gateway::{Shown, show, when_saved};
 use crate::lane::driver::{Command, Driver};
@@ -64,6 +66,7 @@ impl Change {
 pub(crate) struct Rooms {
     inner: Mutex<Inner>,
     listening: OnceCell<()>,
+    peer_ids: PeerIds,
 }
 
 #[derive(Debug, Default)]
@@ -91,6 +94,10 @@ struct Room {
 impl Rooms {
     fn inner(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn peer_ids(&self) -> &PeerIds {
+        &self.peer_ids
     }
 
     /// Subscribes a connection to the messages about a document, and to its changes.
@@ -127,14 +134,19 @@ impl Rooms {
 
     /// Passes a message of a client here on to all others, here and at other daemons; to older daemons only if `as_presence`.
     /// This runs in the document's lane, so that messages keep their order even if several connections bring them.
+    /// `author` is the subject of a client that sends the message under its own peer id.
     pub(super) fn publish(
         &self,
         driver: &mut Driver,
         now: Millis,
         message: Ephemeral,
         from: &Arc<Inbox>,
+        author: Option<Arc<str>>,
         as_presence: bool,
     ) {
+        if let Some(subject) = &author {
+            peer_ids::reserve(driver, now, &message, Arc::clone(subject));
+        }
         let broadcast =
             Broadcast::new(message.doc.clone(), message.replica(), message.count, message.encode());
         if !self.deliver(message, Some(from)) {
@@ -142,7 +154,7 @@ impl Rooms {
         }
         driver.node.broadcast(&broadcast);
         if as_presence && let Some((replica, clock, value)) = self.presence_with(&broadcast) {
-            driver.node.set_presence_of(now, &broadcast.doc, replica, clock, value);
+            driver.node.set_presence_as(now, &broadcast.doc, replica, clock, value, author);
         }
     }
 
@@ -152,6 +164,24 @@ impl Rooms {
         if let Some(message) = Ephemeral::decode(message).ok().filter(|message| message.doc == *doc) {
             self.deliver(message, None);
         }
+    }
+
+    /// Delivers the messages in the presence of `from`, which may be a native app that makes them up.
+    async fn receive_presence(self: &Arc<Self>, peer: &WeakPeer, doc: DocId, from: ReplicaId, value: &[u8]) {
+        let messages = unpack(value).filter_map(|message| Ephemeral::decode(message).ok());
+        let new: Vec<_> = messages.filter(|message| message.doc == doc && !self.has_seen(message)).collect();
+        let Some(peer) = peer.upgrade().filter(|_| !new.is_empty()) else { return };
+        let (rooms, id) = (Arc::clone(self), doc.clone());
+        let deliver = move |driver: &mut Driver, _| {
+            let identity =
+                Identity { subject: driver.node.present_subject(&id, from).cloned(), may_relay: false };
+            for message in new {
+                if !rooms.has_seen(&message) && rooms.peer_ids.admit(driver, &message, &identity) {
+                    rooms.deliver(message, None);
+                }
+            }
+        };
+        let _ = peer.with(&doc, deliver).await; // fails only if the peer has stopped
     }
 
     /// Queues a message for all other clients here that have the document open, unless it was seen. Returns whether it is new.
@@ -254,8 +284,8 @@ async fn carry(rooms: Arc<Rooms>, peer: WeakPeer) {
     loop {
         tokio::select! {
             event = events.recv() => match event {
-                Ok(crate::Event::Presence { doc, value: Some(value), .. }) => {
-                    unpack(&value).for_each(|message| rooms.receive(&doc, message));
+                Ok(crate::Event::Presence { doc, from, value: Some(value) }) => {
+                    rooms.receive_presence(&peer, doc, from, &value).await;
                 }
                 Err(RecvError::Closed) => return,
                 Ok(_) | Err(RecvError::Lagged(_)) => {}

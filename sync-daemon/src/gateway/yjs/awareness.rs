@@ -4,7 +4,7 @@
 //! daemons, and ends when the client does not renew it. The state of all clients is read as often as presence is sent to peers,
 //! and changes are encoded once for all clients that are up to date. A client that falls behind later gets everything it missed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -15,7 +15,9 @@ use serde::de::IgnoredAny;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use crate::authors::{Identity, may_show_as, report_refusal};
 use crate::gateway::{Shown, show};
+use crate::lane::driver::Driver;
 use crate::peer::WeakPeer;
 use crate::throttle::warn_throttled;
 
@@ -65,16 +67,13 @@ impl Board {
         self.said.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads the presence of everyone in the document, and ignores values that are not Yjs messages.
-    fn read(&self, all: &[(ReplicaId, Vec<u8>)]) {
+    /// Reads the states of everyone in the document, each with the replica whose presence has it.
+    fn read(&self, all: &[(ReplicaId, Awareness)]) {
         let mut here = BTreeMap::new();
-        for message in all.iter().flat_map(|(_, value)| Message::read(value).unwrap_or_default()) {
-            let Message::Awareness(all) = message else { continue };
-            for said in all.into_iter().filter(|said| said.state.is_some()) {
-                let known = here.entry(said.client).or_insert_with(|| said.clone());
-                if known.clock < said.clock {
-                    *known = said;
-                }
+        for (_, said) in all {
+            let known = here.entry(said.client).or_insert(said);
+            if known.clock < said.clock {
+                *known = said;
             }
         }
         let (mut said, turn, at) = (self.said(), *self.turn.borrow() + 1, Instant::now());
@@ -87,8 +86,8 @@ impl Board {
             }
         }
         for (client, said) in here {
-            if clients.get(&client).is_none_or(|word| word.said != said) && is_readable(&said) {
-                clients.insert(client, Word { said, turn, at });
+            if clients.get(&client).is_none_or(|word| word.said != *said) && is_readable(said) {
+                clients.insert(client, Word { said: said.clone(), turn, at });
                 is_new = true;
             }
         }
@@ -114,6 +113,14 @@ impl Board {
         (news.clone(), now)
     }
 
+    /// Whether a state is no echo. Apps also send the end of a state that they have not heard of for long.
+    fn is_original(&self, said: &Awareness) -> bool {
+        self.said()
+            .clients
+            .get(&said.client)
+            .map_or(said.state.is_some(), |word| word.said.clock < said.clock)
+    }
+
     /// Removes the states that all others already know or that are out of date: apps send back what they hear from others.
     fn retain_new(&self, all: &mut BTreeMap<u64, Awareness>) {
         let clients = &self.said().clients;
@@ -129,14 +136,42 @@ impl Board {
 
 /// Reads the states as long as anyone listens.
 pub(super) async fn follow(board: Arc<Board>, peer: WeakPeer, doc: DocId) {
+    let mut reported = BTreeSet::new();
     loop {
         let Some(here) = peer.upgrade() else { return };
         let Ok(all) = here.presence(&doc).await else { return };
+        let mut all: Vec<_> =
+            all.iter().flat_map(|(from, value)| states(value).map(|said| (*from, said))).collect();
+        // The presence of a native app may have the state of any client id.
+        let borrowed =
+            all.iter().map(|(from, said)| (*from, said.replica())).filter(|(from, shown)| from != shown);
+        let mut forged: BTreeSet<_> = borrowed.collect();
+        if !forged.is_empty() {
+            let id = doc.clone();
+            let check = move |driver: &mut Driver, _| {
+                forged.retain(|(from, shown)| !may_show_as(driver, &id, *from, *shown));
+                for (from, shown) in forged.difference(&reported) {
+                    let subject = driver.node.present_subject(&id, *from).map(|subject| &**subject);
+                    report_refusal(&driver.metrics, &id, *shown, subject);
+                }
+                forged
+            };
+            let Ok(checked) = here.with_doc(&doc, check).await else { return };
+            all.retain(|(from, said)| !checked.contains(&(*from, said.replica())));
+            forged = checked;
+        }
+        reported = forged;
         drop(here);
         board.read(&all);
         tokio::time::sleep(Duration::from_millis(PRESENCE_INTERVAL)).await;
         board.stirred.notified().await;
     }
+}
+
+/// The states in a presence; none if it is not a Yjs message.
+fn states(presence: &[u8]) -> impl Iterator<Item = Awareness> {
+    let of = |message| if let Message::Awareness(all) = message { all } else { Vec::new() };
+    Message::read(presence).unwrap_or_default().into_iter().flat_map(of).filter(|said| said.state.is_some())
 }
 
 /// The seat of a connection, through which its clients send and receive states.
@@ -149,12 +184,26 @@ pub(super) struct Seat {
     heard: BTreeMap<u64, Awareness>,
     /// The clients it speaks for, with the final state of each.
     ends: BTreeMap<u64, Awareness>,
+    /// The first of them, which is the app itself. It may only be passing on the others.
+    own: Option<u64>,
 }
 
 impl Seat {
     pub(super) fn at(board: &Arc<Board>) -> Self {
         let turn = board.turn.subscribe();
-        Seat { board: Arc::clone(board), turn, told: 0, heard: BTreeMap::new(), ends: BTreeMap::new() }
+        Seat {
+            board: Arc::clone(board),
+            turn,
+            told: 0,
+            heard: BTreeMap::new(),
+            ends: BTreeMap::new(),
+            own: None,
+        }
+    }
+
+    /// Whether the app has shown which client id it uses.
+    pub(super) fn has_shown_id(&self) -> bool {
+        self.own.is_some()
     }
 
     /// The next message with changes. Cancel safe.
@@ -187,7 +236,12 @@ impl Seat {
 
     /// Passes the new states on to others. Returns the final states of clients that others consider gone: one that is still there
     /// answers with a higher clock.
-    pub(super) async fn pass_on(&mut self, peer: &WeakPeer, doc: &DocId) -> Vec<Awareness> {
+    pub(super) async fn pass_on(
+        &mut self,
+        peer: &WeakPeer,
+        doc: &DocId,
+        identity: Identity,
+    ) -> Vec<Awareness> {
         let (mut all, mut room) = (std::mem::take(&mut self.heard), MAX_CLIENTS - self.ends.len());
         self.board.retain_new(&mut all);
         all.retain(|client, said| {
@@ -205,10 +259,13 @@ impl Seat {
             fits && is_readable(said)
         });
         let mut late = Vec::new();
-        for (said, known) in all.values().zip(show(peer, doc, all.values().map(shown).collect()).await) {
+        let own = self.own.or_else(|| all.keys().next().copied().filter(|_| all.len() == 1));
+        for (said, known) in all.values().zip(self.show(peer, doc, &all, own, identity).await) {
+            let Some(known) = known else { continue };
             let end = Awareness { clock: known / 2, state: None, client: said.client };
             if known == clock(said) && said.state.is_some() {
                 self.ends.insert(said.client, end);
+                self.own = own;
             } else if known > clock(said) && known == clock(&end) {
                 late.push(end);
             } else if known < clock(said) && said.state.is_some() {
@@ -216,6 +273,41 @@ impl Seat {
             }
         }
         late
+    }
+
+    /// Publishes states, and reserves the id `own` for the client's subject. Returns the latest known clock of each client, or
+    /// `None` if its id belongs to someone else.
+    async fn show(
+        &self,
+        peer: &WeakPeer,
+        doc: &DocId,
+        all: &BTreeMap<u64, Awareness>,
+        own: Option<u64>,
+        identity: Identity,
+    ) -> Vec<Option<u64>> {
+        let Some(peer) = peer.upgrade().filter(|_| !all.is_empty()) else { return Vec::new() };
+        // The document says whose an id is, so it is loaded for those that this connection has not used yet.
+        let needs_doc = !identity.may_relay && all.keys().any(|client| !self.ends.contains_key(client));
+        let states: Vec<_> = all.values().map(|said| (shown(said), Some(said.client) == own)).collect();
+        let (id, subject) = (doc.clone(), identity.subject.clone());
+        let show = move |driver: &mut Driver, now| -> Vec<Option<u64>> {
+            let show = |((replica, clock, value), is_own): (Shown, bool)| {
+                let is_allowed = identity
+                    .sender(driver, &id)
+                    .is_none_or(|it| driver.node.may_be_present(&id, replica, &it));
+                let subject = identity.subject.clone().filter(|_| is_own);
+                is_allowed.then(|| driver.node.set_presence_as(now, &id, replica, clock, value, subject))
+            };
+            states.into_iter().map(show).collect()
+        };
+        let known = if needs_doc { peer.with_doc(doc, show).await } else { peer.with(doc, show).await };
+        let known = known.unwrap_or_default();
+        for (said, _) in
+            all.values().zip(&known).filter(|(said, known)| known.is_none() && self.board.is_original(said))
+        {
+            report_refusal(peer.metrics(), doc, said.replica(), subject.as_deref());
+        }
+        known
     }
 
     /// Ends the presence of the clients of this connection.
@@ -248,9 +340,9 @@ mod tests {
 
     use super::*;
 
-    fn here(client: u64, clock: u64, state: &str) -> (ReplicaId, Vec<u8>) {
+    fn here(client: u64, clock: u64, state: &str) -> (ReplicaId, Awareness) {
         let said = Awareness { client, clock, state: Some(state.to_owned()) };
-        (said.replica(), Message::Awareness(vec![said]).to_bytes())
+        (said.replica(), said)
     }
 
     /// What a connection receives next: for each client the clock, and whether it is present.

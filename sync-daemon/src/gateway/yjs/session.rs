@@ -6,6 +6,8 @@
 use crdt::yjs::{Message, YjsDoc};
 use crdt::{ApplyError, Replicated, Span, VersionVector};
 
+use super::guard::{Guard, Origin};
+
 /// An empty update.
 pub(super) const NOTHING: &[u8] = &[0, 0];
 /// If a client says that it has changes of more authors than this, and than the document has, only those in the document are
@@ -113,6 +115,9 @@ pub(super) struct Session {
     asked: bool,
     held: Option<Held>,
     acks: Acks,
+    guard: Guard,
+    /// Whether the client is to be asked again for updates that were withheld.
+    asks_again: bool,
 }
 
 impl Session {
@@ -123,6 +128,10 @@ impl Session {
 
     pub(super) fn set_may_write(&mut self, may_write: bool) {
         self.may_write = may_write;
+    }
+
+    pub(super) fn guard(&mut self) -> &mut Guard {
+        &mut self.guard
     }
 
     pub(super) fn set_loading(&mut self, is_loading: bool) {
@@ -140,7 +149,7 @@ impl Session {
 
     /// Whether something waits for time to pass.
     pub(super) fn needs_ticks(&self) -> bool {
-        self.is_holding() || self.acks.uncertain > 0
+        self.is_holding() || self.acks.uncertain > 0 || self.guard.is_waiting()
     }
 
     /// Whether updates wait for the handshake.
@@ -182,7 +191,9 @@ impl Session {
         }
         self.note_written(doc.version().since(&before));
         // A client that may not write is only asked if it wants to hear that its changes are saved.
-        let ask = self.acks.after_answer > 0 && !self.asked && (self.may_write || self.wants_acks);
+        let is_due = self.acks.after_answer > 0 && !self.guard.is_waiting();
+        let is_due = std::mem::take(&mut self.asks_again) || is_due;
+        let ask = is_due && !self.asked && (self.may_write || self.wants_acks);
         self.asked |= ask;
         let question = ask.then(|| Message::Ask(doc.version().clone()).to_bytes());
         Ok(Reply { question, difference: self.difference(doc) })
@@ -223,8 +234,17 @@ impl Session {
     /// The answer has everything that the client had at that time, and so all its earlier updates.
     fn handle_answer(&mut self, doc: &mut YjsDoc, update: &[u8]) -> Result<(), ApplyError> {
         // It may also have parts that the client could not place. These must not keep out the rest.
-        let accepted = if self.may_write { doc.take(update).map(|_| true)? } else { is_known(doc, update)? };
+        let accepted = if self.may_write {
+            self.guard.take(doc, update, Origin::Answer, |doc| doc.take(update).map(|_| true))?
+        } else {
+            Some(is_known(doc, update)?)
+        };
         (self.asked, self.held) = (false, None);
+        let Some(accepted) = accepted else {
+            // Nothing counts as saved until the client has been asked again.
+            self.acks.after_answer += std::mem::take(&mut self.acks.uncertain);
+            return Ok(());
+        };
         self.acks.ready.extend(std::iter::repeat_n(accepted, std::mem::take(&mut self.acks.after_answer)));
         Ok(())
     }
@@ -252,24 +272,28 @@ impl Session {
             } else {
                 held.updates = Vec::new();
             }
-        } else if doc.take_whole(&update)? {
-            self.acks.ready.push(true);
         } else {
-            // It builds on something that is missing here. The client is asked, and sends both.
-            self.held = Some(Held::default());
-            self.acks.after_answer += 1;
+            match self.guard.take(doc, &update, Origin::Edit, |doc| doc.take_whole(&update))? {
+                Some(true) => self.acks.ready.push(true),
+                // It builds on something that is missing here. The client is asked, and sends both.
+                Some(false) => {
+                    self.held = Some(Held::default());
+                    self.acks.after_answer += 1;
+                }
+                None => self.acks.after_answer += 1,
+            }
         }
         Ok(())
     }
 
     /// Applies the first update after the handshake if it has all the edits that the client's state vector announced: some clients
     /// send their offline edits this way, and never answer.
-    fn catches_up(&self, doc: &mut YjsDoc, update: &[u8]) -> Result<bool, ApplyError> {
+    fn catches_up(&mut self, doc: &mut YjsDoc, update: &[u8]) -> Result<bool, ApplyError> {
         let is_first = self.held.as_ref().is_some_and(|held| held.is_handshake && held.bytes == 0);
-        match self.has.as_ref().filter(|_| is_first && self.is_ahead_of(doc)) {
-            Some(has) => doc.take_reaching(update, has),
-            None => Ok(false),
-        }
+        let may_catch_up = is_first && self.is_ahead_of(doc);
+        let Some(has) = self.has.as_ref().filter(|_| may_catch_up) else { return Ok(false) };
+        let taken = self.guard.take(doc, update, Origin::Edit, |doc| doc.take_reaching(update, has))?;
+        Ok(taken == Some(true))
     }
 
     fn is_ahead_of(&self, doc: &YjsDoc) -> bool {
@@ -282,13 +306,14 @@ impl Session {
             Some(_) if self.is_ahead_of(doc) => HOLD_TICKS_IF_AHEAD,
             Some(_) => HOLD_TICKS,
         };
+        self.asks_again |= self.guard.tick(doc);
         let was_busy = std::mem::take(&mut self.acks.is_busy);
         if let Some(held) = &mut self.held {
             held.ticks += 1;
             if held.ticks >= patience {
                 self.release(doc)?;
             }
-        } else if !was_busy {
+        } else if !was_busy && !self.asks_again && !self.guard.is_waiting() {
             self.acks.ready.extend(std::iter::repeat_n(true, std::mem::take(&mut self.acks.uncertain)));
         }
         Ok(())
@@ -299,7 +324,7 @@ impl Session {
         let held = self.held.take_if(|held| held.is_handshake && held.bytes <= MAX_HELD);
         let updates = held.filter(|_| self.may_write).map(|held| held.updates);
         for update in updates.unwrap_or_default() {
-            if !doc.take_whole(&update)? {
+            if self.guard.take(doc, &update, Origin::Edit, |doc| doc.take_whole(&update))? == Some(false) {
                 self.held = Some(Held::default());
                 self.acks.after_answer = self.acks.after_answer.max(1); // the client is asked for what is missing
                 break;

@@ -1,0 +1,60 @@
+//! Keeps the delta of an untrusted client from changing events that a document already has.
+//!
+//! Whose new events a delta may have is decided by its spans. But a delta can also repeat known events with
+//! other effects, a snapshot can replace the whole document, and a kept history can tell another past.
+
+use crate::clock::id::Span;
+use crate::codec::Reader;
+use crate::delta::{ApplyError, Delta, Replicated};
+use crate::doc::Doc;
+use crate::doc::encoding::delta::SHALLOW;
+use crate::doc::encoding::file::read_forgotten;
+use crate::doc::encoding::history::{attach, split};
+use crate::doc::encoding::snapshot::is_snapshot;
+
+use super::validate::Source;
+
+impl Doc {
+    /// Implements [`Document::screen`](crate::sync::Document::screen). What is malformed passes, and is
+    /// refused when it is applied.
+    pub(in crate::doc) fn screen(
+        &self,
+        delta: &Delta,
+        subject: Option<&str>,
+    ) -> Result<Option<Delta>, ApplyError> {
+        let version = self.version();
+        let repeats = |spans: &[Span]| spans.iter().any(|span| span.after < version.get(span.replica));
+        let Some((events, history)) = split(delta).ok().filter(|_| !version.is_empty()) else {
+            return Ok(None);
+        };
+        // Only the new events are taken out of a snapshot, unless it replaces the document.
+        if !is_snapshot(&events) && repeats(&events.spans) {
+            return Err(ApplyError::Missing);
+        }
+        if self.is_replaced_by(&events) && self.authors.owned_by_other(subject).is_some() {
+            return Err(ApplyError::Refused(
+                "a snapshot with garbage-collected history would replace the edits of other subjects",
+            ));
+        }
+        let Ok(steps) = history.steps(delta, Source::Peer) else { return Ok(None) };
+        // A step without new events is ignored anyway.
+        let mut is_suspect = false;
+        steps.for_each(|step| is_suspect |= repeats(&step.delta.spans) && !step.delta.is_known_to(version));
+        if !is_suspect {
+            return Ok(None);
+        }
+        let mut kept = Vec::new();
+        steps.for_each(|step| kept.extend((!repeats(&step.delta.spans)).then(|| step.clone())));
+        Ok(Some(attach(&events, kept.into_iter())))
+    }
+
+    /// Whether a delta is a snapshot that has garbage-collected events which this document lacks.
+    fn is_replaced_by(&self, delta: &Delta) -> bool {
+        let mut r = Reader::new(&delta.body, &[]);
+        let is_shallow = is_snapshot(delta) && r.u8().is_ok_and(|flags| flags & SHALLOW != 0);
+        let is_ahead = |span: &Span| {
+            read_forgotten(&mut r, span).is_ok_and(|last| last > self.version().get(span.replica))
+        };
+        is_shallow && delta.spans.iter().any(is_ahead)
+    }
+}

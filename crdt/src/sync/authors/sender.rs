@@ -1,0 +1,129 @@
+//! [`Sender`]: decides under which replica ids a client may write, and to whom its events are attributed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Attribution, Authors, Basis};
+use crate::clock::id::{ReplicaId, Span};
+use crate::sync::presence::Holders;
+
+/// A client that sends events for one document, and what its node knew about other writers at that moment.
+///
+/// A client without a subject cannot use the ids of others either, but its own ids stay unprotected.
+///
+/// ```
+/// use crdt::sync::{Authors, Config, Node, Role};
+/// use crdt::{ReplicaId, Span, doc::AnyDoc};
+/// let node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+/// let (note, id, mut authors) = ("notes/a".parse()?, ReplicaId::from_u128(7), Authors::default());
+/// let [ada, eve] = ["ada", "eve"].map(|name| node.sender(&note, Some(name.into()), false));
+/// for (events, attribution) in ada.admit(&mut authors, &[Span { replica: id, after: 0, to: 3 }], |_| true).unwrap() {
+///     authors.attribute(events, &attribution); // once the events are applied
+/// }
+/// assert!(ada.may_use(&authors, id) && !eve.may_use(&authors, id));
+/// # Ok::<(), crdt::sync::BadDocId>(())
+/// ```
+#[derive(Clone, Debug)]
+pub struct Sender {
+    pub(super) subject: Option<Arc<str>>,
+    pub(super) may_relay: bool,
+    /// The id of the node itself.
+    pub(super) daemon: ReplicaId,
+    /// Whether the node has a link to another daemon.
+    pub(super) has_daemons: bool,
+    /// The subjects that are present in the document, by the ids that they use.
+    pub(super) present: Option<Holders>,
+    /// Ids that peers have greeted with: the subject of a client, or `None` for a daemon.
+    pub(super) linked: BTreeMap<ReplicaId, Option<Arc<str>>>,
+}
+
+/// Whom an id belongs to, as a client sees it.
+enum Claim {
+    Own,
+    Nobody,
+    Subject(Arc<str>),
+    Daemon,
+}
+
+impl Sender {
+    /// The client's subject, if it has one.
+    pub fn subject(&self) -> Option<&Arc<str>> {
+        self.subject.as_ref()
+    }
+
+    /// Whether the client may write or be present under an id. See [`Sender`] for an example.
+    pub fn may_use(&self, authors: &Authors, replica: ReplicaId) -> bool {
+        self.may_relay || matches!(self.claim(authors, replica), Claim::Own | Claim::Nobody)
+    }
+
+    /// Decides on events that the document lacks, and that can only be applied together. Returns the
+    /// attributions to record for them. See [`Sender`] for an example.
+    ///
+    /// An id that belongs to nobody becomes the client's if `is_own` says that the client uses it itself.
+    /// Otherwise it stays free, so that passing on someone's events does not lock out their author.
+    ///
+    /// # Errors
+    /// Returns the events that belong to others. The client's own are then noted as offered, and another client
+    /// may deliver them. Without that, two clients whose edits depend on each other would wait for ever.
+    pub fn admit(
+        &self,
+        authors: &mut Authors,
+        events: &[Span],
+        is_own: impl Fn(ReplicaId) -> bool,
+    ) -> Result<Vec<(Span, Attribution)>, Vec<Span>> {
+        let (mut attributed, mut own, mut foreign) = (Vec::new(), Vec::new(), Vec::new());
+        for span in events.iter().copied() {
+            let (subject, basis) = match self.claim(authors, span.replica) {
+                Claim::Own => {
+                    own.push(span);
+                    (self.subject.clone(), Basis::Owner)
+                }
+                Claim::Nobody if is_own(span.replica) => (self.subject.clone(), Basis::Owner),
+                Claim::Nobody => (self.subject.clone(), Basis::Sender),
+                Claim::Subject(owner) if authors.is_offered(span) => (Some(owner), Basis::Owner),
+                _ if self.may_relay => (self.subject.clone(), Basis::Sender),
+                _ => {
+                    foreign.push(span);
+                    continue;
+                }
+            };
+            attributed.extend(subject.map(|subject| (span, Attribution::new(subject, basis))));
+        }
+        if foreign.is_empty() {
+            return Ok(attributed);
+        }
+        own.into_iter().for_each(|span| authors.record_offer(span));
+        Err(foreign)
+    }
+
+    fn claim(&self, authors: &Authors, replica: ReplicaId) -> Claim {
+        let of = |subject: &Arc<str>| {
+            if self.subject.as_ref() == Some(subject) {
+                Claim::Own
+            } else {
+                Claim::Subject(Arc::clone(subject))
+            }
+        };
+        let linked = self.linked.get(&replica);
+        if replica == self.daemon
+            || linked.is_some_and(Option::is_none)
+            || self.is_other_daemon(authors, replica)
+        {
+            return Claim::Daemon;
+        }
+        let owner = authors.owners(replica).find(|owner| self.subject.as_ref() == Some(*owner));
+        let holder = owner
+            .or_else(|| authors.owners(replica).next())
+            .or_else(|| self.present.as_ref()?.get(&replica))
+            .or_else(|| linked?.as_ref());
+        holder.map_or(Claim::Nobody, of)
+    }
+
+    /// Whether a daemon that may still be running writes under this id. Only clients can bring back the last
+    /// events of one that has stopped: an earlier run of this daemon, whose id starts with the same 8 bytes, or
+    /// one that a backup has replaced.
+    fn is_other_daemon(&self, authors: &Authors, replica: ReplicaId) -> bool {
+        let store = |id: ReplicaId| id.as_bytes().first_chunk::<8>().copied();
+        self.has_daemons && store(replica) != store(self.daemon) && authors.is_daemon(replica)
+    }
+}

@@ -1,0 +1,208 @@
+//! Which subject wrote under which replica id: listing the authors of a document, and reporting clients that
+//! write as another. The rules are those of [`crdt::sync::Sender`], and the records are part of each document.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crdt::doc::AnyDoc;
+use crdt::sync::{Attribution, Basis, DocId, Document, Sender};
+use crdt::{ReplicaId, Replicated, Span, VersionVector};
+use serde::{Deserialize, Serialize};
+
+use crate::error::PeerError;
+use crate::lane::driver::Driver;
+use crate::metrics::Metrics;
+use crate::peer::Peer;
+use crate::throttle::warn_throttled;
+
+/// The events of one replica id that came from one subject. See [`Peer::authors`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Author {
+    /// The id that the events were written under.
+    #[serde(with = "as_text")]
+    pub replica: ReplicaId,
+    /// The `sub` claim of the token that they came with; `None` if that is not known.
+    pub subject: Option<String>,
+    /// How the events relate to the subject; `None` if there is no subject.
+    pub role: Option<AuthorRole>,
+    /// The number of events.
+    pub events: u64,
+    /// The first and last sequence number of each run of these events, in order.
+    pub ranges: Vec<(u64, u64)>,
+    /// The Yjs client id that the replica stands for. Event `n` is that client's clock `n - 1`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub yjs_client: Option<u64>,
+    /// The automerge actor that the replica stands for, in hexadecimal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub automerge_actor: Option<String>,
+}
+
+/// How events relate to the subject that they are attributed to.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum AuthorRole {
+    /// The subject wrote them under an id that belongs to it.
+    Owner,
+    /// The subject delivered them, but someone else may have written them.
+    Sender,
+    /// A daemon wrote them under its own id at the subject's request: commands, and deletions in Yjs documents.
+    Caller,
+}
+
+impl From<Basis> for AuthorRole {
+    fn from(basis: Basis) -> Self {
+        match basis {
+            Basis::Owner => AuthorRole::Owner,
+            Basis::Caller => AuthorRole::Caller,
+            _ => AuthorRole::Sender,
+        }
+    }
+}
+
+/// The answer of `GET /v1/authors/NAME`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct AuthorList {
+    /// The first authors, sorted by replica.
+    pub authors: Vec<Author>,
+    /// The number of all authors.
+    pub total: usize,
+}
+
+impl Peer {
+    /// Lists who wrote a document, sorted by replica, or returns `None` if this peer does not have it.
+    ///
+    /// Only daemons know the subjects. On an app, each replica is listed without one.
+    ///
+    /// ```
+    /// use sync_daemon::{Peer, PeerConfig};
+    ///
+    /// # tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap().block_on(async {
+    /// let peer = Peer::start(PeerConfig::new("alone, in memory")).await?;
+    /// let note = "notes/a".parse()?;
+    /// peer.transact(&note, |tx| tx.put("title", "Shopping")).await?;
+    /// let authors = peer.authors(&note).await?.unwrap();
+    /// assert_eq!((authors[0].replica, authors[0].events, &authors[0].subject), (peer.id(), 1, &None));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # }).unwrap();
+    /// ```
+    ///
+    /// # Errors
+    /// See [`PeerError`].
+    pub async fn authors(&self, doc: &DocId) -> Result<Option<Vec<Author>>, PeerError> {
+        Ok(self.read_any(doc, |doc| list(doc, usize::MAX)).await?.map(|list| list.authors))
+    }
+}
+
+/// The first `limit` authors of a document.
+pub(crate) fn list(doc: &AnyDoc, limit: usize) -> AuthorList {
+    let (mut authors, mut total) = (Vec::new(), 0);
+    for (replica, to) in doc.version().iter() {
+        let groups = runs_by_attribution(doc, Span { replica, after: 0, to });
+        total += groups.len();
+        for (attribution, ranges) in groups.into_iter().take(limit - authors.len()) {
+            let (yjs_client, automerge_actor) = foreign_ids(doc, replica);
+            authors.push(Author {
+                replica,
+                subject: attribution.map(|it| it.subject.to_string()),
+                role: attribution.map(|it| it.basis.into()),
+                events: ranges.iter().map(|(first, last)| last - first + 1).sum(),
+                ranges,
+                yjs_client,
+                automerge_actor,
+            });
+        }
+    }
+    AuthorList { authors, total }
+}
+
+fn runs_by_attribution(doc: &AnyDoc, all: Span) -> BTreeMap<Option<&Attribution>, Vec<(u64, u64)>> {
+    let (mut groups, mut end) = (BTreeMap::<_, Vec<(u64, u64)>>::new(), all.after);
+    let mut add = |attribution, after: u64, to: u64| {
+        if after < to {
+            let ranges = groups.entry(attribution).or_default();
+            let first = ranges.pop_if(|(_, last)| *last == after).map_or(after + 1, |(first, _)| first);
+            ranges.push((first, to));
+        }
+    };
+    for (run, attribution) in doc.authors().into_iter().flat_map(|authors| authors.within(all)) {
+        add(None, end, run.after);
+        add(Some(attribution), run.after, run.to);
+        end = run.to;
+    }
+    add(None, end, all.to);
+    groups
+}
+
+/// The Yjs client id and the automerge actor of a replica.
+#[cfg_attr(not(feature = "gateways"), allow(unused_variables))]
+fn foreign_ids(doc: &AnyDoc, replica: ReplicaId) -> (Option<u64>, Option<String>) {
+    match doc {
+        #[cfg(feature = "gateways")]
+        AnyDoc::Yjs(_) => (crdt::yjs::YjsDoc::client_id(replica), None),
+        #[cfg(feature = "gateways")]
+        AnyDoc::Automerge(doc) => {
+            (None, doc.first_change(replica).map(|change| change.actor_id().to_hex_string()))
+        }
+        _ => (None, None),
+    }
+}
+
+/// Attributes what the daemon has written since `before` to the subject that asked for it.
+pub(crate) fn attribute_to_caller(doc: &mut AnyDoc, before: &VersionVector, subject: Arc<str>) {
+    let (written, caller) =
+        (doc.version().since(before).collect::<Vec<_>>(), Attribution::new(subject, Basis::Caller));
+    if let Some(authors) = doc.authors_mut() {
+        written.into_iter().for_each(|events| authors.attribute(events, &caller));
+    }
+}
+
+/// What the token of a gateway client says about the ids that it may use.
+#[derive(Clone, Debug)]
+pub(crate) struct Identity {
+    pub(crate) subject: Option<Arc<str>>,
+    /// Whether it is trusted to pass on the edits of others.
+    pub(crate) may_relay: bool,
+}
+
+impl Identity {
+    /// Whether there is nothing to check or to record, as on a daemon without authentication.
+    pub(crate) fn is_exempt(&self) -> bool {
+        self.may_relay && self.subject.is_none()
+    }
+
+    /// The rules for what the client sends about a document now; `None` if it [is exempt](Self::is_exempt).
+    pub(crate) fn sender(&self, driver: &Driver, doc: &DocId) -> Option<Sender> {
+        (!self.is_exempt()).then(|| driver.node.sender(doc, self.subject.clone(), self.may_relay))
+    }
+}
+
+/// Whether the presence of `from` may show something under another id, which native apps can use to appear to
+/// the clients of gateways.
+pub(crate) fn may_show_as(driver: &Driver, doc: &DocId, from: ReplicaId, shown: ReplicaId) -> bool {
+    let subject = driver.node.present_subject(doc, from).cloned();
+    driver.node.may_be_present(doc, shown, &driver.node.sender(doc, subject, false))
+}
+
+/// Counts and logs that a client has sent edits or presence under an id that it may not use.
+pub(crate) fn report_refusal(metrics: &Metrics, doc: &DocId, replica: ReplicaId, subject: Option<&str>) {
+    metrics.refused("author");
+    let subject = subject.unwrap_or_default();
+    warn_throttled!(%doc, %replica, ?subject, "refused edits or presence under an id that belongs to someone else");
+}
+
+/// A replica id as a string, without the `serde` feature of `crdt`.
+mod as_text {
+    use crdt::ReplicaId;
+    use serde::{Deserialize, Deserializer, Serializer, de};
+
+    pub(super) fn serialize<S: Serializer>(id: &ReplicaId, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_str(id)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<ReplicaId, D::Error> {
+        String::deserialize(from)?.parse().map_err(de::Error::custom)
+    }
+}
