@@ -61,6 +61,7 @@
 
 mod api;
 mod auth;
+mod authors;
 #[doc(hidden)] // for the program
 pub mod backup;
 #[doc(hidden)] // for the program
@@ -93,6 +94,7 @@ mod topology;
 #[doc(hidden)] // for the program
 pub use auth::read_text;
 pub use auth::{AccessToken, AuthOptions, BadGrant, BadKeys, Grant, Jwks, Keys, Rights};
+pub use authors::{Author, AuthorList, AuthorRole};
 pub use config::PeerConfig;
 pub use error::{PeerError, StartError};
 pub use event::Event;

@@ -2,7 +2,7 @@
 //! is durable.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use crdt::VersionVector;
 use crdt::sync::{DocId, OpenError, Role};
@@ -73,6 +73,7 @@ impl RecentCommands {
         doc: &DocId,
         id: String,
         command: Option<Command>,
+        subject: Option<Arc<str>>,
     ) -> Option<Execution> {
         let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (doc.clone(), id);
@@ -80,7 +81,7 @@ impl RecentCommands {
             return Some(known.clone());
         }
         // A task of its own finishes even if the client disconnects.
-        let task = tokio::spawn(run(peer.clone(), doc.clone(), command?));
+        let task = tokio::spawn(run(peer.clone(), doc.clone(), command?, subject));
         let execution = task.map(|result| result.unwrap_or(Err(NotRun::Stopping))).boxed().shared();
         if recent.order.len() >= MAX_REMEMBERED
             && let Some(oldest) = recent.order.pop_front()
@@ -112,13 +113,14 @@ async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
         return Ok(text(StatusCode::BAD_REQUEST, &limits));
     }
     let (peer, deadline) = (request.peer(), Instant::now() + wait_time(wait));
+    let subject = request.granted().ok().and_then(Granted::subject);
     if command.is_some() && !request.recent_commands().contains(&doc, &id) {
-        let subject = request.granted().ok().and_then(Granted::subject);
         peer.quotas()
             .admit_request(subject, &doc, permit.held())
             .map_err(|exceeded| over_quota(&exceeded))?;
     }
-    let Some(execution) = request.recent_commands().get_or_start(peer, &doc, id, command) else {
+    let Some(execution) = request.recent_commands().get_or_start(peer, &doc, id, command, subject.cloned())
+    else {
         return Ok(respond(&CommandReply::new(CommandOutcome::Unknown)));
     };
     let result = execution.await;
@@ -153,14 +155,19 @@ fn writable_doc(request: &Request) -> Result<DocId, Box<Response>> {
     Err(Box::new(text(StatusCode::FORBIDDEN, refusal)))
 }
 
-async fn run(peer: Peer, doc: DocId, command: Command) -> Result<VersionVector, NotRun> {
+async fn run(
+    peer: Peer,
+    doc: DocId,
+    command: Command,
+    subject: Option<Arc<str>>,
+) -> Result<VersionVector, NotRun> {
     let run = async {
         command::check_name(&doc)?;
         let id = doc.clone();
         if peer.with_doc(&doc, move |driver, _| driver.is_lost(&id)).await? {
             return Err(PeerError::Open(OpenError::Lost).into());
         }
-        command.run(&peer, &doc).await
+        command.run_for(&peer, &doc, subject).await
     };
     run.await.map_err(|error| match error {
         CommandError::Peer(PeerError::Open(OpenError::Lost)) => NotRun::Damaged,

@@ -181,6 +181,10 @@ impl Source for About {
         self.granted.borrow().access.writes(doc)
     }
 
+    fn may_relay(&self, _: &Wire) -> bool {
+        self.granted.borrow().access.daemon
+    }
+
     fn subject(&self, _: &Wire) -> Option<Arc<str>> {
         self.granted.borrow().subject().cloned()
     }

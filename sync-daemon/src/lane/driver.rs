@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 use super::waiters::{Condition, Waiters};
+use crate::authors;
 use crate::event::Event;
 use crate::metrics::Metrics;
 use crate::net::conn::Wire;
@@ -301,6 +302,9 @@ impl Driver {
             self.node.handle(now, Input::LinkUp { link, dialed });
             if let Some(connection) = self.connections.get(&link) {
                 self.node.limit(link, connection.wire.access().clone());
+                if let Some(subject) = connection.wire.subject() {
+                    self.node.identify(link, Arc::clone(subject));
+                }
                 if !dialed {
                     self.node.set_gate(link, connection.wire.allowance(&self.quotas));
                 }
@@ -414,6 +418,9 @@ impl Driver {
             if let Some(deliver) = self.on_broadcast.as_ref().filter(|_| !is_beacon) {
                 deliver(broadcast);
             }
+        }
+        while let Some(forgery) = self.node.poll_forgery() {
+            authors::report_refusal(&self.metrics, &forgery.doc, forgery.replica, forgery.subject.as_deref());
         }
         while let Some(output) = self.node.poll_output() {
             match output {
