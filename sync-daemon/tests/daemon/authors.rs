@@ -6,7 +6,7 @@ use std::process::Command;
 use crdt::sync::Kind;
 use crdt::{Delta, ReplicaId, Replicated, VersionVector};
 use hyper::{Method, StatusCode};
-use sync_daemon::{AuthorRole, Credentials, Grant, Keys, Peer, PeerConfig, http};
+use sync_daemon::{AuthorRole, Credentials, Grant, Keys, Peer, PeerConfig, Rights, http};
 
 use crate::common::{PATIENCE, client, daemon, has, note, pause, put, url, within};
 
@@ -110,6 +110,26 @@ async fn an_id_stays_with_its_subject_on_other_daemons_and_after_a_restart() {
     fail_over(&ada, &first, &restarted).await;
     has(&restarted, &put(&ada, "x", 2).await).await;
     assert_eq!(written_as(&restarted, ada.id()).await, [("ada".into(), AuthorRole::Owner, vec![(1, 3)])]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_id_stays_with_its_subject_in_a_backup() {
+    let dir = tempfile::tempdir().unwrap();
+    let stored = |name: &str| PeerConfig { data_dir: Some(dir.path().join(name)), ..with_keys(&[]) };
+    let live = Peer::start(stored("live")).await.unwrap();
+    let ada = user(&live, "ada").await;
+    // Long enough to be written as a snapshot.
+    let written = ada.transact(&note(), |tx| tx.text("body").insert(0, &"a".repeat(300))).await.unwrap();
+    has(&live, &written.version).await;
+    let admin = keys().sign_with(&Grant::default(), Rights::ADMIN).unwrap().to_string();
+    for args in [["backup", "file", "--to", &url(&live)], ["restore", "file", "--data-dir", "restored"]] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
+        let output = command.current_dir(&dir).env("SYNC_ACCESS_TOKEN", &admin).args(args).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+    let restored = Peer::start(stored("restored")).await.unwrap();
+    assert_eq!(restored.authors(&note()).await.unwrap(), live.authors(&note()).await.unwrap());
+    assert_forgery_fails(&restored, token(Some("eve"), false), ada.id()).await;
 }
 
 #[tokio::test]
