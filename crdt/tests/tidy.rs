@@ -11,6 +11,7 @@ fn top() -> PathBuf {
 fn files_named_in_the_architecture_exist() {
     let text = std::fs::read_to_string(top().join("ARCHITECTURE.md")).unwrap();
     assert!(text.split_whitespace().count() <= 2_000, "it is to be read in one go");
+    let text = text + &std::fs::read_to_string(top().join("docs/design.md")).unwrap();
     let mut count = 0;
     let paths =
         text.split('`').skip(1).step_by(2).filter(|word| word.contains('/') && !word.contains([' ', '*']));

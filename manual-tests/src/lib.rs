@@ -30,6 +30,7 @@ pages! {
     configuration: "docs/configuration.md",
     console: "docs/console.md",
     daemon: "docs/daemon.md",
+    design: "docs/design.md",
     documents: "docs/documents.md",
     editors: "docs/editors.md",
     formats: "docs/formats.md",
