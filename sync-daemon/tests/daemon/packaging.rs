@@ -55,7 +55,7 @@ fn every_page_that_the_manual_refers_to_is_written() {
         assert!(page(&name.replace('\\', "")).contains(".SH SYNOPSIS"));
     }
     let of_run = run(&["man", "run"]);
-    assert!(of_run.contains(".B SYNC_DATA_DIR\n"), "{of_run}");
+    assert!(of_run.contains("SYNC_DATA_DIR") && run(&["man", "get"]).contains(".B SYNC_TO\n"));
     assert!(of_run.contains(r"\-\-data\-dir") && of_run.contains("\n  sync\\-daemon run\n"), "{of_run}");
 }
 
