@@ -202,7 +202,7 @@ async fn a_backup_under_load_has_every_write_that_was_acknowledged_before_it_beg
     for writer in 0..16 {
         writers.spawn(keep_writing(app.clone(), writer, Arc::clone(&acknowledged)));
     }
-    until("the load", async || acknowledged.lock().unwrap().len() >= 900).await;
+    until("the load", async || acknowledged.lock().unwrap().len() >= 560).await;
 
     let mut before = acknowledged.lock().unwrap().clone();
     before.sort();

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::common::{daemon, free_address, note, url, within};
 
-/// A backup of [`write_every_kind`], which every later version must restore.
+/// A backup of [`write_every_kind`] with retention marks and a revoked user. Every later version must restore it.
 const FORMAT_1: &[u8] = include_bytes!("../../released/backup-format-1.bin");
 const MAGIC: &[u8] = b"\x89SDB\r\n\x1a\n";
 const END: u8 = 2;
@@ -53,11 +53,24 @@ async fn a_backup_of_format_1_is_restored() {
     assert_eq!(assemble(&records(FORMAT_1)), FORMAT_1);
     let dir = tempfile::tempdir().unwrap();
     backup::restore(FORMAT_1, &dir.path().join("n1"), Incomplete::Refuse, |_| ()).unwrap();
+    assert!(std::fs::read_to_string(dir.path().join("n1/revocations.json")).unwrap().contains("\"eve\""));
     let restored = start(&dir, "n1", &[]).await;
     assert_every_kind(&restored).await;
     let now = restored.version(&note()).await.unwrap();
     let past = now.iter().map(|(author, seq)| (author, seq - 1)).collect();
     assert_eq!(value_at(&restored, past).await, r#"{"n":1}"#);
+}
+
+/// A restore writes 8,192 documents in one transaction.
+#[test]
+fn a_restore_of_several_transactions_is_complete() {
+    let (dir, all) = (tempfile::tempdir().unwrap(), records(FORMAT_1));
+    let tombstone = all.iter().find_map(|(_, payload)| payload.strip_prefix(b"\x07deleted")).unwrap();
+    let mut many = vec![all[0].clone()];
+    many.extend((0..8_200).map(|n| (4, [format!("\x04{n:04}").as_bytes(), tombstone].concat())));
+    backup::restore(&assemble(&many)[..], dir.path(), Incomplete::Refuse, |_| ()).unwrap();
+    let found = backup::verify_store(dir.path(), |_| ()).unwrap();
+    assert_eq!((found.deleted, found.problems), (8_200, vec![]));
 }
 
 #[test]
