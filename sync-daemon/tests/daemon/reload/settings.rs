@@ -104,10 +104,11 @@ fn a_flag_overrides_the_environment_which_overrides_the_file() {
 #[test]
 fn values_are_taken_as_people_type_them() {
     let dir = TempDir::new().unwrap();
-    let plain = print(&dir, &[], &[], "").unwrap();
+    std::fs::write(dir.path().join("secret"), KEY).unwrap();
+    let plain = print(&dir, &["--keys=secret"], &[], "").unwrap();
     let variables = Vec::from_iter(flags_in_help(&dir).into_iter().map(|(.., variable)| variable));
     let empty = Vec::from_iter(variables.iter().map(|variable| (variable.as_str(), "")));
-    assert_eq!(print(&dir, &[], &empty, "").unwrap(), plain);
+    assert_eq!(print(&dir, &["--keys=secret"], &empty, "").unwrap(), plain);
 
     let peers = " ws://127.0.0.1:1, ws://127.0.0.1:2,,ws://127.0.0.1:1,\r";
     let expected = [r#"peers = ["ws://127.0.0.1:1", "ws://127.0.0.1:2"]"#];
@@ -137,6 +138,17 @@ fn values_are_taken_as_people_type_them() {
     // All interfaces are refused unless the daemon is protected.
     let (_, error) = run(program(&dir).args(["run", "--in-memory", "--listen", ":0"])).unwrap_err();
     assert!(error.contains("--insecure"), "{error}");
+}
+
+#[test]
+fn an_empty_value_never_turns_authentication_off() {
+    let dir = TempDir::new().unwrap();
+    for (key, variable) in [("keys", "SYNC_KEYS"), ("jwks", "SYNC_JWKS"), ("auth-url", "SYNC_AUTH_URL")] {
+        let (_, error) = print(&dir, &[], &[(variable, "")], "").unwrap_err();
+        assert!(error.contains(&format!("{variable} is empty")), "{error}");
+        let (_, error) = print(&dir, &[], &[], format!("{key} = ''")).unwrap_err();
+        assert!(error.contains(key) && error.contains("is empty"), "{error}");
+    }
 }
 
 #[test]

@@ -30,6 +30,7 @@ impl Config {
         let mut values = Values::merge(args)?;
         let settings = values.parse()?;
         let (peer, options) = (peer_config(&settings, &values)?, peer_options(&settings, &values)?);
+        refuse_empty_authentication(&values)?;
         values.set("name", [&peer.name]);
         values.set("listen", [settings.listen.to_string()]);
         values.set("data-dir", &peer.data_dir);
@@ -40,6 +41,19 @@ impl Config {
             values.set("access-token-file", None::<String>);
         }
         Ok(Config { values, settings, peer, options })
+    }
+}
+
+/// An empty variable counts as unset, but a secret that failed to expand must not turn authentication off.
+fn refuse_empty_authentication(values: &Values) -> anyhow::Result<()> {
+    let ways = ["keys", "jwks", "auth-url"].into_iter().filter_map(|key| values.get(key));
+    if ways.clone().any(|way| !way.items.is_empty()) {
+        return Ok(());
+    }
+    let empty = values.empty_variables();
+    match ways.flat_map(|way| way.setting.variables()).find(|name| empty.contains(name)) {
+        Some(name) => bail!("{name} is empty: give it a value, or unset it to run without authentication"),
+        None => Ok(()),
     }
 }
 
