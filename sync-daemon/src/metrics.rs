@@ -30,6 +30,8 @@ const LIMITS: &[&str] = &[
     "auth_calls",
     "connections",
     "connections_per_address",
+    "message_memory",
+    "message_size",
     "quota_bytes",
     "quota_connections",
     "quota_documents",

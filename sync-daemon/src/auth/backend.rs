@@ -139,7 +139,7 @@ fn parse(body: &[u8]) -> Result<(Grant, Rights), String> {
     )?;
     grant.access().map_err(|error| format!("the response is invalid: {error}"))?;
     let rights = Rights::deserialize(&answer).unwrap_or_default();
-    if ["read", "write", "admin", "metrics"].iter().all(|name| answer.get(name).is_none()) {
+    if ["read", "write", "sync_admin", "sync_metrics"].iter().all(|name| answer.get(name).is_none()) {
         return Err(
             "the response has neither `read` nor `write`; to refuse a client, answer 401 or 403".to_owned()
         );

@@ -61,9 +61,12 @@ pub struct Grant {
 #[non_exhaustive]
 pub struct Rights {
     /// Whether the holder may operate the daemon: read its status and metrics, take backups, change peers and revoke tokens.
+    // The claims have a prefix, because the tokens of many apps have an `admin` claim with another meaning.
+    #[serde(rename = "sync_admin")]
     #[serde(deserialize_with = "is_true", skip_serializing_if = "std::ops::Not::not")]
     pub admin: bool,
     /// Whether the holder may read the metrics.
+    #[serde(rename = "sync_metrics")]
     #[serde(deserialize_with = "is_true", skip_serializing_if = "std::ops::Not::not")]
     pub metrics: bool,
 }

@@ -250,6 +250,15 @@ mod tests {
     }
 
     #[test]
+    fn an_apps_own_admin_claim_does_not_make_an_operator() {
+        let keys: Keys = KEY.parse().unwrap();
+        let check = |claims| keys.check(&token(r#"{"alg":"HS256"}"#, claims)).unwrap();
+        let own = check(r#"{"admin":true,"metrics":true}"#);
+        assert!(!own.is_admin() && !own.may_read_metrics());
+        assert!(check(r#"{"sync_admin":true}"#).is_admin());
+    }
+
+    #[test]
     fn what_was_granted_is_allowed() {
         let keys: Keys = format!("{KEY}\n").parse().unwrap();
         let named = |names: &[&str]| names.iter().map(ToString::to_string).collect();

@@ -106,7 +106,7 @@ describe('identity', { concurrency: true }, () => {
     }
     for (const token of [
       rsa.sign(good, { kid: 'java' }), ec.sign({ ...good, exp: now() - 60 }), ec.sign({ ...good, nbf: now() + 60 }),
-      ec.sign({ ...good, read: 'a' }), hs256({ read: ['a'] }, SECRET, { kid: 7 }), hs256({ read: ['a'], exp: now() - 60, admin: 'no' }),
+      ec.sign({ ...good, read: 'a' }), hs256({ read: ['a'] }, SECRET, { kid: 7 }), hs256({ read: ['a'], exp: now() - 60, sync_admin: 'no' }),
     ]) assert.equal(await statusOf(daemon, token), 404)
     for (const [token, reason] of [
       [ec.sign({ ...good, exp: now() - 700 }), /expired/],
@@ -228,7 +228,7 @@ describe('identity', { concurrency: true }, () => {
     await until('the edit arrives', () => readers.every(({ doc }) => doc.getText('t').toString() === 'hello'))
     assert.equal(readers[1].provider.authorizedScope, 'readonly')
 
-    for (const what of [['--user', 'bob'], ['--token', 'ada']]) await daemon.command('revoke', '--access-token', hs256({ admin: true }), ...what)
+    for (const what of [['--user', 'bob'], ['--token', 'ada']]) await daemon.command('revoke', '--access-token', hs256({ sync_admin: true }), ...what)
     assert.equal(await statusOf(daemon, 'ada'), 401)
     assert.equal((await get(daemon, '/v1/doc/yjs/room', undefined, { cookie: 'session=bob' })).status, 401)
   })
@@ -259,7 +259,7 @@ describe('identity', { concurrency: true }, () => {
     const edge = await Daemon.start(t, ...flags, '--peer', hub.url, '--access-token', hs256({ daemon: true, write: ['*'] }))
     const [stolen, fresh] = [key.sign({ sub: 'bob', iat: 1 }), key.sign({ sub: 'bob', iat: 2 })]
     const [ada, thief, bob] = await Promise.all([key.sign({ sub: 'ada' }), stolen, fresh].map(token => connectAll(t, hub, token)))
-    for (const what of [['--user', 'ada'], ['--token', stolen]]) await edge.command('revoke', '--access-token', hs256({ admin: true }), ...what)
+    for (const what of [['--user', 'ada'], ['--token', stolen]]) await edge.command('revoke', '--access-token', hs256({ sync_admin: true }), ...what)
     await until('the revoked clients are disconnected', () => [...ada.drops, ...thief.drops].every(Boolean))
     assert.deepEqual(bob.drops, [false, false, false])
     // ECDSA signs the same claims differently each time.
