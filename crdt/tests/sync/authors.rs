@@ -171,9 +171,11 @@ fn a_snapshot_cannot_replace_the_events_of_another_subject() {
 fn a_history_cannot_retell_the_events_of_another_subject() {
     let mut real = by_ada("x", "real");
     real.keep_history();
-    let mut forged = by_ada("other", "value");
-    put(&mut forged, EVE, "y", "eve");
-    forged.keep_history(); // one step with the events of both
+    let (mut both, mut forged) = (by_ada("other", "value"), Doc::new(ReplicaId::from_u128(9)));
+    put(&mut both, EVE, "y", "eve");
+    forged.keep_history();
+    forged.apply(&whole(&both)).unwrap(); // one step with the events of both
+    forged.set_author(EVE);
     // With this much text, it is sent as a snapshot, which may repeat known events.
     forged.transact(0, |tx| (0..300).for_each(|at| tx.text("t").insert(at, "e")));
     let past_has_x = [true, false].map(|may_relay| {

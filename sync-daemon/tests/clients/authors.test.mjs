@@ -6,8 +6,7 @@ import { join } from 'node:path'
 import { describe, test } from 'node:test'
 import * as Automerge from '@automerge/automerge'
 import jwt from 'jsonwebtoken'
-import * as encoding from 'lib0/encoding'
-import * as awarenessProtocol from 'y-protocols/awareness'
+import { Awareness, applyAwarenessUpdate, encodeAwarenessUpdate } from 'y-protocols/awareness'
 import * as Y from 'yjs'
 import { connectRepo, sameHeads } from './support/automerge.mjs'
 import { Daemon } from './support/daemon.mjs'
@@ -112,10 +111,11 @@ describe('authors', { concurrency: 4 }, () => {
         eve.close()
 
         const mallory = await synced(connect(t, daemon, 'mallory'))
-        const update = encoding.createEncoder()
-        for (const number of [1, doc.clientID, 1000]) encoding.writeVarUint(update, number)
-        encoding.writeVarString(update, '{"name":"forged"}')
-        await refused(daemon, () => awarenessProtocol.applyAwarenessUpdate(mallory.provider.awareness, encoding.toUint8Array(update), 'forger'))
+        const awareness = new Awareness(forger)
+        for (let clock = 0; clock < 100; clock++) awareness.setLocalState({ name: 'forged' })
+        const update = encodeAwarenessUpdate(awareness, [doc.clientID])
+        awareness.destroy()
+        await refused(daemon, () => applyAwarenessUpdate(mallory.provider.awareness, update, 'forger'))
         mallory.close()
       }
 
