@@ -1,4 +1,4 @@
-// Runs docs/operations.md as a reader would, in one Bash session. A `text` block lists lines that the `sh` block before it must print.
+// Runs docs/operations.md as a reader would, in one Bash session. Each block must print the lines that it marks with `#>`.
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -34,9 +34,9 @@ async function withFreePorts(page) {
 
 /** The page's commands, each with patterns for the lines that it promises. */
 function steps(page) {
-  const blocks = page.matchAll(/(?<!<!-- not tested -->\n)^```sh\n(.*?)^```\n(?:\n```text\n(.*?)\n```$)?/gms)
+  const blocks = page.matchAll(/(?<!<!-- not tested -->\n)^```sh\n(.*?)^```$/gms)
   const pattern = line => new RegExp(`^${line.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&').replaceAll('…', '.*')}$`, 'm')
-  return [...blocks].map(([, commands, output]) => ({ commands, promised: output?.split('\n').map(pattern) ?? [] }))
+  return [...blocks].map(([, commands]) => ({ commands, promised: commands.match(/(?<=^#> ).*/gm)?.map(pattern) ?? [] }))
 }
 
 /** Sends a signal to a process group, and returns whether it has any process. */
@@ -66,7 +66,7 @@ test('the guide runs as typed', { skip: missing.length > 0 && !process.env.CI &&
   const log = openSync(join(home, 'output'), 'a')
   const outputs = () => readFileSync(join(home, 'output'), 'utf8').split(separator).slice(1)
   const env = { HOME: home, PATH: join(home, 'bin') + delimiter + process.env.PATH }
-  const shell = spawn('bash', ['-eu', join(home, 'guide.sh')], { cwd: ROOT, env, detached: true, stdio: ['ignore', log, log] })
+  const shell = spawn('bash', ['-euo', 'pipefail', join(home, 'guide.sh')], { cwd: ROOT, env, detached: true, stdio: ['ignore', log, log] })
   const kill = () => signalGroup(shell, 'SIGKILL')
   defer(t, kill)
   process.on('exit', kill)
@@ -81,5 +81,9 @@ test('the guide runs as typed', { skip: missing.length > 0 && !process.env.CI &&
     for (const line of promised) assert.match(outputs()[index], line, `${line} is missing:\n${report()}`)
   }
   assert.equal(signalGroup(shell, 0), false, 'the guide leaves a process running')
-  for (const name of ['n1', 'n2', 'n3', 'n4']) assert.doesNotMatch(readFileSync(join(home, `sync-cluster/${name}.log`), 'utf8'), /ERROR|panicked/)
+  for (const name of ['n1', 'n2', 'n3']) {
+    const daemonLog = readFileSync(join(home, `sync-cluster/${name}.log`), 'utf8')
+    assert.doesNotMatch(daemonLog, /ERROR|panicked/)
+    assert.match(daemonLog, /access-token changed/, `${name} shows its own token, and not the operator's`)
+  }
 })
