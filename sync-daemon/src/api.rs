@@ -20,6 +20,7 @@ mod caller;
 #[doc(hidden)] // for the program, tests and benchmarks
 pub mod client;
 mod clients;
+mod cluster;
 mod command;
 mod console;
 pub(crate) mod docs;
@@ -78,6 +79,7 @@ const ROUTES: &[Route] = &[
     route(Get, Exact("/readyz"), Optional, |r| health::ready(r).boxed()),
     route(Get, Exact("/metrics"), Metrics, |r| metrics::get(r).boxed()),
     route(Get, Exact("/v1/status"), ReadAll, |r| status::get(r).boxed()),
+    route(Get, Exact("/v1/cluster"), Token, |r| cluster::get(r).boxed()),
     route(Get, Prefix("/v1/doc/"), Token, |r| docs::get(r).boxed()),
     route(Delete, Prefix("/v1/doc/"), Token, |r| docs::delete(r).boxed()),
     route(Post, Prefix(crate::command::ROUTE), Token, |r| command::post(r).boxed()),

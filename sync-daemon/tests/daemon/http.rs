@@ -395,3 +395,21 @@ async fn exit_codes_and_hints_name_the_cause() {
     expect(&format!("status --to {secure_at}"), 4, "try wss://").await;
     expect(&format!("status --to {}", closed_at.replace("ws", "wss")), 4, "try ws://").await;
 }
+
+/// `--disks majority` needed a token for all documents, and a token's limits were blamed on the daemon.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_user_may_wait_for_a_majority_and_is_told_what_the_token_allows() {
+    let dir = tempfile::tempdir().unwrap();
+    let keys: Keys = Keys::generate().unwrap().parse().unwrap();
+    let token = keys.sign(&sync_daemon::Grant { write: vec!["ada/*".into()], ..Default::default() }).unwrap();
+    let config = PeerConfig {
+        keys: Some(keys),
+        cluster_size: Some(1),
+        data_dir: Some(dir.path().into()),
+        ..daemon("d", &[])
+    };
+    let peer = Peer::start(config).await.unwrap();
+    let connection = format!("--to {} --access-token {token}", url(&peer));
+    expect(&format!("put ada/a x=1 --disks majority {connection}"), 0, "saved in ada/a").await;
+    expect(&format!("put bob/a x=1 {connection}"), 1, "bob/a: the access token does not allow").await;
+}

@@ -329,6 +329,7 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
     ("GET /v1/network", "", "", MONITORS),
     ("GET /v1/status", "", "", NOBODY),
     ("GET /v1/clients", "", "", NOBODY),
+    ("GET /v1/cluster", "", "", VALID),
     ("GET /v1/docs", "", "", VALID),
     ("GET /v1/docs/*", "team/plan", "", READERS),
     ("GET /v1/authors/*", "team/plan", "", READERS),

@@ -112,6 +112,19 @@ impl Client {
         self.fetch_status("/v1/status").await
     }
 
+    /// The daemon's `--cluster-size`. Earlier releases report it only in their status, which needs more rights.
+    pub(super) async fn cluster_size(&self) -> anyhow::Result<Option<usize>> {
+        #[derive(serde::Deserialize)]
+        struct Cluster {
+            cluster_size: Option<usize>,
+        }
+        let (status, body) = self.request(Method::GET, "/v1/cluster", self.timeout).await?;
+        match serde_json::from_str::<Cluster>(&body) {
+            Ok(cluster) if status.is_success() => Ok(cluster.cluster_size),
+            _ => Ok(self.status().await?.cluster_size),
+        }
+    }
+
     /// Fetches the status of the documents whose names start with `prefix`, listing at most `limit` of them.
     pub(super) async fn status_of_prefix(&self, prefix: &str, limit: usize) -> anyhow::Result<Status> {
         self.fetch_status(&format!("/v1/status?list={limit}&within={}", http::encode_percent(prefix))).await

@@ -9,7 +9,7 @@ use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Interest, Kind};
 use hyper::{Method, StatusCode};
 use sync_daemon::command::{self, CommandOutcome, CommandReply};
-use sync_daemon::{Event, Peer, PeerConfig, PeerError, Phase, WriteConcern};
+use sync_daemon::{Event, Peer, PeerConfig, PeerError, Phase, WriteConcern, http};
 use tokio::sync::Mutex;
 use tokio::sync::broadcast::{self, error::RecvError};
 
@@ -73,6 +73,14 @@ impl Session {
             bail!("timed out loading {doc} from {}; use --timeout to wait longer", client.host());
         };
         if let Err(PeerError::NotCarried { carried }) = &synced {
+            // On a link, a document that the token does not allow looks like one that is not carried.
+            let path = format!("/v1/doc/{}", http::encode_percent(doc.as_str()));
+            if let Ok((StatusCode::MISDIRECTED_REQUEST, reason)) =
+                client.request(Method::GET, &path, timeout).await
+                && reason.starts_with("the access token")
+            {
+                bail!("{doc}: {}; nothing was written", escape(reason.trim()));
+            }
             bail!(
                 "the daemon at {} does not carry {doc}, but only {}; nothing was written",
                 client.host(),

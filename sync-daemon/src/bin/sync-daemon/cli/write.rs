@@ -60,7 +60,7 @@ impl Destination {
         let disks = match disks {
             WriteConcern::N(disks) => disks,
             quorum => {
-                let cluster_size = client.status().await?.cluster_size;
+                let cluster_size = client.cluster_size().await?;
                 let Some(WriteConcern::N(disks)) = cluster_size.map(|size| quorum.in_cluster(size)) else {
                     bail!(
                         "the daemon does not know the cluster size: pass a number to --disks, \
