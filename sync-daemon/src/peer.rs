@@ -138,6 +138,10 @@ impl Peer {
         &self.0.metrics
     }
 
+    pub(crate) fn cluster_size(&self) -> Option<usize> {
+        self.0.cluster_size
+    }
+
     /// The HTTP server, if this peer listens.
     pub(crate) fn server(&self) -> Option<&Server> {
         self.0.server.as_ref()

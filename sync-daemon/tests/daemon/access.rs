@@ -110,7 +110,9 @@ async fn from_the_command_line_over_tls() {
     assert!(code == 1 && said.contains("you may read it but not delete it"), "{said}");
     let (code, [_, said]) = run(&["put", "--to", &first, "--access-token", &read, "wages", "x=2"]);
     assert!(
-        code == 1 && said.contains("does not carry wages, but only documents starting with \"notes/\""),
+        code == 1
+            && said
+                .contains("token does not allow this document; it allows documents starting with \"notes/\""),
         "{said}"
     );
     let (code, [_, said]) = run(&["status", "--to", &first, "--access-token", &read]);
