@@ -10,9 +10,6 @@ use sync_daemon::{AuthorRole, Credentials, Grant, Keys, Peer, PeerConfig, Rights
 
 use crate::common::{PATIENCE, client, daemon, has, note, pause, put, url, within};
 
-#[path = "../../../crdt/tests/sync/authors.rs"]
-mod nodes;
-
 fn keys() -> Keys {
     "the signing key of the tests of authors".parse().unwrap()
 }
