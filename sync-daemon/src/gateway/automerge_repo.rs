@@ -499,16 +499,15 @@ fn talk_in(
             doc.as_automerge_mut().ok_or(OTHER).and_then(|doc| {
                 let news =
                     news.map_or_else(|| guard.news(&mut session, &name, doc), |delta| Ok(Some(delta)))?;
-                match news.zip(writer) {
-                    Some((delta, allowance)) => match allowance.charge(&name, delta.body.len()) {
+                // Changes that the client may not make are ignored; it can still read.
+                if let Some((delta, allowance)) = news.zip(writer) {
+                    match allowance.charge(&name, delta.body.len()) {
                         Ok(()) => wrote = guard.apply(doc, &delta)?,
                         Err(quota) => {
                             exceeded = Some(quota);
                             session.only_tell(&name);
                         }
-                    },
-                    // Changes that the client may not make are ignored; it can still read.
-                    None => {}
+                    }
                 }
                 session.reply(&name, doc)
             })

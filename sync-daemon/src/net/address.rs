@@ -137,7 +137,6 @@ impl Target {
     }
 
     /// The host, the port and the prefix, for messages.
-    #[cfg(any(feature = "cli", test))]
     pub(crate) fn display(&self) -> String {
         format!("{}{}", self.host_header(), self.prefix())
     }

@@ -219,7 +219,11 @@ async fn a_backup_under_load_has_every_write_that_was_acknowledged_before_it_beg
     let restored = start(&dir, "n1", &[]).await;
     for writes in before.chunk_by(|a, b| a.0 == b.0) {
         let doc = &writes[0].0;
-        let json = restored.read(doc, |doc| doc.value().to_string()).await.unwrap().expect(doc.as_str());
+        let json = restored
+            .read(doc, |doc| doc.value().to_string())
+            .await
+            .unwrap()
+            .unwrap_or_else(|| panic!("{doc}"));
         let json: serde_json::Value = serde_json::from_str(&json).unwrap();
         let [left, right] =
             ["left", "right"].map(|side| Vec::from_iter(json[side].as_object().unwrap().keys()));
