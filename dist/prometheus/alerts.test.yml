@@ -251,3 +251,18 @@ tests:
             exp_annotations:
               summary: a refuses many clients because of their origin
               description: The log has their addresses.
+
+  - name: EditsWithheld
+    interval: 1m
+    input_series:
+      - { series: 'sync_daemon_refusals_total{instance="a",cause="author"}', values: 0+2x30 }
+      - { series: 'sync_daemon_refusals_total{instance="b",cause="author"}', values: 0 5x29 }
+    alert_rule_test:
+      - { alertname: SyncDaemonEditsWithheld, eval_time: 10m }
+      - alertname: SyncDaemonEditsWithheld
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a, cause: author }
+            exp_annotations:
+              summary: a keeps refusing edits under the ids of other users
+              description: The status names the documents. After a restore, run the daemon with --allow-relay.

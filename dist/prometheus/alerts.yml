@@ -133,6 +133,14 @@ groups:
           summary: "{{ $labels.instance }} keeps hitting the limit {{ $labels.limit }}"
           description: Find the client in the log, or raise the limit.
 
+      - alert: SyncDaemonEditsWithheld
+        expr: increase(sync_daemon_refusals_total{cause="author"}[10m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing edits under the ids of other users"
+          description: The status names the documents. After a restore, run the daemon with --allow-relay.
+
       - alert: SyncDaemonManyRefusals
         expr: rate(sync_daemon_refusals_total[5m]) > 1
         for: 15m

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crdt::doc::AnyDoc;
-use crdt::sync::{Attribution, Basis, DocId, Document, Sender};
+use crdt::sync::{Attribution, Basis, DocId, Document, Interest, Sender};
 use crdt::{ReplicaId, Replicated, Span, VersionVector};
 use serde::{Deserialize, Serialize};
 
@@ -159,6 +159,23 @@ pub(crate) fn attribute_to_caller(doc: &mut AnyDoc, before: &VersionVector, subj
     }
 }
 
+impl Peer {
+    /// Applies [`PeerOptions::allow_relay`](crate::PeerOptions::allow_relay) to all lanes.
+    pub(crate) async fn allow_relay(&self) {
+        let prefixes = self.options().allow_relay.clone();
+        if prefixes.is_empty() {
+            return;
+        }
+        tracing::warn!(
+            ?prefixes,
+            "clients may write as other users in these documents; remove --allow-relay once they have caught up"
+        );
+        let docs = Interest { prefixes, names: Vec::new() };
+        // This fails only for a lane that has stopped.
+        let _ = self.with_each(move |driver| driver.node.allow_relay(docs.clone())).await;
+    }
+}
+
 /// What the token of a gateway client says about the ids that it may use.
 #[derive(Clone, Debug)]
 pub(crate) struct Identity {
@@ -189,6 +206,7 @@ pub(crate) fn may_show_as(driver: &Driver, doc: &DocId, from: ReplicaId, shown: 
 /// Counts and logs that a client has sent edits or presence under an id that it may not use.
 pub(crate) fn report_refusal(metrics: &Metrics, doc: &DocId, replica: ReplicaId, subject: Option<&str>) {
     metrics.refused("author");
+    metrics.withheld().record(doc);
     let subject = subject.unwrap_or_default();
     warn_throttled!(%doc, %replica, ?subject, "refused edits or presence under an id that belongs to someone else");
 }

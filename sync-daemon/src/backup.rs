@@ -20,6 +20,7 @@ pub(crate) mod source;
 pub use {
     crate::store::verify::{Findings, Problem, Remedy, VerifyError, verify_store},
     decode::ReadError,
+    record::MAGIC,
     restore::{Incomplete, RestoreError, Summary, check, restore},
 };
 

@@ -6,6 +6,7 @@ pub(crate) mod backlog;
 pub(crate) mod clients;
 pub(crate) mod meter;
 pub(crate) mod scrape;
+mod withheld;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,6 +45,7 @@ const LIMITS: &[&str] = &[
 const CAUSES: &[&str] = &[
     "audience",
     "auth_unavailable",
+    "author",
     "backend",
     "bad_claims",
     "bad_signature",
@@ -73,6 +75,7 @@ struct Instruments {
     commit: Histogram,
     delivery: Histogram,
     clients: Clients,
+    withheld: withheld::Withheld,
 }
 
 impl Default for Instruments {
@@ -87,6 +90,7 @@ impl Default for Instruments {
             commit: Histogram::new(BUCKETS),
             delivery: Histogram::new(BUCKETS),
             clients: Clients::default(),
+            withheld: withheld::Withheld::default(),
         }
     }
 }
@@ -119,6 +123,10 @@ impl Metrics {
     /// Counts a client that was refused, for a cause such as `expired` or `origin`.
     pub(crate) fn refused(&self, cause: &'static str) {
         self.0.refusals.add(cause, 1);
+    }
+
+    pub(crate) fn withheld(&self) -> &withheld::Withheld {
+        &self.0.withheld
     }
 
     /// Counts a failed request to the identity provider: `jwks` or `auth_url`.

@@ -35,6 +35,9 @@ pub struct PeerOptions {
     pub auth: AuthOptions,
     /// Limits for the clients of a daemon. [`Peer::set_quotas`](crate::Peer::set_quotas) changes them later.
     pub quotas: Vec<Quota>,
+    /// Prefixes of the documents in which clients may deliver the edits of other subjects, and so could forge
+    /// them. This is for the time after a restore, when clients hold lost edits whose authors are away.
+    pub allow_relay: Vec<String>,
     /// Receives the requests of `POST /v1/reload`.
     #[doc(hidden)] // for the program
     pub reload_requests: Option<tokio::sync::mpsc::Sender<crate::ReloadRequest>>,

@@ -47,6 +47,10 @@ pub struct Status {
     /// A warning for each running daemon that has this one's store id, because a data directory was copied.
     #[serde(default)]
     pub copies: Vec<String>,
+    /// Up to 100 documents in which a client's edits were refused in the last ten minutes, because they include
+    /// some under another subject's id.
+    #[serde(default)]
+    pub withheld: Vec<String>,
     /// Edits that are held back because their timestamps are too far ahead of this machine's clock: the document, the author, and
     /// by how much.
     #[serde(default)]
@@ -279,6 +283,7 @@ impl Status {
         }
         let (clients, gateway_traffic) = metrics.clients().totals();
         self.clients = clients;
+        self.withheld = metrics.withheld().names();
         self.client_traffic += gateway_traffic;
         self
     }
@@ -375,6 +380,7 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         clients: BTreeMap::new(),
         quarantined: Vec::new(),
         copies: Vec::new(),
+        withheld: Vec::new(),
         early: Vec::new(),
         cluster_size: None,
         prefixes: config.interest.prefixes.clone(),

@@ -19,7 +19,7 @@ use crate::delta::{ApplyError, Delta};
 use crate::sync::link::Fault;
 use crate::sync::node::Node;
 use crate::sync::presence::PresenceState;
-use crate::sync::{DocId, Document, LinkId, Millis, Role};
+use crate::sync::{DocId, Document, Interest, LinkId, Millis, Role};
 
 pub use records::{Attribution, Authors, Basis};
 pub use sender::Sender;
@@ -71,6 +71,8 @@ impl LinkAuthors {
 pub(crate) struct AuthorChecks {
     /// Whether a link that may not relay has closed. Its buffered deltas can no longer be checked.
     has_lost_client: bool,
+    /// The documents in which every client may deliver the events of others.
+    relayable: Interest,
     last_daemon_loss: Option<Millis>,
     unreported: VecDeque<Forgery>,
     /// Presences whose documents are on their way into memory.
@@ -93,6 +95,23 @@ impl AuthorChecks {
 }
 
 impl<D: Document> Node<D> {
+    /// Lets every client deliver the events of others in these documents, for example after the node has lost
+    /// events whose authors are away. The events are attributed to their sender, who could have forged them.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::ReplicaId;
+    /// use crdt::sync::{Authors, Config, Interest, Node, Role};
+    /// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+    /// node.allow_relay(Interest::everything());
+    /// let sender = node.sender(&"notes/a".parse()?, Some("ada".into()), false);
+    /// assert!(sender.may_use(&Authors::default(), ReplicaId::from_u128(1)));
+    /// # Ok::<(), crdt::sync::BadDocId>(())
+    /// ```
+    pub fn allow_relay(&mut self, docs: Interest) {
+        self.author_checks.relayable = docs;
+    }
+
     /// Names the subject that the peer on a link was authenticated as. Call it right after
     /// [`limit`](Self::limit).
     ///
@@ -143,7 +162,7 @@ impl<D: Document> Node<D> {
     pub fn sender(&self, doc: &DocId, subject: Option<Arc<str>>, may_relay: bool) -> Sender {
         Sender {
             subject,
-            may_relay,
+            may_relay: may_relay || self.author_checks.relayable.includes(doc),
             daemon: self.config.id,
             has_daemons: self.links.daemons().next().is_some(),
             present: self.presences.holders(doc).cloned(),

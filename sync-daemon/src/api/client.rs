@@ -10,8 +10,10 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::Path;
 pub use super::policy::{check_host, check_origin};
+use crate::config::PeerConfig;
 use crate::error::StartError;
 use crate::net::dial::{Credentials, Dialer, Target};
+use crate::net::tls;
 
 /// The maximum length of an answer that is read at once.
 const MAX_ANSWER: usize = 256 << 20;
@@ -201,6 +203,21 @@ pub fn routes() -> Vec<String> {
 /// [`StartError::Address`] if it does not.
 pub fn check_address(address: &str) -> Result<(), StartError> {
     Target::parse(address).map(drop)
+}
+
+/// Checks that the certificate and the certificate authorities of a configuration can be loaded.
+///
+/// # Errors
+/// The error that starting with them would have.
+pub fn check_certificates(config: &PeerConfig) -> Result<(), StartError> {
+    config.tls.clone().map(tls::Identity::load).transpose()?;
+    config
+        .credentials
+        .authority
+        .as_deref()
+        .map(|authority| tls::client_config(Some(authority)))
+        .transpose()
+        .map(drop)
 }
 
 /// A daemon's address for messages: `host:port` and the path prefix, without the query, which may hold a token.

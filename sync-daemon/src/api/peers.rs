@@ -69,7 +69,10 @@ async fn remove(request: Request) -> Response {
     let removed = find(request.peer(), &url);
     match request.peer().remove_peer(&url).await {
         Ok(true) => json_response(StatusCode::OK, &json!({ "peer": removed })),
-        Ok(false) => text(StatusCode::NOT_FOUND, "this daemon does not dial that peer\n"),
+        Ok(false) => text(
+            StatusCode::NOT_FOUND,
+            "this daemon does not dial that peer; name it by its address, as `peers list` shows it\n",
+        ),
         Err(error) => failure(&error),
     }
 }

@@ -82,6 +82,10 @@ async fn change(mut request: Request, action: Action) -> Response {
         Ok(resolved) => resolved,
         Err(reason) => return text(StatusCode::BAD_REQUEST, reason),
     };
+    if matches!(action, Action::Revoke) && operator.subject().is_some_and(|own| Target::user(own) == target) {
+        let reason = "this is the user of your own token, which could not undo the revocation; use an admin token with another --sub\n";
+        return text(StatusCode::CONFLICT, reason);
+    }
     let revocations = authenticator.revocations();
     let (changed, done) = match action {
         Action::Revoke => (revocations.revoke(target, expires), "added a revocation"),

@@ -7,7 +7,7 @@ use crdt::{Delta, ReplicaId};
 use serde::{Deserialize, Serialize};
 
 /// The first bytes of a backup. As in PNG, a transfer that treats the file as text changes them.
-pub(super) const MAGIC: [u8; 8] = *b"\x89SDB\r\n\x1a\n";
+pub const MAGIC: [u8; 8] = *b"\x89SDB\r\n\x1a\n";
 /// The version of the format.
 pub(super) const FORMAT: u64 = 1;
 

@@ -102,6 +102,8 @@ struct Connection {
     wire: Arc<Wire>,
     /// Whether this side opened it.
     dialed: bool,
+    /// The name of the other peer, once it has introduced itself in this lane.
+    name: Option<String>,
 }
 
 /// The owner of a lane's node.
@@ -253,7 +255,7 @@ impl Driver {
             }
             Command::Offloaded(finished) => self.finish_work(now, *finished),
             Command::LinkUp { link, dialed, wire } => {
-                self.connections.insert(link, Connection { wire, dialed });
+                self.connections.insert(link, Connection { wire, dialed, name: None });
                 self.unopened.insert(link);
                 if !dialed {
                     self.open_link(now, link);
@@ -520,6 +522,9 @@ impl Driver {
             }
             Output::Deleted { doc } => Event::Deleted { doc },
             Output::Hello { link, peer } => {
+                self.connections
+                    .entry(link)
+                    .and_modify(|connection| connection.name = Some(peer.name.clone()));
                 if peer.role == Role::Client
                     && let Err(exceeded) = self.count_connection(link)
                 {
@@ -549,7 +554,7 @@ impl Driver {
 
     /// Counts a client's connection for its subject, and for the prefixes that it subscribes to.
     fn count_connection(&self, link: LinkId) -> Result<(), Exceeded> {
-        let Some(Connection { wire, dialed: false }) = self.connections.get(&link) else { return Ok(()) };
+        let Some(Connection { wire, dialed: false, .. }) = self.connections.get(&link) else { return Ok(()) };
         let (allowance, subject) = (wire.allowance(&self.quotas), wire.subject());
         allowance.enter(subject, None)?;
         let Some(interest) = self.node.peer_takes(link) else { return Ok(()) };
@@ -570,8 +575,10 @@ impl Driver {
         self.unopened.remove(&link);
         self.followers.remove_link(self.now(), link);
         self.waiters.mark_all_changed();
-        if self.connections.remove(&link).is_some_and(|connection| connection.wire.mark_disconnected()) {
-            tracing::info!(link = link.0, "disconnected");
+        if let Some(Connection { wire, name, .. }) = self.connections.remove(&link)
+            && wire.mark_disconnected()
+        {
+            tracing::info!(link = link.0, peer = name.map(tracing::field::display), "disconnected");
             let _ = self.events.send(Event::Disconnected { link });
         }
     }

@@ -136,6 +136,11 @@ impl Peer {
         drop(daemons);
         // A daemon answers the close frame after it has read everything before it.
         self.sockets().close_except(&[], left()).await;
+        if !limit.is_zero() && left().is_zero() {
+            tracing::warn!(
+                "the time for draining has run out; peers get what they lack after the next start"
+            );
+        }
         self.shutdown().await;
     }
 

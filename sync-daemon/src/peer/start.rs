@@ -106,6 +106,7 @@ impl Peer {
             events,
             listening: Mutex::new(None),
         }));
+        peer.allow_relay().await;
         peer.start_quotas(config.data_dir.as_deref()).await;
         peer.spawn_copy_check();
         if let Some(listener) = listener {

@@ -167,6 +167,23 @@ describe('authors', { concurrency: 4 }, () => {
       await shows(restored, 'o-+ld')
     })
 
+    test(`${provider}: edits that build on lost ones show in the status, and --allow-relay lets them in`, async t => {
+      const live = await start(t)
+      const front = await address(t, live)
+      const [ada, bob] = await Promise.all([synced(connect(t, live, 'ada')), synced(connect(t, front, 'bob'))])
+      append(ada, 'old')
+      const restored = await copyOf(t, live, ROOM, ['ada owner'])
+      append(ada, ' lost')
+      await until('Bob has the edit', () => sameState(ada.doc, bob.doc))
+      append(bob, ' new')
+      await refused(restored, () => front.moveTo(restored))
+      assert.match(await restored.command('status', '--access-token', sign('operator')), /refused in yjs\/room.*--allow-relay/)
+
+      await restored.stop('SIGTERM')
+      await restored.start(['--keys', keys, '--allow-relay', 'yjs/*'])
+      await shows(restored, 'old lost new')
+    })
+
     test(`${provider}: a stored copy with earlier ids and the edits of others locks nobody out`, async t => {
       const [live, empty] = await Promise.all([start(t), start(t)])
       const front = await address(t, live)
@@ -192,6 +209,22 @@ describe('authors', { concurrency: 4 }, () => {
     const { repo, adapter } = await connectRepo(t, { url: `${server.url}/automerge-repo?access_token=${sign(sub)}&path=` }, options)
     return Object.assign(repo, { adapter })
   }
+
+  test('automerge-repo: --allow-relay lets in the lost changes of an author who is away', async t => {
+    const live = await start(t)
+    const front = await address(t, live)
+    const ada = (await repoOf(t, live, 'ada')).create({ first: 1 })
+    const restored = await copyOf(t, live, ada.url, ['ada owner'])
+    ada.change(doc => { doc.lost = 1 })
+    const bob = await open(t, front, 'bob', ada.url)
+    await until('Bob has the change', () => bob.doc().lost)
+    bob.change(doc => { doc.last = 1 })
+    await refused(restored, () => front.moveTo(restored))
+
+    await restored.stop('SIGTERM')
+    await restored.start(['--keys', keys, '--allow-relay', '*'])
+    await until('the daemon has the changes', async () => (await value(restored, ada.url)).last)
+  })
 
   async function open(t, server, sub, url, options) {
     return (await repoOf(t, server, sub, options)).find(url)

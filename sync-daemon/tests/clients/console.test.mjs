@@ -114,7 +114,7 @@ test('the graph follows a link that stalls, is cut and heals', async t => {
   route.port = undefined
   link.cut()
   await sees(page, '#graph-links .bad', 'down')
-  await sees(page, '#problems', 'The link from oslo to paris is down')
+  await sees(page, '#problems', 'The link between oslo and paris is down')
   await sees(page, '#daemon-count', '4 of 4')
   await look(page, 'network-cut')
   route.port = paris.port

@@ -259,7 +259,7 @@ describe('identity', { concurrency: true }, () => {
     const edge = await Daemon.start(t, ...flags, '--peer', hub.url, '--access-token', hs256({ daemon: true, write: ['*'] }))
     const [stolen, fresh] = [key.sign({ sub: 'bob', iat: 1 }), key.sign({ sub: 'bob', iat: 2 })]
     const [ada, thief, bob] = await Promise.all([key.sign({ sub: 'ada' }), stolen, fresh].map(token => connectAll(t, hub, token)))
-    for (const what of [['--user', 'ada'], ['--token', stolen]]) await edge.command('revoke', '--access-token', hs256({ sync_admin: true }), ...what)
+    for (const what of [['--user', 'ada'], ['--token', `Bearer ${stolen}`]]) await edge.command('revoke', '--access-token', hs256({ sync_admin: true }), ...what)
     await until('the revoked clients are disconnected', () => [...ada.drops, ...thief.drops].every(Boolean))
     assert.deepEqual(bob.drops, [false, false, false])
     // ECDSA signs the same claims differently each time.

@@ -49,6 +49,15 @@ async fn post(peer: &Peer, token: &AccessToken, path: &str, body: Value) -> Stat
     http::post_json(&showing(token), &url(peer), path, body.to_string().into(), PATIENCE).await.unwrap().0
 }
 
+/// An operator could lock themselves out, and then not undo it.
+#[tokio::test]
+async fn an_operator_cannot_revoke_their_own_user() {
+    let peer = Peer::start(member("n1", &[], "*")).await.unwrap();
+    let own = keys().sign_with(&Grant { sub: Some("op".into()), ..Grant::default() }, Rights::ADMIN).unwrap();
+    assert_eq!(post(&peer, &own, "/v1/revocations", json!({ "user": "op" })).await, 409);
+    assert!(!is_revoked(&url(&peer), &own).await);
+}
+
 async fn is_revoked(address: &str, token: &AccessToken) -> bool {
     let (status, reason) = get(address, token, "/metrics").await;
     assert!(status == StatusCode::OK || reason.contains("revoked"), "{status}: {reason}");

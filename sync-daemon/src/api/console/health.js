@@ -48,6 +48,6 @@ export function problems({ daemons, links }, nameOf) {
     return report?.problem ? `${name}: ${sentence(report.problem)}` : []
   })
   const ofLinks = links.filter(link => link.state === 'down').map(({ from, to, error }) =>
-    `The link from ${nameOf(from)} to ${nameOf(to)} is down${error ? `: ${error}` : ''}.`)
+    `The link between ${nameOf(from)} and ${nameOf(to)} is down${error ? `: ${error}` : ''}.`)
   return [...ofDaemons, ...ofLinks]
 }

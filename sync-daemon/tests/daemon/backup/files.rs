@@ -210,6 +210,10 @@ async fn a_failed_backup_does_not_replace_a_good_one() {
     run(&dir, &["backup", "--to", &url(&peer), "."]).await.failed("it is a directory");
     run(&dir, &["backup", "--to", &url(&peer), "absent/backup"]).await.failed("cannot write");
     assert!(names(dir.path()) == ["backup"] && std::fs::read(&file).unwrap() == good);
+
+    std::fs::write(dir.path().join("keys"), "a secret").unwrap();
+    run(&dir, &["backup", "--to", &url(&peer), "keys"]).await.failed("is not a backup");
+    assert_eq!(std::fs::read(dir.path().join("keys")).unwrap(), b"a secret");
 }
 
 pub(super) fn overwrite(file: &Path, at: usize, bytes: &[u8]) {

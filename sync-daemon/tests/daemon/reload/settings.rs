@@ -37,9 +37,29 @@ fn flags_in_help(dir: &TempDir) -> Vec<(String, Option<String>, String)> {
         (words[0].to_owned(), placeholder, variable.trim_end_matches(']').to_owned())
     };
     entries
-        .filter(|entry| !entry.starts_with("print-config") && !entry.starts_with("config "))
+        .filter(|entry| {
+            !["print-config", "check-config", "config "].iter().any(|flag| entry.starts_with(flag))
+        })
         .map(parse)
         .collect()
+}
+
+/// The systemd unit checks the configuration before it sends SIGHUP, and passed one that the reload then refused.
+#[test]
+fn checking_the_configuration_reads_the_certificates() {
+    let dir = TempDir::new().unwrap();
+    assert!(print(&dir, &["--check-config"], &[], "").is_ok());
+    for file in ["ca = 'absent.pem'", "tls-cert = 'absent.pem'\ntls-key = 'absent.pem'"] {
+        let (code, error) = print(&dir, &["--check-config"], &[], file).unwrap_err();
+        assert!(code == 1 && error.contains("absent.pem"), "{error}");
+    }
+}
+
+#[test]
+fn a_public_url_needs_authentication() {
+    let (dir, file) = (TempDir::new().unwrap(), "public-url = 'https://example.com/crdt'");
+    assert!(print(&dir, &["--check-config"], &[], file).unwrap_err().1.contains("--insecure"));
+    assert!(print(&dir, &["--check-config", "--insecure"], &[], file).is_ok());
 }
 
 #[test]

@@ -53,7 +53,7 @@ pub(super) async fn run(Command::Authors(args): Command) -> anyhow::Result<u8> {
         output::json(&list)?;
         return Ok(SUCCESS);
     }
-    output::table(&["SUBJECT", "ROLE", "EVENTS", "WRITTEN AS"], list.authors.iter().map(row))?;
+    output::table(&["subject", "role", "events", "written as"], list.authors.iter().map(row))?;
     if list.total > list.authors.len() {
         errln!("{} more are not shown; raise --limit to see them", list.total - list.authors.len());
     }

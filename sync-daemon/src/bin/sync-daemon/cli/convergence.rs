@@ -203,6 +203,11 @@ impl Survey {
             let row = |s: &Status| vec![s.name.clone(), s.documents.to_string(), s.fingerprint.clone()];
             output::table(&["daemon", "documents", "fingerprint"], self.statuses().map(row))?;
         }
+        for status in self.statuses() {
+            for warning in &status.copies {
+                outln!("warning from {}: {warning}", status.name)?;
+            }
+        }
         for problem in &self.problems {
             outln!("{problem}")?;
         }

@@ -13,7 +13,7 @@ mod sources;
 mod systemd;
 
 use anyhow::Context;
-use sync_daemon::{Peer, PeerConfig, PeerOptions};
+use sync_daemon::{Peer, PeerConfig, PeerOptions, http};
 use tokio::sync::mpsc;
 
 use super::log::{Log, LogLevel};
@@ -36,8 +36,17 @@ pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
         }
         config => config?,
     };
+    if args.checks_config() || !args.prints_config() {
+        config.refuse_open_proxy()?;
+    }
+    if args.checks_config() {
+        http::check_certificates(&config.peer)?;
+    }
     if args.prints_config() {
         show::print(&config.values)?;
+        return Ok(SUCCESS);
+    } else if args.checks_config() {
+        output::line("the configuration is valid")?;
         return Ok(SUCCESS);
     }
     let log = Log::install(config.settings.log_format, &config.settings.log_level);

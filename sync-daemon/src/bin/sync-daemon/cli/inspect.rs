@@ -103,6 +103,12 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     for peer in status.peers.iter().filter(|peer| !peer.connected) {
         outln!("{}", describe_outage(peer))?;
     }
+    if !status.withheld.is_empty() {
+        outln!(
+            "warning: in the last ten minutes, edits under the ids of other users were refused in {}. After a restore, run with --allow-relay",
+            status.withheld.join(", ")
+        )?;
+    }
     for warning in &status.copies {
         outln!("warning: {warning}")?;
     }

@@ -99,7 +99,7 @@ async fn list(options: &Options) -> anyhow::Result<()> {
         };
         vec![peer.url, peer.source, state]
     });
-    Ok(output::table(&["PEER", "SOURCE", "STATE"], rows)?)
+    Ok(output::table(&["peer", "source", "state"], rows)?)
 }
 
 async fn add(PeerArgs { url, options }: &PeerArgs) -> anyhow::Result<()> {

@@ -98,14 +98,18 @@ async fn list(args: &RevokeArgs) -> anyhow::Result<()> {
         let (since, expires) = (date(revocation.at_ms / 1_000), revocation.exp.map(date).unwrap_or_default());
         vec![revocation.kind().to_owned(), revocation.name().to_owned(), since, expires]
     });
-    Ok(output::table(&["KIND", "NAME OR ID", "REVOKED", "TOKEN EXPIRES"], rows)?)
+    Ok(output::table(&["kind", "name or id", "revoked", "token expires"], rows)?)
 }
 
 async fn change(args: &RevokeArgs) -> anyhow::Result<()> {
     let token = match args.token.as_deref() {
         Some("-") => Some(std::io::read_to_string(std::io::stdin()).context("cannot read the token")?),
+        Some(name) if std::path::Path::new(name).is_file() => {
+            bail!("{name} is a file, not a token; use `--token - < FILE`")
+        }
         token => token.map(str::to_owned),
     };
+    let token = token.as_deref().map(without_scheme).map(str::to_owned);
     let [user, token, token_id] = [&args.user, &token, &args.token_id]
         .map(|text| text.as_deref().map(|text| text.trim_start_matches('\u{feff}').trim()));
     let body = json!({ "user": user, "token": token, "token_id": token_id });
@@ -114,10 +118,21 @@ async fn change(args: &RevokeArgs) -> anyhow::Result<()> {
     let Some(Changed { revocation, saved }) = args.read(answer)? else { return Ok(()) };
     let (kind, name) = (revocation.kind(), revocation.name());
     outln!("the {kind} {name} is {}", if args.undo { "no longer revoked" } else { "revoked" })?;
+    if token.is_some_and(|token| token.split('.').count() != 3) {
+        errln!("note: this is not a JSON Web Token, so only a token with exactly this text is affected");
+    }
     if !saved {
         errln!("note: the daemon has no data directory, so only its peers remember this when it stops");
     }
     Ok(())
+}
+
+/// A token that may have been copied from an `Authorization` header.
+fn without_scheme(text: &str) -> &str {
+    let text = text.trim_start_matches('\u{feff}').trim();
+    text.split_once(' ')
+        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
+        .map_or(text, |(_, token)| token)
 }
 
 impl RevokeArgs {

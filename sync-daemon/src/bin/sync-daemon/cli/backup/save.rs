@@ -3,10 +3,10 @@
 use std::io::{self, BufWriter, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use futures_util::stream;
 use hyper::{Method, StatusCode};
-use sync_daemon::backup::{self, ROUTE, Summary};
+use sync_daemon::backup::{self, MAGIC, ROUTE, Summary};
 use tempfile::NamedTempFile;
 
 use super::progress::Progress;
@@ -81,10 +81,18 @@ async fn download<W: Write + Send + 'static>(
     input::consume(chunks, copy).await?.context("the backup has failed")
 }
 
-/// The path to rename the backup to. A link is followed, and a device or pipe is never replaced.
+/// The path to rename the backup to. A link is followed, and only a backup or an empty file is replaced.
 fn resolve(file: &Path) -> anyhow::Result<PathBuf> {
     match file.metadata() {
-        Ok(found) if found.is_file() => Ok(file.canonicalize()?),
+        Ok(found) if found.is_file() => {
+            let mut start = Vec::new();
+            std::fs::File::open(file)?.take(MAGIC.len() as u64).read_to_end(&mut start)?;
+            ensure!(
+                MAGIC.starts_with(&start),
+                "it exists and is not a backup; remove it or choose another name"
+            );
+            Ok(file.canonicalize()?)
+        }
         Ok(found) if found.is_dir() => bail!("it is a directory; name a file in it"),
         Ok(_) => bail!("it is not a regular file; use - and redirect standard output"),
         Err(_) if file.to_string_lossy().ends_with(std::path::is_separator) => bail!("it names a directory"),

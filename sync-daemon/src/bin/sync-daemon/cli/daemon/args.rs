@@ -160,8 +160,12 @@ pub(super) struct Settings {
     /// PEM file with the private key for --tls-cert
     #[arg(long, value_name = "FILE", env = "SYNC_TLS_KEY", requires = "tls_cert", help_heading = SECURITY)]
     pub(super) tls_key: Option<PathBuf>,
-    /// Allow a non-loopback --listen address without --keys (anyone can read and write all documents) or
-    /// without TLS (traffic is not encrypted)
+    /// Accept the edits of other users from clients in documents with this prefix, or * for all. Use it for a
+    /// while after a restore; it lets clients write as others. Can be repeated
+    #[arg(long, value_name = "PREFIX", env = "SYNC_ALLOW_RELAY", value_delimiter = ',', help_heading = SECURITY)]
+    pub(super) allow_relay: Vec<String>,
+    /// Allow a non-loopback --listen address without authentication (anyone can read and write all documents)
+    /// or without TLS (traffic is not encrypted), and --public-url without authentication
     #[arg(long, help_heading = SECURITY)]
     pub(super) insecure: bool,
 

@@ -42,6 +42,19 @@ impl Config {
         }
         Ok(Config { values, settings, peer, options })
     }
+
+    /// A daemon behind a proxy listens on loopback, but is as exposed as one on a public address.
+    pub(super) fn refuse_open_proxy(&self) -> anyhow::Result<()> {
+        let Config { peer, options, .. } = self;
+        let has_authentication =
+            peer.keys.is_some() || options.auth.jwks.is_some() || options.auth.auth_url.is_some();
+        if options.public_url.is_some() && !has_authentication && !peer.insecure {
+            bail!(
+                "with --public-url, anyone could read and write all documents; add --keys, --jwks or --auth-url, or allow it with --insecure"
+            );
+        }
+        Ok(())
+    }
 }
 
 /// An empty variable counts as unset, but a secret that failed to expand must not turn authentication off.
@@ -112,6 +125,8 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
         options.public_url = Some(url.clone());
     }
     settings.auth.apply(settings.audience.as_deref(), &mut options)?;
+    options.allow_relay =
+        settings.allow_relay.iter().map(|prefix| prefix.trim_end_matches('*').to_owned()).collect();
     settings.quotas.apply(&mut options)?;
     Ok(options)
 }

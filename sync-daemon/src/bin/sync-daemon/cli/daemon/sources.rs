@@ -14,6 +14,7 @@ use super::file;
 use super::schema::{self, Setting};
 
 const PRINT_CONFIG: &str = "print-config";
+const CHECK_CONFIG: &str = "check-config";
 
 /// The command line of `run`, with its values not yet checked.
 #[derive(Clone, Debug)]
@@ -22,6 +23,10 @@ pub(crate) struct RunArgs(ArgMatches);
 impl RunArgs {
     pub(super) fn prints_config(&self) -> bool {
         self.0.get_flag(PRINT_CONFIG)
+    }
+
+    pub(super) fn checks_config(&self) -> bool {
+        self.0.get_flag(CHECK_CONFIG)
     }
 
     /// The values that the command line or else the environment has for a setting.
@@ -44,8 +49,16 @@ impl Args for RunArgs {
             .long(PRINT_CONFIG)
             .action(ArgAction::SetTrue)
             .help("Print the effective configuration, without secrets, and exit");
-        Settings::augment_args(command.arg(print)).mut_args(|arg| {
-            if arg.get_id() == PRINT_CONFIG { arg } else { Setting::new(arg).into_collecting_flag() }
+        let check = Arg::new(CHECK_CONFIG)
+            .long(CHECK_CONFIG)
+            .action(ArgAction::SetTrue)
+            .help("Check the settings and the keys, token and certificates that they name, and exit");
+        Settings::augment_args(command.arg(print).arg(check)).mut_args(|arg| {
+            if [PRINT_CONFIG, CHECK_CONFIG].contains(&arg.get_id().as_str()) {
+                arg
+            } else {
+                Setting::new(arg).into_collecting_flag()
+            }
         })
     }
 
