@@ -234,7 +234,16 @@ impl YjsDoc {
         block::client(replica)
     }
 
-    /// Which subjects the events came from. See [`Authors`] for an example.
+    /// Which subjects the events came from.
+    ///
+    /// ```
+    /// use crdt::sync::{Attribution, Basis};
+    /// use crdt::{ReplicaId, Span, yjs::YjsDoc};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// let events = Span { replica: ReplicaId::from_u128(7), after: 0, to: 3 };
+    /// doc.authors_mut().attribute(events, &Attribution::new("ada".into(), Basis::Owner));
+    /// assert_eq!(doc.authors_mut().within(events).count(), 1);
+    /// ```
     pub fn authors_mut(&mut self) -> &mut Authors {
         &mut self.authors
     }

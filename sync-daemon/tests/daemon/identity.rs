@@ -225,7 +225,7 @@ async fn the_backend_must_have_a_trusted_certificate() {
             let Ok(mut stream) = tls.accept(listener.accept().await.unwrap().0).await else { continue };
             assert!(stream.read(&mut [0; 4096]).await.unwrap() > 0);
             stream
-                .write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 16\r\n\r\n{\"metrics\":true}")
+                .write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 21\r\n\r\n{\"sync_metrics\":true}")
                 .await
                 .unwrap();
             stream.shutdown().await.unwrap();

@@ -20,6 +20,7 @@ use crate::sync::presence::Holders;
 /// for (events, attribution) in ada.admit(&mut authors, &[Span { replica: id, after: 0, to: 3 }], |_| true).unwrap() {
 ///     authors.attribute(events, &attribution); // once the events are applied
 /// }
+/// assert_eq!(ada.subject(), Some(&"ada".into()));
 /// assert!(ada.may_use(&authors, id) && !eve.may_use(&authors, id));
 /// # Ok::<(), crdt::sync::BadDocId>(())
 /// ```
