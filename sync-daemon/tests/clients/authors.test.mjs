@@ -47,12 +47,11 @@ async function refused(daemon, attempt) {
 
 /** An address that leads to one daemon, and after `moveTo` to another. */
 async function address(t, daemon) {
-  const target = { port: daemon.port }
-  const relay = await Relay.start(t, target)
+  const relay = await Relay.start(t, { get port() { return daemon.port } })
   return {
     url: relay.url,
     moveTo(other) {
-      target.port = other.port
+      daemon = other
       relay.cut()
     },
   }
