@@ -20,9 +20,10 @@ pub(crate) mod source;
 pub use {
     crate::store::verify::{Findings, Problem, Remedy, VerifyError, verify_store},
     decode::ReadError,
-    record::MAGIC,
     restore::{Incomplete, RestoreError, Summary, check, restore},
 };
+
+pub use record::MAGIC;
 
 /// The HTTP route that sends a backup.
 pub const ROUTE: &str = "/v1/backup";
