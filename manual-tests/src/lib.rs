@@ -22,9 +22,11 @@ macro_rules! pages {
 
 pages! {
     readme: "README.md",
+    api: "docs/api.md",
     authors: "docs/authors.md",
     backup: "docs/backup.md",
     benchmarks: "docs/benchmarks.md",
+    changes: "docs/changes.md",
     clients: "docs/clients.md",
     concepts: "docs/concepts.md",
     configuration: "docs/configuration.md",
@@ -37,6 +39,7 @@ pages! {
     guarantees: "docs/guarantees.md",
     http: "docs/http.md",
     identity: "docs/identity.md",
+    migrating: "docs/migrating.md",
     monitoring: "docs/monitoring.md",
     operations: "docs/operations.md",
     quotas: "docs/quotas.md",
@@ -48,4 +51,6 @@ pages! {
     typed: "docs/typed.md",
     types: "docs/types.md",
     values: "docs/values.md",
+    versions: "docs/versions.md",
+    webhooks: "docs/webhooks.md",
 }

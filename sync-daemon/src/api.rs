@@ -16,6 +16,7 @@
 mod authors;
 mod backup;
 mod caller;
+mod changes;
 #[cfg(any(feature = "cli", test))]
 #[doc(hidden)] // for the program, tests and benchmarks
 pub mod client;
@@ -29,6 +30,7 @@ mod listing;
 mod maintenance;
 mod metrics;
 mod network;
+mod openapi;
 mod peers;
 pub(crate) mod policy;
 mod request;
@@ -37,6 +39,8 @@ mod revocations;
 pub(crate) mod router;
 mod status;
 mod sync;
+mod versions;
+mod write;
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -68,6 +72,10 @@ fn routes() -> impl Iterator<Item = &'static Route> {
         listing::ROUTES,
         network::ROUTES,
         clients::ROUTES,
+        changes::ROUTES,
+        versions::ROUTES,
+        write::ROUTES,
+        openapi::ROUTES,
         ROUTES,
     ]
     .into_iter()

@@ -69,8 +69,11 @@ pub mod builtin;
 #[doc(hidden)] // for the program
 pub mod command;
 mod config;
+#[doc(hidden)] // for the program
+pub mod content;
 mod error;
 mod event;
+pub mod feed;
 #[cfg_attr(not(feature = "gateways"), path = "gateway/disabled.rs")]
 mod gateway;
 mod lane;
@@ -90,6 +93,8 @@ mod store;
 mod supervisor;
 mod throttle;
 mod topology;
+pub mod versions;
+pub mod webhook;
 
 #[doc(hidden)] // for the program
 pub use auth::read_text;

@@ -18,8 +18,10 @@ mod peers;
 mod remote;
 mod revoke;
 mod session;
+mod transfer;
 mod typed;
 mod values;
+mod versions;
 mod watch;
 mod write;
 
@@ -99,6 +101,10 @@ enum Command {
     /// Create an access token for daemons that run with --keys
     AccessToken(access::TokenArgs),
     #[command(flatten)]
+    Versions(versions::Command),
+    #[command(flatten)]
+    Transfer(transfer::Command),
+    #[command(flatten)]
     Backup(backup::Command),
     #[command(flatten)]
     Maintenance(maintenance::Command),
@@ -150,6 +156,8 @@ pub(crate) async fn run(args: Args) -> u8 {
         Command::Edit(args) => edit::edit(args).await,
         Command::Delete(args) => inspect::delete(args).await,
         Command::AccessToken(args) => access::token(args),
+        Command::Versions(command) => versions::run(command).await,
+        Command::Transfer(command) => transfer::run(command).await,
         Command::Backup(command) => backup::run(command).await,
         Command::Maintenance(command) => maintenance::run(command).await,
         Command::Peers(command) => peers::run(command).await,

@@ -11,6 +11,8 @@ mod schema;
 mod show;
 mod sources;
 mod systemd;
+mod version_args;
+mod webhook_args;
 
 use anyhow::Context;
 use sync_daemon::{Peer, PeerConfig, PeerOptions, http};

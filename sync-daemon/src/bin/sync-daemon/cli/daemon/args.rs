@@ -12,6 +12,8 @@ use crdt::sync::DocId;
 
 use super::auth_args::AuthArgs;
 use super::quota_args::QuotaArgs;
+use super::version_args::VersionArgs;
+use super::webhook_args::WebhookArgs;
 use crate::cli::client::CredentialArgs;
 use crate::cli::log::{self, LogFormat};
 
@@ -171,6 +173,12 @@ pub(super) struct Settings {
 
     #[command(flatten, next_help_heading = "Quotas")]
     pub(super) quotas: QuotaArgs,
+
+    #[command(flatten, next_help_heading = "Webhooks")]
+    pub(super) webhooks: WebhookArgs,
+
+    #[command(flatten, next_help_heading = "Versions")]
+    pub(super) versions: VersionArgs,
 
     /// Send deleted content to Yjs clients of documents with this prefix, such as yjs/history/. Needed by
     /// apps that show snapshots (gc: false). With --retention, only within the period. Can be repeated

@@ -128,6 +128,8 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
     options.allow_relay =
         settings.allow_relay.iter().map(|prefix| prefix.trim_end_matches('*').to_owned()).collect();
     settings.quotas.apply(&mut options)?;
+    settings.webhooks.apply(&mut options)?;
+    settings.versions.apply(&mut options)?;
     Ok(options)
 }
 

@@ -1,0 +1,5 @@
+//! `GET /v1/changes`: the change feed.
+
+use super::Route;
+
+pub(super) const ROUTES: &[Route] = &[];

@@ -1,0 +1,5 @@
+//! `GET /v1/openapi.json`: the description of the API.
+
+use super::Route;
+
+pub(super) const ROUTES: &[Route] = &[];

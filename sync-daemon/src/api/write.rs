@@ -1,0 +1,5 @@
+//! The routes that write documents.
+
+use super::Route;
+
+pub(super) const ROUTES: &[Route] = &[];

@@ -1,0 +1,1 @@
+//! Writing JSON values and patches to a document.

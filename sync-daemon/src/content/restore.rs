@@ -1,0 +1,1 @@
+//! Editing a document so that it has the content of an earlier version.

@@ -1,0 +1,1 @@
+//! Named and periodic versions of documents.

@@ -1,0 +1,1 @@
+//! Tests of the change feed over HTTP, and of `watch`.

@@ -1,0 +1,1 @@
+//! Tests of JSON values and patches.
