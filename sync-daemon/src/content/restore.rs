@@ -1,1 +1,25 @@
-//! Editing a document so that it has the content of an earlier version.
+//! Restoring an old version of a document by new edits.
+
+use crdt::doc::AnyDoc;
+
+/// A version could not be restored. The document is unchanged.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RestoreError {
+    /// The version is of another kind than the document, or of a kind that cannot be restored.
+    #[error("only a version of the same Doc, automerge or Yjs document can be restored")]
+    UnsupportedKind,
+    /// The edits could not be made, for this reason.
+    #[error("the version cannot be restored: {0}")]
+    Failed(String),
+}
+
+/// Edits `doc` so that it has the content of `old`, an earlier state of it. `now` is the time in milliseconds.
+pub fn restore(doc: &mut AnyDoc, now: u64, old: &AnyDoc) -> Result<(), RestoreError> {
+    match (doc, old) {
+        (AnyDoc::Doc(doc), AnyDoc::Doc(old)) => doc
+            .transact(now, |tx| tx.reconcile("", &old.value()))
+            .map_err(|error| RestoreError::Failed(error.to_string())),
+        _ => Err(RestoreError::UnsupportedKind),
+    }
+}

@@ -1,0 +1,82 @@
+//! [`JsonError`]: why a JSON edit was refused.
+
+use std::fmt;
+
+/// A JSON edit was refused. The document is unchanged.
+///
+/// The message names the operation of a JSON patch and the path, as in
+/// `operation 2 (remove) at "/cards/7": the array has 3 elements`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct JsonError {
+    kind: JsonErrorKind,
+    reason: String,
+    path: Option<String>,
+    operation: Option<(usize, &'static str)>,
+}
+
+/// The cause of a [`JsonError`].
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum JsonErrorKind {
+    /// The text is not JSON, or not a JSON patch.
+    Malformed,
+    /// A `test` operation found another value.
+    TestFailed,
+    /// An operation names a path that the document does not have.
+    PathNotFound,
+    /// The document cannot hold the value.
+    InvalidValue,
+    /// The value is nested too deeply.
+    TooDeep,
+    /// The patch has too many operations, or copies too much.
+    TooLarge,
+    /// Documents of this kind cannot be edited as JSON.
+    UnsupportedKind,
+}
+
+impl JsonError {
+    pub(super) fn new(kind: JsonErrorKind, reason: impl Into<String>) -> Self {
+        JsonError { kind, reason: reason.into(), path: None, operation: None }
+    }
+
+    /// The cause.
+    pub fn kind(&self) -> JsonErrorKind {
+        self.kind
+    }
+
+    /// The HTTP status for this error.
+    pub fn status(&self) -> u16 {
+        match self.kind {
+            JsonErrorKind::Malformed => 400,
+            JsonErrorKind::TestFailed | JsonErrorKind::PathNotFound | JsonErrorKind::UnsupportedKind => 409,
+            JsonErrorKind::InvalidValue | JsonErrorKind::TooDeep | JsonErrorKind::TooLarge => 422,
+        }
+    }
+
+    /// The `code` of the problem details for this error.
+    pub fn code(&self) -> &'static str {
+        match self.kind {
+            JsonErrorKind::Malformed => "invalid_body",
+            JsonErrorKind::TestFailed => "test_failed",
+            JsonErrorKind::PathNotFound => "path_not_found",
+            JsonErrorKind::InvalidValue => "invalid_value",
+            JsonErrorKind::TooDeep => "too_deep",
+            JsonErrorKind::TooLarge => "patch_too_large",
+            JsonErrorKind::UnsupportedKind => "wrong_kind",
+        }
+    }
+}
+
+impl fmt::Display for JsonError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.operation, &self.path) {
+            (Some((index, name)), Some(path)) => write!(f, "operation {index} ({name}) at {path:?}: ")?,
+            (Some((index, name)), None) => write!(f, "operation {index} ({name}): ")?,
+            (None, Some(path)) => write!(f, "at {path:?}: ")?,
+            (None, None) => {}
+        }
+        f.write_str(&self.reason)
+    }
+}
+
+impl std::error::Error for JsonError {}
