@@ -15,6 +15,7 @@
 
 mod authors;
 mod backup;
+mod body;
 mod caller;
 mod changes;
 #[cfg(any(feature = "cli", test))]
@@ -33,6 +34,7 @@ mod network;
 mod openapi;
 mod peers;
 pub(crate) mod policy;
+mod problem;
 mod request;
 pub(crate) mod response;
 mod revocations;
@@ -183,7 +185,7 @@ impl Api {
 
 /// The response to a request for a path that does not exist.
 pub(crate) fn no_route(_: &Request) -> Response {
-    response::text(hyper::StatusCode::NOT_FOUND, "not found\n")
+    response::problem(hyper::StatusCode::NOT_FOUND, "no_route", "not found")
 }
 
 #[cfg(test)]

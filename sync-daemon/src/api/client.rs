@@ -1,10 +1,11 @@
 //! HTTP requests to a daemon, as the command line makes them.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
+use hyper::client::conn::http1::SendRequest;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -19,6 +20,53 @@ use crate::net::tls;
 const MAX_ANSWER: usize = 256 << 20;
 /// The routes that clients of earlier releases requested at the root of a host, whatever path the address had.
 const ROOT_ROUTES: [&str; 4] = ["/v1/status", "/v1/doc/", "/healthz", "/readyz"];
+/// How long an idle connection is used again. A daemon closes it after five seconds.
+const MAX_IDLE: Duration = Duration::from_secs(3);
+
+/// A keep-alive connection to a daemon. It is opened by the first request, and again whenever it has closed.
+#[derive(Debug)]
+pub struct Connection {
+    dialer: Dialer,
+    target: Target,
+    sender: Option<SendRequest<Full<Bytes>>>,
+    last_used: Instant,
+}
+
+impl Connection {
+    /// Prepares a connection to the daemon at `address`.
+    ///
+    /// # Errors
+    /// If the address or the certificate authority is invalid.
+    pub fn new(credentials: &Credentials, address: &str) -> anyhow::Result<Self> {
+        let target = Target::parse(address)?;
+        let dialer = Dialer::new(credentials, std::slice::from_ref(&target))?;
+        Ok(Connection { dialer, target, sender: None, last_used: Instant::now() })
+    }
+
+    /// Sends a request, at most once. Its URI is that of a route, such as `/v1/status`. The previous answer must
+    /// have been read or dropped. The time limit applies to the headers, and then to each silence in the body.
+    ///
+    /// # Errors
+    /// If the daemon cannot be reached or does not answer in time. It may have received the request nevertheless.
+    pub async fn send(&mut self, request: Request<Bytes>, within: Duration) -> anyhow::Result<Answer> {
+        let mut sender = self.sender.take().filter(|_| self.last_used.elapsed() < MAX_IDLE);
+        let sent = self.dialer.request_on(&mut sender, &self.target, request.map(Full::new));
+        let response = limit(within, async { Ok(sent.await?) }).await?;
+        (self.sender, self.last_used) = (sender, Instant::now());
+        Ok(Answer { response, within })
+    }
+}
+
+/// Why a daemon has refused a request.
+#[derive(Clone, Debug, Default, serde::Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Problem {
+    /// The stable name of the error. It is empty if the answer was not in the form of problem details.
+    pub code: String,
+    /// The explanation for people, or the whole body of an answer in another form.
+    pub detail: String,
+}
 
 /// A response whose body is read as it arrives.
 #[derive(Debug)]
@@ -58,8 +106,8 @@ impl Answer {
     /// The rest of the body.
     ///
     /// # Errors
-    /// As [`chunk`](Self::chunk), or if the body is too long or not UTF-8.
-    pub async fn text(mut self) -> anyhow::Result<String> {
+    /// As [`chunk`](Self::chunk), or if the body is too long.
+    pub async fn bytes(mut self) -> anyhow::Result<Vec<u8>> {
         let mut body = Vec::new();
         while let Some(chunk) = self.chunk().await? {
             anyhow::ensure!(
@@ -69,7 +117,34 @@ impl Answer {
             );
             body.extend_from_slice(&chunk);
         }
-        Ok(String::from_utf8(body)?)
+        Ok(body)
+    }
+
+    /// The rest of the body as text. Of problem details, this is only the line that explains the error.
+    ///
+    /// # Errors
+    /// As [`bytes`](Self::bytes), or if the body is not UTF-8.
+    pub async fn text(self) -> anyhow::Result<String> {
+        if self.is_problem() {
+            return Ok(self.problem().await?.detail + "\n");
+        }
+        Ok(String::from_utf8(self.bytes().await?)?)
+    }
+
+    /// Reads the body of an error.
+    ///
+    /// # Errors
+    /// As [`bytes`](Self::bytes).
+    pub async fn problem(self) -> anyhow::Result<Problem> {
+        let (is_problem, body) = (self.is_problem(), self.bytes().await?);
+        let details = is_problem.then(|| serde_json::from_slice(&body).ok()).flatten();
+        let text = || String::from_utf8_lossy(&body).trim_end().to_owned();
+        Ok(details.unwrap_or_else(|| Problem { code: String::new(), detail: text() }))
+    }
+
+    fn is_problem(&self) -> bool {
+        let content_type = self.headers().get(header::CONTENT_TYPE);
+        content_type.is_some_and(|name| name.as_bytes().starts_with(super::problem::MEDIA_TYPE.as_bytes()))
     }
 }
 
@@ -168,13 +243,11 @@ pub async fn send_json(
     body: Vec<u8>,
     within: Duration,
 ) -> anyhow::Result<(StatusCode, String)> {
-    let target = Target::parse(address)?;
-    let dialer = Dialer::new(credentials, std::slice::from_ref(&target))?;
+    let mut connection = Connection::new(credentials, address)?;
     let request =
         Request::builder().method(method).uri(path).header(header::CONTENT_TYPE, "application/json");
     let request = request.body(body.into())?;
-    limit(within, async { read(Answer { response: dialer.request(&target, request).await?, within }).await })
-        .await
+    limit(within, async { read(connection.send(request, within).await?).await }).await
 }
 
 async fn read(answer: Answer) -> anyhow::Result<(StatusCode, String)> {

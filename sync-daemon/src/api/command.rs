@@ -11,15 +11,15 @@ use futures_util::future::{BoxFuture, Shared};
 use hyper::StatusCode;
 use tokio::time::Instant;
 
-use super::Request;
 use super::docs::{readable_doc, wait_time};
+use super::problem::shorten;
 use super::response::{self, Response, text};
+use super::{Request, body};
 use crate::auth::{Denied, Granted};
 use crate::command::{
     self, Command, CommandError, CommandOutcome, CommandReply, CommandRequest, MAX_DISKS, MAX_REQUEST_BYTES,
 };
 use crate::error::PeerError;
-use crate::net::budget::Budget;
 use crate::peer::Peer;
 use crate::peer::write_concern::WriteConcern;
 use crate::quota::{Exceeded, Limit};
@@ -28,11 +28,6 @@ use crate::quota::{Exceeded, Limit};
 const MAX_REMEMBERED: usize = 16_384;
 /// The longest id of a command, in bytes.
 const MAX_ID_BYTES: usize = 64;
-/// How much of an error message is remembered and returned, in characters. It may quote the request.
-const MAX_REASON_CHARS: usize = 1024;
-
-/// The bodies of all requests that are being received or run.
-static BODIES: Budget = Budget::new(8 * MAX_REQUEST_BYTES);
 
 /// The result of a command: its new events, or why there are none.
 type Execution = Shared<BoxFuture<'static, Result<VersionVector, NotRun>>>;
@@ -101,7 +96,7 @@ pub(super) async fn post(request: Request) -> Response {
 
 async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
     let doc = writable_doc(&request)?;
-    let mut permit = BODIES.permit();
+    let mut permit = body::WRITES.permit();
     let CommandRequest { id, command, disks, wait } = request.json(MAX_REQUEST_BYTES, &mut permit).await?;
     if request.granted().is_ok_and(|granted| granted.has_expired()) {
         return Ok(response::unauthorized(Denied::Expired));
@@ -174,15 +169,6 @@ async fn run(
         CommandError::Peer(PeerError::Stopped) => NotRun::Stopping,
         error => NotRun::Invalid(shorten(&error.to_string())),
     })
-}
-
-/// Leaves out the middle of a long message, whose start and end name the cause.
-fn shorten(message: &str) -> String {
-    let (length, half) = (message.chars().count(), MAX_REASON_CHARS / 2);
-    if length <= MAX_REASON_CHARS {
-        return message.to_owned();
-    }
-    message.chars().take(half).chain(['…']).chain(message.chars().skip(length - half)).collect()
 }
 
 async fn wait_for_disks(

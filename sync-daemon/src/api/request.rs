@@ -2,18 +2,16 @@
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::Arc;
 
-use axum::body::Body;
 use crdt::sync::Access;
-use http_body_util::BodyExt;
-use hyper::body::Body as _;
 use hyper::{Method, StatusCode, header};
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
 
+use super::body::RequestBody;
 use super::command::RecentCommands;
+use super::problem::Problem;
 use super::response::{self, Response, text};
 use super::router::Context;
 use super::{Api, Auth, Caller};
@@ -26,14 +24,10 @@ use crate::net::listener::ConnectionSlot;
 use crate::net::upgrade::{self, Socket};
 use crate::peer::Peer;
 
-/// How long a client may take to send the body of a request.
-const BODY_TIMEOUT: Duration = Duration::from_secs(60);
-
 /// An HTTP request, the peer that it is for, and the result of checking its access token.
 pub(crate) struct Request {
     api: Arc<Api>,
-    /// The mutex is never locked. It lets handlers hold a reference to the request across an `await`.
-    http: hyper::Request<Mutex<Body>>,
+    http: hyper::Request<RequestBody>,
     caller: Caller,
     slot: Arc<ConnectionSlot>,
     peer: Peer,
@@ -44,7 +38,9 @@ pub(crate) struct Request {
 impl Request {
     pub(super) async fn new(context: Context, http: axum::extract::Request, auth: Auth, tail: &str) -> Self {
         let Context { api, caller, slot, peer, .. } = context;
-        let (authenticator, http) = (peer.authenticator(), http.map(Mutex::new));
+        let (authenticator, (head, body)) = (peer.authenticator(), http.into_parts());
+        let body = RequestBody::new(body, &head.headers);
+        let http = hyper::Request::from_parts(head, body);
         let granted = if auth == Auth::Public && authenticator.is_required() {
             Err(Denied::NoToken)
         } else {
@@ -68,57 +64,69 @@ impl Request {
 
     /// The value of a query parameter, percent-decoded.
     pub(crate) fn query(&self, name: &str) -> Option<String> {
-        query_parameter(self.http.uri().query()?, name)
+        self.query_all(name).next()
     }
 
-    /// Reads a JSON body of at most `limit` bytes, which are charged to `permit`. Every error has a 4xx status.
+    /// The values of a query parameter that may be repeated.
+    pub(super) fn query_all(&self, name: &str) -> impl Iterator<Item = String> {
+        query_values(self.http.uri().query().unwrap_or_default(), name)
+    }
+
+    /// The `Content-Type` in lower case, without its parameters. It is empty if there is none.
+    pub(super) fn media_type(&self) -> String {
+        let content_type = self.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
+        content_type.and_then(|value| value.split(';').next()).unwrap_or_default().trim().to_ascii_lowercase()
+    }
+
+    /// Whether the `Accept` header names this media type, and does not prefer JSON. Wildcards do not count.
+    pub(super) fn accepts(&self, media_type: &str) -> bool {
+        let weight = |wanted| accepted_types(self.headers()).find(|(name, _)| name == wanted).map(|it| it.1);
+        weight(media_type).is_some_and(|it| it >= weight(response::JSON).unwrap_or(0.0))
+    }
+
+    /// Reads a body of at most `limit` bytes, which are charged to `permit`. Every error has a 4xx status.
+    pub(super) async fn body(&mut self, limit: usize, permit: &mut Permit) -> Result<Vec<u8>, Box<Response>> {
+        let encoding = self.headers().get(header::CONTENT_ENCODING);
+        if encoding.is_some_and(|name| !name.is_empty() && !name.as_bytes().eq_ignore_ascii_case(b"identity"))
+        {
+            let detail = "compressed bodies are not supported; send the body without a Content-Encoding";
+            let mut response =
+                response::problem(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_encoding", detail);
+            response
+                .headers_mut()
+                .insert(header::ACCEPT_ENCODING, header::HeaderValue::from_static("identity"));
+            return Err(Box::new(response));
+        }
+        Ok(self.http.body_mut().read(limit, permit, self.peer.metrics()).await?)
+    }
+
+    /// Reads and parses a JSON [`body`](Self::body).
     pub(super) async fn json<T: DeserializeOwned>(
         &mut self,
         limit: usize,
         permit: &mut Permit,
     ) -> Result<T, Box<Response>> {
         // A web page cannot send this type to another origin without a preflight request.
-        let content_type =
-            self.http.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
-        let media_type = content_type.and_then(|value| value.split(';').next()).unwrap_or_default();
-        if !media_type.trim().eq_ignore_ascii_case("application/json") {
-            return Err(refuse(
-                StatusCode::UNSUPPORTED_MEDIA_TYPE,
-                "the content type must be application/json",
-            ));
+        if self.media_type() != response::JSON {
+            return Err(self.unsupported_media_type(response::JSON).into());
         }
-        let body = tokio::time::timeout(BODY_TIMEOUT, self.read_body(limit, permit)).await;
-        let body =
-            body.map_err(|_| refuse(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time"))??;
-        serde_json::from_slice(&body)
-            .map_err(|error| refuse(StatusCode::BAD_REQUEST, &format!("invalid request: {error}")))
+        let body = self.body(limit, permit).await?;
+        serde_json::from_slice(body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&body)).map_err(|error| {
+            Problem::new(StatusCode::BAD_REQUEST, "invalid_json", format!("invalid request: {error}")).into()
+        })
     }
 
-    async fn read_body(&mut self, limit: usize, permit: &mut Permit) -> Result<Vec<u8>, Box<Response>> {
-        let (body, mut bytes) =
-            (self.http.body_mut().get_mut().unwrap_or_else(PoisonError::into_inner), Vec::new());
-        let metrics = self.peer.metrics();
-        let too_large = || {
-            metrics.limit_hit("request_size");
-            let (size, unit) = if limit >= 1 << 20 { (limit >> 20, "MiB") } else { (limit, "bytes") };
-            refuse(StatusCode::PAYLOAD_TOO_LARGE, &format!("the body is larger than {size} {unit}"))
+    /// The error for a body whose type is not the `expected` one.
+    pub(super) fn unsupported_media_type(&self, expected: &str) -> Problem {
+        let found = match self.media_type().as_str() {
+            "" => "but the request has no Content-Type header".to_owned(),
+            "application/x-www-form-urlencoded" => {
+                "not that of a form; with curl, set it with -H 'Content-Type: TYPE'".to_owned()
+            }
+            other => format!("not {other}"),
         };
-        if body.size_hint().lower() > limit as u64 {
-            return Err(too_large());
-        }
-        while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|_| refuse(StatusCode::BAD_REQUEST, "the body is incomplete"))?;
-            let Some(data) = frame.data_ref() else { continue };
-            if bytes.len() + data.len() > limit {
-                return Err(too_large());
-            }
-            if !permit.resize(bytes.len() + data.len()) {
-                metrics.limit_hit("request_memory");
-                return Err(refuse(StatusCode::TOO_MANY_REQUESTS, "too many large requests are in progress"));
-            }
-            bytes.extend_from_slice(data);
-        }
-        Ok(bytes)
+        let detail = format!("the content type must be {expected}, {found}");
+        Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_media_type", detail)
     }
 
     /// What the client's access token grants, or why the token was rejected.
@@ -154,7 +162,7 @@ impl Request {
     /// Records that the client lacks a permission, and returns the response that says so.
     pub(super) fn forbid(&self, status: StatusCode, reason: &str) -> Response {
         self.caller.refused_permission(&reason);
-        text(status, &format!("{reason}\n"))
+        response::problem(status, "forbidden", reason)
     }
 
     pub(crate) fn headers(&self) -> &header::HeaderMap {
@@ -211,22 +219,30 @@ impl Request {
     }
 }
 
-fn refuse(status: StatusCode, reason: &str) -> Box<Response> {
-    Box::new(text(status, &format!("{reason}\n")))
-}
-
 /// The access token in the `Authorization` header or, without one, in the query.
 fn access_token<B>(request: &hyper::Request<B>) -> Option<String> {
     let header = request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
     let bearer = header.and_then(|value| value.split_once(' '));
     let bearer = bearer.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
     let token = bearer.map(|(_, token)| token.trim().to_owned());
-    token.or_else(|| query_parameter(request.uri().query()?, "access_token"))
+    token.or_else(|| query_values(request.uri().query()?, "access_token").next())
 }
 
-fn query_parameter(query: &str, name: &str) -> Option<String> {
-    let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
-    pairs.find(|(key, _)| *key == name).map(|(_, value)| decode_percent(value))
+pub(super) fn query_values(query: &str, name: &str) -> impl Iterator<Item = String> {
+    let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
+    pairs.filter(move |(key, _)| *key == name).map(|(_, value)| decode_percent(value))
+}
+
+/// The media types in the `Accept` headers, in lower case, with their weights. Those of weight 0 are left out.
+pub(super) fn accepted_types(headers: &header::HeaderMap) -> impl Iterator<Item = (String, f32)> {
+    let lists = headers.get_all(header::ACCEPT).iter().filter_map(|value| value.to_str().ok());
+    lists.flat_map(|list| list.split(',')).filter_map(|entry| {
+        let entry = entry.to_ascii_lowercase();
+        let mut parts = entry.split(';').map(str::trim);
+        let name = parts.next()?.to_owned();
+        let weight = parts.find_map(|part| part.strip_prefix("q=")?.parse().ok()).unwrap_or(1.0);
+        (weight > 0.0).then_some((name, weight))
+    })
 }
 
 /// Decodes percent-encoding. Invalid escapes stay as they are, because browsers do not encode a lone `%`.

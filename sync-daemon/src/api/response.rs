@@ -7,6 +7,7 @@ use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
 
+use super::problem::Problem;
 use crate::auth::Denied;
 use crate::net::budget::{Budget, Permit};
 
@@ -14,6 +15,10 @@ use crate::net::budget::{Budget, Permit};
 const MAX_UNREAD_BYTES: usize = 256 << 20;
 /// A response up to this length is not charged to a budget. The connection limit bounds their number.
 const SMALL_BODY: usize = 64 << 10;
+
+pub(super) const PLAIN_TEXT: &str = "text/plain; charset=utf-8";
+pub(super) const JSON: &str = "application/json";
+pub(super) const BINARY: &str = "application/octet-stream";
 
 pub(crate) type Response = hyper::Response<Body>;
 
@@ -28,11 +33,20 @@ pub(crate) fn ok(content_type: &'static str, body: impl Into<Bytes>) -> Response
     response
 }
 
-/// A plain text response. By convention the body ends with a newline.
+/// A plain text response. By convention the body ends with a newline. With the status of an error, this is a
+/// [`problem`] that has the general code of that status.
 pub(crate) fn text(status: StatusCode, body: &str) -> Response {
-    let mut response = ok("text/plain; charset=utf-8", body.to_owned());
+    let mut response = ok(PLAIN_TEXT, body.to_owned());
     *response.status_mut() = status;
+    if status.is_client_error() || status.is_server_error() {
+        response.extensions_mut().insert(Problem::general(status, body));
+    }
     response
+}
+
+/// An error response with a stable `code` for programs, which `docs/api.md` must list.
+pub(crate) fn problem(status: StatusCode, code: &'static str, detail: impl Display) -> Response {
+    Problem::new(status, code, detail).into()
 }
 
 /// A budget for the [`json`] responses of one route, so that slow readers of one cannot starve another.
@@ -42,8 +56,13 @@ pub(super) const fn json_budget() -> Budget {
 
 /// A JSON response, or 503 if too many large responses in `budget` are still waiting to be read.
 pub(super) fn json(body: String, budget: &'static Budget) -> Response {
+    charged(JSON, body.into_bytes(), budget)
+}
+
+/// Like [`json`], for a body of any type.
+pub(super) fn charged(content_type: &'static str, body: Vec<u8>, budget: &'static Budget) -> Response {
     match ChargedBody::charge(body, budget) {
-        Some(body) => ok("application/json", body),
+        Some(body) => ok(content_type, body),
         None => {
             let mut response = retry_after(1, "too many large responses are in progress; try again later\n");
             response.extensions_mut().insert(LimitHit("response_memory"));
@@ -54,7 +73,10 @@ pub(super) fn json(body: String, budget: &'static Budget) -> Response {
 
 /// A 503 response that tells the client after how many seconds to retry.
 pub(super) fn retry_after(seconds: u64, body: &str) -> Response {
-    let mut response = text(StatusCode::SERVICE_UNAVAILABLE, body);
+    with_retry_after(seconds, text(StatusCode::SERVICE_UNAVAILABLE, body))
+}
+
+pub(super) fn with_retry_after(seconds: u64, mut response: Response) -> Response {
     response.headers_mut().insert(header::RETRY_AFTER, seconds.into());
     response
 }
@@ -90,13 +112,13 @@ pub(crate) fn upgrade_required() -> Response {
 /// A large body, which is charged to a budget until it has been sent. There may be thousands of clients,
 /// and each may take minutes to read its response.
 struct ChargedBody {
-    body: String,
+    body: Vec<u8>,
     _permit: Permit,
 }
 
 impl ChargedBody {
     /// Returns `None` if the budget is exhausted.
-    fn charge(body: String, budget: &'static Budget) -> Option<Bytes> {
+    fn charge(body: Vec<u8>, budget: &'static Budget) -> Option<Bytes> {
         if body.len() <= SMALL_BODY {
             return Some(body.into());
         }
@@ -109,7 +131,7 @@ impl ChargedBody {
 
 impl AsRef<[u8]> for ChargedBody {
     fn as_ref(&self) -> &[u8] {
-        self.body.as_bytes()
+        &self.body
     }
 }
 
@@ -123,10 +145,10 @@ mod tests {
     fn unread_large_responses_share_a_budget() {
         const LARGE: usize = SMALL_BODY + 1;
         static BUDGET: Budget = Budget::new(2 * LARGE);
-        let large = || ChargedBody::charge("x".repeat(LARGE), &BUDGET);
+        let large = || ChargedBody::charge(vec![0; LARGE], &BUDGET);
         let (first, second) = (large().unwrap(), large().unwrap());
         assert_eq!((first.len(), large()), (LARGE, None));
-        assert!(ChargedBody::charge("x".repeat(SMALL_BODY), &BUDGET).is_some());
+        assert!(ChargedBody::charge(vec![0; SMALL_BODY], &BUDGET).is_some());
         drop(second);
         assert!(large().is_some());
     }

@@ -10,13 +10,14 @@ use axum::body::Body;
 use axum::routing::{MethodFilter, MethodRouter};
 use hyper::StatusCode;
 use hyper::body::Incoming;
-use hyper::header::{self, HeaderMap, HeaderValue};
+use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use percent_encoding::percent_decode;
 use tower::{Layer, ServiceExt};
 use tower_http::cors::{AllowCredentials, AllowHeaders, AllowMethods, AllowOrigin, Cors, CorsLayer};
 
 use super::policy::{self, Page};
+use super::problem::Form;
 use super::response::{self, LimitHit, Response, text};
 use super::{Api, Auth, Caller, Method, Path, Request, Route, no_route, routes};
 use crate::auth::Granted;
@@ -28,6 +29,9 @@ use crate::platform::wall_clock_ms;
 
 /// How long a browser may cache the answer to a preflight request.
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(600);
+/// The response headers that the scripts of allowed origins may read, besides those that CORS always exposes.
+const EXPOSED_HEADERS: [&str; 7] =
+    ["retry-after", "www-authenticate", "etag", "location", "allow", "accept-patch", "idempotent-replayed"];
 
 static ROUTER: LazyLock<Router> = LazyLock::new(router);
 static CORS_ROUTER: LazyLock<Cors<Router>> = LazyLock::new(|| cors().layer(ROUTER.clone()));
@@ -54,18 +58,30 @@ enum Match {
 /// Answers a request.
 pub(crate) async fn handle(
     api: Arc<Api>,
+    http: hyper::Request<Incoming>,
+    address: SocketAddr,
+    slot: Arc<ConnectionSlot>,
+    peer: WeakPeer,
+) -> Response {
+    let form = Form::of(&http);
+    finish(form.apply(route(api, http, address, slot, peer).await))
+}
+
+/// Checks the origin of a request, and routes it.
+async fn route(
+    api: Arc<Api>,
     mut http: hyper::Request<Incoming>,
     address: SocketAddr,
     slot: Arc<ConnectionSlot>,
     peer: WeakPeer,
 ) -> Response {
-    let Some(peer) = peer.upgrade() else { return finish(response::stopping()) };
+    let Some(peer) = peer.upgrade() else { return response::stopping() };
     let metrics = peer.metrics().clone();
     let caller = Caller::new(address, http.headers(), Arc::clone(&api.refusals), metrics.clone());
     let Some(page) = api.policy().page(http.headers()) else {
         caller.refused_origin(http.headers().get(header::ORIGIN));
         let reason = "this origin is not allowed to connect: run the daemon with --origin ORIGIN\n";
-        return finish(text(StatusCode::FORBIDDEN, reason));
+        return response::problem(StatusCode::FORBIDDEN, "origin_not_allowed", reason);
     };
     if page == Page::Foreign {
         remove_ambient_credentials(http.headers_mut());
@@ -80,7 +96,7 @@ pub(crate) async fn handle(
     if let Some(LimitHit(limit)) = response.extensions().get() {
         metrics.limit_hit(limit);
     }
-    finish(response)
+    response
 }
 
 /// Removes what a browser sends by itself, so that a foreign page cannot act as the user who visits it.
@@ -111,7 +127,7 @@ fn cors() -> CorsLayer {
         .allow_credentials(AllowCredentials::predicate(is_trusted))
         .allow_methods(AllowMethods::mirror_request())
         .allow_headers(AllowHeaders::mirror_request())
-        .expose_headers([header::RETRY_AFTER, header::WWW_AUTHENTICATE])
+        .expose_headers(EXPOSED_HEADERS.map(HeaderName::from_static))
         .max_age(PREFLIGHT_MAX_AGE)
 }
 
@@ -199,7 +215,7 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
     if needs_allowed_host && !request.is_allowed_host() {
         request.caller().refused_host(request.headers().get(header::HOST));
         let reason = "unknown host name: run the daemon with --host NAME, or use its IP address\n";
-        return text(StatusCode::FORBIDDEN, reason);
+        return response::problem(StatusCode::FORBIDDEN, "host_not_allowed", reason);
     }
     match matched {
         _ if is_misrouted => text(

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::Incoming;
+use hyper::client::conn::http1::SendRequest;
 use hyper::header::{self, HeaderValue};
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
@@ -143,6 +144,17 @@ impl Dialer {
     pub(crate) async fn request(
         &self,
         target: &Target,
+        request: Request<Full<Bytes>>,
+    ) -> io::Result<Response<Incoming>> {
+        self.request_on(&mut None, target, request).await
+    }
+
+    /// Like [`request`](Self::request), on the connection in `kept` if that is still open. The connection that
+    /// was used is left there.
+    pub(crate) async fn request_on(
+        &self,
+        kept: &mut Option<SendRequest<Full<Bytes>>>,
+        target: &Target,
         mut request: Request<Full<Bytes>>,
     ) -> io::Result<Response<Incoming>> {
         if request.uri().path().contains("%2F") {
@@ -152,12 +164,23 @@ impl Dialer {
         *request.uri_mut() = target.route(&request.uri().to_string()).parse().map_err(io::Error::other)?;
         request.headers_mut().insert(header::HOST, target.host_header().parse().map_err(io::Error::other)?);
         request.headers_mut().extend(self.authorization().map(|value| (header::AUTHORIZATION, value)));
+        if let Some(mut sender) = kept.take()
+            && sender.ready().await.is_ok()
+        {
+            match kept.insert(sender).try_send_request(request).await {
+                Ok(response) => return Ok(response),
+                // The request comes back only if none of it was sent.
+                Err(mut error) => {
+                    request = error.take_message().ok_or_else(|| io::Error::other(error.into_error()))?;
+                }
+            }
+        }
         let (address, read, write) = self.open(target).await?;
         let exchange = async {
             let stream = TokioIo::new(tokio::io::join(read, write));
-            let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
-            tokio::spawn(connection); // ends when the response is read or dropped
-            sender.send_request(request).await
+            let (sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
+            tokio::spawn(connection); // ends once the sender and the response are dropped
+            kept.insert(sender).send_request(request).await
         };
         self.watch(address, exchange).await.map_err(|error| {
             if error.is_parse() && !target.is_tls() {
