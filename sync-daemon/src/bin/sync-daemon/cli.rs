@@ -86,7 +86,7 @@ enum Command {
     Docs(docs::DocsArgs),
     /// Print a document, or one value in it
     Get(inspect::GetArgs),
-    /// Print changes to a document as they happen
+    /// Print the changes to a document, or which documents change, as they happen
     Watch(watch::WatchArgs),
     /// Set values in a document
     Put(values::PutArgs),

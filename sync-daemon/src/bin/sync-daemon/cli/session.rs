@@ -8,7 +8,7 @@ use crdt::VersionVector;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Interest, Kind};
 use hyper::{Method, StatusCode};
-use sync_daemon::command::{self, CommandOutcome, CommandReply};
+use sync_daemon::command::{CommandOutcome, CommandReply};
 use sync_daemon::{Event, Peer, PeerConfig, PeerError, Phase, WriteConcern, http};
 use tokio::sync::Mutex;
 use tokio::sync::broadcast::{self, error::RecvError};
@@ -29,13 +29,6 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Opens a session that only follows the document.
-    pub(super) async fn open_for_reading(doc: &str, client: Client) -> anyhow::Result<Session> {
-        let (doc, timeout) = (doc.parse()?, client.timeout());
-        command::check_name(&doc)?;
-        Session::connect(doc, client, timeout).await
-    }
-
     /// Connects to the daemon, and waits at most `timeout` for its current version of the document.
     pub(super) async fn connect(doc: DocId, client: Client, timeout: Duration) -> anyhow::Result<Session> {
         let config = PeerConfig {
