@@ -150,6 +150,31 @@ impl Doc {
     pub fn load_incremental(bytes: &[u8], author: ReplicaId) -> Result<Loaded, ApplyError> {
         Doc::load_pieces(bytes, author)
     }
+
+    /// Returns the deltas in a sequence of incremental saves, to apply them to an existing document.
+    ///
+    /// # Errors
+    /// Fails if any save is incomplete or damaged.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// let [mut doc, mut copy] = [1, 2].map(|n| Doc::new(ReplicaId::from_u128(n)));
+    /// doc.transact(0, |tx| tx.put("title", "draft"));
+    /// for delta in Doc::read_incremental(&doc.save_since(copy.version()))? {
+    ///     copy.apply(&delta)?;
+    /// }
+    /// assert_eq!(copy.value(), doc.value());
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn read_incremental(bytes: &[u8]) -> Result<Vec<Delta>, DecodeError> {
+        let (mut deltas, mut at) = (Vec::new(), 0);
+        while let Some(rest) = bytes.get(at..).filter(|rest| !rest.is_empty()) {
+            let (delta, len) = read_increment(rest)?.ok_or(DecodeError::UnexpectedEnd { at: bytes.len() })?;
+            deltas.push(delta);
+            at += len;
+        }
+        Ok(deltas)
+    }
 }
 
 /// Decodes the save at the start of `bytes`, and returns its length too. `None` if it is incomplete.
