@@ -1,7 +1,7 @@
 //! The `backup`, `restore` and `verify` commands.
 
 mod input;
-mod progress;
+pub(super) mod progress;
 mod save;
 
 use std::path::{Path, PathBuf};

@@ -13,14 +13,14 @@ const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// Returns to the start of the line, and erases it.
 const ERASE_LINE: &str = "\r\x1b[K";
 
-pub(super) struct Progress {
+pub(crate) struct Progress {
     activity: &'static str,
     is_terminal: bool,
     last_shown: Option<Instant>,
 }
 
 impl Progress {
-    pub(super) fn new(activity: &'static str) -> Self {
+    pub(crate) fn new(activity: &'static str) -> Self {
         Progress { activity, is_terminal: output::stderr_supports_ansi(), last_shown: None }
     }
 
@@ -29,7 +29,7 @@ impl Progress {
     }
 
     /// Shows that `done` documents are finished, unless the last line is recent.
-    pub(super) fn show(&mut self, done: u64, estimated: u64, bytes: Option<u64>) {
+    pub(crate) fn show(&mut self, done: u64, estimated: u64, bytes: Option<u64>) {
         let interval = if self.is_terminal { TERMINAL_INTERVAL } else { LOG_INTERVAL };
         if self.last_shown.is_some_and(|shown| shown.elapsed() < interval) {
             return;
@@ -44,22 +44,27 @@ impl Progress {
             output::diagnostic(&line);
         }
     }
-}
 
-impl Drop for Progress {
-    fn drop(&mut self) {
+    /// Erases the line on a terminal, so that something else can be printed.
+    pub(crate) fn erase(&self) {
         if self.is_terminal && self.last_shown.is_some() {
             let _ = write!(io::stderr(), "{ERASE_LINE}");
         }
     }
 }
 
+impl Drop for Progress {
+    fn drop(&mut self) {
+        self.erase();
+    }
+}
+
 /// A number with its noun, such as `1 document` or `2 documents`.
-pub(super) fn count(n: u64, noun: &str) -> String {
+pub(crate) fn count(n: u64, noun: &str) -> String {
     format!("{n} {noun}{}", if n == 1 { "" } else { "s" })
 }
 
-pub(super) fn size(bytes: u64) -> String {
+pub(crate) fn size(bytes: u64) -> String {
     let unit =
         [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)].into_iter().find(|unit| bytes >= unit.1);
     unit.map_or_else(
