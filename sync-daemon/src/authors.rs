@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use crdt::doc::AnyDoc;
 use crdt::sync::{Attribution, Basis, DocId, Document, Interest, Sender};
+#[cfg(feature = "gateways")]
+use crdt::yjs::YjsDoc;
 use crdt::{ReplicaId, Replicated, Span, VersionVector};
 use serde::{Deserialize, Serialize};
 
@@ -141,7 +143,7 @@ fn runs_by_attribution(doc: &AnyDoc, all: Span) -> BTreeMap<Option<&Attribution>
 fn foreign_ids(doc: &AnyDoc, replica: ReplicaId) -> (Option<u64>, Option<String>) {
     match doc {
         #[cfg(feature = "gateways")]
-        AnyDoc::Yjs(_) => (crdt::yjs::YjsDoc::client_id(replica), None),
+        AnyDoc::Yjs(_) => (YjsDoc::client_id(replica), None),
         #[cfg(feature = "gateways")]
         AnyDoc::Automerge(doc) => {
             (None, doc.first_change(replica).map(|change| change.actor_id().to_hex_string()))
@@ -156,6 +158,24 @@ pub(crate) fn attribute_to_caller(doc: &mut AnyDoc, before: &VersionVector, subj
         (doc.version().since(before).collect::<Vec<_>>(), Attribution::new(subject, Basis::Caller));
     if let Some(authors) = doc.authors_mut() {
         written.into_iter().for_each(|events| authors.attribute(events, &caller));
+    }
+}
+
+/// Attributes the events of a Yjs update, which are those since `before`: the items as they were admitted,
+/// and the deletions to the client.
+#[cfg(feature = "gateways")]
+pub(crate) fn attribute_yjs_update(
+    doc: &mut YjsDoc,
+    before: &VersionVector,
+    items: Vec<(Span, Attribution)>,
+    subject: Option<&Arc<str>>,
+) {
+    let deletions = doc.version().since(before).filter(|span| YjsDoc::client_id(span.replica).is_none());
+    let caller = |span| Some((span, Attribution::new(Arc::clone(subject?), Basis::Caller)));
+    let deletions: Vec<_> = deletions.filter_map(caller).collect();
+    for (events, attribution) in items.into_iter().chain(deletions) {
+        let applied = Span { to: events.to.min(doc.version().get(events.replica)), ..events };
+        doc.authors_mut().attribute(applied, &attribution);
     }
 }
 

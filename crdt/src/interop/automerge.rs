@@ -211,6 +211,21 @@ impl AutomergeDoc {
         })
     }
 
+    /// Saves the changes one after another. Automerge loads that too, but it is larger than the result of
+    /// [`save`](Self::save).
+    ///
+    /// ```
+    /// # use automerge::{ReadDoc, ROOT, transaction::Transactable};
+    /// # use crdt::{ReplicaId, automerge::AutomergeDoc};
+    /// let mut doc = AutomergeDoc::new(ReplicaId::from_u128(1));
+    /// doc.edit(|doc| doc.put(ROOT, "title", "hello")).unwrap();
+    /// let file = automerge::AutoCommit::load(&doc.save_changes()).unwrap();
+    /// assert!(file.get(ROOT, "title").unwrap().is_some());
+    /// ```
+    pub fn save_changes(&self) -> Vec<u8> {
+        self.changes.iter().flat_map(|entry| &entry.bytes).copied().collect()
+    }
+
     /// Returns the underlying Automerge document, for reading.
     pub fn automerge(&self) -> &AutoCommit {
         &self.doc

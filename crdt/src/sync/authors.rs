@@ -192,13 +192,40 @@ impl<D: Document> Node<D> {
         if may_relay && subject.is_none() {
             return None;
         }
+        Some(self.reserve(self.sender(doc, subject, may_relay), ids))
+    }
+
+    /// Adds to the rules for a client that the ids of connected apps and daemons are reserved. The time taken is
+    /// proportional to the number of links.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::ReplicaId;
+    /// use crdt::sync::{Authors, Config, Input, LinkId, Node, Role};
+    /// let (id, link, note) = (ReplicaId::from_u128, LinkId(1), "notes/a".parse()?);
+    /// let mut daemon: Node<AnyDoc> = Node::new(Config::new(id(1), "n1", Role::Daemon), 1);
+    /// let mut app: Node<AnyDoc> = Node::new(Config::new(id(2), "app", Role::Client), 2);
+    /// daemon.handle(0, Input::LinkUp { link, dialed: false });
+    /// daemon.identify(link, "ada".into());
+    /// app.handle(0, Input::LinkUp { link, dialed: true });
+    /// daemon.handle(0, Input::Frame { link, bytes: app.poll_transmit(0, link).unwrap() }); // its greeting
+    /// let eve = daemon.reserve_linked_ids(daemon.sender(&note, Some("eve".into()), false));
+    /// assert!(!eve.may_use(&Authors::default(), id(2)));
+    /// # Ok::<(), crdt::sync::BadDocId>(())
+    /// ```
+    pub fn reserve_linked_ids(&self, sender: Sender) -> Sender {
+        self.reserve(sender, self.links.values().filter_map(|link| Some(link.handshake.peer()?.id)))
+    }
+
+    /// Reserves those of `ids` that peers have greeted with.
+    fn reserve(&self, sender: Sender, ids: impl Iterator<Item = ReplicaId>) -> Sender {
         // An id is taken by the oldest link that has greeted with it, before it has written anything.
         let taken = |replica| {
             let mut links = self.links.to(replica);
             let first = links.find(|link| link.handshake.is_daemon() || link.authors.subject.is_some())?;
             Some((replica, first.authors.subject.clone().filter(|_| first.handshake.is_client())))
         };
-        Some(Sender { linked: ids.filter_map(taken).collect(), ..self.sender(doc, subject, may_relay) })
+        Sender { linked: ids.filter_map(taken).collect(), ..sender }
     }
 
     /// Checks the authors of a delta from a link, and returns it with their attribution. `None` means that it is

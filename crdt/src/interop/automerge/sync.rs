@@ -131,6 +131,54 @@ fn read(bytes: &[u8]) -> Result<Change, String> {
     if is_right { Ok(change) } else { Err("a change has the wrong checksum".to_owned()) }
 }
 
+/// The changes in validated chunks, each of which is a whole document or one change.
+fn read_chunks(chunks: Vec<(bool, &[u8])>) -> Result<Vec<Change>, String> {
+    let mut changes = Vec::new();
+    for (whole, chunk) in chunks {
+        if whole {
+            let options = LoadOptions::new().text_encoding(TextEncoding::UnicodeCodePoint);
+            let doc = AutoCommit::load_with_options(chunk, options);
+            changes.extend(doc.map_err(|error| error.to_string())?.get_changes(&[]));
+        } else {
+            changes.push(read(chunk)?);
+        }
+    }
+    Ok(changes)
+}
+
+impl AutomergeDoc {
+    /// Returns a delta with the changes in `bytes` that this document lacks. The bytes are any sequence of saved
+    /// documents, incremental saves and single changes, in any order.
+    ///
+    /// # Errors
+    /// Returns [`ApplyError::Missing`] if a change depends on one that is neither here nor in the bytes, and
+    /// otherwise the errors of [`load`](Self::load).
+    ///
+    /// ```
+    /// # use automerge::{AutoCommit, ROOT, transaction::Transactable};
+    /// # use crdt::automerge::AutomergeDoc;
+    /// # use crdt::{ApplyError, ReplicaId, Replicated};
+    /// let mut other = AutoCommit::new();
+    /// other.put(ROOT, "title", "draft").unwrap();
+    /// let file = other.save();
+    /// other.put(ROOT, "title", "final").unwrap();
+    /// let increment = other.save_incremental();
+    ///
+    /// let mut doc = AutomergeDoc::new(ReplicaId::from_u128(1));
+    /// assert_eq!(doc.new_changes(&increment), Err(ApplyError::Missing));
+    /// doc.apply(&doc.new_changes(&[increment, file].concat())?)?;
+    /// assert_eq!(doc.value().to_string(), r#"{"title":"final"}"#);
+    /// # Ok::<(), ApplyError>(())
+    /// ```
+    pub fn new_changes(&self, bytes: &[u8]) -> Result<Delta, ApplyError> {
+        let chunks = validate::file(bytes)?;
+        let mut exchange =
+            Exchange { incoming: guarded(|| read_chunks(chunks))?.into(), ..Exchange::default() };
+        let delta = exchange.news(self)?;
+        if exchange.waiting.is_empty() { Ok(delta.unwrap_or_default()) } else { Err(ApplyError::Missing) }
+    }
+}
+
 /// Whether a message requests neither specific changes nor a reset.
 fn is_plain(message: &Message) -> bool {
     let asks = |flags: &MessageFlags| {
@@ -162,17 +210,7 @@ impl Exchange {
             let mut message = Message::decode(message).map_err(|error| error.to_string())?;
             message.heads.sort_unstable();
             message.changes = ChunkList::empty();
-            let mut changes = Vec::new();
-            for (whole, chunk) in chunks {
-                if whole {
-                    let options = LoadOptions::new().text_encoding(TextEncoding::UnicodeCodePoint);
-                    let doc = AutoCommit::load_with_options(chunk, options);
-                    changes.extend(doc.map_err(|error| error.to_string())?.get_changes(&[]));
-                } else {
-                    changes.push(read(chunk)?);
-                }
-            }
-            Ok((message, changes))
+            Ok((message, read_chunks(chunks)?))
         })?;
         // Until the peer acknowledges, its messages may not reflect the changes in flight, which would be
         // resent.

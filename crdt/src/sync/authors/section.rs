@@ -53,6 +53,28 @@ pub(crate) fn strip(delta: &Delta) -> Cow<'_, Delta> {
     }
 }
 
+impl Authors {
+    /// Removes the attributions from a delta whose sender is not trusted with them.
+    ///
+    /// # Errors
+    /// Fails if the attributions are malformed.
+    ///
+    /// ```
+    /// use crdt::doc::AnyDoc;
+    /// use crdt::sync::{Attribution, Authors, Basis, Document, Kind};
+    /// use crdt::{ReplicaId, Replicated, VersionVector};
+    /// let mut doc = AnyDoc::create(Kind::DOC, ReplicaId::from_u128(1)).unwrap();
+    /// doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
+    /// let plain = doc.delta_since(&VersionVector::new());
+    /// doc.authors_mut().unwrap().attribute(plain.spans[0], &Attribution::new("ada".into(), Basis::Owner));
+    /// assert_eq!(Authors::remove_from(doc.delta_since(&VersionVector::new()))?, plain);
+    /// # Ok::<(), crdt::codec::DecodeError>(())
+    /// ```
+    pub fn remove_from(delta: Delta) -> Result<Delta, DecodeError> {
+        into_plain(delta)
+    }
+}
+
 /// Like [`strip`], but in place.
 pub(super) fn into_plain(mut delta: Delta) -> Result<Delta, DecodeError> {
     if is_present(&delta) {

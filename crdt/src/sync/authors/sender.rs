@@ -21,6 +21,7 @@ use crate::sync::presence::Holders;
 ///     authors.attribute(events, &attribution); // once the events are applied
 /// }
 /// assert_eq!(ada.subject(), Some(&"ada".into()));
+/// assert!(!ada.may_relay());
 /// assert!(ada.may_use(&authors, id) && !eve.may_use(&authors, id));
 /// # Ok::<(), crdt::sync::BadDocId>(())
 /// ```
@@ -50,6 +51,11 @@ impl Sender {
     /// The client's subject, if it has one.
     pub fn subject(&self) -> Option<&Arc<str>> {
         self.subject.as_ref()
+    }
+
+    /// Whether the client may pass on the events of others. See [`Sender`] for an example.
+    pub fn may_relay(&self) -> bool {
+        self.may_relay
     }
 
     /// Whether the client may write or be present under an id. See [`Sender`] for an example.

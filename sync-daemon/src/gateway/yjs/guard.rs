@@ -3,11 +3,11 @@
 //! Clients send whatever the daemon lacks, including the edits of others. An update with such edits is not an
 //! error: it is withheld, and the client is asked again once they have arrived from their authors.
 
-use std::sync::Arc;
-
-use crdt::sync::{Attribution, Basis, Sender};
+use crdt::sync::Sender;
 use crdt::yjs::YjsDoc;
-use crdt::{ApplyError, ReplicaId, Replicated, Span, VersionVector};
+use crdt::{ApplyError, ReplicaId, Replicated, Span};
+
+use crate::authors::attribute_yjs_update;
 
 /// The most ticks between two requests for an update that was withheld.
 const MAX_BACKOFF: u32 = 32;
@@ -80,7 +80,7 @@ impl Guard {
         let foreign = match sender.admit(doc.authors_mut(), &new, |_| is_own) {
             Ok(attributed) => {
                 let taken = take(doc)?;
-                record(doc, &before, attributed, sender.subject());
+                attribute_yjs_update(doc, &before, attributed, sender.subject());
                 if origin == Origin::Answer {
                     (self.awaited, self.backoff) = (Vec::new(), 0);
                 }
@@ -95,7 +95,7 @@ impl Guard {
             && let Ok(attributed) = sender.admit(doc.authors_mut(), &new, |_| false)
             && doc.take_without(update, is_foreign)?
         {
-            record(doc, &before, attributed, sender.subject());
+            attribute_yjs_update(doc, &before, attributed, sender.subject());
         }
         self.refused.extend(foreign.first().map(|span| span.replica));
         if !self.is_waiting() {
@@ -104,21 +104,5 @@ impl Guard {
         }
         self.awaited = foreign;
         Ok(None)
-    }
-}
-
-/// Attributes the events since `before`: the items as they were admitted, and the deletions to the client.
-fn record(
-    doc: &mut YjsDoc,
-    before: &VersionVector,
-    items: Vec<(Span, Attribution)>,
-    subject: Option<&Arc<str>>,
-) {
-    let deletions = doc.version().since(before).filter(|span| YjsDoc::client_id(span.replica).is_none());
-    let caller = |span| Some((span, Attribution::new(Arc::clone(subject?), Basis::Caller)));
-    let deletions: Vec<_> = deletions.filter_map(caller).collect();
-    for (events, attribution) in items.into_iter().chain(deletions) {
-        let applied = Span { to: events.to.min(doc.version().get(events.replica)), ..events };
-        doc.authors_mut().attribute(applied, &attribution);
     }
 }
