@@ -8,6 +8,8 @@
 //! | compactor | [`compact`] | merges the many deltas of a document into a snapshot, and trims it if [`retention`] says so |
 //! | readers | [`reader`] | load documents on demand, from the tables and the [`memtable`] |
 //!
+//! Beside the documents, the store keeps the change [`feed`] and the [`side`] records of the daemon.
+//!
 //! After a disk error the store saves and acknowledges nothing, and the peer keeps running in memory. If a write
 //! only found no room, the store catches up once there is some ([`journal`]). Any other error is final.
 //!
@@ -45,11 +47,13 @@ use tables::shared::SharedDatabase;
 use wal::writer::Writer;
 use wal::{Halves, LOG_BYTES};
 
+mod access;
 mod catalogue;
 mod checkpoint;
 mod compact;
 pub(crate) mod copies;
 pub(crate) mod export;
+mod feed;
 mod files;
 mod health;
 mod identity;
@@ -64,6 +68,7 @@ mod reader;
 mod reclaim;
 mod recovery;
 mod retention;
+mod side;
 mod state;
 mod tables;
 #[cfg(any(test, feature = "simulation"))]
@@ -81,6 +86,7 @@ pub(crate) use outbox::OutboxState;
 pub(crate) use reclaim::ReclaimError;
 pub use reclaim::{Reclaimed, compact_store};
 pub use retention::Trimmed;
+pub(crate) use side::{SideQueue, SideRecord, SideWrite, Space};
 pub(crate) use state::StoreState;
 
 /// How many records may wait for the disk, and how many bytes of them. Each lane has an eighth of both, so that a busy document
@@ -113,11 +119,23 @@ const OUTBOX: Kind = Kind(u8::MAX);
 /// The kind of records that quarantine a document: what is stored of it no longer counts. The spans are the version that it had,
 /// and the body is the reason.
 const RESET: Kind = Kind(u8::MAX - 1);
+/// The kind of a record that holds a batch of [`side`] writes.
+const SIDE: Kind = Kind(u8::MAX - 2);
 
 impl Record {
     /// Whether it is part of the document.
     fn is_content(&self) -> bool {
-        self.kind != OUTBOX && self.kind != RESET
+        self.is_for_document() && self.kind != RESET
+    }
+
+    /// Whether it is part of the document, or quarantines it.
+    fn is_for_document(&self) -> bool {
+        self.kind != OUTBOX && self.kind != SIDE
+    }
+
+    /// Whether it gets a number in the [`feed`].
+    fn is_change(&self) -> bool {
+        self.kind == RESET || self.is_content() && !self.delta.spans.is_empty()
     }
 
     fn version(&self) -> VersionVector {
@@ -139,6 +157,8 @@ enum Task {
     Tick,
     /// Checkpoint the log, and give the free space of the database back to the file system.
     Reclaim(reclaim::Reply),
+    /// Commit the queued [`side`] records. The reply is dropped unless they are durable then.
+    Flush(oneshot::Sender<()>),
 }
 
 impl Task {
@@ -147,7 +167,7 @@ impl Task {
         match self {
             Task::Append(record, _) => std::slice::from_ref(record),
             Task::Rewrite(records) => records,
-            Task::Forward(_) | Task::Sweep | Task::Tick | Task::Reclaim(_) => &[],
+            Task::Forward(_) | Task::Sweep | Task::Tick | Task::Reclaim(_) | Task::Flush(_) => &[],
         }
     }
 }
@@ -304,7 +324,7 @@ impl Store {
         let (id, db) = (checkpointer.id, Arc::clone(&checkpointer.shared));
         let reader = Reader::new(Arc::clone(&db), Arc::clone(&state));
         let (tasks, queue) = mpsc::channel(QUEUE);
-        state.set_tasks(tasks.downgrade());
+        state.set_entrance(access::Entrance::new(&db, &tasks));
         let (requests, to_read) = threads::channel::<Request>();
         let compactor = compact::Compactor::new(&mut checkpointer, tasks.downgrade());
         #[cfg(not(feature = "simulation"))]
@@ -441,6 +461,7 @@ impl Threads {
     pub(crate) async fn ended(self) {
         let Threads { running: threads, db, state } = self;
         let close = move || {
+            state.feed().close();
             if state.health().has_failed() {
                 tables::panic_guard::abandon(db)
             } else {

@@ -13,14 +13,14 @@ use redb::Database;
 
 use super::compact::install::{self, Replacement, STEP_BYTES};
 use super::reclaim::{Reclaimer, Reply};
-use super::recovery::quarantine;
+use super::recovery::{migrate, quarantine};
 use super::retention::sweep::Sweeper;
 use super::tables::panic_guard::abandon;
 use super::tables::shared::{Handle, SharedDatabase};
 use super::tables::{self, Checkpointed};
 use super::wal::replay;
 use super::wal::{Generations, Halves, WalFile};
-use super::{Error, Record, StoreState, compact, guarded};
+use super::{Error, Record, SIDE, StoreState, compact, guarded};
 
 /// A sweep requests trimming only until this many documents are waiting for compaction.
 const MAX_WAITING: usize = 32;
@@ -90,8 +90,10 @@ impl Checkpointer {
         state: Arc<StoreState>,
     ) -> Result<Started, Error> {
         let start = || {
+            migrate::add_feed(&db, &state)?;
             state.retention().start(&db)?;
             let (id, log) = (tables::id(&db)?, replay::start(&db, halves, log_bytes, &state)?);
+            state.feed().open(&db)?;
             Ok((id, log, tables::interrupted(&db)?, Sweeper::open(&db, state.retention())?))
         };
         let (id, (halves, generations), interrupted, sweeper) = match guarded(start) {
@@ -273,7 +275,7 @@ impl Checkpointer {
     /// Moves half of the log into the tables, and hands it back.
     fn checkpoint(&mut self, mut half: WalFile, records: Vec<Record>) -> Result<(), Error> {
         let generations = self.generations.advanced();
-        let Checkpointed { long, mut deleted } =
+        let Checkpointed { long, mut deleted, last_change } =
             tables::checkpoint(&self.db, records.iter(), generations, self.state.retention())?;
         self.state.health().check_not_broken()?; // otherwise the records are only in the log
         // If its deltas are being replaced, that also removes them.
@@ -281,6 +283,8 @@ impl Checkpointer {
         self.replacing.extend(deleted.into_iter().map(Replacement::interrupted));
         self.generations = generations;
         self.state.memtable().drop_frozen();
+        self.state.feed().mark_checkpointed(last_change);
+        self.state.side().mark_checkpointed(records.iter().filter(|record| record.kind == SIDE).count());
         half.restart(generations.next, generations.turn)?;
         if self.state.retention().covers_any(&records) {
             half.wipe()?;

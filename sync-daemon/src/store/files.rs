@@ -125,7 +125,7 @@ pub(super) fn start_error(dir: &Path, error: &Error) -> StartError {
     }
 }
 
-/// Checks an existing database without writing to it, and replaces it if it is damaged or of an earlier format.
+/// Checks an existing database without writing to it, and replaces it if it is damaged or has no checksums.
 fn inspect(dir: &(impl Directory + ?Sized), options: Options) -> Result<(), Error> {
     let len = dir.file(TABLES)?.len()?;
     if len == 0 {
@@ -136,7 +136,10 @@ fn inspect(dir: &(impl Directory + ?Sized), options: Options) -> Result<(), Erro
         Ok(latest) => latest,
         // redb cannot open a file if its own bookkeeping is damaged, but that of the commit before may be intact. That commit
         // nearly always has the same documents; if not, the log is newer than it, and the loss is reported.
-        Err(error) if is_damage(&error) && matches!(format(Commit::Previous), Ok(Some(tables::FORMAT))) => {
+        Err(error)
+            if is_damage(&error)
+                && matches!(format(Commit::Previous), Ok(Some(tables::FIRST_CHECKED..=tables::FORMAT))) =>
+        {
             check_kinds(dir, options, Commit::Previous)?;
             return rebuild(dir, options, Commit::Previous, "its latest commit cannot be opened");
         }
@@ -150,7 +153,7 @@ fn inspect(dir: &(impl Directory + ?Sized), options: Options) -> Result<(), Erro
     }
     check_kinds(dir, options, Commit::Latest)?;
     let damage = match latest {
-        Some(format) if format < tables::FORMAT => return upgrade(dir, options, format),
+        Some(format) if format < tables::FIRST_CHECKED => return upgrade(dir, options, format),
         None => Some("its format cannot be read".to_owned()),
         Some(_) if dir.has(REBUILD) => Some(format!("the file {REBUILD} requests a rebuild")),
         Some(_) if len > options.verified_bytes && !dir.has(VERIFY) => {

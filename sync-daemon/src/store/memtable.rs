@@ -10,7 +10,7 @@ use crdt::sync::{DocId, Kind};
 use crdt::{Delta, VersionVector};
 
 use super::state::lock;
-use super::{OUTBOX, RESET, Record};
+use super::{RESET, Record};
 use crate::lane::{LANES, lane};
 
 #[derive(Debug, Default)]
@@ -36,7 +36,7 @@ impl Memtable {
         // records of one document.
         for run in records.chunk_by(|a, b| a.doc == b.doc) {
             let Some(mut shard) = run.first().map(|record| self.shard(&record.doc)) else { continue };
-            for Record { doc, kind, delta } in run.iter().filter(|record| record.kind != OUTBOX) {
+            for Record { doc, kind, delta } in run.iter().filter(|record| record.is_for_document()) {
                 let logged = shard.active.entry(doc.clone()).or_insert_with(|| Logged::empty(*kind));
                 if *kind == RESET {
                     logged.add(RESET, true, &[]);

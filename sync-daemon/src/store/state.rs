@@ -13,8 +13,10 @@ use crdt::VersionVector;
 use crdt::sync::DocId;
 use tokio::sync::{Notify, mpsc, oneshot};
 
+use super::access::{Access, Entrance};
 use super::compact::Compaction;
 use super::copies::Copies;
+use super::feed::Feed;
 use super::files::{self, Directory};
 use super::health::Health;
 use super::journal::{Fault, Journal};
@@ -22,6 +24,7 @@ use super::memtable::Memtable;
 use super::reclaim::{ReclaimError, Reclaimed};
 use super::recovery::quarantine::Report;
 use super::retention::{Retention, Trim};
+use super::side::Overlay;
 use super::ticker::Ticker;
 use super::usage::DiskUsage;
 use super::{Error, Record, Task};
@@ -33,13 +36,15 @@ pub(crate) struct StoreState {
     health: Health,
     journal: Journal,
     memtable: Memtable,
+    feed: Feed,
+    side: Overlay,
     mailboxes: [Mailbox; LANES],
     compaction: Mutex<Compaction>,
     retention: Retention,
     copies: Copies,
     ticker: Ticker,
-    /// The writer's queue, once it runs.
-    tasks: OnceLock<mpsc::WeakSender<Task>>,
+    /// The writer's queue and the tables, once the threads run.
+    entrance: OnceLock<Entrance>,
     supervisor: Supervisor,
     /// The data directory, unless the disk is simulated.
     dir: Option<PathBuf>,
@@ -102,15 +107,33 @@ impl StoreState {
         &self.ticker
     }
 
-    pub(super) fn set_tasks(&self, tasks: mpsc::WeakSender<Task>) {
-        let _ = self.tasks.set(tasks);
+    pub(crate) fn feed(&self) -> &Feed {
+        &self.feed
+    }
+
+    pub(super) fn side(&self) -> &Overlay {
+        &self.side
+    }
+
+    pub(super) fn set_entrance(&self, entrance: Entrance) {
+        let _ = self.entrance.set(entrance);
+    }
+
+    /// The writer's queue, unless the store is closing.
+    pub(super) fn tasks(&self) -> Option<mpsc::Sender<Task>> {
+        self.entrance.get()?.tasks()
+    }
+
+    /// Waits for a turn to read the tables. Returns `None` if the store is closing.
+    pub(super) async fn access(&self) -> Option<Access> {
+        self.entrance.get()?.enter().await
     }
 
     /// Gives the free space of the database back to the file system, including that of all deletions that the store
     /// has got. Dropping the future does not stop this.
     pub(crate) async fn reclaim(&self) -> Result<Reclaimed, ReclaimError> {
         let (reply, answer) = oneshot::channel();
-        if let Some(tasks) = self.tasks.get().and_then(mpsc::WeakSender::upgrade) {
+        if let Some(tasks) = self.tasks() {
             let _ = tasks.send(Task::Reclaim(reply)).await;
         } else {
             drop(reply);

@@ -16,12 +16,13 @@ use crdt::sync::{DocId, Document, Kind};
 use crdt::{Delta, ReplicaId, Replicated, Span, VersionVector};
 use redb::{Database, ReadTransaction, ReadableDatabase, ReadableTable, TableHandle, WriteTransaction};
 
+use super::feed::{self, timelines};
 use super::outbox::{self, OutboxState};
 use super::recovery::quarantine::{self, Report};
 use super::retention::Retention;
 use super::retention::marks::{self, Authors};
 use super::wal::Generations;
-use super::{Error, OUTBOX, RESET, Record};
+use super::{Error, OUTBOX, RESET, Record, SIDE, side};
 use crate::lane::lane;
 use checksum::{Checked, Definition, Writable};
 use fingerprints::Sums;
@@ -37,7 +38,9 @@ pub(super) const PIECES: Definition<(u64, u64, u64), &[u8]> = Definition::new("p
 pub(super) const WHOLE: Definition<u64, (u64, u64, u64)> = Definition::new("whole.checked");
 /// The names of all documents in the order in which peers compare them: by lane, and by [place](DocId::place).
 pub(super) const PLACES: Definition<(u8, u64, &str), ()> = Definition::new("places.checked");
-pub(super) const FORMAT: u64 = 9;
+pub(super) const FORMAT: u64 = 10;
+/// The first format whose rows have checksums. Later ones only add tables.
+pub(super) const FIRST_CHECKED: u64 = 9;
 /// The number of the format.
 pub(super) const FORMAT_KEY: &str = "format";
 /// The fields of [`Generations`].
@@ -202,26 +205,36 @@ pub(super) fn begin(db: &Database) -> Result<WriteTransaction, Error> {
     fingerprints::SKETCHES.write(&tx)?;
     marks::MARKS.write(&tx)?;
     marks::DUE.write(&tx)?;
+    feed::rows::CHANGES.write(&tx)?;
+    feed::rows::CHANGED.write(&tx)?;
+    timelines::TIMELINES.write(&tx)?;
+    side::rows::SIDE.write(&tx)?;
+    side::rows::BLOBS.write(&tx)?;
     Ok(tx)
 }
 
 /// Writes the tables of a new store into an empty database.
 pub(super) fn prepare(db: &Database) -> Result<(), Error> {
     let tx = begin(db)?;
-    // Earlier programs look for the format here, and refuse the store.
-    tx.open_table(META.unchecked())?.insert(FORMAT_KEY, FORMAT)?;
+    set_format(&tx)?;
+    timelines::create(&tx)?;
     {
         let (mut meta, index) = (META.write(&tx)?, INDEX.write(&tx)?);
         let Generations { older, next, turn } = Generations::unused();
         let id = crate::platform::new_number();
-        for (key, value) in
-            [(FORMAT_KEY, FORMAT), (ID, id), (NUMBER, 0), (LOG, older), (NEXT, next), (TURN, turn)]
-        {
+        for (key, value) in [(ID, id), (NUMBER, 0), (LOG, older), (NEXT, next), (TURN, turn)] {
             meta.insert(key, value)?;
         }
         Sums::open(&tx)?.recount(&index)?;
     }
     Ok(tx.commit()?)
+}
+
+/// Records that a database has the current format.
+pub(super) fn set_format(tx: &WriteTransaction) -> Result<(), Error> {
+    // Programs from before the checksums look for the format here, and refuse the store.
+    tx.open_table(META.unchecked())?.insert(FORMAT_KEY, FORMAT)?;
+    META.write(tx)?.insert(FORMAT_KEY, FORMAT).map(drop)
 }
 
 /// The format of a database. The number without a checksum counts only if there are no tables with checksums.
@@ -288,6 +301,8 @@ pub(super) struct Checkpointed {
     pub(super) long: Vec<DocId>,
     /// The numbers of documents that were deleted by this: their data is to be removed.
     pub(super) deleted: Vec<u64>,
+    /// The number of the last change in the tables.
+    pub(super) last_change: u64,
 }
 
 /// A document's index row before a transaction and now; `None` while it has none.
@@ -297,6 +312,7 @@ struct Change {
     row: Option<Row>,
     /// The authors of the new events, if any document has a retention period.
     authors: Authors,
+    entry: feed::rows::Move,
 }
 
 /// Like [`checkpoint`], for a store without retention periods.
@@ -316,7 +332,8 @@ pub(super) fn checkpoint<'a>(
     retention: &Retention,
 ) -> Result<Checkpointed, Error> {
     let (mut moved, mut next_number) = (Checkpointed::default(), meta(db, NUMBER)?);
-    let mut added = 0;
+    let (mut added, mut side_records) = (0, Vec::new());
+    moved.last_change = meta(db, feed::rows::END)?;
     let mut outbox: BTreeMap<&DocId, OutboxState> = BTreeMap::new();
     let mut changes: BTreeMap<&DocId, Change> = BTreeMap::new();
     let tx = begin(db)?;
@@ -325,26 +342,44 @@ pub(super) fn checkpoint<'a>(
         let (mut whole, mut places, mut meta) = (WHOLE.write(&tx)?, PLACES.write(&tx)?, META.write(&tx)?);
         let (mut sums, mut outbox_tables) = (Sums::open(&tx)?, outbox::Tables::open(&tx)?);
         let (mut reports, mut marks) = (quarantine::Tables::open(&tx)?, marks::Tables::open(&tx, retention)?);
+        let (mut feed_tables, mut side_tables) =
+            (feed::rows::Tables::open(&tx)?, side::rows::Tables::open(&tx)?);
         for record in records {
             let (doc, name) = (&record.doc, record.doc.as_str());
             if record.kind == OUTBOX {
                 outbox.entry(doc).or_default().add(&record.delta);
                 continue;
             }
-            let Change { row, authors, .. } = match changes.entry(doc) {
+            if record.kind == SIDE {
+                side_records.push(record);
+                continue;
+            }
+            let Change { row, authors, entry, .. } = match changes.entry(doc) {
                 Entry::Occupied(known) => known.into_mut(),
                 Entry::Vacant(unread) => {
                     let row = index.get(name)?.map(|row| Row::read(row.value())).transpose()?;
                     let before = row.as_ref().and_then(|row| row.item(doc));
-                    unread.insert(Change { was_listed: row.is_some(), before, row, authors: Authors::new() })
+                    let entry = feed::rows::Move::new(row.as_ref());
+                    unread.insert(Change {
+                        was_listed: row.is_some(),
+                        before,
+                        row,
+                        authors: Authors::new(),
+                        entry,
+                    })
                 }
             };
+            if record.is_change() {
+                moved.last_change += 1;
+                entry.add(moved.last_change);
+            }
             if row.as_ref().is_some_and(|row| row.kind == Kind::DELETED && record.kind != Kind::DELETED) {
                 continue; // a deletion is final
             }
             if record.kind == RESET {
                 let report = Report::of_record(record);
                 reports.add(name, &report)?;
+                entry.reset();
                 row.take().map_or(Ok(()), |row| reports.set_aside(name, &row, &report.why))?;
                 continue;
             }
@@ -371,7 +406,8 @@ pub(super) fn checkpoint<'a>(
             row.add(bytes.len(), &record.delta.spans);
             added += bytes.len();
         }
-        for (doc, Change { was_listed, before, row, authors }) in changes {
+        for (doc, Change { was_listed, before, row, authors, entry }) in changes {
+            feed_tables.update(doc.as_str(), &entry, row.as_ref())?;
             sums.change(doc, before, row.as_ref().and_then(|row| row.item(doc)))?;
             let Some(row) = row else {
                 index.remove(doc.as_str())?;
@@ -389,6 +425,8 @@ pub(super) fn checkpoint<'a>(
         sums.finish(&index)?;
         marks.save_clock(&mut meta)?;
         count_free(&mut meta, 0, added)?;
+        side_tables.apply(&side_records, &mut meta)?;
+        meta.insert(feed::rows::END, moved.last_change)?;
         for (doc, outbox) in outbox {
             outbox_tables.add(doc.as_str(), outbox)?;
         }
@@ -628,5 +666,6 @@ pub(super) fn strays(db: &Database) -> Result<usize, Error> {
     }
     // The sums and the next number match the documents.
     strays += usize::from(documents.last() >= Some(&meta(db, NUMBER)?));
+    strays += usize::from(feed::rows::check(&tx).is_err()) + usize::from(side::rows::check(&tx).is_err());
     Ok(strays + fingerprints::wrong(&tx)?)
 }

@@ -19,6 +19,8 @@ use redb::{
 };
 use thiserror::Error;
 
+use super::feed::rows::{CHANGED, CHANGES};
+use super::feed::timelines::TIMELINES;
 use super::files::{self, ACCEPT, LOG_FILES, READY, REBUILD, TABLES};
 use super::outbox::{EDITS, ELSEWHERE};
 use super::reader::Reader;
@@ -26,6 +28,7 @@ use super::recovery::migrate;
 use super::recovery::quarantine::{self, QUARANTINE, SET_ASIDE, UNKNOWN};
 use super::recovery::rebuild::Target;
 use super::retention::marks::{DUE, MARKS};
+use super::side::rows::{BLOBS, SIDE};
 use super::tables::checksum::Definition;
 use super::tables::fingerprints::{self, FOLDERS, SKETCHES, SUMS};
 use super::tables::panic_guard::abandon;
@@ -33,7 +36,7 @@ use super::tables::redb_file::Backend;
 use super::tables::shared::SharedDatabase;
 use super::tables::{self, DELTAS, INDEX, META, PIECES, PLACES, WHOLE};
 use super::wal::{Header, replay};
-use super::{Error, OUTBOX, Record, StoreState, guarded, reading};
+use super::{Error, Record, StoreState, feed, guarded, reading, side};
 use crate::auth::revocations;
 
 /// The size of the page cache.
@@ -223,11 +226,11 @@ impl Check<'_> {
         let checked = match (reading(|| tables::format(&db)), fault) {
             (Ok(format), _) if format > tables::FORMAT => Err(VerifyError::Newer(format)),
             // These formats cannot tell which rows are damaged.
-            (Ok(format), Some(fault)) if format < tables::FORMAT => {
+            (Ok(format), Some(fault)) if format < tables::FIRST_CHECKED => {
                 self.report(Remedy::Replace, fault);
                 Ok(())
             }
-            (Ok(format), None) if format < tables::FORMAT => self.upgraded_copy(&db, logs),
+            (Ok(format), None) if format < tables::FIRST_CHECKED => self.upgraded_copy(&db, logs),
             (_, fault) => {
                 self.findings.problems.extend(fault.map(|what| Problem { what, remedy: Remedy::Rebuild }));
                 self.content(&db, logs);
@@ -262,12 +265,15 @@ impl Check<'_> {
         self.findings.estimated = reading(|| INDEX.read(&tx)?.len()).unwrap_or_default();
         if self.rows(&tx) {
             self.part("the index", |_| check_index(&tx));
+            if reading(|| tables::format(db)).is_ok_and(|format| format == tables::FORMAT) {
+                self.part("the table `changes`", |_| feed::rows::check(&tx));
+                self.part("the table `side`", |_| side::rows::check(&tx));
+            }
         }
         let records = self.part("the position of the log", |check| check.log(db, logs)).unwrap_or_default();
         let state = Arc::<StoreState>::default();
         state.memtable().insert(&records);
-        let logged =
-            records.into_iter().filter(|record| record.kind != OUTBOX).map(|record| record.doc).collect();
+        let logged = records.into_iter().filter(Record::is_for_document).map(|record| record.doc).collect();
         self.part("the index", |check| check.stored_documents(&tx, &logged));
         let reader = Reader::new(Arc::new(SharedDatabase::new(Arc::clone(db))), state);
         let mut read = Vec::new();
@@ -315,6 +321,11 @@ impl Check<'_> {
             damaged(tx, &DUE),
             damaged(tx, &QUARANTINE),
             damaged(tx, &SET_ASIDE),
+            damaged(tx, &CHANGES),
+            damaged(tx, &CHANGED),
+            damaged(tx, &TIMELINES),
+            damaged(tx, &SIDE),
+            damaged(tx, &BLOBS),
         ];
         for table in tables.iter().flatten() {
             self.report(Remedy::Rebuild, format!("{TABLES}: the table `{table}` has damaged rows"));

@@ -19,7 +19,7 @@ use crate::store::{Error, reading};
 /// How many bytes to write and remove in one transaction.
 pub(in crate::store) const STEP_BYTES: usize = 1 << 20;
 /// The maximum size of a piece: fits into 64 KiB with its key.
-const PIECE_BYTES: usize = (64 << 10) - 256;
+pub(in crate::store) const PIECE_BYTES: usize = (64 << 10) - 256;
 /// The minimum cost of removing a row, in bytes.
 const ROW_BYTES: usize = 256;
 

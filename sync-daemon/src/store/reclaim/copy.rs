@@ -10,15 +10,18 @@ use std::sync::Arc;
 use redb::{Database, Key, ReadTransaction, TableHandle, Value};
 
 use super::ReclaimError;
+use crate::store::feed::rows::{CHANGED, CHANGES};
+use crate::store::feed::timelines::TIMELINES;
 use crate::store::files::{self, Directory, TEMPORARY};
 use crate::store::outbox::{EDITS, ELSEWHERE};
 use crate::store::recovery::quarantine::{QUARANTINE, SET_ASIDE};
 use crate::store::retention::marks::{DUE, MARKS};
+use crate::store::side::rows::{BLOBS, SIDE};
 use crate::store::tables::checksum::Definition;
 use crate::store::tables::fingerprints::{FOLDERS, SKETCHES, SUMS};
 use crate::store::tables::panic_guard::{abandon, close};
 use crate::store::tables::shared::{Reading, SharedDatabase};
-use crate::store::tables::{self, DELTAS, FORMAT, FORMAT_KEY, FREE, INDEX, META, PIECES, PLACES, WHOLE};
+use crate::store::tables::{self, DELTAS, FREE, INDEX, META, PIECES, PLACES, WHOLE};
 use crate::store::wal::Generations;
 use crate::store::{Error, PAGES, Record, StoreState, guarded, reading};
 
@@ -32,7 +35,7 @@ const MISSED_BYTES: u64 = 64 << 20;
 const RESERVE_BYTES: u64 = 1 << 20;
 
 /// Every table with checksums.
-const TABLES: [&dyn Table; 15] = [
+const TABLES: [&dyn Table; 20] = [
     &META,
     &INDEX,
     &PLACES,
@@ -48,6 +51,11 @@ const TABLES: [&dyn Table; 15] = [
     &SKETCHES,
     &MARKS,
     &DUE,
+    &CHANGES,
+    &CHANGED,
+    &TIMELINES,
+    &SIDE,
+    &BLOBS,
 ];
 
 /// Encoded keys and values.
@@ -255,7 +263,7 @@ fn check_tables(tx: &ReadTransaction) -> Result<(), Error> {
 /// Records that nothing of a database is free, and its format where earlier programs look for it.
 pub(super) fn reset_free(db: &Database) -> Result<(), Error> {
     let tx = tables::begin(db)?;
-    tx.open_table(META.unchecked())?.insert(FORMAT_KEY, FORMAT)?;
+    tables::set_format(&tx)?;
     META.write(&tx)?.remove(FREE)?;
     Ok(tx.commit()?)
 }

@@ -1,4 +1,5 @@
-//! Copies a store of format 1 to 8, whose rows had no checksums, into a new database.
+//! Upgrades stores of earlier formats. One of format 9 gets the tables that it lacks. One of format 1 to 8, whose
+//! rows had no checksums, is copied into a new database.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +11,14 @@ use redb::{
 
 use super::quarantine::Report;
 use super::rebuild::Target;
+use crate::store::feed::{self, timelines};
 use crate::store::files::LOG_FILES;
 use crate::store::outbox::{EDITS, ELSEWHERE};
 use crate::store::tables::checksum::Definition;
 use crate::store::tables::{self, DELTAS, INDEX, META, PIECES, Row, WHOLE};
 use crate::store::wal::replay::{self, Reports};
 use crate::store::wal::{self, Generations, Scan};
-use crate::store::{Error, Record};
+use crate::store::{Error, Record, StoreState};
 
 /// Format 1 had this instead of an index: by name, the number and the kind.
 pub(in crate::store) const DOCS_1: TableDefinition<'_, &str, (u64, u8)> = TableDefinition::new("docs");
@@ -24,6 +26,20 @@ pub(in crate::store) const DOCS_1: TableDefinition<'_, &str, (u64, u8)> = TableD
 const QUARANTINE_8: TableDefinition<'_, &str, &str> = TableDefinition::new("quarantine");
 /// The size of the head of a log record: generation, length and checksum.
 const HEAD: usize = 16;
+
+/// Upgrades a database of format 9 in one transaction, and leaves any other as it is.
+pub(in crate::store) fn add_feed(db: &Database, state: &StoreState) -> Result<(), Error> {
+    if tables::format(db)? != tables::FIRST_CHECKED {
+        return Ok(());
+    }
+    tracing::info!(from = tables::FIRST_CHECKED, to = tables::FORMAT, "upgrading the format of the store");
+    let tx = tables::begin(db)?;
+    timelines::create(&tx)?;
+    feed::rows::add_all(&tx)?;
+    tables::set_format(&tx)?;
+    tx.commit()?;
+    state.health().check()
+}
 
 /// Copies the tables and the log of an old store into an empty one. `logs` has the bytes of the halves of the log. Returns
 /// whether everything could be copied.

@@ -11,13 +11,15 @@ use redb::{Database, Key, ReadTransaction, ReadableDatabase, Value};
 
 use super::quarantine::{self, QUARANTINE, Report, SET_ASIDE, UNKNOWN};
 use crate::lane::lane;
+use crate::store::feed::rows::{CHANGED, CHANGES};
+use crate::store::feed::timelines::TIMELINES;
 use crate::store::outbox::{EDITS, ELSEWHERE};
 use crate::store::retention::{TIME, WALL_TIME, marks::MARKS};
 use crate::store::tables::checksum::Definition;
 use crate::store::tables::fingerprints::{self, FOLDERS, SKETCHES, SUMS, Sums};
 use crate::store::tables::{self, DELTAS, INDEX, META, PIECES, PLACES, Row, WHOLE};
 use crate::store::wal::Generations;
-use crate::store::{Error, StoreState, reading};
+use crate::store::{Error, StoreState, feed, reading, side};
 
 /// How many bytes of rows are copied in one transaction.
 const BATCH_BYTES: usize = 8 << 20;
@@ -43,6 +45,12 @@ pub(in crate::store) fn verify(db: &mut Database) -> Result<(), Error> {
     intact(&tx, &FOLDERS)?;
     intact(&tx, &SUMS)?;
     intact(&tx, &SKETCHES)?;
+    if tables::format(db)? == tables::FORMAT {
+        intact(&tx, &CHANGES)?;
+        intact(&tx, &CHANGED)?;
+        intact(&tx, &TIMELINES)?;
+        intact(&tx, &side::rows::SIDE)?;
+    }
     tables::list(db, &mut |_, _, _| {})
 }
 
@@ -163,6 +171,7 @@ impl Target<'_> {
         let index = INDEX.write(&tx)?;
         Sums::open(&tx)?.recount(&index)?;
         drop(index);
+        feed::rows::add_all(&tx)?;
         Ok(tx.commit()?)
     }
 }
@@ -225,6 +234,7 @@ pub(in crate::store) fn salvage(
     new: &Target<'_>,
     log_owner: Option<u64>,
 ) -> Result<bool, Error> {
+    let has_side_records = !matches!(reading(|| tables::format(old)), Ok(tables::FIRST_CHECKED));
     let old = old.begin_read()?;
     let listing = Listing::of(&old)?;
     if !listing.is_complete && listing.rows.is_empty() && listing.lost.is_empty() {
@@ -246,6 +256,10 @@ pub(in crate::store) fn salvage(
     new.copy(&old, &MARKS, |_| true)?;
     copy_meta(&old, new, log_owner, numbers.last().map_or(0, |last| last + 1))?;
     new.index(&listing.rows, |_| true)?;
+    let has_all_side_records = !has_side_records || side::rows::salvage(&old, new)?;
+    if !has_all_side_records {
+        tracing::error!("some saved versions, cursors or idempotency keys were damaged, and are lost");
+    }
 
     let is_accounted_for = listing.is_complete && has_all_reports && listing.matches_sums(&old)?;
     quarantine::change(new.db, |tables| {
@@ -258,7 +272,7 @@ pub(in crate::store) fn salvage(
         }
         listing.lost.iter().try_for_each(|doc| tables.add(doc.as_str(), &report("its index row is damaged")))
     })?;
-    Ok(earlier.is_empty() && quarantine::all(new.db)?.is_empty())
+    Ok(has_all_side_records && earlier.is_empty() && quarantine::all(new.db)?.is_empty())
 }
 
 /// Copies the content of the documents with these numbers.

@@ -22,7 +22,7 @@ impl Backlog {
             // Dropping the permit lets the lane go on.
             Task::Append(record, _) => Task::Append(record, None),
             Task::Rewrite(_) | Task::Forward(_) => task,
-            Task::Sweep | Task::Tick | Task::Reclaim(_) => return Ok(()),
+            Task::Sweep | Task::Tick | Task::Reclaim(_) | Task::Flush(_) => return Ok(()),
         };
         self.bytes += size(&task);
         self.tasks.push_back(task);

@@ -11,12 +11,13 @@ use crdt::{ReplicaId, Replicated, VersionVector};
 use redb::{Database, ReadTransaction, ReadableDatabase};
 
 use super::{Generations, Halves, Header, Scan, WalFile};
+use crate::store::feed::timelines;
 use crate::store::files::{LOG_FILES, TABLES};
 use crate::store::recovery::quarantine::{self, Report, SET_ASIDE, UNKNOWN};
 use crate::store::tables::redb_file::Backend;
 use crate::store::tables::{self, Row};
 use crate::store::wal;
-use crate::store::{Error, RESET, Record, StoreState, reading};
+use crate::store::{Error, RESET, Record, SIDE, StoreState, reading};
 
 /// Moves the log into the tables. Returns its halves, empty and in the order in which they will be written, and their
 /// generations.
@@ -29,7 +30,12 @@ pub(in crate::store) fn start(
     let (id, stored) = (tables::id(db)?, tables::generations(db)?);
     let contents = [wal::contents(&*halves[0])?, wal::contents(&*halves[1])?];
     let headers = contents.each_ref().map(|bytes| Header::read(bytes).filter(|header| header.store == id));
-    let (records, reports) = applicable(db, scan(&contents, headers, stored))?;
+    let scan = scan(&contents, headers, stored);
+    let is_intact = scan.damaged.is_empty();
+    let (records, reports) = applicable(db, scan)?;
+    if !is_intact || !reports.is_empty() {
+        timelines::forget(db)?;
+    }
     if !reports.is_empty() {
         // Both come before the files are repaired, so that a crash cannot hide the loss.
         LOG_FILES.iter().zip(&contents).for_each(|(name, bytes)| state.keep_copy(name, bytes));
@@ -48,6 +54,7 @@ pub(in crate::store) fn start(
     let turn = headers.iter().flatten().fold(stored.turn, |turn, header| turn.max(header.turn));
     let generations = Generations { turn, ..stored }.advanced().advanced();
     tables::checkpoint(db, records.iter(), generations, state.retention())?;
+    timelines::begin(db)?;
     let recovered = readable_again(db)?;
     if !recovered.is_empty() {
         tables::checkpoint(db, recovered.iter(), generations, state.retention())?;
@@ -123,6 +130,10 @@ pub(in crate::store) fn applicable(db: &Database, scan: Scan) -> Result<(Vec<Rec
     reports.extend(lost.map(|why| (UNKNOWN.to_owned(), Report::new(why, VersionVector::new()))));
     for record in damaged.iter().filter(|record| record.is_content()) {
         reports.push(lacks(record, "one of its records in the log is damaged"));
+    }
+    if damaged.iter().any(|record| record.kind == SIDE) {
+        let why = "a record of saved versions, cursors or idempotency keys in the log is damaged";
+        reports.push((UNKNOWN.to_owned(), Report::new(why, VersionVector::new())));
     }
     let earlier = quarantine::all(db)?;
     let suspects: BTreeSet<String> = earlier.iter().chain(&reports).map(|(name, _)| name.clone()).collect();

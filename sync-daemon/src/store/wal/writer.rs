@@ -37,6 +37,8 @@ pub(in crate::store) struct Writer {
     jobs: threads::Sender<Job>,
     /// The versions in the log that are not known to be durable, because the disk is behind.
     unreported: BTreeMap<DocId, VersionVector>,
+    /// The records among them that the change feed gets.
+    unpublished: Vec<Record>,
     backlog: Backlog,
     pub(in crate::store) state: Arc<StoreState>,
 }
@@ -51,8 +53,18 @@ impl Writer {
     ) -> Result<(Self, Checkpointer), Error> {
         let started = Checkpointer::open(db, halves, log_bytes, Arc::clone(&state))?;
         let Started { checkpointer, halves: [half, other], jobs, emptied } = started;
-        let (logged, unreported, backlog) = Default::default();
-        let writer = Writer { half, logged, other: Some(other), emptied, jobs, unreported, backlog, state };
+        let (logged, unreported, unpublished, backlog) = Default::default();
+        let writer = Writer {
+            half,
+            logged,
+            other: Some(other),
+            emptied,
+            jobs,
+            unreported,
+            unpublished,
+            backlog,
+            state,
+        };
         Ok((writer, checkpointer))
     }
 
@@ -60,7 +72,7 @@ impl Writer {
     pub(in crate::store) async fn run_simulated(mut self, mut queue: mpsc::Receiver<Task>) {
         while let Some(first) = queue.recv().await {
             tokio::time::sleep(COMMIT_EVERY + Duration::from_millis(fastrand::u64(0..60))).await;
-            let tasks = gather(first, || queue.try_recv().ok());
+            let tasks = self.with_side_records(gather(first, || queue.try_recv().ok()));
             let records = || tasks.iter().flat_map(Task::records);
             while self.must_wait(records) && !self.state.health().has_failed() {
                 tokio::time::sleep(crate::store::POLL_INTERVAL).await;
@@ -78,13 +90,27 @@ impl Writer {
                 std::thread::sleep(rest);
             }
             began = Some(std::time::Instant::now());
-            self.write(gather(first, || queue.try_recv().ok()));
+            self.write(self.with_side_records(gather(first, || queue.try_recv().ok())));
         }
         self.end();
     }
 
+    /// Puts the queued side records in front of tasks that were just received. A record that was queued during an
+    /// edit thus precedes the edit's delta in the log.
+    pub(in crate::store) fn with_side_records(&self, tasks: Vec<Task>) -> Vec<Task> {
+        let queued = self.state.side().take_queued();
+        if queued.is_empty() {
+            return tasks;
+        }
+        queued.into_iter().map(|record| Task::Append(record, None)).chain(tasks).collect()
+    }
+
     /// Requests a final checkpoint, so that the next start has nothing to replay.
     fn end(mut self) {
+        // A simulated writer must not block on the checkpointer, and nobody waits for these records.
+        if cfg!(not(feature = "simulation")) {
+            self.write(self.with_side_records(Vec::new()));
+        }
         if self.state.health().is_full() {
             self.write(vec![Task::Tick]);
         }
@@ -128,7 +154,7 @@ impl Writer {
             state.report_fault(fault);
             return Ok(());
         }
-        state.mark_durable(std::mem::take(&mut self.unreported));
+        self.report_durable();
         while !state.journal().is_behind()
             && let Some(first) = self.backlog.pop()
         {
@@ -145,6 +171,7 @@ impl Writer {
 
     fn carry_out(&mut self, tasks: Vec<Task>) -> Result<(), Error> {
         let (mut batch, mut permits, mut requests) = (Vec::new(), Vec::new(), Vec::new());
+        let mut flushes = Vec::new();
         for task in tasks {
             match task {
                 Task::Append(record, permit) => {
@@ -157,10 +184,14 @@ impl Writer {
                 Task::Sweep => self.sweep()?,
                 Task::Tick => self.checkpoint_deletions()?,
                 Task::Reclaim(reply) => requests.push(reply),
+                Task::Flush(reply) => flushes.push(reply),
             }
         }
         if !batch.is_empty() {
             self.commit(batch)?;
+        }
+        for reply in flushes.into_iter().filter(|_| !self.state.journal().is_behind()) {
+            let _ = reply.send(());
         }
         for reply in requests {
             if !self.logged.is_empty() {
@@ -217,11 +248,18 @@ impl Writer {
             self.state.ticker().request();
         }
         self.state.memtable().insert(&batch);
+        self.unpublished.extend(batch.iter().filter(|record| record.is_change()).cloned());
         self.logged.append(&mut batch);
         if !self.state.journal().is_behind() {
-            self.state.mark_durable(std::mem::take(&mut self.unreported));
+            self.report_durable();
         }
         Ok(())
+    }
+
+    /// Reports everything in the log as durable. The feed is first, so it has every edit that was acknowledged.
+    fn report_durable(&mut self) {
+        self.state.feed().publish(&std::mem::take(&mut self.unpublished));
+        self.state.mark_durable(std::mem::take(&mut self.unreported));
     }
 
     /// Prepares records for writing. Returns whether they fit into the half of the log in use.
