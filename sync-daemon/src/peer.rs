@@ -35,6 +35,7 @@ pub(crate) mod listing;
 pub(crate) mod reconfigure;
 mod restore;
 pub(crate) mod shutdown;
+mod side;
 mod start;
 pub(crate) mod typed;
 pub(crate) mod version_token;
