@@ -7,7 +7,7 @@
 //! A reader gets the entries that have been checkpointed from the [`rows`] of the database, and the later ones
 //! from the [`Tail`] in memory, which gets a record only once it is durable.
 
-mod read;
+pub(super) mod read;
 pub(super) mod rows;
 mod tail;
 pub(super) mod timelines;

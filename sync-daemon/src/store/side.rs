@@ -34,7 +34,8 @@ pub(crate) enum Space {
 }
 
 impl Space {
-    fn key(self, key: &[u8]) -> Vec<u8> {
+    /// The key under which a record of this space is stored.
+    pub(super) fn key(self, key: &[u8]) -> Vec<u8> {
         [&[self as u8], key].concat()
     }
 }

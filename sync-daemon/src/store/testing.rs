@@ -3,4 +3,5 @@
 pub(crate) mod corrupt;
 pub(crate) mod crash;
 #[allow(dead_code)] // Simulations of daemons do not use all of it.
+pub(super) mod follower;
 pub(crate) mod sim_disk;

@@ -6,8 +6,10 @@ pub(super) mod migration;
 #[cfg(test)]
 pub(super) mod damage;
 
+mod feed;
 mod kinds;
 mod maintenance;
+mod side;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -8,7 +8,7 @@ use flate2::read::GzDecoder;
 use serde_json::{Value, json};
 use sync_daemon::{Status, http};
 
-fn unpack(sample: &str, dir: &Path) {
+pub(crate) fn unpack(sample: &str, dir: &Path) {
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(sample);
     for file in ["store.redb", "store.log", "store.log2"] {
         let mut packed = GzDecoder::new(File::open(sample.join(format!("{file}.gz"))).unwrap());

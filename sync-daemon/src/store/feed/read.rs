@@ -38,6 +38,7 @@ impl StoreState {
     }
 }
 
+/// What a reader asks for.
 pub(in crate::store) struct Query {
     pub(in crate::store) cursor: Cursor,
     pub(in crate::store) scope: Interest,
@@ -46,7 +47,7 @@ pub(in crate::store) struct Query {
 
 impl Query {
     /// The page, if it can be made without reading the tables.
-    fn in_memory(&self, feed: &Feed) -> Result<Option<ChangePage>, FeedError> {
+    pub(in crate::store) fn in_memory(&self, feed: &Feed) -> Result<Option<ChangePage>, FeedError> {
         let tail = feed.tail();
         tail.check(&self.cursor)?;
         let (recent, position) = self.select(&tail, self.cursor.position(), self.limit);

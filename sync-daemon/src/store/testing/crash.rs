@@ -10,8 +10,11 @@ use std::sync::{Arc, Mutex};
 use crdt::sync::Document;
 use crdt::{Dot, ReplicaId, Replicated};
 
+use super::follower::Follower;
 use super::sim_disk::Disk;
+use crate::feed::FeedError;
 use crate::store::checkpoint::Job;
+use crate::store::side::SideSnapshot;
 use crate::store::*;
 
 /// Documents grow, so a disk is replaced by an empty one after so many power cuts.
@@ -29,6 +32,17 @@ struct Ledger {
     deletions: BTreeMap<DocId, Dot>,
     /// Commits made while the tables were being written.
     meanwhile: u64,
+    /// A reader of the change feed, which keeps its cursor across the crashes.
+    follower: Follower,
+    /// The edits that had a batch of side records queued ahead of them. A batch is known by its position here.
+    keyed: Vec<(DocId, Dot)>,
+}
+
+/// The two side records of a batch: its number, and as many copies of it as sometimes need a chunk.
+fn batch(doc: &DocId, number: usize) -> [SideRecord; 2] {
+    let value = (number as u64).to_le_bytes();
+    let copies = value.repeat(if number.is_multiple_of(8) { 300 } else { 1 });
+    [(format!("{doc} number").into(), value.to_vec()), (format!("{doc} copies").into(), copies)]
 }
 
 impl Ledger {
@@ -53,6 +67,39 @@ impl Ledger {
             assert_eq!(value["left"], value["right"], "{story}: half a transaction in {id}");
         }
     }
+
+    /// After a crash, each edit that is there has its side records or later ones, and no batch is there in part.
+    fn check_side(&self, docs: &[(DocId, AnyDoc)], store: &Checkpointer, story: &str) -> Result<(), Error> {
+        let side = SideSnapshot::take(&store.shared, &store.state, Space::Idempotency.key(b""))?;
+        for (id, doc) in docs {
+            let [(number, _), (copies, _)] = batch(id, 0);
+            let stored =
+                side.get(&number)?.map(|bytes| u64::from_le_bytes(bytes.try_into().unwrap()) as usize);
+            let needed = self.keyed.iter().rposition(|(of, edit)| of == id && doc.version().contains(*edit));
+            assert!(stored >= needed, "{story}: an edit of {id} is there without its side records");
+            let expected = stored.map(|number| batch(id, number)).map(|[_, (_, copies)]| copies);
+            assert_eq!(side.get(&copies)?, expected, "{story}: half a batch of side records");
+        }
+        Ok(())
+    }
+}
+
+/// Reads a page of the feed, while commits may go on. What it reports must survive every crash, and at its end it
+/// must have reported everything that was durable.
+fn follow(live: &Mutex<Live>, store: &Checkpointer, limit: usize, story: &str) -> Result<(), Error> {
+    let (mut follower, durable) = {
+        let ledger = &live.lock().unwrap().ledger;
+        (ledger.follower.clone(), ledger.durable.clone())
+    };
+    let page = follower.read(store, limit);
+    assert_ne!(page, Err(FeedError::UnknownCursor), "{story}");
+    assert!(page?.more || follower.has_seen(&durable), "{story}: the feed has skipped a change");
+    let ledger = &mut live.lock().unwrap().ledger;
+    for (doc, version) in &follower.seen {
+        ledger.durable.entry(doc.clone()).or_default().merge(version);
+    }
+    ledger.follower = follower;
+    Ok(())
 }
 
 /// An open store, and a writer.
@@ -87,6 +134,13 @@ impl Live {
             outbox.mark_replicated(&before);
             outbox.record_edit(Dot::new(author, doc.version().get(author)));
             self.held.push(Record { doc: id.clone(), kind: OUTBOX, delta: Arc::new(outbox.to_delta()) });
+        }
+        if self.rng.u8(0..8) == 0 {
+            let records = batch(&id, self.ledger.keyed.len());
+            self.ledger.keyed.push((id.clone(), Dot::new(author, doc.version().get(author))));
+            let writes = records.map(|(key, value)| SideWrite::Put(Space::Idempotency, key, value));
+            self.writer.state.side_queue().push(&writes);
+            self.held.extend(self.writer.state.side().take_queued());
         }
         self.held.push(Record { doc: id, kind: Kind::DOC, delta });
     }
@@ -172,6 +226,9 @@ fn live(disk: &Disk, ledger: &mut Ledger, round: u64, rng: &mut fastrand::Rng, s
     checkpointer.step_bytes = rng.usize(300..10_000);
     let Ok((docs, quarantined)) = tables::read_all(&checkpointer.db) else { return false };
     ledger.check(&docs, &quarantined, story);
+    if ledger.check_side(&docs, &checkpointer, story).is_err() {
+        return false;
+    }
     let mut docs: BTreeMap<DocId, AnyDoc> = docs.into_iter().collect();
     docs.values_mut().for_each(|doc| doc.set_author(author));
     let (held, own) = (Vec::new(), fastrand::Rng::with_seed(rng.u64(..)));
@@ -193,6 +250,9 @@ fn live(disk: &Disk, ledger: &mut Ledger, round: u64, rng: &mut fastrand::Rng, s
             {
                 checkpointer.carry_out(job)?;
                 checkpointer.replace()?;
+            }
+            if rng.bool() {
+                follow(&live, &checkpointer, rng.usize(1..4), story)?;
             }
             let any = named(rng.usize(0..3));
             if rng.u8(0..4) == 0 && tables::row(&checkpointer.db, any.as_str())?.is_some() {

@@ -11,10 +11,10 @@ use crdt::{ReplicaId, Replicated};
 type Versions = BTreeMap<DocId, VersionVector>;
 
 /// A store whose threads take turns.
-struct Stepped {
-    disk: Disk,
-    writer: Writer,
-    checkpointer: Checkpointer,
+pub(super) struct Stepped {
+    pub(super) disk: Disk,
+    pub(super) writer: Writer,
+    pub(super) checkpointer: Checkpointer,
     written: Versions,
     durable: Versions,
     /// How many power cuts were checked.
@@ -22,7 +22,7 @@ struct Stepped {
 }
 
 impl Stepped {
-    fn open(disk: &Disk) -> Self {
+    pub(super) fn open(disk: &Disk) -> Self {
         let state = Arc::default();
         let (db, halves) = files::open(disk, Options::default(), &state).unwrap();
         // About two documents fill half of the log.
@@ -34,13 +34,13 @@ impl Stepped {
         Stepped { disk: disk.clone(), writer, checkpointer, written, durable, cuts: 0 }
     }
 
-    fn state(&self) -> &StoreState {
+    pub(super) fn state(&self) -> &StoreState {
         &self.writer.state
     }
 
     /// Runs one task in the writer, and the jobs that it causes in the checkpointer.
-    fn run(&mut self, task: Task) {
-        self.writer.write(vec![task]);
+    pub(super) fn run(&mut self, task: Task) {
+        self.writer.write(self.writer.with_side_records(vec![task]));
         self.check_cuts();
         for (doc, version) in self.state().take_all_durable() {
             self.durable.entry(doc).or_default().merge(&version);
@@ -51,15 +51,21 @@ impl Stepped {
         self.check_cuts();
     }
 
-    fn append(&mut self, record: Record) {
+    pub(super) fn append(&mut self, record: Record) {
         self.written.entry(record.doc.clone()).or_default().merge(&record.version());
         self.run(Task::Append(record, None));
     }
 
-    fn add(&mut self, documents: usize) {
+    pub(super) fn add(&mut self, documents: usize) {
         for _ in 0..documents {
             self.append(noise(&self.written.len().to_string(), 2_000).0);
         }
+    }
+
+    /// Moves the whole log into the tables.
+    pub(super) fn checkpoint(&mut self) {
+        self.writer.switch().unwrap();
+        self.run(Task::Forward(Job::Resume));
     }
 
     fn delete(&mut self, name: usize) {
@@ -69,13 +75,13 @@ impl Stepped {
         self.append(Record { doc, kind: Kind::DELETED, delta: Arc::new(tables::without_content(&version)) });
     }
 
-    fn request(&mut self) -> oneshot::Receiver<Result<Reclaimed, ReclaimError>> {
+    pub(super) fn request(&mut self) -> oneshot::Receiver<Result<Reclaimed, ReclaimError>> {
         let (reply, answer) = oneshot::channel();
         self.run(Task::Reclaim(reply));
         answer
     }
 
-    fn finish_work(&mut self) {
+    pub(super) fn finish_work(&mut self) {
         while !self.checkpointer.is_idle() && self.checkpointer.step(None) {}
         self.check_cuts();
     }

@@ -3,8 +3,10 @@
 use crdt::Replicated;
 use redb::{ReadableDatabase, TableDefinition};
 
+use super::maintenance::Stepped;
 use super::{id, read, record};
 use crate::store::tables::{DELTAS, INDEX, META, PIECES, Row, WHOLE};
+use crate::store::testing::follower::Follower;
 use crate::store::testing::sim_disk::Disk;
 use crate::store::*;
 
@@ -91,7 +93,7 @@ pub(super) fn write_store_of_kind(dir: &(impl Directory + ?Sized), format: u64, 
 
 #[tokio::test]
 async fn stores_of_all_earlier_formats_are_upgraded() {
-    for format in 1..tables::FORMAT {
+    for format in 1..tables::FIRST_CHECKED {
         let dir = tempfile::tempdir().unwrap();
         let mut doc = write_store(dir.path(), format);
         for round in 0..2 {
@@ -140,6 +142,64 @@ fn an_upgrade_survives_a_power_cut_at_any_operation() {
             return;
         }
     }
+}
+
+/// A store of format 9 whose program was killed, with documents in the tables and in the log. That format had
+/// the same log and rows as its successor, without the tables of the change feed and the side records.
+fn store_of_format_9() -> Disk {
+    let mut store = Stepped::open(&Disk::default());
+    store.add(5);
+    let tx = store.checkpointer.db.begin_write().unwrap();
+    for table in ["changes", "changed", "timelines", "side", "blobs"] {
+        assert!(tx.delete_table(TableDefinition::<u64, u64>::new(&format!("{table}.checked"))).unwrap());
+    }
+    META.write(&tx).unwrap().remove(feed::rows::END).unwrap();
+    META.write(&tx).unwrap().insert(tables::FORMAT_KEY, 9).unwrap();
+    tx.open_table(META.unchecked()).unwrap().insert(tables::FORMAT_KEY, 9).unwrap();
+    tx.commit().unwrap();
+    store.disk.copy()
+}
+
+fn assert_is_upgraded(disk: &Disk) {
+    let store = Stepped::open(disk);
+    assert!(!store.state().health().has_damage() && !disk.has("store.redb.damaged-1"));
+    assert_eq!(Follower::default().read(&store.checkpointer, 9).unwrap().changes.len(), 5);
+    let db = &store.checkpointer.db;
+    assert_eq!(tables::strays(db).unwrap(), 0);
+    // Earlier programs look in one of these two places, and refuse a number that they do not know.
+    let unchecked = db.begin_read().unwrap().open_table(META.unchecked()).unwrap();
+    assert_eq!(
+        (tables::format(db).unwrap(), unchecked.get(tables::FORMAT_KEY).unwrap().unwrap().value()),
+        (10, 10)
+    );
+}
+
+#[test]
+fn a_store_of_format_9_gets_a_feed_despite_a_power_cut_at_any_operation() {
+    let disk = store_of_format_9();
+    disk.record_cuts(testing::crash::number("SEED", 1));
+    assert_is_upgraded(&disk);
+    let cuts = disk.take_cuts();
+    assert!(cuts.len() > 20);
+    cuts.iter().step_by(3).for_each(assert_is_upgraded);
+}
+
+#[test]
+fn a_store_of_format_9_can_be_rebuilt() {
+    let disk = store_of_format_9();
+    disk.file(files::REBUILD).unwrap();
+    assert_is_upgraded(&disk);
+}
+
+#[cfg(feature = "cli")]
+#[test]
+fn a_store_of_format_9_can_be_verified() {
+    let (disk, dir) = (store_of_format_9(), tempfile::tempdir().unwrap());
+    for name in [files::TABLES].into_iter().chain(files::LOG_FILES) {
+        std::fs::write(dir.path().join(name), wal::contents(&*disk.file(name).unwrap()).unwrap()).unwrap();
+    }
+    let findings = verify::verify_store(dir.path(), |_| ()).unwrap();
+    assert_eq!((findings.documents, findings.problems), (5, vec![]));
 }
 
 /// The upgrade would give a damaged value a valid checksum.

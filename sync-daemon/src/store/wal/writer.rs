@@ -280,7 +280,7 @@ impl Writer {
 
     /// Switches to the other half of the log, and requests a checkpoint of the full one. Waits if the
     /// previous checkpoint has not finished.
-    fn switch(&mut self) -> Result<(), Error> {
+    pub(in crate::store) fn switch(&mut self) -> Result<(), Error> {
         let other = match self.other.take() {
             Some(other) => other,
             None => self.emptied.recv().map_err(|_| "cannot write the tables")?,
