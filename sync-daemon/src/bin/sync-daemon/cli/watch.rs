@@ -35,7 +35,7 @@ pub(crate) struct WatchArgs {
     #[arg(long)]
     prefix: Option<String>,
     /// Continue after the change with this cursor, which --json prints
-    #[arg(long, conflicts_with = "from_start", allow_hyphen_values = true)]
+    #[arg(long, conflicts_with = "from_start")]
     cursor: Option<String>,
     /// Begin with the latest change of every existing document
     #[arg(long)]

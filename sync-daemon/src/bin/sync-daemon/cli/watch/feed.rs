@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use hyper::{Method, StatusCode};
-use serde::Deserialize;
-use serde_json::Value;
+use serde_json::json;
+use sync_daemon::feed::{Change, ChangeKind, ChangePage};
 use sync_daemon::http;
 
 use super::Printer;
@@ -22,13 +22,8 @@ const PAGE_SIZE: usize = 1000;
 pub(super) struct Watcher {
     client: Client,
     prefix: String,
-    /// The page to print next.
-    page: Page,
-}
-
-#[derive(Deserialize)]
-struct Page {
-    changes: Vec<Value>,
+    /// The changes to print next, and the cursor that follows them.
+    changes: Vec<Change>,
     cursor: String,
 }
 
@@ -41,7 +36,7 @@ enum Failure {
 impl Watcher {
     /// Reads the first page after `cursor`.
     pub(super) async fn connect(prefix: String, cursor: String, client: Client) -> anyhow::Result<Watcher> {
-        let mut watcher = Watcher { client, prefix, page: Page { changes: Vec::new(), cursor } };
+        let mut watcher = Watcher { client, prefix, changes: Vec::new(), cursor };
         match watcher.advance(Duration::ZERO).await {
             Ok(()) => Ok(watcher),
             Err(Failure::Temporary(error) | Failure::Permanent(error)) => Err(error),
@@ -52,10 +47,8 @@ impl Watcher {
     pub(super) async fn follow(mut self, printer: &mut Printer) -> anyhow::Result<()> {
         let mut is_connected = true;
         loop {
-            for change in std::mem::take(&mut self.page.changes) {
-                let field = |name: &str| change[name].as_str().unwrap_or_default();
-                let line = || format!("{:<7}  {:<9}  {}", field("change"), field("kind"), field("doc"));
-                printer.print(line, || change.clone())?;
+            for change in std::mem::take(&mut self.changes) {
+                printer.print(|| to_line(&change), || json!(change))?;
             }
             if printer.is_done() {
                 return Ok(());
@@ -73,9 +66,9 @@ impl Watcher {
         }
     }
 
-    /// Replaces the page with the next one.
+    /// Reads the next page.
     async fn advance(&mut self, wait: Duration) -> Result<(), Failure> {
-        let [prefix, cursor] = [&self.prefix, self.page.cursor.trim()].map(http::encode_percent);
+        let [prefix, cursor] = [&self.prefix, self.cursor.trim()].map(http::encode_percent);
         let path =
             format!("/v1/changes?prefix={prefix}&cursor={cursor}&limit={PAGE_SIZE}&wait={}", wait.as_secs());
         let (status, body) = self.client.request(Method::GET, &path, wait + self.client.timeout()).await?;
@@ -83,11 +76,13 @@ impl Watcher {
             StatusCode::OK => {
                 let context =
                     || format!("unexpected response from {}; is it a sync-daemon?", self.client.host());
-                self.page = serde_json::from_str(&body).with_context(context).map_err(Failure::Permanent)?;
+                let page: ChangePage =
+                    serde_json::from_str(&body).with_context(context).map_err(Failure::Permanent)?;
+                (self.changes, self.cursor) = (page.changes, page.cursor.to_string());
             }
             StatusCode::GONE if !cursor.is_empty() => {
                 errln!("the daemon does not know the cursor; starting at the beginning of its feed");
-                self.page.cursor.clear();
+                self.cursor.clear();
             }
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
                 return Err(Failure::Temporary(self.client.refused(status, &body)));
@@ -96,6 +91,11 @@ impl Watcher {
         }
         Ok(())
     }
+}
+
+fn to_line(change: &Change) -> String {
+    let kind = if change.change == ChangeKind::Deleted { "" } else { &change.kind };
+    format!("{:<7}  {kind:<9}  {}", change.change.as_str(), change.doc)
 }
 
 impl From<Unreachable> for Failure {
