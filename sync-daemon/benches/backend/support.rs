@@ -10,14 +10,16 @@ use tempfile::TempDir;
 
 /// How often a process is looked at while a benchmark waits for it.
 pub(crate) const POLL: Duration = Duration::from_millis(2);
+/// The file in a process's directory that gets its standard error.
+const LOG: &str = "stderr.log";
 
 /// A run of the program, which is killed when this is dropped.
 pub(crate) struct Process(Child);
 
 impl Process {
     pub(crate) fn spawn(program: &Path, dir: &Path, args: &[&str]) -> Result<Process> {
-        let mut command = Command::new(program);
-        Ok(Process(command.current_dir(dir).args(args).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?))
+        let (mut command, log) = (Command::new(program), std::fs::File::create(dir.join(LOG))?);
+        Ok(Process(command.current_dir(dir).args(args).stdout(Stdio::null()).stderr(log).spawn()?))
     }
 
     /// The largest resident size that it has had so far. It cannot be read once the process has ended.
@@ -52,7 +54,7 @@ impl Drop for Process {
 pub(crate) struct Daemon {
     process: Process,
     address: String,
-    _scratch: TempDir,
+    scratch: TempDir,
 }
 
 impl Daemon {
@@ -66,12 +68,17 @@ impl Daemon {
             ensure!(process.0.try_wait()?.is_none(), "the daemon has ended");
             tokio::time::sleep(POLL).await;
         }
-        Ok(Daemon { process, address, _scratch: scratch })
+        Ok(Daemon { process, address, scratch })
     }
 
     /// Its `host:port`.
     pub(crate) fn address(&self) -> &str {
         &self.address
+    }
+
+    /// What it has logged so far.
+    pub(crate) fn log(&self) -> Result<String> {
+        Ok(std::fs::read_to_string(self.scratch.path().join(LOG))?)
     }
 
     pub(crate) fn peak_mib(&self) -> Result<f64> {

@@ -39,10 +39,16 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_HEADER_BYTES: usize = MAX_TOKEN + (8 << 10);
 /// How long an HTTP connection accepts requests, and how long its last response may stall after that.
 const HTTP_TIMEOUT: Duration = Duration::from_secs(150);
+/// How long the client of an [`Endless`] response has to read its end when the daemon stops.
+const ENDLESS_GRACE: Duration = Duration::from_millis(250);
 /// The pause after `accept` has failed.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// The minimum time between two warnings about refused connections.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Marks a response that streams until the daemon stops, so a client that does not read it is not waited for.
+#[derive(Clone, Copy)]
+pub(crate) struct Endless;
 
 /// A bound port, and everything that is needed to serve it.
 pub(crate) struct Listener {
@@ -75,6 +81,11 @@ impl Server {
     /// When the certificate in use expires, in seconds since 1970.
     pub(crate) fn certificate_expiry(&self) -> Option<u64> {
         self.tls.as_ref()?.expiry()
+    }
+
+    /// Becomes true when [`drain`](Self::drain) is called, which then waits until this is dropped.
+    pub(crate) fn draining(&self) -> watch::Receiver<bool> {
+        self.draining.subscribe()
     }
 
     /// Closes the port, and waits until all HTTP requests in progress are answered. WebSocket connections
@@ -215,12 +226,24 @@ async fn serve_http<F: Future<Output = Response>>(
         _ = tokio::time::timeout(HTTP_TIMEOUT, until_set(&mut draining)) => {}
     }
     served.as_mut().graceful_shutdown();
-    loop {
-        match tokio::time::timeout(HTTP_TIMEOUT, served.as_mut()).await {
-            Ok(end) => return end,
-            Err(_) if progress.has_advanced() => {}
-            Err(_) => return Ok(()),
+    let stalled = async {
+        tokio::time::sleep(HTTP_TIMEOUT).await;
+        while progress.has_advanced() {
+            tokio::time::sleep(HTTP_TIMEOUT).await;
         }
+    };
+    let abandoned = async {
+        until_set(&mut draining).await;
+        tokio::time::sleep(ENDLESS_GRACE).await;
+        while !progress.is_endless.load(Ordering::Relaxed) {
+            tokio::time::sleep(ENDLESS_GRACE).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        end = served => end,
+        () = stalled => Ok(()),
+        () = abandoned => Ok(()),
     }
 }
 
@@ -229,6 +252,7 @@ async fn serve_http<F: Future<Output = Response>>(
 struct Progress {
     is_handling: AtomicBool,
     advanced: AtomicBool,
+    is_endless: AtomicBool,
 }
 
 impl Progress {
@@ -238,6 +262,7 @@ impl Progress {
         let response = handler.await;
         self.is_handling.store(false, Ordering::Relaxed);
         self.advanced.store(true, Ordering::Relaxed);
+        self.is_endless.store(response.extensions().get::<Endless>().is_some(), Ordering::Relaxed);
         if response.body().size_hint().exact().is_some() {
             return Ok(response);
         }

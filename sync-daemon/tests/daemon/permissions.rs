@@ -331,6 +331,7 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
     ("GET /v1/clients", "", "", NOBODY),
     ("GET /v1/cluster", "", "", VALID),
     ("GET /v1/docs", "", "", VALID),
+    ("GET /v1/changes", "", "", VALID),
     ("GET /v1/docs/*", "team/plan", "", READERS),
     ("GET /v1/authors/*", "team/plan", "", READERS),
     ("GET /v1/doc/*", "team/plan", "", READERS),
