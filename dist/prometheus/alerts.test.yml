@@ -223,6 +223,21 @@ tests:
               summary: Requests of a to its jwks fail
               description: Users may be unable to connect. The log names the error.
 
+  - name: WebhookBehind, where a short backlog is normal
+    interval: 1m
+    input_series:
+      - { series: 'sync_daemon_webhook_backlog_age_seconds{instance="a",endpoint="https://down/"}', values: 0+60x20 }
+      - { series: 'sync_daemon_webhook_backlog_age_seconds{instance="a",endpoint="https://busy/"}', values: 10x20 }
+    alert_rule_test:
+      - { alertname: SyncDaemonWebhookBehind, eval_time: 15m }
+      - alertname: SyncDaemonWebhookBehind
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a, endpoint: "https://down/" }
+            exp_annotations:
+              summary: a has undelivered changes for https://down/
+              description: The oldest has waited for 16m 0s. The log names the cause.
+
   - name: LimitHit
     interval: 1m
     input_series:

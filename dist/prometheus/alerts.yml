@@ -94,6 +94,13 @@ groups:
           summary: "{{ $labels.peer }} is behind {{ $labels.instance }}"
           description: The oldest edit that it has not confirmed is {{ $value | humanizeDuration }} old.
 
+      - alert: SyncDaemonWebhookBehind
+        expr: sync_daemon_webhook_backlog_age_seconds > 15 * 60
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has undelivered changes for {{ $labels.endpoint }}"
+          description: The oldest has waited for {{ $value | humanizeDuration }}. The log names the cause.
+
       - alert: SyncDaemonClockSkew
         expr: sync_daemon_authors_held_back > 0
         for: 15m

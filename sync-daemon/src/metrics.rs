@@ -6,6 +6,7 @@ pub(crate) mod backlog;
 pub(crate) mod clients;
 pub(crate) mod meter;
 pub(crate) mod scrape;
+pub(crate) mod webhooks;
 mod withheld;
 
 use std::sync::Arc;
@@ -75,6 +76,7 @@ struct Instruments {
     commit: Histogram,
     delivery: Histogram,
     clients: Clients,
+    webhooks: webhooks::Webhooks,
     withheld: withheld::Withheld,
 }
 
@@ -90,6 +92,7 @@ impl Default for Instruments {
             commit: Histogram::new(BUCKETS),
             delivery: Histogram::new(BUCKETS),
             clients: Clients::default(),
+            webhooks: webhooks::Webhooks::default(),
             withheld: withheld::Withheld::default(),
         }
     }
@@ -151,6 +154,10 @@ impl Metrics {
 
     pub(crate) fn clients(&self) -> &Clients {
         &self.0.clients
+    }
+
+    pub(crate) fn webhooks(&self) -> &webhooks::Webhooks {
+        &self.0.webhooks
     }
 
     fn register(&self, registry: &mut Registry) {

@@ -12,6 +12,7 @@ use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 
 use super::backlog::Lag;
+use super::webhooks::{self, Figures};
 use crate::error::PeerError;
 use crate::peer::Peer;
 use crate::status::Status;
@@ -38,6 +39,7 @@ pub(crate) async fn text(peer: &Peer, prefix: &str) -> Result<String, PeerError>
     scrape.links(&status);
     scrape.traffic(&status);
     scrape.peers(&status);
+    scrape.webhooks(&peer.metrics().webhooks().figures());
     peer.metrics().register(&mut scrape.0);
     let mut text = String::new();
     // Writing to a string cannot fail.
@@ -215,6 +217,23 @@ impl Scrape {
         let seconds = lags.iter().map(|(peer, lag)| (label(peer), ConstGauge::new(lag.ms as f64 / 1000.0)));
         let help = "The age of the oldest event that another daemon has not confirmed";
         self.0.register("peer_lag_seconds", help, Series(MetricType::Gauge, seconds.collect()));
+    }
+
+    fn webhooks(&mut self, endpoints: &[(String, Figures)]) {
+        let each = |read: fn(&Figures) -> u64| {
+            endpoints.iter().map(move |(url, figures)| (labels([("endpoint", url)]), read(figures)))
+        };
+        let help = "Documents with changes that a webhook has not delivered";
+        self.gauges("webhook_backlog_documents", help, each(|figures| figures.backlog));
+        let help = "The age of the oldest change that a webhook has not delivered";
+        self.gauges("webhook_backlog_age_seconds", help, each(|figures| figures.backlog_age_ms / 1000));
+        let help = "Documents whose last delivery has failed";
+        self.gauges("webhook_failing_documents", help, each(|figures| figures.failing));
+        let deliveries = endpoints.iter().flat_map(|(url, figures)| {
+            let results = webhooks::RESULTS.map(|result| labels([("endpoint", url), ("result", result)]));
+            results.into_iter().zip(figures.deliveries)
+        });
+        self.counters("webhook_deliveries", "Attempts to deliver a change to a webhook", deliveries);
     }
 }
 
