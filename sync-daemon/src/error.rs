@@ -77,6 +77,9 @@ pub enum StartError {
         /// What cannot be used, and why.
         reason: String,
     },
+    /// A webhook is set, but there is no store, and so no change feed to send from.
+    #[error("a webhook needs a data directory")]
+    WebhookWithoutStore,
 }
 
 /// A call on a peer failed.

@@ -10,3 +10,4 @@ pub(crate) mod listener;
 pub(crate) mod peers;
 pub(crate) mod tls;
 pub(crate) mod upgrade;
+pub(crate) mod web;

@@ -38,6 +38,8 @@ pub struct PeerOptions {
     /// Prefixes of the documents in which clients may deliver the edits of other subjects, and so could forge
     /// them. This is for the time after a restore, when clients hold lost edits whose authors are away.
     pub allow_relay: Vec<String>,
+    /// Endpoints that are told about changes to documents. The peer needs a data directory.
+    pub webhooks: Vec<crate::webhook::Webhook>,
     /// Receives the requests of `POST /v1/reload`.
     #[doc(hidden)] // for the program
     pub reload_requests: Option<tokio::sync::mpsc::Sender<crate::ReloadRequest>>,

@@ -25,6 +25,7 @@ use crate::platform;
 use crate::quota::Quotas;
 use crate::store::{Opened, Store, Trimmed};
 use crate::supervisor::Supervisor;
+use crate::webhook::Webhooks;
 
 impl Peer {
     /// Starts a peer on the current Tokio runtime.
@@ -48,6 +49,7 @@ impl Peer {
         let dialer = Dialer::new(&config.credentials, &targets)?;
         let metrics = Metrics::default();
         let authenticator = Authenticator::new(&config, &options.auth, &metrics)?;
+        let webhooks = Webhooks::new(&config, &options)?;
         let listener = Listener::bind(&config, &options, &authenticator).await?;
         let parts = (0..LANES).map(|number| lane::part(&config.interest, number));
         if parts.map(|part| part.prefixes.len() + part.names.len()).any(|wanted| wanted > MAX_INTERESTS) {
@@ -109,6 +111,7 @@ impl Peer {
         peer.allow_relay().await;
         peer.start_quotas(config.data_dir.as_deref()).await;
         peer.spawn_copy_check();
+        webhooks.start(&peer).await;
         if let Some(listener) = listener {
             let task = peer.supervisor().watch("the accept loop".to_owned(), listener.run(peer.downgrade()));
             *peer.listening() = Some(tokio::spawn(task));

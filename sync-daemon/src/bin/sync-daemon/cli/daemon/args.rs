@@ -208,7 +208,7 @@ fn listen_address(text: &str) -> Result<SocketAddr, String> {
 }
 
 /// Parses a duration, where zero needs no unit.
-fn pause(text: &str) -> Result<Duration, String> {
+pub(super) fn pause(text: &str) -> Result<Duration, String> {
     if text == "0" { Ok(Duration::ZERO) } else { crate::cli::duration(text) }
 }
 
@@ -237,7 +237,7 @@ pub(super) fn format_retention((prefix, period): (&String, &Duration)) -> String
 }
 
 /// Parses a prefix of document names, which must itself be a valid name.
-fn prefix(text: &str) -> Result<String, String> {
+pub(super) fn prefix(text: &str) -> Result<String, String> {
     match text.parse::<DocId>() {
         Ok(name) => Ok(name.to_string()),
         Err(_) => Err("expected the beginning of a document's name, such as notes/".to_owned()),
