@@ -1,0 +1,123 @@
+//! Reads a folder in which each file is a document, or a single file.
+
+use std::ffi::OsStr;
+use std::fs;
+use std::io;
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use anyhow::Context;
+
+use super::{Content, Document, Entry, Visit, check_file, is_hidden, read_file};
+use crate::cli::transfer::file_name::{NAME_EXTENSION, Name, is_hashed};
+use crate::cli::transfer::format::{Format, is_known_extension};
+
+/// What a walk has found at a path.
+enum Found {
+    /// A document, whose format is `None` if only its content can tell.
+    File(Option<Format>),
+    Skipped(&'static str),
+    Unreadable(io::Error),
+}
+
+pub(super) fn count(root: &Path, given: Option<Format>) -> u64 {
+    let mut files = 0;
+    let _ = find(root, given, &mut |_, found| {
+        files += u64::from(matches!(found, Found::File(_)));
+        ControlFlow::Continue(())
+    });
+    files
+}
+
+pub(super) fn read(root: &Path, given: Option<Format>, visit: Visit<'_, Entry>) -> ControlFlow<()> {
+    let base = if root.is_dir() { root } else { root.parent().unwrap_or(root) };
+    find(root, given, &mut |path, found| {
+        let relative =
+            path.strip_prefix(base).ok().filter(|rest| !rest.as_os_str().is_empty()).unwrap_or(path);
+        let origin = relative.display().to_string();
+        visit(match found {
+            Found::File(format) => Entry::new(origin, read_document(path, relative, format)),
+            Found::Skipped(reason) => Entry { origin, content: Content::Skipped(reason) },
+            Found::Unreadable(error) => Entry::new(origin, Err(error).context("cannot list it")),
+        })
+    })
+}
+
+type OnFound<'a> = &'a mut dyn FnMut(&Path, Found) -> ControlFlow<()>;
+
+fn find(root: &Path, given: Option<Format>, on_found: OnFound<'_>) -> ControlFlow<()> {
+    if root.is_dir() {
+        return walk(root, given, on_found);
+    }
+    on_found(root, Found::File(given.or_else(|| Format::of_extension(extension(root)))))
+}
+
+/// Links to folders are not followed, so a walk ends whatever they point to.
+fn walk(dir: &Path, given: Option<Format>, on_found: OnFound<'_>) -> ControlFlow<()> {
+    let entries = match fs::read_dir(dir) {
+        Ok(entries) => entries,
+        Err(error) => return on_found(dir, Found::Unreadable(error)),
+    };
+    for entry in entries {
+        let entry = match entry {
+            Ok(entry) if is_hidden(&entry) => continue,
+            Ok(entry) => entry,
+            Err(error) => return on_found(dir, Found::Unreadable(error)),
+        };
+        let path = entry.path();
+        match entry.file_type() {
+            Ok(found) if found.is_dir() => walk(&path, given, on_found)?,
+            Ok(found) if found.is_symlink() && path.is_dir() => {
+                on_found(&path, Found::Skipped("it is a link to a folder"))?;
+            }
+            _ if is_name_file(&path) => {}
+            _ => on_found(&path, classify(extension(&path), given))?,
+        }
+    }
+    ControlFlow::Continue(())
+}
+
+fn classify(extension: &str, given: Option<Format>) -> Found {
+    match (Format::of_extension(extension), given) {
+        (Some(format), Some(given)) if format != given => Found::Skipped("it is not of the type in --from"),
+        (None, None) if !is_known_extension(extension) => {
+            Found::Skipped("its extension is not known; --from sets the type of such files")
+        }
+        (format, given) => Found::File(format.or(given)),
+    }
+}
+
+fn extension(path: &Path) -> &str {
+    path.extension().and_then(OsStr::to_str).unwrap_or_default()
+}
+
+fn is_name_file(path: &Path) -> bool {
+    extension(path) == NAME_EXTENSION && path.file_stem().and_then(OsStr::to_str).is_some_and(is_hashed)
+}
+
+fn read_document(path: &Path, relative: &Path, format: Option<Format>) -> anyhow::Result<Document> {
+    let bytes = if format == Some(Format::Json) { read_text(path)?.into_bytes() } else { read_file(path)? };
+    let format = format.unwrap_or_else(|| Format::of_content(&bytes));
+    let stem = stem(relative).context("its path is not valid Unicode")?;
+    let name = if is_hashed(&stem) {
+        let file = path.with_extension(NAME_EXTENSION);
+        let name =
+            read_text(&file).with_context(|| format!("cannot read its name from {}", file.display()))?;
+        Name::Known(name.trim_end_matches(['\r', '\n']).to_owned())
+    } else {
+        Name::of_path(&stem, format)
+    };
+    Ok(Document::whole(name, format, bytes))
+}
+
+fn read_text(path: &Path) -> anyhow::Result<String> {
+    check_file(path)?;
+    Ok(sync_daemon::read_text(path)?)
+}
+
+/// The path with slashes, and without its extension if that is a known one.
+fn stem(relative: &Path) -> Option<String> {
+    let path = relative.iter().map(OsStr::to_str).collect::<Option<Vec<_>>>()?.join("/");
+    let known = path.rsplit_once('.').filter(|(_, extension)| is_known_extension(extension));
+    Some(known.map_or(&*path, |(stem, _)| stem).to_owned())
+}
