@@ -43,6 +43,12 @@ impl Connection {
         Ok(Connection { dialer, target, sender: None, last_used: Instant::now() })
     }
 
+    /// Prepares another connection to the same daemon, without loading the certificate authorities again.
+    pub fn another(&self) -> Self {
+        let (dialer, target) = (self.dialer.clone(), self.target.clone());
+        Connection { dialer, target, sender: None, last_used: Instant::now() }
+    }
+
     /// Sends a request, at most once. Its URI is that of a route, such as `/v1/status`. The previous answer must
     /// have been read or dropped. The time limit applies to the headers, and then to each silence in the body.
     ///
