@@ -107,8 +107,9 @@ pub use read::cursor::Cursor;
 pub use read::refs::{Ref, Segment};
 pub use read::spans::{Attributes, Spans, TextSpan};
 pub use read::tree::TreeView;
+pub use reconcile::diff_text;
 #[cfg(feature = "serde")]
-pub use reconcile::Shape;
+pub use reconcile::{ElementMatch, Excerpt, Shape, match_elements};
 pub use state::marks::Expand;
 pub use undo::{UndoManager, UndoOptions};
 pub use utf16::patches_to_delta_utf16;

@@ -1,11 +1,36 @@
 //! Reading a document as JSON, and editing it with a JSON value or patch.
+//!
+//! An edit is first applied to a draft, which reads only the parts of the document that the edit names. Every
+//! check happens there, so a refused edit has written nothing. The draft then becomes ordinary edits.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `parse.rs` | JSON text, and the checks of a new value |
+//! | `patch.rs` | what PUT, a merge patch and a JSON patch do to a draft |
+//! | `draft.rs`, `commit.rs` | the draft, and how it is written |
+//! | `convert.rs` | JSON to a document's values and back |
+//! | `options.rs` | which new values become texts and counters |
+//! | `target.rs`, `automerge.rs` | the edits of a `Doc` and of an automerge document |
 
+#[cfg(feature = "gateways")]
+mod automerge;
+mod commit;
+mod convert;
+mod draft;
 mod error;
+mod options;
+mod parse;
+mod patch;
+mod target;
 
-use crdt::doc::{AnyDoc, Shape};
+use crdt::Replicated;
+use crdt::doc::AnyDoc;
 use serde_json::Value as Json;
 
+pub use convert::to_json as from_value;
 pub use error::{JsonError, JsonErrorKind};
+pub use options::JsonOptions;
+use target::Target;
 
 /// A change to a document, given as JSON.
 #[derive(Clone, Debug)]
@@ -20,68 +45,67 @@ pub enum JsonEdit {
 }
 
 impl JsonEdit {
-    /// Parses the new content of a document.
+    /// Parses the new content of a document. The text may start with a byte order mark.
+    ///
+    /// # Errors
+    /// The text is not JSON, is nested too deeply, or has an integer that would be rounded.
     pub fn parse_put(text: &[u8]) -> Result<Self, JsonError> {
-        parse(text).map(JsonEdit::Put)
+        parse::json(text).map(JsonEdit::Put)
     }
 
     /// Parses a merge patch.
+    ///
+    /// # Errors
+    /// Those of [`parse_put`](Self::parse_put).
     pub fn parse_merge_patch(text: &[u8]) -> Result<Self, JsonError> {
-        parse(text).map(JsonEdit::MergePatch)
+        parse::json(text).map(JsonEdit::MergePatch)
     }
 
     /// Parses a JSON patch.
+    ///
+    /// # Errors
+    /// Those of [`parse_put`](Self::parse_put), and JSON that is not an array of operations or has too many.
     pub fn parse_json_patch(text: &[u8]) -> Result<Self, JsonError> {
-        serde_json::from_value(parse(text)?).map(JsonEdit::JsonPatch).map_err(malformed)
-    }
-}
-
-fn parse(text: &[u8]) -> Result<Json, JsonError> {
-    serde_json::from_slice(text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text)).map_err(malformed)
-}
-
-fn malformed(error: serde_json::Error) -> JsonError {
-    JsonError::new(JsonErrorKind::Malformed, error.to_string())
-}
-
-/// Says which new values become collaborative texts and counters.
-///
-/// A pattern is a JSON pointer from the root, in which `*` stands for one key or index and `**` for any number.
-#[derive(Clone, Debug, Default)]
-pub struct JsonOptions {
-    shape: Shape,
-}
-
-impl JsonOptions {
-    /// Stores the strings at `pattern` as texts.
-    #[must_use]
-    pub fn text(self, pattern: &str) -> Self {
-        JsonOptions { shape: self.shape.text(pattern) }
-    }
-
-    /// Stores the integers at `pattern` as counters.
-    #[must_use]
-    pub fn counter(self, pattern: &str) -> Self {
-        JsonOptions { shape: self.shape.counter(pattern) }
+        parse::operations(parse::json(text)?).map(JsonEdit::JsonPatch)
     }
 }
 
 /// The content of a document, as `GET /v1/doc/NAME` shows it. It is null for a deleted or typed document.
 pub fn read(doc: &AnyDoc) -> Json {
-    serde_json::from_str(&doc.value().to_string()).unwrap_or_default()
+    convert::to_json(doc.value())
 }
 
 /// Applies an edit, all of it or nothing. `now` is the time in milliseconds.
+///
+/// # Errors
+/// See [`JsonErrorKind`]. The document is unchanged.
 pub fn write(doc: &mut AnyDoc, now: u64, edit: &JsonEdit, options: &JsonOptions) -> Result<(), JsonError> {
-    let mut json = read(doc);
-    match edit {
-        JsonEdit::Put(new) => json.clone_from(new),
-        JsonEdit::MergePatch(patch) => json_patch::merge(&mut json, patch),
-        JsonEdit::JsonPatch(patch) => json_patch::patch(&mut json, patch)
-            .map_err(|error| JsonError::new(JsonErrorKind::TestFailed, error.to_string()))?,
+    options.check()?;
+    let is_new = doc.version().is_empty();
+    let apply = |target: &mut dyn Target| {
+        commit::commit(&patch::draft(target, edit)?, target, options)?;
+        if is_new && !matches!(edit, JsonEdit::JsonPatch(_)) {
+            target.create_if_empty();
+        }
+        Ok(())
+    };
+    let unsupported = |reason| Err(JsonError::new(JsonErrorKind::UnsupportedKind, reason));
+    let result = match doc {
+        AnyDoc::Doc(doc) => doc.transact(now, |tx| apply(&mut target::DocTarget::new(tx))),
+        #[cfg(feature = "gateways")]
+        AnyDoc::Automerge(doc) => {
+            super::automerge::transact(doc, now, |doc| apply(&mut automerge::AutomergeTarget::new(doc)))
+        }
+        #[cfg(feature = "gateways")]
+        AnyDoc::Yjs(_) => unsupported("a Yjs document cannot be edited as JSON; POST a Yjs update instead"),
+        AnyDoc::Deleted(_) => unsupported("the document was deleted"),
+        _ => unsupported("a typed document cannot be edited as JSON; use the commands add and rm, or an app"),
+    };
+    match (result, edit) {
+        // Clients can nest a document more deeply than JSON may, and what was read can always be put back.
+        (Err(error), JsonEdit::Put(json)) if error.kind() == JsonErrorKind::TooDeep && read(doc) == *json => {
+            Ok(())
+        }
+        (result, _) => result,
     }
-    let unsupported = || JsonError::new(JsonErrorKind::UnsupportedKind, "this kind cannot be edited as JSON");
-    let doc = doc.as_doc_mut().ok_or_else(unsupported)?;
-    doc.transact(now, |tx| tx.reconcile_with("", &json, &options.shape))
-        .map_err(|error| JsonError::new(JsonErrorKind::InvalidValue, error.to_string()))
 }

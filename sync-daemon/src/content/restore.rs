@@ -17,9 +17,15 @@ pub enum RestoreError {
 /// Edits `doc` so that it has the content of `old`, an earlier state of it. `now` is the time in milliseconds.
 pub fn restore(doc: &mut AnyDoc, now: u64, old: &AnyDoc) -> Result<(), RestoreError> {
     match (doc, old) {
-        (AnyDoc::Doc(doc), AnyDoc::Doc(old)) => doc
-            .transact(now, |tx| tx.reconcile("", &old.value()))
-            .map_err(|error| RestoreError::Failed(error.to_string())),
+        (AnyDoc::Doc(doc), AnyDoc::Doc(old)) => {
+            let Some(excerpt) = old.excerpt("") else { return Ok(()) };
+            doc.transact(now, |tx| tx.restore("", &excerpt))
+                .map_err(|error| RestoreError::Failed(error.to_string()))
+        }
+        #[cfg(feature = "gateways")]
+        (AnyDoc::Automerge(doc), AnyDoc::Automerge(old)) => {
+            super::automerge::restore(doc, now, old).map_err(|error| RestoreError::Failed(error.to_string()))
+        }
         _ => Err(RestoreError::UnsupportedKind),
     }
 }

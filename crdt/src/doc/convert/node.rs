@@ -79,6 +79,17 @@ impl Node {
         Node::Scalar(scalar.into(), ScalarKind::Register)
     }
 
+    pub(in crate::doc) fn of_value(value: &Value) -> Node {
+        match value {
+            Value::Scalar(scalar) => Node::plain(scalar.clone()),
+            Value::List(items) => Node::List(items.iter().map(Node::of_value).collect(), ListKind::Sequence),
+            Value::Map(entries) => {
+                let entries = entries.iter().map(|(key, entry)| (key.clone(), Node::of_value(entry)));
+                Node::Map(entries.collect(), Absent::Delete, MapKind::Record)
+            }
+        }
+    }
+
     pub(in crate::doc) fn as_scalar(&self) -> Option<&Scalar> {
         if let Node::Scalar(scalar, _) = self { Some(scalar) } else { None }
     }

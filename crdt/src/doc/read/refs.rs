@@ -141,6 +141,21 @@ impl<'a> Ref<'a> {
         }
     }
 
+    /// The number of elements, if the value there is a list. Sets, logs and trees are not lists.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.list("items").push("tea"));
+    /// assert_eq!((doc.root("items").list_len(), doc.root("items").at(0).list_len()), (Some(1), None));
+    /// ```
+    pub fn list_len(&self) -> Option<usize> {
+        match self.doc.resolve(&self.pointer)? {
+            Found::At(path) if path.is_list() => Some(self.doc.list_len(&path)),
+            _ => None,
+        }
+    }
+
     /// The value there, as a `bool`, `i64`, `f64`, `String`, `Vec<u8>`, `Vec<Value>`, map, or a type of yours that
     /// can be made from a [`Value`]; `None` if there is nothing, or a value of another type.
     ///

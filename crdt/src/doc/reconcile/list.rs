@@ -111,35 +111,46 @@ impl<'a> Plan<'a> {
     }
 
     pub(super) fn apply(self, list: &mut ListMut<'_>) {
-        let mut is_kept = vec![false; self.old.len()];
-        for from in self.sources.iter().flatten() {
-            is_kept[*from] = true;
-        }
-        for index in (0..self.old.len()).rev().filter(|index| !is_kept[*index]) {
-            list.delete(index);
-        }
-        // Each inserted or moved element goes directly behind its predecessor in the new list, at `next`.
-        // Elements that have yet to move may still lie before that index.
-        let mut next = 0;
-        for ((new, source), stays) in self.new.iter().zip(&self.sources).zip(matching::staying(&self.sources))
-        {
-            let Some(from) = *source else {
-                insert(list, next, new);
-                next += 1;
-                continue;
-            };
-            let Some((mut index, _)) = list.0.doc().place_of(list.0.path(), self.elements[from]) else {
-                continue;
-            };
-            if !stays {
-                let to = if index < next { next - 1 } else { next };
-                list.move_to(index, to);
-                index = to;
+        arrange(list, &self.elements, &self.sources, &mut |list, index, nth| match self.sources[nth] {
+            None => insert(list, index, &self.new[nth]),
+            Some(from) if self.new[nth].matches(&self.old[from]) => {}
+            Some(from) => update(list, index, &self.old[from], &self.new[nth]),
+        });
+    }
+}
+
+/// Deletes and moves `elements`, the ids of all elements, as `sources` says.
+///
+/// It calls `write` for each new element, with its present index in the list and its index in `sources`. That
+/// call must insert the element if it has no source.
+pub(super) fn arrange(
+    list: &mut ListMut<'_>,
+    elements: &[Dot],
+    sources: &[Option<usize>],
+    write: &mut dyn FnMut(&mut ListMut<'_>, usize, usize),
+) {
+    let mut is_kept = vec![false; elements.len()];
+    for from in sources.iter().flatten() {
+        is_kept[*from] = true;
+    }
+    for index in (0..elements.len()).rev().filter(|index| !is_kept[*index]) {
+        list.delete(index);
+    }
+    // Each inserted or moved element goes directly behind its predecessor in the new list, at `next`.
+    // Elements that have yet to move may still lie before that index.
+    let mut next = 0;
+    for (nth, (source, stays)) in sources.iter().zip(matching::staying(sources)).enumerate() {
+        let mut index = next;
+        if let Some(from) = source {
+            let Some((at, _)) = list.0.doc().place_of(list.0.path(), elements[*from]) else { continue };
+            if stays {
+                index = at;
+            } else {
+                index -= usize::from(at < next);
+                list.move_to(at, index);
             }
-            if !new.matches(&self.old[from]) {
-                update(list, index, &self.old[from], new);
-            }
-            next = index + 1;
         }
+        write(list, index, nth);
+        next = index + 1;
     }
 }

@@ -59,7 +59,7 @@ fn create_shared_part(map: &mut MapMut<'_>, key: &str, new: &Node, is_in_struct:
 }
 
 /// Writes a value under a key that shows nothing.
-fn create(map: &mut MapMut<'_>, key: &str, new: &Node) {
+pub(super) fn create(map: &mut MapMut<'_>, key: &str, new: &Node) {
     match new {
         Node::Scalar(Scalar::Str(text), ScalarKind::Text) => map.create_text(key).insert(0, text),
         Node::Scalar(Scalar::Int(0), ScalarKind::Counter) => {

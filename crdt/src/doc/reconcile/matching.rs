@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::mem::discriminant;
 
 use super::diff::{Hunk, hunks};
 use crate::doc::convert::node::{ListKind, Node};
@@ -17,6 +18,47 @@ const MAX_COMPARISONS: usize = 40_000;
 
 /// For each new element, the index of the old element that it continues.
 pub(super) type Sources = Vec<Option<usize>>;
+
+/// Where an element of a new list comes from; see [`match_elements`].
+///
+/// ```
+/// use crdt::doc::{ElementMatch, match_elements};
+/// assert_eq!(match_elements(&[], &["tea".into()]), [ElementMatch::New]);
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum ElementMatch {
+    /// It continues no old element.
+    New,
+    /// It continues the old element with this index, which can stay where it is.
+    Kept(usize),
+    /// It continues the old element with this index, which has to move.
+    Moved(usize),
+}
+
+/// Matches each element of `new` with one of `old`, as [`reconcile`](crate::doc::MapMut::reconcile) does: by
+/// their field `id` if all have one, and otherwise by a diff. Matched elements need not be equal, but both are
+/// maps, lists or plain values.
+///
+/// ```
+/// use crdt::doc::ElementMatch::{Kept, Moved, New};
+/// use crdt::doc::{Value, match_elements};
+/// let (old, new) = (["a", "b", "c"].map(Value::from), ["c", "a", "b", "d"].map(Value::from));
+/// assert_eq!(match_elements(&old, &new), [Moved(2), Kept(0), Kept(1), New]);
+/// ```
+pub fn match_elements(old: &[Value], new: &[Value]) -> Vec<ElementMatch> {
+    let nodes: Vec<Node> = new.iter().map(Node::of_value).collect();
+    let mut sources = sources(old, &nodes, &ListKind::Sequence);
+    for (source, new) in sources.iter_mut().zip(new) {
+        source.take_if(|from| discriminant(&old[*from]) != discriminant(new));
+    }
+    let matched = |(source, stays): (&Option<usize>, bool)| match source {
+        None => ElementMatch::New,
+        Some(from) if stays => ElementMatch::Kept(*from),
+        Some(from) => ElementMatch::Moved(*from),
+    };
+    sources.iter().zip(staying(&sources)).map(matched).collect()
+}
 
 pub(super) fn sources(old: &[Value], new: &[Node], kind: &ListKind) -> Sources {
     let all_have_ids = || {

@@ -35,17 +35,26 @@ impl TextMut<'_> {
     /// # Ok::<(), crdt::ApplyError>(())
     /// ```
     pub fn set(&mut self, new: &str) {
-        let old = self.to_string();
-        if old == new {
-            return;
-        }
-        let (old, new): (Vec<char>, Vec<char>) = (old.chars().collect(), new.chars().collect());
-        for hunk in changed_words(&old, &new).iter().flat_map(|words| changed_chars(&old, &new, words)) {
-            // The earlier hunks are already applied, so this one starts at its position in the new text.
-            let start = hunk.new.start;
-            self.replace(start..start + hunk.old.len(), &new[hunk.new].iter().collect::<String>());
+        for (range, inserted) in diff_text(&self.to_string(), new) {
+            self.replace(range, &inserted);
         }
     }
+}
+
+/// The edits by which [`TextMut::set`] turns `old` into `new`: ranges of characters, each with its replacement.
+/// Apply them in order, because each range is a position in the text after the earlier edits.
+///
+/// ```
+/// let edits = crdt::doc::diff_text("a red tent", "one red tent!");
+/// assert_eq!(edits, [(0..1, "one".to_owned()), (12..12, "!".to_owned())]);
+/// ```
+pub fn diff_text(old: &str, new: &str) -> Vec<(Range<usize>, String)> {
+    if old == new {
+        return Vec::new();
+    }
+    let (old, new): (Vec<char>, Vec<char>) = (old.chars().collect(), new.chars().collect());
+    let edit = |hunk: Hunk| (hunk.new.start..hunk.new.start + hunk.old.len(), new[hunk.new].iter().collect());
+    changed_words(&old, &new).iter().flat_map(|words| changed_chars(&old, &new, words)).map(edit).collect()
 }
 
 /// The ranges of characters whose words differ.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{map, matching};
 use crate::doc::convert::node::{Absent, Node};
 use crate::doc::state::tree::id_of;
-use crate::doc::{Scalar, TreeMut, Value};
+use crate::doc::{MapMut, Scalar, TreeMut, Value};
 use crate::types::tree::{NodeId, Position};
 
 struct Row<'a> {
@@ -41,69 +41,87 @@ fn rows(items: &[Node]) -> Option<Vec<Row<'_>>> {
 /// not rows, in which case nothing has changed.
 pub(super) fn reconcile(tree: &mut TreeMut<'_>, items: &[Node]) -> Option<bool> {
     let rows = rows(items)?;
-    let view = tree.0.doc().tree_view(tree.0.path().clone());
-    let old: Vec<NodeId> = view.iter().flat_map(|view| view.walk()).map(|(_, node)| node).collect();
-    let mut unmatched: BTreeMap<String, usize> =
-        old.iter().enumerate().map(|(i, node)| (id_of(*node), i)).collect();
-    let sources: matching::Sources = rows.iter().map(|row| unmatched.remove(row.id?)).collect();
-    let stays = staying(tree, &old, &rows, &sources);
+    let mut unmatched: BTreeMap<String, NodeId> =
+        shown_nodes(tree).into_iter().map(|node| (id_of(node), node)).collect();
+    let slot = |row: &Row<'_>| Slot { node: row.id.and_then(|id| unmatched.remove(id)), parent: row.parent };
+    let slots: Vec<Slot> = rows.iter().map(slot).collect();
+    Some(arrange(tree, &slots, &mut |data, index| {
+        if let Value::Map(old) = data.value() {
+            map::reconcile(data, &old, rows[index].data.0, rows[index].data.1);
+        }
+    }))
+}
+
+/// A place in the new tree.
+pub(super) struct Slot {
+    /// The node that goes there, which may be in the trash. `None` creates a node.
+    pub(super) node: Option<NodeId>,
+    /// The index of the parent's slot.
+    pub(super) parent: Option<usize>,
+}
+
+pub(super) fn shown_nodes(tree: &TreeMut<'_>) -> Vec<NodeId> {
+    tree.view().iter().flat_map(|view| view.walk()).map(|(_, node)| node).collect()
+}
+
+/// Gives the tree the nodes in `slots`, which are in depth-first order, and calls `write` with the data and the
+/// slot of each. Returns whether a node was removed.
+pub(super) fn arrange(
+    tree: &mut TreeMut<'_>,
+    slots: &[Slot],
+    write: &mut dyn FnMut(&mut MapMut<'_>, usize),
+) -> bool {
+    let stays = staying(tree, slots);
 
     // Parents are placed before their children, so no move can form a cycle.
     let mut nodes: Vec<NodeId> = Vec::new();
     let mut last_child = BTreeMap::new();
-    for (index, row) in rows.iter().enumerate() {
-        let parent = row.parent.map(|parent| nodes[parent]);
+    for (index, slot) in slots.iter().enumerate() {
+        let parent = slot.parent.map(|parent| nodes[parent]);
         let position = last_child.get(&parent).map_or(Position::First, |sibling| Position::After(*sibling));
-        let node = match sources[index] {
-            Some(from) => old[from],
-            None => tree.create(parent, position),
-        };
-        if sources[index].is_some() && !stays.contains(&index) {
+        let node = slot.node.unwrap_or_else(|| tree.create(parent, position));
+        if slot.node.is_some() && !stays.contains(&index) {
             tree.move_to(node, parent, position);
         }
-        if let Value::Map(old_data) = tree.0.doc().node_data(tree.0.path(), node)
-            && let Some(mut data) = tree.data(node)
-        {
-            map::reconcile(&mut data, &old_data, row.data.0, row.data.1);
+        if let Some(mut data) = tree.data(node) {
+            write(&mut data, index);
         }
         last_child.insert(parent, node);
         nodes.push(node);
     }
 
     // Removing a node also removes the nodes below it.
-    let removed: BTreeSet<NodeId> = unmatched.values().map(|from| old[*from]).collect();
+    let kept = BTreeSet::from_iter(nodes);
+    let removed: BTreeSet<NodeId> =
+        shown_nodes(tree).into_iter().filter(|node| !kept.contains(node)).collect();
     for node in &removed {
         if tree.parent(*node).is_none_or(|parent| !removed.contains(&parent)) {
             tree.remove(*node);
         }
     }
-    Some(!removed.is_empty())
+    !removed.is_empty()
 }
 
-/// The rows whose nodes keep their parent and need no move among their siblings.
-fn staying(
-    tree: &TreeMut<'_>,
-    old: &[NodeId],
-    rows: &[Row<'_>],
-    sources: &[Option<usize>],
-) -> BTreeSet<usize> {
-    let mut siblings: BTreeMap<Option<usize>, Vec<usize>> = BTreeMap::new();
-    for (index, row) in rows.iter().enumerate() {
-        let Some(from) = sources[index] else { continue };
-        let keeps_parent = match (row.parent, tree.parent(old[from])) {
-            (Some(new), Some(parent)) => sources[new].is_some_and(|from| old[from] == parent),
+/// The slots whose nodes keep their parent and need no move among their siblings.
+fn staying(tree: &TreeMut<'_>, slots: &[Slot]) -> BTreeSet<usize> {
+    let rows: BTreeMap<NodeId, usize> = shown_nodes(tree).into_iter().zip(0..).collect();
+    let mut siblings: BTreeMap<Option<usize>, (Vec<usize>, matching::Sources)> = BTreeMap::new();
+    for (index, slot) in slots.iter().enumerate() {
+        let Some((node, row)) = slot.node.and_then(|node| rows.get_key_value(&node)) else { continue };
+        let keeps_parent = match (slot.parent, tree.parent(*node)) {
+            (Some(new), Some(parent)) => slots[new].node == Some(parent),
             (new, parent) => new.is_none() && parent.is_none(),
         };
         if keeps_parent {
-            siblings.entry(row.parent).or_default().push(index);
+            let (indices, order) = siblings.entry(slot.parent).or_default();
+            indices.push(index);
+            order.push(Some(*row));
         }
     }
     let mut stays = BTreeSet::new();
-    for rows in siblings.values() {
-        let order: matching::Sources = rows.iter().map(|index| sources[*index]).collect();
-        stays.extend(
-            rows.iter().zip(matching::staying(&order)).filter(|(_, stays)| *stays).map(|(row, _)| row),
-        );
+    for (indices, order) in siblings.values() {
+        let staying = indices.iter().zip(matching::staying(order)).filter(|(_, stays)| *stays);
+        stays.extend(staying.map(|(index, _)| index));
     }
     stays
 }

@@ -64,6 +64,29 @@ impl MapMut<'_> {
         write(self, path, to_node(value), shape, Mode::Replace)
     }
 
+    /// Like [`put_value_with`](Self::put_value_with), but a path that ends at an index of a list inserts a new
+    /// element there, before the one that has this index.
+    ///
+    /// # Errors
+    /// Those of [`put_value_with`](Self::put_value_with).
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, doc::Shape};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.put_value("/stops", &vec!["Lund", "Oslo"]))?;
+    /// doc.transact(1, |tx| tx.insert_value_with("/stops/1", "Moss", &Shape::new()))?;
+    /// assert_eq!(doc.to_string(), r#"{"stops":["Lund","Moss","Oslo"]}"#);
+    /// # Ok::<(), crdt::doc::ValueError>(())
+    /// ```
+    pub fn insert_value_with<T: Serialize + ?Sized>(
+        &mut self,
+        path: &str,
+        value: &T,
+        shape: &Shape,
+    ) -> Result<(), ValueError> {
+        write(self, path, to_node(value), shape, Mode::Insert)
+    }
+
     /// Makes only the edits that turn the content at a path into `value`, so that concurrent edits of the other
     /// parts survive. An equal value writes nothing. The path is as for [`put_value`](Self::put_value).
     ///
@@ -129,6 +152,8 @@ impl MapMut<'_> {
 enum Mode {
     Replace,
     Reconcile,
+    /// Like `Replace`, but the element at an index stays.
+    Insert,
 }
 
 /// The part of a write that does not depend on the type of the value.
@@ -196,7 +221,7 @@ impl Write {
     /// The containers around the value are not replaced, so they merge with those that others create.
     fn checked_entry(self, map: &mut MapMut<'_>, key: &str, missing: &[String]) {
         match missing {
-            [] if self.mode == Mode::Replace => map::replace(map, key, &self.node),
+            [] if self.mode != Mode::Reconcile => map::replace(map, key, &self.node),
             [] => map::reconcile_entry(map, key, map.get(key).as_ref(), &self.node),
             [next, rest @ ..] if next != APPEND => self.checked_entry(&mut map.map(key), next, rest),
             _ => {
@@ -234,7 +259,7 @@ impl Write {
     fn element(self, list: &mut ListMut<'_>, index: usize) -> Result<(), ValueError> {
         let new = &self.node;
         new.check_depth(list.0.path().depth() + 1)?;
-        if let Some(element) = list.element(index) {
+        if let Some(element) = list.element(index).filter(|_| self.mode != Mode::Insert) {
             let (old, ty) =
                 (list.0.doc().element_value(list.0.path(), element), list::element_type(list, element));
             let reconciles = self.mode == Mode::Reconcile;

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use json_patch::jsonptr::Pointer;
+
 /// A JSON edit was refused. The document is unchanged.
 ///
 /// The message names the operation of a JSON patch and the path, as in
@@ -18,7 +20,7 @@ pub struct JsonError {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum JsonErrorKind {
-    /// The text is not JSON, or not a JSON patch.
+    /// The text is not JSON or not a JSON patch, or a pattern of the options is not allowed.
     Malformed,
     /// A `test` operation found another value.
     TestFailed,
@@ -35,8 +37,19 @@ pub enum JsonErrorKind {
 }
 
 impl JsonError {
-    pub(super) fn new(kind: JsonErrorKind, reason: impl Into<String>) -> Self {
+    pub(in crate::content) fn new(kind: JsonErrorKind, reason: impl Into<String>) -> Self {
         JsonError { kind, reason: reason.into(), path: None, operation: None }
+    }
+
+    /// Names the path, unless the error has a more exact one.
+    pub(super) fn at(mut self, path: &Pointer) -> Self {
+        self.path.get_or_insert_with(|| path.to_string());
+        self
+    }
+
+    /// Names the operation of a JSON patch, by its index and its `op`.
+    pub(super) fn in_operation(self, index: usize, name: &'static str) -> Self {
+        JsonError { operation: Some((index, name)), ..self }
     }
 
     /// The cause.

@@ -1,0 +1,120 @@
+//! The edits of automerge documents that JSON writes and restoring share.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `node.rs` | a copy of a value, with its types, ids, marks and blocks |
+//! | `paste.rs` | the edits that turn a value into such a copy |
+
+pub(super) mod node;
+pub(super) mod paste;
+
+use automerge::transaction::{CommitOptions, Transactable};
+use automerge::{AutoCommit, AutomergeError, ObjId, Prop, ROOT, ReadDoc, hydrate};
+use crdt::automerge::AutomergeDoc;
+use crdt::doc::diff_text;
+
+use node::Node;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Error {
+    #[error("the document is nested more than {} levels deep", node::MAX_DEPTH)]
+    TooDeep,
+    #[error("a document must be a map")]
+    NotAMap,
+    #[error("Automerge refused the edit: {0}")]
+    Engine(#[from] AutomergeError),
+}
+
+/// Makes the edits of `edit` one change with the time `now`, in milliseconds, or drops them if it fails.
+pub(super) fn transact<E>(
+    doc: &mut AutomergeDoc,
+    now: u64,
+    edit: impl FnOnce(&mut AutoCommit) -> Result<(), E>,
+) -> Result<(), E> {
+    doc.edit(|doc| {
+        let result = edit(doc);
+        if result.is_ok() {
+            doc.commit_with(CommitOptions::default().with_time((now / 1000).cast_signed()));
+        } else {
+            doc.rollback();
+        }
+        result
+    })
+}
+
+/// Edits `doc` so that it has the content of `old`.
+pub(super) fn restore(doc: &mut AutomergeDoc, now: u64, old: &AutomergeDoc) -> Result<(), Error> {
+    let then = Node::root(old.automerge())?;
+    transact(doc, now, |doc| paste::at_root(doc, &then))
+}
+
+/// Where a value is written.
+#[derive(Clone)]
+pub(super) struct Slot {
+    pub(super) parent: ObjId,
+    pub(super) prop: Prop,
+}
+
+impl Slot {
+    pub(super) fn new(parent: &ObjId, prop: impl Into<Prop>) -> Self {
+        Slot { parent: parent.clone(), prop: prop.into() }
+    }
+
+    pub(super) fn in_root(key: &str) -> Self {
+        Slot::new(&ROOT, key)
+    }
+
+    /// Writes a new value in place of the present one.
+    pub(super) fn put(&self, doc: &mut AutoCommit, value: hydrate::Value) -> Result<(), Error> {
+        match value {
+            hydrate::Value::Scalar(scalar) => doc.put(&self.parent, self.prop.clone(), scalar)?,
+            object => _ = doc.batch_create_object(&self.parent, self.prop.clone(), &object, false)?,
+        }
+        Ok(())
+    }
+
+    /// Adds the difference to a counter that shows `old`, or replaces it if that is out of range.
+    pub(super) fn set_counter(&self, doc: &mut AutoCommit, old: i64, new: i64) -> Result<(), Error> {
+        match new.checked_sub(old) {
+            Some(0) => Ok(()),
+            Some(difference) => Ok(doc.increment(&self.parent, self.prop.clone(), difference)?),
+            None => self.put(doc, automerge::ScalarValue::counter(new).into()),
+        }
+    }
+}
+
+pub(super) fn insert(
+    doc: &mut AutoCommit,
+    list: &ObjId,
+    index: usize,
+    values: Vec<hydrate::Value>,
+) -> Result<(), Error> {
+    Ok(doc.splice(list, index, 0, values)?)
+}
+
+/// Deletes the elements of a list of length `len`, except those with the indices `kept`.
+pub(super) fn retain(
+    doc: &mut AutoCommit,
+    list: &ObjId,
+    len: usize,
+    kept: impl Iterator<Item = usize>,
+) -> Result<(), Error> {
+    let mut is_kept = vec![false; len];
+    kept.for_each(|index| is_kept[index] = true);
+    (0..len).rev().filter(|index| !is_kept[*index]).try_for_each(|index| Ok(doc.delete(list, index)?))
+}
+
+/// Changes a text from `old` to `new` by a diff.
+pub(super) fn set_text(doc: &mut AutoCommit, text: &ObjId, old: &str, new: &str) -> Result<(), Error> {
+    let edits = diff_text(old, new);
+    for (range, inserted) in &edits {
+        // An earlier edit may have removed more than it meant to; see below.
+        let start = range.start.min(doc.length(text));
+        doc.splice_text(text, start, range.len().cast_signed(), inserted)?;
+    }
+    // Old clients store several characters in one element, which an edit cannot divide.
+    if !edits.is_empty() && doc.text(text)? != new {
+        doc.splice_text(text, 0, doc.length(text).cast_signed(), new)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,253 @@
+//! An automerge document as the [`Target`] of a JSON edit.
+//!
+//! New strings become texts, which is what Automerge's JavaScript clients read and write as strings.
+
+use std::collections::{BTreeMap, HashMap};
+
+use automerge::transaction::Transactable;
+use automerge::{AutoCommit, ObjId, ObjType, Prop, ROOT, ReadDoc, ScalarValue, TextEncoding, hydrate};
+use crdt::doc::{ElementMatch, Scalar, Value, match_elements};
+use json_patch::jsonptr::{Pointer, PointerBuf};
+
+use super::options::Rule;
+use super::target::{Outline, Source, Target, not_found};
+use super::{JsonError, JsonErrorKind, JsonOptions};
+use crate::content::automerge::node::{Content, Node};
+use crate::content::automerge::{Error, Slot, insert, paste, retain, set_text};
+
+pub(super) struct AutomergeTarget<'a> {
+    doc: &'a mut AutoCommit,
+    copies: BTreeMap<PointerBuf, Node>,
+}
+
+impl<'a> AutomergeTarget<'a> {
+    pub(super) fn new(doc: &'a mut AutoCommit) -> Self {
+        AutomergeTarget { doc, copies: BTreeMap::new() }
+    }
+
+    /// The slot of any path but the root.
+    fn slot(&self, path: &Pointer) -> Result<Slot, JsonError> {
+        let follow = || {
+            let (first, rest) = path.split_front()?;
+            rest.tokens().try_fold(Slot::in_root(&first.decoded()), |slot, key| {
+                match self.doc.get(&slot.parent, slot.prop).ok()?? {
+                    (automerge::Value::Object(ObjType::List), list) => {
+                        Some(Slot::new(&list, key.decoded().parse::<usize>().ok()?))
+                    }
+                    (_, map) => Some(Slot::new(&map, &*key.decoded())),
+                }
+            })
+        };
+        follow().ok_or_else(|| not_found(path))
+    }
+
+    /// The list and the index that a path names.
+    fn element(&self, path: &Pointer) -> Result<(ObjId, usize), JsonError> {
+        match self.slot(path)? {
+            Slot { parent, prop: Prop::Seq(index) } => Ok((parent, index)),
+            _ => Err(not_found(path)),
+        }
+    }
+
+    fn node(&self, path: &Pointer) -> Result<Option<Node>, JsonError> {
+        Ok(if path.is_root() { Some(Node::root(self.doc)?) } else { Node::at(self.doc, &self.slot(path)?)? })
+    }
+}
+
+impl Source for AutomergeTarget<'_> {
+    fn outline(&self, path: &Pointer) -> Outline {
+        if path.is_root() {
+            return Outline::Map;
+        }
+        match self.slot(path).ok().and_then(|slot| self.doc.get(&slot.parent, slot.prop).ok()?) {
+            Some((automerge::Value::Object(ObjType::Map | ObjType::Table), _)) => Outline::Map,
+            Some((automerge::Value::Object(ObjType::List), list)) => Outline::List(self.doc.length(list)),
+            Some(_) => Outline::Other,
+            None => Outline::Absent,
+        }
+    }
+
+    fn value(&self, path: &Pointer) -> Result<Option<Value>, JsonError> {
+        Ok(self.node(path)?.as_ref().map(Node::value))
+    }
+}
+
+impl Target for AutomergeTarget<'_> {
+    fn set(&mut self, path: &Pointer, value: &Value, options: &JsonOptions) -> Result<(), JsonError> {
+        let old = self.node(path)?;
+        if !path.is_root() {
+            let slot = self.slot(path)?;
+            return Ok(update(self.doc, &slot, old.as_ref(), value, options)?);
+        }
+        match (old.map(|old| old.content), value) {
+            (Some(Content::Map(old)), Value::Map(new)) => {
+                Ok(update_map(self.doc, &ROOT, &old, new, options)?)
+            }
+            _ => Err(Error::NotAMap.into()),
+        }
+    }
+
+    fn insert(&mut self, path: &Pointer, value: &Value, options: &JsonOptions) -> Result<(), JsonError> {
+        let (list, index) = self.element(path)?;
+        Ok(insert(self.doc, &list, index, vec![create(value, options)])?)
+    }
+
+    fn remove(&mut self, path: &Pointer) -> Result<(), JsonError> {
+        let slot = self.slot(path)?;
+        Ok(self.doc.delete(&slot.parent, slot.prop).map_err(Error::from)?)
+    }
+
+    /// Automerge has no move, so the element is deleted and inserted again.
+    fn move_element(&mut self, path: &Pointer, to: usize) -> Result<(), JsonError> {
+        let ((list, _), node) = (self.element(path)?, self.node(path)?.ok_or_else(|| not_found(path))?);
+        self.remove(path)?;
+        Ok(paste::insert(self.doc, &list, to, &node)?)
+    }
+
+    fn copy(&mut self, path: &Pointer) -> Result<(), JsonError> {
+        let node = self.node(path)?.ok_or_else(|| not_found(path))?;
+        self.copies.insert(path.to_buf(), node);
+        Ok(())
+    }
+
+    fn paste(&mut self, from: &Pointer, path: &Pointer) -> Result<(), JsonError> {
+        let node = self.copies.get(from).ok_or_else(|| not_found(from))?;
+        if path.is_root() {
+            return Ok(paste::at_root(self.doc, node)?);
+        }
+        let slot = self.slot(path)?;
+        Ok(paste::at(self.doc, &slot, node)?)
+    }
+
+    fn create_if_empty(&mut self) {
+        if self.doc.pending_ops() == 0 {
+            self.doc.empty_change(Default::default());
+        }
+    }
+}
+
+impl From<Error> for JsonError {
+    fn from(error: Error) -> Self {
+        let kind = if matches!(error, Error::TooDeep) {
+            JsonErrorKind::TooDeep
+        } else {
+            JsonErrorKind::InvalidValue
+        };
+        JsonError::new(kind, error.to_string())
+    }
+}
+
+fn update(
+    doc: &mut AutoCommit,
+    slot: &Slot,
+    old: Option<&Node>,
+    new: &Value,
+    options: &JsonOptions,
+) -> Result<(), Error> {
+    match (old.map(|old| (&old.id, &old.content)), new) {
+        (Some((id, Content::Map(old))), Value::Map(new)) => update_map(doc, id, old, new, options),
+        (Some((id, Content::List(old))), Value::List(new)) => update_list(doc, id, old, new, options),
+        (Some((id, Content::Text(old))), Value::Scalar(Scalar::Str(new))) => {
+            set_text(doc, id, &old.string, new)
+        }
+        (Some((_, Content::Scalar(old))), Value::Scalar(new)) if Scalar::from(old) == *new => Ok(()),
+        (Some((_, Content::Scalar(ScalarValue::Counter(old)))), Value::Scalar(Scalar::Int(new))) => {
+            slot.set_counter(doc, old.into(), *new)
+        }
+        (Some((_, Content::Scalar(old))), Value::Scalar(scalar)) => {
+            slot.put(doc, with_type_of(old, scalar, options).map_or_else(|| create(new, options), Into::into))
+        }
+        _ => slot.put(doc, create(new, options)),
+    }
+}
+
+/// The new value with the type of the old one, if JSON does not show that type and the options name no other.
+fn with_type_of(old: &ScalarValue, new: &Scalar, options: &JsonOptions) -> Option<ScalarValue> {
+    match (old, new) {
+        (ScalarValue::Str(_), Scalar::Str(new)) if !options.selects(Rule::Text) => Some(new.as_str().into()),
+        _ if options.selects(Rule::Counter) => None,
+        (ScalarValue::Timestamp(_), Scalar::Int(n)) => Some(ScalarValue::Timestamp(*n)),
+        (ScalarValue::Uint(_), Scalar::Int(n)) => u64::try_from(*n).ok().map(ScalarValue::Uint),
+        (ScalarValue::F64(_), Scalar::Int(n)) if n.unsigned_abs() < 1 << f64::MANTISSA_DIGITS => {
+            Some(ScalarValue::F64(*n as f64))
+        }
+        _ => None,
+    }
+}
+
+fn update_map(
+    doc: &mut AutoCommit,
+    id: &ObjId,
+    old: &BTreeMap<String, Node>,
+    new: &BTreeMap<String, Value>,
+    options: &JsonOptions,
+) -> Result<(), Error> {
+    for key in old.keys().filter(|key| !new.contains_key(*key)) {
+        doc.delete(id, key)?;
+    }
+    new.iter()
+        .try_for_each(|(key, new)| update(doc, &Slot::new(id, key), old.get(key), new, &options.below(key)))
+}
+
+fn update_list(
+    doc: &mut AutoCommit,
+    id: &ObjId,
+    old: &[Node],
+    new: &[Value],
+    options: &JsonOptions,
+) -> Result<(), Error> {
+    let old_values: Vec<Value> = old.iter().map(Node::value).collect();
+    if old_values == new {
+        return Ok(());
+    }
+    let matches = match_elements(&old_values, new);
+    let kept =
+        |matched: &ElementMatch| if let ElementMatch::Kept(from) = matched { Some(*from) } else { None };
+    retain(doc, id, old.len(), matches.iter().filter_map(kept))?;
+    let mut index = 0;
+    // Adjacent new elements are inserted in one batch.
+    for run in matches.chunk_by(|a, b| *a == ElementMatch::New && a == b) {
+        let slot = Slot::new(id, index);
+        match run {
+            [ElementMatch::Kept(from)] if old_values[*from] == new[index] => {}
+            [ElementMatch::Kept(from)] => {
+                update(doc, &slot, Some(&old[*from]), &new[index], &options.below(index))?
+            }
+            [ElementMatch::Moved(from)] => {
+                paste::insert(doc, id, index, &old[*from])?;
+                let copy = Node::at(doc, &slot)?;
+                update(doc, &slot, copy.as_ref(), &new[index], &options.below(index))?;
+            }
+            _ => {
+                let values =
+                    (index..index + run.len()).map(|index| create(&new[index], &options.below(index)));
+                insert(doc, id, index, values.collect())?;
+            }
+        }
+        index += run.len();
+    }
+    Ok(())
+}
+
+fn create(value: &Value, options: &JsonOptions) -> hydrate::Value {
+    match value {
+        Value::Scalar(Scalar::Null) => ScalarValue::Null.into(),
+        Value::Scalar(Scalar::Bool(bool)) => ScalarValue::Boolean(*bool).into(),
+        Value::Scalar(Scalar::Int(n)) if options.selects(Rule::Counter) => ScalarValue::counter(*n).into(),
+        Value::Scalar(Scalar::Int(n)) => ScalarValue::Int(*n).into(),
+        Value::Scalar(Scalar::Float(x)) => ScalarValue::F64(*x).into(),
+        Value::Scalar(Scalar::Str(string)) => hydrate::Value::text(TextEncoding::UnicodeCodePoint, string),
+        Value::Scalar(Scalar::Bytes(bytes)) => ScalarValue::Bytes(bytes.clone()).into(),
+        Value::List(items) => items
+            .iter()
+            .enumerate()
+            .map(|(index, item)| create(item, &options.below(index)))
+            .collect::<Vec<_>>()
+            .into(),
+        Value::Map(entries) => {
+            let entries =
+                entries.iter().map(|(key, entry)| (key.as_str(), create(entry, &options.below(key))));
+            entries.collect::<HashMap<_, _>>().into()
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Writes a [`Draft`] to its document.
+
+use std::collections::BTreeMap;
+
+use crdt::doc::{Scalar, Value};
+use json_patch::jsonptr::{Pointer, PointerBuf};
+use serde_json::Value as Json;
+
+use super::draft::{Draft, ListDraft};
+use super::target::{Outline, Target, not_found};
+use super::{JsonError, JsonOptions, convert};
+
+pub(super) fn commit(root: &Draft, target: &mut dyn Target, options: &JsonOptions) -> Result<(), JsonError> {
+    let mut writer = Writer { target, options, new_values: BTreeMap::new() };
+    writer.prepare(root, Pointer::root(), false)?;
+    writer.write(root, Pointer::root())
+}
+
+struct Writer<'a> {
+    target: &'a mut dyn Target,
+    options: &'a JsonOptions,
+    /// The values of the outermost drafts without an origin, by their paths.
+    new_values: BTreeMap<PointerBuf, Value>,
+}
+
+impl Writer<'_> {
+    /// Reads everything that has an origin, because the paths of origins are valid only until the first edit.
+    fn prepare(&mut self, draft: &Draft, path: &Pointer, is_in_new: bool) -> Result<(), JsonError> {
+        match draft.origin() {
+            Some(origin) if origin.is_copy => self.target.copy(&origin.path)?,
+            None if !is_in_new => {
+                let value = match draft.to_json(self.target)? {
+                    Json::Object(entries) if path.is_root() => convert::to_map(&entries),
+                    json => convert::to_value(&json),
+                };
+                self.new_values.insert(path.to_buf(), value);
+            }
+            _ => {}
+        }
+        let is_new = draft.origin().is_none();
+        let mut children = draft.children().into_iter();
+        children.try_for_each(|(key, child)| self.prepare(child, &path.with_trailing_token(key), is_new))
+    }
+
+    fn take_new_value(&mut self, path: &Pointer) -> Result<Value, JsonError> {
+        self.new_values.remove(path).ok_or_else(|| not_found(path))
+    }
+
+    /// Writes a draft at a key or at an existing element.
+    fn write(&mut self, draft: &Draft, path: &Pointer) -> Result<(), JsonError> {
+        let Some(origin) = draft.origin() else { return self.write_new(draft, path) };
+        if origin.is_copy {
+            self.target.paste(&origin.path, path)?;
+        }
+        match draft {
+            Draft::Stored(_) | Draft::New(_) => Ok(()),
+            Draft::Map(map) => map.entries.iter().try_for_each(|(key, entry)| {
+                let path = path.with_trailing_token(key);
+                match entry {
+                    Some(entry) => self.write(entry, &path),
+                    None if self.target.outline(&path) == Outline::Absent => Ok(()),
+                    None => self.target.remove(&path),
+                }
+            }),
+            Draft::List(list) => self.write_list(list, path),
+        }
+    }
+
+    fn write_new(&mut self, draft: &Draft, path: &Pointer) -> Result<(), JsonError> {
+        let mut value = self.take_new_value(path)?;
+        let old = self.target.value(path)?;
+        old.iter().for_each(|old| convert::keep_equivalent(&mut value, old));
+        if old.as_ref() != Some(&value) {
+            self.target.set(path, &value, &self.options.at(path))?;
+        }
+        self.fill_in_copies(draft, path)
+    }
+
+    fn write_list(&mut self, list: &ListDraft, path: &Pointer) -> Result<(), JsonError> {
+        let mut is_kept = vec![false; list.stored_len];
+        list.elements.iter().filter_map(|element| element.source).for_each(|source| is_kept[source] = true);
+        for index in (0..list.stored_len).rev().filter(|index| !is_kept[*index]) {
+            self.target.remove(&path.with_trailing_token(index))?;
+        }
+        self.move_elements(list, path, (0..list.stored_len).filter(|index| is_kept[*index]).collect())?;
+        for (index, element) in list.elements.iter().enumerate() {
+            let Some(draft) = &element.draft else { continue };
+            let path = path.with_trailing_token(index);
+            match (element.source, draft.origin()) {
+                (Some(_), _) => self.write(draft, &path)?,
+                (None, Some(_)) => {
+                    self.target.insert(&path, &Scalar::Null.into(), &JsonOptions::default())?;
+                    self.write(draft, &path)?;
+                }
+                (None, None) => {
+                    let value = self.take_new_value(&path)?;
+                    self.target.insert(&path, &value, &self.options.at(&path))?;
+                    self.fill_in_copies(draft, &path)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Puts each moved element directly behind its predecessor. `order` has the sources of the present elements.
+    fn move_elements(
+        &mut self,
+        list: &ListDraft,
+        path: &Pointer,
+        mut order: Vec<usize>,
+    ) -> Result<(), JsonError> {
+        let position = |order: &[usize], source| order.iter().position(|other| *other == source);
+        let mut previous = None;
+        for element in &list.elements {
+            let Some(source) = element.source else { continue };
+            if element.is_moved
+                && let Some(from) = position(&order, source)
+            {
+                order.remove(from);
+                let to =
+                    previous.and_then(|previous| position(&order, previous)).map_or(0, |index| index + 1);
+                order.insert(to, source);
+                if from != to {
+                    self.target.move_element(&path.with_trailing_token(from), to)?;
+                }
+            }
+            previous = Some(source);
+        }
+        Ok(())
+    }
+
+    /// Gives the copies inside a new value, which was written as plain JSON, their types and marks.
+    fn fill_in_copies(&mut self, draft: &Draft, path: &Pointer) -> Result<(), JsonError> {
+        let children = draft.children();
+        if children.is_empty() || !matches!(self.target.outline(path), Outline::Map | Outline::List(_)) {
+            return Ok(());
+        }
+        children.into_iter().try_for_each(|(key, child)| {
+            let path = path.with_trailing_token(key);
+            if child.origin().is_some() {
+                self.write(child, &path)
+            } else {
+                self.fill_in_copies(child, &path)
+            }
+        })
+    }
+}
