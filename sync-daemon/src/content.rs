@@ -1,5 +1,7 @@
 //! Reading and replacing the content of a document of any kind, without I/O.
 
+#[cfg(feature = "gateways")]
+mod automerge;
 pub mod json;
 pub mod native;
 pub mod restore;

@@ -251,7 +251,7 @@ impl AutomergeDoc {
     fn value_of(&self, object: &ObjId, kind: ObjType, levels: usize) -> Value {
         let null = || Value::from(Scalar::Null);
         let part = |(value, id): (automerge::Value<'_>, ObjId)| match (value, levels.checked_sub(1)) {
-            (automerge::Value::Scalar(value), _) => Value::from(scalar(&value)),
+            (automerge::Value::Scalar(value), _) => Value::from(&*value),
             (automerge::Value::Object(kind), Some(levels)) => self.value_of(&id, kind, levels),
             (automerge::Value::Object(_), None) => null(),
         };
@@ -443,17 +443,19 @@ fn with_checksum(change: &Change) -> Vec<u8> {
     bytes
 }
 
-/// A value of automerge as one of this crate: numbers that are too large for a whole one are floating point.
-fn scalar(value: &ScalarValue) -> Scalar {
-    match value {
-        ScalarValue::Bytes(bytes) | ScalarValue::Unknown { bytes, .. } => Scalar::Bytes(bytes.clone()),
-        ScalarValue::Str(text) => Scalar::Str(text.to_string()),
-        ScalarValue::Int(n) | ScalarValue::Timestamp(n) => Scalar::Int(*n),
-        ScalarValue::Uint(n) => i64::try_from(*n).map_or(Scalar::Float(*n as f64), Scalar::Int),
-        ScalarValue::F64(n) => Scalar::Float(*n),
-        ScalarValue::Counter(n) => Scalar::Int(n.into()),
-        ScalarValue::Boolean(is) => Scalar::Bool(*is),
-        ScalarValue::Null => Scalar::Null,
+/// Counters and timestamps become integers, and an integer beyond `i64` becomes a float.
+impl From<&ScalarValue> for Scalar {
+    fn from(value: &ScalarValue) -> Scalar {
+        match value {
+            ScalarValue::Bytes(bytes) | ScalarValue::Unknown { bytes, .. } => Scalar::Bytes(bytes.clone()),
+            ScalarValue::Str(text) => Scalar::Str(text.to_string()),
+            ScalarValue::Int(n) | ScalarValue::Timestamp(n) => Scalar::Int(*n),
+            ScalarValue::Uint(n) => i64::try_from(*n).map_or(Scalar::Float(*n as f64), Scalar::Int),
+            ScalarValue::F64(n) => Scalar::Float(*n),
+            ScalarValue::Counter(n) => Scalar::Int(n.into()),
+            ScalarValue::Boolean(is) => Scalar::Bool(*is),
+            ScalarValue::Null => Scalar::Null,
+        }
     }
 }
 
