@@ -26,6 +26,7 @@ mod cluster;
 mod command;
 mod console;
 pub(crate) mod docs;
+mod etag;
 mod health;
 mod listing;
 mod maintenance;
@@ -52,8 +53,9 @@ use futures_util::future::BoxFuture;
 use crate::config::PeerConfig;
 use crate::gateway::{self, Gateways};
 use crate::net::admission::Admission;
+use crate::peer::WeakPeer;
 use Auth::{Gateway, Metrics, Optional, Public, ReadAll, Token};
-use Method::{Delete, Get, Post};
+use Method::{Get, Post};
 use Path::{Endpoint, Exact, Prefix};
 pub(crate) use caller::Caller;
 use caller::RefusalLog;
@@ -61,6 +63,7 @@ use command::RecentCommands;
 use policy::Policy;
 pub(crate) use request::Request;
 use response::Response;
+use write::idempotency::IdempotencyKeys;
 
 /// Every route. Of two with the same method and path, the first one counts.
 fn routes() -> impl Iterator<Item = &'static Route> {
@@ -90,8 +93,7 @@ const ROUTES: &[Route] = &[
     route(Get, Exact("/metrics"), Metrics, |r| metrics::get(r).boxed()),
     route(Get, Exact("/v1/status"), ReadAll, |r| status::get(r).boxed()),
     route(Get, Exact("/v1/cluster"), Token, |r| cluster::get(r).boxed()),
-    route(Get, Prefix("/v1/doc/"), Token, |r| docs::get(r).boxed()),
-    route(Delete, Prefix("/v1/doc/"), Token, |r| docs::delete(r).boxed()),
+    route(Get, Prefix(docs::ROUTE), Token, |r| docs::get(r).map(write::either).boxed()),
     route(Post, Prefix(crate::command::ROUTE), Token, |r| command::post(r).boxed()),
     // WebSocket endpoints. Hocuspocus clients send their tokens after the upgrade.
     route(Get, Endpoint("/sync"), Token, |r| sync::connect(r).boxed()),
@@ -114,7 +116,6 @@ const fn route(method: Method, path: Path, auth: Auth, handler: Handler) -> Rout
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(dead_code, reason = "not every method has a route")]
 enum Method {
     /// `GET` or `HEAD`.
     Get,
@@ -160,6 +161,7 @@ pub(crate) struct Api {
     admission: Admission,
     gateways: Gateways,
     recent_commands: RecentCommands,
+    idempotency_keys: Arc<IdempotencyKeys>,
 }
 
 impl Api {
@@ -170,11 +172,17 @@ impl Api {
             admission: Admission::new(config.max_arriving, config.max_waiting),
             gateways: Gateways::default(),
             recent_commands: RecentCommands::default(),
+            idempotency_keys: Arc::default(),
         }
     }
 
     pub(crate) fn policy(&self) -> Arc<Policy> {
         Arc::clone(&self.policy.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Removes expired idempotency keys from the peer's store from time to time. It never returns.
+    pub(crate) async fn expire_keys(&self, peer: &WeakPeer) {
+        write::idempotency::expire_keys(peer, &self.idempotency_keys).await;
     }
 
     /// Applies another policy to future requests.

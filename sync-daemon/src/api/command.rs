@@ -5,15 +5,17 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use crdt::VersionVector;
-use crdt::sync::{DocId, OpenError, Role};
+use crdt::sync::{DocId, OpenError};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
 use hyper::StatusCode;
-use tokio::time::Instant;
+use hyper::header::RETRY_AFTER;
 
-use super::docs::{readable_doc, wait_time};
-use super::problem::shorten;
+use super::docs::wait_time;
+use super::problem::{Problem, shorten};
 use super::response::{self, Response, text};
+use super::write::concern::{Concern, respond};
+use super::write::{self, writable_doc};
 use super::{Request, body};
 use crate::auth::{Denied, Granted};
 use crate::command::{
@@ -21,8 +23,7 @@ use crate::command::{
 };
 use crate::error::PeerError;
 use crate::peer::Peer;
-use crate::peer::write_concern::WriteConcern;
-use crate::quota::{Exceeded, Limit};
+use crate::quota::Exceeded;
 
 /// How many commands are remembered by their ids.
 const MAX_REMEMBERED: usize = 16_384;
@@ -107,7 +108,7 @@ async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
             format!("`id` must have 1 to {MAX_ID_BYTES} bytes, and `disks` must be 1 to {MAX_DISKS}\n");
         return Ok(text(StatusCode::BAD_REQUEST, &limits));
     }
-    let (peer, deadline) = (request.peer(), Instant::now() + wait_time(wait));
+    let (peer, concern) = (request.peer(), Concern::new(disks, wait_time(wait)));
     let subject = request.granted().ok().and_then(Granted::subject);
     if command.is_some() && !request.recent_commands().contains(&doc, &id) {
         peer.quotas()
@@ -122,32 +123,16 @@ async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
     drop(permit);
     Ok(match result {
         Ok(events) if events.is_empty() => respond(&CommandReply::new(CommandOutcome::Unchanged)),
-        Ok(events) => match wait_for_disks(peer, &doc, &events, disks, deadline).await {
+        Ok(events) => match concern.wait(peer, &doc, &events).await {
             Ok(reply) => respond(&reply),
             Err(error) => response::unavailable(error),
         },
         Err(NotRun::Invalid(reason)) => {
             respond(&CommandReply { reason: Some(reason), ..CommandReply::new(CommandOutcome::Failed) })
         }
-        Err(NotRun::Damaged) => text(
-            StatusCode::CONFLICT,
-            "the stored document is damaged, and is in quarantine until a peer restores it\n",
-        ),
+        Err(NotRun::Damaged) => Problem::from(PeerError::Open(OpenError::Lost)).into(),
         Err(NotRun::Stopping) => response::stopping(),
     })
-}
-
-/// The document of a request, if the client may write to it here.
-fn writable_doc(request: &Request) -> Result<DocId, Box<Response>> {
-    let doc = readable_doc(request, request.tail())?;
-    let refusal = if !request.access().writes(&doc) {
-        return Err(Box::new(request.forbid(StatusCode::FORBIDDEN, "you may read it but not write to it")));
-    } else if request.peer().config().role != Role::Daemon {
-        "only daemons run commands, and this peer is an app\n"
-    } else {
-        return Ok(doc);
-    };
-    Err(Box::new(text(StatusCode::FORBIDDEN, refusal)))
 }
 
 async fn run(
@@ -171,49 +156,13 @@ async fn run(
     })
 }
 
-async fn wait_for_disks(
-    peer: &Peer,
-    doc: &DocId,
-    events: &VersionVector,
-    disks: usize,
-    deadline: Instant,
-) -> Result<CommandReply, PeerError> {
-    let timeout = deadline.saturating_duration_since(Instant::now());
-    if disks > 1 {
-        let waited = peer.wait_for(doc, events, WriteConcern::N(disks), timeout).await?;
-        return Ok(CommandReply::after_wait(events, &waited));
-    }
-    if !peer.has_store() {
-        return Ok(CommandReply::in_memory(events, "the daemon was started with --in-memory".to_owned()));
-    }
-    match peer.wait_for(doc, events, WriteConcern::Local, timeout).await {
-        // Only this daemon's disk was asked for, although others may have the write as well.
-        Ok(waited) => {
-            Ok(CommandReply { disks: waited.is_acked().into(), ..CommandReply::after_wait(events, &waited) })
-        }
-        Err(error @ PeerError::Store(_)) => Ok(CommandReply::in_memory(events, error.to_string())),
-        Err(error) => Err(error),
-    }
-}
-
-/// 429 if the request can be repeated soon, and 403 if the quota is used up.
+/// The refusal of a quota, with a reply in place of problem details.
 fn over_quota(exceeded: &Exceeded) -> Box<Response> {
-    let reason = Some(exceeded.to_string());
+    let (refusal, reason) = (write::over_quota(exceeded), Some(exceeded.to_string()));
     let mut response = respond(&CommandReply { reason, ..CommandReply::new(CommandOutcome::Failed) });
-    *response.status_mut() = StatusCode::FORBIDDEN;
-    if exceeded.limit == Limit::Edits {
-        *response.status_mut() = StatusCode::TOO_MANY_REQUESTS;
-        response.headers_mut().insert(hyper::header::RETRY_AFTER, 1.into());
-    }
-    Box::new(response)
-}
-
-fn respond(reply: &CommandReply) -> Response {
-    let mut response = response::ok("application/json", serde_json::to_vec(reply).unwrap_or_default());
-    *response.status_mut() = match reply.outcome {
-        CommandOutcome::Unknown | CommandOutcome::Unchanged | CommandOutcome::Durable => StatusCode::OK,
-        CommandOutcome::InMemory | CommandOutcome::Pending => StatusCode::ACCEPTED,
-        CommandOutcome::Failed => StatusCode::UNPROCESSABLE_ENTITY,
-    };
+    *response.status_mut() = refusal.status();
     response
+        .headers_mut()
+        .extend(refusal.headers().get(RETRY_AFTER).map(|value| (RETRY_AFTER, value.clone())));
+    Box::new(response)
 }

@@ -1,126 +1,189 @@
-//! `/v1/doc/NAME`: reading a document as JSON, and deleting it.
+//! `GET /v1/doc/NAME`: reading a document as JSON or in its native form.
 
 use std::time::Duration;
 
+use axum::body::Body;
+use crdt::VersionVector;
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Kind};
+use crdt::sync::{DocId, Kind, Millis};
 use hyper::StatusCode;
+use hyper::header::{self, HeaderValue};
 use tokio::sync::oneshot;
 
 use super::Request;
-use super::response::{self, Response, text};
+use super::etag::{ETag, Preconditions};
+use super::problem::{Problem, QUARANTINED};
+use super::response::{self, Response, problem};
+use super::write::Handled;
 use crate::builtin;
-use crate::error::PeerError;
+use crate::content::native;
 use crate::lane::driver::Driver;
 use crate::net::budget::Budget;
 use crate::peer::version_token::Token;
 use crate::peer::write_concern::WriteConcern;
 use crate::status::describe;
 
+/// The path of the routes, which the name of the document follows.
+pub(super) const ROUTE: &str = "/v1/doc/";
 /// How long a request waits for a write by default, and at most.
 const DEFAULT_WAIT: Duration = Duration::from_secs(5);
 const MAX_WAIT: Duration = Duration::from_secs(60);
+/// A document with this many events is converted and edited outside its lane.
+const LARGE_EVENTS: u64 = 50_000;
 
 static BUDGET: Budget = response::json_budget();
 
-/// Returns the document as JSON: 404 if it does not exist here, 410 if it was deleted, and 406 if only an
-/// app can decode its type.
+/// Returns the document: 404 if it does not exist here, 410 if it was deleted, and 406 if only an app can convert
+/// its type to JSON.
 ///
-/// With `?covers=TOKEN`, first waits until the document includes the version in the [`Token`], for
-/// `&wait=SECONDS`. Answers 503 with `Retry-After` if the time runs out.
-pub(super) async fn get(request: Request) -> Response {
-    let id = match readable_doc(&request, request.tail()) {
-        Ok(id) => id,
-        Err(refusal) => return *refusal,
+/// With `?covers=TOKEN`, first waits until the document includes the version in the [`Token`]. With `?durable=true`,
+/// waits until what it has read is on disk. Answers 503 with `Retry-After` if either takes over `?wait=SECONDS`.
+pub(super) async fn get(request: Request) -> Handled {
+    let (doc, peer) = (readable_doc(&request, request.tail())?, request.peer());
+    let read = Read {
+        is_native: wants_native(&request)?,
+        keep_deleted: peer.options().keeps_deleted_in(&doc),
+        preconditions: Preconditions::parse(request.headers()),
+        doc: doc.clone(),
     };
-    if let Some(refusal) = wait_until_covered(&request, &id).await {
-        return refusal;
+    let must_be_durable =
+        match request.query("durable").map(|text| text.trim().to_ascii_lowercase()).as_deref() {
+            None | Some("false" | "0") => false,
+            Some("true" | "1") => true,
+            Some(_) => return Err(Problem::parameter("durable", "true or false").into()),
+        };
+    let wait = wait_time(request.query("wait").and_then(|wait| wait.parse().ok()));
+    wait_until_covered(&request, &doc, wait).await?;
+
+    let (reply, response) = oneshot::channel();
+    let version = peer.with_doc(&doc, move |driver, now| read.begin(driver, now, reply));
+    let version = version.await.map_err(Problem::from)??;
+    let mut response = response.await.unwrap_or_else(|_| not_found());
+    if must_be_durable && !peer.wait_saved(&doc, &version, wait).await.map_err(Problem::from)? {
+        return Err(not_yet(
+            "not_durable",
+            "the document's latest edits are not on disk yet; try again later",
+        ));
     }
-    let (doc, (reply, json)) = (id.clone(), oneshot::channel());
-    let start_reading = move |driver: &mut Driver, now| {
-        if driver.is_lost(&doc) {
-            return false;
+    response.headers_mut().insert(header::VARY, HeaderValue::from_static("accept, origin"));
+    Ok(response)
+}
+
+/// What a request wants of a document.
+struct Read {
+    doc: DocId,
+    is_native: bool,
+    /// Whether the native form of a Yjs document includes deleted content.
+    keep_deleted: bool,
+    preconditions: Preconditions,
+}
+
+impl Read {
+    /// Starts to build the response, and returns the version that it shows.
+    fn begin(
+        self,
+        driver: &mut Driver,
+        now: Millis,
+        reply: oneshot::Sender<Response>,
+    ) -> Result<VersionVector, Box<Response>> {
+        if driver.is_lost(&self.doc) {
+            let response = problem(StatusCode::SERVICE_UNAVAILABLE, "quarantined", QUARANTINED);
+            return Err(Box::new(response::with_retry_after(5, response)));
+        }
+        let (id, kind) = (self.doc.clone(), driver.node.kind(&self.doc));
+        let version = driver.node.version(&id).filter(|it| !self.is_native || !it.is_empty());
+        let version = version.ok_or_else(not_found)?.clone();
+        if kind == Some(Kind::DELETED) {
+            let _ = reply.send(gone());
+            return Ok(version);
+        }
+        self.preconditions.check_read(&version)?;
+        let etag = if self.is_native { ETag::of(&version).native() } else { ETag::of(&version) };
+        if self.preconditions.is_cached(&etag) {
+            let _ = reply.send(not_modified(&etag));
+            return Ok(version);
         }
         // Converting a Yjs document is slow, because the order of its items has to be computed first.
-        let is_slow = driver.node.kind(&doc) == Some(Kind::YJS);
-        driver.work_in(now, &doc, is_slow, move |lent| lent.edit(to_json), reply);
-        true
-    };
-    match request.peer().with_doc(&id, start_reading).await {
-        Ok(true) => {}
-        Ok(false) => {
-            let body = "the stored document is damaged, and is in quarantine until a peer restores it\n";
-            return response::retry_after(5, body);
-        }
-        Err(error) => return response::unavailable(error),
+        let is_slow = kind == Some(Kind::YJS) || is_large(driver, &id);
+        let encode = move |doc: &mut AnyDoc| self.encode(doc, &etag).unwrap_or_else(|refusal| *refusal);
+        driver.work_in(now, &id, is_slow, move |lent| lent.edit(encode), reply);
+        Ok(version)
     }
-    match json.await {
-        Ok(Ok(json)) => response::json(json, &BUDGET),
-        Ok(Err(refusal)) => *refusal,
-        Err(_) => not_found(),
+
+    fn encode(&self, doc: &mut AnyDoc, etag: &ETag) -> Handled {
+        let mut response = if self.is_native {
+            let bytes = native::encode(doc, self.keep_deleted).map_err(Problem::from)?;
+            response::charged(response::BINARY, bytes, &BUDGET)
+        } else {
+            response::json(to_json(doc)?, &BUDGET)
+        };
+        if response.status().is_success() {
+            etag.add_to(response.headers_mut());
+        }
+        Ok(response)
     }
 }
 
 fn to_json(doc: &mut AnyDoc) -> Result<String, Box<Response>> {
     match doc {
-        AnyDoc::Deleted(_) => Err(Box::new(gone())),
         AnyDoc::Typed(doc) => match builtin::to_json(doc) {
             Ok(json) => json.ok_or_else(|| Box::new(not_found())),
-            Err(error) => Err(Box::new(text(StatusCode::NOT_ACCEPTABLE, &format!("{error}\n")))),
+            Err(error) => Err(Box::new(problem(StatusCode::NOT_ACCEPTABLE, "no_json_form", error))),
         },
         doc => Ok(doc.value().to_string()),
     }
 }
 
-/// Handles `?covers=`. Returns the error response if the document does not reach that version in time.
-async fn wait_until_covered(request: &Request, id: &DocId) -> Option<Response> {
-    let token = match request.query("covers")?.parse::<Token>() {
-        Ok(token) => token,
-        Err(error) => return Some(text(StatusCode::BAD_REQUEST, &format!("{error}\n"))),
-    };
-    let wait = wait_time(request.query("wait").and_then(|wait| wait.parse().ok()));
-    match request.peer().wait_for(id, token.version(), WriteConcern::Memory, wait).await {
-        Ok(outcome) if outcome.is_acked() => None,
-        Ok(_) => {
-            Some(response::retry_after(1, "the requested writes have not arrived yet; try again later\n"))
-        }
-        Err(error) => Some(response::unavailable(error)),
+fn not_modified(etag: &ETag) -> Response {
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::NOT_MODIFIED;
+    etag.add_to(response.headers_mut());
+    response
+}
+
+/// Whether work on the whole of this document would hold up its lane.
+pub(super) fn is_large(driver: &Driver, doc: &DocId) -> bool {
+    driver.node.version(doc).is_some_and(|version| version.total() >= LARGE_EVENTS)
+}
+
+/// Whether the client asks for the native form, with `?format=` or with `Accept`.
+pub(super) fn wants_native(request: &Request) -> Result<bool, Problem> {
+    match request.query("format").map(|format| format.trim().to_ascii_lowercase()).as_deref() {
+        None => Ok(request.accepts(response::BINARY)),
+        Some("native") => Ok(true),
+        Some("json") => Ok(false),
+        Some(_) => Err(Problem::parameter("format", "json or native")),
     }
+}
+
+/// Handles `?covers=`. Fails if the document does not reach that version in time.
+async fn wait_until_covered(request: &Request, doc: &DocId, wait: Duration) -> Result<(), Box<Response>> {
+    let Some(token) = request.query("covers").filter(|token| !token.is_empty()) else { return Ok(()) };
+    let token: Token =
+        token.parse().map_err(|error| Problem::new(StatusCode::BAD_REQUEST, "invalid_parameter", error))?;
+    let outcome = request.peer().wait_for(doc, token.version(), WriteConcern::Memory, wait).await;
+    if outcome.map_err(response::unavailable)?.is_acked() {
+        return Ok(());
+    }
+    Err(not_yet("not_covered", "the requested writes have not arrived yet; try again later"))
+}
+
+/// A 503 response that tells the client to retry in a second.
+pub(super) fn not_yet(code: &'static str, detail: &str) -> Box<Response> {
+    Box::new(response::with_retry_after(1, problem(StatusCode::SERVICE_UNAVAILABLE, code, detail)))
 }
 
 /// How long to wait for a client that asks for this many seconds.
 pub(super) fn wait_time(seconds: Option<f64>) -> Duration {
-    let wait = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    wait.unwrap_or(DEFAULT_WAIT).min(MAX_WAIT)
-}
-
-/// Deletes the document on every peer. Answers once the deletion is on this daemon's disk, if it has one.
-pub(super) async fn delete(request: Request) -> Response {
-    let id = match readable_doc(&request, request.tail()) {
-        Ok(id) => id,
-        Err(refusal) => return *refusal,
-    };
-    if !request.access().writes(&id) {
-        return request.forbid(StatusCode::FORBIDDEN, "you may read it but not delete it");
-    }
-    let peer = request.peer();
-    let deleted = match peer.delete(&id).await {
-        Ok(Some(version)) => peer.wait_durable(&id, &version).await,
-        Ok(None) if peer.is_deleted(&id).await => return gone(),
-        Ok(None) => return not_found(),
-        Err(error) => Err(error),
-    };
-    match deleted {
-        Ok(()) => text(StatusCode::OK, "durable\n"),
-        Err(PeerError::NoStore) => text(StatusCode::OK, "in memory only\n"),
-        Err(error) => response::unavailable(error),
-    }
+    let seconds =
+        seconds.filter(|seconds| *seconds >= 0.0).map(|seconds| seconds.min(MAX_WAIT.as_secs_f64()));
+    seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).unwrap_or(DEFAULT_WAIT)
 }
 
 /// Parses a document name, and checks that the client may read the document and that the daemon carries it.
 pub(crate) fn readable_doc(request: &Request, name: &str) -> Result<DocId, Box<Response>> {
     let Ok(id) = name.parse::<DocId>() else {
-        return Err(Box::new(text(StatusCode::BAD_REQUEST, "not a document name\n")));
+        return Err(Box::new(problem(StatusCode::BAD_REQUEST, "invalid_name", "not a document name")));
     };
     let (access, config) = (request.access(), request.peer().config());
     if !access.reads(&id) {
@@ -132,15 +195,15 @@ pub(crate) fn readable_doc(request: &Request, name: &str) -> Result<DocId, Box<R
         // A client learns only about the documents that it may read.
         let carried = describe(&config.interest.meet(&access.readable()));
         let reason = format!("this daemon does not carry it, but only {carried}; ask another daemon\n");
-        return Err(Box::new(text(StatusCode::MISDIRECTED_REQUEST, &reason)));
+        return Err(Box::new(problem(StatusCode::MISDIRECTED_REQUEST, "not_carried", reason)));
     }
     Ok(id)
 }
 
 pub(crate) fn gone() -> Response {
-    text(StatusCode::GONE, "it was deleted\n")
+    problem(StatusCode::GONE, "deleted", "it was deleted")
 }
 
-fn not_found() -> Response {
-    text(StatusCode::NOT_FOUND, "no such document\n")
+pub(super) fn not_found() -> Response {
+    problem(StatusCode::NOT_FOUND, "not_found", "no such document")
 }

@@ -4,14 +4,18 @@
 //! so all routes under `/v1/` report errors in the same way.
 
 use axum::body::Body;
+use crdt::sync::OpenError;
 use hyper::header::{self, HeaderValue};
 use hyper::{Method, StatusCode};
 use serde::Serialize;
 
 use super::request::{accepted_types, query_values};
 use super::response::{self, Response};
+use crate::error::PeerError;
 
 pub(super) const MEDIA_TYPE: &str = "application/problem+json";
+pub(super) const QUARANTINED: &str =
+    "the stored document is damaged, and is in quarantine until a peer restores it";
 /// How much of an error message is returned, in characters. It may quote the request.
 const MAX_DETAIL_CHARS: usize = 1024;
 
@@ -27,6 +31,11 @@ pub(crate) struct Problem {
 impl Problem {
     pub(crate) fn new(status: StatusCode, code: &'static str, detail: impl std::fmt::Display) -> Self {
         Problem { status, code, detail: shorten(detail.to_string().trim_end()) }
+    }
+
+    /// The problem of a query parameter that is not what is `expected`.
+    pub(super) fn parameter(name: &str, expected: impl std::fmt::Display) -> Self {
+        Problem::new(StatusCode::BAD_REQUEST, "invalid_parameter", format!("`{name}` must be {expected}"))
     }
 
     /// A problem with the general code of its status.
@@ -59,6 +68,35 @@ impl Problem {
         let title = status.canonical_reason().unwrap_or_default();
         let details = Details { r#type: "about:blank", title, status: status.as_u16(), code, detail };
         serde_json::to_vec(&details).unwrap_or_default()
+    }
+}
+
+impl From<PeerError> for Problem {
+    fn from(error: PeerError) -> Self {
+        let (status, code) = match error {
+            PeerError::Stopped => {
+                return Problem::general(StatusCode::SERVICE_UNAVAILABLE, "the daemon is stopping");
+            }
+            PeerError::Open(OpenError::Lost) => {
+                return Problem::new(StatusCode::CONFLICT, "quarantined", QUARANTINED);
+            }
+            PeerError::Panicked => {
+                return Problem::general(
+                    StatusCode::INTERNAL_SERVER_ERROR,
+                    "the daemon has failed; see its log",
+                );
+            }
+            PeerError::Open(OpenError::Deleted) => (StatusCode::GONE, "deleted"),
+            PeerError::Open(OpenError::NotCarried) => (StatusCode::MISDIRECTED_REQUEST, "not_carried"),
+            PeerError::Open(OpenError::UnknownKind(_) | OpenError::OtherKind(_)) | PeerError::OtherKind => {
+                (StatusCode::CONFLICT, "wrong_kind")
+            }
+            PeerError::Open(OpenError::TooMany | OpenError::TooManyWriters) | PeerError::Edit(_) => {
+                (StatusCode::UNPROCESSABLE_ENTITY, "over_limit")
+            }
+            _ => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
+        };
+        Problem::new(status, code, error)
     }
 }
 
@@ -124,5 +162,5 @@ fn uses_newer_features<B>(request: &hyper::Request<B>) -> bool {
     let is_newer_type = |name: &str| name.ends_with("json") || name == response::BINARY;
     accepted_types(headers).any(|(name, _)| is_newer_type(&name))
         || ["if-match", "if-none-match", "idempotency-key"].iter().any(|name| headers.contains_key(*name))
-        || ["format", "disks"].iter().any(|name| query_values(query, name).next().is_some())
+        || ["format", "disks", "durable"].iter().any(|name| query_values(query, name).next().is_some())
 }

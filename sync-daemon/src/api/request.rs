@@ -14,6 +14,7 @@ use super::command::RecentCommands;
 use super::problem::Problem;
 use super::response::{self, Response, text};
 use super::router::Context;
+use super::write::idempotency::IdempotencyKeys;
 use super::{Api, Auth, Caller};
 use crate::auth::{Denied, Granted};
 use crate::gateway::Gateways;
@@ -179,6 +180,10 @@ impl Request {
 
     pub(super) fn recent_commands(&self) -> &RecentCommands {
         &self.api.recent_commands
+    }
+
+    pub(super) fn idempotency_keys(&self) -> &Arc<IdempotencyKeys> {
+        &self.api.idempotency_keys
     }
 
     /// Whether the client asks for a WebSocket connection.

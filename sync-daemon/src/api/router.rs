@@ -19,7 +19,7 @@ use tower_http::cors::{AllowCredentials, AllowHeaders, AllowMethods, AllowOrigin
 use super::policy::{self, Page};
 use super::problem::Form;
 use super::response::{self, LimitHit, Response, text};
-use super::{Api, Auth, Caller, Method, Path, Request, Route, no_route, routes};
+use super::{Api, Auth, Caller, Method, Path, Request, Route, docs, no_route, routes, write};
 use crate::auth::Granted;
 use crate::net::dial::INTENDED_PATH;
 use crate::net::listener::ConnectionSlot;
@@ -226,7 +226,10 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
             Some(reason) => request.forbid(StatusCode::FORBIDDEN, reason),
             None => (route.handler)(request).await,
         },
-        Match::PathOnly(_) if request.method() == hyper::Method::OPTIONS => text(StatusCode::OK, ""),
+        Match::PathOnly(route) if request.method() == hyper::Method::OPTIONS => match route.path {
+            Path::Prefix(docs::ROUTE) => write::with_accept_patch(text(StatusCode::OK, "")),
+            _ => text(StatusCode::OK, ""),
+        },
         Match::PathOnly(_) => text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n"),
         Match::Nothing => no_route(&request),
     }

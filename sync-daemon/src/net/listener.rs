@@ -11,8 +11,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::body::Body;
+use futures_util::FutureExt;
 use http_body_util::BodyExt;
 use hyper::body::{Body as _, Incoming};
+use hyper::header::{self, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -35,6 +37,8 @@ use crate::platform::{self, TcpListener, TcpStream};
 
 /// How long a client may take for the TLS handshake, and to send the headers of a request.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The `Keep-Alive` header, which states [`HEADER_TIMEOUT`]: it also ends an idle connection.
+const KEEP_ALIVE: &str = "timeout=5";
 /// The maximum size of a request's headers, in bytes: the longest access token plus what browsers add.
 const MAX_HEADER_BYTES: usize = MAX_TOKEN + (8 << 10);
 /// How long an HTTP connection accepts requests, and how long its last response may stall after that.
@@ -143,6 +147,7 @@ impl Listener {
             biased;
             () = until_set(&mut draining) => {}
             () = self.accept(&peer) => return,
+            () = self.server.api.expire_keys(&peer) => return,
         }
         drop((self, draining));
         std::future::pending().await // the supervisor takes an early return for a failure
@@ -217,8 +222,11 @@ async fn serve_http<F: Future<Output = Response>>(
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT).max_buf_size(MAX_HEADER_BYTES);
     http.auto_date_header(false); // an upgrade needs none, and the router adds it to all other responses
-    let progress = Arc::new(Progress::default());
-    let service = service_fn(|request| Arc::clone(&progress).track(handle(request)));
+    let (progress, opened) = (Arc::new(Progress::default()), Instant::now());
+    let service = service_fn(|request| {
+        let response = handle(request).map(move |response| announce_keep_alive(response, opened.elapsed()));
+        Arc::clone(&progress).track(response)
+    });
     let mut served = pin!(http.serve_connection(TokioIo::new(stream), service).with_upgrades());
     tokio::select! {
         biased;
@@ -245,6 +253,21 @@ async fn serve_http<F: Future<Output = Response>>(
         () = stalled => Ok(()),
         () = abandoned => Ok(()),
     }
+}
+
+/// Tells the client how long it may use a connection of this age again. Otherwise its pool could send a request just
+/// as the connection is closed, and could not know whether that request has run.
+fn announce_keep_alive(mut response: Response, age: Duration) -> Response {
+    if response.headers().contains_key(header::CONNECTION) {
+        return response;
+    }
+    let (name, value) = if age + 2 * HEADER_TIMEOUT < HTTP_TIMEOUT {
+        ("keep-alive", KEEP_ALIVE)
+    } else {
+        ("connection", "close")
+    };
+    response.headers_mut().insert(name, HeaderValue::from_static(value));
+    response
 }
 
 /// Whether the response on a connection is getting anywhere.
@@ -354,7 +377,6 @@ fn counted_as(address: IpAddr) -> IpAddr {
 
 #[cfg(test)]
 mod tests {
-    use hyper::header::{self, HeaderValue};
     use hyper::{Request, StatusCode};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -412,6 +434,32 @@ mod tests {
             assert_eq!(began.elapsed() < HEADER_TIMEOUT, upgrades);
             assert_eq!(upgraded.recv().await.is_some(), upgrades);
         }
+    }
+
+    /// A busy connection was closed without notice at the end of its lifetime, which failed the request in flight.
+    #[tokio::test(start_paused = true)]
+    async fn the_last_response_on_a_connection_says_so() {
+        let (draining, (near, mut far)) = (watch::Sender::new(false), tokio::io::duplex(1 << 10));
+        let handle = |_| std::future::ready(response::text(StatusCode::OK, ""));
+        let ask_until_told = async {
+            let opened = Instant::now();
+            loop {
+                let mut head = Vec::with_capacity(1 << 10);
+                far.write_all(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n").await.unwrap();
+                far.read_buf(&mut head).await.unwrap();
+                let head = String::from_utf8(head).unwrap();
+                if head.contains("connection: close") {
+                    return opened.elapsed();
+                }
+                assert!(
+                    head.contains(&format!("keep-alive: timeout={}", HEADER_TIMEOUT.as_secs())),
+                    "{head}"
+                );
+                tokio::time::sleep(HEADER_TIMEOUT - Duration::from_millis(100)).await;
+            }
+        };
+        let (_, age) = tokio::join!(serve_http(near, draining.subscribe(), handle), ask_until_told);
+        assert!(age > HTTP_TIMEOUT / 2 && age < HTTP_TIMEOUT, "{age:?}");
     }
 
     #[tokio::test(start_paused = true)]

@@ -124,6 +124,36 @@ impl Peer {
         }
     }
 
+    /// Waits at most `timeout` until `version` of a document is on this peer's own disk, and returns whether it is.
+    /// It takes one turn of the lane. Without a store there is nothing to wait for.
+    pub(crate) async fn wait_saved(
+        &self,
+        doc: &DocId,
+        version: &VersionVector,
+        timeout: Duration,
+    ) -> Result<bool, PeerError> {
+        let started = Instant::now();
+        loop {
+            let (id, wanted, is_saved) = (doc.clone(), version.clone(), Arc::new(AtomicBool::new(false)));
+            let (seen, (reply, decided)) = (Arc::clone(&is_saved), oneshot::channel());
+            let condition = Box::new(move |driver: &Driver| {
+                seen.store(driver.is_saved(&id, &wanted), Ordering::Relaxed);
+                driver.is_decided(&id, &wanted)
+            });
+            // The condition is checked once even if there is no time to wait.
+            let id = doc.clone();
+            self.with(doc, move |driver, _| driver.when(id, condition, reply)).await?;
+            let decided = tokio::time::timeout(timeout.saturating_sub(started.elapsed()), decided).await;
+            let Ok(decided) = decided else { return Ok(false) };
+            decided.map_err(|_| PeerError::Stopped)?;
+            if is_saved.load(Ordering::Relaxed) {
+                return Ok(true);
+            }
+            // Without an error, a full disk has ended the wait and has room again already.
+            self.0.store.as_deref().and_then(failure).map_or(Ok(()), Err)?;
+        }
+    }
+
     /// Waits at most `timeout` until `version` of a document satisfies a write concern.
     ///
     /// After a timeout the result is [`Outcome::Pending`], and the edits continue to replicate. Daemons

@@ -1,0 +1,98 @@
+//! [`Concern`]: how many disks a request waits for, and for how long.
+
+use std::time::Duration;
+
+use crdt::VersionVector;
+use crdt::sync::DocId;
+use hyper::StatusCode;
+
+use crate::api::Request;
+use crate::api::docs::wait_time;
+use crate::api::problem::Problem;
+use crate::api::response::{self, Response};
+use crate::command::{CommandOutcome, CommandReply, MAX_DISKS};
+use crate::error::PeerError;
+use crate::peer::Peer;
+use crate::peer::write_concern::{Outcome, WriteConcern};
+
+/// The write concern of a request.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::api) struct Concern {
+    /// 1 means this daemon's own disk.
+    disks: usize,
+    wait: Duration,
+}
+
+impl Concern {
+    pub(in crate::api) fn new(disks: usize, wait: Duration) -> Self {
+        Concern { disks, wait }
+    }
+
+    /// Reads `?disks=` and `?wait=`.
+    pub(super) fn parse(request: &Request) -> Result<Self, Problem> {
+        let seconds = request.query("wait").map(|text| {
+            let seconds = text.trim().parse().ok().filter(|seconds: &f64| *seconds >= 0.0);
+            seconds.ok_or_else(|| Problem::parameter("wait", "a number of seconds"))
+        });
+        let disks = request.query("disks").map(|text| parse_disks(&text, request.peer().cluster_size()));
+        Ok(Concern::new(disks.transpose()?.unwrap_or(1), wait_time(seconds.transpose()?)))
+    }
+
+    /// Waits until enough disks have these events, or the time is up.
+    pub(in crate::api) async fn wait(
+        self,
+        peer: &Peer,
+        doc: &DocId,
+        events: &VersionVector,
+    ) -> Result<CommandReply, PeerError> {
+        if events.is_empty() {
+            return Ok(CommandReply::after_wait(events, &Outcome::Acked { by: Vec::new() }));
+        } else if self.disks > 1 {
+            let waited = peer.wait_for(doc, events, WriteConcern::N(self.disks), self.wait).await?;
+            return Ok(CommandReply::after_wait(events, &waited));
+        } else if !peer.has_store() {
+            return Ok(CommandReply::in_memory(events, "the daemon was started with --in-memory".to_owned()));
+        }
+        // Only this daemon's disk was asked for, although others may have the write as well.
+        match peer.wait_saved(doc, events, self.wait).await {
+            Ok(true) => Ok(CommandReply::after_wait(events, &Outcome::Acked { by: vec![peer.id()] })),
+            Ok(false) => Ok(CommandReply::after_wait(events, &Outcome::Pending { by: Vec::new() })),
+            Err(error @ PeerError::Store(_)) => Ok(CommandReply::in_memory(events, error.to_string())),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn parse_disks(text: &str, cluster_size: Option<usize>) -> Result<usize, Problem> {
+    let concern = match (text.trim().to_ascii_lowercase().as_str(), text.trim().parse()) {
+        ("majority", _) => WriteConcern::Majority,
+        ("all", _) => WriteConcern::All,
+        (_, Ok(disks @ 1..=MAX_DISKS)) => return Ok(disks),
+        _ => {
+            return Err(Problem::parameter(
+                "disks",
+                format!("a number from 1 to {MAX_DISKS}, majority, or all"),
+            ));
+        }
+    };
+    match cluster_size.map(|size| concern.in_cluster(size)) {
+        Some(WriteConcern::N(disks)) => Ok(disks),
+        _ => Err(Problem::parameter("disks", "a number, because the daemon runs without --cluster-size")),
+    }
+}
+
+/// The status that reports an outcome. Only 200 means that the write concern was met.
+pub(in crate::api) fn status(outcome: CommandOutcome) -> StatusCode {
+    match outcome {
+        CommandOutcome::Unknown | CommandOutcome::Unchanged | CommandOutcome::Durable => StatusCode::OK,
+        CommandOutcome::InMemory | CommandOutcome::Pending => StatusCode::ACCEPTED,
+        CommandOutcome::Failed => StatusCode::UNPROCESSABLE_ENTITY,
+    }
+}
+
+/// A response whose body is the reply.
+pub(in crate::api) fn respond(reply: &CommandReply) -> Response {
+    let mut response = response::ok(response::JSON, serde_json::to_vec(reply).unwrap_or_default());
+    *response.status_mut() = status(reply.outcome);
+    response
+}

@@ -1,0 +1,168 @@
+//! [`Edit`]: the change that a request makes to a document.
+
+use crdt::Replicated;
+use crdt::doc::AnyDoc;
+use crdt::sync::{DocId, Kind};
+use hyper::StatusCode;
+
+use super::idempotency::{self, Digest};
+use crate::api::problem::Problem;
+use crate::authors::{self, Identity};
+use crate::content::json::{self, JsonEdit, JsonOptions};
+use crate::content::native::{self, NativeError, Rules};
+use crate::error::PeerError;
+use crate::metrics::Metrics;
+use crate::net::budget::Permit;
+use crate::platform;
+
+/// A body of at least this many bytes is parsed and applied on a blocking thread.
+const LARGE_BYTES: usize = 16 << 10;
+
+type Closure = Box<dyn FnOnce(&mut AnyDoc, u64) -> Result<(), Problem> + Send>;
+
+/// A change that is applied as a whole or not at all.
+pub(in crate::api) struct Edit {
+    change: Change,
+    /// The kind of document to create. Without one, a missing document is an error.
+    creates: Option<Kind>,
+    /// What the edit counts for in quotas.
+    bytes: usize,
+    /// What tells this edit from others with the same idempotency key.
+    digest: Option<Digest>,
+    /// The memory that the body is charged with.
+    _permit: Option<Permit>,
+}
+
+enum Change {
+    Json(JsonEdit, JsonOptions),
+    Native(Vec<u8>),
+    /// `None` once it has run.
+    Closure(Option<Closure>),
+}
+
+/// The client that an edit is made for.
+pub(super) struct Author {
+    pub(super) identity: Identity,
+    pub(super) metrics: Metrics,
+}
+
+impl Edit {
+    /// An edit of an existing document. `change` gets the time in milliseconds, and must change nothing if it fails.
+    pub(in crate::api) fn new(
+        change: impl FnOnce(&mut AnyDoc, u64) -> Result<(), Problem> + Send + 'static,
+    ) -> Self {
+        Edit::of(Change::Closure(Some(Box::new(change))))
+    }
+
+    pub(super) fn json(edit: JsonEdit, options: JsonOptions) -> Self {
+        Edit::of(Change::Json(edit, options))
+    }
+
+    pub(super) fn native(update: Vec<u8>) -> Self {
+        Edit::of(Change::Native(update))
+    }
+
+    fn of(change: Change) -> Self {
+        Edit { change, creates: None, bytes: 0, digest: None, _permit: None }
+    }
+
+    /// Sets the size that counts for quotas.
+    pub(in crate::api) fn sized(self, bytes: usize) -> Self {
+        Edit { bytes, ..self }
+    }
+
+    /// Sets what identifies the edit, besides the method, the path and the preconditions of its request.
+    pub(in crate::api) fn identified_by(self, bytes: &[u8]) -> Self {
+        self.with_digest(Some(idempotency::digest([bytes])))
+    }
+
+    pub(super) fn with_digest(self, digest: Option<Digest>) -> Self {
+        Edit { digest, ..self }
+    }
+
+    pub(super) fn creating(self, creates: Option<Kind>) -> Self {
+        Edit { creates, ..self }
+    }
+
+    /// Keeps the body's permit until the edit is over, and takes the size from it.
+    pub(super) fn holding(self, permit: Permit) -> Self {
+        let bytes = permit.held();
+        Edit { _permit: Some(permit), ..self }.sized(bytes)
+    }
+
+    pub(super) fn creates(&self) -> Option<Kind> {
+        self.creates
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn digest(&self) -> Digest {
+        self.digest.unwrap_or_default()
+    }
+
+    pub(super) fn is_native(&self) -> bool {
+        matches!(self.change, Change::Native(_))
+    }
+
+    /// Whether applying it is likely to take more than a millisecond.
+    pub(super) fn is_slow(&self) -> bool {
+        is_large(self.bytes) || matches!(self.change, Change::Closure(_))
+    }
+
+    /// Applies the edit to the document `name`, and attributes its events. A native update has to follow `rules`.
+    pub(super) fn apply(
+        &mut self,
+        name: &DocId,
+        doc: &mut AnyDoc,
+        author: &Author,
+        rules: &Rules,
+    ) -> Result<(), Problem> {
+        let (subject, now) = (author.identity.subject.as_ref(), platform::wall_clock_ms());
+        let attribution = subject.map(|subject| (doc.version().clone(), subject));
+        match &mut self.change {
+            Change::Json(edit, options) => json::write(doc, now, edit, options)?,
+            Change::Closure(change) => change.take().map_or(Ok(()), |change| change(doc, now))?,
+            Change::Native(update) => {
+                let applied = native::apply(doc, update, rules);
+                if let Err(NativeError::ForeignAuthor(replica)) = applied {
+                    authors::report_refusal(&author.metrics, name, replica, subject.map(|it| &**it));
+                }
+                // The events are not the daemon's own, and `apply` has attributed them.
+                return Ok(applied?);
+            }
+        }
+        if let Some((before, subject)) = attribution {
+            authors::attribute_to_caller(doc, &before, subject.clone());
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn is_large(bytes: usize) -> bool {
+    bytes >= LARGE_BYTES
+}
+
+/// Runs `work` on a blocking thread if it is slow, and otherwise at once.
+pub(super) async fn offload_if<R: Send + 'static>(
+    is_slow: bool,
+    work: impl FnOnce() -> R + Send + 'static,
+) -> Result<R, Problem> {
+    if is_slow { platform::offload(work).await.ok_or_else(|| PeerError::Panicked.into()) } else { Ok(work()) }
+}
+
+impl From<NativeError> for Problem {
+    fn from(error: NativeError) -> Self {
+        let (status, code) = match error {
+            NativeError::Invalid { .. } => (StatusCode::BAD_REQUEST, "invalid_update"),
+            NativeError::ForeignAuthor(_) => (StatusCode::FORBIDDEN, "foreign_author"),
+            NativeError::UnsupportedKind(_) => (StatusCode::CONFLICT, "wrong_kind"),
+            NativeError::MissingDependencies => (StatusCode::CONFLICT, "missing_dependencies"),
+            NativeError::Conflict(_) => (StatusCode::CONFLICT, "conflict"),
+            NativeError::ClockSkew => (StatusCode::CONFLICT, "clock_skew"),
+            NativeError::OverLimit(_) => (StatusCode::UNPROCESSABLE_ENTITY, "over_limit"),
+        };
+        Problem::new(status, code, error)
+    }
+}

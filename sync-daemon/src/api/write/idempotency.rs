@@ -1,0 +1,330 @@
+//! `Idempotency-Key`: a request that arrives again gets the result of its first run.
+//!
+//! The result is a side record of the store, which is logged ahead of the edit. A daemon that cannot store records
+//! keeps the latest ones in memory. A refused request has written nothing, and is not recorded.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use crdt::sync::DocId;
+use hyper::StatusCode;
+use hyper::header::{IF_MATCH, IF_NONE_MATCH};
+use ring::digest;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+use super::answer::Receipt;
+use super::job::Job;
+use crate::api::Request;
+use crate::api::problem::Problem;
+use crate::api::response::Response;
+use crate::auth::Granted;
+use crate::error::PeerError;
+use crate::peer::{Peer, WeakPeer};
+use crate::platform::wall_clock_ms;
+use crate::store::{SideQueue, SideWrite, Space};
+
+const HEADER: &str = "idempotency-key";
+const MAX_KEY_BYTES: usize = 255;
+/// How long a key is remembered, in milliseconds.
+const LIFETIME_MS: u64 = 24 * 60 * 60 * 1_000;
+/// How many bytes of records are kept in memory if they cannot be stored.
+const MAX_UNSTORED_BYTES: usize = 16 << 20;
+/// When expired records are first removed from the store, how often after that, and how many are read at a time.
+const FIRST_SWEEP: Duration = Duration::from_secs(5 * 60);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60 * 60);
+const SWEEP_PAGE: usize = 1024;
+
+/// The first half of a SHA-256 hash.
+pub(super) type Digest = [u8; 16];
+
+/// Hashes a list of byte strings.
+pub(super) fn digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> Digest {
+    let mut hash = digest::Context::new(&digest::SHA256);
+    for part in parts {
+        hash.update(&(part.len() as u64).to_be_bytes());
+        hash.update(part);
+    }
+    hash.finish().as_ref().first_chunk().copied().unwrap_or_default()
+}
+
+/// What is remembered under a key.
+#[derive(Serialize, Deserialize)]
+struct Record {
+    /// Milliseconds since 1970.
+    expires_at: u64,
+    /// The digest of the request, in hexadecimal.
+    request: String,
+    #[serde(flatten)]
+    receipt: Receipt,
+}
+
+impl Record {
+    /// `None` if the record has expired or cannot be read.
+    fn decode(bytes: &[u8], now_ms: u64) -> Option<Self> {
+        serde_json::from_slice(bytes).ok().filter(|record: &Record| record.expires_at > now_ms)
+    }
+
+    fn encode(request: &str, receipt: &Receipt) -> Vec<u8> {
+        let expires_at = wall_clock_ms().saturating_add(LIFETIME_MS);
+        let record = Record { expires_at, request: request.to_owned(), receipt: receipt.clone() };
+        serde_json::to_vec(&record).unwrap_or_default()
+    }
+}
+
+/// The keys of the requests in progress, and the records that are not in the store.
+#[derive(Debug, Default)]
+pub(crate) struct IdempotencyKeys(Mutex<Keys>);
+
+#[derive(Debug, Default)]
+struct Keys {
+    /// Each channel closes when its request ends.
+    running: BTreeMap<Digest, watch::Sender<()>>,
+    unstored: BTreeMap<Digest, Vec<u8>>,
+    /// The keys of `unstored`, oldest first.
+    order: VecDeque<Digest>,
+    unstored_bytes: usize,
+}
+
+/// Makes other requests with this key wait until it is dropped.
+struct Claim<'a>(&'a IdempotencyKeys, Digest);
+
+impl Drop for Claim<'_> {
+    fn drop(&mut self) {
+        self.0.keys().running.remove(&self.1);
+    }
+}
+
+impl IdempotencyKeys {
+    fn keys(&self) -> MutexGuard<'_, Keys> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn claim(&self, key: Digest) -> Claim<'_> {
+        loop {
+            let mut running = match self.keys().running.entry(key) {
+                Entry::Occupied(running) => running.get().subscribe(),
+                Entry::Vacant(free) => {
+                    free.insert(watch::Sender::new(()));
+                    return Claim(self, key);
+                }
+            };
+            let _ = running.changed().await;
+        }
+    }
+
+    fn keep_in_memory(&self, key: Digest, record: Vec<u8>) {
+        let mut keys = self.keys();
+        keys.unstored_bytes += record.len();
+        match keys.unstored.insert(key, record) {
+            Some(replaced) => keys.unstored_bytes -= replaced.len(),
+            None => keys.order.push_back(key),
+        }
+        while keys.unstored_bytes > MAX_UNSTORED_BYTES
+            && let Some(oldest) = keys.order.pop_front()
+        {
+            keys.unstored_bytes -= keys.unstored.remove(&oldest).map_or(0, |record| record.len());
+        }
+    }
+}
+
+/// A request with an idempotency key.
+pub(super) struct KeyedRequest {
+    keys: Arc<IdempotencyKeys>,
+    doc: DocId,
+    /// The digest of the subject, the document and the key.
+    key: Digest,
+    /// The digest of what the request asks for, apart from its body. A retry may ask for other disks.
+    head: Digest,
+}
+
+impl KeyedRequest {
+    /// `None` if the request has no key.
+    pub(super) fn parse(request: &Request, doc: &DocId) -> Result<Option<Self>, Problem> {
+        let Some(key) = request.headers().get(HEADER) else { return Ok(None) };
+        // The header's specification puts the key in quotes, which most clients leave out.
+        let key = key.as_bytes();
+        let key = key.strip_prefix(b"\"").and_then(|key| key.strip_suffix(b"\"")).unwrap_or(key);
+        if !(1..=MAX_KEY_BYTES).contains(&key.len()) {
+            let detail = format!("an Idempotency-Key must have 1 to {MAX_KEY_BYTES} bytes");
+            return Err(Problem::new(StatusCode::BAD_REQUEST, "invalid_idempotency_key", detail));
+        }
+        let subject = request.granted().ok().and_then(Granted::subject).map_or("", |subject| subject);
+        let header = |name| request.headers().get(name).map_or(&[][..], |value| value.as_bytes());
+        let parameters =
+            ["text", "counter", "kind"].map(|name| Vec::from_iter(request.query_all(name)).join("&"));
+        let media_type = request.media_type();
+        let head = [
+            request.method().as_str().as_bytes(),
+            media_type.as_bytes(),
+            header(IF_MATCH),
+            header(IF_NONE_MATCH),
+        ];
+        Ok(Some(KeyedRequest {
+            keys: Arc::clone(request.idempotency_keys()),
+            doc: doc.clone(),
+            key: digest([subject.as_bytes(), doc.as_str().as_bytes(), key]),
+            head: digest(head.into_iter().chain(parameters.iter().map(String::as_bytes))),
+        }))
+    }
+
+    /// Runs the job, unless an earlier request with this key has. Returns the receipt, and whether it is an earlier one.
+    pub(super) async fn run_once(
+        self,
+        peer: Peer,
+        body: Digest,
+        mut job: Box<Job>,
+    ) -> Result<(Receipt, bool), Box<Response>> {
+        let request = data_encoding::HEXLOWER.encode(&digest([&self.head[..], &body[..]]));
+        let _claim = self.keys.claim(self.key).await;
+        if let Some(record) = self.find(&peer).await.map_err(Problem::from)? {
+            if record.request != request {
+                let detail = "this Idempotency-Key was used for another request to this document";
+                return Err(
+                    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "idempotency_key_reused", detail).into()
+                );
+            }
+            return Ok((record.receipt, true));
+        }
+        let queue = peer.side_queue().ok();
+        job.record_with(queue.map(|queue| Recorder { queue, key: self.key, request: request.clone() }));
+        let receipt = job.run(&peer).await?;
+        let record = || Record::encode(&request, &receipt);
+        let is_stored = if receipt.is_changed() {
+            peer.store_state().is_some_and(|store| !store.health().has_failed())
+        } else {
+            // Run again later, the request might undo the edits of others.
+            peer.side_write(vec![SideWrite::Put(Space::Idempotency, self.key.into(), record())]).await.is_ok()
+        };
+        if !is_stored {
+            self.keys.keep_in_memory(self.key, record());
+        }
+        Ok((receipt, false))
+    }
+
+    /// The record of this key. One whose edit was lost in a crash does not count.
+    async fn find(&self, peer: &Peer) -> Result<Option<Record>, PeerError> {
+        let mut bytes = self.keys.keys().unstored.get(&self.key).cloned();
+        if bytes.is_none() && peer.has_store() {
+            bytes = peer.side_get(Space::Idempotency, &self.key).await?;
+        }
+        let Some(record) = bytes.and_then(|bytes| Record::decode(&bytes, wall_clock_ms())) else {
+            return Ok(None);
+        };
+        Ok(peer.version(&self.doc).await?.covers(record.receipt.events()).then_some(record))
+    }
+}
+
+/// Writes the record of one request from inside its edit.
+#[derive(Clone)]
+pub(super) struct Recorder {
+    queue: SideQueue,
+    key: Digest,
+    request: String,
+}
+
+impl Recorder {
+    pub(super) fn queue(&self, receipt: &Receipt) {
+        let record = Record::encode(&self.request, receipt);
+        self.queue.push(&[SideWrite::Put(Space::Idempotency, self.key.into(), record)]);
+    }
+
+    /// Removes the record of an edit that was rolled back. The next edit reuses its event ids.
+    pub(super) fn cancel(&self) {
+        self.queue.push(&[SideWrite::Delete(Space::Idempotency, self.key.into())]);
+    }
+}
+
+/// Removes expired records from the store from time to time. It never returns.
+pub(crate) async fn expire_keys(peer: &WeakPeer, keys: &IdempotencyKeys) {
+    tokio::time::sleep(FIRST_SWEEP).await;
+    loop {
+        if let Err(error @ PeerError::Store(_)) = sweep(peer, keys, wall_clock_ms()).await {
+            tracing::warn!(%error, "cannot remove expired idempotency keys");
+        }
+        tokio::time::sleep(SWEEP_INTERVAL).await;
+    }
+}
+
+async fn sweep(peer: &WeakPeer, keys: &IdempotencyKeys, now_ms: u64) -> Result<(), PeerError> {
+    let is_expired = |record: &[u8]| Record::decode(record, now_ms).is_none();
+    let mut after = None;
+    loop {
+        let peer = peer.upgrade().ok_or(PeerError::Stopped)?;
+        let mut page = peer.side_scan(Space::Idempotency, &[], after.as_deref(), SWEEP_PAGE).await?;
+        let expired = page.iter().filter(|(_, record)| is_expired(record));
+        for key in Vec::from_iter(expired.filter_map(|(key, _)| Digest::try_from(&key[..]).ok())) {
+            // A request may have used the key again since the page was read.
+            let _claim = keys.claim(key).await;
+            if peer.side_get(Space::Idempotency, &key).await?.is_some_and(|record| is_expired(&record)) {
+                peer.side_queue()?.push(&[SideWrite::Delete(Space::Idempotency, key.into())]);
+            }
+        }
+        if page.iter().any(|(_, record)| is_expired(record)) {
+            peer.side_write(Vec::new()).await?;
+        }
+        if page.len() < SWEEP_PAGE {
+            return Ok(());
+        }
+        after = page.pop().map(|(key, _)| key);
+    }
+}
+
+#[cfg(all(test, not(feature = "simulation")))]
+mod tests {
+    use crdt::doc::AnyDoc;
+    use crdt::{Doc, ReplicaId, VersionVector};
+
+    use super::*;
+    use crate::PeerConfig;
+
+    async fn start(dir: &tempfile::TempDir) -> Peer {
+        Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..PeerConfig::new("daemon") })
+            .await
+            .unwrap()
+    }
+
+    #[tokio::test]
+    async fn records_are_removed_after_a_day() {
+        let (dir, keys) = (tempfile::tempdir().unwrap(), IdempotencyKeys::default());
+        let (peer, count) = (start(&dir).await, SWEEP_PAGE + 10);
+        let record = Record::encode("", &Receipt::nothing());
+        let put = |n: usize| {
+            SideWrite::Put(Space::Idempotency, digest([&n.to_be_bytes()[..]]).into(), record.clone())
+        };
+        peer.side_write((0..count).map(put).collect()).await.unwrap();
+        for (later, left) in [(LIFETIME_MS / 2, count), (LIFETIME_MS, 0)] {
+            sweep(&peer.downgrade(), &keys, wall_clock_ms() + later).await.unwrap();
+            assert_eq!(peer.side_scan(Space::Idempotency, &[], None, 2 * count).await.unwrap().len(), left);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_record_counts_only_if_its_document_has_the_edit() {
+        let dir = tempfile::tempdir().unwrap();
+        let (peer, doc) = (start(&dir).await, "notes/a".parse::<DocId>().unwrap());
+        let request = KeyedRequest { keys: Arc::default(), doc: doc.clone(), key: [1; 16], head: [2; 16] };
+        let mut edited = Doc::new(ReplicaId::from_u128(7));
+        edited.transact(0, |tx| tx.put("x", 1));
+        let delta = crdt::Replicated::delta_since(&edited, &VersionVector::new());
+        let recorder =
+            Recorder { queue: peer.side_queue().unwrap(), key: request.key, request: String::new() };
+        recorder.queue(&Receipt::of(&AnyDoc::Doc(edited), &VersionVector::new(), false));
+        assert!(request.find(&peer).await.unwrap().is_none());
+        peer.apply(&doc, crdt::sync::Kind::DOC, delta).await.unwrap();
+        assert!(request.find(&peer).await.unwrap().is_some());
+        recorder.cancel();
+        assert!(request.find(&peer).await.unwrap().is_none());
+    }
+
+    #[test]
+    fn the_oldest_records_leave_the_memory() {
+        let keys = IdempotencyKeys::default();
+        for n in [0, 1, 1, 2, 3, 4] {
+            keys.keep_in_memory([n; 16], vec![0; MAX_UNSTORED_BYTES / 4]);
+        }
+        assert_eq!(Vec::from_iter(keys.keys().unstored.keys().map(|key| key[0])), [1, 2, 3, 4]);
+    }
+}
