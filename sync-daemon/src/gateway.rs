@@ -30,6 +30,7 @@ use crate::lane::driver::Driver;
 use crate::lane::waiters::Condition;
 use crate::net::conn::{Code, End, Incoming, Refusal};
 use crate::peer::WeakPeer;
+use crate::peer::loading::SEARCH;
 use crate::throttle::warn_throttled;
 pub(crate) use routes::{Gateways, connect_automerge_repo, connect_hocuspocus, connect_y_websocket};
 
@@ -37,8 +38,6 @@ pub(crate) use routes::{Gateways, connect_automerge_repo, connect_hocuspocus, co
 const MAX_MESSAGE: usize = MAX_TRANSFER + (64 << 10);
 /// How many bytes of received messages are processed at once: many updates cost little more than one.
 const AT_ONCE: usize = 64 << 10;
-/// How long other daemons have to provide a document before the client is told that there is none.
-const SEARCH: Duration = Duration::from_secs(2);
 /// How long a y-websocket client waits for the refusal of its room. Versions before 3.1 ignore close codes, and reconnect
 /// without backoff whenever a connection was opened.
 const REFUSAL_DELAY: Duration = Duration::from_secs(1);

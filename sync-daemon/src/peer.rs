@@ -32,6 +32,7 @@ use version_token::Token;
 mod copies;
 mod edit;
 pub(crate) mod listing;
+pub(crate) mod loading;
 pub(crate) mod reconfigure;
 mod restore;
 pub(crate) mod shutdown;

@@ -3,7 +3,6 @@
 
 mod awareness;
 mod guard;
-mod loading;
 mod quota;
 mod rooms;
 mod session;
@@ -34,8 +33,8 @@ use crate::lane::OFFLOAD_BYTES;
 use crate::lane::driver::Driver;
 use crate::net::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
 use crate::peer::WeakPeer;
+use crate::peer::loading::Loading;
 use awareness::Seat;
-use loading::Loading;
 use quota::Payer;
 pub(crate) use rooms::Rooms;
 use session::{Behind, Deleted, Input, NOTHING, Reply, Session};
@@ -194,7 +193,8 @@ impl Client<'_> {
         let (mut session, mut inputs) = (Session::new(self.deleted, !self.way.name.is_empty()), Vec::new());
         let loading = Loading::of(self.peer, self.doc).await?;
         session.set_loading(loading.is_some());
-        let mut loaded = std::pin::pin!(OptionFuture::from(loading.map(|it| it.wait(self.peer, self.doc))));
+        let mut loaded =
+            std::pin::pin!(OptionFuture::from(loading.map(|it| it.wait(self.peer, self.doc, Kind::YJS))));
         let (mut alive, mut ticks) = (every(ALIVE), every(TICK));
         let (mut saving, mut ended) = (Saving::new(), None);
         // The acknowledgements that a failed store has held up. A full disk may get room again.

@@ -172,9 +172,16 @@ impl World {
         let access_token = (token != Token::Missing).then(|| self.token(token).as_str().into());
         let credentials = Credentials { access_token, ..Credentials::default() };
         if !body.is_empty() {
-            let answer =
-                http::send_json(&credentials, &address, method, path, body.into(), PATIENCE).await.unwrap();
-            return (answer.0.as_u16(), answer.1.into());
+            let content_type = match method.as_str() {
+                "PATCH" => "application/merge-patch+json",
+                "POST" if path.starts_with("/v1/doc/") => "application/octet-stream",
+                _ => "application/json",
+            };
+            let request =
+                hyper::Request::builder().method(method).uri(path).header("content-type", content_type);
+            let mut connection = http::Connection::new(&credentials, &address).unwrap();
+            let answer = connection.send(request.body(body.into()).unwrap(), PATIENCE).await.unwrap();
+            return (answer.status().as_u16(), answer.bytes().await.unwrap());
         }
         let mut answer = http::stream(&credentials, &address, method, path, PATIENCE).await.unwrap();
         let mut received = Vec::new();
@@ -336,6 +343,9 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
     ("GET /v1/authors/*", "team/plan", "", READERS),
     ("GET /v1/doc/*", "team/plan", "", READERS),
     ("POST /v1/command/*", "team/plan", r#"{"id":"a","command":{"put":[["x",1]]}}"#, NOBODY),
+    ("PUT /v1/doc/*", "team/plan", r#"{"x":2}"#, NOBODY),
+    ("PATCH /v1/doc/*", "team/plan", r#"{"x":3}"#, NOBODY),
+    ("POST /v1/doc/*", "yjs/team/plan", "\x01\x01\x07\x00\x04\x01\x01t\x01x\x00", NOBODY),
     ("DELETE /v1/doc/*", "team/plan", "", NOBODY),
     ("GET /v1/backup", "", "", NOBODY),
     ("POST /v1/compact", "", "", NOBODY),

@@ -120,6 +120,11 @@ impl Driver {
         Ok(())
     }
 
+    /// Makes the next operation on a document run outside the lane.
+    pub(crate) fn expect_slow(&mut self, id: &DocId) {
+        self.slow_docs.record(id, SLOW);
+    }
+
     /// Runs `work` on a document in memory, and answers when the node has the document back. The work is
     /// offloaded if it is known to take `long`, or if the last operation on the document was slow.
     pub(crate) fn work_in<R: Send + 'static>(

@@ -1,8 +1,9 @@
 //! Edits that must be on disk before any other peer sees them.
 //!
 //! Normally an edit is sent while it is being saved. If one that spends rights of a bounded counter were lost in
-//! a crash after it was sent, the restarted peer could spend the same rights again. So the document stays lent,
-//! and the node does not know of the edit, until the store reports it as durable.
+//! a crash after it was sent, the restarted peer could spend the same rights again. An HTTP write with an idempotency key
+//! could likewise run twice. So the document stays lent, and the node does not know of the edit, until the store
+//! reports it as durable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,10 +35,10 @@ impl Driver {
         // The store must get earlier deltas first.
         self.handle_outputs();
         let doc = lent.id().clone();
-        if self.node.kind(&doc) != Some(Kind::TYPED) {
+        let Some(kind) = self.node.kind(&doc).filter(|kind| *kind != Kind::DELETED) else {
             return self.release(now, lent, reply, Ok(())); // it was deleted during the edit
-        }
-        let (_, deltas) = self.to_store.entry(doc.clone()).or_insert((Kind::TYPED, Vec::new()));
+        };
+        let (_, deltas) = self.to_store.entry(doc.clone()).or_insert((kind, Vec::new()));
         deltas.extend(lent.edits().cloned());
         self.write_ahead.0.insert(doc, (lent, reply));
         self.fail_write_ahead(now);
@@ -46,8 +47,8 @@ impl Driver {
     /// Publishes the waiting edits of a document if `durable` includes them, or if the document was deleted.
     pub(super) fn finish_write_ahead(&mut self, now: Millis, doc: &DocId, durable: &VersionVector) {
         let Some((lent, _)) = self.write_ahead.0.get(doc) else { return };
-        let is_over =
-            lent.edits().all(|delta| delta.is_known_to(durable)) || self.node.kind(doc) != Some(Kind::TYPED);
+        let is_over = lent.edits().all(|delta| delta.is_known_to(durable))
+            || self.node.kind(doc) == Some(Kind::DELETED);
         if is_over && let Some((lent, reply)) = self.write_ahead.0.remove(doc) {
             self.release(now, lent, reply, Ok(()));
         }
