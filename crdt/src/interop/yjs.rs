@@ -31,6 +31,7 @@
 //! ```
 
 mod block;
+mod mask;
 mod message;
 mod redact;
 mod update;
@@ -49,6 +50,7 @@ use crate::sync::authors::section;
 use crate::sync::{Authors, MAX_CLIENTS};
 
 use block::{Block, IdFormat};
+pub use mask::Masked;
 pub use message::{Awareness, Hocuspocus, Message};
 use update::{Blocks, Update};
 

@@ -239,7 +239,7 @@ impl Block {
     }
 
     /// The block of these of its events, with this content.
-    fn piece(&self, of: ReplicaId, from: u64, to: u64, content: Content) -> Block {
+    pub(super) fn piece(&self, of: ReplicaId, from: u64, to: u64, content: Content) -> Block {
         let (mut origin, mut place) = (self.origin, self.place.clone());
         if from > self.after {
             (origin, place) = (Some(Dot::new(of, from)), None);
@@ -464,7 +464,7 @@ impl Content {
     }
 
     /// What of it is at these places, counted from its beginning.
-    fn part(&self, from: u64, to: u64) -> Content {
+    pub(super) fn part(&self, from: u64, to: u64) -> Content {
         match self {
             Content::Text(text) => Content::Text(units(text, skip(text, 0, from), to - from).into_owned()),
             Content::Values(kind, values) => Content::Values(*kind, values.part(from as usize, to as usize)),
@@ -501,12 +501,21 @@ impl Values {
         if self.iter().map(text).all(is_readable) {
             return None;
         }
-        let (mut w, mut begins) = (Writer::new(), Vec::with_capacity(self.begins.len()));
-        for text in self.iter().map(text) {
-            begins.push(w.len() as u32);
+        Some(Values::of(self.iter().map(text).map(|text| {
+            let mut w = Writer::new();
             w.str(if is_readable(text) { text } else { "null" });
+            w.into_body()
+        })))
+    }
+
+    /// Joins one or more encoded values.
+    pub(super) fn of(encoded: impl Iterator<Item = Vec<u8>>) -> Values {
+        let (mut bytes, mut begins) = (Vec::new(), Vec::new());
+        for value in encoded {
+            begins.extend((!bytes.is_empty()).then_some(bytes.len() as u32));
+            bytes.extend(value);
         }
-        Some(Values { bytes: w.into_body(), begins: begins.into_iter().skip(1).collect() })
+        Values { bytes, begins }
     }
 
     /// Where one begins, or they end.
@@ -516,8 +525,11 @@ impl Values {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &[u8]> {
-        let value = |n| self.bytes.get(self.begin(n)..self.begin(n + 1)).unwrap_or_default();
-        (0..=self.begins.len()).map(value)
+        (0..=self.begins.len()).map(|n| self.get(n))
+    }
+
+    pub(super) fn get(&self, n: usize) -> &[u8] {
+        self.bytes.get(self.begin(n)..self.begin(n + 1)).unwrap_or_default()
     }
 
     /// From one to before another.

@@ -105,7 +105,8 @@ pub(super) fn redact<'a>(mut blocks: Blocks<'a>, deleted: &DotRanges) -> Blocks<
     blocks
 }
 
-fn join<'a>(blocks: &mut Vec<Cow<'a, Block>>, client: ReplicaId, next: Cow<'a, Block>) {
+/// Appends a block, as part of the last one if it continues that.
+pub(super) fn join<'a>(blocks: &mut Vec<Cow<'a, Block>>, client: ReplicaId, next: Cow<'a, Block>) {
     match blocks.last_mut() {
         Some(last) if last.is_continued_by(client, &next) => last.to_mut().extend(&next),
         _ => blocks.push(next),

@@ -4,6 +4,7 @@
 //! once the items that it refers to are. The algorithm is YATA (Nicolaescu and others, 2016), as implemented
 //! in Yjs 13.
 
+mod compare;
 mod show;
 mod tree;
 
@@ -53,6 +54,8 @@ type Lists<'a> = BTreeMap<Option<&'a str>, usize>;
 pub(super) struct View<'a> {
     pieces: Vec<Piece<'a>>,
     clients: Vec<(ReplicaId, Range<usize>)>,
+    /// For each client, the first of its pieces that could not be put in.
+    placed: Vec<usize>,
     names: BTreeMap<&'a Parent, Lists<'a>>,
     /// Where each list begins.
     lists: Vec<Option<usize>>,
@@ -93,7 +96,7 @@ impl<'a> View<'a> {
         }
         let steps = STEPS * pieces.len() + MORE_STEPS;
         let (names, lists, deleted) = (BTreeMap::new(), Vec::new(), &doc.deleted);
-        let mut view = View { pieces, clients, names, lists, deleted, steps };
+        let mut view = View { pieces, clients, placed: Vec::new(), names, lists, deleted, steps };
         view.put_all()?;
         Some(view)
     }
@@ -136,6 +139,7 @@ impl<'a> View<'a> {
                 ready.extend(waiting.remove(&at).into_iter().flatten());
             }
         }
+        self.placed = next;
         Some(())
     }
 

@@ -1,0 +1,78 @@
+//! Restores a Yjs document by undoing everything since the old version, with the undo manager of `yrs`.
+//!
+//! The result is one transaction of a new client. It deletes the newer items, and inserts a copy of each old item
+//! that was deleted since. Items that are still there keep their ids, and so do the carets and offline edits beside
+//! them. The copies are made from the old version, so the document may have been trimmed in the meantime.
+//!
+//! `yrs` sees only [placeholders](Masked) for the content, and its result is checked before it is applied.
+
+use std::error::Error;
+use std::thread;
+
+use crdt::ApplyError;
+use crdt::yjs::{Masked, YjsDoc};
+use yrs::undo::{self, StackItem};
+use yrs::updates::decoder::Decode;
+use yrs::{ClientID, OffsetKind, ReadTxn, Transact, UndoManager, Update};
+
+use super::RestoreError;
+
+/// The stack for `yrs`, which recurses once for each level of nested types.
+const STACK_BYTES: usize = Masked::MAX_DEPTH * (32 << 10);
+
+pub(super) fn restore(doc: &mut YjsDoc, old: &YjsDoc) -> Result<(), RestoreError> {
+    if doc.has_content_of(old).map_err(refused)? {
+        return Ok(());
+    }
+    let masked = doc.mask_since(old, fastrand::u32(..)).map_err(refused)?;
+    let update = masked.unmask(&undo_on_own_thread(&masked)?).map_err(refused)?;
+    let mut restored = doc.clone();
+    if !restored.take_whole(&update).map_err(refused)? || !restored.has_content_of(old).map_err(refused)? {
+        return Err(RestoreError::Failed("undoing the later edits does not give its content".to_owned()));
+    }
+    *doc = restored;
+    Ok(())
+}
+
+fn refused(error: ApplyError) -> RestoreError {
+    RestoreError::Failed(match error {
+        ApplyError::Refused(reason) => reason.to_owned(),
+        error => error.to_string(),
+    })
+}
+
+/// Runs [`undo_changes`] with a large stack, and turns a panic into an error.
+fn undo_on_own_thread(masked: &Masked) -> Result<Vec<u8>, RestoreError> {
+    let undone = thread::scope(|scope| {
+        let builder = thread::Builder::new().name("yjs-restore".to_owned()).stack_size(STACK_BYTES);
+        let thread = builder.spawn_scoped(scope, || undo_changes(masked).map_err(|error| error.to_string()));
+        let thread = thread.map_err(|error| format!("cannot start a thread: {error}"))?;
+        thread.join().unwrap_or_else(|_| Err("yrs failed on the document".to_owned()))
+    });
+    undone.map_err(RestoreError::Failed)
+}
+
+/// Returns an update with the copies that undo the changes, and with all deletions.
+fn undo_changes(masked: &Masked) -> Result<Vec<u8>, Box<dyn Error>> {
+    let doc = yrs::Doc::with_options(yrs::Options {
+        offset_kind: OffsetKind::Utf16,
+        skip_gc: true,
+        cleanup_formatting: false,
+        ..yrs::Options::with_client_id(ClientID::new(masked.client()))
+    });
+    let root = doc.get_or_insert_array(Masked::ROOT);
+    doc.transact_mut().apply_update(Update::decode_v1(masked.old_state())?)?;
+
+    let mut transaction = doc.transact_mut();
+    transaction.apply_update(Update::decode_v1(masked.changes())?)?;
+    let changes =
+        StackItem::new(doc.guid(), transaction.delete_set().clone(), transaction.insert_set().clone());
+    drop(transaction);
+
+    let before = doc.transact().state_vector();
+    let options = undo::Options { init_undo_stack: vec![changes], ..undo::Options::default() };
+    let mut manager = UndoManager::with_options(options);
+    manager.expand_scope(&doc, &root);
+    manager.undo_blocking();
+    Ok(doc.transact().encode_diff_v1(&before))
+}
