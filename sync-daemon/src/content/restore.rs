@@ -1,4 +1,6 @@
 //! Restoring an old version of a document by new edits.
+#[cfg(feature = "gateways")]
+mod yjs;
 
 use crdt::doc::AnyDoc;
 
@@ -26,6 +28,8 @@ pub fn restore(doc: &mut AnyDoc, now: u64, old: &AnyDoc) -> Result<(), RestoreEr
         (AnyDoc::Automerge(doc), AnyDoc::Automerge(old)) => {
             super::automerge::restore(doc, now, old).map_err(|error| RestoreError::Failed(error.to_string()))
         }
+        #[cfg(feature = "gateways")]
+        (AnyDoc::Yjs(doc), AnyDoc::Yjs(old)) => yjs::restore(doc, old),
         _ => Err(RestoreError::UnsupportedKind),
     }
 }
