@@ -1,14 +1,14 @@
 //! `GET /v1/docs` and `GET /v1/docs/NAME`: which documents there are, and their kinds, sizes and versions.
 
 use futures_util::FutureExt;
-use hyper::StatusCode;
 use serde::Serialize;
 
 use super::Auth::Token;
 use super::Method::Get;
 use super::Path::{Exact, Prefix};
-use super::docs::readable_doc;
-use super::response::{self, Response, text};
+use super::docs::{not_found, readable_doc};
+use super::problem::Problem;
+use super::response::{self, Response};
 use super::{Request, Route, route};
 use crate::net::budget::Budget;
 use crate::{DocInfo, DocQuery, VersionToken};
@@ -29,7 +29,7 @@ async fn list(request: Request) -> Response {
         "" => {}
         limit => match limit.parse() {
             Ok(limit @ 1..) => query.limit = limit,
-            _ => return text(StatusCode::BAD_REQUEST, "limit must be a whole number, at least 1\n"),
+            _ => return Problem::parameter("limit", "a whole number, at least 1").into(),
         },
     }
     let readable = request.access().readable();
@@ -60,7 +60,7 @@ async fn describe(request: Request) -> Response {
         Ok(Some((info, version))) => {
             json(&Described { info, version: VersionToken::from(version).to_string() })
         }
-        Ok(None) => text(StatusCode::NOT_FOUND, "no such document\n"),
+        Ok(None) => not_found(),
         Err(error) => response::unavailable(error),
     }
 }

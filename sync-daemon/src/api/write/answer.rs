@@ -62,6 +62,7 @@ impl Receipt {
 pub(in crate::api) struct Answer {
     receipt: Receipt,
     reply: CommandReply,
+    /// Whether an earlier request with the same idempotency key has made the write.
     is_replay: bool,
 }
 
@@ -71,15 +72,6 @@ impl Answer {
             reply.outcome = CommandOutcome::Unchanged;
         }
         Answer { receipt, reply, is_replay }
-    }
-
-    /// Whether an earlier request with the same idempotency key has made the write.
-    pub(in crate::api) fn is_replay(&self) -> bool {
-        self.is_replay
-    }
-
-    pub(in crate::api) fn is_changed(&self) -> bool {
-        self.receipt.is_changed()
     }
 
     pub(in crate::api) fn respond(&self) -> Response {
@@ -96,10 +88,7 @@ impl Answer {
             extra: &'a T,
         }
         let body = serde_json::to_vec(&Body { reply: &self.reply, extra }).unwrap_or_default();
-        self.add_status_and_headers(response::ok(response::JSON, body))
-    }
-
-    fn add_status_and_headers(&self, mut response: Response) -> Response {
+        let mut response = response::ok(response::JSON, body);
         *response.status_mut() = match super::concern::status(self.reply.outcome) {
             StatusCode::OK if self.receipt.effect == Effect::Created => StatusCode::CREATED,
             status => status,
@@ -107,7 +96,7 @@ impl Answer {
         if let Some(etag) = &self.receipt.etag {
             etag.add_to(response.headers_mut());
         }
-        if self.is_replay() {
+        if self.is_replay {
             response.headers_mut().insert("idempotent-replayed", HeaderValue::from_static("true"));
         }
         response
