@@ -226,6 +226,25 @@ impl AutomergeDoc {
         self.changes.iter().flat_map(|entry| &entry.bytes).copied().collect()
     }
 
+    /// The changes that no other builds on. A replica that has them has the whole document.
+    ///
+    /// ```
+    /// # use automerge::{ROOT, transaction::Transactable};
+    /// # use crdt::{ReplicaId, automerge::AutomergeDoc};
+    /// let mut doc = AutomergeDoc::new(ReplicaId::from_u128(1));
+    /// doc.edit(|doc| doc.put(ROOT, "n", 1)).unwrap();
+    /// doc.set_author(ReplicaId::from_u128(2));
+    /// doc.edit(|doc| doc.put(ROOT, "n", 2)).unwrap();
+    /// assert!(doc.heads().iter().eq([(ReplicaId::from_u128(2), 1)]));
+    /// ```
+    pub fn heads(&mut self) -> VersionVector {
+        let heads = self.doc.get_heads();
+        let entries = heads.iter().filter_map(|hash| self.changes.get(*self.by_hash.get(hash)?));
+        let mut version = VersionVector::new();
+        entries.for_each(|entry| _ = version.advance(entry.dot.replica, entry.dot.seq));
+        version
+    }
+
     /// Returns the underlying Automerge document, for reading.
     pub fn automerge(&self) -> &AutoCommit {
         &self.doc

@@ -351,6 +351,46 @@ impl YjsDoc {
         Update::write(&blocks, deleted.iter_ranges())
     }
 
+    /// Returns an update with the whole document, except for the items that Yjs does not show yet because their
+    /// neighbours are missing. `None` if ordering the items takes too long; see [`value`](Self::value).
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, yjs::YjsDoc};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// let a = [1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 0];
+    /// doc.take(&a)?;
+    /// doc.take(&[1, 1, 12, 0, 0x84, 13, 0, 1, b'B', 0])?; // follows an item of client 13
+    /// assert_eq!(doc.update_without_pending().unwrap(), a);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn update_without_pending(&self) -> Option<Vec<u8>> {
+        let shown = view::View::of(self)?.integrated();
+        let clip = |span: Span| Span { to: span.to.min(shown.get(span.replica)), ..span };
+        let deleted = self.deleted.iter_ranges().map(clip).filter(|span| span.after < span.to);
+        Some(Update::write(&self.between(&VersionVector::new(), &shown).0, deleted))
+    }
+
+    /// For an update that this document has, the part of its version that another replica needs to have that update.
+    ///
+    /// # Errors
+    /// Returns [`ApplyError::Invalid`] if the bytes are not a valid update.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, yjs::YjsDoc};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// let [a, b] = [11, 12].map(|client| [1, 1, client, 0, 4, 1, 1, b't', 1, b'A', 0]);
+    /// doc.take(&a)?;
+    /// doc.take(&b)?;
+    /// assert_eq!(doc.version_with(&a)?.len(), 1);
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn version_with(&self, update: &[u8]) -> Result<VersionVector, ApplyError> {
+        let update = Update::read(update)?;
+        let items = update.new_events(&VersionVector::new()).into_iter().map(|span| (span.replica, span.to));
+        let deleters = self.heard.keys().filter(|_| !update.deleted.is_empty());
+        Ok(items.chain(deleters.map(|replica| (*replica, self.version.get(*replica)))).collect())
+    }
+
     /// What was written and what was deleted between two versions, of which the second is here.
     fn between(&self, since: &VersionVector, until: &VersionVector) -> (Blocks<'_>, DotRanges) {
         let (mut written, mut deleted) = (Blocks::new(), Vec::new());

@@ -129,3 +129,15 @@ pub fn apply(doc: &mut AnyDoc, update: &[u8], rules: &Rules) -> Result<(), Nativ
         other => Err(NativeError::UnsupportedKind(other.kind())),
     }
 }
+
+/// A short version that another replica covers only if it has `update`, which `doc` has already.
+#[cfg_attr(not(feature = "gateways"), allow(unused_variables))]
+pub fn version_with(doc: &mut AnyDoc, update: &[u8]) -> VersionVector {
+    match doc {
+        #[cfg(feature = "gateways")]
+        AnyDoc::Yjs(doc) => doc.version_with(update).unwrap_or_else(|_| doc.version().clone()),
+        #[cfg(feature = "gateways")]
+        AnyDoc::Automerge(doc) => doc.heads(),
+        doc => doc.version_with_heads(&VersionVector::new()).heads(),
+    }
+}
