@@ -1,5 +1,181 @@
-//! The routes for versions of documents.
+//! The routes for versions of documents. `docs/versions.md` describes them.
 
-use super::Route;
+use crdt::doc::AnyDoc;
+use crdt::sync::DocId;
+use futures_util::FutureExt;
+use hyper::StatusCode;
+use serde::{Deserialize, Serialize};
 
-pub(super) const ROUTES: &[Route] = &[];
+use super::Auth::Token;
+use super::Method::{Delete, Get, Post};
+use super::Path::Prefix;
+use super::docs::{readable_doc, wants_native};
+use super::problem::Problem;
+use super::response::{self, Response};
+use super::write::{Edit, Handled, Write, either, over_quota, writable_doc};
+use super::{Request, Route, body, route};
+use crate::auth::{Denied, Granted};
+use crate::content::native;
+use crate::net::budget::Budget;
+use crate::versions::{self, VersionError, VersionQuery, View};
+use crate::{PeerError, platform};
+
+pub(super) const ROUTES: &[Route] = &[
+    route(Get, Prefix("/v1/versions/"), Token, |r| list(r).map(either).boxed()),
+    route(Post, Prefix("/v1/versions/"), Token, |r| create(r).map(either).boxed()),
+    route(Get, Prefix("/v1/version/"), Token, |r| read(r).map(either).boxed()),
+    route(Delete, Prefix("/v1/version/"), Token, |r| delete(r).map(either).boxed()),
+    route(Get, Prefix("/v1/diff/"), Token, |r| diff(r).map(either).boxed()),
+    route(Post, Prefix("/v1/restore/"), Token, |r| restore(r).map(either).boxed()),
+];
+
+const JSON_PATCH: &str = "application/json-patch+json";
+/// The largest body of a request that creates a version.
+const MAX_BODY_BYTES: usize = 16 << 10;
+
+static BUDGET: Budget = response::json_budget();
+
+async fn list(request: Request) -> Handled {
+    let doc = readable_doc(&request, request.tail())?;
+    let mut query = VersionQuery { after: parameter(&request, "after"), ..VersionQuery::default() };
+    if let Some(limit) = parameter(&request, "limit") {
+        let limit = limit.parse().ok().filter(|limit| *limit > 0);
+        query.limit = limit.ok_or_else(|| Problem::parameter("limit", "a whole number, at least 1"))?;
+    }
+    Ok(json(&request.peer().list_versions(&doc, &query).await?))
+}
+
+async fn create(mut request: Request) -> Handled {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct NewVersion {
+        name: String,
+    }
+    let doc = writable_doc(&request)?;
+    let NewVersion { name } = request.json(MAX_BODY_BYTES, &mut body::WRITES.permit()).await?;
+    if request.granted().is_ok_and(Granted::has_expired) {
+        return Ok(response::unauthorized(Denied::Expired));
+    }
+    let (peer, subject) = (request.peer(), request.granted().ok().and_then(Granted::subject));
+    let admit = |bytes: u64| {
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        peer.quotas().admit_request(subject, &doc, bytes).map_err(|exceeded| over_quota(&exceeded))
+    };
+    let (info, is_new) = peer.create_version_for(&doc, &name, subject.map(|it| &**it), &admit).await?;
+    let mut response = json(&info);
+    if is_new && response.status().is_success() {
+        *response.status_mut() = StatusCode::CREATED;
+    }
+    Ok(response)
+}
+
+async fn read(request: Request) -> Handled {
+    let (doc, id) = (readable_doc(&request, request.tail())?, required(&request, "id")?);
+    let (is_native, view) = (wants_native(&request)?, view(&request)?);
+    let encode = move |mut old: AnyDoc, _| {
+        if !is_native {
+            return Ok(response::json(view.value(&old).to_string(), &BUDGET));
+        }
+        let bytes = native::encode(&mut old, false).map_err(Problem::from)?;
+        Ok(response::charged(response::BINARY, bytes, &BUDGET))
+    };
+    request.peer().with_version(&doc, &id, encode).await?
+}
+
+async fn delete(request: Request) -> Handled {
+    let (doc, id) = (writable_doc(&request)?, required(&request, "id")?);
+    request.peer().delete_version(&doc, &id).await?;
+    let mut response = Response::default();
+    *response.status_mut() = StatusCode::NO_CONTENT;
+    Ok(response)
+}
+
+async fn diff(request: Request) -> Handled {
+    let (doc, from) = (readable_doc(&request, request.tail())?, required(&request, "from")?);
+    let (to, view) = (parameter(&request, "to"), view(&request)?);
+    let patch = request.peer().compare_versions(&doc, &from, to.as_deref(), view).await?;
+    let body = platform::offload(move || serde_json::to_vec(&patch).unwrap_or_default()).await;
+    Ok(response::charged(JSON_PATCH, body.ok_or_else(|| Problem::from(PeerError::Panicked))?, &BUDGET))
+}
+
+async fn restore(request: Request) -> Handled {
+    #[derive(Serialize)]
+    struct Undo {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        undo: Option<String>,
+    }
+    let (write, id) = (Write::begin(&request)?, required(&request, "id")?);
+    let (edit, undo) = match begin_restore(&request, write.doc(), &id).await {
+        Ok((edit, undo)) => (edit, Some(undo)),
+        // A repeated request gets its first answer even if the version has been removed since.
+        Err(error @ VersionError::NotFound(_)) if request.headers().contains_key("idempotency-key") => {
+            (Edit::new(|_, _| Err(error.into())), None)
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let answer = write.run(edit.identified_by(id.as_bytes())).await;
+    let undo = match undo {
+        Some(undo) => undo.version().await.map(|version| version.id),
+        None => None,
+    };
+    Ok(answer?.respond_with(&Undo { undo }))
+}
+
+async fn begin_restore(
+    request: &Request,
+    doc: &DocId,
+    id: &str,
+) -> Result<(Edit, versions::Undo), VersionError> {
+    let subject = request.granted().ok().and_then(Granted::subject);
+    let (pending, undo) = request.peer().begin_restore(doc, id, subject.map(|it| &**it)).await?;
+    let bytes = usize::try_from(pending.bytes()).unwrap_or(usize::MAX);
+    Ok((Edit::new(|doc, now| Ok(pending.apply(doc, now)?)).sized(bytes), undo))
+}
+
+/// The value of a parameter, unless it is missing or blank.
+fn parameter(request: &Request, name: &str) -> Option<String> {
+    request.query(name).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
+}
+
+fn required(request: &Request, name: &str) -> Result<String, Problem> {
+    parameter(request, name).ok_or_else(|| Problem::parameter(name, "the id or the name of a version"))
+}
+
+fn view(request: &Request) -> Result<View, Problem> {
+    match parameter(request, "view").map(|view| view.to_ascii_lowercase()).as_deref() {
+        None | Some("plain") => Ok(View::Plain),
+        Some("rich") => Ok(View::Rich),
+        Some(_) => Err(Problem::parameter("view", "plain or rich")),
+    }
+}
+
+fn json(value: &impl Serialize) -> Response {
+    response::json(serde_json::to_string(value).unwrap_or_default(), &BUDGET)
+}
+
+impl From<VersionError> for Problem {
+    fn from(error: VersionError) -> Self {
+        let (status, code) = match error {
+            VersionError::Peer(error) => return error.into(),
+            VersionError::NoStore => (StatusCode::CONFLICT, "no_store"),
+            VersionError::NoDocument => (StatusCode::NOT_FOUND, "not_found"),
+            VersionError::NotFound(_) => (StatusCode::NOT_FOUND, "version_not_found"),
+            VersionError::Deleted => (StatusCode::GONE, "deleted"),
+            VersionError::UnsupportedKind => (StatusCode::CONFLICT, "wrong_kind"),
+            VersionError::InvalidName => (StatusCode::BAD_REQUEST, "invalid_version_name"),
+            VersionError::InvalidPage => (StatusCode::BAD_REQUEST, "invalid_parameter"),
+            VersionError::NameTaken(_) => (StatusCode::CONFLICT, "version_name_taken"),
+            VersionError::TooMany => (StatusCode::CONFLICT, "too_many_versions"),
+            VersionError::NotRestorable(_) => (StatusCode::UNPROCESSABLE_ENTITY, "not_restorable"),
+            VersionError::NotDurable => (StatusCode::SERVICE_UNAVAILABLE, "not_durable"),
+            VersionError::Unreadable(_) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
+        };
+        Problem::new(status, code, error)
+    }
+}
+
+impl From<VersionError> for Box<Response> {
+    fn from(error: VersionError) -> Self {
+        Problem::from(error).into()
+    }
+}

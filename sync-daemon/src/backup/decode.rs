@@ -11,6 +11,7 @@ use thiserror::Error;
 
 use super::record::{Arrival, FORMAT, Header, MAGIC, Record, Snapshot, tag};
 use crate::auth::revocations;
+use crate::versions::archive::Archived;
 
 /// Records of unknown types from this number on are skipped. Others need a newer program.
 const FIRST_OPTIONAL_TAG: u8 = 128;
@@ -100,11 +101,15 @@ impl<R: Read> Decoder<R> {
                     Ok(()) => Ok(Some(Record::Revocations(payload))),
                     Err(error) => Err(self.damaged(format!("invalid revocations: {error}"))),
                 },
+                tag::VERSION => match version(&payload) {
+                    Ok(archived) => Ok(Some(Record::Version(archived))),
+                    Err(error) => Err(self.damaged(format!("invalid version: {error}"))),
+                },
                 tag::ABORTED => Err(ReadError::Aborted(text())),
                 tag::END if payload == digest.finish().as_ref() => self.end().map(|()| None),
                 tag::END => Err(self.damaged("the checksum of the whole backup is wrong")),
                 tag::HEADER => Err(self.damaged("there is a second header")),
-                FIRST_OPTIONAL_TAG.. => continue,
+                _ if tag >= FIRST_OPTIONAL_TAG => continue,
                 _ => Err(ReadError::Newer(format!("a record of type {tag}"))),
             };
         }
@@ -178,4 +183,12 @@ fn arrival(r: &mut Reader<'_>) -> Result<Arrival, Invalid> {
         arrival.authors.insert(ReplicaId::from_bytes(r.raw(16)?.try_into()?), r.u64()?);
     }
     Ok(arrival)
+}
+
+fn version(payload: &[u8]) -> Result<Archived, Invalid> {
+    let mut r = Reader::new(payload, &[]);
+    let archived =
+        Archived { doc: r.str()?.parse()?, entry: r.bytes()?.to_vec(), snapshot: r.bytes()?.to_vec() };
+    r.end()?;
+    Ok(archived)
 }

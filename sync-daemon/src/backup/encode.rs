@@ -4,6 +4,7 @@ use crdt::codec::Writer;
 use ring::digest::{Context, SHA256};
 
 use super::record::{Header, MAGIC, Record, Snapshot, tag};
+use crate::versions::archive::Archived;
 
 /// Encodes a backup, a chunk at a time.
 #[derive(Clone)]
@@ -26,6 +27,7 @@ impl Encoder {
             Record::Document(snapshot) => self.frame(tag::DOCUMENT, &document(snapshot)),
             Record::Missing(report) => self.frame(tag::MISSING, report.as_bytes()),
             Record::Revocations(list) => self.frame(tag::REVOCATIONS, &list),
+            Record::Version(archived) => self.frame(tag::VERSION, &version(archived)),
         }
     }
 
@@ -76,5 +78,13 @@ fn document(snapshot: Snapshot) -> Vec<u8> {
         }
     }
     w.bytes(&snapshot.delta.to_bytes());
+    w.into_body()
+}
+
+fn version(Archived { doc, entry, snapshot }: Archived) -> Vec<u8> {
+    let mut w = Writer::with_capacity(doc.as_str().len() + entry.len() + snapshot.len() + 32);
+    w.str(doc.as_str());
+    w.bytes(&entry);
+    w.bytes(&snapshot);
     w.into_body()
 }

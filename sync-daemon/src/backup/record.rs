@@ -6,6 +6,8 @@ use crdt::sync::{DocId, Kind};
 use crdt::{Delta, ReplicaId};
 use serde::{Deserialize, Serialize};
 
+use crate::versions::archive::Archived;
+
 /// The first bytes of a backup. As in PNG, a transfer that treats the file as text changes them.
 pub const MAGIC: [u8; 8] = *b"\x89SDB\r\n\x1a\n";
 /// The version of the format.
@@ -19,6 +21,8 @@ pub(super) mod tag {
     pub(crate) const DOCUMENT: u8 = 4;
     pub(crate) const MISSING: u8 = 5;
     pub(crate) const REVOCATIONS: u8 = 6;
+    /// A program that does not know versions skips these, and still restores the documents.
+    pub(crate) const VERSION: u8 = 128;
 }
 
 /// The first record of a backup.
@@ -39,10 +43,12 @@ pub(super) struct Header {
 #[derive(Debug)]
 pub(super) enum Record {
     Document(Snapshot),
-    /// A document that the backup lacks in whole or in part, as `NAME: REASON`.
+    /// A document or a version that the backup lacks in whole or in part, as `NAME: REASON`.
     Missing(String),
     /// The revoked users and tokens, as JSON.
     Revocations(Vec<u8>),
+    /// A saved version of a document.
+    Version(Archived),
 }
 
 /// A whole document, or the tombstone of a deleted one.

@@ -11,7 +11,9 @@ use thiserror::Error;
 use super::decode::{Decoder, ReadError};
 use super::record::{Record, Snapshot};
 use crate::auth::revocations;
+use crate::store::SideWrite;
 use crate::store::import::{self, ImportError};
+use crate::versions::archive::Shared;
 
 /// What a backup contains, as far as it has been read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,9 +29,11 @@ pub struct Summary {
     pub documents: u64,
     /// The number of tombstones.
     pub deleted: u64,
+    /// The number of saved versions of documents.
+    pub versions: u64,
     /// Its size.
     pub bytes: u64,
-    /// One line for each damaged document that it lacks in whole or in part, with the reason.
+    /// One line for each damaged document or version that it lacks in whole or in part, with the reason.
     pub missing: Vec<String>,
 }
 
@@ -70,7 +74,7 @@ impl From<ImportError> for RestoreError {
     }
 }
 
-/// Reads a whole backup, verifies its checksums, and loads each document. Calls `progress` after each record.
+/// Reads a whole backup, verifies its checksums, and loads each document and version. Calls `progress` after each record.
 ///
 /// # Errors
 /// See [`ReadError`].
@@ -89,8 +93,11 @@ pub fn restore(
     progress: impl FnMut(&Summary),
 ) -> Result<Summary, RestoreError> {
     import::create_store(dir, &[revocations::FILE], |store| {
-        let (summary, revoked) =
-            read(input, progress, |snapshot| store.add(snapshot).map_err(RestoreError::from))?;
+        let add = |content| match content {
+            Content::Document(snapshot) => store.add(snapshot).map_err(RestoreError::from),
+            Content::Version(writes) => store.add_side_records(&writes).map_err(RestoreError::from),
+        };
+        let (summary, revoked) = read(input, progress, add)?;
         if incomplete == Incomplete::Refuse && !summary.missing.is_empty() {
             return Err(RestoreError::Incomplete(summary.missing));
         }
@@ -100,11 +107,17 @@ pub fn restore(
     })
 }
 
-/// Passes each document to `visit`. Also returns the list of revocations, which may be empty.
+/// A checked part of a backup, for the store.
+enum Content {
+    Document(Snapshot),
+    Version(Vec<SideWrite>),
+}
+
+/// Passes each document and version to `visit`. Also returns the list of revocations, which may be empty.
 fn read<E: From<ReadError>>(
     input: impl Read,
     mut progress: impl FnMut(&Summary),
-    mut visit: impl FnMut(Snapshot) -> Result<(), E>,
+    mut visit: impl FnMut(Content) -> Result<(), E>,
 ) -> Result<(Summary, Vec<u8>), E> {
     let (mut decoder, header) = Decoder::open(input)?;
     let mut summary = Summary {
@@ -113,11 +126,18 @@ fn read<E: From<ReadError>>(
         estimated: header.estimated_documents,
         ..Summary::default()
     };
-    let mut revoked = Vec::new();
+    let (mut revoked, mut snapshots) = (Vec::new(), Shared::default());
     while let Some(record) = decoder.next_record()? {
         match record {
             Record::Missing(report) => summary.missing.push(report),
             Record::Revocations(list) => revoked = list,
+            Record::Version(archived) => match snapshots.unpack(archived) {
+                Ok(writes) => {
+                    summary.versions += 1;
+                    visit(Content::Version(writes))?;
+                }
+                Err(fault) => summary.missing.push(fault),
+            },
             // Its checksum is right, so the other documents are still worth having.
             Record::Document(snapshot) => match fault_in(&snapshot)? {
                 Some(fault) => summary.missing.push(format!("{}: {fault}", snapshot.doc)),
@@ -125,7 +145,7 @@ fn read<E: From<ReadError>>(
                     let is_deleted = snapshot.kind == Kind::DELETED;
                     summary.deleted += u64::from(is_deleted);
                     summary.documents += u64::from(!is_deleted);
-                    visit(snapshot)?;
+                    visit(Content::Document(snapshot))?;
                 }
             },
         }

@@ -7,6 +7,8 @@
 //! An edit moves from its lane to the log and then to the tables, and these are listed in the same order. So a
 //! document that moves meanwhile is found twice and not missed.
 //!
+//! The saved versions of all documents follow the last document.
+//!
 //! Nothing runs between two chunks, and no transaction stays open, so a slow client delays only itself.
 
 use std::collections::{BTreeSet, VecDeque};
@@ -23,6 +25,7 @@ use crate::peer::{Peer, WeakPeer};
 use crate::platform;
 use crate::store::Store;
 use crate::store::export::Arrivals;
+use crate::versions::archive::Export;
 
 /// How many names are listed at once.
 const PAGE: usize = 256;
@@ -63,6 +66,8 @@ pub(crate) struct Source {
     /// The name of the last document that has become a step.
     after: String,
     steps: VecDeque<Step>,
+    /// The versions that remain, once all documents have been read.
+    versions: Option<Export>,
     /// The damage that has been reported in the backup.
     reported: BTreeSet<String>,
     is_finished: bool,
@@ -93,6 +98,7 @@ impl Source {
             recent: recent.into(),
             after: String::new(),
             steps: VecDeque::new(),
+            versions: None,
             reported: BTreeSet::new(),
             is_finished: false,
         })
@@ -112,11 +118,11 @@ impl Source {
     pub(crate) async fn next_chunk(&mut self) -> Result<Vec<u8>, Failure> {
         let peer = self.peer.upgrade().ok_or(STOPPING)?;
         let (mut records, mut bytes) = (Vec::new(), 0);
-        if self.steps.is_empty() {
+        if self.steps.is_empty() && self.versions.is_none() {
             // Peers may repair a document just after the backup has passed it, so every page looks for damage.
             records.extend(self.report(peer.quarantined()));
             self.read_page(&peer).await?;
-            self.is_finished = self.steps.is_empty();
+            self.versions = self.steps.is_empty().then(|| Export::new(&peer));
         }
         while bytes < CHUNK_BYTES
             && let Some(step) = self.steps.pop_front()
@@ -134,6 +140,7 @@ impl Source {
             bytes += snapshot.size();
             records.push(Record::Document(snapshot));
         }
+        records.extend(self.read_versions(&peer).await?);
         records.extend(self.report(peer.quarantined()));
         if self.is_finished {
             let list = peer.authenticator().revocations().export();
@@ -158,6 +165,26 @@ impl Source {
             self.recent.drain(..self.recent.partition_point(|(recent, _)| recent.as_str() <= doc.as_str()));
         }
         Ok(())
+    }
+
+    /// The next chunk of versions, if it is their turn. The backup is finished after the last one.
+    async fn read_versions(&mut self, peer: &Peer) -> Result<Vec<Record>, Failure> {
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        while bytes < CHUNK_BYTES
+            && !self.is_finished
+            && let Some(versions) = &mut self.versions
+        {
+            match versions.next(peer).await {
+                Some(Ok(archived)) => {
+                    bytes += archived.entry.len() + archived.snapshot.len();
+                    records.push(Record::Version(archived));
+                }
+                Some(Err(_)) if peer.is_stopped() => return Err(STOPPING.to_owned()),
+                Some(Err(fault)) => records.extend(self.report(vec![fault])),
+                None => self.is_finished = true,
+            }
+        }
+        Ok(records)
     }
 
     /// Hashing a large document takes too long for an async task.

@@ -11,7 +11,7 @@ use super::files::{self, Directory, LOG_FILES, Options, READY, TABLES, TEMPORARY
 use super::recovery::rebuild::Target;
 use super::retention::marks::{MARKS, Mark, Marks};
 use super::wal::Generations;
-use super::{Error, Record, tables};
+use super::{Error, Record, SideWrite, side, tables};
 use crate::backup::record::{Arrival, Snapshot};
 
 /// How many documents, and how many bytes of them, are written in one transaction.
@@ -46,14 +46,25 @@ pub(crate) struct Importer<'a> {
 impl Importer<'_> {
     /// Adds a document that the store does not have yet.
     pub(crate) fn add(&mut self, snapshot: Snapshot) -> Result<(), ImportError> {
-        self.bytes += snapshot.size();
+        let bytes = snapshot.size();
         let Snapshot { doc, kind, delta, arrivals } = snapshot;
         // The retention clock of a new store starts at the wall clock, so the times carry over.
         let mark = |Arrival { first_ms, last_ms, authors }| Mark { first: first_ms, last: last_ms, authors };
         if !arrivals.is_empty() {
             self.marks.push((doc.to_string(), Marks(arrivals.into_iter().map(mark).collect())));
         }
-        self.records.push(Record { doc, kind, delta: Arc::new(delta) });
+        self.push(Record { doc, kind, delta: Arc::new(delta) }, bytes)
+    }
+
+    pub(crate) fn add_side_records(&mut self, writes: &[SideWrite]) -> Result<(), ImportError> {
+        let record = side::to_record(writes);
+        let bytes = record.delta.body.len();
+        self.push(record, bytes)
+    }
+
+    fn push(&mut self, record: Record, bytes: usize) -> Result<(), ImportError> {
+        self.records.push(record);
+        self.bytes += bytes;
         if self.records.len() < BATCH_DOCUMENTS && self.bytes < BATCH_BYTES {
             return Ok(());
         }

@@ -5,7 +5,6 @@ pub(super) mod progress;
 mod save;
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
@@ -14,10 +13,7 @@ use sync_daemon::backup::{self, Incomplete, RestoreError, Summary};
 use super::SUCCESS;
 use super::client::Client;
 use crate::output::{errln, outln};
-use progress::{Progress, count, size};
-
-/// The last second that a date with a year of four digits can show.
-const LAST_DATE: Duration = Duration::from_secs(253_402_300_799);
+use progress::{Progress, count, date, size};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
@@ -138,13 +134,14 @@ fn list_missing(missing: &[String]) {
 
 /// What a backup has, and where and when it was taken.
 fn describe(summary: &Summary) -> String {
-    let taken = UNIX_EPOCH + Duration::from_millis(summary.started_ms).min(LAST_DATE);
+    let versions = (summary.versions > 0).then(|| format!(", {}", count(summary.versions, "version")));
     format!(
-        "{} and {} ({}, taken from {} on {})",
+        "{}{} and {} ({}, taken from {} on {})",
         count(summary.documents, "document"),
+        versions.unwrap_or_default(),
         count(summary.deleted, "tombstone"),
         size(summary.bytes),
         summary.daemon,
-        httpdate::fmt_http_date(taken),
+        date(summary.started_ms),
     )
 }

@@ -1,7 +1,7 @@
 //! [`Progress`]: shows on standard error how far a long command has come.
 
 use std::io::{self, Write};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use sync_daemon::backup::Summary;
 
@@ -12,6 +12,8 @@ const TERMINAL_INTERVAL: Duration = Duration::from_millis(100);
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// Returns to the start of the line, and erases it.
 const ERASE_LINE: &str = "\r\x1b[K";
+/// The last second that a date with a year of four digits can show.
+const LAST_DATE: Duration = Duration::from_secs(253_402_300_799);
 
 pub(crate) struct Progress {
     activity: &'static str,
@@ -71,4 +73,9 @@ pub(crate) fn size(bytes: u64) -> String {
         || count(bytes, "byte"),
         |(name, unit)| format!("{:.1} {name}", bytes as f64 / unit as f64),
     )
+}
+
+/// A time in milliseconds since 1970, as a date in GMT.
+pub(crate) fn date(millis: u64) -> String {
+    httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_millis(millis).min(LAST_DATE))
 }

@@ -1,0 +1,119 @@
+//! Versions on their way into and out of a backup.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use crdt::Replicated;
+use crdt::sync::DocId;
+
+use super::history::Entry;
+use super::records::{self, Scan, Section};
+use super::{VersionError, snapshot};
+use crate::Peer;
+use crate::store::SideWrite;
+
+/// A version as a backup has it.
+#[derive(Debug)]
+pub(crate) struct Archived {
+    pub(crate) doc: DocId,
+    /// Its description, as JSON.
+    pub(crate) entry: Vec<u8>,
+    /// Empty if it shares the snapshot of an earlier version in the backup.
+    pub(crate) snapshot: Vec<u8>,
+}
+
+/// The snapshots that a backup has so far of the document whose versions it is at.
+#[derive(Debug, Default)]
+pub(crate) struct Shared {
+    doc: Option<DocId>,
+    states: BTreeSet<String>,
+}
+
+impl Shared {
+    fn states_of(&mut self, doc: &DocId) -> &mut BTreeSet<String> {
+        if self.doc.as_ref() != Some(doc) {
+            *self = Shared { doc: Some(doc.clone()), states: BTreeSet::new() };
+        }
+        &mut self.states
+    }
+
+    /// Checks the next version of a backup, and returns the writes that add it to a store.
+    #[cfg_attr(not(feature = "cli"), allow(dead_code))]
+    pub(crate) fn unpack(
+        &mut self,
+        Archived { doc, entry, snapshot }: Archived,
+    ) -> Result<Vec<SideWrite>, String> {
+        let entry =
+            Entry::from_json(&entry).ok_or_else(|| format!("{doc}: a version has an invalid description"))?;
+        let fault = |what: &str| format!("{doc}: version {} {what}", entry.info.id);
+        let (states, mut writes) = (self.states_of(&doc), vec![records::put_entry(&doc, &entry)]);
+        if !snapshot.is_empty() {
+            if !snapshot::load(&snapshot)
+                .is_ok_and(|loaded| snapshot::digest(loaded.version()) == entry.state)
+            {
+                return Err(fault("cannot be loaded"));
+            }
+            states.insert(entry.state.clone());
+            writes.push(records::put_snapshot(&doc, &entry.state, snapshot));
+        }
+        if states.contains(&entry.state) { Ok(writes) } else { Err(fault("has no snapshot")) }
+    }
+}
+
+/// Reads all versions of a peer, one at a time.
+#[derive(Debug)]
+pub(crate) struct Export {
+    scans: VecDeque<Scan>,
+    page: VecDeque<(DocId, Entry)>,
+    shared: Shared,
+}
+
+impl Export {
+    pub(crate) fn new(peer: &Peer) -> Self {
+        let sections = Section::OF_ENTRIES.into_iter().filter(|_| peer.has_store());
+        let scans = sections.map(|section| Scan::new(section, "")).collect();
+        Export { scans, page: VecDeque::new(), shared: Shared::default() }
+    }
+
+    /// The next version, or a line that says what cannot be read. Returns `None` after the last one.
+    pub(crate) async fn next(&mut self, peer: &Peer) -> Option<Result<Archived, String>> {
+        loop {
+            if let Some((doc, entry)) = self.page.pop_front() {
+                let read = self.read(peer, &doc, &entry).await;
+                match read.map_err(|error| format!("{doc}: version {}: {error}", entry.info.id)).transpose() {
+                    Some(read) => return Some(read),
+                    None => continue,
+                }
+            }
+            match self.scans.front_mut()?.next_page(peer).await {
+                Ok(Some(page)) => self.page = page.into(),
+                Ok(None) => drop(self.scans.pop_front()),
+                Err(error) => {
+                    self.scans.pop_front();
+                    return Some(Err(format!("versions: {error}")));
+                }
+            }
+        }
+    }
+
+    /// Returns `None` if the version is due for removal, or was removed after it had been listed.
+    async fn read(
+        &mut self,
+        peer: &Peer,
+        doc: &DocId,
+        entry: &Entry,
+    ) -> Result<Option<Archived>, VersionError> {
+        if peer.has_expired(doc, entry) || peer.is_deleted(doc).await {
+            return Ok(None);
+        }
+        let mut archived = Archived { doc: doc.clone(), entry: entry.to_json(), snapshot: Vec::new() };
+        let states = self.shared.states_of(doc);
+        if !states.contains(&entry.state) {
+            archived.snapshot = match records::snapshot(peer, doc, entry).await {
+                Err(_) if !peer.history(doc).await?.contains(entry) => return Ok(None),
+                snapshot => snapshot?,
+            };
+            states.insert(entry.state.clone());
+        }
+        Ok(Some(archived))
+    }
+}

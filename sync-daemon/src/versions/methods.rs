@@ -1,0 +1,210 @@
+//! The methods of [`Peer`] that save, list, read, compare and delete versions.
+
+use std::time::Duration;
+
+use crdt::VersionVector;
+use crdt::doc::AnyDoc;
+use crdt::sync::{DocId, Document, Kind};
+
+use super::history::valid_name;
+use super::keeper::{Update, offload};
+use super::snapshot::{self, Snapshot};
+use super::{Patch, Reason, VersionError, VersionInfo, VersionPage, VersionQuery, View, diff, records};
+use crate::content::json;
+use crate::lane::driver::Driver;
+use crate::{Peer, PeerError, WriteConcern, platform};
+
+/// How long to wait for the latest edits to a document to reach the disk.
+const DURABLE_WITHIN: Duration = Duration::from_secs(60);
+
+impl Peer {
+    /// Saves the present state of a document under a name, and returns once that version is durable. It includes
+    /// every edit that this peer had when the call began. If the name has this state already, that version is
+    /// returned.
+    ///
+    /// The [`versions`](crate::versions) module has an example.
+    ///
+    /// # Errors
+    /// See [`VersionError`].
+    pub async fn create_version(&self, doc: &DocId, name: &str) -> Result<VersionInfo, VersionError> {
+        let unlimited = |_| Ok::<_, VersionError>(());
+        Ok(self.create_version_for(doc, name, None, &unlimited).await?.0)
+    }
+
+    /// Saves a version for a subject, if `admit` accepts the number of bytes that it adds. Also returns whether the
+    /// version is new.
+    pub(crate) async fn create_version_for<E: From<VersionError>>(
+        &self,
+        doc: &DocId,
+        name: &str,
+        subject: Option<&str>,
+        admit: &(dyn Fn(u64) -> Result<(), E> + Sync),
+    ) -> Result<(VersionInfo, bool), E> {
+        let name = valid_name(name)?;
+        let snapshot = self.snapshot_present(doc).await?;
+        let info = VersionInfo { name: Some(name.to_owned()), ..snapshot.describe(Reason::Named, subject) };
+        let mut update = Update::begin(self, doc).await?;
+        if let Some(same) = update.history().check_name(name, &snapshot.state())? {
+            // The call that saved it may have ended before it was durable.
+            self.side_write(Vec::new()).await.map_err(VersionError::from)?;
+            return Ok((same.info.clone(), false));
+        }
+        let before = update.history().named_bytes();
+        let info = update.add(snapshot, info);
+        admit(update.history().named_bytes().saturating_sub(before))?;
+        update.commit().await?;
+        Ok((info, true))
+    }
+
+    /// Lists one page of the versions that this peer has of a document, newest first.
+    ///
+    /// # Errors
+    /// See [`VersionError`].
+    pub async fn list_versions(
+        &self,
+        doc: &DocId,
+        query: &VersionQuery,
+    ) -> Result<VersionPage, VersionError> {
+        let present = self.present(doc).await;
+        let history = self.history(doc).await?;
+        match present {
+            // The versions of a document in quarantine may be all that is left of it.
+            Err(VersionError::NoDocument | VersionError::Unreadable(_)) if !history.entries().is_empty() => {}
+            present => drop(present?),
+        }
+        history.page(query)
+    }
+
+    /// Loads a copy of the document as it was in the version with this id or name. The copy is for reading; to
+    /// return to its content, use [`restore_version`](Self::restore_version).
+    ///
+    /// # Errors
+    /// See [`VersionError`].
+    pub async fn read_version(&self, doc: &DocId, id_or_name: &str) -> Result<AnyDoc, VersionError> {
+        self.with_version(doc, id_or_name, |old, _| old).await
+    }
+
+    /// Calls `read` on another thread with a copy of a version, and with its description.
+    pub(crate) async fn with_version<R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        id_or_name: &str,
+        read: impl FnOnce(AnyDoc, VersionInfo) -> R + Send + 'static,
+    ) -> Result<R, VersionError> {
+        let _slot = self.version_keeper().slot().await?;
+        let (bytes, info) = self.stored_snapshot(doc, id_or_name).await?;
+        offload(move || Ok(read(snapshot::load(&bytes)?, info))).await
+    }
+
+    /// Returns a JSON patch (RFC 6902) from one version of a document to another, or to its present state if `to`
+    /// is `None`. Each version is given by its id or name.
+    ///
+    /// # Errors
+    /// See [`VersionError`].
+    pub async fn compare_versions(
+        &self,
+        doc: &DocId,
+        from: &str,
+        to: Option<&str>,
+        view: View,
+    ) -> Result<Patch, VersionError> {
+        if to.is_none() {
+            self.wait_until_stored(doc, &self.present(doc).await?).await?;
+        }
+        let _slot = self.version_keeper().slot().await?;
+        let (old, _) = self.stored_snapshot(doc, from).await?;
+        let new = match to {
+            Some(to) => {
+                let (bytes, _) = self.stored_snapshot(doc, to).await?;
+                offload(move || snapshot::load(&bytes)).await?
+            }
+            None => self.load_stored(doc).await?,
+        };
+        let json = move |doc: &AnyDoc| json::from_value(view.value(doc));
+        offload(move || Ok(diff(json(&snapshot::load(&old)?), &json(&new)))).await
+    }
+
+    /// Deletes the version with this id or name, and returns once that is durable.
+    ///
+    /// # Errors
+    /// See [`VersionError`].
+    pub async fn delete_version(&self, doc: &DocId, id_or_name: &str) -> Result<(), VersionError> {
+        let mut update = Update::begin(self, doc).await?;
+        let id = update.history().find(id_or_name)?.info.id.clone();
+        update.history().remove_if(|entry| entry.info.id == id);
+        update.commit().await
+    }
+
+    async fn stored_snapshot(
+        &self,
+        doc: &DocId,
+        id_or_name: &str,
+    ) -> Result<(Vec<u8>, VersionInfo), VersionError> {
+        if self.is_deleted(doc).await {
+            return Err(VersionError::Deleted);
+        }
+        let _lock = self.version_keeper().lock(doc).await;
+        let history = self.history(doc).await?;
+        let entry = history.find(id_or_name)?;
+        Ok((records::snapshot(self, doc, entry).await?, entry.info.clone()))
+    }
+
+    /// The version vector that the document has in its lane, if the document can have versions.
+    pub(super) async fn present(&self, doc: &DocId) -> Result<VersionVector, VersionError> {
+        let id = doc.clone();
+        let read = move |driver: &mut Driver, _| {
+            if driver.store().is_none() {
+                return Err(VersionError::NoStore);
+            } else if driver.is_lost(&id) {
+                return Err(VersionError::Unreadable("the document is damaged, and is in quarantine".into()));
+            }
+            let version = driver.node.version(&id).filter(|version| !version.is_empty());
+            let (kind, version) = driver.node.kind(&id).zip(version).ok_or(VersionError::NoDocument)?;
+            check_kind(kind).map(|()| version.clone())
+        };
+        self.with(doc, read).await?
+    }
+
+    pub(super) async fn wait_until_stored(
+        &self,
+        doc: &DocId,
+        version: &VersionVector,
+    ) -> Result<(), VersionError> {
+        let outcome = self.wait_for(doc, version, WriteConcern::Local, DURABLE_WITHIN).await?;
+        if outcome.is_acked() { Ok(()) } else { Err(VersionError::NotDurable) }
+    }
+
+    /// A snapshot with every edit that the peer has now.
+    pub(super) async fn snapshot_present(&self, doc: &DocId) -> Result<Snapshot, VersionError> {
+        self.wait_until_stored(doc, &self.present(doc).await?).await?;
+        self.snapshot_stored(doc).await
+    }
+
+    /// A snapshot of what is durable of a document. The store must have the document.
+    pub(super) async fn snapshot_stored(&self, doc: &DocId) -> Result<Snapshot, VersionError> {
+        let _slot = self.version_keeper().slot().await?;
+        let taken_ms = platform::wall_clock_ms();
+        let stored = self.load_stored(doc).await?;
+        offload(move || Snapshot::of(stored, taken_ms)).await
+    }
+
+    /// Loads a private copy from the store, which neither occupies the document's lane nor evicts other documents.
+    async fn load_stored(&self, doc: &DocId) -> Result<AnyDoc, VersionError> {
+        let store = self.with(doc, |driver, _| driver.store().cloned()).await?.ok_or(PeerError::NoStore)?;
+        let id = doc.clone();
+        offload(move || {
+            let stored =
+                store.load_uncached(&id).map_err(|error| VersionError::Unreadable(error.to_string()))?;
+            check_kind(stored.kind()).map(|()| *stored)
+        })
+        .await
+    }
+}
+
+fn check_kind(kind: Kind) -> Result<(), VersionError> {
+    match kind {
+        Kind::DOC | Kind::AUTOMERGE | Kind::YJS => Ok(()),
+        Kind::DELETED => Err(VersionError::Deleted),
+        _ => Err(VersionError::UnsupportedKind),
+    }
+}
