@@ -122,6 +122,8 @@ use events::observers::Observers;
 use events::recorder::Recorder;
 use history::History;
 use merge::validate::Source;
+#[cfg(feature = "automerge")]
+pub(crate) use read::rich::Formatter;
 use state::container::Children;
 use state::marks::Indexes;
 use state::texts::Texts;

@@ -80,6 +80,9 @@ pub enum StartError {
     /// A webhook is set, but there is no store, and so no change feed to send from.
     #[error("a webhook needs a data directory")]
     WebhookWithoutStore,
+    /// Periodic versions are configured, but there is no store to keep them.
+    #[error("periodic versions need a data directory")]
+    VersionsWithoutStore,
 }
 
 /// A call on a peer failed.

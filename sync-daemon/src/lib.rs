@@ -33,6 +33,7 @@
 //! | edit and read a document | [`Peer::transact`], [`Peer::edit`], [`Peer::read`] |
 //! | edit and read a counter, a set, or a struct of CRDTs | [`Peer::update`], [`Peer::update_ops`], [`Peer::view`] |
 //! | list documents | [`Peer::list_docs`], [`Peer::doc_info`] |
+//! | save and restore [versions] | [`Peer::create_version`], [`Peer::restore_version`] |
 //! | be notified of changes | [`Peer::events`], [`Peer::patches`], [`Peer::observe`] |
 //! | wait until an edit is on disk | [`Peer::wait_durable`], [`Peer::wait_for`] |
 //! | wait until another user has an edit | [`Peer::wait_seen`] |

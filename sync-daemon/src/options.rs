@@ -7,6 +7,7 @@ use crdt::sync::DocId;
 
 use crate::auth::AuthOptions;
 use crate::quota::Quota;
+use crate::versions::VersionOptions;
 
 /// Settings of a [`Peer`](crate::Peer) besides its [`PeerConfig`](crate::PeerConfig), for
 /// [`Peer::start_with`](crate::Peer::start_with). More may be added, so start from the default.
@@ -28,6 +29,8 @@ pub struct PeerOptions {
     ///
     /// Clients that were away for longer still merge their edits. The peer needs a data directory.
     pub retention: BTreeMap<String, Duration>,
+    /// Which documents get periodic [versions](crate::versions), and how many of those are kept.
+    pub versions: VersionOptions,
     /// The URL at which others reach this daemon, such as `https://example.com/crdt` behind a proxy. The daemon
     /// announces it in place of its listen address, and accepts its host name and origin.
     pub public_url: Option<String>,

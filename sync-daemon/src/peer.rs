@@ -27,6 +27,7 @@ use crate::status::{self, Progress, Status};
 use crate::store::StoreState;
 use crate::supervisor::Supervisor;
 use crate::topology::Topology;
+use crate::versions;
 use version_token::Token;
 
 mod copies;
@@ -64,6 +65,7 @@ struct Inner {
     metrics: Metrics,
     quotas: Quotas,
     topology: Arc<Topology>,
+    versions: versions::Keeper,
     site: ReplicaId,
     address: Option<SocketAddr>,
     server: Option<Server>,
@@ -134,6 +136,10 @@ impl Peer {
 
     pub(crate) fn topology(&self) -> &Arc<Topology> {
         &self.0.topology
+    }
+
+    pub(crate) fn version_keeper(&self) -> &versions::Keeper {
+        &self.0.versions
     }
 
     pub(crate) fn metrics(&self) -> &Metrics {

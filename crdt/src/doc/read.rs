@@ -6,6 +6,7 @@
 //! | `refs.rs` | a path step by step, with typed results |
 //! | `tree.rs` | a movable tree |
 //! | `spans.rs` | rich text, as runs with equal attributes |
+//! | `rich.rs` | the whole document, with the formatting of its texts |
 //! | `cursor.rs` | positions in texts and lists that survive edits |
 //! | `display.rs` | the whole document, formatted for people |
 
@@ -13,6 +14,7 @@ pub(super) mod cursor;
 pub(super) mod display;
 mod names;
 pub(super) mod refs;
+pub(super) mod rich;
 pub(super) mod spans;
 pub(super) mod tree;
 

@@ -8,6 +8,7 @@
 //! document is rebuilt from its earlier changes.
 
 pub mod repo;
+mod rich;
 mod sync;
 mod validate;
 

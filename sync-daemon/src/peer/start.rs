@@ -57,6 +57,7 @@ impl Peer {
         }
         let opened = match config.data_dir.clone() {
             Some(dir) => Some(Store::open_async(dir, config.cache_bytes, &options.retention).await?),
+            None if !options.versions.intervals.is_empty() => return Err(StartError::VersionsWithoutStore),
             None if options.retention.is_empty() => None,
             None => return Err(StartError::RetentionWithoutStore),
         };
@@ -93,6 +94,7 @@ impl Peer {
             metrics,
             quotas,
             topology: Arc::default(),
+            versions: Default::default(),
             address,
             server: listener.as_ref().map(Listener::server),
             cluster_size: config.cluster_size,
@@ -112,6 +114,7 @@ impl Peer {
         peer.start_quotas(config.data_dir.as_deref()).await;
         peer.spawn_copy_check();
         webhooks.start(&peer).await;
+        peer.start_versions();
         if let Some(listener) = listener {
             let task = peer.supervisor().watch("the accept loop".to_owned(), listener.run(peer.downgrade()));
             *peer.listening() = Some(tokio::spawn(task));

@@ -60,6 +60,13 @@ impl Quotas {
         }
     }
 
+    /// Records the total size of a document's named versions.
+    pub(crate) fn record_versions(&self, doc: &DocId, bytes: u64) {
+        if let Some(mut ledger) = self.active() {
+            ledger.record_versions(doc, bytes);
+        }
+    }
+
     /// Admits one edit that arrives in an HTTP request. Unlike a connection, a request that exceeds the rate
     /// of edits is refused.
     pub(crate) fn admit_request(

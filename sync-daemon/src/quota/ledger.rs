@@ -67,6 +67,8 @@ struct Document {
     /// `None` until a write has reached the store.
     stored: Option<u64>,
     reserved: u64,
+    /// The size of its named versions.
+    versions: u64,
     /// The subject that it is charged to.
     owner: Option<Arc<str>>,
     /// A deleted document is remembered until the store has it too, or a recount would bring it back.
@@ -156,6 +158,16 @@ impl Ledger {
             self.update(doc, |document| {
                 document.stored = Some(document.stored.unwrap_or(0).saturating_add(bytes));
                 document.reserved = 0;
+            });
+        }
+    }
+
+    /// Sets the size of a document's named versions, which uses up the room that was reserved for one.
+    pub(super) fn record_versions(&mut self, doc: &DocId, bytes: u64) {
+        if self.documents.contains_key(doc) {
+            self.update(doc, |document| {
+                document.reserved = document.reserved.saturating_sub(bytes.saturating_sub(document.versions));
+                document.versions = bytes;
             });
         }
     }
@@ -269,7 +281,8 @@ impl Ledger {
         if document.is_deleted {
             return;
         }
-        let bytes = document.stored.unwrap_or(0).saturating_add(document.reserved);
+        let bytes =
+            document.stored.unwrap_or(0).saturating_add(document.reserved).saturating_add(document.versions);
         for account in self.rules.accounts(Some(doc.as_str()), document.owner.as_ref()) {
             let usage = self.usage.entry(account).or_default();
             (usage.documents, usage.bytes) = (operation(usage.documents, 1), operation(usage.bytes, bytes));

@@ -19,6 +19,7 @@ use crate::peer::{Peer, WeakPeer};
 use crate::platform;
 use crate::store::Selection;
 use crate::throttle::warn_throttled;
+use crate::versions::VersionError;
 
 /// How often reservations expire and new owners are saved.
 const TICK: Duration = Duration::from_secs(1);
@@ -123,6 +124,12 @@ async fn recount(peer: &Peer) -> Result<(), PeerError> {
         let docs;
         (docs, after) = page.map_err(|error| PeerError::Store(error.to_string()))?;
         docs.iter().for_each(|stored| record(&stored.doc, stored.kind, stored.bytes));
+    }
+    for prefix in &scope.prefixes {
+        match peer.recount_versions(prefix).await {
+            Err(VersionError::Peer(error)) => return Err(error),
+            counted => counted.map_err(|error| PeerError::Store(error.to_string()))?,
+        }
     }
     Ok(())
 }

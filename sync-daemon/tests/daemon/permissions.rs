@@ -342,6 +342,12 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
     ("GET /v1/docs/*", "team/plan", "", READERS),
     ("GET /v1/authors/*", "team/plan", "", READERS),
     ("GET /v1/doc/*", "team/plan", "", READERS),
+    ("GET /v1/versions/*", "team/plan", "", READERS),
+    ("POST /v1/versions/*", "team/plan", r#"{"name":"second"}"#, NOBODY),
+    ("GET /v1/version/*", "team/plan?id=first", "", READERS),
+    ("GET /v1/diff/*", "team/plan?from=first", "", READERS),
+    ("POST /v1/restore/*", "team/plan?id=first", "", NOBODY),
+    ("DELETE /v1/version/*", "team/plan?id=first", "", NOBODY),
     ("POST /v1/command/*", "team/plan", r#"{"id":"a","command":{"put":[["x",1]]}}"#, NOBODY),
     ("PUT /v1/doc/*", "team/plan", r#"{"x":2}"#, NOBODY),
     ("PATCH /v1/doc/*", "team/plan", r#"{"x":3}"#, NOBODY),
@@ -364,6 +370,7 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
 async fn routes() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(Some(dir.path())).await;
+    world.peer.create_version(&id(TARGETS[0]), "first").await.unwrap();
     let before = world.snapshot().await;
     let request = |route: &str, rest: &str| format!("{}{rest}", route.trim_end_matches('*'));
     for (route, rest, body, allowed) in ROUTES {

@@ -5,6 +5,7 @@
 //! in Yjs 13.
 
 mod compare;
+mod rich;
 mod show;
 mod tree;
 
@@ -231,10 +232,17 @@ impl<'a> View<'a> {
     }
 
     pub(super) fn value(&self) -> Value {
+        self.value_with(|_| ())
+    }
+
+    /// Shows each root type after `prepare` has changed it.
+    fn value_with(&self, prepare: fn(&mut tree::Node<'_>)) -> Value {
         let (mut roots, mut builder) = (BTreeMap::new(), tree::Builder::new(self));
         for within in self.names.keys() {
             if let Parent::Root(name) = within {
-                roots.insert(name.clone(), show::value(builder.root(within)));
+                let mut root = builder.root(within);
+                prepare(&mut root);
+                roots.insert(name.clone(), show::value(root));
             }
         }
         Value::Map(roots)

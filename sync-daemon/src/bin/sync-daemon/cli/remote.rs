@@ -14,11 +14,11 @@ use super::client::Client;
 /// The longest wait for the first answer. A proxy that passes only WebSocket may never give one.
 const MAX_PROBE: Duration = Duration::from_secs(5);
 /// The longest wait for disks in one request. Proxies commonly end a request after a minute.
-const MAX_WAIT: Duration = Duration::from_secs(25);
+pub(super) const MAX_WAIT: Duration = Duration::from_secs(25);
 /// How much longer than the wait that it has asked for a request may take.
-const GRACE: Duration = Duration::from_secs(2);
+pub(super) const GRACE: Duration = Duration::from_secs(2);
 /// The pause before asking again after a request has failed.
-const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct RemoteCommand<'a> {
     client: &'a Client,

@@ -3,6 +3,8 @@
 //! The daemon is asked to run the command itself. If it does not offer that, the command runs on a temporary
 //! replica, which has to download the document and adds a writer to it.
 
+mod keyed;
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};

@@ -215,10 +215,7 @@ pub(super) fn pause(text: &str) -> Result<Duration, String> {
 /// Parses a prefix and its retention period, such as `notes/=30d`.
 fn retention(text: &str) -> Result<(String, Duration), String> {
     let (names, period) = text.rsplit_once('=').ok_or("expected PREFIX=PERIOD, such as notes/=30d")?;
-    let names = match names.trim() {
-        "*" => String::new(),
-        names => prefix(names.trim_end_matches('*'))?,
-    };
+    let names = prefix_or_all(names)?;
     let period =
         if period.trim() == "forever" { Duration::MAX } else { crate::cli::duration(period.trim())? };
     Ok((names, period))
@@ -234,6 +231,14 @@ pub(super) fn format_retention((prefix, period): (&String, &Duration)) -> String
         (period.as_millis(), [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)]);
     let (unit, size) = units.into_iter().find(|(_, size)| millis % size == 0).unwrap_or(("ms", 1));
     format!("{prefix}={}{unit}", millis / size)
+}
+
+/// Parses the prefix of a rule. `*` alone stands for all documents.
+pub(super) fn prefix_or_all(text: &str) -> Result<String, String> {
+    match text.trim() {
+        "*" => Ok(String::new()),
+        names => prefix(names.trim_end_matches('*')),
+    }
 }
 
 /// Parses a prefix of document names, which must itself be a valid name.
