@@ -1,1 +1,44 @@
-//! Tests of the OpenAPI document.
+//! The OpenAPI document describes exactly the routes that exist. `.ci/schemathesis` checks their responses.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+use sync_daemon::{Keys, Peer, PeerConfig, http};
+
+use crate::common::{PATIENCE, daemon};
+
+/// Fetches the document without a token from a daemon that requires one.
+async fn document() -> Value {
+    let keys = Some(Keys::generate().unwrap().parse().unwrap());
+    let peer = Peer::start(PeerConfig { keys, ..daemon("a", &[]) }).await.unwrap();
+    let address = peer.local_addr().unwrap().to_string();
+    let (status, body) = http::get(&address, "/v1/openapi.json", PATIENCE).await.unwrap();
+    assert_eq!(status, 200, "{body}");
+    serde_json::from_str(&body).unwrap()
+}
+
+#[tokio::test]
+async fn the_document_has_every_route_and_no_other() {
+    let mut described = BTreeSet::new();
+    for (path, item) in document().await["paths"].as_object().unwrap() {
+        for method in item.as_object().unwrap().keys().filter(|key| *key != "parameters") {
+            described.insert(format!("{} {}", method.to_uppercase(), path.replace("{name}", "*")));
+        }
+    }
+    let is_api = |route: &String| {
+        [" /v1/", " /healthz", " /readyz", " /metrics"].iter().any(|path| route.contains(path))
+    };
+    assert_eq!(described, BTreeSet::from_iter(http::routes().into_iter().filter(is_api)));
+}
+
+#[tokio::test]
+async fn every_reference_has_a_target_and_every_component_is_used() {
+    let document = document().await;
+    let text = document.to_string();
+    let references = text.split(r##""$ref":"#/components/"##).skip(1);
+    let used: BTreeSet<String> = references.map(|rest| rest.split('"').next().unwrap().to_owned()).collect();
+    let defined = ["headers", "parameters", "responses", "schemas"].into_iter().flat_map(|group| {
+        document["components"][group].as_object().unwrap().keys().map(move |name| format!("{group}/{name}"))
+    });
+    assert_eq!(used, defined.collect());
+}

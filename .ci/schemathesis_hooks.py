@@ -1,0 +1,41 @@
+"""Adjusts the requests of .ci/schemathesis, so that they reach real documents and do not wait."""
+
+import random
+
+import schemathesis
+from schemathesis import Case, HookContext
+
+# What the script has created. Generated names would almost always get a 404.
+DOCUMENTS = ["notes/a", "automerge:a", "yjs/a", "likes/a", "notes/deleted"]
+VERSION = "Draft"
+MAX_WAIT_SECONDS = 0.1
+
+choices = random.Random(1)
+
+
+@schemathesis.hook
+def before_call(_context: HookContext, case: Case, _kwargs: dict[str, object]) -> None:
+    assert (case.method.upper(), case.path) != ("POST", "/v1/peers"), "the daemon must not dial generated addresses"
+    if case.method.upper() == "DELETE":
+        if case.path == "/v1/doc/{name}" and isinstance(case.path_parameters.get("name"), str):
+            case.path_parameters["name"] += "-other"  # keeps the documents for the other requests
+    elif "name" in case.path_parameters and choices.random() < 0.7:
+        case.path_parameters["name"] = choices.choice(DOCUMENTS)
+        for parameter in {"id", "from", "to"} & case.query.keys():
+            case.query[parameter] = VERSION
+
+    shorten_wait(case.query)
+    if case.path == "/v1/command/{name}" and isinstance(case.body, dict):
+        shorten_wait(case.body)
+
+
+def shorten_wait(parameters: dict[str, object]) -> None:
+    """Replaces a missing or long wait, and keeps an invalid one."""
+    wait = parameters.get("wait")
+    if isinstance(wait, list):
+        wait = wait[0] if wait else None
+    try:
+        if wait is None or float(str(wait)) > MAX_WAIT_SECONDS:
+            parameters["wait"] = MAX_WAIT_SECONDS
+    except ValueError:
+        pass
