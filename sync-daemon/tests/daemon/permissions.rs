@@ -337,6 +337,7 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
     ("GET /v1/status", "", "", NOBODY),
     ("GET /v1/clients", "", "", NOBODY),
     ("GET /v1/cluster", "", "", VALID),
+    ("GET /v1/openapi.json", "", "", ANYONE),
     ("GET /v1/docs", "", "", VALID),
     ("GET /v1/changes", "", "", VALID),
     ("GET /v1/docs/*", "team/plan", "", READERS),
