@@ -8,6 +8,7 @@ use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use futures_util::{StreamExt, stream};
+use hyper::header::ACCEPT;
 use hyper::{Request, StatusCode};
 use sync_daemon::http::encode_percent;
 use sync_daemon::{DocInfo, DocPage};
@@ -112,13 +113,13 @@ impl Exporter<'_> {
             has_new_name: false,
         };
         let failed = |reason| row(Outcome::Failed, Some(reason));
-        let (format, query) = match (self.args.format, Format::of_kind(&doc.kind)) {
-            (ExportFormat::Json, _) => (Format::Json, ""),
-            (ExportFormat::Native, Some(format)) => (format, "?format=native"),
+        let (format, media_type) = match (self.args.format, Format::of_kind(&doc.kind)) {
+            (ExportFormat::Json, _) => (Format::Json, "application/json"),
+            (ExportFormat::Native, Some(format)) => (format, "application/octet-stream"),
             (ExportFormat::Native, None) => return Ok(failed(format!("its kind {} is not known", doc.kind))),
         };
         let _reserved = self.budget.reserve(doc.bytes.unwrap_or_default()).await;
-        let get = Request::get(doc_path(&doc.name.parse()?) + query).body(Bytes::new())?;
+        let get = Request::get(doc_path(&doc.name.parse()?)).header(ACCEPT, media_type).body(Bytes::new())?;
         Ok(match self.pool.send(&get).await? {
             Reply::Accepted(body) => {
                 let (dir, name) = (self.args.dir.clone(), doc.name.clone());

@@ -1,5 +1,6 @@
 //! The `import` command. One thread reads the source, a few validate, and the command's own task sends.
 
+use std::convert::Infallible;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -55,16 +56,21 @@ pub(in crate::cli) struct ImportArgs {
     #[arg(long)]
     overwrite: bool,
     /// Store the strings at this JSON pointer as collaborative texts, such as /body. Can be repeated
-    #[arg(long, value_name = "POINTER")]
+    #[arg(long, value_name = "POINTER", value_parser = parse_pointer)]
     text: Vec<String>,
     /// Store the integers at this JSON pointer as counters. Can be repeated
-    #[arg(long, value_name = "POINTER")]
+    #[arg(long, value_name = "POINTER", value_parser = parse_pointer)]
     counter: Vec<String>,
     /// Print a line of JSON for each document, and one with the summary
     #[arg(long)]
     json: bool,
     #[command(flatten)]
     client: Client,
+}
+
+/// Accepts a pointer without its first slash, which is how other commands write paths.
+fn parse_pointer(text: &str) -> Result<String, Infallible> {
+    Ok(format!("/{}", text.strip_prefix('/').unwrap_or(text)))
 }
 
 /// An entry, and its share of the bytes in flight.

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use crdt::sync::DocId;
-use hyper::header::RETRY_AFTER;
+use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use hyper::{Method, Request, StatusCode};
-use sync_daemon::http::{self, Connection};
+use sync_daemon::http::{self, Answer, Connection};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::cli::client::Client;
@@ -26,6 +26,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// How long a rate limit may refuse all requests, in addition to `--timeout`.
 const RATE_LIMIT_PATIENCE: Duration = Duration::from_secs(60);
+
+const TOO_OLD: &str = "it does not support this command; upgrade it, or check the path in --to";
 
 /// Bounds the bytes in flight. Clones share the bound.
 #[derive(Clone)]
@@ -110,14 +112,7 @@ impl<'a> Pool<'a> {
         let answer = connection.send(request.clone(), self.client.timeout() + DISK_WAIT + upload).await?;
         let status = answer.status();
         let seconds = answer.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-        let reply = if status.is_success() {
-            Reply::Accepted(answer.bytes().await?)
-        } else {
-            let problem = answer.problem().await?;
-            let is_from_daemon = !problem.code.is_empty();
-            let other = || format!("a proxy or another server answered {status}");
-            Reply::Refused { status, reason: if is_from_daemon { problem.detail } else { other() } }
-        };
+        let reply = read_reply(request, answer).await?;
         if status != StatusCode::TOO_MANY_REQUESTS {
             self.last_served.set(Instant::now());
         }
@@ -127,9 +122,10 @@ impl<'a> Pool<'a> {
 
     fn is_fatal(&self, status: StatusCode) -> bool {
         match status {
-            StatusCode::UNAUTHORIZED | StatusCode::METHOD_NOT_ALLOWED | StatusCode::INSUFFICIENT_STORAGE => {
-                true
-            }
+            StatusCode::UNAUTHORIZED
+            | StatusCode::METHOD_NOT_ALLOWED
+            | StatusCode::NOT_IMPLEMENTED
+            | StatusCode::INSUFFICIENT_STORAGE => true,
             StatusCode::TOO_MANY_REQUESTS => {
                 self.last_served.get().elapsed() > self.client.timeout() + RATE_LIMIT_PATIENCE
             }
@@ -142,6 +138,29 @@ impl<'a> Pool<'a> {
         let (status, body) = self.client.request(Method::GET, "/readyz", self.client.timeout()).await?;
         if status.is_server_error() { Err(self.client.refused(status, &body)) } else { Ok(()) }
     }
+}
+
+async fn read_reply(request: &Request<Bytes>, answer: Answer) -> anyhow::Result<Reply> {
+    let status = answer.status();
+    if status.is_success() {
+        let media_type = answer.headers().get(CONTENT_TYPE).map_or(&[][..], HeaderValue::as_bytes);
+        let is_as_asked =
+            request.headers().get(ACCEPT).is_none_or(|asked| media_type.starts_with(asked.as_bytes()));
+        let body = answer.bytes().await?;
+        // Earlier releases send JSON whatever the request asks for.
+        return Ok(if is_as_asked {
+            Reply::Accepted(body)
+        } else {
+            Reply::Refused { status: StatusCode::NOT_IMPLEMENTED, reason: TOO_OLD.to_owned() }
+        });
+    }
+    let problem = answer.problem().await?;
+    let reason = match status {
+        StatusCode::METHOD_NOT_ALLOWED => TOO_OLD.to_owned(),
+        _ if problem.code.is_empty() => format!("a proxy or another server answered {status}"),
+        _ => problem.detail,
+    };
+    Ok(Reply::Refused { status, reason })
 }
 
 fn is_transient(status: StatusCode) -> bool {

@@ -5,7 +5,8 @@ mod yjs;
 
 use anyhow::{Context, ensure};
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Document as _, Kind};
+use crdt::sync::{DocId, Document as _, Kind, MAX_TRANSFER};
+use sync_daemon::command::MAX_REQUEST_BYTES;
 use sync_daemon::content::json::{self, JsonEdit, JsonOptions};
 use sync_daemon::content::native;
 
@@ -16,7 +17,7 @@ use super::source::{Document, Part};
 use crate::cli::backup::progress::size;
 
 /// The largest body that a daemon accepts.
-const MAX_BYTES: u64 = 64 << 20;
+const MAX_BYTES: u64 = MAX_TRANSFER as u64;
 
 /// A document that is ready to be sent.
 pub(super) struct Upload {
@@ -34,7 +35,11 @@ struct Readable {
 }
 
 pub(super) fn check_size(bytes: u64) -> anyhow::Result<()> {
-    ensure!(bytes <= MAX_BYTES, "it has {}, and a daemon accepts {}", size(bytes), size(MAX_BYTES));
+    check_limit(bytes, MAX_BYTES)
+}
+
+fn check_limit(bytes: u64, limit: u64) -> anyhow::Result<()> {
+    ensure!(bytes <= limit, "it has {}, and a daemon accepts at most {}", size(bytes), size(limit));
     Ok(())
 }
 
@@ -68,6 +73,7 @@ fn only_part(parts: Vec<Part>) -> anyhow::Result<Vec<u8>> {
 }
 
 fn check_json(name: &DocId, text: &[u8], options: &JsonOptions) -> anyhow::Result<()> {
+    check_limit(text.len() as u64, MAX_REQUEST_BYTES as u64)?;
     let kind = native::kind_for(name);
     ensure!(
         kind != Kind::YJS,

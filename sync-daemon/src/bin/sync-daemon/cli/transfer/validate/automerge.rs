@@ -9,7 +9,7 @@ use automerge::{Automerge, ReadDoc, SaveOptions};
 use crdt::automerge::AutomergeDoc;
 use crdt::codec::{Reader, Writer};
 use crdt::sync::Kind;
-use crdt::{ApplyError, ReplicaId};
+use crdt::{ApplyError, ReplicaId, Replicated};
 use flate2::read::DeflateDecoder;
 use ring::digest::{self, SHA256};
 use sync_daemon::content::native;
@@ -56,7 +56,6 @@ pub(super) fn read(parts: Vec<Part>) -> anyhow::Result<(Readable, Option<[u8; 32
 
 /// The hash of the earliest change without dependencies.
 fn first_change(doc: &AutomergeDoc) -> Option<[u8; 32]> {
-    use crdt::Replicated;
     let firsts = doc.version().iter().filter_map(|(actor, _)| doc.first_change(actor));
     let roots = firsts.filter(|change| change.deps().is_empty());
     roots.map(|change| (change.timestamp(), change.hash().0)).min().map(|(_, hash)| hash)
