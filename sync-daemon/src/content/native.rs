@@ -61,13 +61,20 @@ impl NativeError {
         match error {
             ApplyError::Missing => NativeError::MissingDependencies,
             ApplyError::Early(_) => NativeError::ClockSkew,
-            ApplyError::Invalid(DecodeError::Limit { what, .. }) => NativeError::OverLimit(what),
+            ApplyError::Invalid(DecodeError::Limit { what, .. }) if !is_truncation(what) => {
+                NativeError::OverLimit(what)
+            }
             ApplyError::Invalid(error) => invalid(error.to_string()),
             ApplyError::Refused(reason) => invalid(reason.to_owned()),
             ApplyError::Engine(reason) => invalid(reason),
             error => NativeError::Conflict(error),
         }
     }
+}
+
+/// Whether a decoder's limit is only the end of its input, which truncated bytes and those of another format run into.
+fn is_truncation(limit: &str) -> bool {
+    limit.ends_with("exceeds the remaining input") || limit.ends_with("longer than its chunk")
 }
 
 fn format_name(kind: Kind) -> &'static str {
