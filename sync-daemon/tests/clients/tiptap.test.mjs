@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import * as Y from 'yjs'
+import { Backend } from './support/backend.mjs'
 import { startBrowser } from './support/browser.mjs'
 import { Daemon } from './support/daemon.mjs'
 import { until } from './support/wait.mjs'
@@ -66,4 +67,28 @@ test('typing, a large paste and undo reach an editor at a linked daemon, which s
   assert.equal(await editsSent(reader), 0)
   const [written, seen] = await Promise.all([writer, reader].map(page => page.evaluate('app.states')))
   assert.deepEqual(seen.filter(state => !written.includes(state)), [], 'the reader saw states that the writer never had')
+})
+
+test('a restored version is a valid document that editors show unchanged', async t => {
+  const daemon = await Daemon.start(t, '--origin', browser.origin)
+  const backend = new Backend(daemon)
+  const writer = await browser.openEditor(t, daemon, 'Hocuspocus')
+  const json = page => page.evaluate('app.editor.state.doc.check(), JSON.stringify(app.editor.getJSON())')
+  const write = async html => {
+    await writer.evaluate(content => globalThis.app.editor.commands.setContent(content), html)
+    await writer.waitForFunction('app.provider.synced && !app.provider.hasUnsyncedChanges')
+    return json(writer)
+  }
+  const first = await write('<h2>Plan 😀</h2><ol start="3"><li><p><strong>bold <em>both</em></strong> <a href="https://example.com">link</a></p></li><li><p>two</p></li></ol><img src="data:," alt="a"><p>end</p>')
+  await backend.saveVersion('yjs/doc', 'first')
+  const second = await write('<h1>Plan 😁</h1><ol><li><p>bold <em>both</em> link</p></li></ol><blockquote><p>quote</p></blockquote><p><s>the</s> end</p>')
+  await backend.saveVersion('yjs/doc', 'second')
+
+  const reader = await browser.openEditor(t, daemon, 'y-websocket')
+  await reader.getByText('quote').waitFor()
+  for (const [version, expected] of [['first', first], ['second', second], ['first', first]]) {
+    await backend.restore('yjs/doc', version)
+    await until(`both editors show the ${version} version`, async () => await json(writer) === expected && await json(reader) === expected)
+  }
+  assert.equal(await editsSent(reader), 0)
 })

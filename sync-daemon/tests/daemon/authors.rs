@@ -3,8 +3,9 @@
 
 use std::process::Command;
 
-use crdt::sync::Kind;
-use crdt::{Delta, ReplicaId, Replicated, VersionVector};
+use crdt::doc::AnyDoc;
+use crdt::sync::{Attribution, Basis, Document, Kind};
+use crdt::{Delta, Doc, ReplicaId, Replicated, VersionVector};
 use hyper::{Method, StatusCode};
 use sync_daemon::{AuthorRole, Credentials, Grant, Keys, Peer, PeerConfig, Rights, http};
 
@@ -265,4 +266,48 @@ async fn commands_are_attributed_to_their_callers() {
     assert_eq!(status(&token(None, false), "/v1/authors/notes/a?limit=x").await, StatusCode::BAD_REQUEST);
     first.delete(&note()).await.unwrap();
     assert_eq!(status(&token(None, false), "/v1/authors/notes/a").await, StatusCode::GONE);
+}
+
+/// Posts an update for the note, and returns the code of the problem, if there is one.
+async fn post(daemon: &Peer, subject: &str, update: Vec<u8>) -> Option<String> {
+    let request = hyper::Request::post(format!("/v1/doc/{}", note()));
+    let request = request.header("content-type", "application/octet-stream").body(update.into()).unwrap();
+    let mut connection = http::Connection::new(&token(Some(subject), false), &url(daemon)).unwrap();
+    let answer = connection.send(request, PATIENCE).await.unwrap();
+    if answer.status().is_success() { None } else { Some(answer.problem().await.unwrap().code) }
+}
+
+/// A document in which `author` has put one value at a time.
+fn written_by(author: ReplicaId, at_ms: u64) -> Doc {
+    let mut doc = Doc::new(author);
+    doc.transact(at_ms, |tx| tx.put("posted", true));
+    doc
+}
+
+#[tokio::test]
+async fn a_posted_doc_follows_the_rules_of_a_socket() {
+    let daemon = Peer::start(with_keys(&[])).await.unwrap();
+    let (ada, foreign) = (user(&daemon, "ada").await, Some("foreign_author".to_owned()));
+    for reserved in [ada.id(), daemon.id()] {
+        assert_eq!(post(&daemon, "eve", written_by(reserved, 0).save()).await, foreign);
+    }
+    let (victim, version) = (ada.id(), put(&ada, "x", 1).await);
+    has(&daemon, &version).await;
+    ada.shutdown().await;
+    assert_eq!(post(&daemon, "eve", forgery(&daemon, victim).await.to_bytes()).await, foreign);
+
+    let next_hour = sync_daemon::wall_clock_ms() + 3_600_000;
+    let early = written_by(ReplicaId::from_u128(7), next_hour).save();
+    assert_eq!(post(&daemon, "eve", early).await.as_deref(), Some("clock_skew"));
+    assert_eq!(daemon.version(&note()).await.unwrap(), version);
+}
+
+#[tokio::test]
+async fn a_posted_delta_is_attributed_to_its_sender_whatever_it_claims() {
+    let (daemon, id) = (Peer::start(with_keys(&[])).await.unwrap(), ReplicaId::from_u128(7));
+    let mut doc = AnyDoc::Doc(written_by(id, 0));
+    let events = crdt::Span { replica: id, after: 0, to: 1 };
+    doc.authors_mut().unwrap().attribute(events, &Attribution::new("ada".into(), Basis::Owner));
+    assert_eq!(post(&daemon, "eve", doc.delta_since(&VersionVector::new()).to_bytes()).await, None);
+    assert_eq!(written_as(&daemon, id).await, [("eve".into(), AuthorRole::Sender, vec![(1, 1)])]);
 }
