@@ -28,7 +28,7 @@ pub(super) const ROUTE: &str = "/v1/doc/";
 /// How long a request waits for a write by default, and at most.
 const DEFAULT_WAIT: Duration = Duration::from_secs(5);
 const MAX_WAIT: Duration = Duration::from_secs(60);
-/// A document with this many events is converted and edited outside its lane.
+/// A document with this many events is too large to convert in its lane.
 const LARGE_EVENTS: u64 = 50_000;
 
 static BUDGET: Budget = response::json_budget();

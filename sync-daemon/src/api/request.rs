@@ -113,7 +113,7 @@ impl Request {
         }
         let body = self.body(limit, permit).await?;
         serde_json::from_slice(body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&body)).map_err(|error| {
-            Problem::new(StatusCode::BAD_REQUEST, "invalid_json", format!("invalid request: {error}")).into()
+            Problem::new(StatusCode::BAD_REQUEST, "invalid_body", format!("invalid request: {error}")).into()
         })
     }
 

@@ -182,7 +182,7 @@ async fn only_a_write_that_succeeds_creates_a_document() {
         ("PUT notes/a", &[JSON], b"[]", "422 invalid_value"),
         ("PUT notes/a", &[JSON, "if-match: *"], b"{}", "412 precondition_failed"),
         ("PUT yjs/a", &[JSON], b"{}", "409 wrong_kind"),
-        ("POST yjs/a", &[BINARY], b"nonsense", "400 invalid_update"),
+        ("POST yjs/a", &[BINARY], &[1, 1, 7], "400 invalid_update"),
         ("POST yjs/a", &[BINARY], &[0, 0], "200 unchanged"),
     ] {
         assert_eq!(server.send(line, headers, body).await.summary(), summary, "{line}");

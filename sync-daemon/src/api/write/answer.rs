@@ -1,6 +1,7 @@
 //! [`Receipt`] and [`Answer`]: what a write has done, and the response that reports it.
 
 use crdt::doc::AnyDoc;
+use crdt::sync::{Document, Kind};
 use crdt::{Replicated, VersionVector};
 use hyper::StatusCode;
 use hyper::header::HeaderValue;
@@ -8,7 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::etag::ETag;
 use crate::api::response::{self, Response};
-use crate::command::{CommandOutcome, CommandReply};
+use crate::command::{CommandOutcome, CommandReply, new_events};
+use crate::content::native;
 
 /// What a write has done to its document.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -31,8 +33,9 @@ pub(super) struct Receipt {
 }
 
 impl Receipt {
-    /// The receipt of an edit that has brought a document from the version `before` to its present one.
-    pub(super) fn of(doc: &AnyDoc, before: &VersionVector, is_native: bool) -> Self {
+    /// The receipt of an edit that has brought a document from the version `before` to its present one. `update`
+    /// is the edit if it is a native update.
+    pub(super) fn of(doc: &mut AnyDoc, before: &VersionVector, update: Option<&[u8]>) -> Self {
         let effect = match doc.version() {
             version if version.is_empty() => return Receipt::nothing(),
             version if version == before => Effect::Unchanged,
@@ -40,8 +43,14 @@ impl Receipt {
             _ => Effect::Changed,
         };
         let etag = ETag::of(doc.version());
-        let etag = Some(if is_native { etag.native() } else { etag });
-        Receipt { effect, events: doc.version_with_heads(before).heads(), etag }
+        let etag = Some(if update.is_some() { etag.native() } else { etag });
+        // A token must be short. Yjs has no heads, so there the new events stand for a change.
+        let events = if doc.kind() == Kind::YJS && effect != Effect::Unchanged {
+            new_events(before, doc.version())
+        } else {
+            native::version_with(doc, update.unwrap_or_default())
+        };
+        Receipt { effect, events, etag }
     }
 
     /// The receipt of an empty edit of a missing document.

@@ -102,8 +102,9 @@ impl Edit {
         self.digest.unwrap_or_default()
     }
 
-    pub(super) fn is_native(&self) -> bool {
-        matches!(self.change, Change::Native(_))
+    /// The native update, if this is one.
+    pub(super) fn update(&self) -> Option<&[u8]> {
+        if let Change::Native(update) = &self.change { Some(update) } else { None }
     }
 
     /// Whether applying it is likely to take more than a millisecond.

@@ -311,7 +311,7 @@ mod tests {
         let delta = crdt::Replicated::delta_since(&edited, &VersionVector::new());
         let recorder =
             Recorder { queue: peer.side_queue().unwrap(), key: request.key, request: String::new() };
-        recorder.queue(&Receipt::of(&AnyDoc::Doc(edited), &VersionVector::new(), false));
+        recorder.queue(&Receipt::of(&mut AnyDoc::Doc(edited), &VersionVector::new(), None));
         assert!(request.find(&peer).await.unwrap().is_none());
         peer.apply(&doc, crdt::sync::Kind::DOC, delta).await.unwrap();
         assert!(request.find(&peer).await.unwrap().is_some());

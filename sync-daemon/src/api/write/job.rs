@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Kind, Millis, OpenError};
-use crdt::{Replicated, VersionVector};
+use crdt::{ReplicaId, Replicated, VersionVector};
 use tokio::sync::oneshot;
 
 use super::answer::Receipt;
@@ -95,7 +95,10 @@ impl Job {
                     job
                 }
                 Step::Build(job, kind, rules) => {
-                    let empty = AnyDoc::create(kind, peer.id());
+                    // A copy of another document may have this daemon's events, which a `Doc` accepts only
+                    // while it has another author. The lane makes the daemon its author again.
+                    let is_copy = job.edit.update().is_some() && kind != Kind::YJS;
+                    let empty = AnyDoc::create(kind, if is_copy { ReplicaId::MIN } else { peer.id() });
                     let empty =
                         empty.ok_or_else(|| Problem::from(PeerError::Open(OpenError::UnknownKind(kind))))?;
                     match offload_if(job.edit.is_slow(), move || job.build(empty, &rules)).await?? {
@@ -125,7 +128,7 @@ impl Job {
             if version.is_empty() { self.edit.creates().map(|kind| found.unwrap_or(kind)) } else { found };
         let kind = kind.ok_or_else(docs::not_found)?;
         self.preconditions.check_write(version)?;
-        let rules = if self.edit.is_native() {
+        let rules = if self.edit.update().is_some() {
             Rules::of(driver, &self.doc, kind, &self.author.identity)
         } else {
             Rules::trusted()
@@ -166,7 +169,10 @@ impl Job {
             (self.doc.clone(), oneshot::channel(), oneshot::channel());
         // Someone else may have created the document while this one was being built.
         let built = self.built.take().filter(|_| driver.node.kind(&id).is_none());
-        if self.edit.is_slow() || docs::is_large(driver, &id) {
+        // After the daemon's first edit of a document, the lane knows how long one takes.
+        let is_first =
+            driver.node.version(&id).is_none_or(|version| version.get(driver.node.config().id) == 0);
+        if self.edit.is_slow() || is_first && docs::is_large(driver, &id) {
             driver.expect_slow(&id);
         }
         let recorder = self.recorder.clone();
@@ -179,7 +185,7 @@ impl Job {
                 }
                 None => self.edit.apply(&self.doc, doc, &self.author, &rules),
             };
-            let receipt = applied.map(|()| Receipt::of(doc, &before, self.edit.is_native()));
+            let receipt = applied.map(|()| Receipt::of(doc, &before, self.edit.update()));
             let publish = match (&self.recorder, &receipt) {
                 (Some(recorder), Ok(receipt)) if receipt.is_changed() => {
                     recorder.queue(receipt);

@@ -48,6 +48,7 @@ async fn of_concurrent_conditional_writes_one_succeeds() {
         assert_eq!(server.get("notes/a").await.json(), json!({"round": round, "n": n}));
         condition = format!("if-match: {}", winner.header("etag"));
     }
+    server.send("PUT notes/a", &[JSON], "{}").await;
     assert_eq!(server.send("DELETE notes/a", &[&condition], "").await.summary(), "412 precondition_failed");
     let current = format!("if-match: W/{}", server.get("notes/a?format=native").await.header("etag"));
     assert_eq!(server.send("DELETE notes/a", &[&current], "").await.text(), "durable\n");
