@@ -9,6 +9,7 @@ use futures_util::FutureExt;
 use hyper::StatusCode;
 use tokio::time::Instant;
 
+use super::docs::wait_time;
 use super::problem::Problem;
 use super::response::{self, Response};
 use super::{Auth, Method, Path, Request, Route, route};
@@ -19,9 +20,6 @@ use reader::{Reader, Stop};
 
 pub(super) const ROUTES: &[Route] =
     &[route(Method::Get, Path::Exact("/v1/changes"), Auth::Token, |r| get(r).boxed())];
-
-/// The longest that a request for a page waits for a change.
-const MAX_WAIT_SECONDS: f64 = 60.0;
 
 static BUDGET: Budget = response::json_budget();
 
@@ -64,7 +62,7 @@ fn query(request: &Request) -> Result<ChangeQuery, Problem> {
     query.cursor = cursor(request)?;
     if let Some(limit) = parameter(request, "limit") {
         let limit = limit.parse().ok().filter(|limit| *limit > 0);
-        query.limit = limit.ok_or_else(|| invalid("limit must be a whole number, at least 1"))?;
+        query.limit = limit.ok_or_else(|| Problem::parameter("limit", "a whole number, at least 1"))?;
     }
     Ok(query)
 }
@@ -83,18 +81,14 @@ fn cursor(request: &Request) -> Result<Option<Cursor>, Problem> {
 fn wait(request: &Request) -> Result<Duration, Problem> {
     let Some(seconds) = parameter(request, "wait") else { return Ok(Duration::ZERO) };
     match seconds.parse::<f64>() {
-        Ok(seconds) if seconds >= 0.0 => Ok(Duration::from_secs_f64(seconds.min(MAX_WAIT_SECONDS))),
-        _ => Err(invalid("wait must be a number of seconds, at least 0")),
+        Ok(seconds) if seconds >= 0.0 => Ok(wait_time(Some(seconds))),
+        _ => Err(Problem::parameter("wait", "a number of seconds")),
     }
 }
 
 /// A parameter that is empty counts as absent.
 fn parameter(request: &Request, name: &str) -> Option<String> {
     request.query(name).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
-}
-
-fn invalid(detail: &str) -> Problem {
-    Problem::general(StatusCode::BAD_REQUEST, detail)
 }
 
 fn problem(error: FeedError) -> Problem {

@@ -96,9 +96,9 @@ async fn errors_name_their_cause() {
     for (peer, query, status, code, detail) in [
         (&peer, &*foreign, 410, "unknown_cursor", "start again"),
         (&peer, "cursor=12", 400, "invalid_cursor", "not a cursor"),
-        (&peer, "limit=0", 400, "invalid_request", "limit"),
-        (&peer, "wait=-1", 400, "invalid_request", "wait"),
-        (&peer, "wait=NaN", 400, "invalid_request", "wait"),
+        (&peer, "limit=0", 400, "invalid_parameter", "limit"),
+        (&peer, "wait=-1", 400, "invalid_parameter", "wait"),
+        (&peer, "wait=NaN", 400, "invalid_parameter", "wait"),
         (&in_memory, "", 409, "no_feed", "no data directory"),
         (&in_memory, "cursor=now", 409, "no_feed", "no data directory"),
     ] {
@@ -167,6 +167,21 @@ async fn a_reader_gets_only_its_documents_and_only_while_its_token_is_valid() {
     let (stream, poll) = tokio::join!(get(&peer, &expiring, &[STREAM]), get(&peer, &expiring, &[]));
     assert_eq!(poll.status(), 401);
     assert!(stream.text().await.unwrap().contains("expired"));
+}
+
+#[tokio::test]
+async fn heartbeats_keep_a_quiet_stream_open_beyond_the_limits_of_a_connection() {
+    let (peer, _dir) = start(None).await;
+    let mut stream = get(&peer, "", &[STREAM]).await;
+    read_until(&mut stream, "id: ").await;
+    tokio::time::pause();
+    let started = tokio::time::Instant::now();
+    while started.elapsed() < Duration::from_secs(500) {
+        assert!(read_until(&mut stream, "\n\n").await.starts_with(": heartbeat\n"));
+    }
+    tokio::time::resume();
+    write(&peer, "late").await;
+    assert_eq!(fields(&read_until(&mut stream, "late").await, "id").len(), 1);
 }
 
 /// Opens a stream on a socket with a small buffer. HTTP/1.0 keeps chunk headers out of the body.
