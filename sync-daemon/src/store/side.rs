@@ -13,7 +13,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 
 use super::tables::shared::{Reading, SharedDatabase};
-use super::{Error, Store, StoreState, Task, reading};
+use super::{Error, StoreState, Task, reading};
 use crate::error::PeerError;
 pub(super) use batch::to_record;
 use overlay::Newer;
@@ -106,13 +106,6 @@ impl StoreState {
 
 fn failure(error: Error) -> PeerError {
     PeerError::Store(error.to_string())
-}
-
-impl Store {
-    /// The records of a space whose keys start with `prefix`, as they are now.
-    pub(crate) fn side_snapshot(&self, space: Space, prefix: &[u8]) -> Result<SideSnapshot, Error> {
-        SideSnapshot::take(&self.db, &self.state, space.key(prefix))
-    }
 }
 
 /// The side records with a common prefix, at one moment. Its methods read from the disk, so they must not run in a

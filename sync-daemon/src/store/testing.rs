@@ -2,6 +2,6 @@
 
 pub(crate) mod corrupt;
 pub(crate) mod crash;
-#[allow(dead_code)] // Simulations of daemons do not use all of it.
 pub(super) mod follower;
+#[allow(dead_code)] // Simulations of daemons do not use all of it.
 pub(crate) mod sim_disk;

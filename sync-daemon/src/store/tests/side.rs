@@ -138,12 +138,13 @@ async fn a_damaged_value_is_never_returned_and_costs_no_other() {
 
     let unverified =
         Store::open_with(dir.path(), Options { verified_bytes: 0, ..Options::default() }).unwrap();
-    let error = unverified.store.side_snapshot(Space::Versions, b"").unwrap().get(b"damaged").unwrap_err();
+    let error =
+        unverified.store.state.side_read(Space::Versions, b"", |all| all.get(b"damaged")).await.unwrap_err();
     assert!(error.to_string().contains("store.rebuild"), "{error}");
     unverified.close().await;
 
     let rebuilt = Store::open(dir.path()).unwrap();
-    let kept = rebuilt.store.side_snapshot(Space::Versions, b"").unwrap().scan(None, 9).unwrap();
+    let kept = rebuilt.store.state.side_read(Space::Versions, b"", |all| all.scan(None, 9)).await.unwrap();
     assert!(kept == [(b"kept".to_vec(), vec![1; 70_000])] && dir.path().has("store.redb.damaged-1"));
     rebuilt.close().await;
 }
