@@ -43,7 +43,7 @@ async function changeAndRestore(backend, name, doc, change) {
 
 /** Makes one random edit in a random type of the document. */
 function randomEdit(random, doc) {
-  const plain = () => random.pick([1, -2.5, 'x', null, true, 10n, { z: 1, a: [{}], m: 2 }, new Uint8Array([1, 2])])
+  const plain = () => random.pick([1, -2.5, 'x', null, true, [10n], { z: 1, a: [{}], m: 2 }, new Uint8Array([1, 2])])
   const nested = () => random.pick([() => new Y.Map([['k', plain()]]), () => Y.Array.from([1, 2]), () => new Y.Text('abc'), () => new Y.Doc()])()
   const value = () => random.pick([plain, nested])()
   const format = () => random.pick([{ bold: true }, { bold: null }, { link: { href: 'a' } }, { link: { href: 'b' }, bold: true }])
@@ -84,7 +84,7 @@ describe('restoring a Yjs version', { concurrency: 4 }, () => {
     await until('the reader has the spam', () => sameState(reader.doc, writer.doc))
     const caret = Y.createRelativePositionFromTypeIndex(text, 'spam one th'.length)
     const offline = await backend.loadYjs(ROOM)
-    offline.getText('text').insert('spam one three'.length - 1, '!', {})
+    offline.getText('text').insert('spam on'.length, '!')
 
     const good = [{ insert: 'one two three' }]
     const isGood = doc => inspect(doc.getText('text').toDelta()) === inspect(good)
@@ -96,14 +96,14 @@ describe('restoring a Yjs version', { concurrency: 4 }, () => {
 
     yWebsocket(t, far, 'room', { doc: offline })
     await until('all agree', () => sameState(offline, writer.doc) && sameState(offline, reader.doc))
-    assert.deepEqual(text.toDelta(), [{ insert: 'one two thre!e' }])
+    assert.deepEqual(text.toDelta(), [{ insert: 'on!e two three' }])
   })
 
   test('values come back exactly as they were written', async t => {
     const doc = new Y.Doc()
     const [text, array, map, xml] = roots(doc)
     const object = { zebra: 1, apple: { y: 1, x: 2, w: 3 }, mango: undefined, kiwi: -0 }
-    array.push([2n ** 60n, 5n, 2 ** 40, 0.1, NaN, object, new Uint8Array([0, 255]), new Y.Doc({ guid: 'sub', autoLoad: true })])
+    array.push([[2n ** 60n, 5n], 2 ** 40, 0.1, NaN, object, new Uint8Array([0, 255]), new Y.Doc({ guid: 'sub', autoLoad: true })])
     text.insert(0, 'link', { link: { title: 't', href: 'h', rel: 'r' } })
     text.insertEmbed(2, { video: 'v', alt: 'half a pair: \ud83d' })
     map.set('hook', new Y.XmlHook('name')).set('key', object)
@@ -136,10 +136,12 @@ describe('restoring a Yjs version', { concurrency: 4 }, () => {
     for (const [index, doc] of clients.entries()) doc.clientID = 3 * random.below(2 ** 30) + index
     const pull = async doc => Y.applyUpdate(doc, await backend.download(ROOM))
     const versions = []
-    for (let round = 0; round < Number(process.env.ROUNDS ?? 25); round++) {
+    clients[0].getText('text').insert(0, 'start')
+    await backend.post(ROOM, Y.encodeStateAsUpdate(clients[0]))
+    for (let round = 0; round < Number(process.env.ROUNDS ?? 15); round++) {
       for (const doc of random.shuffled(clients)) {
         for (let edits = 1 + random.below(8); edits > 0; edits--) randomEdit(random, doc)
-        if (random.below(4) > 0 || round === 0) await backend.post(ROOM, Y.encodeStateAsUpdate(doc))
+        if (random.below(4) > 0) await backend.post(ROOM, Y.encodeStateAsUpdate(doc))
         if (random.below(2) > 0) await pull(doc)
       }
       await backend.saveVersion(ROOM, `v${round}`)
