@@ -28,6 +28,7 @@ macro_rules! embed {
 
 const FILES: &[(&str, &str)] = embed![
     "api.js",
+    "changes.js",
     "chart.js",
     "clients.js",
     "console.css",
@@ -43,6 +44,7 @@ const FILES: &[(&str, &str)] = embed![
     "rates.js",
     "search.js",
     "value.js",
+    "versions.js",
 ];
 
 async fn page(_: Request) -> Response {

@@ -48,7 +48,8 @@ async function proxy(t, daemon) {
     if (!request.url.startsWith('/crdt/')) return fail(404)
     if (!daemon.port) return fail(502)
     const options = { host: '127.0.0.1', port: daemon.port, path: request.url.slice('/crdt'.length), headers: request.headers }
-    http.get(options, answer => answer.pipe(response.writeHead(answer.statusCode, answer.headers))).on('error', () => response.destroy())
+    const relay = answer => answer.pipe(response.writeHead(answer.statusCode, answer.headers))
+    request.pipe(http.request({ ...options, method: request.method }, relay).on('error', () => response.destroy()))
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   defer(t, () => server.close().closeAllConnections())
@@ -202,6 +203,74 @@ test('documents are found, opened and followed, and their text stays text', asyn
   await page.getByRole('button', { name: 'Sign out' }).click()
   await sees(page, '#sign-in', 'Sign in')
   assert.deepEqual(await page.evaluate('[sessionStorage.length, localStorage.length, document.querySelector("#results").textContent]'), [0, 0, ''])
+})
+
+test('versions are saved, viewed, compared and restored', async t => {
+  const daemon = await startDaemon(t, 'berlin')
+  const root = (await yjsClient(t, daemon, 'trip', 'grace')).getMap('trip')
+  root.set('plan', 'We leave on Monday at nine.')
+  root.set('stops', ['Lund', 'Oslo'])
+  const url = `${await proxy(t, daemon)}#/documents/yjs%2Ftrip`
+  const signIn = async claims => {
+    const page = await open(t, url)
+    await page.getByLabel('Access token').fill(sign(claims))
+    await page.keyboard.press('Enter')
+    return page
+  }
+  const page = await signIn({ sub: 'ada', write: ['*'] })
+  const save = async name => {
+    await page.getByLabel('Name of the new version').fill(name)
+    await page.keyboard.press('Enter')
+  }
+  const click = (on, version, name) => on.locator('#versions tr', { hasText: version }).getByRole('button', { name }).click()
+
+  await sees(page, '#value', 'Oslo')
+  await sees(page, '#versions', 'no versions')
+  await save('Draft')
+  await sees(page, '#versions tr', /Draft.*ada/)
+  root.set('plan', 'We leave on Friday at nine.')
+  root.set('stops', ['Oslo'])
+  root.set('note', MARKUP)
+  await sees(page, '#value', MARKUP)
+  await save('Draft')
+  await sees(page, '#versions-result.bad', /name/)
+  await save(MARKUP)
+  await sees(page, '#versions', MARKUP)
+  root.set('plan', 'We stay at home.')
+  await sees(page, '#value', 'home')
+
+  await click(page, 'Draft', 'View')
+  await sees(page, '#version-value', 'Monday')
+  await look(page, 'version')
+  await click(page, 'Draft', 'Compare')
+  await sees(page, '#version-changes ins', 'stay at home.')
+  await page.locator('#compare-to').selectOption({ index: 1 })
+  await sees(page, '#version-changes ins', 'Friday')
+  const texts = selector => page.locator(`#version-changes ${selector}:not(:empty)`).allInnerTexts().then(all => all.map(text => text.trim()))
+  assert.deepEqual([await texts('del'), await texts('.old'), await texts('.new')], [['Monday'], ['"Lund"'], [`"${MARKUP}"`]])
+  await look(page, 'versions-compare')
+
+  await click(page, 'Draft', 'Restore')
+  await sees(page, 'dialog', 'Restore Draft')
+  await look(page, 'versions-confirm')
+  await page.getByRole('button', { name: 'Cancel' }).click()
+  const reader = await signIn({ read: ['*'] })
+  await click(reader, 'Draft', 'Restore')
+  await reader.locator('#restore').click()
+  await sees(reader, '#versions-result.bad', /may read/)
+  assert.equal(root.get('plan'), 'We stay at home.')
+
+  await click(page, 'Draft', 'Restore')
+  await page.locator('#restore').click()
+  await sees(page, '#versions-result.good', 'Restored Draft')
+  await until('the client has the old content', () => root.get('plan').includes('Monday'))
+  assert.deepEqual(root.toJSON(), { plan: 'We leave on Monday at nine.', stops: ['Lund', 'Oslo'] })
+  await click(page, 'Before a restore', 'Compare')
+  await sees(page, '#version-changes del', 'stay at home.')
+  assert.equal(await page.locator('main img').count(), 0)
+  await page.emulateMedia({ colorScheme: 'dark' })
+  await page.setViewportSize(PHONE)
+  await look(page, 'versions-phone-dark')
 })
 
 test('a limited token sees only its documents, even huge and deep ones', async t => {

@@ -100,29 +100,64 @@ export function setToken(text) {
  * @throws {Refused | Unreachable}
  */
 export async function getText(path, signal, limit = Infinity) {
-  if (/[^!-~]/.test(token)) throw new Refused(401, 'this is not an access token')
   if (forbidden.has(path)) throw forbidden.get(path)
+  try {
+    return await send(path, { signal }, limit)
+  } catch (error) {
+    if (error instanceof Refused && (error.status === 403 || error.status === 421)) forbidden.set(path, error)
+    throw error
+  }
+}
+
+/**
+ * Posts JSON, or nothing, and returns the answer.
+ * @template T
+ * @param {string} path
+ * @param {object} [json]
+ * @returns {Promise<T>}
+ * @throws {Refused | Unreachable}
+ */
+export async function post(path, json) {
+  const content = json && { headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(json) }
+  return JSON.parse(await send(path, { method: 'POST', ...content }) ?? '')
+}
+
+/**
+ * @param {string} path
+ * @param {RequestInit} options
+ * @param {number} [limit]
+ */
+async function send(path, { signal, ...options }, limit = Infinity) {
+  if (/[^!-~]/.test(token)) throw new Refused(401, 'this is not an access token')
   const request = new AbortController()
   const timer = setTimeout(() => request.abort(), TIMEOUT_MS)
   try {
-    /** @type {HeadersInit} */
-    const headers = token ? { Authorization: `Bearer ${token}` } : {}
-    const response = await fetch(path, { headers, cache: 'no-store', signal: AbortSignal.any([signal, request.signal]) })
+    const headers = new Headers(options.headers)
+    if (token) headers.set('Authorization', `Bearer ${token}`)
+    const either = signal ? AbortSignal.any([signal, request.signal]) : request.signal
+    const response = await fetch(path, { ...options, headers, cache: 'no-store', signal: either })
     clearTimeout(timer)
     if (response.ok) return Number(response.headers.get('Content-Length')) > limit ? undefined : await response.text()
-    // The daemon's own errors are plain text. Anything else is the error page of a proxy.
-    const isPlain = response.headers.get('Content-Type')?.startsWith('text/plain')
-    if (response.status >= 500 && !(isPlain && response.status === 503)) throw new Unreachable()
-    const refusal = new Refused(response.status, isPlain ? await response.text() : response.statusText)
-    if (refusal.status === 403 || refusal.status === 421) forbidden.set(path, refusal)
-    throw refusal
+    const reason = await reasonOf(response)
+    if (response.status >= 500 && reason === undefined) throw new Unreachable()
+    throw new Refused(response.status, reason ?? response.statusText)
   } catch (error) {
-    signal.throwIfAborted()
+    signal?.throwIfAborted()
     throw error instanceof Refused ? error : new Unreachable()
   } finally {
     clearTimeout(timer)
     request.abort()
   }
+}
+
+/**
+ * The daemon explains its errors in problem details or plain text. Anything else is the error page of a proxy.
+ * @param {Response} response
+ */
+async function reasonOf(response) {
+  const type = response.headers.get('Content-Type') ?? ''
+  if (type.startsWith('application/problem+json')) return String((await response.json()).detail ?? '')
+  return type.startsWith('text/plain') && (response.status < 500 || response.status === 503) ? response.text() : undefined
 }
 
 /**

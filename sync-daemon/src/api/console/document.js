@@ -1,8 +1,9 @@
-// One open document: its size, its live value and its writers.
+// One open document: its size, its live value, its versions and its writers.
 import { Refused, explain, getJson, getText } from './api.js'
 import { byId, html, keyedList, setText, showText, table } from './dom.js'
 import { bytes, count } from './format.js'
 import { parse, valueTree } from './value.js'
+import { hideVersions, openVersions, refreshVersions } from './versions.js'
 
 /** @import { DocInfo } from './api.js' */
 /** @import { Column } from './dom.js' */
@@ -59,6 +60,7 @@ const showWriters = table(byId('writers'), writerKey, /** @type {Column<Writer>[
 export function openDocument(name) {
   if (name === open.name) return
   open = { name }
+  openVersions(name)
   byId('documents').classList.toggle('open', name !== '')
   byId('document').hidden = name === ''
   byId('no-document').hidden = name !== ''
@@ -73,6 +75,7 @@ export function openDocument(name) {
 function showNothing(reason) {
   open.json = undefined
   showValue(undefined)
+  hideVersions()
   showText(byId('value-note'), reason)
   byId('load-value').hidden = byId('download').hidden = byId('writers-section').hidden = true
 }
@@ -107,6 +110,7 @@ export async function refreshDocument(signal) {
       open.digest = info.digest
       describe(info)
     }
+    if (info.kind !== 'deleted' && info.kind !== 'typed') await refreshVersions(signal)
   } catch (error) {
     showNothing(explain(error))
     showFacts([])

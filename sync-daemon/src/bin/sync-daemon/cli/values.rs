@@ -1,5 +1,7 @@
 //! The `put` and `rm` commands, which set and remove values in a document.
 
+mod file;
+
 use clap::Args;
 use crdt::doc::Scalar;
 use sync_daemon::command::{Command, Literal, normalize};
@@ -11,9 +13,14 @@ use super::write::{Destination, WriteArgs};
   sync-daemon put notes/a title=hello
   sync-daemon put notes/a form/name=Ada form/age=36
   sync-daemon put --disks majority notes/a title=hello
+  sync-daemon put notes/a --file note.json --text /body
+  echo '{"title": "hello"}' | sync-daemon put notes/a --merge --file -
 
-Numbers, true, false and null are stored with their JSON types. Anything else is stored as a string,
-including integers that do not fit in 64 bits. To force a string, add double quotes: 'zip="10115"'.
+With --file, the document gets the content of the file, and loses the keys that the file lacks. Only the
+differences are written, so they merge with concurrent edits. This also works for automerge documents.
+
+Numbers, true, false and null in PATH=VALUE are stored with their JSON types. Anything else is stored as a
+string, including integers that do not fit in 64 bits. To force a string, add double quotes: 'zip="10115"'.
 
 The command prints a token for the write. Pass it to `get --covers` to read your write from another
 daemon."#)]
@@ -21,8 +28,10 @@ pub(crate) struct PutArgs {
     /// Name of the document, which is created if it does not exist
     doc: String,
     /// Values to set: key=value or map/key=value
-    #[arg(required = true, value_name = "PATH=VALUE", value_parser = parse_assignment)]
+    #[arg(required_unless_present = "file", conflicts_with = "FileArgs", value_name = "PATH=VALUE", value_parser = parse_assignment)]
     values: Vec<(String, Literal)>,
+    #[command(flatten)]
+    json: file::FileArgs,
     #[command(flatten)]
     write: WriteArgs,
 }
@@ -45,6 +54,9 @@ pub(crate) struct RmArgs {
 }
 
 pub(crate) async fn put(args: PutArgs) -> anyhow::Result<u8> {
+    if args.values.is_empty() {
+        return file::put(&args.doc, args.json, args.write).await;
+    }
     Destination::new(&args.doc, args.write).await?.run(Command::Put(args.values)).await
 }
 
@@ -56,6 +68,9 @@ fn parse_assignment(text: &str) -> Result<(String, Literal), &'static str> {
     match text.split_once('=') {
         Some((path, value)) if !normalize(path).is_empty() => {
             Ok((path.to_owned(), Literal(parse_scalar(value))))
+        }
+        None if text == "-" || text.ends_with(".json") => {
+            Err("it is not of the form name=value; to read JSON from it, put --file before it")
         }
         _ => Err("it is not of the form name=value"),
     }

@@ -1,0 +1,88 @@
+//! `put --file`, which writes a JSON file or standard input to a document.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+use clap::Args;
+use crdt::sync::DocId;
+use hyper::Method;
+use serde::Deserialize;
+use sync_daemon::command::{CommandReply, MAX_REQUEST_BYTES};
+use sync_daemon::content::json::JsonEdit;
+use sync_daemon::http::encode_percent;
+
+use super::super::write::{Destination, WriteArgs};
+
+#[derive(Debug, Args)]
+pub(super) struct FileArgs {
+    /// Read the document's new content from this JSON file, or from standard input for -
+    #[arg(long, short, value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// The file is a merge patch (RFC 7386) for an existing document: keys that it lacks stay, and null removes one
+    #[arg(long, requires = "file")]
+    merge: bool,
+    /// The file is a JSON patch (RFC 6902) for an existing document
+    #[arg(long, requires = "file", conflicts_with = "merge")]
+    patch: bool,
+    /// Store the file's strings at this JSON pointer as collaborative texts; * stands for any key or index
+    #[arg(long, requires = "file", value_name = "POINTER")]
+    text: Vec<String>,
+    /// Store the file's integers at this JSON pointer as counters
+    #[arg(long, requires = "file", value_name = "POINTER")]
+    counter: Vec<String>,
+}
+
+pub(super) async fn put(doc: &str, args: FileArgs, write: WriteArgs) -> anyhow::Result<u8> {
+    let (doc, file): (DocId, _) = (doc.parse()?, args.file.as_deref().filter(|file| *file != Path::new("-")));
+    let source = file.map_or_else(|| "standard input".to_owned(), |file| file.display().to_string());
+    let text = read(file).with_context(|| format!("cannot read {source}"))?;
+    let (method, content_type, parsed) = if args.merge {
+        (Method::PATCH, "application/merge-patch+json", JsonEdit::parse_merge_patch(&text))
+    } else if args.patch {
+        (Method::PATCH, "application/json-patch+json", JsonEdit::parse_json_patch(&text))
+    } else {
+        (Method::PUT, "application/json", JsonEdit::parse_put(&text))
+    };
+    parsed.with_context(|| format!("cannot use {source}"))?;
+
+    let path = format!("/v1/doc/{}{}", encode_percent(doc.as_str()), args.query());
+    let destination = Destination::of_any_kind(doc, write).await?;
+    let answer = destination.send(method, &path, Some((content_type, text.into()))).await?;
+    destination
+        .report(CommandReply::deserialize(&answer).context("unexpected response; is it a sync-daemon?")?)
+}
+
+impl FileArgs {
+    fn query(&self) -> String {
+        let texts = self.text.iter().map(|pointer| ("text", pointer));
+        let parameters = texts.chain(self.counter.iter().map(|pointer| ("counter", pointer))).enumerate();
+        let parameter = |(index, (name, pointer)): (usize, (&str, &String))| {
+            // The other paths of the command line have no leading slash.
+            let pointer = encode_percent(pointer.strip_prefix('/').unwrap_or(pointer));
+            format!("{}{name}=/{pointer}", if index == 0 { '?' } else { '&' })
+        };
+        parameters.map(parameter).collect()
+    }
+}
+
+/// Reads a file, or standard input, as UTF-8.
+fn read(file: Option<&Path>) -> anyhow::Result<Vec<u8>> {
+    let input: Box<dyn Read> = match file {
+        Some(file) => Box::new(File::open(file)?),
+        None => Box::new(io::stdin()),
+    };
+    let mut bytes = Vec::new();
+    input.take(MAX_REQUEST_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+    ensure!(bytes.len() <= MAX_REQUEST_BYTES, "it is larger than {} MiB", MAX_REQUEST_BYTES >> 20);
+    // Windows PowerShell writes UTF-16 when output is redirected to a file.
+    let decode = match bytes.first_chunk() {
+        Some(b"\xff\xfe") => u16::from_le_bytes,
+        Some(b"\xfe\xff") => u16::from_be_bytes,
+        _ => return Ok(bytes),
+    };
+    let (units, rest) = bytes.as_chunks();
+    ensure!(rest.is_empty(), "it ends in the middle of a UTF-16 character");
+    Ok(String::from_utf16(&units.iter().copied().map(decode).collect::<Vec<_>>())?.into_bytes())
+}
