@@ -50,6 +50,7 @@ pages! {
     testing: "docs/testing.md",
     typed: "docs/typed.md",
     types: "docs/types.md",
+    json: "docs/json.md",
     values: "docs/values.md",
     versions: "docs/versions.md",
     webhooks: "docs/webhooks.md",

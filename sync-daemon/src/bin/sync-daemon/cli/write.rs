@@ -56,9 +56,17 @@ pub(super) struct Destination {
 }
 
 impl Destination {
-    pub(super) async fn new(doc: &str, WriteArgs { disks, client }: WriteArgs) -> anyhow::Result<Self> {
+    /// A destination for a [`Command`], which cannot edit Yjs and automerge documents.
+    pub(super) async fn new(doc: &str, args: WriteArgs) -> anyhow::Result<Self> {
         let doc: DocId = doc.parse()?;
         command::check_name(&doc)?;
+        Destination::of_any_kind(doc, args).await
+    }
+
+    pub(super) async fn of_any_kind(
+        doc: DocId,
+        WriteArgs { disks, client }: WriteArgs,
+    ) -> anyhow::Result<Self> {
         let disks = match disks {
             WriteConcern::N(disks) => disks,
             quorum => {
