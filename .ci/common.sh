@@ -20,17 +20,33 @@ fail() {
     exit 1
 }
 
-# need COMMAND [PACKAGE]: installs a missing command from Debian's packages, or fails the run.
-need() {
-    local package=${2:-$1}
-    command -v "$1" >/dev/null && return
-    [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || fail "$1 is missing: install the package $package"
+# install_package PACKAGE: installs one of Debian's packages, or fails the run.
+install_package() {
+    [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || fail "a tool is missing: install the package $1"
     if [ -z "${updated:-}" ]; then
         apt-get update -qq
         updated=yes
     fi
-    DEBIAN_FRONTEND=noninteractive last 1 apt-get install -y -q --no-install-recommends "$package"
-    command -v "$1" >/dev/null || fail "$1 is not on PATH after installing $package"
+    DEBIAN_FRONTEND=noninteractive last 1 apt-get install -y -q --no-install-recommends "$1"
+}
+
+# need COMMAND [PACKAGE]: installs a command if it is missing.
+need() {
+    command -v "$1" >/dev/null || install_package "${2:-$1}"
+    command -v "$1" >/dev/null || fail "$1 is not on PATH after installing ${2:-$1}"
+}
+
+# Installs the Python tools of .ci/requirements.txt into a virtual environment, and sets $python_tools to their folder.
+need_python_tools() {
+    local venv
+    venv=$(dirname "$built")/python-tools
+    python_tools=$venv/bin
+    need python3
+    cmp -s .ci/requirements.txt "$venv/requirements.txt" && return
+    python3 -c 'import ensurepip' 2>/dev/null || install_package python3-venv
+    python3 -m venv --clear "$venv"
+    last 1 "$python_tools/pip" install -q -r .ci/requirements.txt
+    cp .ci/requirements.txt "$venv"
 }
 
 # need_targets TARGET...: installs the standard library for each target.
