@@ -20,7 +20,8 @@ impl MapMut<'_> {
     ///
     /// Only the differences are written, as by [`reconcile`](Self::reconcile), so concurrent edits of the rest
     /// survive. List elements and tree nodes are matched by their ids, and removed nodes come back from the trash.
-    /// A purged node gets a new id. A multi-value register gets only the first of its concurrent values.
+    /// A node that was purged, or deleted with its tree, gets a new id. A multi-value register gets only the first of
+    /// its concurrent values.
     ///
     /// The path leads through existing maps and lists, to any key of a map or to an element of a list. A list
     /// holds only plain values, texts, maps and lists, so another container becomes plain data there.

@@ -262,6 +262,8 @@ fn describe_doc(doc: &Doc, pointer: &str, value: &Value) -> String {
         format!("{key}: {}, ", describe_doc(doc, &format!("{pointer}/{key}"), value))
     };
     match value {
+        // The nodes of a deleted tree come back with new ids.
+        _ if value.as_str().is_some_and(|id| id.starts_with("00000000-")) => "node".to_owned(),
         Value::Map(entries) => {
             format!("{{{}}}", entries.iter().map(|(key, value)| child(key, value)).collect::<String>())
         }
