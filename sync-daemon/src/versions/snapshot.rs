@@ -13,6 +13,7 @@ use flate2::write::ZlibEncoder;
 use ring::digest::{Context, SHA256};
 
 use super::{Reason, VersionError, VersionInfo};
+use crate::content::native;
 use crate::{VersionToken, status};
 
 /// The delta from the empty document to this one, compressed with zlib.
@@ -28,6 +29,7 @@ type Invalid = Box<dyn std::error::Error>;
 pub(super) struct Snapshot {
     kind: Kind,
     version: VersionVector,
+    token: VersionToken,
     /// When the document had this state.
     taken_ms: u64,
     bytes: Vec<u8>,
@@ -37,12 +39,15 @@ impl Snapshot {
     /// Encodes a document without its history and deleted content, as far as its kind allows that. The result
     /// has been loaded back.
     pub(super) fn of(mut doc: AnyDoc, taken_ms: u64) -> Result<Snapshot, VersionError> {
-        let (kind, version) = (doc.kind(), doc.version_with_heads(doc.version()));
+        let (kind, version) = (doc.kind(), doc.version().clone());
+        // A token with only the heads is short however many have written, but Yjs has no heads.
+        let token =
+            if kind == Kind::YJS { version.clone() } else { native::version_with(&mut doc, &[]) }.into();
         doc.trim(&version);
         let loads_back = |bytes: &Vec<u8>| decode(bytes).is_ok_and(|copy| *copy.version() == version);
         let bytes = saved(&mut doc).filter(loads_back).or_else(|| deflated(&doc).filter(loads_back));
         let failed = || VersionError::Unreadable("a snapshot of the document does not load back".into());
-        Ok(Snapshot { kind, bytes: bytes.ok_or_else(failed)?, version, taken_ms })
+        Ok(Snapshot { kind, bytes: bytes.ok_or_else(failed)?, version, token, taken_ms })
     }
 
     pub(super) fn version(&self) -> &VersionVector {
@@ -62,7 +67,7 @@ impl Snapshot {
             created_ms: self.taken_ms,
             subject: subject.map(str::to_owned),
             kind: status::kind_name(self.kind).to_owned(),
-            version: VersionToken::from(&self.version).to_string(),
+            version: self.token.to_string(),
             bytes: self.bytes.len() as u64,
         }
     }

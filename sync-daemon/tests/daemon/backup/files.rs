@@ -61,6 +61,21 @@ async fn a_backup_of_format_1_is_restored() {
     assert_eq!(value_at(&restored, past).await, r#"{"n":1}"#);
 }
 
+#[test]
+fn a_version_that_cannot_be_loaded_counts_as_missing_with_those_that_share_its_snapshot() {
+    let mut all = records(include_bytes!("../../released/backup-with-versions.bin"));
+    // The first of the two named versions of `notes/a` has their snapshot, which ends with a checksum.
+    let is_named = |payload: &[u8]| {
+        payload.starts_with(b"\x07notes/a") && payload.windows(7).any(|it| it == b"\"named\"")
+    };
+    let (_, payload) = all.iter_mut().find(|(tag, payload)| *tag == 128 && is_named(payload)).unwrap();
+    *payload.last_mut().unwrap() ^= 1;
+    let summary = backup::check(&assemble(&all)[..], |_| ()).unwrap();
+    assert_eq!((summary.documents, summary.versions), (3, 5));
+    let [first, second] = &summary.missing[..] else { panic!("{:?}", summary.missing) };
+    assert!(first.ends_with("cannot be loaded") && second.ends_with("has no snapshot"), "{first}; {second}");
+}
+
 /// A restore writes 8,192 documents in one transaction.
 #[test]
 fn a_restore_of_several_transactions_is_complete() {

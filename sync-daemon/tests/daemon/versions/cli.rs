@@ -2,14 +2,15 @@
 
 use std::process::{Output, Stdio};
 
-use crdt::doc::{Expand, Tx};
+use crdt::doc::{AnyDoc, Expand, Tx};
 use crdt::sync::Kind;
 use serde_json::{Value, json};
+use sync_daemon::backup::{self, Incomplete};
 use sync_daemon::content::native;
 use sync_daemon::{Peer, PeerConfig};
 use tokio::process::Command;
 
-use super::{as_json, contents, id, list, present, start, until};
+use super::{as_json, contents, id, list, present, start, stored, until};
 use crate::common::{Process, daemon, free_address, note, put, url, within};
 
 async fn run(to: &str, args: &[&str]) -> Output {
@@ -177,4 +178,33 @@ async fn a_backup_brings_back_the_versions_of_documents_that_are_not_deleted() {
     }
     copy.restore_version(&note(), &list(&copy, &note()).await[0].id).await.unwrap();
     assert_eq!(present(&copy, &note()).await["n"], 2);
+}
+
+/// Every later release must read the snapshots in this backup. Its `Doc` and its automerge document have `n` = 1 in
+/// two named versions and now, and `n` = 2 in the version before a restore. Its Yjs document has a periodic version.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_command_restores_stored_versions_of_every_kind() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = &include_bytes!("../../released/backup-with-versions.bin")[..];
+    assert_eq!(
+        backup::restore(file, &dir.path().join("data"), Incomplete::Refuse, |_| ()).unwrap().versions,
+        7
+    );
+    let peer = Peer::start(stored(&dir)).await.unwrap();
+    // Client 1 appends "!" to its "hi".
+    let append =
+        |doc: &mut AnyDoc, _| doc.as_yjs_mut().unwrap().take(&[1, 1, 1, 2, 132, 1, 1, 1, b'!', 0]).unwrap();
+    peer.edit_any(&id("yjs/page"), Kind::YJS, append).await.unwrap();
+    let numbers = || [2, 1, 1].map(|n| json!({"n": n})).to_vec();
+    for (name, saved) in
+        [("notes/a", numbers()), ("automerge:a", numbers()), ("yjs/page", vec![json!({"t": "hi"})])]
+    {
+        assert_eq!(contents(&peer, &id(name)).await, saved);
+        let newest = list(&peer, &id(name)).await.remove(0).id;
+        assert_eq!(
+            json(&url(&peer), &["versions", "restore", name, &newest, "--json"]).await["outcome"],
+            "durable"
+        );
+        assert_eq!(present(&peer, &id(name)).await, saved[0]);
+    }
 }

@@ -233,7 +233,7 @@ async fn compare(DiffArgs { doc, from, later, json, rich, client }: DiffArgs) ->
 }
 
 async fn restore(RestoreArgs { doc, version, json, write }: RestoreArgs) -> anyhow::Result<u8> {
-    let destination = Destination::new(&doc, write).await?;
+    let destination = Destination::of_any_kind(doc.parse()?, write).await?;
     let answer = destination.send(Method::POST, &path("restore", &doc, &version), None).await?;
     let reply = CommandReply::deserialize(&answer).context("unexpected response; is it a sync-daemon?")?;
     if json {
