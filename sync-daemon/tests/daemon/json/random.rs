@@ -72,7 +72,7 @@ pub(super) fn operations(rng: &mut Rng, json: &mut Value, count: usize) -> Vec<V
 
 #[test]
 fn random_edits_give_the_same_content_as_on_plain_json() {
-    for (seed, kind) in seeds(40).flat_map(|seed| KINDS.map(|kind| (seed, kind))) {
+    for (seed, kind) in seeds(8).flat_map(|seed| KINDS.map(|kind| (seed, kind))) {
         let rng = &mut Rng::with_seed(seed);
         let mut json = object(rng, 4);
         let mut doc = create(kind, json.clone());

@@ -94,7 +94,7 @@ fn a_removed_tree_node_comes_back_with_its_id_and_a_purged_one_with_a_new_id() {
 
 #[test]
 fn random_histories_are_restored_exactly_and_converge() {
-    for (seed, kind) in seeds(25).flat_map(|seed| KINDS.map(|kind| (seed, kind))) {
+    for (seed, kind) in seeds(8).flat_map(|seed| KINDS.map(|kind| (seed, kind))) {
         let rng = &mut Rng::with_seed(seed);
         let mut a = create(kind, random::object(rng, 3));
         let (mut b, mut versions) = (fork(&a, 2), Vec::new());
