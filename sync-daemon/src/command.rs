@@ -22,7 +22,9 @@ use crate::error::PeerError;
 use crate::peer::Peer;
 use crate::platform;
 pub use literal::Literal;
-pub use message::{CommandOutcome, CommandReply, CommandRequest, MAX_DISKS, MAX_REQUEST_BYTES, ROUTE};
+pub use message::{
+    CommandOutcome, CommandReply, CommandRequest, MAX_DISKS, MAX_REQUEST_BYTES, ROUTE, parse_disks,
+};
 use path::{check_depth, check_parents, locate, with_parent};
 pub use path::{normalize, to_pointer};
 

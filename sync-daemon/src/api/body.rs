@@ -10,6 +10,7 @@ use hyper::{HeaderMap, StatusCode, header};
 use tokio::time::timeout;
 
 use super::problem::Problem;
+use super::response::{self, Response};
 use crate::metrics::Metrics;
 use crate::net::budget::{Budget, Permit};
 
@@ -45,9 +46,9 @@ impl RequestBody {
         limit: usize,
         permit: &mut Permit,
         metrics: &Metrics,
-    ) -> Result<Vec<u8>, Problem> {
+    ) -> Result<Vec<u8>, Box<Response>> {
         if self.body().size_hint().lower() > limit as u64 {
-            return Err(too_large(limit, metrics));
+            return Err(too_large(limit, metrics).into());
         }
         self.is_arriving = true;
         let bytes =
@@ -79,18 +80,19 @@ async fn collect(
     limit: usize,
     permit: &mut Permit,
     metrics: &Metrics,
-) -> Result<Vec<u8>, Problem> {
+) -> Result<Vec<u8>, Box<Response>> {
     let mut bytes = Vec::new();
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|_| Problem::general(StatusCode::BAD_REQUEST, "the body is incomplete"))?;
         let Some(data) = frame.data_ref() else { continue };
         if bytes.len() + data.len() > limit {
-            return Err(too_large(limit, metrics));
+            return Err(too_large(limit, metrics).into());
         }
         if !permit.resize(bytes.len() + data.len()) {
             metrics.limit_hit("request_memory");
             let detail = "too many large requests are in progress";
-            return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, "busy", detail));
+            let refusal = response::problem(StatusCode::TOO_MANY_REQUESTS, "busy", detail);
+            return Err(Box::new(response::with_retry_after(1, refusal)));
         }
         bytes.extend_from_slice(data);
     }

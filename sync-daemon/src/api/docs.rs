@@ -65,7 +65,7 @@ pub(super) async fn get(request: Request) -> Handled {
             "the document's latest edits are not on disk yet; try again later",
         ));
     }
-    response.headers_mut().insert(header::VARY, HeaderValue::from_static("accept, origin"));
+    response.headers_mut().insert(header::VARY, HeaderValue::from_static("origin, accept"));
     Ok(response)
 }
 

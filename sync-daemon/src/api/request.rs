@@ -98,7 +98,7 @@ impl Request {
                 .insert(header::ACCEPT_ENCODING, header::HeaderValue::from_static("identity"));
             return Err(Box::new(response));
         }
-        Ok(self.http.body_mut().read(limit, permit, self.peer.metrics()).await?)
+        self.http.body_mut().read(limit, permit, self.peer.metrics()).await
     }
 
     /// Reads and parses a JSON [`body`](Self::body).

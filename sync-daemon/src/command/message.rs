@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Command;
 use crate::peer::version_token::Token;
-use crate::peer::write_concern::Outcome;
+use crate::peer::write_concern::{Outcome, WriteConcern};
 
 /// The path of the route, which the name of the document follows.
 pub const ROUTE: &str = "/v1/command/";
@@ -13,6 +13,20 @@ pub const ROUTE: &str = "/v1/command/";
 pub const MAX_REQUEST_BYTES: usize = 16 << 20;
 /// The most disks that a write can wait for.
 pub const MAX_DISKS: usize = 1000;
+
+/// Parses a write concern as `--disks` and `?disks=` take it.
+///
+/// # Errors
+/// A description of the values that are valid.
+pub fn parse_disks(text: &str) -> Result<WriteConcern, String> {
+    let text = text.trim().to_ascii_lowercase();
+    match (text.as_str(), text.parse()) {
+        ("majority", _) => Ok(WriteConcern::Majority),
+        ("all", _) => Ok(WriteConcern::All),
+        (_, Ok(n @ 1..=MAX_DISKS)) => Ok(WriteConcern::N(n)),
+        _ => Err(format!("a number from 1 to {MAX_DISKS}, majority, or all")),
+    }
+}
 
 /// A request to run a command, or to report on one that was sent before.
 #[derive(Clone, Debug, Serialize, Deserialize)]

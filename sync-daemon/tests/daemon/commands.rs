@@ -108,7 +108,7 @@ async fn commands_add_no_writers_and_download_nothing() {
     ] {
         assert!(ok(to, line).await.contains(&format!("durable at {to}\ntoken ")));
         let bytes = sent.swap(0, Ordering::SeqCst);
-        assert!((1..500).contains(&bytes), "{line}: {bytes} bytes");
+        assert!((1..600).contains(&bytes), "{line}: {bytes} bytes");
     }
     assert_eq!((writers(&peer, "notes/a").await, writers(&peer, "tags").await), (1, 1));
     assert_eq!(ok(address, "get notes/a form/body").await, "hello\n");

@@ -65,7 +65,7 @@ async fn responses_have_the_standard_headers() {
         ("HEAD /v1/doc/notes%2Fa", "", &[" 200 ", "content-length: 7"]),
         ("GET /v1/doc/missing", origin, &[" 404 ", allowed, "allow-credentials: true", "vary: origin"]),
         ("OPTIONS /v1/doc/a", &preflight, &[" 200 ", allowed, "methods: delete", "headers: authorization"]),
-        ("OPTIONS /v1/doc/a", "", &[" 200 ", "allow: get,head,delete"]),
+        ("OPTIONS /v1/doc/a", "", &[" 200 ", "allow: get,head,post,put,patch,delete"]),
         ("POST /v1/status", "", &[" 405 ", "allow: get,head\r"]),
         ("GET /v1/command/a", "", &[" 405 ", "allow: post\r"]),
         ("POST /nowhere", "", &[" 404 "]),

@@ -10,7 +10,7 @@ use crate::api::Request;
 use crate::api::docs::wait_time;
 use crate::api::problem::Problem;
 use crate::api::response::{self, Response};
-use crate::command::{CommandOutcome, CommandReply, MAX_DISKS};
+use crate::command::{CommandOutcome, CommandReply, parse_disks};
 use crate::error::PeerError;
 use crate::peer::Peer;
 use crate::peer::write_concern::{Outcome, WriteConcern};
@@ -34,7 +34,7 @@ impl Concern {
             let seconds = text.trim().parse().ok().filter(|seconds: &f64| *seconds >= 0.0);
             seconds.ok_or_else(|| Problem::parameter("wait", "a number of seconds"))
         });
-        let disks = request.query("disks").map(|text| parse_disks(&text, request.peer().cluster_size()));
+        let disks = request.query("disks").map(|text| count_disks(&text, request.peer().cluster_size()));
         Ok(Concern::new(disks.transpose()?.unwrap_or(1), wait_time(seconds.transpose()?)))
     }
 
@@ -63,20 +63,10 @@ impl Concern {
     }
 }
 
-fn parse_disks(text: &str, cluster_size: Option<usize>) -> Result<usize, Problem> {
-    let concern = match (text.trim().to_ascii_lowercase().as_str(), text.trim().parse()) {
-        ("majority", _) => WriteConcern::Majority,
-        ("all", _) => WriteConcern::All,
-        (_, Ok(disks @ 1..=MAX_DISKS)) => return Ok(disks),
-        _ => {
-            return Err(Problem::parameter(
-                "disks",
-                format!("a number from 1 to {MAX_DISKS}, majority, or all"),
-            ));
-        }
-    };
-    match cluster_size.map(|size| concern.in_cluster(size)) {
-        Some(WriteConcern::N(disks)) => Ok(disks),
+fn count_disks(text: &str, cluster_size: Option<usize>) -> Result<usize, Problem> {
+    let concern = parse_disks(text).map_err(|valid| Problem::parameter("disks", valid))?;
+    match cluster_size.map_or(concern, |size| concern.in_cluster(size)) {
+        WriteConcern::N(disks) => Ok(disks),
         _ => Err(Problem::parameter("disks", "a number, because the daemon runs without --cluster-size")),
     }
 }

@@ -26,7 +26,7 @@ async fn a_read_of_a_known_version_is_not_modified() {
                 server.send(&format!("{method} notes/a"), &[&format!("if-none-match: {tags}")], "").await;
             assert_eq!((reply.status, reply.header("etag")), (status, etag.as_str()), "{method} with {tags}");
             assert_eq!(reply.body.is_empty(), status == 304 || method == "HEAD");
-            assert_eq!(reply.header("vary"), "accept, origin");
+            assert_eq!(reply.header("vary"), "origin, accept");
         }
     }
     server.send("PATCH notes/a", &[MERGE], r#"{"a":2}"#).await;
