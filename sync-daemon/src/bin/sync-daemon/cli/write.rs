@@ -11,7 +11,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use crdt::sync::DocId;
 use sync_daemon::WriteConcern;
-use sync_daemon::command::{self, Command, CommandOutcome, CommandReply, MAX_DISKS};
+use sync_daemon::command::{self, Command, CommandOutcome, CommandReply};
 
 use super::SUCCESS;
 use super::client::Client;
@@ -33,13 +33,7 @@ pub(super) struct WriteArgs {
 }
 
 fn parse_write_concern(text: &str) -> Result<WriteConcern, String> {
-    let text = text.trim().to_ascii_lowercase();
-    match (text.as_str(), text.parse()) {
-        ("majority", _) => Ok(WriteConcern::Majority),
-        ("all", _) => Ok(WriteConcern::All),
-        (_, Ok(n @ 1..=MAX_DISKS)) => Ok(WriteConcern::N(n)),
-        _ => Err(format!("expected a number from 1 to {MAX_DISKS}, majority, or all")),
-    }
+    command::parse_disks(text).map_err(|valid| format!("expected {valid}"))
 }
 
 /// A write was sent, and may be saved or become durable later. This error has its own exit code, because
