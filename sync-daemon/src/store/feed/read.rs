@@ -8,6 +8,7 @@ use redb::ReadTransaction;
 use super::rows::{self, CHANGES, Lookup, MISMATCH};
 use super::tail::{Recent, Tail};
 use super::{Entry, Feed};
+use crate::VersionToken;
 use crate::feed::{Change, ChangeKind, ChangePage, ChangeQuery, Cursor, FeedError};
 use crate::status::kind_name;
 use crate::store::tables::shared::SharedDatabase;
@@ -148,7 +149,7 @@ impl Query {
                 _ if created > self.cursor.caught_up() => ChangeKind::Created,
                 _ => ChangeKind::Changed,
             },
-            version: version.into(),
+            version: VersionToken::short(version),
             cursor: end.rewound(latest, &self.cursor),
         };
         let mut changes: Vec<Change> =
