@@ -20,7 +20,6 @@ use crate::content::native;
 use crate::lane::driver::Driver;
 use crate::net::budget::Budget;
 use crate::peer::version_token::Token;
-use crate::peer::write_concern::WriteConcern;
 use crate::status::describe;
 
 /// The path of the routes, which the name of the document follows.
@@ -161,8 +160,7 @@ async fn wait_until_covered(request: &Request, doc: &DocId, wait: Duration) -> R
     let Some(token) = request.query("covers").filter(|token| !token.is_empty()) else { return Ok(()) };
     let token: Token =
         token.parse().map_err(|error| Problem::new(StatusCode::BAD_REQUEST, "invalid_parameter", error))?;
-    let outcome = request.peer().wait_for(doc, token.version(), WriteConcern::Memory, wait).await;
-    if outcome.map_err(response::unavailable)?.is_acked() {
+    if request.peer().wait_for_token(doc, &token, wait).await.map_err(response::unavailable)? {
         return Ok(());
     }
     Err(not_yet("not_covered", "the requested writes have not arrived yet; try again later"))

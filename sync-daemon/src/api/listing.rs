@@ -58,7 +58,7 @@ async fn describe(request: Request) -> Response {
     };
     match request.peer().doc_info_with_version(&doc).await {
         Ok(Some((info, version))) => {
-            json(&Described { info, version: VersionToken::from(version).to_string() })
+            json(&Described { info, version: VersionToken::short(version).to_string() })
         }
         Ok(None) => not_found(),
         Err(error) => response::unavailable(error),

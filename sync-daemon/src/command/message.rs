@@ -88,12 +88,17 @@ impl CommandReply {
             Outcome::Acked { by } => (CommandOutcome::Durable, by),
             Outcome::Pending { by } => (CommandOutcome::Pending, by),
         };
-        CommandReply { outcome, token: Some(Token::from(events).to_string()), disks: by.len(), reason: None }
+        CommandReply {
+            outcome,
+            token: Some(Token::short(events.clone()).to_string()),
+            disks: by.len(),
+            reason: None,
+        }
     }
 
     /// The reply for a write that the daemon cannot store.
     pub fn in_memory(events: &VersionVector, reason: String) -> Self {
-        let token = Some(Token::from(events).to_string());
+        let token = Some(Token::short(events.clone()).to_string());
         CommandReply { outcome: CommandOutcome::InMemory, token, disks: 0, reason: Some(reason) }
     }
 }

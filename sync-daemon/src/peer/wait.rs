@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::Peer;
 use crate::error::PeerError;
 use crate::lane::driver::Driver;
+use crate::peer::version_token::Token;
 use crate::peer::write_concern::{Outcome, WriteConcern};
 use crate::store::StoreState;
 
@@ -53,6 +54,30 @@ impl Peer {
         let covers =
             move |driver: &Driver| driver.node.version(&id).is_some_and(|here| here.covers(&version));
         self.when(doc, covers).await
+    }
+
+    /// Waits at most `timeout` until this peer's copy of a document is recent enough for a token, and returns
+    /// whether it is. This is what `?covers=` does, and it takes any token of the HTTP API or a webhook.
+    ///
+    /// # Errors
+    /// As [`wait_for`](Self::wait_for).
+    pub async fn wait_for_token(
+        &self,
+        doc: &DocId,
+        token: &Token,
+        timeout: Duration,
+    ) -> Result<bool, PeerError> {
+        if !token.is_summary() {
+            return Ok(self.wait_for(doc, token.version(), WriteConcern::Memory, timeout).await?.is_acked());
+        }
+        let (id, token) = (doc.clone(), token.clone());
+        let is_reached =
+            move |driver: &Driver| driver.node.version(&id).is_some_and(|here| token.is_reached_by(here));
+        match tokio::time::timeout(timeout, self.when(doc, is_reached.clone())).await {
+            Ok(reached) => reached.map(|()| true),
+            // The condition is checked once even if there is no time to wait.
+            Err(_) => self.with(doc, move |driver, _| is_reached(driver)).await,
+        }
     }
 
     /// Waits for a condition that depends on another peer. Fails once none of an app's daemons carries the

@@ -41,8 +41,8 @@ impl Snapshot {
     pub(super) fn of(mut doc: AnyDoc, taken_ms: u64) -> Result<Snapshot, VersionError> {
         let (kind, version) = (doc.kind(), doc.version().clone());
         // A token with only the heads is short however many have written, but Yjs has no heads.
-        let token =
-            if kind == Kind::YJS { version.clone() } else { native::version_with(&mut doc, &[]) }.into();
+        let named = if kind == Kind::YJS { version.clone() } else { native::version_with(&mut doc, &[]) };
+        let token = VersionToken::short(named);
         doc.trim(&version);
         let loads_back = |bytes: &Vec<u8>| decode(bytes).is_ok_and(|copy| *copy.version() == version);
         let bytes = saved(&mut doc).filter(loads_back).or_else(|| deflated(&doc).filter(loads_back));

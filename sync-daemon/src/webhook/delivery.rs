@@ -150,7 +150,7 @@ async fn read_durable(peer: Peer, doc: &DocId) -> Result<(VersionToken, Option<C
     peer.with_doc(doc, start_reading).await.map_err(|error| error.to_string())?;
     let (version, content) = answer.await.map_err(|_| "it is missing or in quarantine".to_owned())?;
     peer.wait_durable(doc, &version).await.map_err(|error| error.to_string())?;
-    Ok((version.into(), content))
+    Ok((VersionToken::short(version), content))
 }
 
 fn content(doc: &AnyDoc) -> Option<Content> {

@@ -11,6 +11,8 @@ import { buffer } from 'node:stream/consumers'
 import { describe, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { Webhook } from 'standardwebhooks'
+import * as Y from 'yjs'
+import { Backend } from './support/backend.mjs'
 import { defer } from './support/cleanup.mjs'
 import { Daemon } from './support/daemon.mjs'
 import { until } from './support/wait.mjs'
@@ -53,7 +55,46 @@ async function metric(daemon, name, labels = '') {
   return Number(new RegExp(`^sync_daemon_webhook_${name}\\{.*${labels}.*\\} (\\d+)$`, 'm').exec(text)[1])
 }
 
+/** An update in which each of these Yjs clients sets a key of its own. */
+const writtenBy = clients => Y.mergeUpdates(clients.map(client => {
+  const doc = new Y.Doc()
+  doc.clientID = client
+  doc.getMap('seen').set(`${client}`, true)
+  return Y.encodeStateAsUpdate(doc)
+}))
+
 describe('webhooks', { concurrency: true }, () => {
+  test('all version tokens of a room with 1,000 writers are short, and another daemon waits for them', async t => {
+    const [plain, full, name] = [await receiver(t), await receiver(t), 'yjs/busy']
+    const [daemon, other] = [await Daemon.start(t, ...flags(plain.url)), await Daemon.start(t, ...flags(full.url, '--webhook-content'))]
+    const [here, there] = [new Backend(daemon), new Backend(other)]
+    const inFeed = async () => (await here.json('changes')).changes[0].version
+    const status = async token => (await fetch(`http://127.0.0.1:${other.port}/v1/doc/${name}?wait=0&covers=${token}`)).status
+    const clients = (first, length) => Array.from({ length }, (_, index) => first + index)
+
+    // The daemons are not linked, so the other one is behind until it gets the same update.
+    for (const update of [clients(1, 1000), [2000], clients(3000, 20)].map(writtenBy)) {
+      const tokens = [(await here.post(name, update)).body.token, (await here.post(name, update)).body.token]
+      const version = await inFeed()
+      tokens.push(version, (await here.json(`docs/${name}`)).version, (await here.saveVersion(name, version.slice(-60))).body.version)
+      for (const token of tokens) {
+        assert.ok(token.length < 1024, token)
+        assert.equal(await status(token), 503, token)
+      }
+      const waiting = other.command('get', name, '--covers', version)
+      await there.post(name, update)
+      assert.deepEqual(JSON.parse(await waiting), await daemon.read(name))
+      for (const token of tokens) assert.equal(await status(token), 200, token)
+
+      const reported = endpoint => until('the version is reported', () => endpoint.accepted().find(({ data }) => data.version === version))
+      assert.equal((await reported(plain)).headers['webhook-id'], (await reported(full)).headers['webhook-id'])
+      // Either way, the log is checkpointed, and the feed is then read from the tables.
+      await daemon.restart(update.length > 100 ? 'SIGTERM' : 'SIGKILL')
+      assert.deepEqual([await inFeed(), (await here.json(`docs/${name}`)).version], [version, version])
+    }
+    assert.equal(new Set(plain.accepted().map(({ headers }) => headers['webhook-id'])).size, 3)
+  })
+
   test('existing, changed and deleted documents with the prefixes are reported, signed with every secret', async t => {
     const [endpoint, daemon, otherSecret] = [await receiver(t), await Daemon.start(t), newSecret()]
     await put(daemon, 'notes/"ü"', { title: 'old 🌍' })

@@ -11,6 +11,7 @@ use crate::api::etag::ETag;
 use crate::api::response::{self, Response};
 use crate::command::{CommandOutcome, CommandReply, new_events};
 use crate::content::native;
+use crate::peer::version_token::MAX_LISTED;
 
 /// What a write has done to its document.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -50,6 +51,8 @@ impl Receipt {
         } else {
             native::version_with(doc, update.unwrap_or_default())
         };
+        // The token of more events is a summary, which only the whole version can give.
+        let events = if events.len() > MAX_LISTED { doc.version().clone() } else { events };
         Receipt { effect, events, etag }
     }
 
