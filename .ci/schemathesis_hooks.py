@@ -1,6 +1,7 @@
 """Adjusts the requests of .ci/schemathesis, so that they reach real documents and do not wait."""
 
 import random
+from urllib.parse import unquote
 
 import schemathesis
 from schemathesis import Case, HookContext
@@ -17,12 +18,20 @@ choices = random.Random(1)
 def before_call(_context: HookContext, case: Case, _kwargs: dict[str, object]) -> None:
     assert (case.method.upper(), case.path) != ("POST", "/v1/peers"), "the daemon must not dial generated addresses"
     if case.method.upper() == "DELETE":
-        if case.path == "/v1/doc/{name}" and isinstance(case.path_parameters.get("name"), str):
-            case.path_parameters["name"] += "-other"  # keeps the documents for the other requests
+        # The other requests still need what the script has created.
+        if case.query.get("id") == VERSION:
+            case.query["id"] = "Final"
+        elif case.path == "/v1/doc/{name}" and unquote(str(case.path_parameters.get("name"))) in DOCUMENTS:
+            case.path_parameters["name"] = "notes/spare"
     elif "name" in case.path_parameters and choices.random() < 0.7:
         case.path_parameters["name"] = choices.choice(DOCUMENTS)
         for parameter in {"id", "from", "to"} & case.query.keys():
             case.query[parameter] = VERSION
+
+    # A generated ETag never matches, and would stop most writes early.
+    if choices.random() < 0.8:
+        case.headers.pop("If-Match", None)
+        case.headers.pop("If-None-Match", None)
 
     shorten_wait(case.query)
     if case.path == "/v1/command/{name}" and isinstance(case.body, dict):

@@ -3,12 +3,14 @@
 use std::sync::LazyLock;
 
 use futures_util::FutureExt;
+use serde_json::Value;
 
 use super::response::{self, Response};
-use super::{Auth, Method, Path, Route, route};
+use super::{Auth, Method, Path, Request, Route, route};
+use crate::net::address::Target;
 
 pub(super) const ROUTES: &[Route] =
-    &[route(Method::Get, Path::Exact("/v1/openapi.json"), Auth::Public, |_| get().boxed())];
+    &[route(Method::Get, Path::Exact("/v1/openapi.json"), Auth::Public, |r| get(r).boxed())];
 
 /// One object with the members of both files. They are joined as text, which keeps their order and layout.
 static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
@@ -17,6 +19,9 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
     format!("{},{components}", operations.trim_end())
 });
 
-async fn get() -> Response {
-    response::ok("application/json", DOCUMENT.as_str())
+/// The server's URL is relative, which suits any proxy. Some tools need an absolute one, so a public URL replaces it.
+async fn get(request: Request) -> Response {
+    let public_url = request.peer().options().public_url.as_deref().and_then(|url| Target::parse(url).ok());
+    let server = Value::from(public_url.map_or("..".to_owned(), |url| url.http_base()));
+    response::ok("application/json", DOCUMENT.replacen(r#""url": "..""#, &format!(r#""url": {server}"#), 1))
 }

@@ -121,6 +121,11 @@ impl Target {
         format!("{}://{}{path}", if self.is_tls { "wss" } else { "ws" }, self.host_header())
     }
 
+    /// The HTTP URL that the paths of routes follow.
+    pub(crate) fn http_base(&self) -> String {
+        self.url_of(self.prefix()).replacen("ws", "http", 1)
+    }
+
     /// The WebSocket URL, with the path as it was given.
     pub(crate) fn url(&self) -> String {
         self.with_query(self.url_of(&self.path))

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use sync_daemon::{Keys, Peer, PeerConfig, http};
+use sync_daemon::{Keys, Peer, PeerConfig, PeerOptions, http};
 
 use crate::common::{PATIENCE, daemon};
 
 /// Fetches the document without a token from a daemon that requires one.
-async fn document() -> Value {
+async fn document(public_url: Option<&str>) -> Value {
+    let mut options = PeerOptions::default();
+    options.public_url = public_url.map(str::to_owned);
     let keys = Some(Keys::generate().unwrap().parse().unwrap());
-    let peer = Peer::start(PeerConfig { keys, ..daemon("a", &[]) }).await.unwrap();
+    let peer = Peer::start_with(PeerConfig { keys, ..daemon("a", &[]) }, options).await.unwrap();
     let address = peer.local_addr().unwrap().to_string();
     let (status, body) = http::get(&address, "/v1/openapi.json", PATIENCE).await.unwrap();
     assert_eq!(status, 200, "{body}");
@@ -20,7 +22,7 @@ async fn document() -> Value {
 #[tokio::test]
 async fn the_document_has_every_route_and_no_other() {
     let mut described = BTreeSet::new();
-    for (path, item) in document().await["paths"].as_object().unwrap() {
+    for (path, item) in document(None).await["paths"].as_object().unwrap() {
         for method in item.as_object().unwrap().keys().filter(|key| *key != "parameters") {
             described.insert(format!("{} {}", method.to_uppercase(), path.replace("{name}", "*")));
         }
@@ -33,7 +35,7 @@ async fn the_document_has_every_route_and_no_other() {
 
 #[tokio::test]
 async fn every_reference_has_a_target_and_every_component_is_used() {
-    let document = document().await;
+    let document = document(None).await;
     let text = document.to_string();
     let references = text.split(r##""$ref":"#/components/"##).skip(1);
     let used: BTreeSet<String> = references.map(|rest| rest.split('"').next().unwrap().to_owned()).collect();
@@ -41,4 +43,13 @@ async fn every_reference_has_a_target_and_every_component_is_used() {
         document["components"][group].as_object().unwrap().keys().map(move |name| format!("{group}/{name}"))
     });
     assert_eq!(used, defined.collect());
+}
+
+#[tokio::test]
+async fn the_server_is_relative_to_the_document_unless_there_is_a_public_url() {
+    for (public_url, server) in
+        [(None, ".."), (Some("wss://localhost:8443/crdt/sync"), "https://localhost:8443/crdt")]
+    {
+        assert_eq!(document(public_url).await["servers"][0]["url"], server);
+    }
 }
