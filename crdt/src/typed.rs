@@ -163,6 +163,20 @@ impl TypedDoc {
         self.site = Some(site);
     }
 
+    /// Whether the two documents have different edits under the same event ids, so that merging them would lose
+    /// content. Edits that a snapshot has replaced on either side are not compared.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, counter::PnCounter, typed::TypedDoc};
+    /// let [mut likes, mut views] = [1, 1].map(|id| TypedDoc::new(ReplicaId::from_u128(id)));
+    /// likes.update(0, |n: &mut PnCounter, cx| n.add(1, cx)).unwrap();
+    /// views.update(0, |n: &mut PnCounter, cx| n.add(20, cx)).unwrap();
+    /// assert!(likes.contradicts(&views));
+    /// ```
+    pub fn contradicts(&self, other: &TypedDoc) -> bool {
+        self.log.contradicts(&other.log)
+    }
+
     /// Calls `read` with the value, and returns its result. A document without edits has the empty value of
     /// every type. The value is cached, so each edit is decoded only once.
     ///

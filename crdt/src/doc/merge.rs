@@ -10,11 +10,13 @@
 //! | `validate.rs` | checks that a delta fits the document |
 //! | `causality.rs` | checks that text edits refer only to characters that their author had seen |
 //! | `screen.rs` | keeps a client's delta from changing events that are here already |
+//! | `contradiction.rs` | finds out whether two documents have different events under the same ids |
 //! | `run_index.rs` | finds the runs of a delta's events in which a text was edited |
 //! | `clock_skew.rs` | holds back events whose timestamps are too far in the future |
 
 mod causality;
 mod clock_skew;
+mod contradiction;
 mod diff;
 mod run_index;
 #[cfg(feature = "sync")]

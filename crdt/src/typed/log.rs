@@ -109,6 +109,16 @@ impl OpaqueLog {
         found.into_iter().map(|(dot, _, entry)| (dot, entry)).collect()
     }
 
+    /// Whether the two logs hold different entries under the same id.
+    pub(super) fn contradicts(&self, other: &OpaqueLog) -> bool {
+        self.entries.iter().any(|(id, (_, ours))| {
+            let differs = |theirs: &Entry| {
+                (ours.form, ours.stamp) != (theirs.form, theirs.stamp) || ours.payload != theirs.payload
+            };
+            other.entries.get(id).is_some_and(|(_, theirs)| differs(theirs))
+        })
+    }
+
     /// The entries of a span that were not replaced. They are the last ones of the span.
     fn within(&self, span: Span) -> impl Iterator<Item = (Dot, u64, &Entry)> {
         let entries = self.entries.range((span.replica, span.after + 1)..=(span.replica, span.to));

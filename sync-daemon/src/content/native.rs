@@ -22,6 +22,12 @@ use crdt::{ApplyError, ReplicaId, Replicated, VersionVector};
 use crate::status::kind_name;
 pub use rules::Rules;
 
+/// The refusal of an update that has other edits than the document under the same event ids.
+const REUSED_IDS: ApplyError = ApplyError::Refused(
+    "it has different edits under ids that this document already uses, so it comes from another document or from \
+     a copy that was edited separately; PUT its JSON instead, or use a new name",
+);
+
 /// Why a document could not be encoded, or an update not be applied. The document is unchanged.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -44,7 +50,7 @@ pub enum NativeError {
     #[error("the update depends on edits that the document lacks; send those first, or the whole document")]
     MissingDependencies,
     /// The update is valid, but cannot be merged with this document.
-    #[error("the update cannot be merged: {0}")]
+    #[error("the update cannot be merged: {}", conflict_reason(.0))]
     Conflict(ApplyError),
     /// The update has timestamps that are too far ahead of the daemon's clock.
     #[error("the update has timestamps in the future; check the clock of its writer, or send it again later")]
@@ -59,6 +65,7 @@ impl NativeError {
     fn new(kind: Kind, error: ApplyError) -> Self {
         let invalid = |reason: String| NativeError::Invalid { format: format_name(kind), reason };
         match error {
+            error if error == REUSED_IDS => NativeError::Conflict(error),
             ApplyError::Missing => NativeError::MissingDependencies,
             ApplyError::Early(_) => NativeError::ClockSkew,
             ApplyError::Invalid(DecodeError::Limit { what, .. }) if !is_truncation(what) => {
@@ -70,6 +77,10 @@ impl NativeError {
             error => NativeError::Conflict(error),
         }
     }
+}
+
+fn conflict_reason(error: &ApplyError) -> String {
+    if let ApplyError::Refused(reason) = error { (*reason).to_owned() } else { error.to_string() }
 }
 
 /// Whether a decoder's limit is only the end of its input, which truncated bytes and those of another format run into.
@@ -137,6 +148,15 @@ pub fn apply(doc: &mut AnyDoc, update: &[u8], rules: &Rules) -> Result<(), Nativ
     }
 }
 
+/// Whether an update can take long to apply even if it is small, because it is a whole file or is compressed.
+pub(crate) fn may_be_slow(update: &[u8]) -> bool {
+    #[cfg(feature = "gateways")]
+    if automerge::has_compressed_chunk(update) == Ok(true) {
+        return true;
+    }
+    doc::may_be_slow(update)
+}
+
 /// A short version that another replica covers only if it has `update`, which `doc` has already.
 #[cfg_attr(not(feature = "gateways"), allow(unused_variables))]
 pub fn version_with(doc: &mut AnyDoc, update: &[u8]) -> VersionVector {
@@ -146,5 +166,35 @@ pub fn version_with(doc: &mut AnyDoc, update: &[u8]) -> VersionVector {
         #[cfg(feature = "gateways")]
         AnyDoc::Automerge(doc) => doc.heads(),
         doc => doc.version_with_heads(&VersionVector::new()).heads(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdt::Doc;
+
+    use super::*;
+
+    #[test]
+    fn files_and_long_deltas_of_a_doc_may_be_slow() {
+        for (length, is_slow) in [(1, false), (50_000, true)] {
+            let (mut doc, nothing) = (Doc::new(ReplicaId::from_u128(1)), VersionVector::new());
+            doc.transact(0, |tx| tx.text("t").insert(0, &"a".repeat(length)));
+            assert!(may_be_slow(&doc.save()));
+            assert_eq!(may_be_slow(&doc.save_since(&nothing)), is_slow);
+            assert_eq!(may_be_slow(&doc.delta_since(&nothing).to_bytes()), is_slow);
+        }
+    }
+
+    #[cfg(feature = "gateways")]
+    #[test]
+    fn a_saved_automerge_document_may_be_slow_wherever_it_is_in_the_update() {
+        use ::automerge::transaction::Transactable;
+
+        let mut doc = ::automerge::AutoCommit::new();
+        assert!(doc.put(::automerge::ROOT, "n", 1).is_ok());
+        let (change, file) = (doc.save_after(&[]), doc.save());
+        assert!(!may_be_slow(&change));
+        assert!(may_be_slow(&[change, file].concat()));
     }
 }

@@ -1,6 +1,8 @@
 //! The binary forms of each kind of document, and restoring Yjs documents.
 //! `tests/clients/native.test.mjs` and `restore-yjs.test.mjs` test the same with the JavaScript libraries.
 
+mod reused_ids;
+
 use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ROOT};
 use crdt::counter::PnCounter;

@@ -1,0 +1,110 @@
+//! Finds out whether two documents have different events under the same ids.
+//!
+//! An event has the same effect on every replica. So a value or character that both documents have seen is equal in
+//! both, unless one of them has removed it with an event that the other lacks.
+
+use crate::clock::context::DotRanges;
+use crate::clock::id::{Dot, Span};
+use crate::clock::version::VersionVector;
+use crate::delta::Replicated;
+use crate::doc::Doc;
+use crate::doc::path::Path;
+use crate::dots::DotStore;
+use crate::text::Text;
+
+impl Doc {
+    /// Whether the two documents have different edits under the same event ids, so that merging them would lose
+    /// content. That happens if one [`ReplicaId`](crate::ReplicaId) has written to both separately.
+    ///
+    /// This is never true for replicas of one document, whatever they have trimmed or garbage-collected. It compares
+    /// the current content, so it misses a difference in values that later edits have overwritten or deleted. The
+    /// time taken is proportional to the size of both documents.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// let [a, b] = [1, 2].map(ReplicaId::from_u128);
+    /// let (mut note, mut unrelated) = (Doc::new(a), Doc::new(a));
+    /// note.transact(0, |tx| tx.put("title", "draft"));
+    /// unrelated.transact(0, |tx| tx.put("price", 5));
+    /// assert!(note.contradicts(&unrelated));
+    ///
+    /// let mut fork = note.fork(b);
+    /// fork.transact(1, |tx| tx.put("title", "final"));
+    /// assert!(!note.contradicts(&fork));
+    /// ```
+    pub fn contradicts(&self, other: &Doc) -> bool {
+        let shared: DotRanges = self.version().meet(other.version()).since(&VersionVector::new()).collect();
+        if shared.is_empty() {
+            return false;
+        }
+        let sides = [Side::new(self, other), Side::new(other, self)];
+        let mut paths =
+            self.texts.paths().chain(other.texts.paths().filter(|path| !self.texts.contains(path)));
+        values_differ(&sides, &shared) || paths.any(|path| texts_differ(&sides, &shared, path))
+    }
+}
+
+/// One of the two documents.
+struct Side<'a> {
+    doc: &'a Doc,
+    /// The events that only this document has. `None` if it has garbage-collected some of them, which may have
+    /// removed anything.
+    later: Option<Vec<Span>>,
+}
+
+impl<'a> Side<'a> {
+    fn new(doc: &'a Doc, other: &Doc) -> Self {
+        let is_known = other.version().covers(doc.forgotten());
+        Side { doc, later: is_known.then(|| doc.version().since(other.version()).collect()) }
+    }
+
+    /// Whether `absent` has dots that are not among those which the later events have `removed`.
+    fn lacks_any(&self, absent: &DotRanges, removed: impl FnOnce(&[Span]) -> DotRanges) -> bool {
+        let later = self.later.as_deref().filter(|_| !absent.is_empty());
+        later.is_some_and(|later| !absent.without(&removed(later)).is_empty())
+    }
+}
+
+fn values_differ([ours, theirs]: &[Side<'_>; 2], shared: &DotRanges) -> bool {
+    let [here, there] = [ours, theirs].map(|side| {
+        let mut dots = Vec::new();
+        side.doc.root.for_each_dot(&mut |dot| dots.push(dot));
+        DotRanges::from_iter(dots).meet(shared)
+    });
+    let lacks_any = |side: &Side<'_>, absent: DotRanges| {
+        side.lacks_any(&absent, |later| {
+            side.doc.removals.part(&later.iter().copied().collect()).removed().clone()
+        })
+    };
+    let both = here.meet(&there);
+    lacks_any(ours, there.without(&both))
+        || lacks_any(theirs, here.without(&both))
+        || ours.doc.root.part(&both) != theirs.doc.root.part(&both)
+}
+
+fn texts_differ([ours, theirs]: &[Side<'_>; 2], shared: &DotRanges, path: &Path) -> bool {
+    let empty = Text::default();
+    let [our_text, their_text] = [ours, theirs].map(|side| side.doc.texts.get(path).unwrap_or(&empty));
+    let [here, there] = [our_text, their_text].map(|text| visible(text).meet(shared));
+    let both = here.meet(&there);
+    ours.lacks_any(&there.without(&both), |later| our_text.deleted_by(later).into_iter().collect())
+        || theirs.lacks_any(&here.without(&both), |later| their_text.deleted_by(later).into_iter().collect())
+        || !characters(our_text, &both).eq(characters(their_text, &both))
+}
+
+/// The ids of the visible characters. Joining them into runs first keeps the memory low for a long text.
+fn visible(text: &Text) -> DotRanges {
+    let mut runs: Vec<Span> = Vec::new();
+    for Dot { replica, seq } in text.dots() {
+        match runs.last_mut() {
+            Some(run) if run.replica == replica && run.to + 1 == seq => run.to = seq,
+            _ => runs.push(Span { replica, after: seq.saturating_sub(1), to: seq }),
+        }
+    }
+    runs.into_iter().collect()
+}
+
+/// The visible characters with these ids, in the order of the text.
+fn characters(text: &Text, ids: &DotRanges) -> impl Iterator<Item = (Dot, char)> {
+    text.dots().zip(text.chars()).filter(|(dot, _)| ids.contains(*dot))
+}
