@@ -109,7 +109,9 @@ impl Edit {
 
     /// Whether applying it is likely to take more than a millisecond.
     pub(super) fn is_slow(&self) -> bool {
-        is_large(self.bytes) || matches!(self.change, Change::Closure(_))
+        is_large(self.bytes)
+            || self.update().is_some_and(native::may_be_slow)
+            || matches!(self.change, Change::Closure(_))
     }
 
     /// Applies the edit to the document `name`, and attributes its events. A native update has to follow `rules`.
