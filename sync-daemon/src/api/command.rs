@@ -24,6 +24,7 @@ use crate::command::{
 use crate::error::PeerError;
 use crate::peer::Peer;
 use crate::quota::Exceeded;
+use crate::quota::Reservation;
 
 /// How many commands are remembered by their ids.
 const MAX_REMEMBERED: usize = 16_384;
@@ -110,10 +111,11 @@ async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
     }
     let (peer, concern) = (request.peer(), Concern::new(disks, wait_time(wait)));
     let subject = request.granted().ok().and_then(Granted::subject);
+    let mut reservation = Reservation::new(peer.quotas().clone(), subject.cloned(), doc.clone());
     if command.is_some() && !request.recent_commands().contains(&doc, &id) {
-        peer.quotas()
-            .admit_request(subject, &doc, permit.held())
-            .map_err(|exceeded| over_quota(&exceeded))?;
+        reservation.admit(permit.held()).map_err(|exceeded| over_quota(&exceeded))?;
+        // The command runs even if the client disconnects.
+        reservation.keep();
     }
     let Some(execution) = request.recent_commands().get_or_start(peer, &doc, id, command, subject.cloned())
     else {
@@ -121,6 +123,9 @@ async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
     };
     let result = execution.await;
     drop(permit);
+    if !result.as_ref().is_ok_and(|events| !events.is_empty()) {
+        reservation.release();
+    }
     Ok(match result {
         Ok(events) if events.is_empty() => respond(&CommandReply::new(CommandOutcome::Unchanged)),
         Ok(events) => match concern.wait(peer, &doc, &events).await {

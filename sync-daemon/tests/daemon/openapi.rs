@@ -53,3 +53,12 @@ async fn the_server_is_relative_to_the_document_unless_there_is_a_public_url() {
         assert_eq!(document(public_url).await["servers"][0]["url"], server);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_schema_of_a_token_shows_both_of_its_forms() {
+    let schema = &document(None).await["components"]["schemas"]["Token"];
+    let tokens = schema["examples"].as_array().unwrap().iter().map(|text| text.as_str().unwrap());
+    let tokens = tokens.map(|text| text.parse::<sync_daemon::Token>().unwrap().to_string());
+    assert_eq!(Vec::from_iter(tokens.map(|token| token.starts_with("sum."))), [false, true]);
+    assert!(schema.get("pattern").is_none());
+}
