@@ -70,7 +70,7 @@ pub enum TextChange {
 #[non_exhaustive]
 pub enum CommandError {
     /// The name is reserved for the documents of another library, which is the second field.
-    #[error("{0} is in {1} format: `get` reads it, but only {1} clients can edit or watch it")]
+    #[error("{0} is in {1} format, which this command cannot edit; {ways}", ways = ways_to_edit(.1))]
     OtherLibrary(DocId, &'static str),
     /// The command needs named fields.
     #[error(
@@ -101,6 +101,14 @@ pub enum CommandError {
     /// The peer cannot edit the document.
     #[error(transparent)]
     Peer(#[from] PeerError),
+}
+
+/// How the documents of a library that [`check_name`] names can be edited.
+fn ways_to_edit(library: &str) -> &'static str {
+    match library {
+        "Yjs" => "use a Yjs client, or POST a Yjs update to /v1/doc/NAME",
+        _ => "use `put --file`, an Automerge client, or PUT, PATCH or POST /v1/doc/NAME",
+    }
 }
 
 impl Command {

@@ -6,13 +6,41 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::{Duration, Instant};
 
+use crdt::doc::AnyDoc;
+use crdt::sync::{Document, Kind};
 use json_patch::jsonptr::PointerBuf;
 use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation};
-use serde_json::Value;
+use serde_json::{Map, Value};
 use similar::Algorithm;
+
+use super::View;
+use crate::content::json;
 
 /// How long lists are searched for their common elements. After that the patch is longer, but still correct.
 const SEARCH_TIME: Duration = Duration::from_secs(1);
+
+/// The patch between two states of a document in a view.
+pub(super) fn diff_documents(old: &AnyDoc, new: &AnyDoc, view: View) -> Patch {
+    let [mut before, mut after] = [old, new].map(|doc| json::from_value(view.value(doc)));
+    if new.kind() == Kind::YJS
+        && let (Value::Object(before), Value::Object(after)) = (&mut before, &mut after)
+    {
+        remove_empty_roots(before, after);
+        remove_empty_roots(after, before);
+    }
+    diff(before, &after)
+}
+
+/// Removes the root types that have no content in either state. Yjs can only empty a root type, so an empty one
+/// equals one that does not exist.
+fn remove_empty_roots(roots: &mut Map<String, Value>, other: &Map<String, Value>) {
+    let is_empty = |root: &Value| match root {
+        Value::Object(entries) => entries.is_empty(),
+        Value::Array(elements) => elements.is_empty(),
+        text => text == "",
+    };
+    roots.retain(|name, root| !(is_empty(root) && other.get(name).is_none_or(is_empty)));
+}
 
 /// A patch that turns `old` into `new`.
 pub fn diff(mut old: Value, new: &Value) -> Patch {

@@ -6,11 +6,11 @@ use crdt::VersionVector;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Kind};
 
+use super::diff::diff_documents;
 use super::history::valid_name;
 use super::keeper::{Update, offload};
 use super::snapshot::{self, Snapshot};
-use super::{Patch, Reason, VersionError, VersionInfo, VersionPage, VersionQuery, View, diff, records};
-use crate::content::json;
+use super::{Patch, Reason, VersionError, VersionInfo, VersionPage, VersionQuery, View, records};
 use crate::lane::driver::Driver;
 use crate::{Peer, PeerError, WriteConcern, platform};
 
@@ -120,8 +120,7 @@ impl Peer {
             }
             None => self.load_stored(doc).await?,
         };
-        let json = move |doc: &AnyDoc| json::from_value(view.value(doc));
-        offload(move || Ok(diff(json(&snapshot::load(&old)?), &json(&new)))).await
+        offload(move || Ok(diff_documents(&snapshot::load(&old)?, &new, view))).await
     }
 
     /// Deletes the version with this id or name, and returns once that is durable.

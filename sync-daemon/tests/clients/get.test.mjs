@@ -55,6 +55,17 @@ for (const [name, [Type, build]] of Object.entries(LIKE_YJS)) {
   })
 }
 
+test('whole numbers are written as `JSON.stringify` writes them', async t => {
+  const daemon = await Daemon.start(t)
+  const client = hocuspocus(t, daemon, 'doc')
+  const numbers = [2 ** 31, -(2 ** 31), 1766000000000, 2 ** 53, -(2 ** 53), -0, 2 ** 31 + 0.5]
+  await saved(client)
+  client.doc.getArray('root').push([...numbers, { numbers }])
+  await saved(client)
+  const printed = await daemon.command('get', 'yjs/doc')
+  assert.equal(printed.replace(/\s/g, ''), JSON.stringify({ root: client.doc.getArray('root') }))
+})
+
 test('texts with attributes and embedded types, as in Lexical and Slate, show their structure', async t => {
   const { shown } = await show(t, Y.XmlText, root => {
     const block = richText({ insert: 'Hello ' }, { insert: 'world', attributes: { italic: true } }, { insert: { mention: 'ada' } })

@@ -454,12 +454,17 @@ async fn what_was_typed_is_kept_when_it_cannot_be_written() {
 /// A document of another kind with the name of a room locked out the room's clients for good.
 #[test]
 fn documents_of_other_libraries_are_left_to_them() {
-    for name in ["yjs/room", "automerge:4NMNnkMhL8jXrdJ9jamS58PAVdXu"] {
-        let output = sync_daemon(&["put", name, "x=1", "--to", "127.0.0.1:1"]);
-        assert!(
-            output.status.code() == Some(1) && err(&output).contains("`get` reads it"),
-            "{}",
-            err(&output)
-        );
+    for (name, advice) in
+        [("yjs/room", "POST a Yjs update"), ("automerge:4NMNnkMhL8jXrdJ9jamS58PAVdXu", "use `put --file`")]
+    {
+        for command in [
+            &["put", name, "x=1"][..],
+            &["rm", name, "x"],
+            &["add", name, "1"],
+            &["edit", name, "body", "--append", "x"],
+        ] {
+            let output = sync_daemon(&[command, &["--to", "127.0.0.1:1"]].concat());
+            assert!(output.status.code() == Some(1) && err(&output).contains(advice), "{}", err(&output));
+        }
     }
 }

@@ -3,7 +3,9 @@
 
 mod conditions;
 mod errors;
+mod hints;
 mod idempotency;
+mod yjs_json;
 
 use std::net::SocketAddr;
 

@@ -609,12 +609,11 @@ fn nested(r: &mut Reader<'_>, depth: usize) -> Result<Value, DecodeError> {
 }
 
 fn scalar(r: &mut Reader<'_>, tag: u8) -> Result<Value, DecodeError> {
-    let float = |n: f64| Value::from(Scalar::from(n));
     Ok(match tag {
         126 | 127 => Scalar::Null.into(), // the other is `undefined`
         125 => Scalar::from(int(r)?).into(),
-        124 => float(f32::from_be_bytes(array(r)?).into()),
-        123 => float(f64::from_be_bytes(array(r)?)),
+        124 => number(f32::from_be_bytes(array(r)?).into()),
+        123 => number(f64::from_be_bytes(array(r)?)),
         122 => Scalar::from(i64::from_be_bytes(array(r)?)).into(),
         121 => Scalar::from(false).into(),
         120 => Scalar::from(true).into(),
@@ -622,6 +621,13 @@ fn scalar(r: &mut Reader<'_>, tag: u8) -> Result<Value, DecodeError> {
         116 => Scalar::from(r.bytes()?.to_vec()).into(),
         _ => return Err(r.invalid("unknown value type")),
     })
+}
+
+/// A JavaScript number. Yjs encodes integers from 2^31 up as floats, so a whole number within ±2^53 is an integer
+/// here. Negative zero is 0, as in `JSON.stringify`.
+pub(super) fn number(n: f64) -> Value {
+    let is_integer = n.fract() == 0.0 && n.abs() <= (MAX_NUMBER + 1) as f64;
+    if is_integer { Value::from(n as i64) } else { Value::from(n) }
 }
 
 fn array<const N: usize>(r: &mut Reader<'_>) -> Result<[u8; N], DecodeError> {

@@ -133,13 +133,25 @@ impl Edit {
                     authors::report_refusal(&author.metrics, name, replica, subject.map(|it| &**it));
                 }
                 // The events are not the daemon's own, and `apply` has attributed them.
-                return Ok(applied?);
+                return applied.map_err(|error| refusal(error, doc));
             }
         }
         if let Some((before, subject)) = attribution {
             authors::attribute_to_caller(doc, &before, subject.clone());
         }
         Ok(())
+    }
+}
+
+/// The problem for a native update that `doc` has refused. A name without a library's prefix creates a `Doc`, so an
+/// invalid update for one is often a valid update with the wrong name.
+fn refusal(error: NativeError, doc: &AnyDoc) -> Problem {
+    match (error, doc) {
+        (NativeError::Invalid { format, reason }, AnyDoc::Doc(_)) => {
+            let hint = "Yjs documents are named `yjs/ROOM`, and automerge documents `automerge:ID`";
+            NativeError::Invalid { format, reason: format!("{reason}; {hint}") }.into()
+        }
+        (error, _) => error.into(),
     }
 }
 

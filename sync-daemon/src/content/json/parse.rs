@@ -29,6 +29,11 @@ pub(super) fn json(text: &[u8]) -> Result<Json, JsonError> {
 
 pub(super) fn operations(json: Json) -> Result<Patch, JsonError> {
     let malformed = |reason: String| JsonError::new(JsonErrorKind::Malformed, reason);
+    if json.as_object().is_some_and(|object| !object.contains_key("op")) {
+        let reason = "a JSON patch must be an array of operations; a merge patch needs \
+                      `Content-Type: application/merge-patch+json`, or `put --merge`";
+        return Err(malformed(reason.into()));
+    }
     let Json::Array(operations) = json else {
         return Err(malformed("a JSON patch must be an array of operations".into()));
     };

@@ -27,6 +27,11 @@ pub(super) fn draft(doc: &dyn Source, edit: &JsonEdit) -> Result<Draft, JsonErro
     let doc = &Metered { doc, read: Cell::new(0) };
     let mut patcher = Patcher { root: Draft::of_document(), doc, copied: 0 };
     match edit {
+        JsonEdit::Put(json) | JsonEdit::MergePatch(json) if is_json_patch(json) => {
+            let reason = "a document must be a JSON object, not an array; a list of operations needs PATCH with \
+                          `Content-Type: application/json-patch+json`, or `put --patch`";
+            return Err(JsonError::new(JsonErrorKind::InvalidValue, reason));
+        }
         JsonEdit::Put(json) => patcher.add_json(Pointer::root(), json)?,
         JsonEdit::MergePatch(patch) => {
             check_root(patch)?;
@@ -202,6 +207,10 @@ impl Patcher<'_> {
         json_patch::patch(&mut found, &[test])
             .map_err(|_| JsonError::new(JsonErrorKind::TestFailed, "the document has another value"))
     }
+}
+
+fn is_json_patch(json: &Json) -> bool {
+    json.as_array().is_some_and(|elements| elements.iter().all(|element| element.get("op").is_some()))
 }
 
 fn check_root(json: &Json) -> Result<(), JsonError> {

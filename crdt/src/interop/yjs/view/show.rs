@@ -8,6 +8,7 @@ use std::fmt::Write;
 
 use crate::doc::{Scalar, Value};
 
+use super::super::block::number;
 use super::tree::{Class, Marks, Node, Part};
 
 /// A shared type as plain data.
@@ -141,7 +142,7 @@ fn from_json(json: serde_json::Value) -> Value {
     match json {
         Json::Null => Scalar::Null.into(),
         Json::Bool(truth) => truth.into(),
-        Json::Number(n) => n.as_i64().map_or_else(|| n.as_f64().unwrap_or(f64::NAN).into(), Value::from),
+        Json::Number(n) => n.as_i64().map_or_else(|| number(n.as_f64().unwrap_or(f64::NAN)), Value::from),
         Json::String(text) => text.into(),
         Json::Array(elements) => Value::List(elements.into_iter().map(from_json).collect()),
         Json::Object(map) => Value::Map(map.into_iter().map(|(key, json)| (key, from_json(json))).collect()),
