@@ -6,6 +6,7 @@
 //! | [`ledger`] | keeps the usage of each account, without I/O |
 //! | [`keeper`] | shares the ledger among lanes and connections, and logs and counts refusals |
 //! | [`allowance`] | charges one connection |
+//! | [`reservation`] | holds room for the write of one HTTP request |
 //! | [`recount`] | corrects the ledger from the store |
 //! | [`owners`] | stores which subject each document is charged to |
 
@@ -14,11 +15,13 @@ mod keeper;
 mod ledger;
 mod owners;
 mod recount;
+mod reservation;
 mod rules;
 
 pub(crate) use allowance::Allowance;
 pub(crate) use keeper::Quotas;
 pub(crate) use ledger::{Exceeded, Limit};
+pub(crate) use reservation::Reservation;
 
 /// Limits for the clients of a daemon. `None` sets no limit; [`u64::MAX`] also lifts one that a wider scope
 /// sets for each folder or subject. Other daemons are never limited.

@@ -1,7 +1,7 @@
 //! The routes for versions of documents. `docs/versions.md` describes them.
 
+use crdt::VersionVector;
 use crdt::doc::AnyDoc;
-use crdt::sync::DocId;
 use futures_util::FutureExt;
 use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
@@ -10,6 +10,7 @@ use super::Auth::Token;
 use super::Method::{Delete, Get, Post};
 use super::Path::Prefix;
 use super::docs::{readable_doc, wants_native};
+use super::etag::Preconditions;
 use super::problem::Problem;
 use super::response::{self, Response};
 use super::write::{Edit, Handled, Write, either, over_quota, writable_doc};
@@ -17,6 +18,7 @@ use super::{Request, Route, body, route};
 use crate::auth::{Denied, Granted};
 use crate::content::native;
 use crate::net::budget::Budget;
+use crate::quota::Reservation;
 use crate::versions::{self, VersionError, VersionQuery, View};
 use crate::{PeerError, platform};
 
@@ -57,9 +59,16 @@ async fn create(mut request: Request) -> Handled {
         return Ok(response::unauthorized(Denied::Expired));
     }
     let (peer, subject) = (request.peer(), request.granted().ok().and_then(Granted::subject));
-    let admit = |bytes: u64| {
-        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-        peer.quotas().admit_request(subject, &doc, bytes).map_err(|exceeded| over_quota(&exceeded))
+    // Taking a snapshot is expensive, so these checks come first, and the request counts whatever its result.
+    let preconditions = Preconditions::parse(request.headers());
+    preconditions.check_read(&peer.present(&doc).await?)?;
+    peer.quotas().admit_edit(subject, &doc).map_err(|exceeded| over_quota(&exceeded))?;
+    let admit = |state: &VersionVector, bytes: u64| {
+        preconditions.check_read(state)?;
+        let mut reservation = Reservation::new(peer.quotas().clone(), subject.cloned(), doc.clone());
+        reservation.add(usize::try_from(bytes).unwrap_or(usize::MAX)).map_err(|it| over_quota(&it))?;
+        reservation.keep();
+        Ok::<_, Box<Response>>(())
     };
     let (info, is_new) = peer.create_version_for(&doc, &name, subject.map(|it| &**it), &admit).await?;
     let mut response = json(&info);
@@ -104,30 +113,26 @@ async fn restore(request: Request) -> Handled {
         #[serde(skip_serializing_if = "Option::is_none")]
         undo: Option<String>,
     }
-    let (write, id) = (Write::begin(&request)?, required(&request, "id")?);
-    let (edit, undo) = match begin_restore(&request, write.doc(), &id).await {
-        Ok((edit, undo)) => (edit, Some(undo)),
-        // A repeated request gets its first answer even if the version has been removed since.
-        Err(error @ VersionError::NotFound(_)) if request.headers().contains_key("idempotency-key") => {
-            (Edit::new(|_, _| Err(error.into())), None)
-        }
-        Err(error) => return Err(error.into()),
+    let (mut write, id) = (Write::begin(&request)?, required(&request, "id")?);
+    let (edit, undo) = match begin_restore(&request, &mut write, &id).await {
+        Ok(begun) => begun,
+        // A repeated request gets its first answer even if the document has changed or the version is gone.
+        Err(refusal) => return Ok(write.replay_or(id.as_bytes(), refusal).await?.respond()),
     };
     let answer = write.run(edit.identified_by(id.as_bytes())).await;
-    let undo = match undo {
-        Some(undo) => undo.version().await.map(|version| version.id),
-        None => None,
-    };
+    let undo = undo.version().await.map(|version| version.id);
     Ok(answer?.respond_with(&Undo { undo }))
 }
 
 async fn begin_restore(
     request: &Request,
-    doc: &DocId,
+    write: &mut Write,
     id: &str,
-) -> Result<(Edit, versions::Undo), VersionError> {
-    let subject = request.granted().ok().and_then(Granted::subject);
-    let (pending, undo) = request.peer().begin_restore(doc, id, subject.map(|it| &**it)).await?;
+) -> Result<(Edit, versions::Undo), Box<Response>> {
+    let (peer, subject) = (request.peer(), request.granted().ok().and_then(Granted::subject));
+    let present = peer.present(write.doc()).await?;
+    write.admit(&present).await?;
+    let (pending, undo) = peer.begin_restore(write.doc(), id, subject.map(|it| &**it)).await?;
     let bytes = usize::try_from(pending.bytes()).unwrap_or(usize::MAX);
     Ok((Edit::new(|doc, now| Ok(pending.apply(doc, now)?)).sized(bytes), undo))
 }

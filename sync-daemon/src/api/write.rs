@@ -45,8 +45,6 @@ pub(super) const ROUTES: &[Route] = &[
 
 const MERGE_PATCH: &str = "application/merge-patch+json";
 const JSON_PATCH: &str = "application/json-patch+json";
-/// How many `text` and `counter` parameters a request may have. Each is compared with every new value's path.
-const MAX_PATTERNS: usize = 64;
 
 /// The result of a handler that can be refused at any step.
 pub(super) type Handled = Result<Response, Box<Response>>;
@@ -117,10 +115,8 @@ async fn write_json(
 fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
     let mut options = JsonOptions::default();
     for name in ["text", "counter"] {
-        for (count, pattern) in request.query_all(name).enumerate() {
-            if count == MAX_PATTERNS {
-                return Err(Problem::parameter(name, format!("given at most {MAX_PATTERNS} times")));
-            } else if !pattern.starts_with('/') {
+        for pattern in request.query_all(name) {
+            if !pattern.starts_with('/') {
                 return Err(Problem::parameter(
                     name,
                     "a JSON pointer that starts with a slash, such as /body",
@@ -129,6 +125,7 @@ fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
             options = if name == "text" { options.text(&pattern) } else { options.counter(&pattern) };
         }
     }
+    options.check()?;
     Ok(options)
 }
 

@@ -25,6 +25,7 @@ mod target;
 
 use crdt::Replicated;
 use crdt::doc::AnyDoc;
+use json_patch::PatchOperation;
 use serde_json::Value as Json;
 
 pub use convert::to_json as from_value;
@@ -68,6 +69,12 @@ impl JsonEdit {
     pub fn parse_json_patch(text: &[u8]) -> Result<Self, JsonError> {
         parse::operations(parse::json(text)?).map(JsonEdit::JsonPatch)
     }
+
+    /// Whether the edit may copy values, and so write much more than its own size.
+    pub(crate) fn may_copy(&self) -> bool {
+        let copies = |operation| matches!(operation, &PatchOperation::Copy(_) | &PatchOperation::Move(_));
+        matches!(self, JsonEdit::JsonPatch(operations) if operations.iter().any(copies))
+    }
 }
 
 /// The content of a document, as `GET /v1/doc/NAME` shows it. It is null for a deleted or typed document.
@@ -80,10 +87,25 @@ pub fn read(doc: &AnyDoc) -> Json {
 /// # Errors
 /// See [`JsonErrorKind`]. The document is unchanged.
 pub fn write(doc: &mut AnyDoc, now: u64, edit: &JsonEdit, options: &JsonOptions) -> Result<(), JsonError> {
+    write_if(doc, now, edit, options, &mut |_| true)
+}
+
+/// Like [`write()`], but writes nothing unless `admit` accepts the length of the JSON text that the edit copies.
+pub(crate) fn write_if(
+    doc: &mut AnyDoc,
+    now: u64,
+    edit: &JsonEdit,
+    options: &JsonOptions,
+    admit: &mut dyn FnMut(usize) -> bool,
+) -> Result<(), JsonError> {
     options.check()?;
     let is_new = doc.version().is_empty();
-    let apply = |target: &mut dyn Target| {
-        commit::commit(&patch::draft(target, edit)?, target, options)?;
+    let mut apply = |target: &mut dyn Target| {
+        let (draft, copied) = patch::draft(target, edit)?;
+        if !admit(copied) {
+            return Ok(());
+        }
+        commit::commit(&draft, target, options)?;
         if is_new && !matches!(edit, JsonEdit::JsonPatch(_)) {
             target.create_if_empty();
         }

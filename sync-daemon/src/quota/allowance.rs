@@ -70,7 +70,7 @@ impl Allowance {
         bytes: usize,
     ) -> Result<(), Exceeded> {
         let Some(mut ledger) = self.quotas.active() else { return Ok(()) };
-        ledger.reserve(Instant::now(), subject, doc, bytes as u64)
+        ledger.reserve(Instant::now(), subject, doc, bytes as u64).map(drop)
     }
 
     /// Reports that a write was refused, and remembers it for [`has_room_again`](Self::has_room_again).

@@ -67,23 +67,18 @@ impl Quotas {
         }
     }
 
-    /// Admits one edit that arrives in an HTTP request. Unlike a connection, a request that exceeds the rate
+    /// Counts one edit that arrives in an HTTP request. Unlike a connection, a request that exceeds the rate
     /// of edits is refused.
-    pub(crate) fn admit_request(
-        &self,
-        subject: Option<&Arc<str>>,
-        doc: &DocId,
-        bytes: usize,
-    ) -> Result<(), Exceeded> {
+    pub(crate) fn admit_edit(&self, subject: Option<&Arc<str>>, doc: &DocId) -> Result<(), Exceeded> {
         let Some(mut ledger) = self.active() else { return Ok(()) };
         let (now, accounts) = (Instant::now(), ledger.rules().accounts(Some(doc.as_str()), subject));
-        let admitted = match ledger.count_edits(now, &accounts, 0) {
-            Some(overdrawn) => Err(overdrawn.exceeded),
-            None => ledger.reserve(now, subject, doc, bytes as u64),
-        };
-        ledger.count_edits(now, &accounts, admitted.is_ok().into());
-        drop(ledger);
-        admitted.inspect_err(|exceeded| self.report(exceeded, subject))
+        if let Some(overdrawn) = ledger.count_edits(now, &accounts, 0) {
+            drop(ledger);
+            self.report(&overdrawn.exceeded, subject);
+            return Err(overdrawn.exceeded);
+        }
+        ledger.count_edits(now, &accounts, 1);
+        Ok(())
     }
 
     /// Counts and logs that a quota was enforced.

@@ -62,11 +62,25 @@ struct Usage {
     busy_until: Option<Instant>,
 }
 
+/// Identifies the reservations of a document that end together, when a write reaches the store or they expire.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub(super) struct Batch(u64);
+
+/// The room for the accepted writes to a document that have not reached the store.
+#[derive(Clone, Copy, Default, Debug)]
+struct Reserved {
+    batch: Batch,
+    writes: usize,
+    bytes: u64,
+    /// Whether one of the writes has given the document its owner.
+    has_set_owner: bool,
+}
+
 #[derive(Clone, Default, Debug)]
 struct Document {
     /// `None` until a write has reached the store.
     stored: Option<u64>,
-    reserved: u64,
+    reserved: Reserved,
     /// The size of its named versions.
     versions: u64,
     /// The subject that it is charged to.
@@ -82,6 +96,7 @@ pub(super) struct Ledger {
     usage: BTreeMap<Account, Usage>,
     /// Documents with reserved room, and when it expires, in that order.
     reservations: VecDeque<(Instant, DocId)>,
+    last_batch: Batch,
     /// Owners that have not been saved yet.
     new_owners: Vec<(DocId, Arc<str>)>,
 }
@@ -127,29 +142,66 @@ impl Ledger {
         Ok(())
     }
 
-    /// Reserves room for a write, so that concurrent writes cannot exceed a quota together.
+    /// Reserves room for a write, so that concurrent writes cannot exceed a quota together. Returns `None` if no
+    /// quota counts the document.
     pub(super) fn reserve(
         &mut self,
         now: Instant,
         subject: Option<&Arc<str>>,
         doc: &DocId,
         bytes: u64,
-    ) -> Result<(), Exceeded> {
+    ) -> Result<Option<Batch>, Exceeded> {
         if !self.rules.counts(doc.as_str()) {
-            return Ok(());
+            return Ok(None);
         }
         self.check_room(subject, doc, bytes)?;
         let new_owner = subject.filter(|_| self.rules.has_owners());
         let new_owner = new_owner.filter(|_| self.documents.get(doc).is_none_or(|it| it.owner.is_none()));
         self.new_owners.extend(new_owner.map(|owner| (doc.clone(), Arc::clone(owner))));
+        let mut reserved = self.documents.get(doc).map(|document| document.reserved).unwrap_or_default();
+        if reserved.writes == 0 {
+            self.last_batch.0 += 1;
+            reserved.batch = self.last_batch;
+        }
+        reserved.writes += 1;
+        reserved.bytes = reserved.bytes.saturating_add(bytes);
+        reserved.has_set_owner |= new_owner.is_some();
         self.update(doc, |document| {
-            document.reserved = document.reserved.saturating_add(bytes);
+            document.reserved = reserved;
             document.owner = document.owner.take().or(new_owner.cloned());
         });
         if self.reservations.back().is_none_or(|(_, last)| last != doc) {
             self.reservations.push_back((now + RESERVED_FOR, doc.clone()));
         }
-        Ok(())
+        Ok(Some(reserved.batch))
+    }
+
+    /// Undoes the reservation of a write that was not made, unless its batch has ended.
+    pub(super) fn release(&mut self, doc: &DocId, batch: Batch, bytes: u64) {
+        let Some(document) = self.documents.get(doc).filter(|it| it.reserved.batch == batch) else { return };
+        let Reserved { writes, has_set_owner, .. } = document.reserved;
+        if writes > 1 {
+            return self.update(doc, |Document { reserved, .. }| {
+                reserved.writes -= 1;
+                reserved.bytes = reserved.bytes.saturating_sub(bytes);
+            });
+        }
+        if has_set_owner {
+            self.new_owners.retain(|(owned, _)| owned != doc);
+            self.update(doc, |document| document.owner = None);
+        }
+        self.end_batch(doc);
+    }
+
+    /// Releases all room that is reserved for a document, and forgets the document if it was never stored.
+    fn end_batch(&mut self, doc: &DocId) {
+        match self.documents.get(doc) {
+            Some(Document { stored: None, is_deleted: false, .. }) => self.remove(doc),
+            Some(Document { reserved: Reserved { writes: 1.., .. }, .. }) => {
+                self.update(doc, |document| document.reserved = Reserved::default());
+            }
+            _ => {}
+        }
     }
 
     /// Records that a delta of this size was passed to the store, whoever wrote it.
@@ -157,7 +209,7 @@ impl Ledger {
         if self.rules.counts(doc.as_str()) {
             self.update(doc, |document| {
                 document.stored = Some(document.stored.unwrap_or(0).saturating_add(bytes));
-                document.reserved = 0;
+                document.reserved = Reserved::default();
             });
         }
     }
@@ -166,7 +218,8 @@ impl Ledger {
     pub(super) fn record_versions(&mut self, doc: &DocId, bytes: u64) {
         if self.documents.contains_key(doc) {
             self.update(doc, |document| {
-                document.reserved = document.reserved.saturating_sub(bytes.saturating_sub(document.versions));
+                let added = bytes.saturating_sub(document.versions);
+                document.reserved.bytes = document.reserved.bytes.saturating_sub(added);
                 document.versions = bytes;
             });
         }
@@ -207,11 +260,7 @@ impl Ledger {
     pub(super) fn expire(&mut self, now: Instant) {
         let due = self.reservations.partition_point(|(expiry, _)| *expiry <= now);
         for (_, doc) in self.reservations.drain(..due).collect::<Vec<_>>() {
-            match self.documents.get(&doc) {
-                Some(Document { stored: None, is_deleted: false, .. }) => self.remove(&doc),
-                Some(Document { reserved: 1.., .. }) => self.update(&doc, |document| document.reserved = 0),
-                _ => {}
-            }
+            self.end_batch(&doc);
         }
         self.usage.retain(|_, usage| {
             usage.documents > 0 || usage.connections > 0 || usage.busy_until.is_some_and(|until| until > now)
@@ -281,8 +330,11 @@ impl Ledger {
         if document.is_deleted {
             return;
         }
-        let bytes =
-            document.stored.unwrap_or(0).saturating_add(document.reserved).saturating_add(document.versions);
+        let bytes = document
+            .stored
+            .unwrap_or(0)
+            .saturating_add(document.reserved.bytes)
+            .saturating_add(document.versions);
         for account in self.rules.accounts(Some(doc.as_str()), document.owner.as_ref()) {
             let usage = self.usage.entry(account).or_default();
             (usage.documents, usage.bytes) = (operation(usage.documents, 1), operation(usage.bytes, bytes));
@@ -314,7 +366,7 @@ mod tests {
             documents(QuotaScope::Prefix("teams/".into()), 5),
         ]);
         let mut write =
-            |name| ledger.reserve(Instant::now(), None, &doc(name), 1).map_err(|it| it.to_string());
+            |name| ledger.reserve(Instant::now(), None, &doc(name), 1).map(drop).map_err(|it| it.to_string());
         for name in
             ["teams/a/1", "teams/a/1", "teams/é/x/1", "teams/big/1", "teams/big/2", "teams/c", "other"]
         {
@@ -335,6 +387,26 @@ mod tests {
         assert_eq!(ledger.check_room(Some(&ada), &doc("b"), 0).unwrap_err().limit, Limit::Documents);
         ledger.expire(now + RESERVED_FOR);
         assert!(ledger.usage.is_empty() && ledger.documents.is_empty());
+    }
+
+    #[test]
+    fn a_release_frees_only_the_room_of_its_own_write() {
+        let quota = Quota { bytes: Some(100), ..Quota::new(QuotaScope::EachSubject) };
+        let (mut ledger, now, ada, a) = (ledger(&[quota]), Instant::now(), "ada".into(), doc("a"));
+        let reserve =
+            |ledger: &mut Ledger, bytes| ledger.reserve(now, Some(&ada), &a, bytes).unwrap().unwrap();
+        let used = |ledger: &Ledger| ledger.usage.values().map(|usage| usage.bytes).sum::<u64>();
+        let [first, second] = [10, 20].map(|bytes| reserve(&mut ledger, bytes));
+        ledger.release(&a, first, 10);
+        assert_eq!(used(&ledger), 20);
+        ledger.release(&a, second, 20);
+        assert!(ledger.documents.is_empty() && ledger.new_owners.is_empty());
+
+        let ended = reserve(&mut ledger, 30);
+        ledger.record_stored(&a, 5);
+        reserve(&mut ledger, 40);
+        ledger.release(&a, ended, 30);
+        assert_eq!(used(&ledger), 45);
     }
 
     #[test]

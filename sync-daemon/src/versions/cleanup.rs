@@ -143,7 +143,8 @@ async fn remove_expired(peer: &WeakPeer, prefix: &str) -> Result<(), VersionErro
     }
 }
 
-#[cfg(all(test, not(feature = "simulation")))]
+#[cfg(test)]
+#[cfg(not(feature = "simulation"))]
 mod tests {
     use crdt::sync::DocId;
 

@@ -27,18 +27,18 @@ impl Peer {
     /// # Errors
     /// See [`VersionError`].
     pub async fn create_version(&self, doc: &DocId, name: &str) -> Result<VersionInfo, VersionError> {
-        let unlimited = |_| Ok::<_, VersionError>(());
+        let unlimited = |_: &VersionVector, _| Ok::<_, VersionError>(());
         Ok(self.create_version_for(doc, name, None, &unlimited).await?.0)
     }
 
-    /// Saves a version for a subject, if `admit` accepts the number of bytes that it adds. Also returns whether the
-    /// version is new.
+    /// Saves a version for a subject, if `admit` accepts its state and the number of bytes that it adds. Also
+    /// returns whether the version is new.
     pub(crate) async fn create_version_for<E: From<VersionError>>(
         &self,
         doc: &DocId,
         name: &str,
         subject: Option<&str>,
-        admit: &(dyn Fn(u64) -> Result<(), E> + Sync),
+        admit: &(dyn Fn(&VersionVector, u64) -> Result<(), E> + Sync),
     ) -> Result<(VersionInfo, bool), E> {
         let name = valid_name(name)?;
         let snapshot = self.snapshot_present(doc).await?;
@@ -49,9 +49,9 @@ impl Peer {
             self.side_write(Vec::new()).await.map_err(VersionError::from)?;
             return Ok((same.info.clone(), false));
         }
-        let before = update.history().named_bytes();
+        let (before, state) = (update.history().named_bytes(), snapshot.version().clone());
         let info = update.add(snapshot, info);
-        admit(update.history().named_bytes().saturating_sub(before))?;
+        admit(&state, update.history().named_bytes().saturating_sub(before))?;
         update.commit().await?;
         Ok((info, true))
     }
@@ -149,7 +149,7 @@ impl Peer {
     }
 
     /// The version vector that the document has in its lane, if the document can have versions.
-    pub(super) async fn present(&self, doc: &DocId) -> Result<VersionVector, VersionError> {
+    pub(crate) async fn present(&self, doc: &DocId) -> Result<VersionVector, VersionError> {
         let id = doc.clone();
         let read = move |driver: &mut Driver, _| {
             if driver.store().is_none() {

@@ -6,6 +6,7 @@ mod errors;
 mod hints;
 mod idempotency;
 mod yjs_json;
+mod limits;
 
 use std::net::SocketAddr;
 

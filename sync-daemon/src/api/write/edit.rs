@@ -6,6 +6,7 @@ use crdt::sync::{DocId, Kind};
 use hyper::StatusCode;
 
 use super::idempotency::{self, Digest};
+use super::pipeline::out_of_room;
 use crate::api::problem::Problem;
 use crate::authors::{self, Identity};
 use crate::content::json::{self, JsonEdit, JsonOptions};
@@ -14,6 +15,7 @@ use crate::error::PeerError;
 use crate::metrics::Metrics;
 use crate::net::budget::Permit;
 use crate::platform;
+use crate::quota::Reservation;
 
 /// A body of at least this many bytes is parsed and applied on a blocking thread.
 const LARGE_BYTES: usize = 16 << 10;
@@ -111,21 +113,33 @@ impl Edit {
     pub(super) fn is_slow(&self) -> bool {
         is_large(self.bytes)
             || self.update().is_some_and(native::may_be_slow)
+            || matches!(&self.change, Change::Json(edit, _) if edit.may_copy())
             || matches!(self.change, Change::Closure(_))
     }
 
     /// Applies the edit to the document `name`, and attributes its events. A native update has to follow `rules`.
+    /// What a JSON patch copies is added to `reservation`.
     pub(super) fn apply(
         &mut self,
         name: &DocId,
         doc: &mut AnyDoc,
         author: &Author,
         rules: &Rules,
+        reservation: &mut Reservation,
     ) -> Result<(), Problem> {
         let (subject, now) = (author.identity.subject.as_ref(), platform::wall_clock_ms());
         let attribution = subject.map(|subject| (doc.version().clone(), subject));
         match &mut self.change {
-            Change::Json(edit, options) => json::write(doc, now, edit, options)?,
+            Change::Json(edit, options) => {
+                let mut room = Ok(());
+                json::write_if(doc, now, edit, options, &mut |copied| {
+                    if copied > 0 {
+                        room = reservation.add(copied);
+                    }
+                    room.is_ok()
+                })?;
+                room.map_err(|exceeded| out_of_room(&exceeded))?;
+            }
             Change::Closure(change) => change.take().map_or(Ok(()), |change| change(doc, now))?,
             Change::Native(update) => {
                 let applied = native::apply(doc, update, rules);
@@ -179,5 +193,23 @@ impl From<NativeError> for Problem {
             NativeError::OverLimit(_) => (StatusCode::UNPROCESSABLE_ENTITY, "over_limit"),
         };
         Problem::new(status, code, error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_patch_is_slow_if_it_may_copy() {
+        for (op, is_slow) in [("copy", true), ("move", true), ("add", false)] {
+            let text = format!(r#"[{{"op":"{op}","from":"/a","path":"/b","value":1}}]"#);
+            let patch = JsonEdit::parse_json_patch(text.as_bytes()).unwrap();
+            assert_eq!(
+                Edit::json(patch, JsonOptions::default()).sized(text.len()).is_slow(),
+                is_slow,
+                "{op}"
+            );
+        }
     }
 }

@@ -177,16 +177,10 @@ impl KeyedRequest {
         body: Digest,
         mut job: Box<Job>,
     ) -> Result<(Receipt, bool), Box<Response>> {
-        let request = data_encoding::HEXLOWER.encode(&digest([&self.head[..], &body[..]]));
+        let request = self.request(body);
         let _claim = self.keys.claim(self.key).await;
-        if let Some(record) = self.find(&peer).await.map_err(Problem::from)? {
-            if record.request != request {
-                let detail = "this Idempotency-Key was used for another request to this document";
-                return Err(
-                    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "idempotency_key_reused", detail).into()
-                );
-            }
-            return Ok((record.receipt, true));
+        if let Some(receipt) = self.receipt_of(&peer, &request).await? {
+            return Ok((receipt, true));
         }
         let queue = peer.side_queue().ok();
         job.record_with(queue.map(|queue| Recorder { queue, key: self.key, request: request.clone() }));
@@ -202,6 +196,31 @@ impl KeyedRequest {
             self.keys.keep_in_memory(self.key, record());
         }
         Ok((receipt, false))
+    }
+
+    /// The receipt of an earlier request with this key. If one is in progress, this waits for it.
+    pub(super) async fn earlier_receipt(
+        &self,
+        peer: &Peer,
+        body: Digest,
+    ) -> Result<Option<Receipt>, Problem> {
+        let _claim = self.keys.claim(self.key).await;
+        self.receipt_of(peer, &self.request(body)).await
+    }
+
+    /// The digest of the whole request, as a record has it.
+    fn request(&self, body: Digest) -> String {
+        data_encoding::HEXLOWER.encode(&digest([&self.head[..], &body[..]]))
+    }
+
+    async fn receipt_of(&self, peer: &Peer, request: &str) -> Result<Option<Receipt>, Problem> {
+        match self.find(peer).await? {
+            Some(record) if record.request != request => {
+                let detail = "this Idempotency-Key was used for another request to this document";
+                Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "idempotency_key_reused", detail))
+            }
+            record => Ok(record.map(|record| record.receipt)),
+        }
     }
 
     /// The record of this key. One whose edit was lost in a crash does not count.
@@ -272,7 +291,8 @@ async fn sweep(peer: &WeakPeer, keys: &IdempotencyKeys, now_ms: u64) -> Result<(
     }
 }
 
-#[cfg(all(test, not(feature = "simulation")))]
+#[cfg(test)]
+#[cfg(not(feature = "simulation"))]
 mod tests {
     use crdt::doc::AnyDoc;
     use crdt::{Doc, ReplicaId, VersionVector};

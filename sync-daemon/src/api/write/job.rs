@@ -24,7 +24,7 @@ use crate::error::PeerError;
 use crate::lane::driver::{Driver, Publish};
 use crate::peer::Peer;
 use crate::peer::loading::{self, Loading};
-use crate::quota::Quotas;
+use crate::quota::{Quotas, Reservation};
 
 /// How long a write waits for other daemons to provide its document.
 const MAX_CATCH_UP: Duration = Duration::from_secs(10);
@@ -37,7 +37,9 @@ pub(super) struct Job {
     edit: Edit,
     preconditions: Preconditions,
     author: Author,
-    quotas: Quotas,
+    reservation: Reservation,
+    /// Whether the request has been counted towards the rate of edits.
+    is_counted: bool,
     /// Stores the receipt, if the request has an idempotency key.
     recorder: Option<Recorder>,
     has_caught_up: bool,
@@ -57,7 +59,7 @@ enum Step {
 /// An edit that has begun.
 struct Editing {
     /// Its result, which only counts if the lane accepts the edit.
-    receipt: oneshot::Receiver<Result<Receipt, Problem>>,
+    receipt: oneshot::Receiver<(Result<Receipt, Problem>, Reservation)>,
     accepted: oneshot::Receiver<Result<(), PeerError>>,
     recorder: Option<Recorder>,
 }
@@ -69,9 +71,21 @@ impl Job {
         preconditions: Preconditions,
         author: Author,
         quotas: Quotas,
+        is_counted: bool,
     ) -> Box<Self> {
         let (recorder, built) = (None, None);
-        Box::new(Job { doc, edit, preconditions, author, quotas, recorder, has_caught_up: false, built })
+        let reservation = Reservation::new(quotas, author.identity.subject.clone(), doc.clone());
+        Box::new(Job {
+            doc,
+            edit,
+            preconditions,
+            author,
+            reservation,
+            is_counted,
+            recorder,
+            has_caught_up: false,
+            built,
+        })
     }
 
     /// Stores the receipt ahead of the edit. Nobody sees the edit until both are on disk: otherwise a crash could
@@ -110,7 +124,7 @@ impl Job {
         }
     }
 
-    fn step(self: Box<Self>, driver: &mut Driver, now: Millis) -> Result<Step, Box<Response>> {
+    fn step(mut self: Box<Self>, driver: &mut Driver, now: Millis) -> Result<Step, Box<Response>> {
         let found = driver.node.kind(&self.doc);
         if found == Some(Kind::DELETED) {
             return Err(Box::new(docs::gone()));
@@ -136,10 +150,10 @@ impl Job {
         if found.is_none() && self.built.is_none() {
             return Ok(Step::Build(self, kind, rules));
         }
-        let subject = self.author.identity.subject.as_ref();
-        self.quotas
-            .admit_request(subject, &self.doc, self.edit.bytes())
-            .map_err(|error| over_quota(&error))?;
+        let bytes = self.edit.bytes();
+        let admitted =
+            if self.is_counted { self.reservation.add(bytes) } else { self.reservation.admit(bytes) };
+        admitted.map_err(|exceeded| over_quota(&exceeded))?;
         let editing = self.begin(driver, now, kind, rules);
         Ok(Step::Editing(editing.map_err(|error| Problem::from(PeerError::Open(error)))?))
     }
@@ -153,7 +167,7 @@ impl Job {
 
     /// Applies the edit to a new document. Returns `None` if that stays empty.
     fn build(mut self: Box<Self>, mut doc: AnyDoc, rules: &Rules) -> Result<Option<Box<Self>>, Problem> {
-        self.edit.apply(&self.doc, &mut doc, &self.author, rules)?;
+        self.edit.apply(&self.doc, &mut doc, &self.author, rules, &mut self.reservation)?;
         self.built = Some(doc).filter(|doc| !doc.version().is_empty());
         Ok(self.built.is_some().then_some(self))
     }
@@ -183,7 +197,7 @@ impl Job {
                     *doc = built;
                     Ok(())
                 }
-                None => self.edit.apply(&self.doc, doc, &self.author, &rules),
+                None => self.edit.apply(&self.doc, doc, &self.author, &rules, &mut self.reservation),
             };
             let receipt = applied.map(|()| Receipt::of(doc, &before, self.edit.update()));
             let publish = match (&self.recorder, &receipt) {
@@ -193,7 +207,10 @@ impl Job {
                 }
                 _ => Publish::AtOnce,
             };
-            let _ = reply.send(receipt);
+            if receipt.as_ref().is_ok_and(Receipt::is_changed) {
+                self.reservation.keep();
+            }
+            let _ = reply.send((receipt, self.reservation));
             ((), publish)
         };
         driver.edit(now, &id, kind, edit, answer)?;
@@ -202,12 +219,15 @@ impl Job {
 }
 
 impl Editing {
-    async fn finish(self) -> Result<Receipt, Problem> {
+    async fn finish(mut self) -> Result<Receipt, Problem> {
         match self.accepted.await.map_err(|_| PeerError::Stopped)? {
             // An edit that the store cannot take stays in memory, which the wait for disks reports.
-            Ok(()) | Err(PeerError::Store(_)) => self.receipt.await.map_err(|_| PeerError::Stopped)?,
+            Ok(()) | Err(PeerError::Store(_)) => self.receipt.await.map_err(|_| PeerError::Stopped)?.0,
             Err(error) => {
                 self.recorder.inspect(Recorder::cancel);
+                if let Ok((_, reservation)) = self.receipt.try_recv() {
+                    reservation.release();
+                }
                 Err(error.into())
             }
         }

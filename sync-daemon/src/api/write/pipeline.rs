@@ -1,12 +1,13 @@
 //! [`Write`]: a request to change a document, from the check of its rights to its answer.
 
+use crdt::VersionVector;
 use crdt::sync::{DocId, Role};
 use hyper::StatusCode;
 
 use super::answer::Answer;
 use super::concern::Concern;
 use super::edit::{Author, Edit};
-use super::idempotency::KeyedRequest;
+use super::idempotency::{self, KeyedRequest};
 use super::job::Job;
 use crate::api::Request;
 use crate::api::docs::readable_doc;
@@ -17,6 +18,7 @@ use crate::auth::{Denied, Granted};
 use crate::authors::Identity;
 use crate::error::PeerError;
 use crate::peer::Peer;
+use crate::peer::loading::Loading;
 use crate::quota::{Exceeded, Limit};
 
 /// A request that may write to its document, and whose parameters are valid.
@@ -27,6 +29,8 @@ pub(in crate::api) struct Write {
     preconditions: Preconditions,
     concern: Concern,
     key: Option<KeyedRequest>,
+    /// Whether the request has been counted towards the rate of edits.
+    is_counted: bool,
 }
 
 impl Write {
@@ -39,6 +43,7 @@ impl Write {
             preconditions: Preconditions::parse(request.headers()),
             concern: Concern::parse(request)?,
             key: KeyedRequest::parse(request, &doc)?,
+            is_counted: false,
             doc,
         })
     }
@@ -51,17 +56,45 @@ impl Write {
         self.key.is_some()
     }
 
+    /// Checks the preconditions and the rate of edits ahead of expensive preparations. `version` is the document's
+    /// present one. [`run`](Self::run) checks the preconditions again.
+    pub(in crate::api) async fn admit(&mut self, version: &VersionVector) -> Result<(), Box<Response>> {
+        // A daemon that is catching up may not have the version that the client has seen yet.
+        if let Err(problem) = self.preconditions.check_write(version)
+            && Loading::of(&self.peer.downgrade(), &self.doc).await.map_err(Problem::from)?.is_none()
+        {
+            return Err(problem.into());
+        }
+        self.peer.quotas().admit_edit(self.granted.subject(), &self.doc).map_err(|it| over_quota(&it))?;
+        self.is_counted = true;
+        Ok(())
+    }
+
+    /// Returns `refusal`, unless the request repeats one that has succeeded. `identity` is what the edit would be
+    /// [identified by](Edit::identified_by).
+    pub(in crate::api) async fn replay_or(
+        self,
+        identity: &[u8],
+        refusal: Box<Response>,
+    ) -> Result<Answer, Box<Response>> {
+        let Some(key) = &self.key else { return Err(refusal) };
+        let receipt =
+            key.earlier_receipt(&self.peer, idempotency::digest([identity])).await?.ok_or(refusal)?;
+        let reply = self.concern.wait(&self.peer, &self.doc, receipt.events()).await;
+        Ok(Answer::new(receipt, reply.map_err(Problem::from)?, true))
+    }
+
     /// Makes the edit, unless a request with the same idempotency key has, and waits for the write concern.
     /// After an error with a 4xx status, nothing was written.
     pub(in crate::api) async fn run(self, edit: Edit) -> Result<Answer, Box<Response>> {
-        let Write { peer, doc, granted, preconditions, concern, key } = self;
+        let Write { peer, doc, granted, preconditions, concern, key, is_counted } = self;
         // The token may have expired or been revoked while the body arrived.
         if granted.has_expired() {
             return Err(Box::new(response::unauthorized(Denied::Expired)));
         }
         let identity = Identity { subject: granted.subject().cloned(), may_relay: granted.access.daemon };
         let (author, digest) = (Author { identity, metrics: peer.metrics().clone() }, edit.digest());
-        let job = Job::new(doc.clone(), edit, preconditions, author, peer.quotas().clone());
+        let job = Job::new(doc.clone(), edit, preconditions, author, peer.quotas().clone(), is_counted);
         let (receipt, is_replay) = match key {
             None => (job.run(&peer).await?, false),
             // A task of its own finishes even if the client disconnects.
@@ -95,6 +128,10 @@ pub(in crate::api) fn over_quota(exceeded: &Exceeded) -> Box<Response> {
             response::problem(StatusCode::TOO_MANY_REQUESTS, "rate_limited", exceeded),
         )
     } else {
-        response::problem(StatusCode::FORBIDDEN, "quota_exceeded", exceeded)
+        out_of_room(exceeded).into()
     })
+}
+
+pub(super) fn out_of_room(exceeded: &Exceeded) -> Problem {
+    Problem::new(StatusCode::FORBIDDEN, "quota_exceeded", exceeded)
 }

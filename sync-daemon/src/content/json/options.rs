@@ -45,12 +45,12 @@ impl JsonOptions {
     }
 
     /// Refuses patterns that would be slow to match.
-    pub(super) fn check(&self) -> Result<(), JsonError> {
+    pub(crate) fn check(&self) -> Result<(), JsonError> {
         let has_two_wildcards = |pattern: &&String| pattern.split('/').filter(|key| *key == "**").count() > 1;
         let reason = match self.rules.iter().map(|(_, pattern)| pattern).find(has_two_wildcards) {
             Some(pattern) => format!("the pattern {pattern:?} has more than one **"),
             None if self.rules.len() > MAX_PATTERNS => {
-                format!("an edit can have at most {MAX_PATTERNS} patterns")
+                format!("an edit can have at most {MAX_PATTERNS} patterns for texts and counters together")
             }
             None => return Ok(()),
         };

@@ -22,10 +22,10 @@ const MAX_READ: usize = 256 << 20;
 /// What a value counts for, in addition to its key and its string.
 const BYTES_PER_VALUE: usize = 32;
 
-/// The document as `edit` leaves it.
-pub(super) fn draft(doc: &dyn Source, edit: &JsonEdit) -> Result<Draft, JsonError> {
+/// The document as `edit` leaves it, and the length of the JSON text of the values that it copies.
+pub(super) fn draft(doc: &dyn Source, edit: &JsonEdit) -> Result<(Draft, usize), JsonError> {
     let doc = &Metered { doc, read: Cell::new(0) };
-    let mut patcher = Patcher { root: Draft::of_document(), doc, copied: 0 };
+    let mut patcher = Patcher { root: Draft::of_document(), doc, copied: 0, copied_text: 0 };
     match edit {
         JsonEdit::Put(json) | JsonEdit::MergePatch(json) if is_json_patch(json) => {
             let reason = "a document must be a JSON object, not an array; a list of operations needs PATCH with \
@@ -46,7 +46,7 @@ pub(super) fn draft(doc: &dyn Source, edit: &JsonEdit) -> Result<Draft, JsonErro
             }
         }
     }
-    Ok(patcher.root)
+    Ok((patcher.root, patcher.copied_text))
 }
 
 fn merge(draft: &mut Draft, doc: &dyn Source, patch: &Json) -> Result<(), JsonError> {
@@ -77,6 +77,8 @@ struct Patcher<'a> {
     doc: &'a dyn Source,
     /// The bytes that count towards [`MAX_COPIED`].
     copied: usize,
+    /// The length of the same values as JSON text.
+    copied_text: usize,
 }
 
 impl Patcher<'_> {
@@ -118,6 +120,7 @@ impl Patcher<'_> {
             let reason = format!("the patch copies and moves more than {} MiB", MAX_COPIED >> 20);
             return Err(JsonError::new(JsonErrorKind::TooLarge, reason));
         }
+        self.copied_text += json.to_string().len();
         check(json, path)
     }
 
