@@ -5,8 +5,8 @@ mod conditions;
 mod errors;
 mod hints;
 mod idempotency;
-mod yjs_json;
 mod limits;
+mod yjs_json;
 
 use std::net::SocketAddr;
 
