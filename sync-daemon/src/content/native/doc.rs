@@ -14,6 +14,10 @@ const INCREMENTAL_MAGIC: &[u8] = b"CRDP";
 const FREE_WEIGHT: usize = MAX_TRANSFER / 8;
 /// How many events take about as long to apply as a large body.
 const MANY_EVENTS: u64 = 16 << 10;
+/// The refusal of new events under the daemon's own id, which a `Doc` never takes from elsewhere.
+const WRITTEN_ELSEWHERE: ApplyError = ApplyError::Refused(
+    "it has edits that this daemon made in another document; PUT its JSON instead, or use a new name",
+);
 
 pub(super) fn apply(doc: &mut AnyDoc, update: &[u8], rules: &Rules) -> Result<(), NativeError> {
     let kind = doc.kind();
@@ -23,6 +27,10 @@ pub(super) fn apply(doc: &mut AnyDoc, update: &[u8], rules: &Rules) -> Result<()
     let new: Vec<Span> = delta.spans.iter().map(unseen).filter(|span| span.after < span.to).collect();
     let Some(authors) = doc.authors_mut().filter(|_| !new.is_empty()) else { return Ok(()) };
     let attributed = rules.admit(authors, &new)?;
+    let author = doc.as_doc().map(Doc::author).filter(|author| *author != ReplicaId::MIN);
+    if new.iter().any(|span| Some(span.replica) == author) {
+        return Err(NativeError::Conflict(WRITTEN_ELSEWHERE));
+    }
     if !rules.may_relay() {
         let screened = doc.screen(&delta, rules.subject().map(|subject| &**subject));
         delta = screened.map_err(NativeError::Conflict)?.unwrap_or(delta);

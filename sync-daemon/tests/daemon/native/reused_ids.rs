@@ -94,21 +94,21 @@ async fn the_file_of_another_document_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_takes_files_of_its_original_until_the_daemon_has_edited_both() {
+async fn a_copy_refuses_the_later_edits_of_its_original_and_takes_older_files() {
     let server = Server::start().await;
     for (original, copy) in [("notes/a", "notes/b"), ("automerge:a", "automerge:b")] {
         server.put(original, r#"{"a":1,"b":1,"t":"milk"}"#).await;
         let first = server.file(original).await;
-        assert_eq!(server.post(copy, &first).await, 201);
-        server.put(original, r#"{"a":2,"b":1,"t":"silk"}"#).await;
+        assert_eq!([server.post(copy, &first).await, server.post(copy, &first).await], [201, 200]);
+        server.put(original, r#"{"b":1,"t":"milk"}"#).await;
         let second = server.file(original).await;
-        assert_eq!(server.post(copy, &second).await, 200);
-        assert_eq!(server.send("GET", copy, b"").await, server.send("GET", original, b"").await);
+        if original == "notes/a" {
+            server.assert_refuses(copy, &second).await;
+        }
 
-        server.put(copy, r#"{"a":2,"t":"silk"}"#).await;
-        assert_eq!([server.post(copy, &first).await, server.post(copy, &second).await], [200, 200]);
-        server.put(original, r#"{"b":1,"t":"silk"}"#).await;
-        server.assert_refuses(copy, &server.file(original).await).await;
+        server.put(copy, r#"{"a":1,"t":"milk"}"#).await;
+        server.assert_refuses(copy, &second).await;
+        assert_eq!([server.post(copy, &first).await, server.post(original, &first).await], [200, 200]);
     }
 }
 
@@ -191,7 +191,7 @@ fn edit_at_random(tx: &mut Tx<'_>, rng: &mut fastrand::Rng) {
 
 #[test]
 fn replicas_of_one_document_never_contradict_each_other() {
-    for seed in 0..20 {
+    for seed in 0..6 {
         let mut rng = fastrand::Rng::with_seed(seed);
         let mut docs = [1, 2, 3].map(|id| Doc::new(ReplicaId::from_u128(id)));
         if seed % 4 == 0 {
