@@ -228,6 +228,109 @@ async fn json_overwrites_edits_only_on_request_and_deleted_documents_stay_delete
     assert_eq!(values(&peer).await, json!({ "a": { "body": "hello" } }));
 }
 
+/// Both files of a document used to be sent. If the JSON came first, the two merged and the content was duplicated.
+#[tokio::test]
+async fn a_native_file_is_preferred_to_the_json_of_its_document() {
+    let scratch = Scratch::new();
+    let (old, new) = (scratch.start("old").await, scratch.start("new").await);
+    for name in ["t1", "a//b"] {
+        old.transact(&id(name), |tx| tx.text("t").insert(0, "stale")).await.unwrap();
+    }
+    scratch.write("in/page.yjs", YJS_UPDATE);
+    scratch.write("in/4NMNnkMhL8jXrdJ9jamS58PAVdXu.automerge", automerge_file());
+    scratch.run(&url(&old), &["import", "in"], 0).await;
+    scratch.run(&url(&old), &["export", "", "both", "--format", "json"], 0).await;
+    old.transact(&id("t1"), |tx| tx.text("t").insert(0, "not ")).await.unwrap();
+    scratch.run(&url(&old), &["export", "", "both"], 0).await;
+    fs::rename(scratch.path("both/t1.crdt"), scratch.path("both/t1.bin")).unwrap();
+
+    for (flags, outcome) in
+        [(&["--dry-run"][..], "valid"), (&[], "imported"), (&["--overwrite"], "unchanged")]
+    {
+        let text = scratch.run(&url(&new), &[&["import", "both"], flags].concat(), 0).await;
+        let summary = format!("4 documents: 4 {outcome}; skipped 4 JSON files in favor of native files\n");
+        assert_says(&text, &[&summary, "skipped: t1.json -> t1: the native file t1.bin is used instead"]);
+    }
+    assert_eq!(contents(&new).await, contents(&old).await);
+}
+
+#[tokio::test]
+async fn files_for_one_document_fail_unless_they_merge() {
+    let scratch = Scratch::new();
+    let peer = scratch.start("data").await;
+    for file in ["a b.json", "a%20b.json", "c/d.json", "c%2Fd.JSON", "alone.json"] {
+        scratch.write(&format!("in/{file}"), r#"{"n": 1}"#);
+    }
+    for file in ["room.yjs", "yjs/room.bin", "mixed.yjs"] {
+        scratch.write(&format!("in/{file}"), YJS_UPDATE);
+    }
+    scratch.write("in/yjs/mixed.crdt", "CRDT");
+    for flag in ["--dry-run", "--overwrite"] {
+        let text = scratch.run(&url(&peer), &["import", "in", flag], 1).await;
+        let expected = [
+            "failed: a b.json -> a b: a%20b.json is for the same document",
+            "failed: a%20b.json -> a b: a b.json is for the same document",
+            "failed: c/d.json -> c/d: c%2Fd.JSON is for the same document",
+            "failed: mixed.yjs -> yjs/mixed: yjs/mixed.crdt is for the same document",
+            "6 failed",
+        ];
+        assert_says(&text, &expected);
+    }
+    assert_eq!(values(&peer).await, json!({ "alone": { "n": 1 }, "yjs/room": { "t": "hi" } }));
+}
+
+#[tokio::test]
+async fn the_storage_of_a_server_is_never_read_as_files() {
+    let scratch = Scratch::new();
+    let chunks = "srv/am/4N/MNnkMhL8jXrdJ9jamS58PAVdXu/snapshot";
+    scratch.write(&format!("{chunks}/0a1b"), automerge_file());
+    let database = rusqlite::Connection::open(scratch.path("srv/db.sqlite")).unwrap();
+    database.execute_batch("PRAGMA journal_mode = WAL; CREATE TABLE documents (name, data)").unwrap();
+    let check = async |args: &[&str]| scratch.run("", &[&["import", "--dry-run"], args].concat(), 1).await;
+    for args in [&["srv"][..], &["srv", "--from", "automerge"]] {
+        let text = check(args).await;
+        assert_says(
+            &text,
+            &["import srv/db.sqlite by itself", "import srv/am by itself", "found no documents"],
+        );
+        assert_eq!(text.lines().count(), 3, "{text}");
+    }
+    assert_says(&check(&["srv/am", "--from", "automerge"]).await, &["use --from automerge-repo"]);
+    assert_says(&check(&["srv/db.sqlite", "--from", "yjs"]).await, &["use --from hocuspocus"]);
+    for part in Path::new(chunks).ancestors().take(3) {
+        let text = check(&[part.to_str().unwrap(), "--from", "automerge"]).await;
+        assert_says(&text, &["srv/am; import that directory"]);
+    }
+    scratch.write("srv/a.json", "{}");
+    let text = scratch.run("", &["import", "srv", "--dry-run"], 0).await;
+    assert_says(&text, &["1 document: 1 valid; skipped 2 stores to import separately\n"]);
+}
+
+#[tokio::test]
+async fn a_prefix_may_end_in_a_star_and_an_empty_export_says_so() {
+    let scratch = Scratch::new();
+    let peer = scratch.start("data").await;
+    let to = url(&peer);
+    scratch.write("in/a.json", "{\"n\": 1}");
+    scratch.run(&to, &["import", "in", "--prefix", "notes/*"], 0).await;
+    for prefix in ["notes/*", "*"] {
+        assert_eq!(scratch.run(&to, &["export", prefix, "out"], 0).await, "1 document: 1 exported\n");
+        assert_says(&scratch.run(&to, &["docs", prefix], 0).await, &["notes/a"]);
+        let watch = ["watch", "--prefix", prefix, "--from-start", "--count", "1"];
+        assert_says(&scratch.run(&to, &watch, 0).await, &["notes/a"]);
+    }
+    let text = scratch.run(&to, &["export", "nodes/*", "out"], 0).await;
+    assert_says(&text, &["found no documents whose names start with 'nodes/'", "the token may read"]);
+}
+
+#[tokio::test]
+async fn restore_points_to_the_command_for_versions() {
+    let scratch = Scratch::new();
+    for (args, code) in [(&["restore", "notes/a", "draft"][..], 2), (&["restore", "--help"], 0)] {
+        assert_says(&scratch.run("", args, code).await, &["versions restore"]);
+    }
+}
+
 #[tokio::test]
 async fn each_bad_file_is_named_and_the_rest_is_imported() {
     let scratch = Scratch::new();

@@ -4,6 +4,7 @@
 //! connections. An export fetches documents through the same pool. [`file_name`] maps names to paths and back.
 
 mod automerge_id;
+mod collisions;
 mod export;
 mod file_name;
 mod format;

@@ -18,6 +18,8 @@ use super::format::Format;
 use super::pool::{ByteBudget, MAX_REQUESTS, Pool, Reply, doc_path};
 use super::report::{Outcome, Report, Row};
 use crate::cli::client::Client;
+use crate::input;
+use crate::output::errln;
 
 /// How many names are fetched at once.
 const PAGE: usize = 2000;
@@ -31,7 +33,9 @@ Examples:
 
 `import DIR` reads the files back under the same names.")]
 pub(in crate::cli) struct ExportArgs {
-    /// Export the documents whose names start with this; '' exports all that the access token may read
+    /// Export the documents whose names start with this, such as notes/ or 'notes/*'; '' exports all that the
+    /// access token may read
+    #[arg(value_parser = input::prefix)]
     prefix: String,
     /// Folder to write to. It is created if needed, and the files of an earlier export are replaced
     dir: PathBuf,
@@ -54,6 +58,15 @@ pub(super) async fn run(args: ExportArgs) -> anyhow::Result<u8> {
     let exporter =
         Exporter { args: &args, pool: Pool::connect(&args.client).await?, budget: ByteBudget::new() };
     let expected = exporter.count().await?;
+    if expected == 0 {
+        let scope = match args.prefix.as_str() {
+            "" => String::new(),
+            prefix => format!(" whose names start with '{prefix}'"),
+        };
+        errln!(
+            "found no documents{scope}; a daemon that requires tokens lists only those that the token may read"
+        );
+    }
     fs::create_dir_all(&args.dir).with_context(|| format!("cannot create {}", args.dir.display()))?;
     let mut report = Report::new("exporting", expected, false);
     let ended = exporter.export_all(&mut report).await;

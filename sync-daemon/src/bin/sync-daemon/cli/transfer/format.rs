@@ -6,6 +6,8 @@ use crdt::sync::Kind;
 pub(super) const AUTOMERGE_MAGIC: &[u8] = &[0x85, 0x6f, 0x4a, 0x83];
 /// The first bytes of what `Doc::save` writes.
 const DOC_MAGIC: &[u8] = b"CRDT";
+/// How many bytes of a file [`Format::of_content`] needs.
+pub(super) const MAGIC_BYTES: usize = 4;
 /// Extensions that say only that a file is binary.
 const BINARY_EXTENSIONS: [&str; 2] = ["bin", "update"];
 

@@ -20,12 +20,15 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::automerge_id::SCHEME;
+use super::collisions::{Collision, Collisions};
 use super::file_name::Name;
+use super::format::Format;
 use super::pool::{ByteBudget, DISK_WAIT, MAX_REQUESTS, Pool, Reply, doc_path};
 use super::report::{Outcome, Report, Row};
 use super::source::{Content, Document, Entry, Source, SourceType};
 use super::validate::{Upload, validate};
 use crate::cli::client::Client;
+use crate::input;
 
 /// How many documents are validated at once, at most. A loaded document is far larger than its file.
 const MAX_VALIDATING: usize = 4;
@@ -47,7 +50,7 @@ pub(in crate::cli) struct ImportArgs {
     #[arg(long, value_name = "TYPE", ignore_case = true)]
     from: Option<SourceType>,
     /// Put this before each name, such as notes/. For Yjs it goes before the room, and automerge ids have none
-    #[arg(long, default_value = "", hide_default_value = true)]
+    #[arg(long, default_value = "", hide_default_value = true, value_parser = input::prefix)]
     prefix: String,
     /// Read and validate everything and list the names, without connecting to a daemon
     #[arg(long)]
@@ -83,9 +86,10 @@ pub(super) async fn run(args: ImportArgs) -> anyhow::Result<u8> {
         bail!("--prefix does not apply to automerge-repo, whose clients find a document by its id");
     }
     let pool = if args.dry_run { None } else { Some(Pool::connect(&args.client).await?) };
+    let collisions = Collisions::find(&source, &args.prefix)?;
     let mut report =
         Report::new(if args.dry_run { "checking" } else { "importing" }, source.count(), args.json);
-    let ended = Importer::new(&args, pool).import(source, &mut report).await;
+    let ended = Importer::new(&args, collisions, pool).import(source, &mut report).await;
     if ended.is_ok() && report.documents() == 0 {
         bail!("found no documents in {path}");
     }
@@ -95,15 +99,16 @@ pub(super) async fn run(args: ImportArgs) -> anyhow::Result<u8> {
 struct Importer<'a> {
     args: &'a ImportArgs,
     json_options: Arc<JsonOptions>,
+    collisions: Collisions,
     /// `None` in a dry run.
     pool: Option<Pool<'a>>,
 }
 
 impl<'a> Importer<'a> {
-    fn new(args: &'a ImportArgs, pool: Option<Pool<'a>>) -> Self {
+    fn new(args: &'a ImportArgs, collisions: Collisions, pool: Option<Pool<'a>>) -> Self {
         let options = args.text.iter().fold(JsonOptions::default(), |options, at| options.text(at));
         let options = args.counter.iter().fold(options, |options, at| options.counter(at));
-        Importer { args, json_options: Arc::new(options), pool }
+        Importer { args, json_options: Arc::new(options), collisions, pool }
     }
 
     async fn import(&self, source: Source, report: &mut Report) -> anyhow::Result<()> {
@@ -131,12 +136,30 @@ impl<'a> Importer<'a> {
             reason: None,
             has_new_name: false,
         };
+        let skipped =
+            |row, outcome, reason| (Row { outcome, reason: Some(reason), has_new_name: false, ..row }, None);
         let validated = match content {
-            Content::Document(document) => self.validate(document, &mut row).await,
-            Content::Unreadable(error) => Err(error),
-            Content::Skipped(reason) => {
-                return (Row { outcome: Outcome::Skipped, reason: Some(reason.to_owned()), ..row }, None);
+            Content::Document(mut document) => {
+                document.name = document.name.with_prefix(&self.args.prefix, document.format);
+                note_name(&document.name, &mut row);
+                match self.collision(&row, document.format) {
+                    Ok(None) => self.validate(document).await,
+                    Ok(Some(Collision::Superseded(native))) => {
+                        return skipped(
+                            row,
+                            Outcome::Superseded,
+                            format!("the native file {native} is used instead"),
+                        );
+                    }
+                    Ok(Some(Collision::Ambiguous(other))) => Err(anyhow!(
+                        "{other} is for the same document, and the two do not merge; rename or remove one of them"
+                    )),
+                    Err(error) => Err(error),
+                }
             }
+            Content::Unreadable(error) => Err(error),
+            Content::Skipped(reason) => return skipped(row, Outcome::Skipped, reason.to_owned()),
+            Content::Store(reason) => return skipped(row, Outcome::Store, reason),
         };
         match validated {
             Ok(upload) => {
@@ -148,16 +171,12 @@ impl<'a> Importer<'a> {
         }
     }
 
-    /// Notes the document's name in `row`, so that a failure can name it too.
-    async fn validate(&self, mut document: Document, row: &mut Row) -> anyhow::Result<Upload> {
-        document.name = document.name.with_prefix(&self.args.prefix, document.format);
-        match &document.name {
-            Name::Known(name) => {
-                row.has_new_name = is_converted_uuid(name, row.source.as_deref().unwrap_or_default());
-                row.doc = Some(name.clone());
-            }
-            Name::WithoutId(_) => row.has_new_name = true,
-        }
+    fn collision(&self, row: &Row, format: Format) -> anyhow::Result<Option<Collision>> {
+        let (Some(origin), Some(doc)) = (&row.source, &row.doc) else { return Ok(None) };
+        self.collisions.of(origin, doc, format)
+    }
+
+    async fn validate(&self, document: Document) -> anyhow::Result<Upload> {
         let options = Arc::clone(&self.json_options);
         spawn_blocking(move || validate(document, &options))
             .await
@@ -227,6 +246,17 @@ fn start_reading(source: Source) -> (mpsc::Receiver<Reserved>, JoinHandle<()>) {
         });
     });
     (entries, reader)
+}
+
+/// Notes a document's name in its row, so that a failure can name it too.
+fn note_name(name: &Name, row: &mut Row) {
+    match name {
+        Name::Known(name) => {
+            row.has_new_name = is_converted_uuid(name, row.source.as_deref().unwrap_or_default());
+            row.doc = Some(name.clone());
+        }
+        Name::WithoutId(_) => row.has_new_name = true,
+    }
 }
 
 /// Whether an Automerge URL has an id that its file or directory does not show.

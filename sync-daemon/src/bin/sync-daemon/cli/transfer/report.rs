@@ -9,7 +9,7 @@ use crate::cli::backup::progress::{Progress, count};
 use crate::cli::{FAILED, SUCCESS};
 use crate::output::{self, errln, outln};
 
-/// How many skipped files are named, unless the report is JSON.
+/// How many skipped files of each outcome are named, unless the report is JSON.
 const MAX_SKIPPED_SHOWN: u64 = 10;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
@@ -28,6 +28,10 @@ pub(super) enum Outcome {
     /// Only a part of the document could be read.
     Incomplete,
     Failed,
+    /// The file is JSON, and the source also has a native file for its document.
+    Superseded,
+    /// A folder contains the storage of a server, which needs an import of its own.
+    Store,
     /// The file is not a document.
     Skipped,
 }
@@ -68,7 +72,7 @@ impl Report {
         } else {
             self.print(row)?;
         }
-        self.progress.show(self.documents(), self.expected, None);
+        self.progress.show(self.documents() + self.count(Outcome::Superseded), self.expected, None);
         Ok(())
     }
 
@@ -79,7 +83,10 @@ impl Report {
             Outcome::Failed => Some("failed"),
             Outcome::Incomplete => Some("incomplete"),
             Outcome::Deleted => Some("deleted"),
-            Outcome::Skipped if self.count(Outcome::Skipped) <= MAX_SKIPPED_SHOWN => Some("skipped"),
+            Outcome::Store => Some("skipped"),
+            Outcome::Skipped | Outcome::Superseded if self.count(row.outcome) <= MAX_SKIPPED_SHOWN => {
+                Some("skipped")
+            }
             _ => None,
         };
         if let Some(label) = label {
@@ -95,7 +102,9 @@ impl Report {
 
     /// How many documents there have been so far.
     pub(super) fn documents(&self) -> u64 {
-        self.counts.values().sum::<u64>() - self.count(Outcome::Skipped)
+        let skipped =
+            [Outcome::Superseded, Outcome::Store, Outcome::Skipped].map(|outcome| self.count(outcome));
+        self.counts.values().sum::<u64>() - skipped.iter().sum::<u64>()
     }
 
     fn count(&self, outcome: Outcome) -> u64 {
@@ -128,6 +137,10 @@ impl Report {
                 Outcome::Deleted => format!("{separator}{n} deleted on the daemon"),
                 Outcome::Incomplete => format!("{separator}{n} incomplete"),
                 Outcome::Failed => format!("{separator}{n} failed"),
+                Outcome::Superseded => {
+                    format!("; skipped {} in favor of native files", count(n, "JSON file"))
+                }
+                Outcome::Store => format!("; skipped {} to import separately", count(n, "store")),
                 Outcome::Skipped => format!("; skipped {}", count(n, "other file")),
             };
         }

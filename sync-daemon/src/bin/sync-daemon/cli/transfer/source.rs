@@ -9,7 +9,7 @@ use std::io::Read;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use clap::ValueEnum;
 
 use super::file_name::Name;
@@ -52,6 +52,8 @@ pub(super) enum Content {
     Unreadable(anyhow::Error),
     /// It is not a document, for this reason.
     Skipped(&'static str),
+    /// It is the storage of a server, with this advice.
+    Store(String),
 }
 
 /// A document that has been read, but not validated.
@@ -76,7 +78,7 @@ impl Source {
     pub(super) fn open(path: &Path, given: Option<SourceType>) -> anyhow::Result<Source> {
         let found = fs::metadata(path)?;
         ensure!(found.is_dir() || found.is_file(), "it is neither a directory nor a regular file");
-        let files = |format| Source::Files(path.to_owned(), format);
+        let files = |format| check_is_no_store(path).map(|()| Source::Files(path.to_owned(), format));
         Ok(match given.or_else(|| detect(path)) {
             Some(SourceType::AutomergeRepo) => {
                 ensure!(found.is_dir(), "the storage of automerge-repo is a directory, and this is a file");
@@ -86,11 +88,11 @@ impl Source {
                 ensure!(found.is_file(), "a SQLite database is a file, and this is a directory");
                 Source::Hocuspocus(hocuspocus::Database::open(path)?)
             }
-            Some(SourceType::Yjs) => files(Some(Format::Yjs)),
-            Some(SourceType::Automerge) => files(Some(Format::Automerge)),
-            Some(SourceType::Doc) => files(Some(Format::Doc)),
-            Some(SourceType::Json) => files(Some(Format::Json)),
-            None => files(None),
+            Some(SourceType::Yjs) => files(Some(Format::Yjs))?,
+            Some(SourceType::Automerge) => files(Some(Format::Automerge))?,
+            Some(SourceType::Doc) => files(Some(Format::Doc))?,
+            Some(SourceType::Json) => files(Some(Format::Json))?,
+            None => files(None)?,
         })
     }
 
@@ -100,6 +102,13 @@ impl Source {
             Source::AutomergeRepo(root) => automerge_repo::count(root),
             Source::Hocuspocus(database) => database.count(),
             Source::Files(root, format) => files::count(root, *format),
+        }
+    }
+
+    /// Lists the origin, name and format of each file that is a document. A server's storage has no such files.
+    pub(super) fn list_files(&self, visit: Visit<'_, (String, Name, Format)>) {
+        if let Source::Files(root, format) = self {
+            let _ = files::list(root, *format, visit);
         }
     }
 
@@ -119,6 +128,25 @@ fn detect(path: &Path) -> Option<SourceType> {
     } else {
         hocuspocus::is_sqlite(path).then_some(SourceType::Hocuspocus)
     }
+}
+
+/// Refuses to read a server's storage as files, which would make a new document of each chunk.
+fn check_is_no_store(path: &Path) -> anyhow::Result<()> {
+    if hocuspocus::is_sqlite(path) {
+        bail!("it is a SQLite database; use --from hocuspocus, or leave --from out");
+    }
+    if automerge_repo::is_storage(path) {
+        bail!(
+            "it is the storage directory of automerge-repo; use --from automerge-repo, or leave --from out"
+        );
+    }
+    if let Some(root) = automerge_repo::storage_around(path) {
+        bail!(
+            "it is a part of the automerge-repo storage in {}; import that directory, without --from",
+            root.display()
+        );
+    }
+    Ok(())
 }
 
 impl Entry {

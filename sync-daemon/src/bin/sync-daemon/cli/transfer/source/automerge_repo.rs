@@ -21,11 +21,25 @@ const STORAGE_ID: &str = "st/orage-adapter-id";
 const MAX_READS: usize = 5;
 
 pub(super) fn is_storage(root: &Path) -> bool {
+    root.join(STORAGE_ID).is_file() || has_document(root, 0)
+}
+
+/// The storage directory that the directory `dir` is a part of.
+pub(super) fn storage_around(dir: &Path) -> Option<PathBuf> {
+    let dir = dir.canonicalize().ok().filter(|dir| dir.is_dir())?;
+    let top_folder = match dir.ancestors().take(2).find(|dir| url(dir).is_some() && may_have_chunks(dir)) {
+        Some(document) => document.parent(),
+        None => has_document(&dir, 1).then_some(&*dir),
+    };
+    top_folder?.parent().map(Path::to_owned)
+}
+
+fn has_document(dir: &Path, depth: usize) -> bool {
     let mut stop_at_id = |dir: &Path, listed: io::Result<()>| match listed {
         Ok(()) if url(dir).is_some() => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     };
-    root.join(STORAGE_ID).is_file() || find(root, 0, &mut stop_at_id).is_break()
+    find(dir, depth, &mut stop_at_id).is_break()
 }
 
 pub(super) fn count(root: &Path) -> u64 {

@@ -1,22 +1,24 @@
 //! Reads a folder in which each file is a document, or a single file.
 
 use std::ffi::OsStr;
-use std::fs;
-use std::io;
+use std::fs::{self, File};
+use std::io::{self, Read};
 use std::ops::ControlFlow;
 use std::path::Path;
 
 use anyhow::Context;
 
-use super::{Content, Document, Entry, Visit, check_file, is_hidden, read_file};
+use super::{Content, Document, Entry, Visit, automerge_repo, check_file, hocuspocus, is_hidden, read_file};
 use crate::cli::transfer::file_name::{NAME_EXTENSION, Name, is_hashed};
-use crate::cli::transfer::format::{Format, is_known_extension};
+use crate::cli::transfer::format::{Format, MAGIC_BYTES, is_known_extension};
 
 /// What a walk has found at a path.
 enum Found {
     /// A document, whose format is `None` if only its content can tell.
     File(Option<Format>),
     Skipped(&'static str),
+    /// The storage of a server, and what it is.
+    Store(&'static str),
     Unreadable(io::Error),
 }
 
@@ -29,18 +31,49 @@ pub(super) fn count(root: &Path, given: Option<Format>) -> u64 {
     files
 }
 
-pub(super) fn read(root: &Path, given: Option<Format>, visit: Visit<'_, Entry>) -> ControlFlow<()> {
-    let base = if root.is_dir() { root } else { root.parent().unwrap_or(root) };
+/// Lists the documents without reading them. [`read`] reports the files that this cannot name.
+pub(super) fn list(
+    root: &Path,
+    given: Option<Format>,
+    visit: Visit<'_, (String, Name, Format)>,
+) -> ControlFlow<()> {
+    let base = base(root);
     find(root, given, &mut |path, found| {
-        let relative =
-            path.strip_prefix(base).ok().filter(|rest| !rest.as_os_str().is_empty()).unwrap_or(path);
+        let relative = relative(path, base);
+        if let Found::File(format) = found
+            && let Ok(format) = format.map_or_else(|| detect_format(path), Ok)
+            && let Ok(name) = read_name(path, relative, format)
+        {
+            visit((relative.display().to_string(), name, format))?;
+        }
+        ControlFlow::Continue(())
+    })
+}
+
+pub(super) fn read(root: &Path, given: Option<Format>, visit: Visit<'_, Entry>) -> ControlFlow<()> {
+    let base = base(root);
+    find(root, given, &mut |path, found| {
+        let relative = relative(path, base);
         let origin = relative.display().to_string();
         visit(match found {
             Found::File(format) => Entry::new(origin, read_document(path, relative, format)),
             Found::Skipped(reason) => Entry { origin, content: Content::Skipped(reason) },
+            Found::Store(what) => {
+                let advice = format!("it is {what}; import {} by itself", path.display());
+                Entry { origin, content: Content::Store(advice) }
+            }
             Found::Unreadable(error) => Entry::new(origin, Err(error).context("cannot list it")),
         })
     })
+}
+
+/// The folder in which the names of documents start.
+fn base(root: &Path) -> &Path {
+    if root.is_dir() { root } else { root.parent().unwrap_or(root) }
+}
+
+fn relative<'a>(path: &'a Path, base: &Path) -> &'a Path {
+    path.strip_prefix(base).ok().filter(|rest| !rest.as_os_str().is_empty()).unwrap_or(path)
 }
 
 type OnFound<'a> = &'a mut dyn FnMut(&Path, Found) -> ControlFlow<()>;
@@ -66,11 +99,17 @@ fn walk(dir: &Path, given: Option<Format>, on_found: OnFound<'_>) -> ControlFlow
         };
         let path = entry.path();
         match entry.file_type() {
+            Ok(found) if found.is_dir() && automerge_repo::is_storage(&path) => {
+                on_found(&path, Found::Store("the storage directory of automerge-repo"))?;
+            }
             Ok(found) if found.is_dir() => walk(&path, given, on_found)?,
             Ok(found) if found.is_symlink() && path.is_dir() => {
                 on_found(&path, Found::Skipped("it is a link to a folder"))?;
             }
-            _ if is_name_file(&path) => {}
+            _ if is_name_file(&path) || hocuspocus::is_side_file(&path) => {}
+            _ if Format::of_extension(extension(&path)).is_none() && hocuspocus::is_sqlite(&path) => {
+                on_found(&path, Found::Store("a SQLite database, which may be the store of Hocuspocus"))?;
+            }
             _ => on_found(&path, classify(extension(&path), given))?,
         }
     }
@@ -98,16 +137,26 @@ fn is_name_file(path: &Path) -> bool {
 fn read_document(path: &Path, relative: &Path, format: Option<Format>) -> anyhow::Result<Document> {
     let bytes = if format == Some(Format::Json) { read_text(path)?.into_bytes() } else { read_file(path)? };
     let format = format.unwrap_or_else(|| Format::of_content(&bytes));
+    Ok(Document::whole(read_name(path, relative, format)?, format, bytes))
+}
+
+fn detect_format(path: &Path) -> anyhow::Result<Format> {
+    check_file(path)?;
+    let mut start = Vec::new();
+    File::open(path)?.take(MAGIC_BYTES as u64).read_to_end(&mut start)?;
+    Ok(Format::of_content(&start))
+}
+
+fn read_name(path: &Path, relative: &Path, format: Format) -> anyhow::Result<Name> {
     let stem = stem(relative).context("its path is not valid Unicode")?;
-    let name = if is_hashed(&stem) {
+    Ok(if is_hashed(&stem) {
         let file = path.with_extension(NAME_EXTENSION);
         let name =
             read_text(&file).with_context(|| format!("cannot read its name from {}", file.display()))?;
         Name::Known(name.trim_end_matches(['\r', '\n']).to_owned())
     } else {
         Name::of_path(&stem, format)
-    };
-    Ok(Document::whole(name, format, bytes))
+    })
 }
 
 fn read_text(path: &Path) -> anyhow::Result<String> {

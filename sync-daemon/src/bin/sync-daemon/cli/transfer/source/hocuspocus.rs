@@ -39,7 +39,14 @@ struct Row {
 }
 
 pub(super) fn is_sqlite(path: &Path) -> bool {
-    header(path).is_ok_and(|header| header.starts_with(MAGIC))
+    // Opening a pipe would block.
+    path.is_file() && header(path).is_ok_and(|header| header.starts_with(MAGIC))
+}
+
+/// Whether this is one of the files that SQLite keeps beside a database.
+pub(super) fn is_side_file(path: &Path) -> bool {
+    let database = |suffix| path.to_str()?.strip_suffix(suffix).map(Path::new);
+    ["-wal", "-shm", "-journal"].into_iter().filter_map(database).any(is_sqlite)
 }
 
 fn header(path: &Path) -> std::io::Result<Vec<u8>> {
