@@ -2,16 +2,34 @@
 //! and an empty environment variable counts as unset.
 
 use std::any::TypeId;
+use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command, Parser};
 
 /// Parses the arguments of this process.
 pub(crate) fn parse<P: Parser>() -> Result<P, clap::Error> {
     let mut command = relax(P::command());
-    let mut matches = command.try_get_matches_from_mut(std::env::args_os())?;
+    let mut matches = command.try_get_matches_from_mut(std::env::args_os()).map_err(add_tip)?;
     P::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
+}
+
+/// Points to `versions restore` if `restore`, which takes one file, is given a document and a version.
+fn add_tip(mut error: clap::Error) -> clap::Error {
+    let is_extra_value = error.kind() == ErrorKind::UnknownArgument
+        && matches!(error.get(ContextKind::InvalidArg), Some(ContextValue::String(arg)) if !arg.starts_with('-'));
+    if is_extra_value && std::env::args_os().nth(1).is_some_and(|command| command == "restore") {
+        let tip = "`restore` reads a backup; to return a document to a saved version, use `sync-daemon versions restore`";
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
+    }
+    error
+}
+
+/// Parses a prefix of document names, which may end in `*` as it does in a token.
+pub(crate) fn prefix(text: &str) -> Result<String, Infallible> {
+    Ok(text.strip_suffix('*').unwrap_or(text).to_owned())
 }
 
 fn relax(command: Command) -> Command {

@@ -34,6 +34,7 @@ pub(super) struct BackupArgs {
 }
 
 #[derive(Debug, Args)]
+#[command(after_help = "To return one document to a saved version, use `sync-daemon versions restore`.")]
 pub(super) struct RestoreArgs {
     /// The backup, or - for standard input
     file: PathBuf,

@@ -24,7 +24,7 @@ Examples:
 Lists all documents that the access token may read, in the order of their names.")]
 pub(crate) struct DocsArgs {
     /// List only documents whose names start with this prefix
-    #[arg(default_value = "", hide_default_value = true)]
+    #[arg(default_value = "", hide_default_value = true, value_parser = crate::input::prefix)]
     prefix: String,
     /// List only documents whose names contain this text, in upper or lower case
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]

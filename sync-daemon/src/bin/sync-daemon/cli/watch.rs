@@ -32,7 +32,7 @@ pub(crate) struct WatchArgs {
     #[arg(conflicts_with_all = ["prefix", "cursor", "from_start"])]
     doc: Option<String>,
     /// Watch all documents whose names start with this prefix
-    #[arg(long)]
+    #[arg(long, value_parser = crate::input::prefix)]
     prefix: Option<String>,
     /// Continue after the change with this cursor, which --json prints
     #[arg(long, conflicts_with = "from_start")]
