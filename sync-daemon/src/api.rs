@@ -36,6 +36,7 @@ mod openapi;
 mod peers;
 pub(crate) mod policy;
 mod problem;
+mod query;
 mod request;
 pub(crate) mod response;
 mod revocations;
@@ -107,12 +108,21 @@ struct Route {
     path: Path,
     auth: Auth,
     handler: Handler,
+    /// The query parameters that the route knows, if it refuses others.
+    parameters: Option<&'static [&'static str]>,
 }
 
 type Handler = fn(Request) -> BoxFuture<'static, Response>;
 
 const fn route(method: Method, path: Path, auth: Auth, handler: Handler) -> Route {
-    Route { method, path, auth, handler }
+    Route { method, path, auth, handler, parameters: None }
+}
+
+impl Route {
+    /// Refuses other query parameters than these, so that a misspelled one is not silently ignored.
+    const fn taking(self, parameters: &'static [&'static str]) -> Route {
+        Route { parameters: Some(parameters), ..self }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -19,7 +19,13 @@ use crate::net::budget::Budget;
 use reader::{Reader, Stop};
 
 pub(super) const ROUTES: &[Route] =
-    &[route(Method::Get, Path::Exact("/v1/changes"), Auth::Token, |r| get(r).boxed())];
+    &[route(Method::Get, Path::Exact("/v1/changes"), Auth::Token, |r| get(r).boxed()).taking(&[
+        "prefix",
+        "cursor",
+        "limit",
+        "wait",
+        "lastEventId",
+    ])];
 
 static BUDGET: Budget = response::json_budget();
 
@@ -68,10 +74,15 @@ fn query(request: &Request) -> Result<ChangeQuery, Problem> {
 }
 
 /// Where the client wants to start. An `EventSource` that reconnects repeats its URL, so its header comes first.
+/// Polyfills send `lastEventId` instead of the header.
 fn cursor(request: &Request) -> Result<Option<Cursor>, Problem> {
     let header = request.headers().get("last-event-id").map(|id| id.as_bytes().trim_ascii());
     let header = header.filter(|id| !id.is_empty()).map(|id| String::from_utf8_lossy(id).into_owned());
-    let Some(text) = header.or_else(|| parameter(request, "cursor")) else { return Ok(None) };
+    let Some(text) =
+        header.or_else(|| ["lastEventId", "cursor"].iter().find_map(|name| parameter(request, name)))
+    else {
+        return Ok(None);
+    };
     if text.eq_ignore_ascii_case("now") {
         return request.peer().feed_end().map(Some).map_err(problem);
     }

@@ -14,7 +14,8 @@ use crate::net::budget::Budget;
 use crate::{DocInfo, DocQuery, VersionToken};
 
 pub(super) const ROUTES: &[Route] = &[
-    route(Get, Exact("/v1/docs"), Token, |r| list(r).boxed()),
+    route(Get, Exact("/v1/docs"), Token, |r| list(r).boxed())
+        .taking(&["prefix", "contains", "after", "limit"]),
     route(Get, Prefix("/v1/docs/"), Token, |r| describe(r).boxed()),
 ];
 

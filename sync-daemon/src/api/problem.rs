@@ -9,7 +9,7 @@ use hyper::header::{self, HeaderValue};
 use hyper::{Method, StatusCode};
 use serde::Serialize;
 
-use super::request::{accepted_types, query_values};
+use super::request::accepted_types;
 use super::response::{self, Response};
 use crate::error::PeerError;
 
@@ -162,5 +162,7 @@ fn uses_newer_features<B>(request: &hyper::Request<B>) -> bool {
     let is_newer_type = |name: &str| name.ends_with("json") || name == response::BINARY;
     accepted_types(headers).any(|(name, _)| is_newer_type(&name))
         || ["if-match", "if-none-match", "idempotency-key"].iter().any(|name| headers.contains_key(*name))
-        || ["format", "disks", "durable"].iter().any(|name| query_values(query, name).next().is_some())
+        || ["format", "disks", "durable"]
+            .iter()
+            .any(|name| super::query::values(query, name).next().is_some())
 }

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use crdt::sync::Access;
 use hyper::{Method, StatusCode, header};
-use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
 
 use super::body::RequestBody;
 use super::command::RecentCommands;
 use super::problem::Problem;
+use super::query::{self, decode_percent};
 use super::response::{self, Response, text};
 use super::router::Context;
 use super::write::idempotency::IdempotencyKeys;
@@ -70,7 +70,12 @@ impl Request {
 
     /// The values of a query parameter that may be repeated.
     pub(super) fn query_all(&self, name: &str) -> impl Iterator<Item = String> {
-        query_values(self.http.uri().query().unwrap_or_default(), name)
+        query::values(self.http.uri().query().unwrap_or_default(), name)
+    }
+
+    /// Refuses a request with other query parameters than these.
+    pub(super) fn check_parameters(&self, known: &[&str]) -> Result<(), Problem> {
+        query::check_names(self.http.uri().query().unwrap_or_default(), known)
     }
 
     /// The `Content-Type` in lower case, without its parameters. It is empty if there is none.
@@ -230,12 +235,7 @@ fn access_token<B>(request: &hyper::Request<B>) -> Option<String> {
     let bearer = header.and_then(|value| value.split_once(' '));
     let bearer = bearer.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
     let token = bearer.map(|(_, token)| token.trim().to_owned());
-    token.or_else(|| query_values(request.uri().query()?, "access_token").next())
-}
-
-pub(super) fn query_values(query: &str, name: &str) -> impl Iterator<Item = String> {
-    let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
-    pairs.filter(move |(key, _)| *key == name).map(|(_, value)| decode_percent(value))
+    token.or_else(|| query::values(request.uri().query()?, "access_token").next())
 }
 
 /// The media types in the `Accept` headers, in lower case, with their weights. Those of weight 0 are left out.
@@ -248,24 +248,4 @@ pub(super) fn accepted_types(headers: &header::HeaderMap) -> impl Iterator<Item 
         let weight = parts.find_map(|part| part.strip_prefix("q=")?.parse().ok()).unwrap_or(1.0);
         (weight > 0.0).then_some((name, weight))
     })
-}
-
-/// Decodes percent-encoding. Invalid escapes stay as they are, because browsers do not encode a lone `%`.
-fn decode_percent(s: &str) -> String {
-    percent_decode_str(s).decode_utf8().map_or_else(|_| s.to_owned(), Cow::into_owned)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A y-websocket room named `100%` could not be opened.
-    #[test]
-    fn a_percent_sign_may_stand_alone() {
-        for (path, name) in
-            [("100%", "100%"), ("%", "%"), ("%zz%2", "%zz%2"), ("a%20b%C3%a9", "a bé"), ("50%ab", "50%ab")]
-        {
-            assert_eq!(decode_percent(path), name);
-        }
-    }
 }

@@ -224,7 +224,10 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
         ),
         Match::Route(route) => match missing_permission(auth, &request, page) {
             Some(reason) => request.forbid(StatusCode::FORBIDDEN, reason),
-            None => (route.handler)(request).await,
+            None => match route.parameters.map(|known| request.check_parameters(known)) {
+                Some(Err(problem)) => problem.into(),
+                _ => (route.handler)(request).await,
+            },
         },
         Match::PathOnly(route) if request.method() == hyper::Method::OPTIONS => match route.path {
             Path::Prefix(docs::ROUTE) => write::with_accept_patch(text(StatusCode::OK, "")),

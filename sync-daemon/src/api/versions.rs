@@ -23,12 +23,14 @@ use crate::versions::{self, VersionError, VersionQuery, View};
 use crate::{PeerError, platform};
 
 pub(super) const ROUTES: &[Route] = &[
-    route(Get, Prefix("/v1/versions/"), Token, |r| list(r).map(either).boxed()),
-    route(Post, Prefix("/v1/versions/"), Token, |r| create(r).map(either).boxed()),
-    route(Get, Prefix("/v1/version/"), Token, |r| read(r).map(either).boxed()),
-    route(Delete, Prefix("/v1/version/"), Token, |r| delete(r).map(either).boxed()),
-    route(Get, Prefix("/v1/diff/"), Token, |r| diff(r).map(either).boxed()),
-    route(Post, Prefix("/v1/restore/"), Token, |r| restore(r).map(either).boxed()),
+    route(Get, Prefix("/v1/versions/"), Token, |r| list(r).map(either).boxed()).taking(&["after", "limit"]),
+    route(Post, Prefix("/v1/versions/"), Token, |r| create(r).map(either).boxed()).taking(&[]),
+    route(Get, Prefix("/v1/version/"), Token, |r| read(r).map(either).boxed())
+        .taking(&["id", "format", "view"]),
+    route(Delete, Prefix("/v1/version/"), Token, |r| delete(r).map(either).boxed()).taking(&["id"]),
+    route(Get, Prefix("/v1/diff/"), Token, |r| diff(r).map(either).boxed()).taking(&["from", "to", "view"]),
+    route(Post, Prefix("/v1/restore/"), Token, |r| restore(r).map(either).boxed())
+        .taking(&["id", "disks", "wait"]),
 ];
 
 const JSON_PATCH: &str = "application/json-patch+json";

@@ -37,9 +37,12 @@ pub(super) use edit::Edit;
 pub(super) use pipeline::{Write, over_quota, writable_doc};
 
 pub(super) const ROUTES: &[Route] = &[
-    route(Put, Prefix(docs::ROUTE), Token, |r| put(r).map(either).boxed()),
-    route(Patch, Prefix(docs::ROUTE), Token, |r| patch(r).map(either).boxed()),
-    route(Post, Prefix(docs::ROUTE), Token, |r| post(r).map(either).boxed()),
+    route(Put, Prefix(docs::ROUTE), Token, |r| put(r).map(either).boxed())
+        .taking(&["kind", "text", "counter", "disks", "wait"]),
+    route(Patch, Prefix(docs::ROUTE), Token, |r| patch(r).map(either).boxed())
+        .taking(&["text", "counter", "disks", "wait"]),
+    route(Post, Prefix(docs::ROUTE), Token, |r| post(r).map(either).boxed())
+        .taking(&["kind", "disks", "wait"]),
     route(Delete, Prefix(docs::ROUTE), Token, |r| delete::delete(r).map(either).boxed()),
 ];
 

@@ -6,6 +6,7 @@ mod errors;
 mod hints;
 mod idempotency;
 mod limits;
+mod parameters;
 mod yjs_json;
 
 use std::net::SocketAddr;

@@ -66,8 +66,7 @@ export async function refreshList(signal) {
   const search = { [mode.value]: field.value.trim() }
   try {
     for (let after = starts.at(-1) ?? '', requests = 1; ; requests++) {
-      // URLSearchParams would write a space as +.
-      const query = String(new URLSearchParams({ ...search, after, limit: String(PAGE - docs.length) })).replaceAll('+', '%20')
+      const query = String(new URLSearchParams({ ...search, after, limit: String(PAGE - docs.length) }))
       /** @type {DocPage} */
       const found = await getJson(`v1/docs?${query}`, signal)
       docs.push(...found.docs)
