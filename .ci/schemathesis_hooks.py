@@ -1,6 +1,7 @@
 """Adjusts the requests of .ci/schemathesis, so that they reach real documents and do not wait."""
 
 import random
+from typing import Any
 from urllib.parse import unquote
 
 import schemathesis
@@ -15,7 +16,7 @@ choices = random.Random(1)
 
 
 @schemathesis.hook
-def before_call(_context: HookContext, case: Case, _kwargs: dict[str, object]) -> None:
+def before_call(_context: HookContext, case: Case[Any], _kwargs: dict[str, object]) -> None:
     assert (case.method.upper(), case.path) != ("POST", "/v1/peers"), "the daemon must not dial generated addresses"
     if case.method.upper() == "DELETE":
         # The other requests still need what the script has created.
@@ -38,7 +39,7 @@ def before_call(_context: HookContext, case: Case, _kwargs: dict[str, object]) -
         shorten_wait(case.body)
 
 
-def shorten_wait(parameters: dict[str, object]) -> None:
+def shorten_wait(parameters: dict[str, Any]) -> None:
     """Replaces a missing or long wait, and keeps an invalid one."""
     wait = parameters.get("wait")
     if isinstance(wait, list):

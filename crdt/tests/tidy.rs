@@ -48,6 +48,11 @@ fn examples_are_declared() {
     assert!(!examples.is_empty());
     for example in examples {
         let name = example.unwrap().file_name().into_string().unwrap();
+        let is_rust = |path: std::path::PathBuf| path.extension().is_some_and(|extension| extension == "rs");
+        let path = top().join("examples").join(&name);
+        if path.is_dir() && !std::fs::read_dir(path).unwrap().any(|file| is_rust(file.unwrap().path())) {
+            continue; // an example in another language
+        }
         let declared = manifests.iter().any(|manifest| manifest.contains(&format!("../examples/{name}")));
         assert!(declared, "{name} is declared by no crate");
     }

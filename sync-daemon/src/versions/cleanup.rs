@@ -145,6 +145,7 @@ async fn remove_expired(peer: &WeakPeer, prefix: &str) -> Result<(), VersionErro
 
 #[cfg(test)]
 #[cfg(not(feature = "simulation"))]
+#[allow(clippy::unwrap_used)] // Clippy overlooks `cfg(test)` next to another condition.
 mod tests {
     use crdt::sync::DocId;
 

@@ -111,7 +111,8 @@ async fn write_awkward_names(peer: &Peer) {
                  com1/x|dot.|space | |é|e\u{301}|.hidden|100%|x?y#z&+|automerge:a/b";
     for name in short.split('|').chain(long.iter().map(String::as_str)) {
         let value = name.to_owned();
-        peer.transact(&id(name), move |tx| tx.put("name", value)).await.unwrap();
+        let written = peer.transact(&id(name), move |tx| tx.put("name", value)).await.unwrap();
+        peer.wait_durable(&id(name), &written.version).await.unwrap(); // The listing shows a document once it is durable.
     }
 }
 

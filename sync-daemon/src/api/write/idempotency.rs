@@ -293,6 +293,7 @@ async fn sweep(peer: &WeakPeer, keys: &IdempotencyKeys, now_ms: u64) -> Result<(
 
 #[cfg(test)]
 #[cfg(not(feature = "simulation"))]
+#[allow(clippy::unwrap_used)] // Clippy overlooks `cfg(test)` next to another condition.
 mod tests {
     use crdt::doc::AnyDoc;
     use crdt::{Doc, ReplicaId, VersionVector};

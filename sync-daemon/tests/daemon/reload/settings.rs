@@ -70,14 +70,28 @@ fn every_flag_works_in_the_file_and_the_environment() {
     assert!(flags.len() >= 28, "{flags:?}");
     let manual = include_str!("../../../../docs/configuration.md");
     // Each flag gets the first of these values that it accepts, with the first of these companions that works.
-    let values =
-        ["7", "7s", "secret", "127.0.0.1:7", "https://127.0.0.1:7", "json", "debug", "yjs/=7d", "a bytes=7"];
-    let companions: [&[&str]; 5] = [
+    let signing_secret = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
+    std::fs::write(dir.path().join("signing"), signing_secret).unwrap();
+    let values = [
+        "7",
+        "7s",
+        "secret",
+        "127.0.0.1:7",
+        "https://127.0.0.1:7",
+        "json",
+        "debug",
+        "yjs/=7d",
+        "a bytes=7",
+        "signing",
+        signing_secret,
+    ];
+    let companions: [&[&str]; 6] = [
         &[],
         &["--keys=secret"],
         &["--tls-key=key"],
         &["--tls-cert=chain"],
         &["--jwks=https://127.0.0.1:7", "--issuer=issuer", "--audience=audience"],
+        &["--webhook-secret-file=signing"],
     ];
     let mut printed_alone = BTreeMap::new();
     for (flag, placeholder, variable) in flags {

@@ -120,6 +120,26 @@ pub(super) fn to_json(patch: &Patch) -> serde_json::Value {
 mod tests {
     use super::*;
 
+    /// Unlike `Value::apply_patch`, this keeps empty containers, as Yjs and automerge do.
+    fn apply(root: &mut Value, patch: &Patch) {
+        let keys = patch.path().split('/').skip(1).map(|key| key.replace("~1", "/").replace("~0", "~"));
+        let mut keys = Vec::from_iter(keys);
+        let removed_key = matches!(patch, Patch::Value { value: None, .. }).then(|| keys.pop().unwrap());
+        let target = keys.into_iter().fold(root, |value, key| match value {
+            Value::Map(map) => map.entry(key).or_insert(0.into()),
+            Value::List(list) => &mut list[key.parse::<usize>().unwrap()],
+            other => panic!("{other} has no key {key}"),
+        });
+        match (patch, target) {
+            (Patch::Value { value: Some(value), .. }, target) => *target = value.clone(),
+            (Patch::Value { .. }, Value::Map(map)) => drop(map.remove(&removed_key.unwrap()).unwrap()),
+            (Patch::List { index, removed, inserted, .. }, Value::List(list)) => {
+                drop(list.splice(*index..index + removed, inserted.iter().cloned()));
+            }
+            other => panic!("cannot apply {other:?}"),
+        }
+    }
+
     #[test]
     fn the_patches_between_two_values_lead_from_one_to_the_other() {
         let list = |items: &[i64]| Value::List(items.iter().map(|item| Value::from(*item)).collect());
@@ -133,7 +153,7 @@ mod tests {
         for (old, new) in values.iter().flat_map(|old| values.iter().map(move |new| (old, new))) {
             let (mut value, patches) = (old.clone(), between(old, new));
             assert_eq!(patches.is_empty(), old == new);
-            patches.iter().for_each(|patch| value.apply_patch(patch).unwrap());
+            patches.iter().for_each(|patch| apply(&mut value, patch));
             assert_eq!(value, *new);
         }
     }
