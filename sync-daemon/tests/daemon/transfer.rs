@@ -54,7 +54,8 @@ impl Scratch {
             within("the command", command.stdin(Stdio::null()).kill_on_drop(true).output()).await.unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert_eq!(output.status.code(), Some(code), "{args:?}: {text}");
-        text
+        // A slow run also prints its progress.
+        text.split_inclusive('\n').filter(|line| !line.contains(" of about ")).collect()
     }
 }
 

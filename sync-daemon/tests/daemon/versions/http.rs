@@ -121,7 +121,7 @@ async fn bad_requests_are_refused_with_their_cause() {
     create(&memory, "notes/a", "v").await.is_problem(409, "no_store");
     ask(&memory, "GET /v1/versions/notes/a").await.is_problem(409, "no_store");
     for route in ["GET /v1/version", "DELETE /v1/version", "GET /v1/diff", "POST /v1/restore"] {
-        let line = format!("{route}/notes/a?id=v&from=v");
+        let line = format!("{route}/notes/a?{}=v", if route.ends_with("diff") { "from" } else { "id" });
         ask(&peer, &line).await.is_problem(404, "version_not_found");
         ask(&memory, &line).await.is_problem(409, "no_store");
     }

@@ -20,7 +20,8 @@ async fn what_a_patch_copies_counts_towards_the_quota() {
     let content = json!({"a": {"s": "x".repeat(5_000)}});
     for path in ["notes/a", "notes/b?kind=automerge"] {
         assert_eq!(server.send(&format!("PUT {path}"), &[JSON], content.to_string()).await.status, 201);
-        let patch = async |times| server.send(&format!("PATCH {path}"), &[PATCH], doubling(times)).await;
+        let patch =
+            async |times| server.send(&format!("PATCH {}", &path[..7]), &[PATCH], doubling(times)).await;
         assert_eq!(patch(60).await.summary(), "422 patch_too_large");
         assert_eq!(patch(5).await.summary(), "403 quota_exceeded");
         assert_eq!(server.get(&path[..7]).await.json(), content);
