@@ -330,6 +330,11 @@ impl Document for AnyDoc {
         kind == Kind::YJS
     }
 
+    fn base_memory(kind: Kind) -> usize {
+        // Automerge allocates each of its columns and indexes as soon as it has one operation.
+        if kind == Kind::AUTOMERGE { 44 << 10 } else { 4 << 10 }
+    }
+
     fn weight(&self, delta: &Delta) -> usize {
         // The events and the history are compressed separately, each up to the limit.
         let plain = self.as_doc().map(|_| section::strip(delta));

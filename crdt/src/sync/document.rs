@@ -101,6 +101,12 @@ pub trait Document: Replicated + Sized {
         delta.body.len()
     }
 
+    /// Roughly how many bytes of memory a small document of this kind takes. The node adds the size of the events.
+    fn base_memory(kind: Kind) -> usize {
+        let _ = kind;
+        4 << 10
+    }
+
     /// Removes from a delta the history that `Doc::keep_history` adds, for a peer that does not support it.
     /// Returns `None` if the delta has none. A type that wraps a `Doc` should forward this to `AnyDoc`.
     fn without_history(kind: Kind, delta: &Delta) -> Option<Delta> {

@@ -14,8 +14,6 @@ use crate::sync::docs::offload::Journal;
 use crate::sync::docs::pending::Pending;
 use crate::sync::{DocId, Document, Kind, LinkId, MAX_REMOTE_WRITERS, MAX_VERSION_ENTRIES, Millis};
 
-/// The memory that a document takes besides its events, in bytes.
-const OVERHEAD: usize = 4 << 10;
 /// Roughly how many bytes of memory a byte of encoded events takes.
 const PER_BYTE: usize = 8;
 /// A document is measured again after growing by this many bytes, and by its own size.
@@ -419,7 +417,7 @@ impl<D: Document> Resident<D> {
     }
 
     fn memory(&self) -> usize {
-        OVERHEAD.saturating_add((self.encoded + self.added).saturating_mul(PER_BYTE))
+        D::base_memory(self.doc.kind()).saturating_add((self.encoded + self.added).saturating_mul(PER_BYTE))
     }
 
     /// Records new events and their delta.
