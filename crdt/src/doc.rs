@@ -90,7 +90,7 @@ use crate::graph::{Ancestry, EventGraph};
 pub use any::AnyDoc;
 pub use buffer::{BufferError, Delivery, DeltaBuffer};
 #[cfg(feature = "sync")]
-pub use checked::{EditError, Rollback};
+pub use checked::{EditError, Rollback, TentativeEdit};
 #[cfg(feature = "serde")]
 pub use convert::{ValueError, ValueErrorKind};
 pub use edit::{

@@ -111,6 +111,7 @@ pub use io::{Input, LinkId, Output, PeerInfo};
 #[cfg(feature = "testkit")]
 pub use model_check::InjectedBug;
 pub use node::Node;
+pub use presence::RelayedPresence;
 pub use traffic::Traffic;
 
 // Second names for the same types. Programs may use either.

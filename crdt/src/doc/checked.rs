@@ -36,6 +36,8 @@ pub enum EditError {
     Replaced,
     /// Peers would refuse the delta of the edit with this error.
     Unacceptable(ApplyError),
+    /// The edit was [revoked](TentativeEdit::revoke).
+    Revoked,
 }
 
 messages! { EditError from ApplyError as Unacceptable {
@@ -44,6 +46,7 @@ messages! { EditError from ApplyError as Unacceptable {
     Self::Replaced => "the edit replaced the document, which peers cannot follow: to go back to a backup, write its values \
         in a transaction; the document is unchanged",
     Self::Unacceptable(error) => "peers would not accept the edit: {error}",
+    Self::Revoked => "the edit was taken back; the document is unchanged",
 } }
 
 /// A refused edit that is still in the document; see `Offloaded::try_edit`.
@@ -102,19 +105,94 @@ impl Lent<AnyDoc> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn try_edit<R>(&mut self, has_store: bool, f: impl FnOnce(&mut AnyDoc) -> R) -> Result<R, Rollback> {
-        let author = self.author();
+        let (result, edit) = self.try_edit_tentatively(has_store, f)?;
+        edit.confirm(self);
+        Ok(result)
+    }
+
+    /// Like [`try_edit`](Self::try_edit), for an edit that the store may still refuse.
+    ///
+    /// # Errors
+    /// As [`try_edit`](Self::try_edit).
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
+    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
+    /// # let note: DocId = "notes/a".parse()?;
+    /// # let new_node = |id| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(id), "n", Role::Daemon), 1);
+    /// # let mut node = new_node(1);
+    /// node.open(&note, Kind::DOC)?;
+    /// let mut lent = node.lend(&note).unwrap();
+    /// let write = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
+    /// let (_, edit) = lent.try_edit_tentatively(false, write).unwrap();
+    /// edit.confirm(&mut lent);
+    /// assert_eq!(lent.edits().count(), 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn try_edit_tentatively<R>(
+        &mut self,
+        has_store: bool,
+        f: impl FnOnce(&mut AnyDoc) -> R,
+    ) -> Result<(R, TentativeEdit), Rollback> {
+        let (author, earlier_edits) = (self.author(), self.edit_count());
         self.prepare_rollback(has_store);
         let before = Before::of(self.doc_mut(), author);
-        let result = match self.edit_if(f, |doc| before.check_same(doc), check_delta) {
-            Ok(result) => result,
-            Err(error) => {
-                return Err(Rollback { error, needs_stored: self.needs_stored(), before: Box::new(before) });
+        match self.edit_if(f, |doc| before.check_same(doc), check_delta) {
+            Ok(Ok(result)) => Ok((result, TentativeEdit { before, earlier_edits })),
+            Ok(Err(panic)) => {
+                TentativeEdit { before, earlier_edits }.confirm(self);
+                resume_unwind(panic)
             }
-        };
-        if let (Some(savepoint), Some(doc)) = (before.savepoint, self.doc_mut().as_doc_mut()) {
+            Err(error) => {
+                Err(Rollback { error, needs_stored: self.needs_stored(), before: Box::new(before) })
+            }
+        }
+    }
+}
+
+/// An edit that has passed the checks, and is either confirmed or revoked before anything else is done with the
+/// document.
+///
+/// ```
+/// # use crdt::doc::AnyDoc;
+/// # use crdt::sync::{Config, DocId, Kind, Node, Role};
+/// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
+/// # let note: DocId = "notes/a".parse()?;
+/// # let new_node = |id| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(id), "n", Role::Daemon), 1);
+/// # let mut node = new_node(1);
+/// node.open(&note, Kind::DOC)?;
+/// let mut lent = node.lend(&note).unwrap();
+/// let write = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
+/// let (_, edit) = lent.try_edit_tentatively(false, write).unwrap();
+/// assert_eq!(edit.revoke(&mut lent).finish(&mut lent, None), Some(crdt::doc::EditError::Revoked));
+/// node.give_back(0, lent);
+/// assert!(node.version(&note).unwrap().is_empty());
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Debug)]
+#[must_use = "the subscribers of the document hear nothing until the edit is confirmed or revoked"]
+pub struct TentativeEdit {
+    before: Before,
+    earlier_edits: usize,
+}
+
+impl TentativeEdit {
+    /// Keeps the edit, and tells the subscribers of the document.
+    pub fn confirm(self, lent: &mut Lent<AnyDoc>) {
+        if let (Some(savepoint), Some(doc)) = (self.before.savepoint, lent.doc_mut().as_doc_mut()) {
             savepoint.commit(doc);
         }
-        Ok(result.unwrap_or_else(|panic| resume_unwind(panic)))
+    }
+
+    /// Takes the edit back. No store may have it.
+    pub fn revoke(self, lent: &mut Lent<AnyDoc>) -> Rollback {
+        lent.revoke_edits(self.earlier_edits);
+        Rollback {
+            error: EditError::Revoked,
+            needs_stored: lent.needs_stored(),
+            before: Box::new(self.before),
+        }
     }
 }
 

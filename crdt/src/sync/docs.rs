@@ -13,6 +13,7 @@ mod lifecycle;
 pub(super) mod offload;
 pub(super) mod pending;
 mod prefix_index;
+mod shared_store;
 pub(super) mod slot;
 pub(super) mod tombstone;
 

@@ -107,7 +107,7 @@ pub enum Output {
         doc: DocId,
         /// The new events.
         novel: Vec<Span>,
-        /// The link that brought them; `None` for a local edit.
+        /// The link that brought them; `None` for a local edit, and for events from a shared store.
         from: Option<LinkId>,
     },
     /// The document was deleted, here or elsewhere. Only its tombstone is left.

@@ -1,6 +1,8 @@
 //! Presence: small values, such as cursors, that are never stored and expire unless they are renewed. Only a
 //! replica's latest value in a document counts.
 
+mod relay;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -14,6 +16,8 @@ use crate::sync::{
     DocId, Document, Interest, Kind, LinkId, MAX_PRESENCE_BYTES, Millis, Output, PRESENCE_INTERVAL, Role,
     SMALL_PRESENCE_BYTES,
 };
+
+pub use relay::RelayedPresence;
 
 /// The maximum number of presences that a node keeps.
 pub(super) const MAX_PRESENCES: usize = 16_384;
@@ -110,6 +114,8 @@ pub(crate) struct Presences {
     /// Nothing expires before this.
     expire_at: Option<Millis>,
     renew_at: BTreeMap<DocId, Millis>,
+    /// The presences that the shell has yet to relay, if it [does that](Node::relay_presence).
+    to_relay: Option<BTreeSet<Key>>,
 }
 
 /// What a message about presence changed.
@@ -419,6 +425,7 @@ impl<D: Document> Node<D> {
         if self.config.role == Role::Client && key.1 != self.config.id {
             return;
         }
+        self.presences.queue_relay(key);
         let everywhere = self.presences.flood_due(now, key, self.config.presence_ttl / 3);
         for id in self.links.wanting(&key.0).into_iter().filter(|id| Some(*id) != from) {
             let Some(link) = self.links.get_mut(&id) else { continue };

@@ -137,8 +137,22 @@ impl<D: Document> Node<D> {
         applied
     }
 
-    /// Indexes, stores, relays and reports new events, and retries the deltas that waited for them.
+    /// Stores new events, and [spreads](Self::spread_change) them.
     pub(crate) fn publish_change(
+        &mut self,
+        now: Millis,
+        id: &DocId,
+        delta: Arc<Delta>,
+        new_spans: Vec<Span>,
+        from: Option<LinkId>,
+    ) {
+        let Some(kind) = self.docs.kind(id) else { return };
+        self.outputs.push_back(Output::Store { doc: id.clone(), kind, delta: Arc::clone(&delta) });
+        self.spread_change(now, id, delta, new_spans, from);
+    }
+
+    /// Indexes, relays and reports new events, and retries the deltas that waited for them.
+    pub(super) fn spread_change(
         &mut self,
         now: Millis,
         id: &DocId,
@@ -154,12 +168,11 @@ impl<D: Document> Node<D> {
             self.release(now, id); // the held-back events have arrived by another path
         }
         let Some(slot) = self.docs.get_mut(id) else { return };
-        let (kind, memory) = (slot.kind(), slot.memory());
+        let memory = slot.memory();
         let Some(resident) = slot.touch() else { return };
         resident.record_change(now, from, &new_spans, &delta);
         let waiting = slot.pending().map(|pending| self.pending.drain(pending)).unwrap_or_default();
         self.cache.resize(memory, slot.memory());
-        self.outputs.push_back(Output::Store { doc: id.clone(), kind, delta });
         self.anti_entropy.schedule_cursor_check(self.config.after_announcements(now));
         self.mark_dirty(id, &new_spans, from);
         self.outputs.push_back(Output::Changed { doc: id.clone(), novel: new_spans, from });

@@ -92,6 +92,8 @@ pub struct Offloaded<D> {
     resident: Box<Resident<D>>,
     task: Option<Task>,
     edits: Vec<LocalDelta>,
+    /// New events that the store has already.
+    stored: Vec<LocalDelta>,
     /// The id of the node.
     author: ReplicaId,
     /// While the document contains a refused edit: the version to go back to.
@@ -198,6 +200,50 @@ impl<D: Document> Offloaded<D> {
         self.edits.iter().map(|(delta, _)| delta)
     }
 
+    /// Applies a delta that another node has put into a [shared store](Node::learn_stored). The node sends the new
+    /// events to its peers, but does not store them again. Report them with [`Input::Durable`](crate::sync::Input::Durable),
+    /// and make no edit before the document is given back.
+    ///
+    /// # Errors
+    /// See [`ApplyError`]; the document is then unchanged.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
+    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
+    /// # let note: DocId = "notes/a".parse()?;
+    /// # let new_node = |id| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(id), "n", Role::Daemon), 1);
+    /// # let mut node = new_node(1);
+    /// let mut elsewhere = Doc::new(ReplicaId::from_u128(2));
+    /// elsewhere.transact(0, |tx| tx.put("x", 1));
+    /// node.open(&note, Kind::DOC)?;
+    /// let mut offloaded = node.lend(&note).unwrap();
+    /// offloaded.apply_stored(&elsewhere.delta_since(&VersionVector::new()))?;
+    /// node.give_back(0, offloaded);
+    /// assert_eq!(node.version(&note), Some(elsewhere.version()));
+    /// assert!(std::iter::from_fn(|| node.poll_output()).all(|it| !matches!(it, crdt::sync::Output::Store { .. })));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn apply_stored(&mut self, delta: &Delta) -> Result<(), ApplyError> {
+        self.stored.extend(self.resident.apply_stored(delta)?);
+        Ok(())
+    }
+
+    /// How many edits were made since the document was offloaded.
+    pub(crate) fn edit_count(&self) -> usize {
+        self.edits.len()
+    }
+
+    /// Takes back all edits but the first `keep`. The document must then be [rebuilt](Self::rebuild).
+    pub(crate) fn revoke_edits(&mut self, keep: usize) {
+        let mut before = self.resident.doc.version().clone();
+        for span in self.edits.iter().skip(keep).flat_map(|(_, novel)| novel) {
+            before.lower(span.replica, span.after);
+        }
+        self.edits.truncate(keep);
+        self.refused = Some(before);
+    }
+
     pub(crate) fn author(&self) -> ReplicaId {
         self.author
     }
@@ -247,7 +293,7 @@ impl<D: Document> Offloaded<D> {
     }
 
     /// Brings `doc` up to the version before the refused edit, and puts it in the place of the edited
-    /// document. `None` if it does not reach that version.
+    /// document. `None` if it does not reach that version. From a shared store, it may have further events.
     pub(crate) fn rebuild(&mut self, mut doc: D) -> Option<&mut D> {
         let taken = self.task.iter().filter_map(|task| task.done.as_ref()?.as_ref().ok()?.1.as_ref());
         for delta in
@@ -255,7 +301,11 @@ impl<D: Document> Offloaded<D> {
         {
             doc.apply_stored(delta).ok()?;
         }
-        self.refused.take_if(|before| before == doc.version())?;
+        let before = self.refused.take_if(|before| doc.version().covers(before))?;
+        let novel = Vec::from_iter(doc.version().since(&before));
+        if !novel.is_empty() {
+            self.stored.push((Arc::new(doc.delta_since(&before)), novel));
+        }
         self.resident.doc = doc;
         Some(&mut self.resident.doc)
     }
@@ -291,6 +341,7 @@ impl<D: Document> Node<D> {
             resident,
             task: None,
             edits: Vec::new(),
+            stored: Vec::new(),
             author,
             refused: None,
         })
@@ -349,7 +400,7 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn give_back(&mut self, now: Millis, offloaded: Offloaded<D>) {
-        let Offloaded { doc, ticket, resident, task, edits, refused, .. } = offloaded;
+        let Offloaded { doc, ticket, resident, task, edits, stored, refused, .. } = offloaded;
         if task.is_some() {
             self.offload.finish_task(&mut self.outputs);
         }
@@ -365,6 +416,10 @@ impl<D: Document> Node<D> {
         for (delta, novel) in edits {
             self.record_local_source(now, &novel);
             self.publish_change(now, &doc, delta, novel, None);
+        }
+        for (delta, novel) in stored {
+            self.record_local_source(now, &novel);
+            self.spread_change(now, &doc, delta, novel, None);
         }
         if let Some(Task { from, delta, done, .. }) = task {
             let done = done.unwrap_or(Err(ApplyError::Refused(

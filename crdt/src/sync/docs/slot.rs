@@ -148,6 +148,24 @@ impl<D: Document> DocSlot<D> {
         }
     }
 
+    /// Adds stored events to the version of a document that is evicted or being loaded. Returns `false` for others.
+    pub(super) fn advance_stored(&mut self, new_spans: &[Span]) -> bool {
+        let versions = match &mut self.state {
+            State::Evicted(version) => [Some(version), None],
+            State::InTransit(transit) if transit.offloaded.is_none() => {
+                [Some(&mut transit.version), Some(&mut transit.durable)]
+            }
+            State::Resident(_) | State::InTransit(_) => return false,
+        };
+        for version in versions.into_iter().flatten() {
+            for span in new_spans {
+                version.advance(span.replica, span.to);
+            }
+        }
+        self.advance_hash(new_spans);
+        true
+    }
+
     /// Records that the app has opened the document, so that it stays even while it is empty.
     pub(crate) fn mark_opened(&mut self) {
         if let Some(resident) = self.resident() {
@@ -398,6 +416,17 @@ impl<D: Document> DocSlot<D> {
         resident.doc.version().is_empty() && resident.is_quiet() && !resident.opened && !has_offers
     }
 
+    /// Whether all of it is durable, and nothing waits for it or listens to it.
+    pub(super) fn is_idle(&self) -> bool {
+        match &self.state {
+            State::Resident(resident) => {
+                resident.durable.covers(resident.doc.version()) && resident.is_quiet()
+            }
+            State::Evicted(_) => true,
+            State::InTransit(_) => false,
+        }
+    }
+
     /// Returns the version if the document can be evicted, or removed if it is empty. It cannot if it has
     /// events that are not durable, if anything waits for it, or if it was used since the last call.
     pub(crate) fn poll_evictable(&mut self) -> Option<VersionVector> {
@@ -513,6 +542,13 @@ impl<D: Document> Resident<D> {
         let change = || if whole { delta.clone() } else { self.delta_of(&applied.novel) };
         let change = (!applied.novel.is_empty()).then(|| Arc::new(change()));
         Ok((applied, change))
+    }
+
+    /// Applies a delta from the store, and returns what was new in it.
+    pub(crate) fn apply_stored(&mut self, delta: &Delta) -> Result<Option<LocalDelta>, ApplyError> {
+        let Applied { novel } = self.doc.apply_stored(delta)?;
+        let change = || if novel == delta.spans { delta.clone() } else { self.delta_of(&novel) };
+        Ok((!novel.is_empty()).then(|| Arc::new(change())).map(|change| (change, novel)))
     }
 
     /// The delta with exactly these spans, which must be the last events of their replicas.
