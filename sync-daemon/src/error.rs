@@ -83,6 +83,12 @@ pub enum StartError {
     /// Periodic versions are configured, but there is no store to keep them.
     #[error("periodic versions need a data directory")]
     VersionsWithoutStore,
+    /// The database or the bus of a fleet cannot be used, or the other settings do not fit them.
+    #[error("{reason}")]
+    Fleet {
+        /// What is wrong. It never contains a password.
+        reason: String,
+    },
 }
 
 /// A call on a peer failed.
@@ -145,4 +151,13 @@ pub enum PeerError {
     /// [`Event::Refused`](crate::Event::Refused) names. The local document and its edits stay here.
     #[error("the daemon has a document of this name with another type; the local edits stay on this peer")]
     Incompatible,
+    /// The database cannot be reached. The peer recovers by itself when it is back.
+    #[error("the database is unavailable: {0}")]
+    Unavailable(String),
+    /// A conditional edit was refused, because another daemon of the fleet changed the document first.
+    #[error("another daemon has changed the document in the meantime; nothing was written")]
+    Conflict,
+    /// An edit was refused, because its lease is not held under its fencing number.
+    #[error("the lease has expired or has another fencing number; nothing was written")]
+    Fenced,
 }

@@ -13,7 +13,7 @@ use crdt::sync::{DocId, Interest, Role};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::store::StoreState;
+use crate::storage::Storage;
 use crate::{Peer, VersionToken};
 
 pub use cursor::{BadCursor, Cursor};
@@ -164,7 +164,7 @@ impl Peer {
             scope = scope.meet(&self.config().interest);
         }
         let store = self.store_with_feed()?;
-        let cursor = query.cursor.clone().unwrap_or_else(|| store.feed().start());
+        let cursor = query.cursor.clone().unwrap_or_else(|| store.feed_start());
         store.changes(cursor, scope, query.limit.clamp(1, ChangeQuery::MAX_LIMIT)).await
     }
 
@@ -177,7 +177,7 @@ impl Peer {
         &self,
         cursor: &Cursor,
     ) -> impl Future<Output = Result<(), FeedError>> + Send + use<> {
-        let grown = self.store_with_feed().and_then(|store| store.feed().grown_past(cursor));
+        let grown = self.store_with_feed().map(|store| store.feed_grown_past(cursor));
         async move { grown?.await }
     }
 
@@ -186,7 +186,7 @@ impl Peer {
     /// # Errors
     /// [`FeedError::NoStore`]; [`FeedError::Stopped`].
     pub fn feed_start(&self) -> Result<Cursor, FeedError> {
-        Ok(self.store_with_feed()?.feed().start())
+        Ok(self.store_with_feed()?.feed_start())
     }
 
     /// The cursor at the current end of the feed, for a reader that wants only later changes.
@@ -194,7 +194,7 @@ impl Peer {
     /// # Errors
     /// [`FeedError::NoStore`]; [`FeedError::Stopped`].
     pub fn feed_end(&self) -> Result<Cursor, FeedError> {
-        Ok(self.store_with_feed()?.feed().end())
+        Ok(self.store_with_feed()?.feed_end())
     }
 
     /// An upper bound on the number of changes after `cursor`. It counts several changes to one document
@@ -203,12 +203,11 @@ impl Peer {
     /// # Errors
     /// See [`FeedError`].
     pub fn feed_backlog(&self, cursor: &Cursor) -> Result<u64, FeedError> {
-        self.store_with_feed()?.feed().backlog(cursor)
+        self.store_with_feed()?.feed_backlog(cursor)
     }
 
-    fn store_with_feed(&self) -> Result<&Arc<StoreState>, FeedError> {
-        let store = self.store_state().ok_or(FeedError::NoStore)?;
-        if self.is_stopped() { Err(FeedError::Stopped) } else { Ok(store) }
+    fn store_with_feed(&self) -> Result<Arc<dyn Storage>, FeedError> {
+        self.storage().map_err(|_| if self.has_store() { FeedError::Stopped } else { FeedError::NoStore })
     }
 }
 

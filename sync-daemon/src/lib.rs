@@ -57,8 +57,8 @@
 //! reports each one that it is offered as [`Event::Refused`]. If its data directory already contains one,
 //! [`Peer::start`] fails and leaves the directory unchanged.
 
-// Some helpers in the shared modules have callers only in the gateways.
-#![cfg_attr(not(feature = "gateways"), allow(dead_code))]
+// Some helpers in the shared modules have callers only in the gateways or the fleet.
+#![cfg_attr(not(all(feature = "gateways", feature = "fleet")), allow(dead_code))]
 
 mod api;
 mod auth;
@@ -75,9 +75,12 @@ pub mod content;
 mod error;
 mod event;
 pub mod feed;
+#[cfg(feature = "fleet")]
+pub mod fleet;
 #[cfg_attr(not(feature = "gateways"), path = "gateway/disabled.rs")]
 mod gateway;
 mod lane;
+pub mod lease;
 mod metrics;
 mod net;
 mod platform;
@@ -90,6 +93,7 @@ mod peer;
 pub use platform::simulation;
 mod quota;
 mod status;
+mod storage;
 mod store;
 mod supervisor;
 mod throttle;

@@ -43,12 +43,27 @@ pub struct PeerOptions {
     pub allow_relay: Vec<String>,
     /// Endpoints that are told about changes to documents. The peer needs a data directory.
     pub webhooks: Vec<crate::webhook::Webhook>,
+    /// The PostgreSQL database in which a daemon keeps its documents, in the place of a data directory.
+    #[cfg(feature = "fleet")]
+    pub store: Option<crate::fleet::StoreUrl>,
+    /// The Redis server over which the daemons of one [`store`](Self::store) tell each other of changes. Without it,
+    /// only one of them serves at a time.
+    #[cfg(feature = "fleet")]
+    pub bus: Option<crate::fleet::BusUrl>,
     /// Receives the requests of `POST /v1/reload`.
     #[doc(hidden)] // for the program
     pub reload_requests: Option<tokio::sync::mpsc::Sender<crate::ReloadRequest>>,
 }
 
 impl PeerOptions {
+    /// Whether the peer keeps its documents in a database.
+    pub(crate) fn has_shared_store(&self) -> bool {
+        #[cfg(feature = "fleet")]
+        return self.store.is_some();
+        #[cfg(not(feature = "fleet"))]
+        false
+    }
+
     pub(crate) fn keeps_deleted_in(&self, doc: &DocId) -> bool {
         self.yjs_keep_deleted.iter().any(|prefix| doc.as_str().starts_with(prefix))
     }

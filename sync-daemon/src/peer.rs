@@ -24,18 +24,22 @@ use crate::options::PeerOptions;
 use crate::platform;
 use crate::quota::Quotas;
 use crate::status::{self, Progress, Status};
+use crate::storage::Storage;
+use crate::storage::shared::SharedStore;
 use crate::store::StoreState;
 use crate::supervisor::Supervisor;
 use crate::topology::Topology;
 use crate::versions;
 use version_token::Token;
 
+mod backend;
 mod copies;
 mod edit;
 pub(crate) mod listing;
 pub(crate) mod loading;
 pub(crate) mod reconfigure;
 mod restore;
+mod shared;
 pub(crate) mod shutdown;
 mod side;
 mod start;
@@ -76,7 +80,11 @@ struct Inner {
     sockets: shutdown::Sockets,
     supervisor: Supervisor,
     lanes: Lanes,
-    /// The state of the store, which can be read without waiting for a lane.
+    /// The store of either kind. The lanes keep it open.
+    storage: Option<Weak<dyn Storage>>,
+    /// The same store, if other daemons use it too.
+    shared: Option<Arc<dyn SharedStore>>,
+    /// The state of an embedded store, which can be read without waiting for a lane.
     store: Option<Arc<StoreState>>,
     /// Closed when all lanes have ended and all writes are on disk.
     running: watch::Receiver<()>,
@@ -192,7 +200,7 @@ impl Peer {
         doc: &DocId,
         work: impl FnOnce(&mut Driver, Millis) -> R + Send + 'static,
     ) -> Result<R, PeerError> {
-        run(self.0.lanes.of(doc), work, Command::Run).await
+        self.run_on(doc, work, Command::Run).await
     }
 
     /// Runs `work` in the driver of each lane in turn.
@@ -214,7 +222,7 @@ impl Peer {
         doc: &DocId,
         work: impl FnOnce(&mut Driver, Millis) -> R + Send + 'static,
     ) -> Result<R, PeerError> {
-        run(self.0.lanes.of(doc), work, |work| Command::On { doc: doc.clone(), work }).await
+        self.run_on(doc, work, |work| Command::On { doc: doc.clone(), work }).await
     }
 
     /// Calls `read` with a document, and returns its result. Returns `None` if this peer does not have the
@@ -409,7 +417,13 @@ impl Peer {
 
     /// Whether documents are stored at all.
     pub(crate) fn has_store(&self) -> bool {
-        self.0.store.is_some()
+        self.0.storage.is_some()
+    }
+
+    /// The store, which stays open while the handle exists.
+    pub(crate) fn storage(&self) -> Result<Arc<dyn Storage>, PeerError> {
+        let storage = self.0.storage.as_ref().ok_or(PeerError::NoStore)?;
+        storage.upgrade().filter(|_| !self.is_stopped()).ok_or(PeerError::Stopped)
     }
 
     /// The reason why the store has failed, if it has.
@@ -466,7 +480,8 @@ impl Peer {
         let store = self.0.store.as_deref();
         let failed =
             store.and_then(|store| store.health().failure()).map(|reason| format!("failed: {reason}"));
-        let fine = if store.is_some() { "ok" } else { "memory" };
+        let failed = failed.or_else(|| self.store_outage().map(|reason| format!("unavailable: {reason}")));
+        let fine = if self.has_store() { "ok" } else { "memory" };
         Ok(Status {
             cluster_size: self.0.cluster_size,
             store: failed.unwrap_or_else(|| fine.to_owned()),
@@ -483,7 +498,7 @@ impl Peer {
     /// Stops the peer: it stops accepting connections, saves all edits, and closes its links. When this
     /// returns, the address and the data directory are free for reuse.
     pub async fn shutdown(&self) {
-        self.supervisor().stopping();
+        self.0.begin_stopping();
         let listening = self.listening().take();
         if let Some(task) = listening {
             task.abort();
@@ -498,9 +513,16 @@ impl Peer {
     }
 }
 
+impl Inner {
+    fn begin_stopping(&self) {
+        self.supervisor.stopping();
+        self.shared.iter().for_each(|store| store.begin_closing());
+    }
+}
+
 impl Drop for Inner {
     fn drop(&mut self) {
-        self.supervisor.stopping();
+        self.begin_stopping();
         if let Some(task) = self.listening.get_mut().unwrap_or_else(PoisonError::into_inner).take() {
             task.abort();
         }

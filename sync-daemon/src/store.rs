@@ -59,6 +59,7 @@ mod health;
 mod identity;
 #[cfg(feature = "cli")]
 pub(crate) mod import;
+mod interface;
 mod journal;
 mod kinds;
 mod listing;
@@ -86,7 +87,7 @@ pub(crate) use outbox::OutboxState;
 pub(crate) use reclaim::ReclaimError;
 pub use reclaim::{Reclaimed, compact_store};
 pub use retention::Trimmed;
-pub(crate) use side::{SideQueue, SideRecord, SideWrite, Space};
+pub(crate) use side::{SideRecord, SideWrite, Space};
 pub(crate) use state::StoreState;
 
 /// How many records may wait for the disk, and how many bytes of them. Each lane has an eighth of both, so that a busy document
@@ -138,7 +139,7 @@ impl Record {
         self.kind == RESET || self.is_content() && !self.delta.spans.is_empty()
     }
 
-    fn version(&self) -> VersionVector {
+    pub(crate) fn version(&self) -> VersionVector {
         self.delta.spans.iter().map(|span| (span.replica, span.to)).collect()
     }
 }
@@ -450,7 +451,7 @@ impl Opened {
     }
 
     /// Waits until all records are committed, and ends the threads.
-    async fn close(self) {
+    pub(crate) async fn close(self) {
         drop(self.store);
         self.threads.ended().await;
     }

@@ -108,7 +108,7 @@ impl Webhooks {
     pub(crate) fn new(config: &PeerConfig, options: &PeerOptions) -> Result<Self, StartError> {
         if options.webhooks.is_empty() {
             return Ok(Webhooks(Vec::new()));
-        } else if config.data_dir.is_none() {
+        } else if config.data_dir.is_none() && !options.has_shared_store() {
             return Err(StartError::WebhookWithoutStore);
         }
         let client = WebClient::new(config.credentials.authority.as_deref())?;

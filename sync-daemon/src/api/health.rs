@@ -4,7 +4,10 @@ use hyper::StatusCode;
 
 use super::Request;
 use super::response::{Response, stopping, text, unavailable};
+use crate::error::PeerError;
 use crate::peer::Peer;
+
+pub(super) const STANDBY: &str = "this daemon is a standby: another one is active on its database";
 
 /// `/healthz` fails once a task or thread of the peer has died.
 pub(super) async fn live(request: Request) -> Response {
@@ -24,6 +27,16 @@ pub(super) async fn ready(request: Request) -> Response {
     }
     if peer.is_leaving() {
         return stopping();
+    }
+    if let Some(reason) = peer.store_outage() {
+        // The reason may name hosts and roles.
+        return unavailable(if show_details {
+            PeerError::Unavailable(reason).to_string()
+        } else {
+            "the database is unavailable".to_owned()
+        });
+    } else if peer.is_standby() {
+        return unavailable(STANDBY);
     }
     match peer.store_failure().await {
         Ok(None) => text(StatusCode::OK, &summary(peer, show_details)),

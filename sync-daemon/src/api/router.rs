@@ -19,7 +19,7 @@ use tower_http::cors::{AllowCredentials, AllowHeaders, AllowMethods, AllowOrigin
 use super::policy::{self, Page};
 use super::problem::Form;
 use super::response::{self, LimitHit, Response, text};
-use super::{Api, Auth, Caller, Method, Path, Request, Route, docs, no_route, routes, write};
+use super::{Api, Auth, Caller, Method, Path, Request, Route, docs, health, no_route, routes, write};
 use crate::auth::Granted;
 use crate::net::dial::INTENDED_PATH;
 use crate::net::listener::ConnectionSlot;
@@ -197,6 +197,7 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
     };
     let needs_allowed_host =
         path.starts_with("/v1/") || matches!(auth, Auth::ReadAll | Auth::Metrics | Auth::Admin);
+    let is_socket = upgrade::is_requested(http.headers());
     let is_misrouted = tail.is_some() && was_rewritten(path, http.headers());
     let tail = tail.unwrap_or_default().to_owned();
 
@@ -222,6 +223,12 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
             StatusCode::BAD_REQUEST,
             "a proxy has changed the document's name; make it pass paths on unchanged\n",
         ),
+        Match::Route(_) if serves_clients(auth, is_socket) && request.peer().is_standby() => {
+            response::with_retry_after(
+                1,
+                response::problem(StatusCode::SERVICE_UNAVAILABLE, "standby", health::STANDBY),
+            )
+        }
         Match::Route(route) => match missing_permission(auth, &request, page) {
             Some(reason) => request.forbid(StatusCode::FORBIDDEN, reason),
             None => match route.parameters.map(|known| request.check_parameters(known)) {
@@ -236,6 +243,11 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
         Match::PathOnly(_) => text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n"),
         Match::Nothing => no_route(&request),
     }
+}
+
+/// Whether a request is for documents, and not about the daemon itself.
+fn serves_clients(auth: Auth, is_socket: bool) -> bool {
+    is_socket || matches!(auth, Auth::Token | Auth::Gateway)
 }
 
 /// Whether the client says that it asked for another path.

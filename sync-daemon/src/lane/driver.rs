@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use crdt::doc::AnyDoc;
 use crdt::sync::{Broadcast, DocId, Input, Kind, LinkId, Millis, Node, Output, Role};
-use crdt::{Delta, Replicated};
+use crdt::{Delta, Replicated, VersionVector};
 use tokio::sync::{OwnedSemaphorePermit, broadcast, mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
@@ -24,6 +24,8 @@ use crate::metrics::Metrics;
 use crate::net::conn::Wire;
 use crate::platform;
 use crate::quota::{Exceeded, Quotas};
+use crate::storage::Storage;
+use crate::storage::shared::SharedStore;
 use crate::store::{Read, Record, Store};
 use crate::throttle::warn_throttled;
 
@@ -33,12 +35,14 @@ mod offload;
 mod outbox;
 mod repair;
 mod replication_status;
+mod shared;
 mod trim;
 mod write_ahead;
 
 use offload::{Finished, SlowDocs};
 pub(crate) use outbox::Outbox;
 use repair::Repair;
+use shared::Follower;
 pub(crate) use write_ahead::Publish;
 use write_ahead::WriteAhead;
 
@@ -59,6 +63,11 @@ pub(crate) enum Command {
     On {
         doc: DocId,
         work: Work,
+    },
+    /// Handle a command once the lane knows what the shared store has of a document.
+    Follow {
+        doc: DocId,
+        then: Box<Command>,
     },
     /// The store has read a document.
     Loaded {
@@ -111,7 +120,12 @@ pub(crate) struct Driver {
     /// The number of its lane.
     lane: usize,
     pub(crate) node: Node<AnyDoc>,
+    /// The store of either kind.
+    storage: Option<Arc<dyn Storage>>,
+    /// The same store, if it is the embedded one.
     store: Option<Store>,
+    /// The lane's view of the same store, if it is a shared one.
+    follower: Option<Box<Follower>>,
     /// Work on documents that are being read from the store.
     waiting_for_load: BTreeMap<DocId, Vec<Work>>,
     /// How many peers this one is configured to stay connected to.
@@ -155,7 +169,9 @@ impl Driver {
         Driver {
             lane,
             node,
+            storage: None,
             store,
+            follower: None,
             waiting_for_load: BTreeMap::new(),
             configured_peers,
             outbox,
@@ -179,6 +195,18 @@ impl Driver {
         }
     }
 
+    pub(crate) fn with_storage(
+        mut self,
+        storage: Option<Arc<dyn Storage>>,
+        shared: Option<Arc<dyn SharedStore>>,
+    ) -> Self {
+        if shared.is_some() {
+            self.node.relay_presence();
+        }
+        let follower = shared.map(|store| Box::new(Follower::new(self.lane, store)));
+        Driver { storage, follower, ..self }
+    }
+
     pub(crate) fn with_quotas(self, quotas: Quotas) -> Self {
         Driver { quotas, ..self }
     }
@@ -190,14 +218,18 @@ impl Driver {
     /// Runs until it is told to stop or the last handle to the peer is dropped.
     pub(crate) async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
         let (lane, store) = (self.lane, self.store.as_ref().map(|store| Arc::clone(&store.state)));
+        let mailbox = self.follower.as_ref().map(|follower| follower.mailbox());
         loop {
-            let deadline = [self.node.next_deadline(), self.outbox.flush_at(), self.followers.deadline()];
+            let follower = self.follower.as_ref().map(|follower| follower.deadline());
+            let deadline =
+                [self.node.next_deadline(), self.outbox.flush_at(), self.followers.deadline(), follower];
             let deadline = deadline.into_iter().flatten().min();
             let sleep = deadline.map(|at| at.saturating_sub(self.now()).min(3_600_000));
             let committed = async {
-                match &store {
-                    Some(state) => state.changed(lane).await,
-                    None => std::future::pending().await,
+                match (&store, &mailbox) {
+                    (Some(state), _) => state.changed(lane).await,
+                    (_, Some(mailbox)) => mailbox.arrived().await,
+                    _ => std::future::pending().await,
                 }
             };
             let more = !self.ready.is_empty();
@@ -225,6 +257,7 @@ impl Driver {
             self.handle_durable();
             let now = self.now();
             self.handle_trimmed(now);
+            self.handle_reports(now);
             if self.node.next_deadline().is_some_and(|at| at <= now) {
                 self.node.handle(now, Input::Wake);
             }
@@ -241,18 +274,8 @@ impl Driver {
         match command {
             Command::Run(work) => self.run_work(now, work),
             Command::On { doc, work } => self.work_on(now, doc, work),
-            Command::Loaded { doc, read } => {
-                let author = self.node.config().id;
-                let read = read.map(|(mut read, bytes)| {
-                    read.set_author(author);
-                    (*read, bytes)
-                });
-                if read.is_none() {
-                    self.mark_unreadable(&doc);
-                }
-                self.node.loaded(now, &doc, read);
-                self.resume_waiting(now, doc);
-            }
+            Command::Follow { doc, then } => self.follow_then(now, doc, *then),
+            Command::Loaded { doc, read } => self.finish_load(now, doc, read),
             Command::Offloaded(finished) => self.finish_work(now, *finished),
             Command::LinkUp { link, dialed, wire } => {
                 self.connections.insert(link, Connection { wire, dialed, name: None });
@@ -266,12 +289,12 @@ impl Driver {
                 self.remove_link(link);
             }
             Command::Message { link, bytes, inflight, queued } => {
-                drop(queued);
+                self.open_link(now, link);
+                let Some(bytes) = self.admit_message(link, bytes, queued) else { return };
                 match &mut self.inflight_permit {
                     Some(taken) => taken.merge(inflight),
                     none => *none = Some(inflight),
                 }
-                self.open_link(now, link);
                 self.node.handle(now, Input::Frame { link, bytes: bytes.into() });
             }
             Command::Writable { link } => {
@@ -286,6 +309,24 @@ impl Driver {
         }
     }
 
+    fn finish_load(&mut self, now: Millis, doc: DocId, read: Read) {
+        let author = self.node.config().id;
+        let read = read.map(|(mut read, bytes)| {
+            read.set_author(author);
+            (*read, bytes)
+        });
+        if read.is_none() {
+            self.mark_unreadable(&doc);
+        }
+        self.node.loaded(now, &doc, read);
+        self.resume_waiting(now, doc);
+    }
+
+    pub(crate) fn has_store(&self) -> bool {
+        self.storage.is_some()
+    }
+
+    /// The embedded store.
     pub(crate) fn store(&self) -> Option<&Store> {
         self.store.as_ref()
     }
@@ -331,6 +372,7 @@ impl Driver {
     /// Does the work that waited for a document which is now in memory.
     fn resume_waiting(&mut self, now: Millis, doc: DocId) {
         self.check_restored(&doc);
+        self.apply_updates(now, &doc);
         for work in self.waiting_for_load.remove(&doc).unwrap_or_default() {
             self.work_on(now, doc.clone(), work);
         }
@@ -359,16 +401,25 @@ impl Driver {
         let now = self.now();
         let has_just_failed = store.state.take_failure(self.lane);
         for (doc, version) in store.state.take_durable(self.lane) {
-            let _ = self.events.send(Event::Durable { doc: doc.clone(), version: version.clone() });
-            self.finish_write_ahead(now, &doc, &version);
-            self.waiters.mark_changed(doc.clone());
-            self.node.handle(now, Input::Durable { doc: doc.clone(), version });
-            self.check_restored(&doc);
+            self.finish_commit(now, &doc, version);
         }
         if has_just_failed {
             self.waiters.mark_all_changed();
             self.fail_write_ahead(now);
         }
+    }
+
+    /// Reacts to the commit of this lane's deltas.
+    fn finish_commit(&mut self, now: Millis, doc: &DocId, version: VersionVector) {
+        let _ = self.events.send(Event::Durable { doc: doc.clone(), version: version.clone() });
+        self.finish_write_ahead(now, doc, &version);
+        self.mark_durable(now, doc, version);
+        self.check_restored(doc);
+    }
+
+    fn mark_durable(&mut self, now: Millis, doc: &DocId, version: VersionVector) {
+        self.waiters.mark_changed(doc.clone());
+        self.node.handle(now, Input::Durable { doc: doc.clone(), version });
     }
 
     /// Carries out the node's outputs, transmits on writable links, passes new deltas to the store, and wakes
@@ -380,13 +431,16 @@ impl Driver {
         self.handle_outputs();
         self.send_probes();
         let to_store = std::mem::take(&mut self.to_store);
-        if let Some(store) = &self.store {
+        if let Some(storage) = &self.storage {
             for (doc, (kind, deltas)) in to_store {
                 for delta in self.coalesce(&doc, deltas) {
-                    store.append(Record { doc: doc.clone(), kind, delta }).await;
+                    // Only a guard can make this fail.
+                    let _ = storage.append(Record { doc: doc.clone(), kind, delta }, None).await;
                 }
             }
         }
+        self.append_guarded().await;
+        self.flush_follower();
         self.repair().await;
         self.inflight_permit = None;
         if self.outbox.flush_at().is_some_and(|at| at <= self.now()) {
@@ -417,6 +471,7 @@ impl Driver {
             let (own, copies) =
                 (self.node.config().id, self.store.as_ref().map(|store| store.state.copies()));
             let is_beacon = copies.is_some_and(|copies| copies.receive(Instant::now(), own, &broadcast));
+            self.relay_broadcast(&broadcast);
             if let Some(deliver) = self.on_broadcast.as_ref().filter(|_| !is_beacon) {
                 deliver(broadcast);
             }
@@ -462,6 +517,9 @@ impl Driver {
 
     /// Asks the store to read a document.
     fn load(&mut self, doc: DocId) {
+        if let Some(follower) = &mut self.follower {
+            return follower.load(doc);
+        }
         let commands = self.commands.clone();
         let Some(store) = &self.store else { return };
         // A deletion may have replaced the document since the node asked for it, and not be stored yet.
@@ -574,6 +632,7 @@ impl Driver {
         self.ready.remove(&link);
         self.unopened.remove(&link);
         self.followers.remove_link(self.now(), link);
+        self.release_link(link);
         self.waiters.mark_all_changed();
         if let Some(Connection { wire, name, .. }) = self.connections.remove(&link)
             && wire.mark_disconnected()

@@ -52,6 +52,11 @@ impl Waiters {
         waiters.push(Waiter { condition, reply });
     }
 
+    /// Whether anything waits for a condition on this document.
+    pub(super) fn has_any(&self, doc: &DocId) -> bool {
+        self.by_doc.get(doc).is_some_and(|waiters| !waiters.iter().all(Waiter::is_cancelled))
+    }
+
     pub(super) fn mark_changed(&mut self, doc: DocId) {
         self.changed.insert(doc);
     }

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Peer;
 use crate::error::PeerError;
-use crate::lane::driver::{Command, Driver};
+use crate::lane::driver::Driver;
+use crate::status;
 use crate::store::{Selection, Stored};
-use crate::{platform, status};
 
 /// Which documents [`Peer::list_docs`] lists. The default asks for the first hundred.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -179,20 +179,17 @@ impl Peer {
         Ok(Some((DocInfo { bytes, ..info }, version)))
     }
 
-    /// Calls [`Store::select`](crate::store::Store::select) on another thread, if there is a store.
+    /// Lists the store, if there is one.
     async fn select_stored(
         &self,
         selection: Arc<Selection>,
         count: usize,
     ) -> Result<(BTreeMap<String, DocInfo>, Option<String>), PeerError> {
-        let store = super::run(self.0.lanes.get(0), |driver, _| driver.store().cloned(), Command::Run);
-        let Some(store) = store.await? else { return Ok(Default::default()) };
-        let select = move || {
-            let (stored, last) = store.select(&selection, count).map_err(|error| error.to_string())?;
-            let docs = stored.into_iter().map(DocInfo::stored);
-            Ok((docs.map(|info| (info.name.clone(), info)).collect(), last))
-        };
-        platform::offload(select).await.ok_or(PeerError::Stopped)?.map_err(PeerError::Store)
+        if !self.has_store() {
+            return Ok(Default::default());
+        }
+        let (stored, last) = self.storage()?.list(Arc::unwrap_or_clone(selection), count).await?;
+        Ok((stored.into_iter().map(DocInfo::stored).map(|info| (info.name.clone(), info)).collect(), last))
     }
 }
 

@@ -66,6 +66,13 @@ impl Sockets {
         self.0.borrow().is_closed
     }
 
+    /// Closes the connections that are open now. Their clients may come back.
+    pub(super) fn send_away(&self) {
+        for wire in Vec::from_iter(self.0.borrow().wires.values().cloned()) {
+            wire.leave(CloseCode::Again, "this daemon has become a standby");
+        }
+    }
+
     /// Sends a close frame on every connection but those to keep, and waits at most this long for them to end.
     async fn close_except(&self, keep: &[Arc<Wire>], within: Duration) {
         let is_kept = |wire: &Arc<Wire>| keep.iter().any(|kept| Arc::ptr_eq(kept, wire));

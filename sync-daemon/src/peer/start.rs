@@ -4,17 +4,18 @@ use std::sync::{Arc, Mutex};
 
 use crdt::doc::AnyDoc;
 use crdt::sync::{Config, Lane, MAX_INTERESTS, Node, Role};
-use tokio::sync::{broadcast, mpsc, watch};
+use tokio::sync::{broadcast, mpsc};
 use tokio::task::JoinSet;
 
+use super::backend::Backend;
 use super::reconfigure::Changes;
 use super::shutdown::Sockets;
 use super::{Inner, Peer, restore};
 use crate::auth::Authenticator;
 use crate::config::PeerConfig;
 use crate::error::StartError;
-use crate::event::{EVENT_BUFFER, Event};
-use crate::lane::driver::{COMMAND_QUEUE, Driver};
+use crate::event::EVENT_BUFFER;
+use crate::lane::driver::{COMMAND_QUEUE, Command, Driver, Outbox};
 use crate::lane::{self, LANES, Lanes};
 use crate::metrics::Metrics;
 use crate::net::dial::Dialer;
@@ -23,7 +24,7 @@ use crate::net::peers::{Connector, Peers};
 use crate::options::PeerOptions;
 use crate::platform;
 use crate::quota::Quotas;
-use crate::store::{Opened, Store, Trimmed};
+use crate::store::{Store, Trimmed};
 use crate::supervisor::Supervisor;
 use crate::webhook::Webhooks;
 
@@ -55,18 +56,16 @@ impl Peer {
         if parts.map(|part| part.prefixes.len() + part.names.len()).any(|wanted| wanted > MAX_INTERESTS) {
             return Err(StartError::TooManyInterests);
         }
-        let opened = match config.data_dir.clone() {
-            Some(dir) => Some(Store::open_async(dir, config.cache_bytes, &options.retention).await?),
-            None if !options.versions.intervals.is_empty() => return Err(StartError::VersionsWithoutStore),
-            None if options.retention.is_empty() => None,
-            None => return Err(StartError::RetentionWithoutStore),
-        };
+        let backend = Backend::open(&config, &options, &metrics).await?;
 
         let address = listener.as_ref().and_then(Listener::local_addr);
         let url = listener.as_ref().and_then(|listener| listener.url(&config)).unwrap_or_default();
-        let node_config = node_config(&config, url, opened.as_ref().map(|opened| opened.id));
-        let site = platform::site(opened.as_ref().map_or_else(platform::new_number, |opened| opened.id));
-        let store = opened.as_ref().map(|opened| Arc::clone(&opened.store.state));
+        let node_config = node_config(&config, url, backend.id());
+        let (store, shared) = (backend.embedded().map(|store| Arc::clone(&store.state)), backend.shared());
+        // Daemons that shared a site could each spend the same rights of a bounded counter.
+        let site =
+            platform::site(backend.id().filter(|_| shared.is_none()).unwrap_or_else(platform::new_number));
+        let storage = backend.storage();
         if let Some(store) = &store {
             let metrics = metrics.clone();
             store.observe_commits(move |took| metrics.committed(took));
@@ -74,8 +73,16 @@ impl Peer {
         let supervisor = store.as_ref().map(|store| store.supervisor()).unwrap_or_default();
         let events = broadcast::channel(EVENT_BUFFER).0;
         let quotas = Quotas::new(&options.quotas, metrics.clone());
-        let (lanes, running) =
-            spawn_lanes(&node_config, opened, targets.len(), &events, &quotas, &supervisor, &metrics)?;
+        let new_driver = |number, node, commands, outbox| {
+            let store = backend.embedded().cloned();
+            Driver::new(number, node, store, targets.len(), commands, events.clone(), outbox)
+                .with_storage(storage.clone(), shared.clone())
+                .with_quotas(quotas.clone())
+                .with_metrics(metrics.clone())
+        };
+        let (lanes, drivers) = spawn_lanes(&node_config, backend.embedded(), &supervisor, &new_driver)?;
+        let (storage, running) =
+            (storage.map(|storage| Arc::downgrade(&storage)), backend.close_after(drivers));
 
         let sockets = Sockets::default();
         let connector = Connector {
@@ -105,6 +112,8 @@ impl Peer {
             sockets,
             supervisor,
             lanes,
+            storage,
+            shared,
             store,
             running,
             events,
@@ -113,6 +122,7 @@ impl Peer {
         peer.allow_relay().await;
         peer.start_quotas(config.data_dir.as_deref()).await;
         peer.spawn_copy_check();
+        peer.spawn_standby_watch();
         webhooks.start(&peer).await;
         peer.start_versions();
         if let Some(listener) = listener {
@@ -151,47 +161,27 @@ fn node_config(config: &PeerConfig, url: String, store_id: Option<u64>) -> Confi
     }
 }
 
-/// Spawns the driver of each lane. The returned channel closes once all drivers and the store have ended.
+/// Spawns the driver of each lane.
 fn spawn_lanes(
     config: &Config,
-    opened: Option<Opened>,
-    configured_peers: usize,
-    events: &broadcast::Sender<Event>,
-    quotas: &Quotas,
+    store: Option<&Store>,
     supervisor: &Supervisor,
-    metrics: &Metrics,
-) -> Result<(Lanes, watch::Receiver<()>), StartError> {
+    new_driver: &dyn Fn(usize, Node<AnyDoc>, mpsc::WeakSender<Command>, Outbox) -> Driver,
+) -> Result<(Lanes, JoinSet<()>), StartError> {
     let new_node = |number| {
         let interest = lane::part(&config.interest, number);
         let lane = Some(Lane { number: number as u8, of: LANES as u8 });
         Node::new(Config { interest, lane, ..config.clone() }, fastrand::u64(..))
     };
     let mut nodes: Vec<Node<AnyDoc>> = (0..LANES).map(new_node).collect();
-    let (store, threads, outboxes) = match opened {
-        Some(Opened { store, threads, .. }) => {
-            let outboxes = restore::register_documents(&store, config, &mut nodes)?;
-            (Some(store), Some(threads), outboxes)
-        }
-        None => Default::default(),
-    };
+    let outboxes = store.map(|store| restore::register_documents(store, config, &mut nodes)).transpose()?;
 
     let (mut drivers, mut senders) = (JoinSet::new(), Vec::new());
-    for (number, (node, outbox)) in nodes.into_iter().zip(outboxes).enumerate() {
+    for (number, (node, outbox)) in nodes.into_iter().zip(outboxes.unwrap_or_default()).enumerate() {
         let (sender, commands) = mpsc::channel(COMMAND_QUEUE);
-        let (store, events) = (store.clone(), events.clone());
-        let driver = Driver::new(number, node, store, configured_peers, sender.downgrade(), events, outbox);
-        let driver = driver.with_quotas(quotas.clone()).with_metrics(metrics.clone());
+        let driver = new_driver(number, node, sender.downgrade(), outbox);
         drivers.spawn(supervisor.watch(format!("lane {number}"), driver.run(commands)));
         senders.push(sender);
     }
-
-    let (still_running, running) = watch::channel(());
-    tokio::spawn(async move {
-        while drivers.join_next().await.is_some() {}
-        if let Some(threads) = threads {
-            threads.ended().await;
-        }
-        drop(still_running);
-    });
-    Ok((Lanes::new(senders), running))
+    Ok((Lanes::new(senders), drivers))
 }

@@ -59,13 +59,13 @@ impl Peer {
         T: DotStore + Encode + Decode + Send + 'static,
         R: Send + 'static,
     {
-        let store = self.0.store.clone();
+        let store = self.storage().ok();
         let update = move |doc: &mut TypedDoc, now| {
             let prepared = doc.prepare(now, edit)?;
             let Some(store) = store.filter(|_| prepared.spends_rights()) else {
                 return Ok((prepared.commit(), Publish::AtOnce));
             };
-            match store.health().failure() {
+            match store.failure() {
                 Some(reason) => Err(PeerError::Store(reason)),
                 None => Ok((prepared.commit(), Publish::WhenDurable)),
             }

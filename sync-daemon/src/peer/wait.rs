@@ -126,7 +126,7 @@ impl Peer {
     /// [`PeerError::ReadOnly`] when an app may only read the document.
     pub async fn wait_durable(&self, doc: &DocId, version: &VersionVector) -> Result<(), PeerError> {
         let own = self.0.config.role == Role::Daemon;
-        if own && self.0.store.is_none() {
+        if own && !self.has_store() {
             return Err(PeerError::NoStore);
         }
         let is_saved = Arc::new(AtomicBool::new(false));
@@ -140,8 +140,10 @@ impl Peer {
                 driver.is_decided(&id, &wanted)
             })
             .await?;
-            let Some(store) = self.0.store.as_ref().filter(|_| own) else { return Ok(()) };
-            failure(store).map_or(Ok(()), Err)?;
+            if !own {
+                return Ok(());
+            }
+            self.0.store.as_deref().and_then(failure).map_or(Ok(()), Err)?;
             // Otherwise a full disk ended the wait, and has room again already.
             if is_saved.load(Ordering::Relaxed) {
                 return Ok(());

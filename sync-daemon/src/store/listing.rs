@@ -33,12 +33,16 @@ impl Selection {
         doc.as_str() > self.after.as_str() && self.scope.includes(doc) && self.has_text(doc.as_str())
     }
 
-    fn has_text(&self, name: &str) -> bool {
+    pub(crate) fn after(&self) -> &str {
+        &self.after
+    }
+
+    pub(crate) fn has_text(&self, name: &str) -> bool {
         self.contains.is_empty() || name.to_lowercase().contains(&self.contains)
     }
 
     /// The parts of the scope, in order and without overlaps: where each starts, and whether it is a prefix.
-    fn ranges(&self) -> BTreeMap<&str, bool> {
+    pub(crate) fn ranges(&self) -> BTreeMap<&str, bool> {
         let prefixes = self.scope.outermost();
         let names = self.scope.names.iter().map(DocId::as_str);
         let names = names.filter(|name| !prefixes.iter().any(|prefix| name.starts_with(prefix)));

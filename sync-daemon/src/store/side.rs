@@ -31,11 +31,15 @@ pub(crate) enum Space {
     Idempotency = 1,
     /// Saved versions of documents.
     Versions = 2,
+    /// The [leases](crate::lease) of users.
+    Leases = 3,
+    /// The leases with which daemons on one store decide who does a job.
+    Roles = 4,
 }
 
 impl Space {
     /// The key under which a record of this space is stored.
-    pub(super) fn key(self, key: &[u8]) -> Vec<u8> {
+    pub(crate) fn key(self, key: &[u8]) -> Vec<u8> {
         [&[self as u8], key].concat()
     }
 }
@@ -52,23 +56,13 @@ pub(crate) enum SideWrite {
 /// A key and its value.
 pub(crate) type SideRecord = (Vec<u8>, Vec<u8>);
 
-/// Queues side records from synchronous code, such as an edit in a lane. It does not keep the store open.
-#[derive(Clone, Debug)]
-pub(crate) struct SideQueue(Arc<StoreState>);
-
-impl SideQueue {
+impl StoreState {
     /// Queues a small batch. It can be read at once, and is saved by the next commit, ahead of every delta that the
     /// store gets later. It causes no commit itself.
-    pub(crate) fn push(&self, writes: &[SideWrite]) {
-        if !writes.is_empty() && !self.0.health().is_broken() {
-            self.0.side().push(to_record(writes));
+    pub(super) fn side_queue(&self, writes: &[SideWrite]) {
+        if !writes.is_empty() && !self.health().is_broken() {
+            self.side().push(to_record(writes));
         }
-    }
-}
-
-impl StoreState {
-    pub(crate) fn side_queue(self: &Arc<Self>) -> SideQueue {
-        SideQueue(Arc::clone(self))
     }
 
     /// Saves a batch, and returns when it and all earlier ones are durable.

@@ -38,6 +38,8 @@ pub(crate) struct StoreState {
     memtable: Memtable,
     feed: Feed,
     side: Overlay,
+    /// Each side record is compared and set under one of these.
+    swap_locks: [tokio::sync::Mutex<()>; 32],
     mailboxes: [Mailbox; LANES],
     compaction: Mutex<Compaction>,
     retention: Retention,
@@ -113,6 +115,10 @@ impl StoreState {
 
     pub(super) fn side(&self) -> &Overlay {
         &self.side
+    }
+
+    pub(super) fn swap_lock(&self, key: &[u8]) -> &tokio::sync::Mutex<()> {
+        &self.swap_locks[crc32fast::hash(key) as usize % self.swap_locks.len()]
     }
 
     pub(super) fn set_entrance(&self, entrance: Entrance) {

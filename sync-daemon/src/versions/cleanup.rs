@@ -98,7 +98,8 @@ impl Deletions {
             for change in page.changes.iter().filter(|change| change.change == ChangeKind::Deleted) {
                 let _lock = peer.version_keeper().lock(&change.doc).await;
                 // The next write makes these durable, and at the latest that is the one of the bookmark.
-                peer.side_queue()?.push(&records::removal(&peer, &change.doc).await?);
+                let removal = records::removal(&peer, &change.doc).await?;
+                peer.storage()?.side_queue(removal);
             }
             self.unsaved += page.changes.len();
             self.bookmark.cursor = Some(page.cursor);

@@ -152,7 +152,7 @@ impl Peer {
     pub(crate) async fn present(&self, doc: &DocId) -> Result<VersionVector, VersionError> {
         let id = doc.clone();
         let read = move |driver: &mut Driver, _| {
-            if driver.store().is_none() {
+            if !driver.has_store() {
                 return Err(VersionError::NoStore);
             } else if driver.is_lost(&id) {
                 return Err(VersionError::Unreadable("the document is damaged, and is in quarantine".into()));
@@ -189,14 +189,12 @@ impl Peer {
 
     /// Loads a private copy from the store, which neither occupies the document's lane nor evicts other documents.
     async fn load_stored(&self, doc: &DocId) -> Result<AnyDoc, VersionError> {
-        let store = self.with(doc, |driver, _| driver.store().cloned()).await?.ok_or(PeerError::NoStore)?;
-        let id = doc.clone();
-        offload(move || {
-            let stored =
-                store.load_uncached(&id).map_err(|error| VersionError::Unreadable(error.to_string()))?;
-            check_kind(stored.kind()).map(|()| *stored)
-        })
-        .await
+        let stored = self.storage()?.load(doc).await.map_err(|error| match error {
+            PeerError::Store(reason) => VersionError::Unreadable(reason),
+            error => error.into(),
+        })?;
+        let stored = stored.ok_or(VersionError::NoDocument)?;
+        check_kind(stored.kind()).map(|()| stored)
     }
 }
 

@@ -63,10 +63,10 @@ pub(super) fn changes(doc: &DocId, before: &History, after: &History) -> Vec<Sid
 
 /// The writes that remove all records of a document.
 pub(super) async fn removal(peer: &Peer, doc: &DocId) -> Result<Vec<SideWrite>, VersionError> {
-    let (store, mut writes) = (peer.store_state().ok_or(VersionError::NoStore)?, Vec::new());
+    let mut writes = Vec::new();
     for section in [Section::Named, Section::Automatic, Section::Snapshots] {
         let prefix = section.key(doc, "");
-        let keys = store.side_read(Space::Versions, &prefix, |records| records.keys(None, usize::MAX)).await;
+        let keys = peer.side_keys(Space::Versions, &prefix, usize::MAX).await;
         writes
             .extend(keys.map_err(read_error)?.into_iter().map(|key| SideWrite::Delete(Space::Versions, key)));
     }
@@ -94,8 +94,7 @@ pub(super) async fn snapshot(peer: &Peer, doc: &DocId, entry: &Entry) -> Result<
 
 /// Whether any document has a version.
 pub(super) async fn any(peer: &Peer) -> Result<bool, VersionError> {
-    let store = peer.store_state().ok_or(VersionError::NoStore)?;
-    let keys = store.side_read(Space::Versions, &[], |records| records.keys(None, 1)).await;
+    let keys = peer.side_keys(Space::Versions, &[], 1).await;
     Ok(!keys.map_err(read_error)?.is_empty())
 }
 

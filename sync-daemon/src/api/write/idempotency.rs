@@ -24,7 +24,8 @@ use crate::auth::Granted;
 use crate::error::PeerError;
 use crate::peer::{Peer, WeakPeer};
 use crate::platform::wall_clock_ms;
-use crate::store::{SideQueue, SideWrite, Space};
+use crate::storage::Storage;
+use crate::store::{SideWrite, Space};
 
 const HEADER: &str = "idempotency-key";
 const MAX_KEY_BYTES: usize = 255;
@@ -182,12 +183,12 @@ impl KeyedRequest {
         if let Some(receipt) = self.receipt_of(&peer, &request).await? {
             return Ok((receipt, true));
         }
-        let queue = peer.side_queue().ok();
+        let queue = peer.storage().ok();
         job.record_with(queue.map(|queue| Recorder { queue, key: self.key, request: request.clone() }));
         let receipt = job.run(&peer).await?;
         let record = || Record::encode(&request, &receipt);
         let is_stored = if receipt.is_changed() {
-            peer.store_state().is_some_and(|store| !store.health().has_failed())
+            peer.storage().is_ok_and(|storage| storage.failure().is_none())
         } else {
             // Run again later, the request might undo the edits of others.
             peer.side_write(vec![SideWrite::Put(Space::Idempotency, self.key.into(), record())]).await.is_ok()
@@ -239,7 +240,7 @@ impl KeyedRequest {
 /// Writes the record of one request from inside its edit.
 #[derive(Clone)]
 pub(super) struct Recorder {
-    queue: SideQueue,
+    queue: Arc<dyn Storage>,
     key: Digest,
     request: String,
 }
@@ -247,12 +248,12 @@ pub(super) struct Recorder {
 impl Recorder {
     pub(super) fn queue(&self, receipt: &Receipt) {
         let record = Record::encode(&self.request, receipt);
-        self.queue.push(&[SideWrite::Put(Space::Idempotency, self.key.into(), record)]);
+        self.queue.side_queue(vec![SideWrite::Put(Space::Idempotency, self.key.into(), record)]);
     }
 
     /// Removes the record of an edit that was rolled back. The next edit reuses its event ids.
     pub(super) fn cancel(&self) {
-        self.queue.push(&[SideWrite::Delete(Space::Idempotency, self.key.into())]);
+        self.queue.side_queue(vec![SideWrite::Delete(Space::Idempotency, self.key.into())]);
     }
 }
 
@@ -278,7 +279,7 @@ async fn sweep(peer: &WeakPeer, keys: &IdempotencyKeys, now_ms: u64) -> Result<(
             // A request may have used the key again since the page was read.
             let _claim = keys.claim(key).await;
             if peer.side_get(Space::Idempotency, &key).await?.is_some_and(|record| is_expired(&record)) {
-                peer.side_queue()?.push(&[SideWrite::Delete(Space::Idempotency, key.into())]);
+                peer.storage()?.side_queue(vec![SideWrite::Delete(Space::Idempotency, key.into())]);
             }
         }
         if page.iter().any(|(_, record)| is_expired(record)) {
@@ -330,8 +331,7 @@ mod tests {
         let mut edited = Doc::new(ReplicaId::from_u128(7));
         edited.transact(0, |tx| tx.put("x", 1));
         let delta = crdt::Replicated::delta_since(&edited, &VersionVector::new());
-        let recorder =
-            Recorder { queue: peer.side_queue().unwrap(), key: request.key, request: String::new() };
+        let recorder = Recorder { queue: peer.storage().unwrap(), key: request.key, request: String::new() };
         recorder.queue(&Receipt::of(&mut AnyDoc::Doc(edited), &VersionVector::new(), None));
         assert!(request.find(&peer).await.unwrap().is_none());
         peer.apply(&doc, crdt::sync::Kind::DOC, delta).await.unwrap();

@@ -152,7 +152,7 @@ impl Rooms {
         if !self.deliver(message, Some(from)) {
             return;
         }
-        driver.node.broadcast(&broadcast);
+        driver.broadcast(&broadcast);
         if as_presence && let Some((replica, clock, value)) = self.presence_with(&broadcast) {
             driver.node.set_presence_as(now, &broadcast.doc, replica, clock, value, author);
         }

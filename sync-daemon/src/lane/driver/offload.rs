@@ -6,15 +6,16 @@ use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use crdt::doc::{AnyDoc, Rollback};
+use crdt::doc::{AnyDoc, Rollback, TentativeEdit};
 use crdt::sync::{DocId, Kind, Lent, Millis, OpenError, Role};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::write_ahead::Reply;
+use super::write_ahead::{Change, Reply};
 use super::{Command, Driver, Publish};
 use crate::error::PeerError;
 use crate::platform;
+use crate::store::Read;
 
 /// If an operation on a document took at least this long, the next one runs outside the lane.
 const SLOW: Duration = Duration::from_millis(1);
@@ -48,7 +49,7 @@ enum After {
     /// Give the document back, then call this.
     Call(Box<dyn FnOnce() + Send>),
     /// Give the document back once its edits are on disk, then call this.
-    WriteAhead(Reply),
+    WriteAhead(Change, Reply),
     /// Roll back a refused edit, then do what the function makes of the error.
     RollBack(Rollback, Refuse),
 }
@@ -91,7 +92,7 @@ impl Driver {
         answer: oneshot::Sender<Result<R, PeerError>>,
     ) -> Result<(), OpenError> {
         self.node.edit(now, id, kind, |_| ())?; // checks whether editing is allowed
-        let (lent, has_store) = (self.node.lend(id).ok_or(OpenError::Parked)?, self.store.is_some());
+        let (lent, has_store) = (self.node.lend(id).ok_or(OpenError::Parked)?, self.has_store());
         // Only an event gets a new history stored and sent, but an app that may only read must not write one.
         let may_write = self.node.config().role != Role::Client || !self.is_stranded(id, true);
         let edit = move |doc: &mut AnyDoc| {
@@ -102,11 +103,23 @@ impl Driver {
             result
         };
         let work = move |lent: &mut Lent<AnyDoc>| match catch_unwind(AssertUnwindSafe(|| {
-            lent.try_edit(has_store, edit)
+            lent.try_edit_tentatively(has_store, edit)
         })) {
-            Ok(Ok((value, Publish::AtOnce))) => After::answer(answer, Ok(value)),
-            Ok(Ok((value, Publish::WhenDurable))) => {
-                After::WriteAhead(Box::new(|stored| drop(answer.send(stored.map(|()| value)))))
+            Ok(Ok(((value, publish), edit))) => {
+                let change = match publish {
+                    Publish::If(guard) if has_store && lent.edits().next().is_some() => {
+                        Change::Guarded(guard, Box::new(edit))
+                    }
+                    Publish::WhenDurable => {
+                        edit.confirm(lent);
+                        Change::Edit
+                    }
+                    Publish::AtOnce | Publish::If(_) => {
+                        edit.confirm(lent);
+                        return After::answer(answer, Ok(value));
+                    }
+                };
+                After::WriteAhead(change, Box::new(|stored| drop(answer.send(stored.map(|()| value)))))
             }
             Ok(Err(rollback)) => {
                 After::RollBack(rollback, Box::new(|error| After::answer(answer, Err(error))))
@@ -184,10 +197,21 @@ impl Driver {
         });
     }
 
+    /// Rolls back an edit that the store has refused, and then reports `error`.
+    pub(super) fn revoke(
+        &mut self,
+        mut lent: Lent<AnyDoc>,
+        edit: TentativeEdit,
+        reply: Reply,
+        error: PeerError,
+    ) {
+        let rollback = edit.revoke(&mut lent);
+        self.roll_back(lent, rollback, Box::new(|_| After::Call(Box::new(|| reply(Err(error))))));
+    }
+
     /// Rebuilds a document as it was before a refused edit. It stays lent meanwhile, so nobody sees the edit.
-    fn roll_back(&self, lent: Lent<AnyDoc>, rollback: Rollback, refuse: Refuse) {
-        let store = self.store.as_ref().filter(|_| rollback.needs_stored());
-        let read = store.map(|store| store.read(lent.id().clone()));
+    fn roll_back(&mut self, lent: Lent<AnyDoc>, rollback: Rollback, refuse: Refuse) {
+        let read = rollback.needs_stored().then(|| self.read_stored(lent.id().clone())).flatten();
         self.offload_when_ready(lent, async move {
             let stored = match read {
                 Some(read) => read.await.ok().flatten().map(|(doc, _)| *doc),
@@ -203,13 +227,20 @@ impl Driver {
         });
     }
 
+    fn read_stored(&mut self, doc: DocId) -> Option<oneshot::Receiver<Read>> {
+        match &mut self.follower {
+            Some(follower) => Some(follower.read(doc)),
+            None => self.store.as_ref().map(|store| store.read(doc)),
+        }
+    }
+
     /// Returns a document to the node, and resumes the work that waited for it.
     pub(super) fn finish_work(&mut self, now: Millis, finished: Finished) {
         let Finished { lent, took, after } = finished;
         let id = lent.id().clone();
         self.slow_docs.record(&id, took);
         let after = match after {
-            Some(After::WriteAhead(reply)) => return self.write_ahead(now, lent, reply),
+            Some(After::WriteAhead(change, reply)) => return self.write_ahead(now, lent, change, reply),
             Some(After::RollBack(rollback, refuse)) => return self.roll_back(lent, rollback, refuse),
             Some(After::Call(after)) => Some(after),
             None => None,

@@ -11,7 +11,6 @@ use crate::error::PeerError;
 use crate::peer::write_concern::Durability;
 use crate::platform;
 use crate::status::{self, LaneProgress, Status};
-use crate::store::Store;
 
 impl Driver {
     /// Whether other daemons may send missing documents: this peer is linked to one, or configured to be.
@@ -35,7 +34,7 @@ impl Driver {
             .filter(|(_, peer, _)| peer.role == Role::Daemon)
             .map(|(link, peer, _)| (link, peer.id))
             .collect();
-        let own = self.store.is_some();
+        let own = self.has_store();
         // A peer that this one is configured to stay connected to also counts while it is away.
         let dialed = |link: &LinkId| self.connections.get(link).is_some_and(|connection| connection.dialed);
         let stores = |dialed_here| {
@@ -68,7 +67,7 @@ impl Driver {
         let deleted = self.node.kind(doc) == Some(Kind::DELETED);
         let version = if deleted { self.node.version(doc).unwrap_or(version) } else { version };
         let saved = self.node.durable(doc).map_or(version.is_empty(), |durable| durable.covers(version));
-        self.store.is_none() || saved
+        !self.has_store() || saved
     }
 
     /// For a client: whether these events are on the disk of a daemon. One that has confirmed its own edits may be gone since.
@@ -86,8 +85,8 @@ impl Driver {
 
     /// Whether these events are on the disk or never will be, as the store has failed.
     pub(crate) fn is_decided(&self, doc: &DocId, version: &VersionVector) -> bool {
-        let lost = |store: &Store| store.state.health().has_failed();
-        self.is_saved(doc, version) || self.store.as_ref().is_some_and(lost)
+        self.is_saved(doc, version)
+            || self.storage.as_ref().is_some_and(|storage| storage.failure().is_some())
     }
 
     /// What each linked daemon carries or, for documents `written` here, accepts edits to.
@@ -144,7 +143,7 @@ impl Driver {
             let waits = lacking(&joined(known.chain([&theirs])));
             unsynced += waits;
             stranded += if waits > 0 && self.is_stranded(name, true) { waits } else { 0 };
-            let own = self.store.as_ref().and_then(|_| self.node.durable(name));
+            let own = self.node.durable(name).filter(|_| self.has_store());
             undurable += lacking(&joined(own.into_iter().chain([&theirs])));
             all &= links.iter().any(|link| self.node.is_synced(*link, name));
         }

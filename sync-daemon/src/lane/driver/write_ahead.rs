@@ -4,70 +4,188 @@
 //! a crash after it was sent, the restarted peer could spend the same rights again. An HTTP write with an idempotency key
 //! could likewise run twice. So the document stays lent, and the node does not know of the edit, until the store
 //! reports it as durable.
+//!
+//! An edit with a [`Guard`] waits in the same way, and is rolled back if the store refuses it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crdt::doc::AnyDoc;
+use crdt::doc::{AnyDoc, TentativeEdit};
 use crdt::sync::{DocId, Kind, Lent, Millis};
-use crdt::{Delta, VersionVector};
+use crdt::{Delta, Span, VersionVector};
 
 use super::Driver;
 use crate::error::PeerError;
+use crate::storage::{Guard, Swap, Violation};
+use crate::store::Record;
 
 /// When an edit becomes visible to readers and to other peers.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Debug)]
 pub(crate) enum Publish {
     AtOnce,
     WhenDurable,
+    /// Once it is durable, and only if the guard holds. An edit that changes nothing, and any edit on a peer without
+    /// a store, is published at once.
+    If(Box<Guard>),
 }
 
 /// Answers the caller of an edit, given whether the edit has reached the disk.
-pub(super) type Reply = Box<dyn FnOnce(Result<(), PeerError>) + Send>;
+pub(crate) type Reply = Box<dyn FnOnce(Result<(), PeerError>) + Send>;
 
-/// The lent documents whose edits wait for the store.
+/// What waits for the store.
+pub(super) enum Change {
+    Edit,
+    Guarded(Box<Guard>, Box<TentativeEdit>),
+    /// The document is deleted once its tombstone is durable.
+    Deletion(Box<Guard>),
+}
+
+struct Waiting {
+    lent: Lent<AnyDoc>,
+    change: Change,
+    /// What the store gets.
+    kind: Kind,
+    deltas: Vec<Arc<Delta>>,
+    reply: Reply,
+}
+
+/// The lent documents whose changes wait for the store.
 #[derive(Default)]
-pub(super) struct WriteAhead(BTreeMap<DocId, (Lent<AnyDoc>, Reply)>);
+pub(super) struct WriteAhead {
+    waiting: BTreeMap<DocId, Waiting>,
+    /// Those with guards that the store does not have yet. They go there after all other deltas of the burst.
+    unsent: Vec<DocId>,
+}
 
 impl Driver {
-    /// Passes the edits of a lent document to the store, and keeps the document until they are durable.
-    pub(super) fn write_ahead(&mut self, now: Millis, lent: Lent<AnyDoc>, reply: Reply) {
+    /// Deletes a document that is in memory and not empty, if the guard holds.
+    pub(crate) fn delete_if(&mut self, now: Millis, doc: &DocId, guard: Guard, reply: Reply) {
+        if !self.has_store() {
+            self.node.delete(now, doc);
+            return reply(Ok(()));
+        }
+        match self.node.lend(doc) {
+            Some(lent) => self.write_ahead(now, lent, Change::Deletion(Box::new(guard)), reply),
+            None => reply(Err(PeerError::Conflict)),
+        }
+    }
+
+    /// Passes a change of a lent document to the store, and keeps the document until the store has decided.
+    pub(super) fn write_ahead(&mut self, now: Millis, lent: Lent<AnyDoc>, change: Change, reply: Reply) {
         // The store must get earlier deltas first.
         self.handle_outputs();
         let doc = lent.id().clone();
-        let Some(kind) = self.node.kind(&doc).filter(|kind| *kind != Kind::DELETED) else {
-            return self.release(now, lent, reply, Ok(())); // it was deleted during the edit
+        let (kind, deltas) = match change {
+            Change::Deletion(_) => (Kind::DELETED, vec![self.tombstone(&doc)]),
+            _ => (self.node.kind(&doc).unwrap_or(Kind::DELETED), lent.edits().cloned().collect()),
         };
-        let (_, deltas) = self.to_store.entry(doc.clone()).or_insert((kind, Vec::new()));
-        deltas.extend(lent.edits().cloned());
-        self.write_ahead.0.insert(doc, (lent, reply));
+        let waiting = Waiting { lent, change, kind, deltas, reply };
+        match waiting.change {
+            // It was deleted during the edit.
+            Change::Edit if kind == Kind::DELETED => return self.release(now, waiting, Ok(())),
+            Change::Edit => self.queue_deltas(&waiting),
+            Change::Guarded(..) | Change::Deletion(_) => self.write_ahead.unsent.push(doc.clone()),
+        }
+        self.write_ahead.waiting.insert(doc, waiting);
         self.fail_write_ahead(now);
     }
 
-    /// Publishes the waiting edits of a document if `durable` includes them, or if the document was deleted.
+    /// The delta of the tombstone that [`Node::delete`](crdt::sync::Node::delete) would make.
+    fn tombstone(&self, doc: &DocId) -> Arc<Delta> {
+        let (mut version, own) = (self.node.version(doc).cloned().unwrap_or_default(), self.node.config().id);
+        version.advance(own, version.get(own).saturating_add(1));
+        let spans: Vec<Span> = version.since(&VersionVector::new()).collect();
+        Arc::new(Delta { spans, ..Delta::default() })
+    }
+
+    fn queue_deltas(&mut self, waiting: &Waiting) {
+        let (_, deltas) =
+            self.to_store.entry(waiting.lent.id().clone()).or_insert((waiting.kind, Vec::new()));
+        deltas.extend(waiting.deltas.iter().cloned());
+    }
+
+    /// Passes the changes with guards to the store.
+    pub(super) async fn append_guarded(&mut self) {
+        let Some(storage) = self.storage.clone() else { return };
+        for doc in std::mem::take(&mut self.write_ahead.unsent) {
+            let Some(Waiting { change, kind, deltas, .. }) = self.write_ahead.waiting.get(&doc) else {
+                continue;
+            };
+            let (Change::Guarded(guard, _) | Change::Deletion(guard)) = change else { continue };
+            let guard = Box::new(Guard { seen: self.last_commit(&doc), ..Guard::clone(guard) });
+            let appended = match deltas.first() {
+                Some(delta) if self.node.kind(&doc) != Some(Kind::DELETED) => {
+                    let record = Record { doc: doc.clone(), kind: *kind, delta: Arc::clone(delta) };
+                    storage.append(record, Some(guard)).await
+                }
+                _ => Err(Violation::Conflict),
+            };
+            if let Err(violation) = appended {
+                self.refuse_write_ahead(self.now(), &doc, violation);
+            }
+        }
+    }
+
+    /// Publishes the waiting change of a document if `durable` includes it. An edit without a guard also stops waiting
+    /// if the document was deleted.
     pub(super) fn finish_write_ahead(&mut self, now: Millis, doc: &DocId, durable: &VersionVector) {
-        let Some((lent, _)) = self.write_ahead.0.get(doc) else { return };
-        let is_over = lent.edits().all(|delta| delta.is_known_to(durable))
-            || self.node.kind(doc) == Some(Kind::DELETED);
-        if is_over && let Some((lent, reply)) = self.write_ahead.0.remove(doc) {
-            self.release(now, lent, reply, Ok(()));
+        let Some(waiting) = self.write_ahead.waiting.get(doc) else { return };
+        let is_over = waiting.deltas.iter().all(|delta| delta.is_known_to(durable))
+            || matches!(waiting.change, Change::Edit) && self.node.kind(doc) == Some(Kind::DELETED);
+        if is_over && let Some(waiting) = self.write_ahead.waiting.remove(doc) {
+            self.release(now, waiting, Ok(()));
         }
     }
 
-    /// If the store has failed, publishes all waiting edits and reports the failure. They cannot be rolled back,
-    /// because they may be on disk.
+    /// Takes back the waiting change of a document, which the store has refused.
+    pub(super) fn refuse_write_ahead(&mut self, now: Millis, doc: &DocId, violation: Violation) {
+        let Some(waiting) = self.write_ahead.waiting.remove(doc) else { return };
+        match waiting.change {
+            Change::Guarded(_, edit) => self.revoke(waiting.lent, *edit, waiting.reply, violation.into()),
+            _ => self.release(now, Waiting { change: Change::Edit, ..waiting }, Err(violation.into())),
+        }
+    }
+
+    /// Whether an edit without a guard waits for the store.
+    pub(super) fn has_unguarded_write_ahead(&self, doc: &DocId) -> bool {
+        self.write_ahead.waiting.get(doc).is_some_and(|waiting| matches!(waiting.change, Change::Edit))
+    }
+
+    /// If the store has failed, publishes the waiting edits and reports the failure. They cannot be rolled back,
+    /// because they may be on disk. Changes whose fence nobody has checked are taken back instead.
     pub(super) fn fail_write_ahead(&mut self, now: Millis) {
-        let Some(reason) = self.store.as_ref().and_then(|store| store.state.health().failure()) else {
-            return;
-        };
-        for (lent, reply) in std::mem::take(&mut self.write_ahead.0).into_values() {
-            self.release(now, lent, reply, Err(PeerError::Store(reason.clone())));
+        let Some(storage) = self.storage.clone() else { return };
+        let Some(reason) = storage.failure() else { return };
+        let failed = || Err(PeerError::Store(reason.clone()));
+        let unsent = std::mem::take(&mut self.write_ahead.unsent);
+        for (doc, waiting) in std::mem::take(&mut self.write_ahead.waiting) {
+            match &waiting.change {
+                Change::Guarded(guard, _) | Change::Deletion(guard)
+                    if unsent.contains(&doc) && guard.fence.is_some() =>
+                {
+                    self.write_ahead.waiting.insert(doc.clone(), waiting);
+                    self.refuse_write_ahead(now, &doc, Violation::Fenced);
+                }
+                // A full disk takes the edit once it has room.
+                Change::Guarded(guard, _) if unsent.contains(&doc) => {
+                    storage.side_queue(guard.swap.clone().map(Swap::into_write).into_iter().collect());
+                    self.release(now, Waiting { deltas: Vec::new(), ..waiting }, failed());
+                }
+                _ => self.release(now, waiting, failed()),
+            }
         }
     }
 
-    fn release(&mut self, now: Millis, lent: Lent<AnyDoc>, reply: Reply, result: Result<(), PeerError>) {
-        let (doc, stored): (_, Vec<Arc<Delta>>) = (lent.id().clone(), lent.edits().cloned().collect());
+    fn release(&mut self, now: Millis, waiting: Waiting, result: Result<(), PeerError>) {
+        let Waiting { mut lent, change, deltas: stored, reply, .. } = waiting;
+        let (doc, is_deletion) = (lent.id().clone(), matches!(change, Change::Deletion(_)));
+        if let Change::Guarded(_, edit) = change {
+            edit.confirm(&mut lent);
+        }
         self.node.give_back(now, lent);
+        if is_deletion {
+            self.node.delete(now, &doc);
+        }
         // The node asks for these deltas to be stored, but the store has them already.
         self.handle_outputs();
         if let Some((_, deltas)) = self.to_store.get_mut(&doc) {

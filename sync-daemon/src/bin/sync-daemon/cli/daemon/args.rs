@@ -99,6 +99,14 @@ pub(super) struct Settings {
     /// else in %APPDATA% on Windows]
     #[arg(long, value_name = "DIR", env = "SYNC_DATA_DIR", help_heading = STORAGE)]
     pub(super) data_dir: Option<PathBuf>,
+    /// Keep documents in this PostgreSQL database instead of a directory, such as
+    /// postgres://user:password@host/database. Prefer the environment variable if the URL has a password
+    #[arg(long, value_name = "URL", env = "SYNC_STORE", hide_env_values = true, help_heading = STORAGE)]
+    pub(super) store: Option<String>,
+    /// Let all daemons of one --store serve at the same time, and send changes between them over this Redis or Valkey
+    /// server or cluster, such as redis://host:6379 [default: one daemon is active, and the others are standbys]
+    #[arg(long, value_name = "URL", env = "SYNC_BUS", hide_env_values = true, help_heading = STORAGE)]
+    pub(super) bus: Option<String>,
     /// Size of the document cache, in MiB. Documents that do not fit are loaded from disk on demand. The
     /// database uses up to 25% more for its own cache
     #[arg(long, value_name = "MIB", env = "SYNC_CACHE_MB", help_heading = STORAGE)]

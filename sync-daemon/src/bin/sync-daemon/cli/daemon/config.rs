@@ -80,7 +80,7 @@ fn peer_config(settings: &Settings, values: &Values) -> anyhow::Result<PeerConfi
     for host in &settings.hosts {
         http::check_host(host).map_err(|error| values.invalid("hosts", error))?;
     }
-    let data_dir = if settings.in_memory {
+    let data_dir = if settings.in_memory || settings.store.is_some() {
         None
     } else {
         Some(settings.data_dir.clone().map_or_else(defaults::data_dir, Ok)?)
@@ -127,6 +127,14 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
     settings.auth.apply(settings.audience.as_deref(), &mut options)?;
     options.allow_relay =
         settings.allow_relay.iter().map(|prefix| prefix.trim_end_matches('*').to_owned()).collect();
+    options.store = settings
+        .store
+        .as_deref()
+        .map(str::parse)
+        .transpose()
+        .map_err(|error| values.invalid("store", error))?;
+    options.bus =
+        settings.bus.as_deref().map(str::parse).transpose().map_err(|error| values.invalid("bus", error))?;
     settings.quotas.apply(&mut options)?;
     settings.webhooks.apply(&mut options)?;
     settings.versions.apply(&mut options)?;

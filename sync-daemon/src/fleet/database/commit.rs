@@ -1,0 +1,94 @@
+//! Commits a batch of deltas and side records in one transaction.
+
+use std::collections::BTreeMap;
+
+use crdt::VersionVector;
+use crdt::sync::{DocId, Kind};
+use tokio_postgres::types::Type;
+
+use super::{Database, QueryError, encode_version};
+use crate::lane::lane;
+use crate::storage::{Guard, Violation};
+use crate::store::Space;
+
+/// What a batch has for one document.
+#[derive(Debug)]
+pub(in crate::fleet) struct Entry {
+    pub(in crate::fleet) doc: DocId,
+    pub(in crate::fleet) kind: Kind,
+    pub(in crate::fleet) version: VersionVector,
+    /// [Encoded](super::encode_deltas) deltas.
+    pub(in crate::fleet) deltas: Vec<u8>,
+    pub(in crate::fleet) guard: Option<Box<Guard>>,
+}
+
+/// The content of one transaction. It can be sent again after an error, and is then committed only once.
+#[derive(Debug, Default)]
+pub(in crate::fleet) struct Batch {
+    /// The daemon that sends it, and a number that grows with each of its batches.
+    pub(in crate::fleet) writer: u64,
+    pub(in crate::fleet) number: u64,
+    /// At most one for each document.
+    pub(in crate::fleet) entries: Vec<Entry>,
+    /// New values of side records by their stored keys; `None` removes a record.
+    pub(in crate::fleet) records: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+}
+
+/// What became of an entry.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::fleet) enum Outcome {
+    /// It is the document's commit with this number.
+    Committed(u64),
+    Refused(Violation),
+}
+
+impl Database {
+    /// Returns the outcome of each entry, and the documents that should be compacted. With `leader`, the stored key and the
+    /// fencing number of a lease, the commit fails unless that is the latest grant.
+    pub(in crate::fleet) async fn commit(
+        &self,
+        batch: &Batch,
+        leader: Option<(&[u8], u64)>,
+    ) -> Result<(Vec<Outcome>, Vec<DocId>), QueryError> {
+        let entries = batch.entries.iter();
+        let guards = entries.clone().map(|entry| entry.guard.as_deref());
+        let fences = guards.clone().map(|guard| guard?.fence.as_ref());
+        let swaps = guards.clone().map(|guard| guard?.swap.as_ref());
+        let seen = guards
+            .map(|guard| guard.filter(|guard| guard.if_unchanged).map(|guard| guard.seen.cast_signed()));
+        let lease_keys =
+            fences.clone().map(|fence| fence.map(|(name, _)| Space::Leases.key(name.as_bytes())));
+        let row = self
+            .pool
+            .query_one(
+                "SELECT * FROM sync_commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)",
+                &[
+                    (&batch.writer.cast_signed(), Type::INT8),
+                    (&batch.number.cast_signed(), Type::INT8),
+                    (&leader.map(|(key, _)| key), Type::BYTEA),
+                    (&leader.map(|(_, fence)| fence.cast_signed()), Type::INT8),
+                    (&Vec::from_iter(entries.clone().map(|entry| entry.doc.as_str())), Type::TEXT_ARRAY),
+                    (&Vec::from_iter(entries.clone().map(|entry| i16::from(lane(&entry.doc)))), Type::INT2_ARRAY),
+                    (&Vec::from_iter(entries.clone().map(|entry| i16::from(entry.kind.0))), Type::INT2_ARRAY),
+                    (&Vec::from_iter(entries.clone().map(|entry| encode_version(&entry.version))), Type::BYTEA_ARRAY),
+                    (&Vec::from_iter(entries.map(|entry| &entry.deltas)), Type::BYTEA_ARRAY),
+                    (&Vec::from_iter(seen), Type::INT8_ARRAY),
+                    (&Vec::from_iter(lease_keys), Type::BYTEA_ARRAY),
+                    (&Vec::from_iter(fences.map(|fence| Some(fence?.1.cast_signed()))), Type::INT8_ARRAY),
+                    (&Vec::from_iter(swaps.clone().map(|swap| swap.map(|swap| swap.space.key(&swap.key)))), Type::BYTEA_ARRAY),
+                    (&Vec::from_iter(swaps.clone().map(|swap| swap?.old.as_ref())), Type::BYTEA_ARRAY),
+                    (&Vec::from_iter(swaps.map(|swap| Some(&swap?.new))), Type::BYTEA_ARRAY),
+                    (&Vec::from_iter(batch.records.keys()), Type::BYTEA_ARRAY),
+                    (&Vec::from_iter(batch.records.values()), Type::BYTEA_ARRAY),
+                ],
+            )
+            .await?;
+        let outcomes = row.try_get::<_, Vec<i64>>(0)?.into_iter().map(|outcome| match outcome {
+            1.. => Outcome::Committed(outcome.cast_unsigned()),
+            -3 => Outcome::Refused(Violation::Fenced),
+            _ => Outcome::Refused(Violation::Conflict),
+        });
+        let due = row.try_get::<_, Vec<&str>>(1)?.into_iter().filter_map(|name| name.parse().ok());
+        Ok((outcomes.collect(), due.collect()))
+    }
+}

@@ -1,0 +1,298 @@
+//! Reads, lists and compacts documents.
+
+use std::sync::Arc;
+
+use crdt::doc::AnyDoc;
+use crdt::sync::{DocId, Document, Kind};
+use crdt::{Delta, ReplicaId, Replicated, VersionVector};
+use tokio_postgres::Row;
+use tokio_postgres::types::Type;
+
+use super::{Database, QueryError, decode_deltas, decode_version, encode_deltas, encode_version};
+use crate::storage::shared::{Page, Update, Want, apply_all};
+use crate::store::{Selection, Stored};
+
+/// How many documents of a prefix are read at once.
+const HEADS_PER_PAGE: i64 = 4096;
+/// How many names a listing looks at for a text, however few of them contain it.
+const MAX_LOOKED_AT: usize = 20_000;
+
+/// The columns that [`head`] reads.
+pub(super) const HEAD: &str = "h.name, h.kind, h.seq, h.version";
+
+/// The rows of one document.
+#[derive(Debug)]
+pub(in crate::fleet) struct Rows {
+    doc: DocId,
+    head: Update,
+    base_seq: u64,
+    /// Each has one or more encoded deltas.
+    rows: Vec<Vec<u8>>,
+}
+
+/// A document that was built from its rows.
+pub(in crate::fleet) struct Built {
+    pub(in crate::fleet) content: AnyDoc,
+    /// The size of its deltas.
+    pub(in crate::fleet) weight: usize,
+    /// Why it lacks some of what was stored, if it does.
+    pub(in crate::fleet) damage: Option<String>,
+}
+
+/// A snapshot that is ready to replace the rows from which it was made.
+pub(in crate::fleet) struct Snapshot {
+    doc: DocId,
+    base_seq: u64,
+    seq: u64,
+    version: VersionVector,
+    encoded: Vec<u8>,
+}
+
+impl Rows {
+    /// The number of the last commit, and the version that the rows should add up to.
+    pub(in crate::fleet) fn head(&self) -> (u64, &VersionVector) {
+        (self.head.seq, &self.head.version)
+    }
+
+    pub(in crate::fleet) fn bytes(&self) -> usize {
+        self.rows.iter().map(Vec::len).sum()
+    }
+
+    /// Not if another daemon has just compacted them.
+    pub(in crate::fleet) fn is_worth_compacting(&self) -> bool {
+        self.rows.len() >= 256 || self.rows.iter().skip(1).map(Vec::len).sum::<usize>() >= 64 << 10
+    }
+
+    /// Applies all rows that can be read. Returns `None` for a kind of document that this program does not know.
+    pub(in crate::fleet) fn build(&self) -> Option<Built> {
+        let mut content = AnyDoc::create(self.head.kind, ReplicaId::MIN)?;
+        let mut deltas = Vec::from_iter(self.rows.iter().filter_map(|row| decode_deltas(row)).flatten());
+        if self.head.kind == Kind::DELETED {
+            deltas = vec![Delta {
+                spans: self.head.version.since(&VersionVector::new()).collect(),
+                ..Delta::default()
+            }];
+        }
+        let weight = deltas.iter().map(|delta| content.weight(delta)).sum();
+        let applied = apply_all(deltas, &mut |delta| content.apply_stored(delta).map(drop));
+        let damage = (!content.version().covers(&self.head.version)).then(|| {
+            applied.map_or_else(|error| error.to_string(), |()| "a row is missing or damaged".to_owned())
+        });
+        Some(Built { content, weight, damage })
+    }
+
+    /// Makes a snapshot, and checks that it loads back to the same version.
+    pub(in crate::fleet) fn snapshot(self) -> Result<Snapshot, String> {
+        let Built { content, damage, .. } = self.build().ok_or("unknown kind of document")?;
+        damage.map_or(Ok(()), Err)?;
+        let encoded = encode_deltas(&[Arc::new(content.delta_since(&VersionVector::new()))]);
+        let mut copy = AnyDoc::create(self.head.kind, ReplicaId::MIN).ok_or("unknown kind of document")?;
+        for delta in decode_deltas(&encoded).unwrap_or_default() {
+            copy.verify(&delta)
+                .and_then(|()| copy.apply_stored(&delta))
+                .map_err(|error| error.to_string())?;
+        }
+        if copy.version() != content.version() {
+            return Err("the snapshot does not load back to the same version".to_owned());
+        }
+        Ok(Snapshot {
+            doc: self.doc,
+            base_seq: self.base_seq,
+            seq: self.head.seq,
+            version: content.version().clone(),
+            encoded,
+        })
+    }
+}
+
+impl Database {
+    /// See [`SharedStore::fetch`](crate::storage::shared::SharedStore::fetch).
+    pub(in crate::fleet) async fn fetch(&self, wants: &[Want]) -> Result<Vec<(DocId, Update)>, QueryError> {
+        let statement = "
+            SELECT w.name, coalesce(h.kind, 0::smallint), coalesce(h.seq, 0), coalesce(h.version, ''), w.known,
+                CASE WHEN w.with_deltas THEN
+                    ARRAY(SELECT deltas FROM sync_deltas x WHERE x.name = h.name AND x.seq > w.known ORDER BY x.seq) END
+            FROM unnest($1, $2, $3) w (name, known, with_deltas) LEFT JOIN sync_heads h ON h.name = w.name
+            WHERE coalesce(h.seq, 0) <> w.known";
+        let names = Vec::from_iter(wants.iter().map(|want| want.doc.as_str()));
+        let known = Vec::from_iter(wants.iter().map(|want| want.known.cast_signed()));
+        let with_deltas = Vec::from_iter(wants.iter().map(|want| want.with_deltas));
+        let parameters = [
+            (&names as _, Type::TEXT_ARRAY),
+            (&known as _, Type::INT8_ARRAY),
+            (&with_deltas as _, Type::BOOL_ARRAY),
+        ];
+        let update = |row: &Row| {
+            let (doc, head) = head(row)?;
+            let Some(rows) = row.try_get::<_, Option<Vec<&[u8]>>>(5)? else { return Ok((doc, head)) };
+            let decode = |row| {
+                let deltas = decode_deltas(row);
+                if deltas.is_none() {
+                    tracing::error!(%doc, "a row of sync_deltas is damaged; peers that have its edits send them again");
+                }
+                deltas
+            };
+            let deltas = rows.into_iter().filter_map(decode).flatten().collect();
+            Ok((doc, Update { after: number(row, 4)?, deltas: Some(deltas), ..head }))
+        };
+        self.pool.query(statement, &parameters).await?.iter().map(update).collect()
+    }
+
+    /// See [`SharedStore::heads`](crate::storage::shared::SharedStore::heads).
+    pub(in crate::fleet) async fn heads(
+        &self,
+        lane: usize,
+        prefix: &str,
+        after: &str,
+    ) -> Result<Page<Update>, QueryError> {
+        let statement = format!(
+            "SELECT {HEAD}, horizon FROM sync_horizon() horizon LEFT JOIN (
+                SELECT * FROM sync_heads WHERE name BETWEEN $1 AND $2 AND name > $3 AND lane = $4 ORDER BY name LIMIT $5
+            ) h ON true ORDER BY h.name"
+        );
+        let (last, lane) = (last_with_prefix(prefix), lane as i16);
+        let parameters = [
+            (&prefix as _, Type::TEXT),
+            (&last as _, Type::TEXT),
+            (&after as _, Type::TEXT),
+            (&lane as _, Type::INT2),
+            (&HEADS_PER_PAGE as _, Type::INT8),
+        ];
+        page(&self.pool.query(&statement, &parameters).await?, head)
+    }
+
+    /// See [`SharedStore::changed_since`](crate::storage::shared::SharedStore::changed_since).
+    pub(in crate::fleet) async fn changed_since(
+        &self,
+        lane: usize,
+        prefixes: &[String],
+        since: u64,
+    ) -> Result<Page<u64>, QueryError> {
+        let statement = "
+            SELECT d.name, d.seq, horizon FROM sync_horizon() horizon LEFT JOIN (
+                SELECT name, seq FROM sync_documents WHERE changed >= $3 AND lane = $4
+                    AND EXISTS (SELECT FROM unnest($1, $2) r (first, last) WHERE name BETWEEN r.first AND r.last)
+            ) d ON true";
+        let lasts = Vec::from_iter(prefixes.iter().map(|prefix| last_with_prefix(prefix)));
+        let (since, lane) = (since.cast_signed(), lane as i16);
+        let parameters = [
+            (&prefixes as _, Type::TEXT_ARRAY),
+            (&lasts as _, Type::TEXT_ARRAY),
+            (&since as _, Type::INT8),
+            (&lane as _, Type::INT2),
+        ];
+        page(&self.pool.query(statement, &parameters).await?, |row| Ok((name(row)?, number(row, 1)?)))
+    }
+
+    /// All rows of a document, as they were at one moment.
+    pub(in crate::fleet) async fn rows(&self, doc: &DocId) -> Result<Option<Rows>, QueryError> {
+        let statement = format!(
+            "SELECT {HEAD}, h.base_seq,
+                ARRAY(SELECT deltas FROM sync_deltas x WHERE x.name = h.name AND x.seq >= h.base_seq ORDER BY x.seq)
+            FROM sync_heads h WHERE h.name = $1"
+        );
+        let Some(row) = self.pool.query(&statement, &[(&doc.as_str(), Type::TEXT)]).await?.pop() else {
+            return Ok(None);
+        };
+        let (doc, head) = head(&row)?;
+        Ok(Some(Rows { doc, head, base_seq: number(&row, 4)?, rows: row.try_get(5)? }))
+    }
+
+    /// Returns `false` if another daemon has compacted or deleted the document since its rows were read.
+    pub(in crate::fleet) async fn install(&self, snapshot: &Snapshot) -> Result<bool, QueryError> {
+        let Snapshot { doc, base_seq, seq, version, encoded } = snapshot;
+        let (doc, base_seq, seq, version) =
+            (doc.as_str(), base_seq.cast_signed(), seq.cast_signed(), encode_version(version));
+        let parameters = [
+            (&doc as _, Type::TEXT),
+            (&base_seq as _, Type::INT8),
+            (&seq as _, Type::INT8),
+            (&version as _, Type::BYTEA),
+            (encoded as _, Type::BYTEA),
+        ];
+        Ok(self.pool.query_one("SELECT sync_compact($1, $2, $3, $4, $5)", &parameters).await?.try_get(0)?)
+    }
+
+    /// See [`Storage::list`](crate::storage::Storage::list).
+    pub(in crate::fleet) async fn list(
+        &self,
+        selection: &Selection,
+        count: usize,
+    ) -> Result<(Vec<Stored>, Option<String>), QueryError> {
+        let statement = format!(
+            "SELECT {HEAD}, h.bytes FROM unnest($1, $2) r (first, last), LATERAL (
+                SELECT * FROM sync_heads WHERE name BETWEEN r.first AND r.last AND name > $3 ORDER BY name LIMIT $4
+            ) h ORDER BY h.name LIMIT $4"
+        );
+        let (firsts, lasts) = ranges(selection);
+        let (mut docs, mut after, mut looked_at) = (Vec::new(), selection.after().to_owned(), 0);
+        let limit = count.clamp(1, MAX_LOOKED_AT);
+        loop {
+            let page = if looked_at == 0 { limit } else { limit.max(1024) };
+            let parameters = [
+                (&firsts as _, Type::TEXT_ARRAY),
+                (&lasts as _, Type::TEXT_ARRAY),
+                (&after as _, Type::TEXT),
+                (&(page as i64) as _, Type::INT8),
+            ];
+            let rows = self.pool.query(&statement, &parameters).await?;
+            for row in &rows {
+                let (doc, Update { kind, version, .. }) = head(row)?;
+                (after, looked_at) = (doc.to_string(), looked_at + 1);
+                if selection.has_text(&after) {
+                    docs.push(Stored { doc, kind, version, bytes: number(row, 4)? });
+                }
+                if docs.len() >= limit || looked_at >= MAX_LOOKED_AT {
+                    return Ok((docs, Some(after)));
+                }
+            }
+            if rows.len() < page {
+                return Ok((docs, None));
+            }
+        }
+    }
+}
+
+/// The first and the last possible name in each part of a selection, in order.
+pub(super) fn ranges(selection: &Selection) -> (Vec<String>, Vec<String>) {
+    let range = |(first, is_prefix): (&str, bool)| {
+        (first.to_owned(), if is_prefix { last_with_prefix(first) } else { first.to_owned() })
+    };
+    selection.ranges().into_iter().map(range).unzip()
+}
+
+/// A text that sorts after every name with this prefix, and before all later names.
+fn last_with_prefix(prefix: &str) -> String {
+    let mut last = prefix.to_owned();
+    last.extend(std::iter::repeat_n(char::MAX, DocId::MAX_BYTES.saturating_sub(prefix.len()) / 4 + 1));
+    last
+}
+
+/// Reads rows whose last column is the horizon. If there is no document, one row has only that.
+fn page<T>(rows: &[Row], read: fn(&Row) -> Result<(DocId, T), QueryError>) -> Result<Page<T>, QueryError> {
+    let horizon = rows.first().map_or(Ok(0), |row| number(row, row.len() - 1))?;
+    Ok(Page { docs: rows.iter().filter(|row| has_name(row)).map(read).collect::<Result<_, _>>()?, horizon })
+}
+
+pub(super) fn has_name(row: &Row) -> bool {
+    !matches!(row.try_get::<_, Option<&str>>(0), Ok(None))
+}
+
+fn name(row: &Row) -> Result<DocId, QueryError> {
+    let name: &str = row.try_get(0)?;
+    name.parse()
+        .map_err(|error| QueryError::new(format!("the row {name:?} of sync_documents is damaged: {error}")))
+}
+
+pub(super) fn number(row: &Row, column: usize) -> Result<u64, QueryError> {
+    Ok(row.try_get::<_, i64>(column)?.max(0).cast_unsigned())
+}
+
+/// Reads the columns of [`HEAD`].
+pub(super) fn head(row: &Row) -> Result<(DocId, Update), QueryError> {
+    let (doc, kind) = (name(row)?, Kind(row.try_get::<_, i16>(1)? as u8));
+    // A document with a damaged version shows what its deltas have once it is loaded.
+    let bytes: &[u8] = row.try_get(3)?;
+    let version = decode_version(&bytes[..bytes.len() - bytes.len() % 24]).unwrap_or_default();
+    Ok((doc, Update { after: 0, seq: number(row, 2)?, kind, version, deltas: None }))
+}

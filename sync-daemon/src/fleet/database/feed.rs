@@ -1,0 +1,82 @@
+//! Reads the change feed.
+//!
+//! The position of a change starts with the id of its transaction. Transactions do not commit in that order, so the
+//! feed shows only the changes before the *horizon*: the oldest transaction that is still running.
+
+use crdt::sync::{Interest, Kind};
+use tokio_postgres::Row;
+use tokio_postgres::types::Type;
+
+use super::documents::{HEAD, has_name, head, number, ranges};
+use super::{Database, QueryError};
+use crate::VersionToken;
+use crate::feed::{Change, ChangeKind, ChangePage, Cursor};
+use crate::status::kind_name;
+use crate::store::Selection;
+
+const END: &str =
+    "SELECT coalesce(max(changed), 0) FROM sync_documents WHERE changed < (SELECT sync_horizon())";
+
+impl Database {
+    /// The position of the last change that the feed shows. It can go back when that document changes again.
+    pub(in crate::fleet) async fn feed_end(&self) -> Result<u64, QueryError> {
+        number(&self.pool.query_one(END, &[]).await?, 0)
+    }
+
+    /// Up to `limit` changes after a cursor. Returns `None` if the cursor is from transactions that this database has
+    /// not had, as after a restore to an earlier time.
+    pub(in crate::fleet) async fn changes(
+        &self,
+        cursor: &Cursor,
+        scope: Interest,
+        limit: usize,
+    ) -> Result<Option<ChangePage>, QueryError> {
+        // The outer range lets the planner use the index of names for a small folder.
+        let statement = format!(
+            "SELECT {HEAD}, h.created, h.changed, f.last, sync_position(pg_snapshot_xmax(pg_current_snapshot()))
+            FROM ({END}) f (last) LEFT JOIN (
+                SELECT * FROM sync_heads
+                WHERE changed > $1 AND changed < (SELECT sync_horizon()) AND name BETWEEN $2 AND $3
+                    AND (SELECT bool_or(name BETWEEN r.first AND r.last) FROM unnest($4, $5) r (first, last))
+                ORDER BY changed LIMIT $6
+            ) h ON true ORDER BY h.changed"
+        );
+        let (firsts, lasts) = ranges(&Selection::new(scope, "", ""));
+        let (position, one_more) = (cursor.position().min(i64::MAX as u64).cast_signed(), limit as i64 + 1);
+        let parameters = [
+            (&position as _, Type::INT8),
+            (&firsts.first() as _, Type::TEXT),
+            (&lasts.last() as _, Type::TEXT),
+            (&firsts as _, Type::TEXT_ARRAY),
+            (&lasts as _, Type::TEXT_ARRAY),
+            (&one_more as _, Type::INT8),
+        ];
+        let rows = self.pool.query(&statement, &parameters).await?;
+        let (last, next) =
+            rows.first().map_or(Ok((0, 0)), |row| Ok::<_, QueryError>((number(row, 6)?, number(row, 7)?)))?;
+        if cursor.horizon() > next {
+            return Ok(None);
+        }
+        let end = Cursor::at_end(self.timeline, last.max(cursor.horizon()));
+        let changes =
+            rows.iter().filter(|row| has_name(row)).take(limit).map(|row| change(row, cursor, &end));
+        let (mut changes, more) = (changes.collect::<Result<Vec<_>, _>>()?, rows.len() > limit);
+        let after_last = changes.last().filter(|_| more).map(|change| change.cursor.clone());
+        let cursor = after_last.unwrap_or_else(|| end.rewound(end.position(), cursor));
+        if let Some(last) = changes.last_mut() {
+            last.cursor = cursor.clone();
+        }
+        Ok(Some(ChangePage { changes, cursor, more }))
+    }
+}
+
+fn change(row: &Row, from: &Cursor, end: &Cursor) -> Result<Change, QueryError> {
+    let (doc, head) = head(row)?;
+    let change = match head.kind {
+        Kind::DELETED => ChangeKind::Deleted,
+        _ if number(row, 4)? > from.caught_up() => ChangeKind::Created,
+        _ => ChangeKind::Changed,
+    };
+    let (kind, version) = (kind_name(head.kind).to_owned(), VersionToken::short(head.version));
+    Ok(Change { doc, kind, change, version, cursor: end.rewound(number(row, 5)?, from) })
+}

@@ -1,0 +1,184 @@
+//! [`Member`]: one daemon's part in a fleet, from joining it to leaving it.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use crdt::sync::{DocId, Role};
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::task::{JoinHandle, JoinSet};
+
+use super::compactor::{self, Compactor};
+use super::database::Database;
+use super::feed::{self, FeedEnd};
+use super::health::Health;
+use super::relay::Relay;
+use super::standby::{self, Leadership};
+use super::writer::{self, Task};
+use crate::config::PeerConfig;
+use crate::error::{PeerError, StartError};
+use crate::lane::{LANES, lane};
+use crate::metrics::Metrics;
+use crate::options::PeerOptions;
+use crate::platform;
+use crate::storage::Guard;
+use crate::store::Record;
+
+/// How many bytes of deltas may wait for the database in each lane. Beyond that, the lane stops taking edits.
+const QUEUE_BYTES: usize = 16 << 20;
+/// What a waiting delta counts besides its body.
+const RECORD_OVERHEAD: usize = 256;
+/// How long a stopping daemon waits for a database that does not take its commits.
+const CLOSE_WITHIN: Duration = Duration::from_secs(5);
+
+/// What the tasks of a member share.
+#[derive(Debug)]
+pub(super) struct Parts {
+    /// The id of this daemon as a writer and on the bus. It is new at each start.
+    pub(super) own: u64,
+    pub(super) database: Database,
+    pub(super) relay: Relay,
+    pub(super) health: Health,
+    pub(super) feed: FeedEnd,
+    pub(super) compactor: Compactor,
+    /// `None` with a bus.
+    pub(super) leadership: Option<Leadership>,
+    pub(super) metrics: Metrics,
+}
+
+#[derive(Debug)]
+pub(crate) struct Member {
+    parts: Arc<Parts>,
+    queue: mpsc::UnboundedSender<Task>,
+    /// For each lane, how many more bytes may wait.
+    room: [Arc<Semaphore>; LANES],
+    is_closing: watch::Sender<bool>,
+    /// The writer, and the tasks that end when the member closes or is dropped.
+    tasks: Mutex<Option<(JoinHandle<()>, JoinSet<()>)>>,
+}
+
+impl Member {
+    /// Opens the database that the options name, if any.
+    pub(crate) async fn join(
+        config: &PeerConfig,
+        options: &PeerOptions,
+        metrics: &Metrics,
+    ) -> Result<Option<Arc<Self>>, StartError> {
+        let refuse = |reason: String| StartError::Fleet { reason };
+        check_settings(config, options).map_err(|reason| refuse(reason.to_owned()))?;
+        let Some(url) = &options.store else { return Ok(None) };
+        let unusable = |error: &dyn std::fmt::Display| refuse(format!("cannot use the database: {error}"));
+        let (own, authority) = (platform::new_number(), config.credentials.authority.as_deref());
+        let database = Database::open(url, authority).await.map_err(|error| unusable(&error))?;
+        let relay = Relay::start(options.bus.as_ref(), authority, database.id(), own).await;
+        let member = Member::start(Parts {
+            own,
+            relay: relay.map_err(|error| refuse(format!("cannot use the bus: {error}")))?,
+            health: Health::default(),
+            feed: FeedEnd::new(database.feed_end().await.map_err(|error| unusable(&error))?),
+            compactor: Compactor::default(),
+            leadership: options.bus.is_none().then(|| Leadership::new(&config.name, own)),
+            metrics: metrics.clone(),
+            database,
+        });
+        if let Some(leadership) = &member.parts.leadership {
+            leadership.contend(&*member).await.map_err(|error| unusable(&error))?;
+        }
+        Ok(Some(member))
+    }
+
+    fn start(parts: Parts) -> Arc<Self> {
+        let (parts, (queue, tasks), is_closing) =
+            (Arc::new(parts), mpsc::unbounded_channel(), watch::Sender::new(false));
+        let writer = tokio::spawn(write_until_closed(Arc::clone(&parts), tasks, is_closing.subscribe()));
+        Arc::new_cyclic(|member| {
+            let mut others = JoinSet::new();
+            others.spawn(feed::poll(Arc::clone(&parts)));
+            others.spawn(compactor::run(Arc::clone(&parts)));
+            others.spawn(standby::keep_contending(member.clone()));
+            let room = std::array::from_fn(|_| Arc::new(Semaphore::new(QUEUE_BYTES)));
+            Member { parts, queue, room, is_closing, tasks: Mutex::new(Some((writer, others))) }
+        })
+    }
+
+    pub(crate) fn store_id(&self) -> u64 {
+        self.parts.database.id()
+    }
+
+    pub(super) fn parts(&self) -> &Parts {
+        &self.parts
+    }
+
+    /// Queues a delta. Waits while the queue of its lane is full.
+    pub(super) async fn queue_delta(&self, record: Record, guard: Option<Box<Guard>>) {
+        let bytes = (record.delta.body.len() + RECORD_OVERHEAD).min(QUEUE_BYTES) as u32;
+        if let Ok(permit) = self.room_for(&record.doc).acquire_many_owned(bytes).await {
+            // The writer ends only when the peer stops, and then nothing more is acknowledged.
+            let _ = self.queue(Task::Append(record, guard, permit));
+        }
+    }
+
+    fn room_for(&self, doc: &DocId) -> Arc<Semaphore> {
+        Arc::clone(&self.room[usize::from(lane(doc))])
+    }
+
+    pub(super) fn queue(&self, task: Task) -> Result<(), PeerError> {
+        self.queue.send(task).map_err(|_| PeerError::Stopped)
+    }
+
+    pub(super) fn mark_closing(&self) {
+        self.is_closing.send_replace(true);
+    }
+
+    /// Commits what is queued, hands over to a standby, and closes the connections.
+    pub(super) async fn leave(&self) {
+        let Some((writer, mut others)) = self.tasks.lock().unwrap_or_else(PoisonError::into_inner).take()
+        else {
+            return;
+        };
+        self.mark_closing();
+        let _ = self.queue(Task::Stop);
+        let _ = writer.await;
+        others.shutdown().await;
+        if let Some(leadership) = &self.parts.leadership {
+            leadership.resign(self).await;
+        }
+        self.parts.feed.close();
+        self.parts.database.close();
+    }
+}
+
+fn check_settings(config: &PeerConfig, options: &PeerOptions) -> Result<(), &'static str> {
+    match (&options.store, &options.bus) {
+        (None, None) => Ok(()),
+        (None, Some(_)) => Err("a bus needs a PostgreSQL store"),
+        _ if config.role != Role::Daemon => {
+            Err("only a daemon can use a PostgreSQL store; an app connects to a daemon")
+        }
+        _ if config.data_dir.is_some() => Err("a daemon has either a data directory or a PostgreSQL store"),
+        _ if !options.retention.is_empty() => Err("a PostgreSQL store does not support retention periods"),
+        _ => Ok(()),
+    }
+}
+
+/// Runs the writer. A stopping daemon gives up on edits that it cannot commit, none of which it has acknowledged.
+async fn write_until_closed(
+    parts: Arc<Parts>,
+    tasks: mpsc::UnboundedReceiver<Task>,
+    mut is_closing: watch::Receiver<bool>,
+) {
+    let give_up = async {
+        let _ = is_closing.wait_for(|is_closing| *is_closing).await;
+        loop {
+            tokio::time::sleep(CLOSE_WITHIN).await;
+            let is_standby =
+                parts.leadership.as_ref().is_some_and(|leadership| *leadership.standby().borrow());
+            if is_standby || parts.health.outage().is_some() {
+                return;
+            }
+        }
+    };
+    tokio::select! {
+        () = writer::run(Arc::clone(&parts), tasks) => {}
+        () = give_up => tracing::warn!("stopping without the database; clients still have the edits that were not acknowledged"),
+    }
+}

@@ -1,0 +1,95 @@
+//! [`Leadership`]: without a bus, the daemons of one database take turns. The one that holds a lease is active.
+//!
+//! Every commit names the fencing number of that lease, so a daemon that was paused cannot commit after its successor
+//! has taken over. What it could not commit stays queued, in case it becomes active again.
+
+use std::sync::Weak;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use super::Member;
+use crate::error::PeerError;
+use crate::lease::LeaseKey;
+use crate::storage::Storage;
+use crate::store::Space;
+
+const LEASE: &str = "active";
+/// A standby takes over this long after the last renewal, plus at most one pause.
+const TTL: Duration = Duration::from_secs(6);
+const PAUSE: Duration = Duration::from_millis(500);
+
+#[derive(Debug)]
+pub(super) struct Leadership {
+    holder: String,
+    /// The fencing number, while this daemon is active.
+    fence: watch::Sender<Option<u64>>,
+    is_standby: watch::Sender<bool>,
+}
+
+impl Leadership {
+    pub(super) fn new(name: &str, own: u64) -> Self {
+        let holder = format!("{name} ({own:016x})");
+        Leadership { holder, fence: watch::Sender::new(None), is_standby: watch::Sender::new(false) }
+    }
+
+    pub(super) fn key() -> Vec<u8> {
+        Space::Roles.key(LEASE.as_bytes())
+    }
+
+    pub(super) fn standby(&self) -> watch::Receiver<bool> {
+        self.is_standby.subscribe()
+    }
+
+    /// Waits until this daemon is active, and returns its fencing number.
+    pub(super) async fn fence(&self) -> u64 {
+        self.fence
+            .subscribe()
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|fence| *fence)
+            .unwrap_or_default()
+    }
+
+    /// Renews the lease, or takes it if it is free. Returns whether the fencing number is new.
+    pub(super) async fn contend(&self, storage: &dyn Storage) -> Result<bool, PeerError> {
+        let lease = LeaseKey::new(storage, Space::Roles, LEASE).acquire(&self.holder, TTL).await?;
+        let fence = (lease.holder == self.holder).then_some(lease.fence);
+        if self
+            .is_standby
+            .send_if_modified(|is_standby| std::mem::replace(is_standby, fence.is_none()) != fence.is_none())
+        {
+            match fence {
+                Some(_) => tracing::info!("this daemon is now the active one"),
+                None => tracing::warn!(
+                    active = lease.holder,
+                    "this daemon is a standby; use a bus to let several daemons serve"
+                ),
+            }
+        }
+        Ok(self.fence.send_replace(fence) != fence && fence.is_some())
+    }
+
+    /// Lets a standby take over at once.
+    pub(super) async fn resign(&self, storage: &dyn Storage) {
+        if let Some(fence) = self.fence.send_replace(None) {
+            // Otherwise the lease expires.
+            let _ =
+                tokio::time::timeout(2 * PAUSE, LeaseKey::new(storage, Space::Roles, LEASE).release(fence))
+                    .await;
+        }
+    }
+}
+
+/// Keeps contending for the lease. During an outage, the daemon stays what it was.
+pub(super) async fn keep_contending(member: Weak<Member>) {
+    loop {
+        tokio::time::sleep(PAUSE).await;
+        let Some(member) = member.upgrade() else { return };
+        let Some(leadership) = &member.parts().leadership else { return };
+        if leadership.contend(&*member).await.is_ok_and(|is_new| is_new) {
+            member.parts().relay.mailboxes().report_reconnection();
+        }
+    }
+}

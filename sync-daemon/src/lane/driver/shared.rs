@@ -1,0 +1,220 @@
+//! The driver's part in a shared store: it keeps the node up to date with the documents in use, and with no others.
+//!
+//! A document is *followed* while a link, a waiter or a recent request needs it. The lane subscribes to it on the bus,
+//! then reads its state from the store, and only then handles what needed it. No query runs in the lane itself.
+
+mod follower;
+mod links;
+mod working_set;
+
+use std::sync::Arc;
+
+use crdt::doc::AnyDoc;
+use crdt::sync::{Broadcast, DocId, Document, Interest, Kind, Lent, Millis, Output};
+use crdt::{Delta, Replicated, VersionVector};
+use tokio::sync::oneshot;
+
+use super::{Command, Driver};
+use crate::lane::OFFLOAD_BYTES;
+use crate::storage::Violation;
+use crate::storage::shared::{Report, Signal, Topic, Update, Want, apply_all};
+use crate::store::Read;
+pub(super) use follower::Follower;
+
+impl Driver {
+    /// Handles a command now if its document is followed, and otherwise once it is.
+    pub(super) fn follow_then(&mut self, now: Millis, doc: DocId, command: Command) {
+        let ready = match self.follower.as_mut().filter(|_| self.node.config().carries(&doc)) {
+            Some(follower) => follower.admit(now, doc, command),
+            None => Some(command),
+        };
+        ready.into_iter().for_each(|command| self.handle_command(command));
+    }
+
+    /// Replies once the node has everything that the store has of a document now.
+    pub(crate) fn refresh(&mut self, now: Millis, doc: &DocId, reply: oneshot::Sender<()>) {
+        match &mut self.follower {
+            Some(follower) => follower.refresh(now, doc, reply),
+            None => drop(reply.send(())),
+        }
+    }
+
+    /// Sends a broadcast to the linked daemons and to those that share the store.
+    pub(crate) fn broadcast(&mut self, broadcast: &Broadcast) {
+        if self.node.broadcast(broadcast) {
+            self.relay_broadcast(broadcast);
+        }
+    }
+
+    pub(super) fn relay_broadcast(&mut self, broadcast: &Broadcast) {
+        if let Some(follower) = &mut self.follower {
+            follower.signal(Signal::Broadcast(broadcast.clone()));
+        }
+    }
+
+    /// The number of the last commit to a document that the node has applied.
+    pub(super) fn last_commit(&self, doc: &DocId) -> u64 {
+        self.follower.as_ref().map_or(0, |follower| follower.set().seq(doc))
+    }
+
+    /// Handles what the store and the bus have reported, and the follower's timers.
+    pub(super) fn handle_reports(&mut self, now: Millis) {
+        let Some(follower) = &mut self.follower else { return };
+        for report in follower.mailbox().take() {
+            self.handle_report(now, report);
+        }
+        let Some(follower) = &mut self.follower else { return };
+        let waiters = &self.waiters;
+        let idle = follower.handle_timeout(now, &|doc| waiters.has_any(doc));
+        follower.forget(self.node.release_idle(idle));
+    }
+
+    /// Publishes this turn's presence and broadcasts, and starts the queries that have become necessary.
+    pub(super) fn flush_follower(&mut self) {
+        let now = self.now();
+        let Some(follower) = &mut self.follower else { return };
+        while let Some(presence) = self.node.poll_presence(now) {
+            follower.signal(Signal::Presence(presence));
+        }
+        follower.flush(&|doc| self.node.is_in_use(doc));
+    }
+
+    fn handle_report(&mut self, now: Millis, report: Report) {
+        let Some(follower) = &mut self.follower else { return };
+        match report {
+            Report::Heard(signal) => self.handle_signal(now, signal),
+            Report::Durable(doc, update) => {
+                let version = update.version.clone();
+                follower.set_mut().receive(&doc, update);
+                self.finish_commit(now, &doc, version);
+                self.apply_updates(now, &doc);
+            }
+            Report::Refused(doc, violation) => {
+                follower.want(&doc);
+                if violation.is_some() || self.has_unguarded_write_ahead(&doc) {
+                    self.refuse_write_ahead(now, &doc, violation.unwrap_or(Violation::Conflict));
+                }
+            }
+            Report::Reconnected => follower.check_now(),
+            Report::Fetched(wants, found) => self.handle_fetched(now, &wants, found),
+            Report::Heads(heads) => {
+                heads.into_iter().for_each(|(doc, head)| self.receive_update(now, &doc, head))
+            }
+            Report::Listed(prefix, horizon) => {
+                follower.finish_listing(prefix, horizon);
+                self.resume_links(now);
+            }
+            Report::Changed(prefixes, page) => follower.finish_check(&prefixes, page),
+            Report::Loaded(doc, read, seq) => self.handle_loaded(now, doc, read, seq),
+        }
+    }
+
+    fn handle_signal(&mut self, now: Millis, signal: Signal) {
+        // A folder's channel also carries documents that nobody follows here.
+        let hears = |doc: &DocId| self.follower.as_ref().is_some_and(|follower| follower.set().hears(doc));
+        match signal {
+            Signal::Committed(doc, update) if hears(&doc) => self.receive_update(now, &doc, update),
+            Signal::Presence(presence) if hears(&presence.doc) => {
+                self.node.apply_relayed_presence(now, presence)
+            }
+            Signal::Broadcast(broadcast) if hears(&broadcast.doc) => {
+                if self.node.broadcast(&broadcast)
+                    && let Some(deliver) = &self.on_broadcast
+                {
+                    deliver(broadcast);
+                }
+            }
+            Signal::Joined(_, Topic::Doc(doc)) => self.node.relay_presence_again(&Interest::one(doc)),
+            Signal::Joined(_, Topic::Prefix(prefix)) => {
+                self.node.relay_presence_again(&Interest { prefixes: vec![prefix], names: Vec::new() });
+            }
+            Signal::Committed(..) | Signal::Presence(_) | Signal::Broadcast(_) => {}
+        }
+    }
+
+    fn handle_fetched(&mut self, now: Millis, wants: &[Want], found: Vec<(DocId, Update)>) {
+        let Some(follower) = &mut self.follower else { return };
+        let (rewound, commands) = follower.finish_fetch(wants, found);
+        for (doc, stored) in rewound {
+            self.store_again(doc, &stored);
+        }
+        for want in wants {
+            self.apply_updates(now, &want.doc);
+        }
+        commands.into_iter().for_each(|command| self.handle_command(command));
+        self.resume_links(now);
+    }
+
+    /// Stores what the database has lost of a document, as after a failover to an asynchronous standby.
+    fn store_again(&mut self, doc: DocId, stored: &VersionVector) {
+        tracing::error!(%doc, "the database has lost commits; what this daemon has in memory is stored again");
+        if let Some(content) = self.node.doc(&doc).filter(|content| !stored.covers(content.version())) {
+            let (kind, delta) = (content.kind(), Arc::new(content.delta_since(stored)));
+            self.to_store.insert(doc, (kind, vec![delta]));
+        }
+    }
+
+    fn handle_loaded(&mut self, now: Millis, doc: DocId, read: Read, seq: u64) {
+        if let Some((content, _)) = &read {
+            // The document may have grown since the node asked for it.
+            self.learn(now, &doc, content.kind(), content.version());
+        }
+        if let Some(follower) = &mut self.follower {
+            follower.set_mut().advance(&doc, seq);
+        }
+        self.finish_load(now, doc, read);
+    }
+
+    fn receive_update(&mut self, now: Millis, doc: &DocId, update: Update) {
+        if let Some(follower) = self.follower.as_mut().filter(|_| self.node.config().carries(doc)) {
+            follower.set_mut().receive(doc, update);
+            self.apply_updates(now, doc);
+        }
+    }
+
+    /// Applies the updates of a document that are next in order. While it is lent or being loaded, they wait.
+    pub(super) fn apply_updates(&mut self, now: Millis, doc: &DocId) {
+        while let Some(follower) = &mut self.follower {
+            let is_resident = self.node.doc(doc).is_some();
+            if !is_resident && self.node.is_in_use(doc) {
+                return;
+            }
+            let Some(Update { after, seq, kind, version, deltas }) = follower.next_update(now, doc) else {
+                return;
+            };
+            let takes_deltas = is_resident && kind != Kind::DELETED && self.node.kind(doc) == Some(kind);
+            let is_known = self.node.version(doc).is_some_and(|here| here.covers(&version));
+            if takes_deltas && !is_known && deltas.is_none() {
+                follower.want(doc);
+                continue;
+            }
+            let is_news = after > 0 || follower.set().is_followed(doc);
+            follower.set_mut().advance(doc, seq);
+            if !takes_deltas && is_news {
+                self.learn(now, doc, kind, &version);
+            } else if !takes_deltas {
+                self.node.learn_stored(now, doc, kind, &version);
+            } else if let Some(deltas) = deltas.filter(|_| !is_known) {
+                let is_long = deltas.iter().map(|delta| delta.body.len()).sum::<usize>() >= OFFLOAD_BYTES;
+                self.work_in(now, doc, is_long, |lent| apply_deltas(lent, deltas), oneshot::channel().0);
+            }
+            if self.node.kind(doc) == Some(kind) {
+                self.mark_durable(now, doc, version);
+            }
+        }
+    }
+
+    /// Tells the node, and the peer's listeners, of stored events in a document whose content is not needed for that.
+    fn learn(&mut self, now: Millis, doc: &DocId, kind: Kind, version: &VersionVector) {
+        let novel = self.node.learn_stored(now, doc, kind, version);
+        if !novel.is_empty() && kind != Kind::DELETED {
+            self.publish(Output::Changed { doc: doc.clone(), novel, from: None });
+        }
+    }
+}
+
+fn apply_deltas(lent: &mut Lent<AnyDoc>, deltas: Vec<Delta>) {
+    if let Err(error) = apply_all(deltas, &mut |delta| lent.apply_stored(delta)) {
+        tracing::error!(doc = %lent.id(), %error, "cannot apply a stored delta; peers that have its edits send them again");
+    }
+}

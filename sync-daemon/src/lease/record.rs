@@ -1,0 +1,124 @@
+//! A lease as a side record, which changes by compare-and-set and expires by the store's clock.
+//!
+//! The value is the fencing number and the time of expiry in milliseconds, each as eight big-endian bytes, and then the
+//! holder. `fleet/database/schema.sql` reads the first two. A record is never removed, so that its number only grows.
+
+use std::time::Duration;
+
+use super::Lease;
+use crate::error::PeerError;
+use crate::storage::{Storage, Swap};
+use crate::store::Space;
+
+#[derive(Clone, Default)]
+struct Record {
+    fence: u64,
+    expires_at: u64,
+    holder: String,
+}
+
+impl Record {
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let (fence, rest) = bytes.split_first_chunk()?;
+        let (expires_at, holder) = rest.split_first_chunk()?;
+        let holder = String::from_utf8(holder.to_vec()).ok()?;
+        Some(Record {
+            fence: u64::from_be_bytes(*fence),
+            expires_at: u64::from_be_bytes(*expires_at),
+            holder,
+        })
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        [&self.fence.to_be_bytes(), &self.expires_at.to_be_bytes(), self.holder.as_bytes()].concat()
+    }
+
+    fn is_held(&self, fence: u64, now: u64) -> bool {
+        self.fence == fence && now < self.expires_at
+    }
+}
+
+/// Whether a stored lease is held under this fencing number.
+pub(crate) fn is_held(record: &[u8], fence: u64, now: u64) -> bool {
+    Record::decode(record).is_some_and(|record| record.is_held(fence, now))
+}
+
+/// One lease in one store. After an error, it is unknown whether a change was made.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LeaseKey<'a> {
+    storage: &'a dyn Storage,
+    space: Space,
+    name: &'a str,
+}
+
+impl<'a> LeaseKey<'a> {
+    pub(crate) fn new(storage: &'a dyn Storage, space: Space, name: &'a str) -> Self {
+        LeaseKey { storage, space, name }
+    }
+
+    /// The lease, if somebody holds it.
+    pub(crate) async fn current(self) -> Result<Option<Lease>, PeerError> {
+        Ok(self.change(&|_, _| None).await?.1)
+    }
+
+    /// Grants the lease if it is free, and extends it if `holder` has it. Returns whoever holds it afterwards.
+    pub(crate) async fn acquire(self, holder: &str, ttl: Duration) -> Result<Lease, PeerError> {
+        let grant = |old: &Record, now| {
+            let is_free = old.expires_at <= now;
+            (is_free || old.holder == holder).then(|| Record {
+                fence: old.fence.saturating_add(is_free.into()),
+                expires_at: expiry(old, now, ttl),
+                holder: holder.to_owned(),
+            })
+        };
+        self.change(&grant).await?.1.ok_or_else(|| self.damaged())
+    }
+
+    /// Extends the lease, and returns it, if it is still held under this fencing number.
+    pub(crate) async fn renew(self, fence: u64, ttl: Duration) -> Result<Option<Lease>, PeerError> {
+        let extend = |old: &Record, now| {
+            old.is_held(fence, now).then(|| Record { expires_at: expiry(old, now, ttl), ..old.clone() })
+        };
+        let (is_changed, lease) = self.change(&extend).await?;
+        Ok(lease.filter(|_| is_changed))
+    }
+
+    /// Ends the lease. Returns `false` if it was not held under this fencing number.
+    pub(crate) async fn release(self, fence: u64) -> Result<bool, PeerError> {
+        let end = |old: &Record, now| old.is_held(fence, now).then(|| Record { fence, ..Record::default() });
+        Ok(self.change(&end).await?.0)
+    }
+
+    /// Replaces the record by what `decide` makes of it and the time, if anything. Returns whether it did, and the
+    /// lease afterwards.
+    async fn change(
+        self,
+        decide: &(dyn Fn(&Record, u64) -> Option<Record> + Sync),
+    ) -> Result<(bool, Option<Lease>), PeerError> {
+        loop {
+            let (old, now) = self.storage.side_get_timed(self.space, self.name.as_bytes()).await?;
+            let record = old.as_deref().map_or(Some(Record::default()), Record::decode);
+            let record = record.ok_or_else(|| self.damaged())?;
+            let Some(new) = decide(&record, now) else { return Ok((false, self.lease(record, now))) };
+            let swap = Swap { space: self.space, key: self.name.into(), old, new: new.encode() };
+            if self.storage.side_swap(swap).await? {
+                return Ok((true, self.lease(new, now)));
+            }
+        }
+    }
+
+    fn lease(self, Record { fence, expires_at, holder }: Record, now: u64) -> Option<Lease> {
+        let remaining = Duration::from_millis(expires_at.saturating_sub(now));
+        (!remaining.is_zero()).then(|| Lease { name: self.name.to_owned(), holder, fence, remaining })
+    }
+
+    fn damaged(self) -> PeerError {
+        PeerError::Store(format!("the record of the lease {:?} is damaged", self.name))
+    }
+}
+
+/// A renewal never shortens a lease, because a delayed request must not undo what a later one was promised.
+fn expiry(old: &Record, now: u64, ttl: Duration) -> u64 {
+    let ttl = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX).max(1);
+    now.saturating_add(ttl).max(old.expires_at)
+}

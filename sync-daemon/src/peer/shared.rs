@@ -1,0 +1,72 @@
+//! The methods of [`Peer`] for a store that other daemons use too.
+
+use std::sync::Arc;
+
+use crdt::sync::{DocId, Millis};
+use tokio::sync::oneshot;
+
+use super::{Peer, run};
+use crate::error::PeerError;
+use crate::lane::driver::{Command, Driver, Work};
+use crate::storage::shared::SharedStore;
+
+impl Peer {
+    pub(crate) fn shared_store(&self) -> Option<&Arc<dyn SharedStore>> {
+        self.0.shared.as_ref()
+    }
+
+    /// Why the database cannot be used at the moment. Edits are accepted meanwhile, and become durable later.
+    pub fn store_outage(&self) -> Option<String> {
+        self.shared_store()?.outage()
+    }
+
+    /// Whether this daemon waits for the active daemon of its database to fail, and serves no clients until then.
+    pub fn is_standby(&self) -> bool {
+        self.shared_store().is_some_and(|store| *store.standby().borrow())
+    }
+
+    /// Like [`run`], in the lane of a document once that lane knows what the store has of it.
+    pub(super) async fn run_on<R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        work: impl FnOnce(&mut Driver, Millis) -> R + Send + 'static,
+        command: impl FnOnce(Work) -> Command,
+    ) -> Result<R, PeerError> {
+        let command = |work| match self.shared_store() {
+            Some(_) => Command::Follow { doc: doc.clone(), then: Box::new(command(work)) },
+            None => command(work),
+        };
+        run(self.0.lanes.of(doc), work, command).await.map_err(|error| self.explain_dropped(error))
+    }
+
+    /// Brings a document up to date with everything that other daemons had committed when this was called.
+    pub(crate) async fn refresh(&self, doc: &DocId) -> Result<(), PeerError> {
+        if self.shared_store().is_none() {
+            return Ok(());
+        }
+        let (id, (reply, done)) = (doc.clone(), oneshot::channel());
+        run(self.0.lanes.of(doc), move |driver, now| driver.refresh(now, &id, reply), Command::Run).await?;
+        done.await.map_err(|_| self.explain_dropped(PeerError::Stopped))
+    }
+
+    /// A lane drops work that has waited too long for the database.
+    fn explain_dropped(&self, error: PeerError) -> PeerError {
+        if self.shared_store().is_none() || self.is_stopped() {
+            return error;
+        }
+        PeerError::Unavailable(self.store_outage().unwrap_or_else(|| "it did not answer in time".to_owned()))
+    }
+
+    /// Closes all connections whenever this daemon becomes a standby, so that clients move to the active one.
+    pub(super) fn spawn_standby_watch(&self) {
+        let Some(store) = self.shared_store() else { return };
+        let (mut standby, sockets) = (store.standby(), self.sockets().clone());
+        tokio::spawn(async move {
+            while standby.changed().await.is_ok() {
+                if *standby.borrow() {
+                    sockets.send_away();
+                }
+            }
+        });
+    }
+}

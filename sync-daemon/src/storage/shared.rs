@@ -1,0 +1,190 @@
+//! [`SharedStore`]: what the lanes need from a store that other daemons write too.
+//!
+//! The store numbers the commits to each document 1, 2, 3 and so on. A lane hears of a commit from the bus, which
+//! may lose or reorder anything, and fetches from the store whatever the numbers show to be missing.
+
+use std::fmt::Debug;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use crdt::sync::{Broadcast, DocId, Kind, RelayedPresence};
+use crdt::{ApplyError, Delta, VersionVector};
+use futures_util::future::BoxFuture;
+use tokio::sync::{Notify, watch};
+
+use super::{Pending, Storage, Violation};
+use crate::store::Read;
+
+/// How many bytes from the bus may wait for one lane. Further messages are dropped.
+const MAX_UNREAD_BYTES: usize = 16 << 20;
+
+pub(crate) trait SharedStore: Storage {
+    fn mailbox(&self, lane: usize) -> Arc<Mailbox>;
+
+    /// Starts to deliver the signals about a topic to the mailboxes. The future is ready once no later signal will
+    /// be missed, or it is clear that the bus is down.
+    fn subscribe(&self, topic: &Topic) -> (Subscription, BoxFuture<'static, ()>);
+
+    /// Sends signals to the other daemons, if the bus takes them.
+    fn publish(&self, signals: Vec<Signal>);
+
+    /// For each document, its state if the number of its last commit is not the known one.
+    fn fetch<'a>(&'a self, wants: &'a [Want]) -> Pending<'a, Vec<(DocId, Update)>>;
+
+    /// A page of the documents of a lane whose names start with `prefix` and come after `after`, without their deltas.
+    /// The pages end with an empty one.
+    fn heads<'a>(&'a self, lane: usize, prefix: &'a str, after: &'a str) -> Pending<'a, Page<Update>>;
+
+    /// The numbers of the last commits to the documents of a lane, within these prefixes, that have changed since the
+    /// [horizon](Page::horizon) of an earlier page.
+    fn changed_since<'a>(&'a self, lane: usize, prefixes: &'a [String], since: u64)
+    -> Pending<'a, Page<u64>>;
+
+    /// A whole document with its encoded size, and the number of its last commit.
+    fn read<'a>(&'a self, doc: &'a DocId) -> Pending<'a, (Read, u64)>;
+
+    /// How often the lanes should look for commits that they have not heard of.
+    fn check_interval(&self) -> Duration;
+
+    /// Whether another daemon serves in the place of this one. The channel reports changes.
+    fn standby(&self) -> watch::Receiver<bool>;
+
+    /// Limits how much longer queued writes wait for a store that is away, because the peer is stopping.
+    fn begin_closing(&self);
+
+    /// Commits what is queued, and ends all tasks.
+    fn close(&self) -> BoxFuture<'_, ()>;
+}
+
+/// Lasts until it is dropped.
+pub(crate) type Subscription = Box<dyn Debug + Send>;
+
+/// The documents that a daemon can follow.
+#[derive(Clone, Debug)]
+pub(crate) enum Topic {
+    Doc(DocId),
+    Prefix(String),
+}
+
+/// What a lane has of a document, and so what it needs.
+#[derive(Clone, Debug)]
+pub(crate) struct Want {
+    pub(crate) doc: DocId,
+    /// The number of the last commit that the lane has applied; 0 for none.
+    pub(crate) known: u64,
+    pub(crate) with_deltas: bool,
+}
+
+/// The commits to a document whose numbers are above `after` and at most `seq`.
+#[derive(Clone, Debug)]
+pub(crate) struct Update {
+    pub(crate) after: u64,
+    pub(crate) seq: u64,
+    pub(crate) kind: Kind,
+    /// Covers the events of these commits, and no event that is not committed.
+    pub(crate) version: VersionVector,
+    /// `None` if they were left out.
+    pub(crate) deltas: Option<Vec<Delta>>,
+}
+
+/// Applies stored deltas, and returns the first error. A delta whose dependencies are missing is tried again after the
+/// others, because a daemon that stores lost commits again puts them behind those that depend on them.
+pub(crate) fn apply_all(
+    mut deltas: Vec<Delta>,
+    apply: &mut dyn FnMut(&Delta) -> Result<(), ApplyError>,
+) -> Result<(), ApplyError> {
+    loop {
+        let (count, mut first_error) = (deltas.len(), None);
+        deltas.retain(|delta| {
+            apply(delta).map_err(|error| first_error = first_error.take().or(Some(error))).is_err()
+        });
+        if deltas.is_empty() || deltas.len() == count {
+            return first_error.map_or(Ok(()), Err);
+        }
+    }
+}
+
+/// Something about each of several documents.
+#[derive(Debug)]
+pub(crate) struct Page<T> {
+    pub(crate) docs: Vec<(DocId, T)>,
+    /// A position in the change feed. Whatever the page has missed is there or later.
+    pub(crate) horizon: u64,
+}
+
+/// What daemons tell each other over the bus.
+#[derive(Clone, Debug)]
+pub(crate) enum Signal {
+    Committed(DocId, Update),
+    Presence(RelayedPresence),
+    Broadcast(Broadcast),
+    /// A lane has begun to follow a topic, and needs the presence in it.
+    Joined(usize, Topic),
+}
+
+/// What a lane learns from the store and the bus.
+#[derive(Debug)]
+pub(crate) enum Report {
+    Heard(Signal),
+    /// This daemon's own deltas were committed.
+    Durable(DocId, Update),
+    /// The store has refused deltas. `None` if they had no guard, which means that the document has another kind there.
+    Refused(DocId, Option<Violation>),
+    /// The bus or the store is back, and commits may have been missed.
+    Reconnected,
+    /// The answer to [`SharedStore::fetch`].
+    Fetched(Vec<Want>, Vec<(DocId, Update)>),
+    /// A page of [`SharedStore::heads`].
+    Heads(Vec<(DocId, Update)>),
+    /// All pages of a prefix have been reported. The first had this horizon.
+    Listed(String, u64),
+    /// The answer to [`SharedStore::changed_since`].
+    Changed(Vec<String>, Page<u64>),
+    /// The answer to [`SharedStore::read`].
+    Loaded(DocId, Read, u64),
+}
+
+/// The reports for one lane. Posting never waits, so the store and the lanes cannot deadlock.
+#[derive(Debug, Default)]
+pub(crate) struct Mailbox {
+    unread: Mutex<Unread>,
+    arrived: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Unread {
+    reports: Vec<Report>,
+    /// The size of the signals among them.
+    bytes: usize,
+}
+
+impl Mailbox {
+    pub(crate) fn post(&self, report: Report) {
+        self.unread().reports.push(report);
+        self.arrived.notify_one();
+    }
+
+    /// Posts a signal of this size, unless the lane is far behind.
+    pub(crate) fn post_signal(&self, signal: Signal, bytes: usize) {
+        let mut unread = self.unread();
+        if unread.bytes < MAX_UNREAD_BYTES {
+            unread.bytes += bytes + size_of::<Report>();
+            unread.reports.push(Report::Heard(signal));
+        }
+        drop(unread);
+        self.arrived.notify_one();
+    }
+
+    pub(crate) fn take(&self) -> Vec<Report> {
+        std::mem::take(&mut *self.unread()).reports
+    }
+
+    /// Waits until there may be something to take.
+    pub(crate) async fn arrived(&self) {
+        self.arrived.notified().await;
+    }
+
+    fn unread(&self) -> MutexGuard<'_, Unread> {
+        self.unread.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,136 @@
+//! The embedded store as a [`Storage`].
+
+use std::sync::Arc;
+
+use crdt::doc::AnyDoc;
+use crdt::sync::{DocId, Interest};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+
+use super::side::SideSnapshot;
+use super::{Record, Selection, SideRecord, SideWrite, Space, Store, Stored};
+use crate::error::PeerError;
+use crate::feed::{ChangePage, Cursor, FeedError};
+use crate::storage::{Guard, Pending, SideScan, Storage, Swap, Violation};
+use crate::{lease, platform};
+
+impl Storage for Store {
+    fn failure(&self) -> Option<String> {
+        self.state.health().failure()
+    }
+
+    /// The lane has kept the document to itself since the edit, and no other daemon writes here. So only the fence
+    /// can have changed, and whoever takes the lease next reads the document after this edit.
+    fn append(&self, record: Record, guard: Option<Box<Guard>>) -> BoxFuture<'_, Result<(), Violation>> {
+        Box::pin(async move {
+            let Guard { fence, swap, .. } = guard.map(|guard| *guard).unwrap_or_default();
+            if let Some((name, fence)) = fence {
+                let found = self.side_get(Space::Leases, name.as_bytes()).await.ok().flatten();
+                if !found.is_some_and(|found| lease::is_held(&found, fence, platform::wall_clock_ms())) {
+                    return Err(Violation::Fenced);
+                }
+            }
+            self.state.side_queue(swap.map(Swap::into_write).as_slice());
+            Store::append(self, record).await;
+            Ok(())
+        })
+    }
+
+    fn load<'a>(&'a self, doc: &'a DocId) -> Pending<'a, Option<AnyDoc>> {
+        let doc = doc.clone();
+        self.offload(move |store| {
+            let (found, _) = store.select(&Selection::new(Interest::one(doc.clone()), "", ""), 1)?;
+            found.first().map(|_| store.load_uncached(&doc).map(|loaded| *loaded)).transpose()
+        })
+    }
+
+    fn list(&self, selection: Selection, count: usize) -> Pending<'_, (Vec<Stored>, Option<String>)> {
+        self.offload(move |store| store.select(&selection, count))
+    }
+
+    fn changes(
+        &self,
+        cursor: Cursor,
+        scope: Interest,
+        limit: usize,
+    ) -> BoxFuture<'_, Result<ChangePage, FeedError>> {
+        self.state.changes(cursor, scope, limit).boxed()
+    }
+
+    fn feed_start(&self) -> Cursor {
+        self.state.feed().start()
+    }
+
+    fn feed_end(&self) -> Cursor {
+        self.state.feed().end()
+    }
+
+    fn feed_backlog(&self, cursor: &Cursor) -> Result<u64, FeedError> {
+        self.state.feed().backlog(cursor)
+    }
+
+    fn feed_grown_past(&self, cursor: &Cursor) -> BoxFuture<'static, Result<(), FeedError>> {
+        let grown = self.state.feed().grown_past(cursor);
+        Box::pin(async move { grown?.await })
+    }
+
+    fn side_get<'a>(&'a self, space: Space, key: &'a [u8]) -> Pending<'a, Option<Vec<u8>>> {
+        let owned = key.to_vec();
+        self.state.side_read(space, key, move |records| records.get(&owned)).boxed()
+    }
+
+    fn side_scan(&self, scan: SideScan) -> Pending<'_, Vec<SideRecord>> {
+        let SideScan { space, prefix, after, limit, with_values } = scan;
+        let read = move |records: &SideSnapshot| {
+            if with_values {
+                return records.scan(after.as_deref(), limit);
+            }
+            Ok(records.keys(after.as_deref(), limit)?.into_iter().map(|key| (key, Vec::new())).collect())
+        };
+        Box::pin(async move { self.state.side_read(space, &prefix, read).await })
+    }
+
+    fn side_write(&self, writes: Vec<SideWrite>) -> Pending<'_, ()> {
+        self.state.side_write(writes).boxed()
+    }
+
+    fn side_queue(&self, writes: Vec<SideWrite>) {
+        self.state.side_queue(&writes);
+    }
+
+    fn side_get_timed<'a>(&'a self, space: Space, key: &'a [u8]) -> Pending<'a, (Option<Vec<u8>>, u64)> {
+        Box::pin(async move {
+            // A swap can be read before it is durable, but holds this lock until then.
+            let _turn = self.state.swap_lock(key).lock().await;
+            self.failure().map_or(Ok(()), |reason| Err(PeerError::Store(reason)))?;
+            Ok((self.side_get(space, key).await?, platform::wall_clock_ms()))
+        })
+    }
+
+    fn side_swap(&self, swap: Swap) -> Pending<'_, bool> {
+        let (store, state) = (self.clone(), Arc::clone(&self.state));
+        // A task of its own holds the lock until the end, even if the caller gives up.
+        let task = tokio::spawn(async move {
+            let _turn = state.swap_lock(&swap.key).lock().await;
+            if store.side_get(swap.space, &swap.key).await? != swap.old {
+                return Ok(false);
+            }
+            state.side_write(vec![swap.into_write()]).await.map(|()| true)
+        });
+        Box::pin(async move { task.await.map_err(|_| PeerError::Stopped)? })
+    }
+}
+
+impl Store {
+    /// Reads from the disk on another thread.
+    fn offload<R: Send + 'static>(
+        &self,
+        read: impl FnOnce(&Store) -> Result<R, super::Error> + Send + 'static,
+    ) -> Pending<'static, R> {
+        let store = self.clone();
+        Box::pin(async move {
+            let read = platform::offload(move || read(&store)).await.ok_or(PeerError::Stopped)?;
+            read.map_err(|error| PeerError::Store(error.to_string()))
+        })
+    }
+}

@@ -1,0 +1,1 @@
+//! Moving data between the embedded store and PostgreSQL.

@@ -1,0 +1,1 @@
+//! The bus: passwords, TLS and Redis Cluster.

@@ -1,0 +1,1 @@
+//! Compare-and-set, unique names, fenced writes and linearizable reads.

@@ -1,0 +1,1 @@
+//! Edges and read-only followers.

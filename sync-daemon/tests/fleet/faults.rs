@@ -1,0 +1,1 @@
+//! Histories of strong operations under faults.

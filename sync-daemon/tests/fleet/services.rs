@@ -1,0 +1,1 @@
+//! Webhooks, versions, revocations and quotas in a fleet.

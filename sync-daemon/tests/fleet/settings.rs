@@ -1,0 +1,1 @@
+//! Connecting to the database: passwords, TLS, poolers and wrong settings.
