@@ -16,6 +16,7 @@ mod message;
 mod relay;
 mod standby;
 mod storage;
+mod url;
 mod writer;
 
 pub use bus::BusUrl;

@@ -144,6 +144,9 @@ impl Member {
         }
         self.parts.feed.close();
         self.parts.database.close();
+        if let Some(bus) = self.parts.relay.bus() {
+            bus.close();
+        }
     }
 }
 

@@ -11,6 +11,7 @@ use futures_util::{FutureExt, TryFutureExt};
 use tokio::sync::{oneshot, watch};
 
 use super::Member;
+use super::bus::Bus;
 use super::database::{Built, Rows};
 use super::message::Item;
 use super::writer::Task;
@@ -18,7 +19,9 @@ use crate::error::PeerError;
 use crate::feed::{ChangePage, Cursor, FeedError};
 use crate::lane::OFFLOAD_BYTES;
 use crate::platform;
-use crate::storage::shared::{Mailbox, Page, SharedStore, Signal, Subscription, Topic, Update, Want};
+use crate::storage::shared::{
+    BusStatus, Mailbox, Page, SharedStore, Signal, Subscription, Topic, Update, Want,
+};
 use crate::storage::{Guard, Pending, SideScan, Storage, Swap, Violation};
 use crate::store::{Read, Record, Selection, SideRecord, SideWrite, Space, Stored};
 
@@ -199,6 +202,10 @@ impl SharedStore for Member {
     fn check_interval(&self) -> Duration {
         let is_down = self.parts().relay.bus().is_some_and(|bus| bus.outage().is_some());
         if is_down { CHECK_INTERVAL_WITHOUT_BUS } else { CHECK_INTERVAL }
+    }
+
+    fn bus_status(&self) -> Option<BusStatus> {
+        self.parts().relay.bus().map(Bus::status)
     }
 
     fn standby(&self) -> watch::Receiver<bool> {

@@ -46,6 +46,9 @@ pub(crate) trait SharedStore: Storage {
     /// How often the lanes should look for commits that they have not heard of.
     fn check_interval(&self) -> Duration;
 
+    /// `None` without a bus.
+    fn bus_status(&self) -> Option<BusStatus>;
+
     /// Whether another daemon serves in the place of this one. The channel reports changes.
     fn standby(&self) -> watch::Receiver<bool>;
 
@@ -54,6 +57,27 @@ pub(crate) trait SharedStore: Storage {
 
     /// Commits what is queued, and ends all tasks.
     fn close(&self) -> BoxFuture<'_, ()>;
+}
+
+/// The state of the bus, and this daemon's traffic on it since the start.
+#[derive(Clone, Debug)]
+pub(crate) struct BusStatus {
+    /// Why messages do not get through.
+    pub(crate) outage: Option<String>,
+    /// How many channels the daemon subscribes to.
+    pub(crate) channels: usize,
+    pub(crate) published: Amount,
+    /// Includes the daemon's own messages on the channels that it subscribes to.
+    pub(crate) received: Amount,
+    /// What was not sent, because the bus was down or too slow.
+    pub(crate) dropped: Amount,
+}
+
+/// A number of messages, and the size of their payloads.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Amount {
+    pub(crate) messages: u64,
+    pub(crate) bytes: u64,
 }
 
 /// Lasts until it is dropped.
