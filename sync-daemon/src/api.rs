@@ -27,7 +27,9 @@ mod command;
 mod console;
 pub(crate) mod docs;
 mod etag;
+mod forward;
 mod health;
+mod lease;
 mod listing;
 mod maintenance;
 mod metrics;
@@ -81,6 +83,7 @@ fn routes() -> impl Iterator<Item = &'static Route> {
         changes::ROUTES,
         versions::ROUTES,
         write::ROUTES,
+        lease::ROUTES,
         openapi::ROUTES,
         ROUTES,
     ]

@@ -19,7 +19,9 @@ use tower_http::cors::{AllowCredentials, AllowHeaders, AllowMethods, AllowOrigin
 use super::policy::{self, Page};
 use super::problem::Form;
 use super::response::{self, LimitHit, Response, text};
-use super::{Api, Auth, Caller, Method, Path, Request, Route, docs, health, no_route, routes, write};
+use super::{
+    Api, Auth, Caller, Method, Path, Request, Route, docs, forward, health, no_route, routes, write,
+};
 use crate::auth::Granted;
 use crate::net::dial::INTENDED_PATH;
 use crate::net::listener::ConnectionSlot;
@@ -233,7 +235,7 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
             Some(reason) => request.forbid(StatusCode::FORBIDDEN, reason),
             None => match route.parameters.map(|known| request.check_parameters(known)) {
                 Some(Err(problem)) => problem.into(),
-                _ => (route.handler)(request).await,
+                _ => forward::handle(route, request).await,
             },
         },
         Match::PathOnly(route) if request.method() == hyper::Method::OPTIONS => match route.path {

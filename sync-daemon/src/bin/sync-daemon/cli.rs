@@ -11,6 +11,7 @@ mod edit;
 mod editor;
 mod inspect;
 mod json;
+mod lock;
 mod log;
 mod maintenance;
 mod manual;
@@ -98,6 +99,8 @@ enum Command {
     Edit(edit::EditArgs),
     /// Permanently delete a document from all daemons and apps
     Delete(inspect::DeleteArgs),
+    #[command(flatten)]
+    Lock(lock::Command),
     /// Create an access token for daemons that run with --keys
     AccessToken(access::TokenArgs),
     #[command(flatten)]
@@ -155,6 +158,7 @@ pub(crate) async fn run(args: Args) -> u8 {
         Command::Rm(args) => values::rm(args).await,
         Command::Edit(args) => edit::edit(args).await,
         Command::Delete(args) => inspect::delete(args).await,
+        Command::Lock(command) => lock::run(command).await,
         Command::AccessToken(args) => access::token(args),
         Command::Versions(command) => versions::run(command).await,
         Command::Transfer(command) => transfer::run(command).await,
