@@ -89,6 +89,12 @@ pub enum StartError {
         /// What is wrong. It never contains a password.
         reason: String,
     },
+    /// The [decider](crate::PeerOptions::decider) is not valid, or does not fit the other settings.
+    #[error("{reason}")]
+    Decider {
+        /// What is wrong.
+        reason: String,
+    },
 }
 
 /// A call on a peer failed.

@@ -34,6 +34,7 @@
 //! | edit and read a counter, a set, or a struct of CRDTs | [`Peer::update`], [`Peer::update_ops`], [`Peer::view`] |
 //! | list documents | [`Peer::list_docs`], [`Peer::doc_info`] |
 //! | save and restore [versions] | [`Peer::create_version`], [`Peer::restore_version`] |
+//! | take a lock or elect a leader | [`Peer::hold_lease`], [`Peer::acquire_lease`] |
 //! | be notified of changes | [`Peer::events`], [`Peer::patches`], [`Peer::observe`] |
 //! | wait until an edit is on disk | [`Peer::wait_durable`], [`Peer::wait_for`] |
 //! | wait until another user has an edit | [`Peer::wait_seen`] |

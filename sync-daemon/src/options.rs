@@ -50,6 +50,9 @@ pub struct PeerOptions {
     /// only one of them serves at a time.
     #[cfg(feature = "fleet")]
     pub bus: Option<crate::fleet::BusUrl>,
+    /// Which daemon of a mesh [decides](crate::Peer::decides) leases, conditional writes and linearizable reads.
+    /// A fleet and a single daemon need none.
+    pub decider: Option<crate::lease::Decider>,
     /// Receives the requests of `POST /v1/reload`.
     #[doc(hidden)] // for the program
     pub reload_requests: Option<tokio::sync::mpsc::Sender<crate::ReloadRequest>>,

@@ -16,6 +16,7 @@ use crate::error::PeerError;
 use crate::event::Event;
 use crate::lane::driver::{Command, Driver, Work};
 use crate::lane::{self, Lanes};
+use crate::lease::decider::DeciderState;
 use crate::metrics::Metrics;
 use crate::net::dial::Dialer;
 use crate::net::listener::Server;
@@ -75,6 +76,7 @@ struct Inner {
     server: Option<Server>,
     cluster_size: Option<usize>,
     dialer: Dialer,
+    decider: DeciderState,
     peers: Peers,
     changes: reconfigure::Changes,
     sockets: shutdown::Sockets,
@@ -140,6 +142,10 @@ impl Peer {
 
     pub(crate) fn quotas(&self) -> &Quotas {
         &self.0.quotas
+    }
+
+    pub(crate) fn decider_state(&self) -> &DeciderState {
+        &self.0.decider
     }
 
     pub(crate) fn topology(&self) -> &Arc<Topology> {

@@ -178,20 +178,26 @@ pub(super) fn wait_time(seconds: Option<f64>) -> Duration {
     seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).unwrap_or(DEFAULT_WAIT)
 }
 
-/// Parses a document name, and checks that the client may read the document and that the daemon carries it.
-pub(crate) fn readable_doc(request: &Request, name: &str) -> Result<DocId, Box<Response>> {
+/// Parses the name of a document or a lease, and checks that the client may read it.
+pub(super) fn permitted_name(request: &Request, name: &str) -> Result<DocId, Box<Response>> {
     let Ok(id) = name.parse::<DocId>() else {
         return Err(Box::new(problem(StatusCode::BAD_REQUEST, "invalid_name", "not a document name")));
     };
-    let (access, config) = (request.access(), request.peer().config());
+    let access = request.access();
     if !access.reads(&id) {
         let allowed = describe(&access.readable());
         let reason = format!("the access token does not allow this document; it allows {allowed}");
         return Err(Box::new(request.forbid(StatusCode::MISDIRECTED_REQUEST, &reason)));
     }
+    Ok(id)
+}
+
+/// Parses a document name, and checks that the client may read the document and that the daemon carries it.
+pub(crate) fn readable_doc(request: &Request, name: &str) -> Result<DocId, Box<Response>> {
+    let (id, config) = (permitted_name(request, name)?, request.peer().config());
     if !config.carries(&id) {
         // A client learns only about the documents that it may read.
-        let carried = describe(&config.interest.meet(&access.readable()));
+        let carried = describe(&config.interest.meet(&request.access().readable()));
         let reason = format!("this daemon does not carry it, but only {carried}; ask another daemon\n");
         return Err(Box::new(problem(StatusCode::MISDIRECTED_REQUEST, "not_carried", reason)));
     }

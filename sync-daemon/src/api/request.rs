@@ -58,6 +58,11 @@ impl Request {
         self.http.method()
     }
 
+    /// The path and the query as the client sent them.
+    pub(super) fn path_and_query(&self) -> &str {
+        self.http.uri().path_and_query().map_or("/", |it| it.as_str())
+    }
+
     /// The part of the path that follows the route's prefix, percent-decoded.
     pub(crate) fn tail(&self) -> &str {
         &self.tail

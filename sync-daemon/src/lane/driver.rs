@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -130,6 +131,8 @@ pub(crate) struct Driver {
     waiting_for_load: BTreeMap<DocId, Vec<Work>>,
     /// How many peers this one is configured to stay connected to.
     configured_peers: usize,
+    /// Set once a daemon has linked to this peer. All lanes share it.
+    has_met_daemon: Arc<AtomicBool>,
     outbox: Outbox,
     connections: BTreeMap<LinkId, Connection>,
     /// Connections that this lane has not started to use.
@@ -174,6 +177,7 @@ impl Driver {
             follower: None,
             waiting_for_load: BTreeMap::new(),
             configured_peers,
+            has_met_daemon: Arc::default(),
             outbox,
             connections: BTreeMap::new(),
             unopened: BTreeSet::new(),
@@ -593,6 +597,7 @@ impl Driver {
                     return;
                 }
                 tracing::info!(link = link.0, peer = %peer.name, "connected");
+                self.has_met_daemon.fetch_or(peer.role == Role::Daemon, Ordering::SeqCst);
                 if let Some(store) = self.store.as_ref().filter(|_| peer.role == Role::Daemon) {
                     store.state.copies().mark_linked();
                 }

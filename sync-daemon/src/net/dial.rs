@@ -101,6 +101,13 @@ impl Dialer {
         self.state().credentials.access_token = token;
     }
 
+    /// A separate dialer that trusts the same authorities, and sends no token.
+    pub(crate) fn without_token(&self) -> Dialer {
+        let mut state = self.state().clone();
+        state.credentials.access_token = None;
+        Dialer(Arc::new(Mutex::new(state)))
+    }
+
     /// The `Authorization` header.
     pub(crate) fn authorization(&self) -> Option<HeaderValue> {
         let bearer = format!("Bearer {}", self.state().credentials.access_token.as_ref()?);

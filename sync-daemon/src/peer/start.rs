@@ -17,6 +17,7 @@ use crate::error::StartError;
 use crate::event::EVENT_BUFFER;
 use crate::lane::driver::{COMMAND_QUEUE, Command, Driver, Outbox};
 use crate::lane::{self, LANES, Lanes};
+use crate::lease::decider::DeciderState;
 use crate::metrics::Metrics;
 use crate::net::dial::Dialer;
 use crate::net::listener::Listener;
@@ -48,6 +49,7 @@ impl Peer {
         let (changes, members) = Changes::load(&config)?;
         let targets = Vec::from_iter(members.iter().map(|member| member.target.clone()));
         let dialer = Dialer::new(&config.credentials, &targets)?;
+        let decider = DeciderState::new(&options, &dialer)?;
         let metrics = Metrics::default();
         let authenticator = Authenticator::new(&config, &options.auth, &metrics)?;
         let webhooks = Webhooks::new(&config, &options)?;
@@ -78,6 +80,7 @@ impl Peer {
             Driver::new(number, node, store, targets.len(), commands, events.clone(), outbox)
                 .with_storage(storage.clone(), shared.clone())
                 .with_quotas(quotas.clone())
+                .with_daemon_flag(decider.daemon_flag())
                 .with_metrics(metrics.clone())
         };
         let (lanes, drivers) = spawn_lanes(&node_config, backend.embedded(), &supervisor, &new_driver)?;
@@ -106,6 +109,7 @@ impl Peer {
             server: listener.as_ref().map(Listener::server),
             cluster_size: config.cluster_size,
             dialer,
+            decider,
             site,
             peers,
             changes,

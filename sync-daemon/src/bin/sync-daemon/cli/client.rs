@@ -45,7 +45,7 @@ fn parse_address(text: &str) -> Result<Address, StartError> {
 }
 
 /// Parses a number of seconds, or a duration with a unit.
-fn parse_timeout(text: &str) -> Result<Duration, String> {
+pub(super) fn parse_timeout(text: &str) -> Result<Duration, String> {
     let timeout = match text.trim().parse::<f64>() {
         Ok(seconds) if seconds >= 0.0 => Duration::from_secs_f64(seconds.min(MAX_TIMEOUT.as_secs_f64())),
         _ => super::duration(text.trim())?,

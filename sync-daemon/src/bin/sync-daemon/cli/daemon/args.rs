@@ -138,6 +138,10 @@ pub(super) struct Settings {
     #[arg(long, value_name = "N", env = "SYNC_CLUSTER_SIZE", help_heading = REPLICATION)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(MAX_CLUSTER_SIZE)))]
     pub(super) cluster_size: Option<u16>,
+    /// Which daemon of a mesh decides leases, conditional writes and linearizable reads: `self` on that daemon,
+    /// and its URL on the others and on edges [default: this daemon if it is alone or has --store, else none]
+    #[arg(long, value_name = "URL", env = "SYNC_DECIDER", help_heading = REPLICATION)]
+    pub(super) decider: Option<String>,
     /// Maximum clock skew, in seconds. An edit stamped further in the future is delayed until the local clock
     /// catches up
     #[arg(long, value_name = "SECONDS", env = "SYNC_MAX_DRIFT_S", help_heading = REPLICATION)]

@@ -135,6 +135,9 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
         .map_err(|error| values.invalid("store", error))?;
     options.bus =
         settings.bus.as_deref().map(str::parse).transpose().map_err(|error| values.invalid("bus", error))?;
+    let decider = settings.decider.as_deref().filter(|decider| !decider.trim().is_empty());
+    options.decider =
+        decider.map(str::parse).transpose().map_err(|error| values.invalid("decider", error))?;
     settings.quotas.apply(&mut options)?;
     settings.webhooks.apply(&mut options)?;
     settings.versions.apply(&mut options)?;
