@@ -80,8 +80,9 @@ async fn concurrent_writers_converge_through_compaction_and_eviction() {
     let small =
         Peer::start_with(PeerConfig { cache_bytes: 1, ..daemon("small") }, fleet.options()).await.unwrap();
     let members = [fleet.member("a").await, fleet.member("b").await, small];
-    let write = async |member: &Peer| {
-        for n in 0..200 {
+    // The member without a cache loads the document for each edit.
+    let write = async |(member, edits): (&Peer, i64)| {
+        for n in 0..edits {
             let written = member.transact(&id("count"), |tx| tx.counter("n").add(1)).await.unwrap();
             member.wait_durable(&id("count"), &written.version).await.unwrap();
             if n % 20 == 0 {
@@ -89,7 +90,7 @@ async fn concurrent_writers_converge_through_compaction_and_eviction() {
             }
         }
     };
-    within("the writes", futures_util::future::join_all(members.iter().map(write))).await;
+    within("the writes", futures_util::future::join_all(members.iter().zip([290, 290, 20]).map(write))).await;
     let rows =
         || fleet.sql("SELECT count(*) FROM sync_deltas WHERE name = 'count'").parse::<usize>().unwrap();
     eventually("the rows are compacted", async || rows() < 100).await;
