@@ -49,7 +49,8 @@
 //!
 //! | feature | default | enables |
 //! |---|---|---|
-//! | `cli` | yes | the `sync-daemon` program; implies `gateways` |
+//! | `cli` | yes | the `sync-daemon` program; implies `fleet` and `gateways` |
+//! | `fleet` | yes | the PostgreSQL store and the Redis bus |
 //! | `gateways` | yes | Yjs and Automerge documents, and the endpoints for their clients |
 //! | `simulation` | no | simulated sockets, clocks and disks, for testing this crate |
 //!
