@@ -45,6 +45,51 @@ tests:
               summary: a keeps restarting
               description: It has restarted 3 times in 30 minutes.
 
+  - name: DatabaseDown
+    interval: 1m
+    input_series:
+      - { series: 'sync_daemon_database_up{instance="a"}', values: 1 0 0 }
+    alert_rule_test:
+      - { alertname: SyncDaemonDatabaseDown, eval_time: 1m }
+      - alertname: SyncDaemonDatabaseDown
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: a }
+            exp_annotations:
+              summary: a cannot use its database
+              description: Writes are pending. `sync-daemon status` names the cause.
+
+  - name: BusDown
+    interval: 1m
+    input_series:
+      - { series: 'sync_daemon_bus_up{instance="a"}', values: 1 0x6 }
+    alert_rule_test:
+      - { alertname: SyncDaemonBusDown, eval_time: 5m }
+      - alertname: SyncDaemonBusDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations:
+              summary: a cannot use its bus
+              description: Edits from other daemons arrive late, and presence does not arrive.
+
+  - name: NoneActive
+    interval: 1m
+    input_series:
+      - { series: 'sync_daemon_standby{job="pair",instance="a"}', values: 0x6 stale }
+      - { series: 'sync_daemon_standby{job="pair",instance="b"}', values: 1x9 }
+      - { series: 'sync_daemon_peer_up{job="pair",instance="b",peer="ws://edge"}', values: 0x9 }
+    alert_rule_test:
+      - { alertname: SyncDaemonNoneActive, eval_time: 7m }
+      - { alertname: SyncDaemonPeerDown, eval_time: 7m } # a standby dials nobody
+      - alertname: SyncDaemonNoneActive
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: pair }
+            exp_annotations:
+              summary: All daemons of pair that can be scraped are standbys
+              description: None has taken over. Their logs name the active daemon.
+
   - name: StoreFailed
     interval: 1m
     input_series:

@@ -32,6 +32,31 @@ groups:
           summary: "{{ $labels.instance }} does not save edits"
           description: /readyz names the cause. A full disk needs room, and other errors need a restart.
 
+      - alert: SyncDaemonDatabaseDown
+        expr: sync_daemon_database_up == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its database"
+          description: Writes are pending. `sync-daemon status` names the cause.
+
+      - alert: SyncDaemonBusDown
+        expr: sync_daemon_bus_up == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its bus"
+          description: Edits from other daemons arrive late, and presence does not arrive.
+
+      # This expects a job for each database.
+      - alert: SyncDaemonNoneActive
+        expr: min by (job) (sync_daemon_standby) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "All daemons of {{ $labels.job }} that can be scraped are standbys"
+          description: None has taken over. Their logs name the active daemon.
+
       - alert: SyncDaemonDocumentsQuarantined
         expr: sync_daemon_documents_quarantined > 0
         for: 5m
@@ -76,7 +101,7 @@ groups:
           description: Check the job that runs `sync-daemon backup`.
 
       - alert: SyncDaemonPeerDown
-        expr: sync_daemon_peer_up == 0
+        expr: sync_daemon_peer_up == 0 unless on (instance) sync_daemon_standby == 1
         for: 5m
         labels: { severity: warning }
         annotations:

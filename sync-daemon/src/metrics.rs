@@ -57,6 +57,7 @@ const CAUSES: &[&str] = &[
     "not_yet_valid",
     "origin",
     "permission",
+    "read_only",
     "revoked",
 ];
 const IDENTITY_SOURCES: &[&str] = &["auth_url", "jwks"];

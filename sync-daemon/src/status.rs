@@ -1,5 +1,6 @@
 //! The status of a peer, in Rust and as JSON.
 
+mod fleet;
 mod peers;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use crate::lane::LANES;
 use crate::metrics::Metrics;
 use crate::metrics::backlog::Lag;
 use crate::store::Compaction;
+pub use fleet::{BusStatus, FleetStatus};
 pub use peers::PeerStatus;
 pub(crate) use peers::Reached;
 
@@ -37,8 +39,16 @@ pub struct Status {
     pub version: String,
     /// Milliseconds since it started.
     pub uptime_ms: u64,
-    /// `ok`, `memory`, or `failed: …`; a failed store saves nothing until its disk has room again or the peer is restarted.
+    /// `ok`, `memory`, `failed: …` or `unavailable: …`. A failed store saves nothing until its disk has room again or the peer
+    /// is restarted. While a database is unavailable, writes are pending.
     pub store: String,
+    /// Present if the daemon keeps its documents in PostgreSQL. The counts, the fingerprint and the list of documents then
+    /// cover only the documents in use on this daemon.
+    #[serde(default)]
+    pub fleet: Option<FleetStatus>,
+    /// Whether it refuses the writes of clients.
+    #[serde(default)]
+    pub read_only: bool,
     /// Which task or thread of the peer has died, and why. A peer in this state needs a restart.
     #[serde(default)]
     pub failure: Option<String>,
@@ -373,6 +383,8 @@ pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
         version: env!("CARGO_PKG_VERSION").to_owned(),
         uptime_ms: 0,
         store: String::new(),
+        fleet: None,
+        read_only: false,
         failure: None,
         peers: Vec::new(),
         reached: BTreeMap::new(),

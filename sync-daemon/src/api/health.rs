@@ -46,12 +46,19 @@ pub(super) async fn ready(request: Request) -> Response {
 }
 
 fn summary(peer: &Peer, show_names: bool) -> String {
+    let remarks = [
+        (peer.options().read_only, ", read-only"),
+        (!peer.has_store(), ", in memory only"),
+        (peer.is_bus_down(), ", but the bus is unavailable"),
+    ];
+    let remarks =
+        String::from_iter(remarks.iter().filter(|(applies, _)| *applies).map(|(_, remark)| *remark));
     let quarantined = peer.quarantined();
     if quarantined.is_empty() {
-        return if peer.has_store() { "ok\n" } else { "ok, in memory only\n" }.to_owned();
+        return format!("ok{remarks}\n");
     }
     let names = if show_names { format!(":\n{}", quarantined.join("\n")) } else { String::new() };
-    format!("ok, except for damage in quarantine ({} reported){names}\n", quarantined.len())
+    format!("ok{remarks}, except for damage in quarantine ({} reported){names}\n", quarantined.len())
 }
 
 #[cfg(test)]

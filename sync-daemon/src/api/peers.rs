@@ -56,7 +56,7 @@ async fn add(mut request: Request) -> Response {
     match peer.add_peer(&url).await {
         Ok(is_new) => {
             let status = if is_new { StatusCode::CREATED } else { StatusCode::OK };
-            json_response(status, &json!({ "peer": find(peer, &url), "saved": peer.has_store() }))
+            json_response(status, &json!({ "peer": find(peer, &url), "saved": peer.store_state().is_some() }))
         }
         Err(error) => failure(&error),
     }

@@ -1,13 +1,23 @@
-//! Whether a Yjs client may open a room, with either provider.
+//! What a client of a gateway may do here: whether it may write, and whether a Yjs client may open a room.
 
-use crdt::sync::{Access, BadDocId, DocId, Kind};
+use crdt::sync::{Access, BadDocId, DocId, Interest, Kind};
 
 use crate::api::Caller;
+use crate::auth::Granted;
 use crate::net::conn::{Code, Refusal};
 use crate::peer::Peer;
 
 /// The prefix that turns the name of a room into the name of its document.
 pub(super) const PREFIX: &str = "yjs/";
+
+/// The permissions that apply on this daemon. A read-only one lets every client only read.
+pub(super) fn permissions(peer: &Peer, mut granted: Granted) -> Granted {
+    if peer.options().read_only {
+        granted.access.read = granted.access.readable();
+        granted.access.write = Interest::default();
+    }
+    granted
+}
 
 /// The document of a room, if a client with this access may open it here.
 pub(super) async fn room(

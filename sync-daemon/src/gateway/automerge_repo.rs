@@ -35,6 +35,7 @@ use crate::lane::OFFLOAD_BYTES;
 use crate::lane::driver::Driver;
 use crate::net::budget::{Budget, Permit};
 use crate::net::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
+use crate::options::READ_ONLY;
 use crate::peer::{Peer, WeakPeer};
 use crate::platform;
 use crate::quota::{Allowance, Exceeded};
@@ -368,6 +369,9 @@ impl Client {
         let Some(peer) = self.peer.upgrade() else { return Err(Refusal::stopping()) };
         let allowance = self.wire.allowance(peer.quotas());
         allowance.enter(self.wire.subject(), Some(doc.as_str()))?;
+        if peer.options().read_only && self.open.is_empty() {
+            self.tell(repo::error(READ_ONLY), None).await?;
+        }
         if self.open.insert(doc.clone()) {
             let news = self.rooms.enter(&self.peer, doc, &self.inbox);
             self.listen(doc.clone(), news);

@@ -316,7 +316,7 @@ impl Client {
             let reason = format!("a connection can have at most {MAX_OPEN} documents open");
             return Err(Code::OverLimit.because(reason));
         }
-        Ok((doc, granted))
+        Ok((doc, admit::permissions(&peer, granted)))
     }
 }
 

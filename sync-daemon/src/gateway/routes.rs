@@ -24,7 +24,7 @@ pub(crate) struct Gateways {
 pub(crate) async fn connect_automerge_repo(request: Request) -> Response {
     let (peer, rooms) = (request.peer().downgrade(), Arc::clone(&request.gateways().automerge_repo));
     let (admission, refusal) = (request.admission().clone(), request.granted().err().map(Refusal::from));
-    let granted = request.granted().cloned().unwrap_or_default();
+    let granted = admit::permissions(request.peer(), request.granted().cloned().unwrap_or_default());
     request.upgrade(granted, |socket| async move {
         let (ws, wire) = open_when_admitted(socket, &admission).await;
         automerge_repo::serve(ws, wire, peer, rooms, refusal).await;
@@ -50,7 +50,7 @@ pub(crate) async fn connect_y_websocket(request: Request) -> Response {
     let admitted = match request.granted() {
         Ok(granted) => admit::room(request.peer(), request.caller(), &granted.access, request.tail())
             .await
-            .map(|doc| (doc, granted.clone())),
+            .map(|doc| (doc, admit::permissions(request.peer(), granted.clone()))),
         Err(denied) => Err(denied.into()),
     };
     let (peer, rooms) = (request.peer().downgrade(), Arc::clone(&request.gateways().yjs));

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use crdt::codec::DecodeError;
+use crdt::codec::{DecodeError, Writer};
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Kind, Lent, Millis};
 use crdt::yjs::{Message, YjsDoc};
@@ -32,6 +32,7 @@ use crate::authors::{Identity, report_refusal};
 use crate::lane::OFFLOAD_BYTES;
 use crate::lane::driver::Driver;
 use crate::net::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
+use crate::options::READ_ONLY;
 use crate::peer::WeakPeer;
 use crate::peer::loading::Loading;
 use awareness::Seat;
@@ -50,6 +51,8 @@ const MAX_SENDING: usize = 512 << 20;
 static SENDING: Semaphore = Semaphore::const_new(MAX_SENDING);
 /// The Hocuspocus message that says whether an update was accepted.
 const SYNC_STATUS: u8 = 8;
+/// The start of the y-websocket message that denies a permission. The provider logs its reason, and stays connected.
+const PERMISSION_DENIED: [u8; 2] = [2, 0];
 
 /// Serves a y-websocket connection until either side ends it.
 pub(crate) async fn serve<R>(
@@ -199,6 +202,9 @@ impl Client<'_> {
         let (mut saving, mut ended) = (Saving::new(), None);
         // The acknowledgements that a failed store has held up. A full disk may get room again.
         let (mut unsaved, mut retries) = (Vec::new(), every(TICK));
+        // A Hocuspocus client learns that it may only read when it opens the document.
+        let mut must_explain =
+            self.way.name.is_empty() && self.peer.upgrade().is_some_and(|peer| peer.options().read_only);
         loop {
             session.set_may_write(source.may_write(&self.way.wire, self.doc));
             session.guard().set_has_shown_id(seat.has_shown_id());
@@ -213,6 +219,9 @@ impl Client<'_> {
                 return end;
             }
             session = self.reply(session, reply).await?;
+            if session.has_refused_edits() && std::mem::take(&mut must_explain) {
+                self.way.send(&permission_denied(READ_ONLY)).await?;
+            }
             if session.is_synced() {
                 self.way.wire.release_admission();
             }
@@ -322,6 +331,13 @@ impl Client<'_> {
         }
         Ok((session, reply))
     }
+}
+
+fn permission_denied(reason: &str) -> Vec<u8> {
+    let mut message = Writer::new();
+    message.raw(&PERMISSION_DENIED);
+    message.str(reason);
+    message.into_body()
 }
 
 /// A timer that first fires after one period, and does not make up for missed ones.

@@ -36,6 +36,7 @@ pub(crate) async fn text(peer: &Peer, prefix: &str) -> Result<String, PeerError>
     scrape.daemon(&status);
     scrape.documents(&status, peer.trimmed());
     scrape.machine(peer);
+    scrape.fleet(&status);
     scrape.links(&status);
     scrape.traffic(&status);
     scrape.peers(&status);
@@ -98,7 +99,7 @@ impl Scrape {
 
     fn documents(&mut self, status: &Status, trimmed: Trimmed) {
         for (name, help, value) in [
-            ("documents", "Documents that this daemon has", status.documents),
+            ("documents", "Documents that this daemon has; in a fleet, those in use here", status.documents),
             ("documents_in_memory", "Documents in memory", status.in_memory),
             ("documents_memory_bytes", "Approximate memory used by documents", status.memory_bytes),
             ("documents_to_compact", "Documents waiting for compaction", status.compaction.waiting),
@@ -149,6 +150,39 @@ impl Scrape {
                 self.gauge(name, help, value);
             }
         }
+    }
+
+    /// The metrics that only a daemon with a PostgreSQL store has.
+    fn fleet(&mut self, status: &Status) {
+        let Some(fleet) = &status.fleet else { return };
+        let help = "1 if the database answers queries and takes commits";
+        self.gauge("database_up", help, (status.store == "ok").into());
+        self.gauge("standby", "1 if another daemon is active in the place of this one", fleet.standby.into());
+        let Some(bus) = &fleet.bus else { return };
+        self.gauge("bus_up", "1 if the bus is connected", bus.outage.is_none().into());
+        self.gauge("bus_channels", "Channels of the bus that this daemon subscribes to", bus.channels);
+        for (name, help, received, published) in [
+            (
+                "bus_messages",
+                "Messages received from the bus and published on it",
+                bus.messages_in,
+                bus.messages_out,
+            ),
+            (
+                "bus_bytes",
+                "Bytes of messages received from the bus and published on it",
+                bus.bytes_in,
+                bus.bytes_out,
+            ),
+        ] {
+            let values = [("in", received), ("out", published)];
+            self.counters(name, help, values.map(|(direction, n)| (labels([("direction", direction)]), n)));
+        }
+        self.0.register(
+            "bus_dropped",
+            "Messages that could not be published",
+            ConstCounter::new(bus.dropped),
+        );
     }
 
     fn links(&mut self, status: &Status) {

@@ -28,6 +28,10 @@ pub(super) struct Figures {
     pub(super) uptime_ms: u64,
     version: String,
     problem: Option<String>,
+    /// Whether the daemon shares its store with others. `documents` then counts only those in use.
+    pub(super) in_fleet: bool,
+    standby: bool,
+    read_only: bool,
     documents: usize,
     clients: usize,
     /// These count since the start, for daemons and clients together.
@@ -65,6 +69,9 @@ impl Report {
             age_ms: 0,
             uptime_ms: status.uptime_ms,
             problem: problem(peer, &status).await?,
+            in_fleet: peer.shared_store().is_some(),
+            standby: peer.is_standby(),
+            read_only: peer.options().read_only,
             version: status.version,
             documents: status.documents,
             clients: status.clients.values().sum(),
@@ -83,6 +90,8 @@ impl Report {
 async fn problem(peer: &Peer, status: &Status) -> Result<Option<String>, PeerError> {
     let problems = [
         (peer.store_failure().await?.is_some(), "the store has failed, so edits are not being saved"),
+        (peer.store_outage().is_some(), "the database is unavailable, so writes are pending"),
+        (peer.is_bus_down(), "the bus is unavailable, so edits from other members arrive late"),
         (!peer.quarantined().is_empty(), "some documents are damaged and in quarantine"),
         (!status.early.is_empty(), "edits are held back because a clock is wrong"),
     ];

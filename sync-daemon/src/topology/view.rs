@@ -101,11 +101,18 @@ fn daemons(reports: &[Report], reachable: &BTreeSet<String>) -> Vec<Daemon> {
 fn successors(mut daemons: Vec<Daemon>) -> BTreeMap<String, String> {
     daemons.sort_by_key(|daemon| (!daemon.reachable, daemon.store().is_none()));
     let (mut latest, mut successors) = (BTreeMap::new(), BTreeMap::new());
+    let members =
+        daemons.iter().filter(|daemon| daemon.report.as_ref().is_some_and(|report| report.in_fleet));
+    let shared_stores: BTreeSet<u64> = members.filter_map(Daemon::store).collect();
     for daemon in &daemons {
         let address = daemon.address.trim_end_matches("/sync");
         let (by_name, by_address) = (Trait::Name(&daemon.name, address), Trait::Address(address));
-        // Of a peer that has never answered, only the address is known.
-        let sought = daemon.store().map_or(vec![by_address], |store| vec![Trait::Store(store), by_name]);
+        let sought = match daemon.store() {
+            // Of a peer that has never answered, only the address is known.
+            None => vec![by_address],
+            Some(store) if shared_stores.contains(&store) => vec![by_name],
+            Some(store) => vec![Trait::Store(store), by_name],
+        };
         match sought.iter().find_map(|sought| latest.get(sought).copied()).filter(|_| !daemon.reachable) {
             Some(successor) => drop(successors.insert(daemon.id.clone(), String::from(successor))),
             None => {

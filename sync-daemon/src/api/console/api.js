@@ -9,6 +9,9 @@ import { sentence } from './format.js'
  * @property {number} uptime_ms
  * @property {string} version
  * @property {string | null} problem
+ * @property {boolean} in_fleet
+ * @property {boolean} standby
+ * @property {boolean} read_only
  * @property {number} documents
  * @property {number} clients
  * @property {number} events_in

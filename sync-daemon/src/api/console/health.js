@@ -25,7 +25,9 @@ export function linkHealth(link) {
 export function daemonHealth({ reachable, report }) {
   if (!reachable) return { style: 'bad', label: 'unreachable' }
   if (!report) return { style: 'muted', label: 'no report' }
-  return report.problem ? { style: 'bad', label: 'unhealthy' } : { style: 'good', label: 'healthy' }
+  if (report.problem) return { style: 'bad', label: 'unhealthy' }
+  if (report.standby) return { style: 'muted', label: 'standby' }
+  return { style: 'good', label: report.read_only ? 'healthy, read-only' : 'healthy' }
 }
 
 /**

@@ -25,6 +25,9 @@ const nameOf = id => network?.daemons.find(daemon => daemon.id === id)?.name ?? 
 /** @param {(report: Report) => string} text */
 const reported = text => (/** @type {Daemon} */ daemon) => (daemon.report ? text(daemon.report) : '')
 
+/** @param {Report} report */
+const documents = report => `${count(report.documents)}${report.in_fleet ? ' in use' : ''}`
+
 /** @param {string} id */
 function select(id) {
   selectedId = id
@@ -52,7 +55,7 @@ const showProblems = keyedList(byId('problems'), (/** @type {string} */ text) =>
 const showDaemons = table(byId('daemons'), daemon => daemon.id, /** @type {Column<Daemon>[]} */ ([
   { title: 'Name', text: daemon => daemon.name || '(no name)', action: daemon => select(daemon.id) },
   { title: 'State', text: daemon => daemonHealth(daemon).label, style: daemon => `state ${daemonHealth(daemon).style}` },
-  { title: 'Documents', layout: 'number', text: reported(report => count(report.documents)) },
+  { title: 'Documents', layout: 'number', text: reported(documents) },
   { title: 'Clients', layout: 'number', text: reported(report => count(report.clients)) },
   { title: 'Uptime', layout: 'number', text: reported(report => duration(report.uptime_ms)) },
   { title: 'Reported', layout: 'number', text: reported(({ age_ms }) => (age_ms < 3000 ? 'now' : `${duration(age_ms)} ago`)) },
@@ -105,7 +108,9 @@ function draw() {
   showShare('daemon-count', reachable.length, daemons.length)
   showShare('link-count', links.filter(link => link.state === 'up').length, links.length)
   setText(byId('client-count'), count(reachable.reduce((sum, daemon) => sum + (daemon.report?.clients ?? 0), 0)))
-  setText(byId('document-count'), count(daemons.find(daemon => daemon.id === id)?.report?.documents ?? 0))
+  const own = daemons.find(daemon => daemon.id === id)?.report
+  setText(byId('document-count'), own ? documents(own) : '0')
+  byId('fleet-note').hidden = !own?.in_fleet
   showProblems(problems(network, nameOf))
   drawGraph(network, selected)
   drawCharts(selected)

@@ -103,6 +103,8 @@ struct Acks {
 pub(super) struct Session {
     deleted: Deleted,
     may_write: bool,
+    /// Whether the client has edits that it may not write.
+    has_refused_edits: bool,
     /// Whether the client wants to hear when its changes are saved.
     wants_acks: bool,
     /// Whether other daemons may still provide the document, so that the client must not be told yet that it is in sync.
@@ -128,6 +130,10 @@ impl Session {
 
     pub(super) fn set_may_write(&mut self, may_write: bool) {
         self.may_write = may_write;
+    }
+
+    pub(super) fn has_refused_edits(&self) -> bool {
+        self.has_refused_edits
     }
 
     pub(super) fn guard(&mut self) -> &mut Guard {
@@ -220,6 +226,7 @@ impl Session {
     fn handle_version(&mut self, doc: &mut YjsDoc, version: VersionVector) -> Result<(), ApplyError> {
         let is_empty = version.is_empty();
         let is_first = self.has.replace(version).is_none();
+        self.has_refused_edits |= !self.may_write && self.is_ahead_of(doc);
         self.asks = true;
         self.acks.after_answer += 1;
         // A state vector does not show deletions, so any client with content may have edits that are missing here.
@@ -256,7 +263,9 @@ impl Session {
             self.release(doc)?; // a client that only sends will not bring them again
         }
         if !self.may_write {
-            self.acks.ready.push(is_known(doc, &update)?);
+            let is_known = is_known(doc, &update)?;
+            self.has_refused_edits |= !is_known;
+            self.acks.ready.push(is_known);
         } else if self.catches_up(doc, &update)? {
             self.held = None;
             self.acks.uncertain += usize::from(self.wants_acks);

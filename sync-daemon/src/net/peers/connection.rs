@@ -25,6 +25,9 @@ const STABLE_AFTER: Duration = Duration::from_secs(10);
 /// How long a link stays open beside the one that replaces it, which needs that time for its handshake.
 const OVERLAP: Duration = Duration::from_secs(1);
 
+/// How often a standby checks whether it has become active.
+const STANDBY_PAUSE: Duration = Duration::from_millis(500);
+
 /// What the task of a peer is told to do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Order {
@@ -43,6 +46,8 @@ pub(crate) struct Connector {
     pub(crate) lanes: WeakLanes,
     pub(crate) events: broadcast::Sender<Event>,
     pub(crate) sockets: Sockets,
+    /// Whether this daemon is a standby, which dials nobody because it could not store what it receives.
+    pub(crate) standby: Option<watch::Receiver<bool>>,
 }
 
 /// A failed attempt to connect.
@@ -143,6 +148,10 @@ impl Connector {
         }
         if self.running_lanes().is_none() {
             return Some(Err(Failure { reason: "this peer is stopping".to_owned(), retry_after: None }));
+        }
+        if self.standby.as_ref().is_some_and(|standby| *standby.borrow()) {
+            let reason = "this daemon is a standby".to_owned();
+            return Some(Err(Failure { reason, retry_after: Some(STANDBY_PAUSE) }));
         }
         Some(match tokio::time::timeout(CONNECT_WITHIN, self.dialer.connect(target)).await {
             Ok(Ok(ws)) => Ok(ws),

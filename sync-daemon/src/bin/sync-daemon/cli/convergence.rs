@@ -36,6 +36,8 @@ pub(super) async fn check(client: &Client, share_token: bool, json: bool) -> any
     survey.check_size();
     survey.check_configured_peers(&others).await;
     survey.check_health();
+    let daemons = serde_json::to_value(survey.statuses().collect::<Vec<_>>())?;
+    survey.narrow_fleet_members();
     match survey.documents_agree().await {
         Ok(true) => {}
         Ok(false) => survey.problems.push("the daemons have different versions of some documents".to_owned()),
@@ -47,7 +49,7 @@ pub(super) async fn check(client: &Client, share_token: bool, json: bool) -> any
             "converged": converged,
             "problems": survey.problems,
             "unreachable": survey.unreachable,
-            "daemons": survey.statuses().collect::<Vec<_>>(),
+            "daemons": daemons,
         }))?;
     } else {
         survey.print()?;
@@ -135,11 +137,28 @@ impl Survey {
             if status.store.starts_with("failed") {
                 self.problems.push(format!("{name}: the store has {}", status.store));
             }
+            if status.store.starts_with("unavailable") {
+                self.problems.push(format!("{name}: the database is {}", status.store));
+            }
             if let Some(first) = status.quarantined.first() {
                 let count = status.quarantined.len();
                 self.problems
                     .push(format!("{name}: damage in quarantine ({count} reported), such as {first}"));
             }
+        }
+    }
+
+    /// A member of a fleet knows only the documents in use. It is compared on those that its linked daemons carry.
+    fn narrow_fleet_members(&mut self) {
+        let all = Vec::from_iter(self.statuses().cloned());
+        for Member { status, .. } in self.members.iter_mut().filter(|member| member.status.fleet.is_some()) {
+            let linked = all.iter().filter(|other| daemon_links(status).any(|link| link.id == other.id));
+            let shared = linked.flat_map(|other| {
+                let prefixes = other.prefixes.iter().chain(&status.prefixes);
+                prefixes.filter(|prefix| carries_all_of(other, prefix) && carries_all_of(status, prefix))
+            });
+            let shared = Vec::from_iter(shared.cloned());
+            (status.prefixes, status.names) = (shared, Vec::new());
         }
     }
 
@@ -151,7 +170,8 @@ impl Survey {
             let mut fingerprints = BTreeSet::new();
             for Member { client, status } in self.members.iter().filter(|m| carries_all_of(&m.status, prefix))
             {
-                let is_all = status.prefixes == [prefix.as_str()] && status.names.is_empty();
+                let is_all =
+                    status.prefixes == [prefix.as_str()] && status.names.is_empty() && status.fleet.is_none();
                 let part = if is_all { None } else { Some(client.status_of_prefix(prefix, 0).await?) };
                 fingerprints.insert(part.as_ref().unwrap_or(status).fingerprint.clone());
             }
@@ -186,7 +206,8 @@ impl Survey {
     /// The names of all documents, unless a daemon has too many to list.
     fn listed_documents(&self) -> Option<BTreeSet<&str>> {
         let names = self.statuses().flat_map(|status| &status.docs).map(|doc| doc.name.as_str());
-        self.statuses().all(lists_all).then(|| names.collect())
+        let compared = names.filter(|doc| self.statuses().any(|status| carries(status, doc)));
+        self.statuses().all(lists_all).then(|| compared.collect())
     }
 
     fn agree_on(&self, doc: &str) -> bool {
@@ -204,6 +225,12 @@ impl Survey {
             output::table(&["daemon", "documents", "fingerprint"], self.statuses().map(row))?;
         }
         for status in self.statuses() {
+            if status.fleet.is_some() {
+                outln!(
+                    "{} is in a fleet: only the documents that it shares with linked daemons are compared",
+                    status.name
+                )?;
+            }
             for warning in &status.copies {
                 outln!("warning from {}: {warning}", status.name)?;
             }

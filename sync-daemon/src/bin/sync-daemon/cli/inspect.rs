@@ -6,7 +6,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use hyper::{Method, StatusCode};
 use sync_daemon::command::to_pointer;
-use sync_daemon::{Compaction, LinkStatus, PeerStatus, Status, Token, http};
+use sync_daemon::{BusStatus, Compaction, FleetStatus, LinkStatus, PeerStatus, Status, Token, http};
 
 use super::client::Client;
 use super::convergence::{self, carries_all_of};
@@ -26,7 +26,7 @@ With --cluster, the table shows the digest of each document on each daemon. A ce
 does not replicate that document. The exit code is 3 if:
   - two daemons have different versions of a document,
   - a daemon is missing or unreachable, or
-  - a daemon has a failed store, a crashed task or quarantined documents.")]
+  - a daemon has a failed or unavailable store, a crashed task or quarantined documents.")]
 pub(crate) struct StatusArgs {
     /// Query every daemon that is reachable through this one, and check that they have converged
     #[arg(long)]
@@ -94,6 +94,12 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     let store =
         if status.store == "ok" && !status.quarantined.is_empty() { "damaged" } else { &status.store };
     outln!("{} at {}, uptime {} s, store {store}", status.name, status.address, status.uptime_ms / 1000)?;
+    if let Some(fleet) = &status.fleet {
+        outln!("{}", describe_fleet(fleet))?;
+    }
+    if status.read_only {
+        outln!("read-only: the writes of clients are refused")?;
+    }
     if !carries_all_of(&status, "") {
         outln!("replicates only: {}", [&*status.prefixes, &*status.names].concat().join(", "))?;
     }
@@ -136,8 +142,9 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     }
     let mib = |bytes: usize| bytes.div_ceil(1 << 20);
     outln!(
-        "{} documents, {} in memory, using about {} MiB{}",
+        "{} documents{}, {} in memory, using about {} MiB{}",
         status.documents,
+        if status.fleet.is_some() { " in use here (`docs` lists the database)" } else { "" },
         status.in_memory,
         mib(status.memory_bytes),
         if status.cache_bytes == usize::MAX {
@@ -151,6 +158,21 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
         outln!("compacted {done} documents from {bytes_before} B to {bytes_after} B; {waiting} pending")?;
     }
     Ok(SUCCESS)
+}
+
+/// Says what part a daemon plays on its database.
+fn describe_fleet(fleet: &FleetStatus) -> String {
+    match &fleet.bus {
+        None if fleet.standby => "standby: another daemon is active on the database".to_owned(),
+        None => "active: without a bus, other daemons on the database are standbys".to_owned(),
+        Some(BusStatus { outage: Some(reason), .. }) => {
+            format!("member of a fleet, bus unavailable: {reason}")
+        }
+        Some(BusStatus { channels, messages_in, messages_out, dropped, .. }) => format!(
+            "member of a fleet, bus ok: {channels} channels; {messages_in} messages received, {messages_out} published \
+             and {dropped} dropped since the start"
+        ),
+    }
 }
 
 /// Says why a configured peer is down, for how long, and what it has missed.

@@ -2,6 +2,7 @@
 //! each link goes through a proxy that can inject network faults.
 
 mod proxy;
+mod servers;
 pub(crate) mod topology;
 
 use std::ffi::OsString;
@@ -18,6 +19,7 @@ use tokio::process::{Child, Command};
 
 pub(crate) use proxy::LinkCondition;
 use proxy::Proxy;
+pub(crate) use servers::{Server, Servers};
 
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long dropping a cluster waits for its killed daemons to exit.
@@ -84,6 +86,8 @@ impl Edge {
 pub(crate) struct Cluster {
     pub(crate) members: Vec<Member>,
     pub(crate) edges: Vec<Edge>,
+    /// The servers of a fleet. Without them, each daemon has a data directory.
+    pub(crate) servers: Option<Servers>,
     options: &'static [&'static str],
     /// The path of the library that fakes a daemon's clock.
     faketime: Option<String>,
@@ -94,13 +98,14 @@ impl Cluster {
     pub(crate) async fn start(
         n: usize,
         edges: &[(usize, usize)],
+        servers: Option<Servers>,
         dir: &Path,
         options: &'static [&'static str],
         clocks: &[&'static str],
     ) -> anyhow::Result<Cluster> {
         let addresses: Vec<SocketAddr> = (0..n).map(|_| free_address()).collect::<Result<_, _>>()?;
         let faketime = if clocks.is_empty() { None } else { Some(faketime().await?) };
-        let mut cluster = Cluster { members: Vec::new(), edges: Vec::new(), options, faketime };
+        let mut cluster = Cluster { members: Vec::new(), edges: Vec::new(), servers, options, faketime };
         for (i, address) in addresses.iter().enumerate() {
             let name = format!("n{}", i + 1);
             let dir = dir.join(&name);
@@ -138,7 +143,11 @@ impl Cluster {
         let member = &mut self.members[i];
         std::fs::create_dir_all(&member.dir)?;
         let log = std::fs::OpenOptions::new().create(true).append(true).open(member.dir.join(LOG))?;
-        let mut command = daemon(&[], &member.name, member.address, &member.dir)?;
+        let mut command = daemon(&[], &member.name, member.address)?;
+        match &self.servers {
+            Some(servers) => command.args(servers.flags()),
+            None => command.arg("--data-dir").arg(&member.dir),
+        };
         if let (Some(offset), Some(library)) = (member.clock, &self.faketime) {
             // Fake only the time of day: a wrong clock does not change how long a second is.
             command.envs([
@@ -326,16 +335,11 @@ impl Drop for Cluster {
 
 /// Builds the command that starts a daemon, under `wrapper` (such as `strace`) unless that is empty. The
 /// daemon inherits `SYNC_LOG` from the environment, but no other setting.
-pub(crate) fn daemon(
-    wrapper: &[OsString],
-    name: &str,
-    address: SocketAddr,
-    dir: &Path,
-) -> std::io::Result<Command> {
+pub(crate) fn daemon(wrapper: &[OsString], name: &str, address: SocketAddr) -> std::io::Result<Command> {
     let exe = std::env::current_exe()?.into_os_string();
     let mut argv = wrapper.iter().cloned().chain([exe]);
     let mut command = Command::new(argv.next().unwrap_or_default());
-    command.args(argv).args(["run", "--name", name, "--listen", &address.to_string(), "--data-dir"]).arg(dir);
+    command.args(argv).args(["run", "--name", name, "--listen", &address.to_string()]);
     for (name, _) in std::env::vars_os() {
         if name.as_encoded_bytes().starts_with(b"SYNC_") && name != "SYNC_LOG" {
             command.env_remove(name);
@@ -378,7 +382,7 @@ mod tests {
     async fn a_directory_of_an_earlier_run_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join("n2")).unwrap();
-        let refused = Cluster::start(2, &[], dir.path(), &[], &[]).await.unwrap_err();
+        let refused = Cluster::start(2, &[], None, dir.path(), &[], &[]).await.unwrap_err();
         assert!(refused.to_string().contains("earlier run"), "{refused}");
     }
 
@@ -397,7 +401,8 @@ mod tests {
             child: Some(child),
             past_traffic: Traffic::default(),
         };
-        let mut cluster = Cluster { members: vec![member], edges: Vec::new(), options: &[], faketime: None };
+        let mut cluster =
+            Cluster { members: vec![member], edges: Vec::new(), servers: None, options: &[], faketime: None };
         let seen = cluster.kill(0).await.unwrap_err();
         assert!(seen.to_string().contains("ended by itself"), "{seen}");
         assert!(

@@ -22,8 +22,8 @@ use crdt::sync::DocId;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::harness::cluster::Cluster;
 use crate::harness::cluster::topology::Topology;
+use crate::harness::cluster::{Cluster, Server, Servers};
 use observe::{Observer, Record, Sample, SharedRecord, lock, percentile};
 use report::{CatchUp, Quiet, Summary};
 use script::Step;
@@ -53,7 +53,11 @@ pub(crate) struct DemoArgs {
     /// links per daemon on average
     #[arg(long, default_value = "ring")]
     topology: String,
-    /// Number of daemons, from 2 to 64 [default: 5, or 2 for a pair]
+    /// Run the daemons as a fleet on temporary PostgreSQL and Redis servers, which must be installed. The default
+    /// script then kills a daemon and the bus
+    #[arg(long, conflicts_with = "topology")]
+    fleet: bool,
+    /// Number of daemons, from 2 to 64 [default: 5, or 2 for a pair, or 3 for a fleet]
     #[arg(long, value_name = "N")]
     nodes: Option<usize>,
     /// Editing trace to replay, in the JSON format of the editing-traces data sets, optionally gzipped
@@ -125,10 +129,19 @@ struct Demo {
 
 pub(crate) async fn run(args: DemoArgs) -> anyhow::Result<u8> {
     let topology: Topology = args.topology.parse()?;
-    let nodes = args.nodes.unwrap_or(if topology == Topology::Pair { 2 } else { 5 });
+    let nodes = args.nodes.unwrap_or(match topology {
+        _ if args.fleet => 3,
+        Topology::Pair => 2,
+        _ => 5,
+    });
     let mut rng = fastrand::Rng::with_seed(args.seed);
-    let edges = topology.edges(nodes, &mut rng)?;
-    let usable = if nodes < 3 && args.script == script::DEFAULT {
+    let mut edges = topology.edges(nodes, &mut rng)?;
+    if args.fleet {
+        edges.clear();
+    }
+    let usable = if args.fleet && args.script == script::DEFAULT {
+        script::FLEET
+    } else if nodes < 3 && args.script == script::DEFAULT {
         "quiet 20; replay 50; cut n1 n2; replay 20; heal; kill n2; replay 15; restart n2; replay 15; expect converged 60s"
     } else {
         &args.script
@@ -150,7 +163,8 @@ pub(crate) async fn run(args: DemoArgs) -> anyhow::Result<u8> {
     for step in steps {
         demo.step(step).await?;
     }
-    let summary = demo.finish(topology.to_string(), described).await?;
+    let summary =
+        demo.finish(if args.fleet { "fleet".to_owned() } else { topology.to_string() }, described).await?;
     ticker.abort();
     let samples = samples.lock().unwrap_or_else(PoisonError::into_inner).clone();
     if let Some(path) = &args.report {
@@ -185,7 +199,8 @@ impl Demo {
         dir: &std::path::Path,
     ) -> anyhow::Result<Demo> {
         let started = Instant::now();
-        let cluster = Cluster::start(nodes, edges, dir, &[], &[]).await?;
+        let servers = args.fleet.then(Servers::start).transpose()?;
+        let cluster = Cluster::start(nodes, edges, servers, dir, &[], &[]).await?;
         let (text, form): (DocId, DocId) = ("demo/text".parse()?, "demo/form".parse()?);
         let docs = [text.clone(), form.clone()];
         let record = Record::new(nodes);
@@ -275,6 +290,10 @@ impl Demo {
         self.marks.push((self.started.elapsed(), what));
     }
 
+    fn servers(&mut self) -> anyhow::Result<&mut Servers> {
+        self.cluster.servers.as_mut().context("there is a database and a bus only with --fleet")
+    }
+
     async fn step(&mut self, step: Step) -> anyhow::Result<()> {
         match step {
             Step::Quiet { count } => self.measure_quiet(count).await?,
@@ -313,6 +332,20 @@ impl Demo {
                 self.mark(format!("restart n{}", node + 1));
                 self.phase(&format!("restarted n{}", node + 1));
                 self.watch_catch_up(&format!("restarting n{}", node + 1), vec![node]);
+            }
+            Step::KillServer(server) => {
+                self.servers()?.kill(server)?;
+                self.mark(format!("kill {}", server.name()));
+                self.phase(&format!("killed {}", server.name()));
+            }
+            Step::RestartServer(server) => {
+                self.servers()?.restart(server)?;
+                self.mark(format!("restart {}", server.name()));
+                self.phase(&format!("restarted {}", server.name()));
+                self.watch_catch_up(
+                    &format!("restarting {}", server.name()),
+                    (0..self.writers.len()).collect(),
+                );
             }
             Step::Wait(time) => {
                 self.phase(&format!("waiting {time:?}"));
@@ -369,7 +402,11 @@ impl Demo {
     /// Makes edits one at a time, waits until each has reached all nodes, and counts content frames.
     async fn measure_quiet(&mut self, count: usize) -> anyhow::Result<()> {
         let nodes = self.writers.len();
-        self.phase("warming up: building the broadcast trees");
+        self.phase(if self.cluster.servers.is_some() {
+            "warming up"
+        } else {
+            "warming up: building the broadcast trees"
+        });
         let mut before = self.cluster.traffic().await?;
         for round in 0..MAX_WARMUP_ROUNDS {
             for node in 0..nodes {
@@ -473,6 +510,10 @@ impl Demo {
     async fn finish(&mut self, topology: String, trace: String) -> anyhow::Result<Summary> {
         self.phase("finishing the trace");
         self.cluster.heal_all();
+        if let Some(servers) = &mut self.cluster.servers {
+            servers.restart(Server::Database)?;
+            servers.restart(Server::Bus)?;
+        }
         for node in 0..self.cluster.members.len() {
             let ended = self.cluster.members[node].check_running().err();
             self.failures.extend(ended.map(|ended| ended.to_string()));
@@ -515,6 +556,7 @@ impl Demo {
             converged: self.failures.is_empty(),
             nodes: self.cluster.members.len(),
             topology,
+            fleet: self.cluster.servers.is_some(),
             trace,
             seconds: self.started.elapsed().as_secs_f64(),
             edits,

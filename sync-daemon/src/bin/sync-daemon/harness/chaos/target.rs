@@ -155,7 +155,8 @@ impl Target {
     }
 
     fn start(&self, wrapper: &Wrapper) -> anyhow::Result<ProcessGroup> {
-        let mut command = cluster::daemon(&wrapper.argv, "target", self.address, &self.data_dir())?;
+        let mut command = cluster::daemon(&wrapper.argv, "target", self.address)?;
+        command.arg("--data-dir").arg(self.data_dir());
         command.env("SYNC_LOG", "error").stdout(Stdio::null()).stderr(Stdio::null());
         ProcessGroup::start(command)
     }

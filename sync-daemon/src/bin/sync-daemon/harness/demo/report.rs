@@ -16,6 +16,8 @@ pub(crate) struct Summary {
     pub(crate) converged: bool,
     pub(crate) nodes: usize,
     pub(crate) topology: String,
+    /// The members of a fleet have no links to each other, so their counts of frames and bytes are 0.
+    pub(crate) fleet: bool,
     pub(crate) trace: String,
     pub(crate) seconds: f64,
     /// Transactions written.
@@ -68,12 +70,19 @@ impl Summary {
         if let Some(quiet) = &self.quiet {
             let excess = quiet.reason_for_excess.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
             let frames = format!("{:.2}, minimum {}{excess}", quiet.frames_per_edit, quiet.least);
-            rows.push((format!("deltas sent per edit ({} single edits)", quiet.edits), frames));
+            if !self.fleet {
+                rows.push((format!("deltas sent per edit ({} single edits)", quiet.edits), frames));
+            }
             let times = format!("p50 {}, p99 {}", ms(quiet.latency_p50_ms), ms(quiet.latency_p99_ms));
             rows.push(("latency (single edits)".to_owned(), times));
         }
-        rows.push(("deltas sent per edit (whole run)".to_owned(), format!("{:.3}", self.frames_per_edit)));
-        rows.push(("bytes sent per edit (whole run)".to_owned(), format!("{:.1}", self.bytes_per_edit)));
+        if !self.fleet {
+            rows.push((
+                "deltas sent per edit (whole run)".to_owned(),
+                format!("{:.3}", self.frames_per_edit),
+            ));
+            rows.push(("bytes sent per edit (whole run)".to_owned(), format!("{:.1}", self.bytes_per_edit)));
+        }
         let times = format!("p50 {}, p99 {}", ms(self.latency_p50_ms), ms(self.latency_p99_ms));
         rows.push(("latency (whole run, including faults)".to_owned(), times));
         for catch_up in &self.catch_ups {
@@ -82,7 +91,9 @@ impl Summary {
             let behind = format!("{} events behind, {took}", catch_up.events_behind);
             rows.push((format!("after {}", catch_up.after), behind));
         }
-        rows.push(("duplicate deltas received".to_owned(), self.duplicates.to_string()));
+        if !self.fleet {
+            rows.push(("duplicate deltas received".to_owned(), self.duplicates.to_string()));
+        }
         rows.push(("replicas missing acknowledged edits".to_owned(), self.losses.to_string()));
         rows
     }

@@ -4,13 +4,20 @@ use std::time::Duration;
 
 use anyhow::{Context, Error, bail, ensure};
 
+use crate::harness::cluster::Server;
+
 /// The default script. After any script, the rest of the trace is typed and the result is checked.
 pub(crate) const DEFAULT: &str = "quiet 20; replay 30; cut n1 n2; replay 20; heal; replay 10; kill n3; replay 20; \
      restart n3; replay 20; expect converged 60s";
 
+/// The default script with `--fleet`.
+pub(crate) const FLEET: &str = "quiet 20; replay 25; kill n2; replay 15; restart n2; replay 15; kill bus; replay 20; \
+     restart bus; replay 25; expect converged 60s";
+
 /// The end of `demo --help`.
 pub(crate) const HELP: &str = r#"Examples:
   sync-daemon demo
+  sync-daemon demo --fleet
   sync-daemon demo --topology mesh --nodes 8 --report demo.html
   sync-daemon demo --topology pair --script "cut n1 n2; write n1 100; heal; expect converged 5s"
 
@@ -21,7 +28,9 @@ Script commands (separated by semicolons; the daemons are named n1, n2, ...):
   cut n1 n2             Cut the link between two daemons
   heal [n1 n2]          Restore one link, or all links
   kill n3               Kill a daemon without a graceful shutdown
-  restart n3            Restart a killed daemon from its data directory
+  restart n3            Restart a killed daemon with its stored documents
+  kill bus              With --fleet: kill Redis; `kill database` kills PostgreSQL
+  restart bus           With --fleet: restart Redis; `restart database` restarts PostgreSQL
   wait 500ms            Pause the script
   expect converged 5s   Fail unless all daemons converge within 5 seconds
 
@@ -37,6 +46,8 @@ pub(crate) enum Step {
     Heal { link: Option<(usize, usize)> },
     Kill { node: usize },
     Restart { node: usize },
+    KillServer(Server),
+    RestartServer(Server),
     Wait(Duration),
     Expect { within: Duration },
 }
@@ -69,6 +80,10 @@ fn step(command: &str, nodes: usize) -> anyhow::Result<Step> {
         ["cut", a, b] => Step::Cut { a: node(a)?, b: node(b)? },
         ["heal"] => Step::Heal { link: None },
         ["heal", a, b] => Step::Heal { link: Some((node(a)?, node(b)?)) },
+        ["kill", "bus"] => Step::KillServer(Server::Bus),
+        ["kill", "database"] => Step::KillServer(Server::Database),
+        ["restart", "bus"] => Step::RestartServer(Server::Bus),
+        ["restart", "database"] => Step::RestartServer(Server::Database),
         ["kill", who] => Step::Kill { node: node(who)? },
         ["restart", who] => Step::Restart { node: node(who)? },
         ["wait", time] => Step::Wait(duration(time)?),

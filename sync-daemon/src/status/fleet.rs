@@ -1,0 +1,54 @@
+//! The part of the status that only a daemon with a PostgreSQL store has.
+
+use serde::{Deserialize, Serialize};
+
+use crate::peer::Peer;
+
+/// The part that a daemon plays among those on its database.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FleetStatus {
+    /// Whether another daemon is active, so that this one serves no clients.
+    pub standby: bool,
+    /// `None` without a bus.
+    pub bus: Option<BusStatus>,
+}
+
+/// The state of the bus, and the daemon's traffic on it since its start.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BusStatus {
+    /// Why messages do not get through. Edits then arrive through the database, and presence does not arrive.
+    pub outage: Option<String>,
+    /// How many channels the daemon subscribes to.
+    pub channels: u64,
+    /// Messages received, including the daemon's own on those channels.
+    pub messages_in: u64,
+    /// Messages published.
+    pub messages_out: u64,
+    /// The size of the messages received.
+    pub bytes_in: u64,
+    /// The size of the messages published.
+    pub bytes_out: u64,
+    /// Messages that were not published, because the bus was down or too slow.
+    pub dropped: u64,
+}
+
+impl Peer {
+    pub(crate) fn fleet_status(&self) -> Option<FleetStatus> {
+        let bus = self.shared_store()?.bus_status().map(|bus| BusStatus {
+            outage: bus.outage,
+            channels: bus.channels as u64,
+            messages_in: bus.received.messages,
+            messages_out: bus.published.messages,
+            bytes_in: bus.received.bytes,
+            bytes_out: bus.published.bytes,
+            dropped: bus.dropped.messages,
+        });
+        Some(FleetStatus { standby: self.is_standby(), bus })
+    }
+
+    pub(crate) fn is_bus_down(&self) -> bool {
+        self.shared_store().and_then(|store| store.bus_status()?.outage).is_some()
+    }
+}
