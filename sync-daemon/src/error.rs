@@ -123,7 +123,7 @@ pub enum PeerError {
     /// This peer may read the document but not write to it. Edits stay here and count as [unsynced](crate::Progress::unsynced)
     /// until it may.
     #[error(
-        "this peer may not write to this document (it may write to {writable}); its edits stay on this peer"
+        "this peer may not write to this document (it may write to {writable}), because its access token does not allow it or the daemon is read-only; its edits stay on this peer"
     )]
     ReadOnly {
         /// What this peer may write to.

@@ -125,7 +125,7 @@ pub use peer::{Peer, Written};
 pub use platform::free_address;
 pub use platform::wall_clock_ms;
 pub use quota::{Quota, QuotaScope};
-pub use status::{DocStatus, LinkStatus, PeerStatus, Phase, Progress, Status};
+pub use status::{BusStatus, DocStatus, FleetStatus, LinkStatus, PeerStatus, Phase, Progress, Status};
 pub use store::{Compaction, Trimmed};
 #[doc(hidden)] // for the program
 pub use store::{Reclaimed, compact_store, renew_store_id};

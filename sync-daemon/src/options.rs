@@ -9,6 +9,9 @@ use crate::auth::AuthOptions;
 use crate::quota::Quota;
 use crate::versions::VersionOptions;
 
+/// What a client is told when a [read-only](PeerOptions::read_only) daemon refuses its write.
+pub(crate) const READ_ONLY: &str = "this daemon is read-only; send writes to another one";
+
 /// Settings of a [`Peer`](crate::Peer) besides its [`PeerConfig`](crate::PeerConfig), for
 /// [`Peer::start_with`](crate::Peer::start_with). More may be added, so start from the default.
 ///
@@ -53,6 +56,9 @@ pub struct PeerOptions {
     /// Which daemon of a mesh [decides](crate::Peer::decides) leases, conditional writes and linearizable reads.
     /// A fleet and a single daemon need none.
     pub decider: Option<crate::lease::Decider>,
+    /// Makes a daemon a follower, which replicates with other daemons and refuses the writes of clients in every
+    /// protocol. The methods of its own [`Peer`](crate::Peer) can still write.
+    pub read_only: bool,
     /// Receives the requests of `POST /v1/reload`.
     #[doc(hidden)] // for the program
     pub reload_requests: Option<tokio::sync::mpsc::Sender<crate::ReloadRequest>>,

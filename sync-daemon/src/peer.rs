@@ -491,6 +491,8 @@ impl Peer {
         Ok(Status {
             cluster_size: self.0.cluster_size,
             store: failed.unwrap_or_else(|| fine.to_owned()),
+            fleet: self.fleet_status(),
+            read_only: self.options().read_only,
             failure: self.supervisor().death().map(ToString::to_string),
             peers: self.peers(),
             quarantined: self.quarantined(),

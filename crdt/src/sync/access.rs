@@ -101,6 +101,29 @@ impl<D: Document> Node<D> {
             link.scope.limit(access);
         }
     }
+
+    /// Lets clients only read, whatever their [`Access`] says. Daemons can still write. Call it before the first
+    /// link is up.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::ReplicaId;
+    /// use crdt::sync::{Config, Input, Interest, LinkId, Node, Role};
+    /// let node = |n, role| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(n), "n", role), 1);
+    /// let (mut follower, mut app, link) = (node(1, Role::Daemon), node(2, Role::Client), LinkId(1));
+    /// follower.refuse_client_writes();
+    /// follower.handle(0, Input::LinkUp { link, dialed: false });
+    /// app.handle(0, Input::LinkUp { link, dialed: true });
+    /// # let carry = |from: &mut Node<AnyDoc>, to: &mut Node<AnyDoc>| {
+    /// #     let message = from.poll_transmit(0, link);
+    /// #     message.map(|bytes| to.handle(0, Input::Frame { link, bytes })).is_some()
+    /// # };
+    /// while carry(&mut follower, &mut app) | carry(&mut app, &mut follower) {}
+    /// assert_eq!(app.peer_takes(link), Some(&Interest::default())); // nothing
+    /// ```
+    pub fn refuse_client_writes(&mut self) {
+        self.refuses_client_writes = true;
+    }
 }
 
 #[cfg(test)]

@@ -95,6 +95,8 @@ pub struct Node<D> {
     pub(super) presences: Presences,
     pub(super) broadcasts: Broadcasts,
     pub(super) author_checks: AuthorChecks,
+    /// Whether peers with the role of a client may only read.
+    pub(super) refuses_client_writes: bool,
     /// The links on which `Output::Synced` is still to be reported for a document.
     pub(super) unsynced: DocLinks,
 
@@ -131,6 +133,7 @@ impl<D: Document> Node<D> {
             presences: Presences::default(),
             broadcasts: Broadcasts::default(),
             author_checks: AuthorChecks::default(),
+            refuses_client_writes: false,
             unsynced: DocLinks::default(),
             links_dirty: false,
             already_dirty: None,

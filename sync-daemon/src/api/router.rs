@@ -26,6 +26,7 @@ use crate::auth::Granted;
 use crate::net::dial::INTENDED_PATH;
 use crate::net::listener::ConnectionSlot;
 use crate::net::upgrade;
+use crate::options::READ_ONLY;
 use crate::peer::{Peer, WeakPeer};
 use crate::platform::wall_clock_ms;
 
@@ -231,6 +232,10 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
                 response::problem(StatusCode::SERVICE_UNAVAILABLE, "standby", health::STANDBY),
             )
         }
+        Match::Route(route) if request.peer().options().read_only && route.is_client_write() => {
+            request.peer().metrics().refused("read_only");
+            response::problem(StatusCode::FORBIDDEN, "read_only", READ_ONLY)
+        }
         Match::Route(route) => match missing_permission(auth, &request, page) {
             Some(reason) => request.forbid(StatusCode::FORBIDDEN, reason),
             None => match route.parameters.map(|known| request.check_parameters(known)) {
@@ -244,6 +249,14 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
         },
         Match::PathOnly(_) => text(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n"),
         Match::Nothing => no_route(&request),
+    }
+}
+
+impl Route {
+    /// Whether clients change documents, versions or leases with this route. Operators and daemons use others.
+    fn is_client_write(&self) -> bool {
+        let (Path::Exact(path) | Path::Endpoint(path) | Path::Prefix(path)) = self.path;
+        self.method != Method::Get && self.auth == Auth::Token && path.starts_with("/v1/")
     }
 }
 

@@ -75,7 +75,10 @@ impl Peer {
         let supervisor = store.as_ref().map(|store| store.supervisor()).unwrap_or_default();
         let events = broadcast::channel(EVENT_BUFFER).0;
         let quotas = Quotas::new(&options.quotas, metrics.clone());
-        let new_driver = |number, node, commands, outbox| {
+        let new_driver = |number, mut node: Node<AnyDoc>, commands, outbox| {
+            if options.read_only {
+                node.refuse_client_writes();
+            }
             let store = backend.embedded().cloned();
             Driver::new(number, node, store, targets.len(), commands, events.clone(), outbox)
                 .with_storage(storage.clone(), shared.clone())
@@ -94,6 +97,7 @@ impl Peer {
             lanes: lanes.downgrade(),
             events: events.clone(),
             sockets: sockets.clone(),
+            standby: shared.as_ref().map(|store| store.standby()),
         };
         let peers = Peers::start(members, connector, supervisor.clone());
 

@@ -260,19 +260,22 @@ async fn the_manual_lists_all_metrics_and_the_alerts_and_dashboard_use_only_thes
     let (_, text) = http::ask(&credentials, &address, Method::GET, "/metrics", PATIENCE).await.unwrap();
     assert!(text.contains("\nsync_daemon_certificate_expiry_timestamp_seconds 4102444800\n"), "{text}");
     let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE sync_daemon_"));
-    let exported: BTreeSet<&str> = types.map(|line| line.split_once(' ').unwrap().0).collect();
+    let mut exported: BTreeSet<&str> = types.map(|line| line.split_once(' ').unwrap().0).collect();
 
     let read = |path| std::fs::read_to_string(format!("{}/../{path}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    let manual = read("docs/monitoring.md");
+    let listed_in = |header: &str| -> BTreeSet<&str> {
+        let rows = manual.split("\n\n").filter(|block| block.starts_with(header)).flat_map(str::lines);
+        rows.filter_map(|row| row.strip_prefix("| `")?.split('`').next()).collect()
+    };
+    assert_eq!(listed_in("| metric |"), exported);
+    // The tests of the fleet compare this table with what a member exports.
+    exported.extend(listed_in("| metric of a member |"));
     for path in ["dist/prometheus/alerts.yml", "dist/grafana/dashboard.json", "docs/monitoring.md"] {
         let text = read(path);
         let named = named_in(&text);
         assert!(!named.is_empty(), "{path}");
         assert_eq!(named.difference(&exported).collect::<Vec<_>>(), [&""; 0], "{path}");
     }
-    let manual = read("docs/monitoring.md");
-    let tables = manual.split("\n\n").filter(|block| block.starts_with("| metric |")).flat_map(str::lines);
-    let listed: BTreeSet<&str> =
-        tables.filter_map(|row| row.strip_prefix("| `")?.split('`').next()).collect();
-    assert_eq!(listed, exported);
     serde_json::from_str::<Value>(&read("dist/grafana/dashboard.json")).unwrap();
 }

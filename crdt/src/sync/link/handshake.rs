@@ -151,6 +151,9 @@ impl<D: Document> Node<D> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let capabilities = Capabilities(hello.optional);
         let is_legacy = !capabilities.contains(Capabilities::LONG_NAMES);
+        if self.refuses_client_writes && hello.role == Role::Client {
+            link.scope.forbid_writes();
+        }
         let theirs = link.scope.admit(hello.role, hello.interest, is_legacy)?;
         if hello.role == Role::Daemon && capabilities.contains(Capabilities::BROADCASTS) {
             link.broadcasts.enable();

@@ -84,6 +84,12 @@ impl Scope {
         self.access = Some(Box::new(access));
     }
 
+    /// Leaves the peer only the permission to read.
+    pub(super) fn forbid_writes(&mut self) {
+        let access = self.access.take().map_or_else(Access::everything, |access| *access);
+        self.limit(Access { read: access.readable(), write: Interest::default(), ..access });
+    }
+
     /// Whether the peer lacks any permission. It may be granted more on a later link, so results of
     /// anti-entropy on this link must not be carried over.
     pub(crate) fn is_limited(&self) -> bool {

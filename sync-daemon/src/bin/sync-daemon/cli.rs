@@ -206,7 +206,8 @@ pub(crate) fn print_usage(usage: &clap::Error) -> u8 {
 /// Runs a test harness. A shutdown signal drops it, which kills its daemons and removes their data.
 async fn until_interrupted(harness: impl Future<Output = anyhow::Result<u8>>) -> anyhow::Result<u8> {
     tokio::select! {
-        result = harness => result,
+        biased; // the signals must be caught before the harness starts a process
         _ = signal::shutdown() => bail!("interrupted"),
+        result = harness => result,
     }
 }

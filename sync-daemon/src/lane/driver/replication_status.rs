@@ -43,6 +43,9 @@ impl Driver {
         };
         // Both sides may have dialed.
         let came = stores(false).difference(&stores(true)).count();
+        // Several configured peers may be members of one fleet.
+        let reached = BTreeSet::from_iter(daemons.iter().filter(|(link, _)| dialed(link)).map(|(_, id)| id));
+        let configured = self.configured_peers.saturating_sub(reached.len() - stores(true).len());
         let carries = |link| self.node.peer_interest(link).is_none_or(|interest| interest.includes(doc));
         let strangers =
             daemons.iter().filter(|(link, _)| !carries(*link)).map(|(_, id)| platform::store_of(*id));
@@ -57,7 +60,7 @@ impl Driver {
         let here = covers(self.node.version(doc));
         let answers = asked.into_iter().flat_map(|question| self.node.answers(question));
         let beyond = answers.filter(is_new).collect();
-        let disks = (usize::from(own.is_some()) + self.configured_peers + came).saturating_sub(strangers);
+        let disks = (usize::from(own.is_some()) + configured + came).saturating_sub(strangers);
         Durability { here, own, by, disks, beyond }
     }
 

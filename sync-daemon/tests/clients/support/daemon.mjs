@@ -138,5 +138,5 @@ export async function daemonWithKeys(t) {
   const key = 'the-signing-key-of-the-client-tests-0123456789'
   const file = join(mkdtempSync(join(scratch, 'keys-')), 'keys')
   writeFileSync(file, `${key}\n`, { mode: 0o600 })
-  return { daemon: await Daemon.start(t, '--keys', file), sign: grant => jwt.sign(grant, key, { expiresIn: '1h' }) }
+  return { daemon: await Daemon.start(t, '--keys', file), keys: file, sign: grant => jwt.sign(grant, key, { expiresIn: '1h' }) }
 }

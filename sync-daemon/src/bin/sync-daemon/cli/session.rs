@@ -114,6 +114,11 @@ impl Session {
             reason = self.storage_unavailable(), if disks == 1 => return Ok(CommandReply::in_memory(events, reason)),
         };
         if let Err(PeerError::ReadOnly { .. }) = waited {
+            // On a link, a read-only daemon looks like a token that may only read.
+            let readiness = self.client.request(Method::GET, "/readyz", self.client.timeout()).await;
+            if readiness.is_ok_and(|(_, body)| body.starts_with("ok, read-only")) {
+                bail!("the daemon at {} is read-only; nothing was written", self.client.host());
+            }
             bail!(
                 "you may read {} but not write to it; nothing was written at {}",
                 self.doc,

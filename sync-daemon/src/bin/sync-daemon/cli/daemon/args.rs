@@ -133,6 +133,10 @@ pub(super) struct Settings {
     #[arg(long, value_name = "PREFIX", env = "SYNC_ONLY", value_delimiter = ',', value_parser = prefix)]
     #[arg(help_heading = REPLICATION)]
     pub(super) only: Vec<String>,
+    /// Refuse the writes of clients. The daemon still replicates with other daemons, and serves reads, presence and
+    /// the change feed
+    #[arg(long, help_heading = REPLICATION)]
+    pub(super) read_only: bool,
     /// Total number of daemons, from 1 to 1000. Required for `--disks majority` and `--disks all`, which
     /// count even the daemons that do not replicate the document
     #[arg(long, value_name = "N", env = "SYNC_CLUSTER_SIZE", help_heading = REPLICATION)]

@@ -138,6 +138,7 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
     let decider = settings.decider.as_deref().filter(|decider| !decider.trim().is_empty());
     options.decider =
         decider.map(str::parse).transpose().map_err(|error| values.invalid("decider", error))?;
+    options.read_only = settings.read_only;
     settings.quotas.apply(&mut options)?;
     settings.webhooks.apply(&mut options)?;
     settings.versions.apply(&mut options)?;
