@@ -1,4 +1,4 @@
-//! Backups: taking one from a running peer, checking one, and restoring one into a data directory.
+//! Backups: taking one from a running peer, checking one, and restoring one into a data directory or a database.
 //! `docs/backup.md` describes the commands and specifies the format.
 //!
 //! | module | job |
@@ -20,7 +20,7 @@ pub(crate) mod source;
 pub use {
     crate::store::verify::{Findings, Problem, Remedy, VerifyError, verify_store},
     decode::ReadError,
-    restore::{Incomplete, RestoreError, Summary, check, restore},
+    restore::{Incomplete, RestoreError, Summary, check, restore, restore_to_database},
 };
 
 pub use record::MAGIC;

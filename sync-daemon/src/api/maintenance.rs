@@ -13,6 +13,11 @@ pub(super) const ROUTES: &[Route] = &[route(Post, Exact("/v1/compact"), Auth::Ad
 
 /// `POST /v1/compact` gives the store's free space back to the file system, and answers when that is done.
 async fn compact(request: Request) -> Response {
+    if request.peer().shared_store().is_some() {
+        let answer = "this daemon's store is PostgreSQL: the daemons compact documents by themselves, and \
+                      PostgreSQL's autovacuum reuses the space\n";
+        return text(StatusCode::CONFLICT, answer);
+    }
     let Some(store) = request.peer().store_state() else {
         return text(StatusCode::CONFLICT, "this daemon runs in memory, and has no store\n");
     };

@@ -16,6 +16,9 @@ use crate::versions::archive::Archived;
 /// Records of unknown types from this number on are skipped. Others need a newer program.
 const FIRST_OPTIONAL_TAG: u8 = 128;
 
+/// A higher fencing number would leave no room for further grants in PostgreSQL's signed integers.
+const MAX_FENCE: u64 = 1 << 62;
+
 /// Why a backup cannot be read.
 #[derive(Debug, Error)]
 #[non_exhaustive]
@@ -104,6 +107,10 @@ impl<R: Read> Decoder<R> {
                 tag::VERSION => match version(&payload) {
                     Ok(archived) => Ok(Some(Record::Version(archived))),
                     Err(error) => Err(self.damaged(format!("invalid version: {error}"))),
+                },
+                tag::HIGHEST_FENCE => match payload.try_into().map(u64::from_le_bytes) {
+                    Ok(fence) if fence <= MAX_FENCE => Ok(Some(Record::HighestFence(fence))),
+                    _ => Err(self.damaged("invalid fencing number")),
                 },
                 tag::ABORTED => Err(ReadError::Aborted(text())),
                 tag::END if payload == digest.finish().as_ref() => self.end().map(|()| None),

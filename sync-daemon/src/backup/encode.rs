@@ -28,6 +28,7 @@ impl Encoder {
             Record::Missing(report) => self.frame(tag::MISSING, report.as_bytes()),
             Record::Revocations(list) => self.frame(tag::REVOCATIONS, &list),
             Record::Version(archived) => self.frame(tag::VERSION, &version(archived)),
+            Record::HighestFence(fence) => self.frame(tag::HIGHEST_FENCE, &fence.to_le_bytes()),
         }
     }
 

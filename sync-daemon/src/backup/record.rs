@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crdt::sync::{DocId, Kind};
-use crdt::{Delta, ReplicaId};
+use crdt::doc::AnyDoc;
+use crdt::sync::{DocId, Document, Kind};
+use crdt::{Delta, ReplicaId, Replicated, VersionVector};
 use serde::{Deserialize, Serialize};
 
 use crate::versions::archive::Archived;
@@ -23,6 +24,7 @@ pub(super) mod tag {
     pub(crate) const REVOCATIONS: u8 = 6;
     /// A program that does not know versions skips these, and still restores the documents.
     pub(crate) const VERSION: u8 = 128;
+    pub(crate) const HIGHEST_FENCE: u8 = 129;
 }
 
 /// The first record of a backup.
@@ -49,6 +51,8 @@ pub(super) enum Record {
     Revocations(Vec<u8>),
     /// A saved version of a document.
     Version(Archived),
+    /// The highest fencing number of any lease.
+    HighestFence(u64),
 }
 
 /// A whole document, or the tombstone of a deleted one.
@@ -72,6 +76,15 @@ pub(crate) struct Arrival {
 }
 
 impl Snapshot {
+    pub(crate) fn of(doc: DocId, content: &AnyDoc) -> Self {
+        Snapshot {
+            doc,
+            kind: content.kind(),
+            delta: content.delta_since(&VersionVector::new()),
+            arrivals: Vec::new(),
+        }
+    }
+
     /// About how many bytes it takes, in a backup or in memory.
     pub(crate) fn size(&self) -> usize {
         self.doc.as_str().len() + self.delta.body.len() + size_of_val(self.delta.spans.as_slice())

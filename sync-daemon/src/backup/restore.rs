@@ -11,6 +11,8 @@ use thiserror::Error;
 use super::decode::{Decoder, ReadError};
 use super::record::{Record, Snapshot};
 use crate::auth::revocations;
+use crate::fleet::{Importer, StoreUrl};
+use crate::lease::floor;
 use crate::store::SideWrite;
 use crate::store::import::{self, ImportError};
 use crate::versions::archive::Shared;
@@ -63,6 +65,9 @@ pub enum RestoreError {
     /// The directory cannot be written.
     #[error("cannot write the data directory: {0}")]
     Write(String),
+    /// The database cannot be reached or written, has documents, or is in use.
+    #[error("cannot use the database: {0}")]
+    Database(String),
 }
 
 impl From<ImportError> for RestoreError {
@@ -79,7 +84,7 @@ impl From<ImportError> for RestoreError {
 /// # Errors
 /// See [`ReadError`].
 pub fn check(input: impl Read, progress: impl FnMut(&Summary)) -> Result<Summary, ReadError> {
-    read(input, progress, |_| Ok(())).map(|(summary, _)| summary)
+    read(input, progress, |_| Ok(())).map(|contents| contents.summary)
 }
 
 /// Checks a backup as [`check`] does, and makes a store of it in `dir`. The store has a new identity.
@@ -97,14 +102,60 @@ pub fn restore(
             Content::Document(snapshot) => store.add(snapshot).map_err(RestoreError::from),
             Content::Version(writes) => store.add_side_records(&writes).map_err(RestoreError::from),
         };
-        let (summary, revoked) = read(input, progress, add)?;
-        if incomplete == Incomplete::Refuse && !summary.missing.is_empty() {
-            return Err(RestoreError::Incomplete(summary.missing));
-        }
+        let Contents { summary, revoked, highest_fence } = read(input, progress, add)?.accept(incomplete)?;
+        store.add_side_records(&[floor::put(floor::after_restore(highest_fence))])?;
         // The list comes first, so that the store never exists without it.
         revocations::import(dir, &revoked).map_err(ImportError::from)?;
         Ok(summary)
     })
+}
+
+/// Like [`restore`], into a PostgreSQL database that has no documents. `authority` has certificates to trust. This
+/// blocks, so an async task must not call it.
+///
+/// No daemon starts on the database until all of the backup is there. If the process is killed before that, the next
+/// restore deletes what this one has written.
+///
+/// # Errors
+/// See [`RestoreError`].
+pub fn restore_to_database(
+    input: impl Read,
+    url: &StoreUrl,
+    authority: Option<&Path>,
+    incomplete: Incomplete,
+    progress: impl FnMut(&Summary),
+) -> Result<Summary, RestoreError> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| RestoreError::Database(error.to_string()))?;
+    let mut database = runtime.block_on(Importer::begin(url, authority))?;
+    let fill = || {
+        let add = |content| match content {
+            Content::Document(snapshot) => runtime.block_on(database.add(snapshot)),
+            Content::Version(writes) => runtime.block_on(database.add_side_records(writes)),
+        };
+        let Contents { summary, revoked, highest_fence } = read(input, progress, add)?.accept(incomplete)?;
+        let _ = revoked;
+        runtime.block_on(database.finish(floor::after_restore(highest_fence)))?;
+        Ok(summary)
+    };
+    fill().inspect_err(|_| runtime.block_on(database.abandon()))
+}
+
+/// What is known of a backup once all of it has been read.
+struct Contents {
+    summary: Summary,
+    /// The list of revocations, which may be empty.
+    revoked: Vec<u8>,
+    highest_fence: u64,
+}
+
+impl Contents {
+    fn accept(self, incomplete: Incomplete) -> Result<Self, RestoreError> {
+        if incomplete == Incomplete::Refuse && !self.summary.missing.is_empty() {
+            return Err(RestoreError::Incomplete(self.summary.missing));
+        }
+        Ok(self)
+    }
 }
 
 /// A checked part of a backup, for the store.
@@ -113,12 +164,12 @@ enum Content {
     Version(Vec<SideWrite>),
 }
 
-/// Passes each document and version to `visit`. Also returns the list of revocations, which may be empty.
+/// Passes each document and version to `visit`.
 fn read<E: From<ReadError>>(
     input: impl Read,
     mut progress: impl FnMut(&Summary),
     mut visit: impl FnMut(Content) -> Result<(), E>,
-) -> Result<(Summary, Vec<u8>), E> {
+) -> Result<Contents, E> {
     let (mut decoder, header) = Decoder::open(input)?;
     let mut summary = Summary {
         daemon: header.daemon,
@@ -126,11 +177,12 @@ fn read<E: From<ReadError>>(
         estimated: header.estimated_documents,
         ..Summary::default()
     };
-    let (mut revoked, mut snapshots) = (Vec::new(), Shared::default());
+    let (mut revoked, mut highest_fence, mut snapshots) = (Vec::new(), 0, Shared::default());
     while let Some(record) = decoder.next_record()? {
         match record {
             Record::Missing(report) => summary.missing.push(report),
             Record::Revocations(list) => revoked = list,
+            Record::HighestFence(fence) => highest_fence = fence,
             Record::Version(archived) => match snapshots.unpack(archived) {
                 Ok(writes) => {
                     summary.versions += 1;
@@ -153,7 +205,7 @@ fn read<E: From<ReadError>>(
         progress(&summary);
     }
     summary.bytes = decoder.offset();
-    Ok((summary, revoked))
+    Ok(Contents { summary, revoked, highest_fence })
 }
 
 /// Loads a snapshot as a store would. Returns what is wrong with it, if anything is.

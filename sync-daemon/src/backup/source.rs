@@ -7,25 +7,29 @@
 //! An edit moves from its lane to the log and then to the tables, and these are listed in the same order. So a
 //! document that moves meanwhile is found twice and not missed.
 //!
+//! A member of a fleet reads every document from the database, because its lanes may be behind the other members.
+//!
 //! The saved versions of all documents follow the last document.
 //!
 //! Nothing runs between two chunks, and no transaction stays open, so a slow client delays only itself.
 
 use std::collections::{BTreeSet, VecDeque};
 
-use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Document};
-use crdt::{Replicated, VersionVector};
+use crdt::VersionVector;
+use crdt::sync::DocId;
 use tokio::sync::oneshot;
 
 use super::encode::Encoder;
 use super::record::{FORMAT, Header, Record, Snapshot};
+use crate::error::PeerError;
 use crate::lane::driver::Driver;
+use crate::lease::floor;
 use crate::peer::{Peer, WeakPeer};
 use crate::platform;
+use crate::storage::shared::{Exported, SharedStore};
 use crate::store::Store;
 use crate::store::export::Arrivals;
-use crate::versions::archive::Export;
+use crate::versions::archive::{Export, Fault};
 
 /// How many names are listed at once.
 const PAGE: usize = 256;
@@ -55,6 +59,8 @@ enum Step {
         arrivals: Arrivals,
         fault: String,
     },
+    /// The database lacks a part of it, as this line says.
+    Report(String),
 }
 
 /// A backup in progress.
@@ -74,17 +80,12 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    /// Begins a backup. It will have every edit that the peer has now.
+    /// Begins a backup. It will have every edit that the peer has now, or in a fleet, that the database has now.
     pub(crate) async fn begin(peer: &Peer) -> Result<Source, Failure> {
-        let unsaved = peer.with_each(unsaved).await.map_err(|_| STOPPING)?;
-        let mut recent: Vec<_> = unsaved.into_iter().flatten().map(|doc| (doc, Location::Lane)).collect();
-        let store = store_of(peer).await?;
-        let (recent, stored) = offload(move || {
-            recent.extend(store.iter().flat_map(Store::logged_names).map(|doc| (doc, Location::Store)));
-            sort_by_name(&mut recent);
-            (recent, store.map_or(0, |store| store.listed_documents()))
-        })
-        .await?;
+        let (recent, stored) = match peer.shared_store() {
+            Some(database) => (Vec::new(), database.estimate_documents().await.map_err(failure)?),
+            None => survey(peer).await?,
+        };
         let header = Header {
             format: FORMAT,
             program: env!("CARGO_PKG_VERSION").to_owned(),
@@ -129,6 +130,10 @@ impl Source {
         {
             let snapshot = match step {
                 Step::Read(snapshot) => snapshot,
+                Step::Report(line) => {
+                    records.extend(self.report(vec![line]));
+                    continue;
+                }
                 Step::AskLane { doc, arrivals, fault } => match read_in_lane(&peer, &doc).await? {
                     Some(snapshot) => arrivals.add_to(snapshot),
                     None => {
@@ -143,8 +148,7 @@ impl Source {
         records.extend(self.read_versions(&peer).await?);
         records.extend(self.report(peer.quarantined()));
         if self.is_finished {
-            let list = peer.authenticator().revocations().export();
-            records.extend((!list.is_empty()).then_some(Record::Revocations(list)));
+            records.extend(last_records(&peer).await?);
         }
         self.encode(records).await
     }
@@ -157,12 +161,25 @@ impl Source {
 
     /// Turns the next documents into steps. There are none if no document is left.
     async fn read_page(&mut self, peer: &Peer) -> Result<(), Failure> {
+        if let Some(database) = peer.shared_store() {
+            return self.read_shared_page(&**database).await;
+        }
         let (store, after) = (store_of(peer).await?, self.after.clone());
         let recent = self.recent.iter().take(PAGE).cloned().collect();
         self.steps = offload(move || read_page(store.as_ref(), &after, recent)).await??;
         if let Some(Step::Read(Snapshot { doc, .. }) | Step::AskLane { doc, .. }) = self.steps.back() {
             doc.as_str().clone_into(&mut self.after);
             self.recent.drain(..self.recent.partition_point(|(recent, _)| recent.as_str() <= doc.as_str()));
+        }
+        Ok(())
+    }
+
+    async fn read_shared_page(&mut self, database: &dyn SharedStore) -> Result<(), Failure> {
+        let page = database.export(&self.after).await.map_err(failure)?;
+        for Exported { doc, snapshot, damage } in page {
+            self.steps.extend(damage.map(|damage| Step::Report(format!("{doc}: {damage}"))));
+            self.steps.extend(snapshot.map(Step::Read));
+            doc.as_str().clone_into(&mut self.after);
         }
         Ok(())
     }
@@ -180,7 +197,8 @@ impl Source {
                     records.push(Record::Version(archived));
                 }
                 Some(Err(_)) if peer.is_stopped() => return Err(STOPPING.to_owned()),
-                Some(Err(fault)) => records.extend(self.report(vec![fault])),
+                Some(Err(Fault::Unavailable(error))) => return Err(failure(error)),
+                Some(Err(Fault::Damaged(fault))) => records.extend(self.report(vec![fault])),
                 None => self.is_finished = true,
             }
         }
@@ -214,6 +232,35 @@ impl Source {
         let known = peer.quarantined().into_iter().find(|line| line.starts_with(&start));
         self.report(vec![known.unwrap_or(start + fault)])
     }
+}
+
+/// The documents that the tables of the embedded store lack in whole or in part, and how many the tables have.
+async fn survey(peer: &Peer) -> Result<(Vec<(DocId, Location)>, u64), Failure> {
+    let unsaved = peer.with_each(unsaved).await.map_err(|_| STOPPING)?;
+    let mut recent: Vec<_> = unsaved.into_iter().flatten().map(|doc| (doc, Location::Lane)).collect();
+    let store = store_of(peer).await?;
+    offload(move || {
+        recent.extend(store.iter().flat_map(Store::logged_names).map(|doc| (doc, Location::Store)));
+        sort_by_name(&mut recent);
+        (recent, store.map_or(0, |store| store.listed_documents()))
+    })
+    .await
+}
+
+/// The highest fencing number and the revocations, if there are any.
+async fn last_records(peer: &Peer) -> Result<Vec<Record>, Failure> {
+    let fence = match async { floor::highest_fence(&*peer.storage()?).await }.await {
+        Err(error @ PeerError::Unavailable(_)) => return Err(failure(error)),
+        // A damaged table is no reason to give up the documents, because a restore also goes by the clock.
+        fence => fence.unwrap_or_default(),
+    };
+    let list = peer.authenticator().revocations().export();
+    let fence = (fence > 0).then_some(Record::HighestFence(fence));
+    Ok(fence.into_iter().chain((!list.is_empty()).then_some(Record::Revocations(list))).collect())
+}
+
+fn failure(error: PeerError) -> Failure {
+    if matches!(error, PeerError::Stopped) { STOPPING.to_owned() } else { error.to_string() }
 }
 
 /// The documents of a lane with edits that are not on disk.
@@ -259,7 +306,7 @@ fn read_page(
         let stored = store.filter(|_| location == Location::Store).map(|store| store.load_uncached(&doc));
         steps.push_back(match stored {
             Some(Ok(content)) => {
-                let snapshot = arrivals.add_to(snapshot(doc, &content));
+                let snapshot = arrivals.add_to(Snapshot::of(doc, &content));
                 bytes += snapshot.size();
                 Step::Read(snapshot)
             }
@@ -285,7 +332,7 @@ async fn read_in_lane(peer: &Peer, doc: &DocId) -> Result<Option<Snapshot>, Fail
                 now,
                 &id,
                 events > MANY_EVENTS,
-                |lent| lent.edit(|doc| snapshot(name, doc)),
+                |lent| lent.edit(|doc| Snapshot::of(name, doc)),
                 reply,
             );
         }
@@ -294,14 +341,5 @@ async fn read_in_lane(peer: &Peer, doc: &DocId) -> Result<Option<Snapshot>, Fail
     match answer.await {
         Err(_) if peer.is_stopped() => Err(STOPPING.to_owned()),
         answer => Ok(answer.ok()),
-    }
-}
-
-fn snapshot(doc: DocId, content: &AnyDoc) -> Snapshot {
-    Snapshot {
-        doc,
-        kind: content.kind(),
-        delta: content.delta_since(&VersionVector::new()),
-        arrivals: Vec::new(),
     }
 }

@@ -9,17 +9,23 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use sync_daemon::backup::{self, Incomplete, RestoreError, Summary};
+use sync_daemon::fleet::StoreUrl;
 
 use super::SUCCESS;
 use super::client::Client;
+use super::maintenance::refuse_url;
 use crate::output::{errln, outln};
 use progress::{Progress, count, date, size};
+
+const STORE_VARIABLE: &str = "SYNC_STORE";
+const HOW_TO_VERIFY_A_DATABASE: &str =
+    "to check a PostgreSQL store, take a backup from one of its daemons, which reads every document";
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
     /// Save all documents of a running daemon to a file
     Backup(BackupArgs),
-    /// Create a data directory from a backup
+    /// Create a data directory, or fill a PostgreSQL database, from a backup
     Restore(RestoreArgs),
     /// Check a data directory or a backup for damage, without changing it
     Verify(VerifyArgs),
@@ -39,8 +45,15 @@ pub(super) struct RestoreArgs {
     /// The backup, or - for standard input
     file: PathBuf,
     /// Directory to create the store in. It must not hold a store already
-    #[arg(long, value_name = "DIR")]
-    data_dir: PathBuf,
+    #[arg(long, value_name = "DIR", required_unless_present = "store")]
+    data_dir: Option<PathBuf>,
+    /// PostgreSQL database to restore into instead, such as postgres://user:password@host/database. It must have no
+    /// documents and no running daemons. Prefer the environment variable if the URL has a password
+    #[arg(long, value_name = "URL", env = STORE_VARIABLE, hide_env_values = true)]
+    store: Option<String>,
+    /// PEM file with CA certificates to trust for the database, in addition to the system's
+    #[arg(long, value_name = "FILE", env = "SYNC_CA")]
+    ca: Option<PathBuf>,
     /// Restore a backup even if it lacks documents that were damaged on the daemon
     #[arg(long)]
     allow_incomplete: bool,
@@ -48,6 +61,7 @@ pub(super) struct RestoreArgs {
 
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
+#[command(after_help = "To check a PostgreSQL store, use `sync-daemon backup`, which reads every document.")]
 pub(super) struct VerifyArgs {
     /// Data directory to check. Its daemon must be stopped
     #[arg(long, value_name = "DIR")]
@@ -67,12 +81,46 @@ pub(super) async fn run(command: Command) -> anyhow::Result<u8> {
     Ok(SUCCESS)
 }
 
-async fn restore(RestoreArgs { file, data_dir, allow_incomplete }: RestoreArgs) -> anyhow::Result<()> {
+/// Where a backup is restored.
+enum Target {
+    Directory(PathBuf),
+    Database(Box<StoreUrl>),
+}
+
+impl Target {
+    /// `--data-dir` overrides the environment variable of `--store`, but not the flag.
+    fn new(data_dir: Option<PathBuf>, store: Option<String>) -> anyhow::Result<Self> {
+        let Some(dir) = data_dir else {
+            return Ok(Target::Database(Box::new(
+                store.unwrap_or_default().parse().context("invalid --store")?,
+            )));
+        };
+        if store != std::env::var(STORE_VARIABLE).ok() {
+            bail!("a backup is restored either into --data-dir or into --store; give only one of them");
+        }
+        refuse_url(&dir, "use --store for that")?;
+        Ok(Target::Directory(dir))
+    }
+}
+
+async fn restore(
+    RestoreArgs { file, data_dir, store, ca, allow_incomplete }: RestoreArgs,
+) -> anyhow::Result<()> {
     let incomplete = if allow_incomplete { Incomplete::Allow } else { Incomplete::Refuse };
-    let dir = data_dir.clone();
+    let target = Target::new(data_dir, store)?;
+    let place = match &target {
+        Target::Directory(dir) => dir.display().to_string(),
+        Target::Database(_) => "the database".to_owned(),
+    };
     let restored = input::consume(input::open(&file)?, move |input| {
         let mut progress = Progress::new("restoring");
-        backup::restore(input, &dir, incomplete, |summary| progress.show_backup(summary))
+        let show = |summary: &Summary| progress.show_backup(summary);
+        match target {
+            Target::Directory(dir) => backup::restore(input, &dir, incomplete, show),
+            Target::Database(url) => {
+                backup::restore_to_database(input, &url, ca.as_deref(), incomplete, show)
+            }
+        }
     });
     let summary = match restored.await? {
         Err(RestoreError::Incomplete(missing)) => {
@@ -85,7 +133,7 @@ async fn restore(RestoreArgs { file, data_dir, allow_incomplete }: RestoreArgs) 
         restored => restored.with_context(|| format!("cannot restore {}", input::name(&file)))?,
     };
     list_missing(&summary.missing);
-    Ok(outln!("restored {} into {}", describe(&summary), data_dir.display())?)
+    Ok(outln!("restored {} into {place}", describe(&summary))?)
 }
 
 async fn verify_backup(file: &Path) -> anyhow::Result<()> {
@@ -103,6 +151,7 @@ async fn verify_backup(file: &Path) -> anyhow::Result<()> {
 }
 
 async fn verify_store(dir: PathBuf) -> anyhow::Result<()> {
+    refuse_url(&dir, HOW_TO_VERIFY_A_DATABASE)?;
     let name = dir.display().to_string();
     let checked = tokio::task::spawn_blocking(move || {
         let mut progress = Progress::new("checking");

@@ -65,6 +65,7 @@ pub(super) async fn run(command: Command) -> anyhow::Result<u8> {
 async fn compact(args: CompactArgs) -> anyhow::Result<u8> {
     let sizes = match &args.data_dir {
         Some(dir) => {
+            refuse_url(dir, "the daemons compact a PostgreSQL store by themselves")?;
             let compacted = sync_daemon::compact_store(dir).await;
             compacted
                 .map_err(|error| explain(error, dir, "stop it, or use --to ADDRESS instead of --data-dir"))?
@@ -99,10 +100,20 @@ async fn ask_daemon(client: &Client) -> anyhow::Result<Reclaimed> {
 }
 
 fn new_identity(dir: &Path) -> anyhow::Result<u8> {
+    refuse_url(dir, "to copy a PostgreSQL store with a new identity, use `backup` and `restore`")?;
     let (old, new) =
         sync_daemon::renew_store_id(dir).map_err(|error| explain(error, dir, "stop it first"))?;
     outln!("the store in {} now has the id {new:016x} instead of {old:016x}", dir.display())?;
     Ok(SUCCESS)
+}
+
+/// Refuses the URL of a database in the place of a directory, without quoting its password.
+pub(super) fn refuse_url(dir: &Path, advice: &str) -> anyhow::Result<()> {
+    let text = dir.to_string_lossy().trim_start().to_ascii_lowercase();
+    if text.starts_with("postgres://") || text.starts_with("postgresql://") {
+        bail!("--data-dir takes a directory, not the URL of a database; {advice}");
+    }
+    Ok(())
 }
 
 /// Adds `advice` to the error for a directory on which a daemon is running.
