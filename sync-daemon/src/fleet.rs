@@ -20,6 +20,8 @@ mod url;
 mod writer;
 
 pub use bus::BusUrl;
+#[cfg(feature = "cli")]
+pub(crate) use database::Importer;
 pub use database::StoreUrl;
 pub(crate) use member::Member;
 

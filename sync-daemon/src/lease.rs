@@ -9,6 +9,7 @@
 
 pub(crate) mod decider;
 mod error;
+pub(crate) mod floor;
 mod guard;
 mod methods;
 pub(crate) mod operation;

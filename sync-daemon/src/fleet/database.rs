@@ -6,7 +6,10 @@
 mod commit;
 mod documents;
 mod encoding;
+mod export;
 mod feed;
+#[cfg(feature = "cli")]
+mod import;
 mod pool;
 mod records;
 mod schema;
@@ -17,6 +20,8 @@ use std::path::Path;
 pub(super) use commit::{Batch, Entry, Outcome};
 pub(super) use documents::{Built, Rows};
 pub(super) use encoding::{decode_deltas, decode_version, encode_deltas, encode_version};
+#[cfg(feature = "cli")]
+pub(crate) use import::Importer;
 use pool::Pool;
 pub(super) use pool::QueryError;
 pub use url::StoreUrl;

@@ -20,7 +20,7 @@ use crate::feed::{ChangePage, Cursor, FeedError};
 use crate::lane::OFFLOAD_BYTES;
 use crate::platform;
 use crate::storage::shared::{
-    BusStatus, Mailbox, Page, SharedStore, Signal, Subscription, Topic, Update, Want,
+    BusStatus, Exported, Mailbox, Page, SharedStore, Signal, Subscription, Topic, Update, Want,
 };
 use crate::storage::{Guard, Pending, SideScan, Storage, Swap, Violation};
 use crate::store::{Read, Record, Selection, SideRecord, SideWrite, Space, Stored};
@@ -89,8 +89,11 @@ impl Storage for Member {
         Box::pin(async move {
             self.check_cursor(&cursor)?;
             let page = self.parts().database.changes(&cursor, scope, limit).await;
-            page.map_err(|error| FeedError::Store(PeerError::from(error).to_string()))?
-                .ok_or(FeedError::UnknownCursor)
+            let page = page.map_err(|error| FeedError::Store(PeerError::from(error).to_string()))?;
+            let page = page.ok_or(FeedError::UnknownCursor)?;
+            // The end of the feed must not lie before a change that this daemon has reported.
+            self.parts().feed.advance(page.changes.last().map_or(0, |last| last.cursor.position()));
+            Ok(page)
         })
     }
 
@@ -197,6 +200,18 @@ impl SharedStore for Member {
             }
             Ok((Some((Box::new(content), weight)), seq))
         })
+    }
+
+    fn export<'a>(&'a self, after: &'a str) -> Pending<'a, Vec<Exported>> {
+        Box::pin(async move {
+            let page = self.parts().database.rows_after(after).await?;
+            let exported = platform::offload(move || page.into_iter().map(Rows::export).collect()).await;
+            exported.ok_or_else(|| PeerError::Store("reading a document has panicked".to_owned()))
+        })
+    }
+
+    fn estimate_documents(&self) -> Pending<'_, u64> {
+        self.parts().database.estimate_documents().err_into().boxed()
     }
 
     fn check_interval(&self) -> Duration {

@@ -10,6 +10,9 @@ use crate::error::PeerError;
 use crate::storage::{Storage, Swap};
 use crate::store::Space;
 
+/// The key of the [floor](super::floor): an ended lease from which names without a record continue. No name is empty.
+pub(super) const FLOOR: &[u8] = b"";
+
 #[derive(Clone, Default)]
 struct Record {
     fence: u64,
@@ -41,6 +44,15 @@ impl Record {
 /// Whether a stored lease is held under this fencing number.
 pub(crate) fn is_held(record: &[u8], fence: u64, now: u64) -> bool {
     Record::decode(record).is_some_and(|record| record.is_held(fence, now))
+}
+
+pub(super) fn fence_of(record: &[u8]) -> Option<u64> {
+    Record::decode(record).map(|record| record.fence)
+}
+
+/// The record of a lease that has ended.
+pub(super) fn ended(fence: u64) -> Vec<u8> {
+    Record { fence, ..Record::default() }.encode()
 }
 
 /// One lease in one store. After an error, it is unknown whether a change was made.
@@ -97,7 +109,8 @@ impl<'a> LeaseKey<'a> {
     ) -> Result<(bool, Option<Lease>), PeerError> {
         loop {
             let (old, now) = self.storage.side_get_timed(self.space, self.name.as_bytes()).await?;
-            let record = old.as_deref().map_or(Some(Record::default()), Record::decode);
+            let floor = if old.is_none() { self.storage.side_get(self.space, FLOOR).await? } else { None };
+            let record = old.as_deref().or(floor.as_deref()).map_or(Some(Record::default()), Record::decode);
             let record = record.ok_or_else(|| self.damaged())?;
             let Some(new) = decide(&record, now) else { return Ok((false, self.lease(record, now))) };
             let swap = Swap { space: self.space, key: self.name.into(), old, new: new.encode() };

@@ -13,6 +13,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::{Notify, watch};
 
 use super::{Pending, Storage, Violation};
+use crate::backup::record::Snapshot;
 use crate::store::Read;
 
 /// How many bytes from the bus may wait for one lane. Further messages are dropped.
@@ -42,6 +43,12 @@ pub(crate) trait SharedStore: Storage {
 
     /// A whole document with its encoded size, and the number of its last commit.
     fn read<'a>(&'a self, doc: &'a DocId) -> Pending<'a, (Read, u64)>;
+
+    /// The documents that follow a name, in order, without loading them into a lane. There are none after the last one.
+    fn export<'a>(&'a self, after: &'a str) -> Pending<'a, Vec<Exported>>;
+
+    /// About how many documents and tombstones the store has.
+    fn estimate_documents(&self) -> Pending<'_, u64>;
 
     /// How often the lanes should look for commits that they have not heard of.
     fn check_interval(&self) -> Duration;
@@ -134,6 +141,16 @@ pub(crate) struct Page<T> {
     pub(crate) docs: Vec<(DocId, T)>,
     /// A position in the change feed. Whatever the page has missed is there or later.
     pub(crate) horizon: u64,
+}
+
+/// A document on its way into a backup.
+#[derive(Debug)]
+pub(crate) struct Exported {
+    pub(crate) doc: DocId,
+    /// As much of it as can be read.
+    pub(crate) snapshot: Option<Snapshot>,
+    /// Why that is not all of it.
+    pub(crate) damage: Option<String>,
 }
 
 /// What daemons tell each other over the bus.

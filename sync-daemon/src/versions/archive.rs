@@ -3,13 +3,13 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use crdt::Replicated;
-use crdt::sync::DocId;
+use crdt::sync::{DocId, Interest, Kind};
 
 use super::history::Entry;
 use super::records::{self, Scan, Section};
 use super::{VersionError, snapshot};
-use crate::Peer;
-use crate::store::SideWrite;
+use crate::store::{Selection, SideWrite};
+use crate::{Peer, PeerError};
 
 /// A version as a backup has it.
 #[derive(Debug)]
@@ -59,6 +59,24 @@ impl Shared {
     }
 }
 
+/// Why a version was not read.
+#[derive(Debug)]
+pub(crate) enum Fault {
+    /// A line that says what is damaged. The other versions can still be read.
+    Damaged(String),
+    /// The database is away.
+    Unavailable(PeerError),
+}
+
+impl Fault {
+    fn new(what: &str, error: VersionError) -> Self {
+        match error {
+            VersionError::Peer(error @ PeerError::Unavailable(_)) => Fault::Unavailable(error),
+            error => Fault::Damaged(format!("{what}: {error}")),
+        }
+    }
+}
+
 /// Reads all versions of a peer, one at a time.
 #[derive(Debug)]
 pub(crate) struct Export {
@@ -74,12 +92,15 @@ impl Export {
         Export { scans, page: VecDeque::new(), shared: Shared::default() }
     }
 
-    /// The next version, or a line that says what cannot be read. Returns `None` after the last one.
-    pub(crate) async fn next(&mut self, peer: &Peer) -> Option<Result<Archived, String>> {
+    /// The next version. Returns `None` after the last one.
+    pub(crate) async fn next(&mut self, peer: &Peer) -> Option<Result<Archived, Fault>> {
         loop {
             if let Some((doc, entry)) = self.page.pop_front() {
                 let read = self.read(peer, &doc, &entry).await;
-                match read.map_err(|error| format!("{doc}: version {}: {error}", entry.info.id)).transpose() {
+                match read
+                    .map_err(|error| Fault::new(&format!("{doc}: version {}", entry.info.id), error))
+                    .transpose()
+                {
                     Some(read) => return Some(read),
                     None => continue,
                 }
@@ -89,7 +110,7 @@ impl Export {
                 Ok(None) => drop(self.scans.pop_front()),
                 Err(error) => {
                     self.scans.pop_front();
-                    return Some(Err(format!("versions: {error}")));
+                    return Some(Err(Fault::new("versions", error)));
                 }
             }
         }
@@ -102,7 +123,7 @@ impl Export {
         doc: &DocId,
         entry: &Entry,
     ) -> Result<Option<Archived>, VersionError> {
-        if peer.has_expired(doc, entry) || peer.is_deleted(doc).await {
+        if peer.has_expired(doc, entry) || is_deleted(peer, doc).await? {
             return Ok(None);
         }
         let mut archived = Archived { doc: doc.clone(), entry: entry.to_json(), snapshot: Vec::new() };
@@ -116,4 +137,11 @@ impl Export {
         }
         Ok(Some(archived))
     }
+}
+
+/// A member of a fleet asks the database, because asking the lane would make it follow the document.
+async fn is_deleted(peer: &Peer, doc: &DocId) -> Result<bool, PeerError> {
+    let Some(database) = peer.shared_store() else { return Ok(peer.is_deleted(doc).await) };
+    let (found, _) = database.list(Selection::new(Interest::one(doc.clone()), "", ""), 1).await?;
+    Ok(found.iter().any(|stored| stored.kind == Kind::DELETED))
 }

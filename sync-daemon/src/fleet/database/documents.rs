@@ -20,6 +20,9 @@ const MAX_LOOKED_AT: usize = 20_000;
 /// The columns that [`head`] reads.
 pub(super) const HEAD: &str = "h.name, h.kind, h.seq, h.version";
 
+/// The columns that [`Rows::read`] reads after those.
+pub(super) const ALL_ROWS: &str = "h.base_seq, ARRAY(SELECT deltas FROM sync_deltas x WHERE x.name = h.name AND x.seq >= h.base_seq ORDER BY x.seq)";
+
 /// The rows of one document.
 #[derive(Debug)]
 pub(in crate::fleet) struct Rows {
@@ -49,6 +52,15 @@ pub(in crate::fleet) struct Snapshot {
 }
 
 impl Rows {
+    pub(super) fn read(row: &Row) -> Result<Self, QueryError> {
+        let (doc, head) = head(row)?;
+        Ok(Rows { doc, head, base_seq: number(row, 4)?, rows: row.try_get(5)? })
+    }
+
+    pub(super) fn doc(&self) -> &DocId {
+        &self.doc
+    }
+
     /// The number of the last commit, and the version that the rows should add up to.
     pub(in crate::fleet) fn head(&self) -> (u64, &VersionVector) {
         (self.head.seq, &self.head.version)
@@ -150,7 +162,7 @@ impl Database {
                 SELECT * FROM sync_heads WHERE name BETWEEN $1 AND $2 AND name > $3 AND lane = $4 ORDER BY name LIMIT $5
             ) h ON true ORDER BY h.name"
         );
-        let (last, lane) = (last_with_prefix(prefix), lane as i16);
+        let (prefix, last, lane) = (bound(prefix), last_with_prefix(prefix), lane as i16);
         let parameters = [
             (&prefix as _, Type::TEXT),
             (&last as _, Type::TEXT),
@@ -173,10 +185,11 @@ impl Database {
                 SELECT name, seq FROM sync_documents WHERE changed >= $3 AND lane = $4
                     AND EXISTS (SELECT FROM unnest($1, $2) r (first, last) WHERE name BETWEEN r.first AND r.last)
             ) d ON true";
+        let firsts = Vec::from_iter(prefixes.iter().map(|prefix| bound(prefix)));
         let lasts = Vec::from_iter(prefixes.iter().map(|prefix| last_with_prefix(prefix)));
         let (since, lane) = (since.cast_signed(), lane as i16);
         let parameters = [
-            (&prefixes as _, Type::TEXT_ARRAY),
+            (&firsts as _, Type::TEXT_ARRAY),
             (&lasts as _, Type::TEXT_ARRAY),
             (&since as _, Type::INT8),
             (&lane as _, Type::INT2),
@@ -186,16 +199,8 @@ impl Database {
 
     /// All rows of a document, as they were at one moment.
     pub(in crate::fleet) async fn rows(&self, doc: &DocId) -> Result<Option<Rows>, QueryError> {
-        let statement = format!(
-            "SELECT {HEAD}, h.base_seq,
-                ARRAY(SELECT deltas FROM sync_deltas x WHERE x.name = h.name AND x.seq >= h.base_seq ORDER BY x.seq)
-            FROM sync_heads h WHERE h.name = $1"
-        );
-        let Some(row) = self.pool.query(&statement, &[(&doc.as_str(), Type::TEXT)]).await?.pop() else {
-            return Ok(None);
-        };
-        let (doc, head) = head(&row)?;
-        Ok(Some(Rows { doc, head, base_seq: number(&row, 4)?, rows: row.try_get(5)? }))
+        let statement = format!("SELECT {HEAD}, {ALL_ROWS} FROM sync_heads h WHERE h.name = $1");
+        self.pool.query(&statement, &[(&doc.as_str(), Type::TEXT)]).await?.first().map(Rows::read).transpose()
     }
 
     /// Returns `false` if another daemon has compacted or deleted the document since its rows were read.
@@ -225,7 +230,7 @@ impl Database {
             ) h ORDER BY h.name LIMIT $4"
         );
         let (firsts, lasts) = ranges(selection);
-        let (mut docs, mut after, mut looked_at) = (Vec::new(), selection.after().to_owned(), 0);
+        let (mut docs, mut after, mut looked_at) = (Vec::new(), bound(selection.after()), 0);
         let limit = count.clamp(1, MAX_LOOKED_AT);
         loop {
             let page = if looked_at == 0 { limit } else { limit.max(1024) };
@@ -256,14 +261,19 @@ impl Database {
 /// The first and the last possible name in each part of a selection, in order.
 pub(super) fn ranges(selection: &Selection) -> (Vec<String>, Vec<String>) {
     let range = |(first, is_prefix): (&str, bool)| {
-        (first.to_owned(), if is_prefix { last_with_prefix(first) } else { first.to_owned() })
+        (bound(first), if is_prefix { last_with_prefix(first) } else { first.to_owned() })
     };
     selection.ranges().into_iter().map(range).unzip()
 }
 
+/// A text that compares with all names as this one does. PostgreSQL refuses zero bytes, and no name has control characters.
+fn bound(text: &str) -> String {
+    text.replace('\0', "\u{1}")
+}
+
 /// A text that sorts after every name with this prefix, and before all later names.
 fn last_with_prefix(prefix: &str) -> String {
-    let mut last = prefix.to_owned();
+    let mut last = bound(prefix);
     last.extend(std::iter::repeat_n(char::MAX, DocId::MAX_BYTES.saturating_sub(prefix.len()) / 4 + 1));
     last
 }

@@ -6,14 +6,14 @@ use super::pool::{Pool, QueryError};
 use crate::platform;
 
 /// The script at index N leads from format N to format N + 1. A released script never changes.
-const MIGRATIONS: [&str; 1] = [include_str!("schema.sql")];
+const MIGRATIONS: [&str; 1] = [concat!(include_str!("schema.sql"), include_str!("restore.sql"))];
 /// PostgreSQL 13 has the 64-bit transaction ids on which the change feed rests.
 const OLDEST_SERVER: i32 = 130_000;
 /// The advisory lock under which daemons that start together take turns.
 const LOCK: i64 = 0x7379_6e63_5f64_626d;
 
-/// Returns the id of the store and the timeline of its feed.
-pub(super) async fn prepare(pool: &Pool) -> Result<(u64, u64), QueryError> {
+/// Brings the tables to the latest format.
+pub(super) async fn migrate(pool: &Pool) -> Result<(), QueryError> {
     check_server(pool).await?;
     let found = format(pool).await?;
     if found > MIGRATIONS.len() {
@@ -29,6 +29,12 @@ pub(super) async fn prepare(pool: &Pool) -> Result<(u64, u64), QueryError> {
             done?;
         }
     }
+    Ok(())
+}
+
+/// Makes the tables ready for a daemon. Returns the id of the store and the timeline of its feed.
+pub(super) async fn prepare(pool: &Pool) -> Result<(u64, u64), QueryError> {
+    migrate(pool).await?;
     let random = || platform::new_number().cast_signed();
     let row = pool
         .query_one("SELECT * FROM sync_open($1, $2)", &[(&random(), Type::INT8), (&random(), Type::INT8)])

@@ -7,7 +7,9 @@ CREATE TABLE sync_store (
     id bigint,
     timeline bigint,
     -- Is added to transaction ids, which start again when a dump is loaded into another server.
-    xid_offset bigint NOT NULL DEFAULT 0
+    xid_offset bigint NOT NULL DEFAULT 0,
+    -- Identifies a restore that has not finished.
+    restoring bigint
 );
 INSERT INTO sync_store (format) VALUES (1);
 
@@ -80,6 +82,15 @@ BEGIN
 END
 $$;
 
+-- Keeps daemons from using a part of a backup.
+CREATE FUNCTION sync_check_restored() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF EXISTS (SELECT FROM sync_store WHERE restoring IS NOT NULL) THEN
+        RAISE EXCEPTION 'a restore into it has not finished; wait for it, or run `sync-daemon restore` again';
+    END IF;
+END
+$$;
+
 -- Runs when a daemon starts.
 CREATE FUNCTION sync_open(new_id bigint, new_timeline bigint, OUT store_id bigint, OUT feed_timeline bigint)
 LANGUAGE plpgsql AS $$
@@ -89,6 +100,7 @@ BEGIN
     PERFORM sync_commit_durably();
     UPDATE sync_store SET id = new_id, timeline = new_timeline WHERE id IS NULL;
     PERFORM FROM sync_store FOR UPDATE;
+    PERFORM sync_check_restored();
     SELECT max(changed) - sync_position(pg_snapshot_xmax(pg_current_snapshot())) INTO ahead FROM sync_documents;
     IF ahead >= 0 THEN
         UPDATE sync_store SET xid_offset = xid_offset + (ahead >> 16) + 2, timeline = new_timeline;
@@ -122,6 +134,7 @@ BEGIN
     INSERT INTO sync_writers AS w (id, batch) VALUES (writer_id, 0)
     ON CONFLICT (id) DO UPDATE SET committed_at = now()
     RETURNING w.batch, w.outcomes INTO last_batch, results;
+    PERFORM sync_check_restored();
     due := '{}';
     IF last_batch >= batch_number THEN
         RETURN;
