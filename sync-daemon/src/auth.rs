@@ -213,7 +213,7 @@ fn invalid(flag: &str, cause: impl fmt::Display) -> StartError {
 }
 
 /// A name for a text that does not reveal it.
-fn fingerprint(text: &str) -> String {
+pub(crate) fn fingerprint(text: &str) -> String {
     let hash = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
     format!("sha256:{}", data_encoding::HEXLOWER.encode(hash.as_ref()))
 }

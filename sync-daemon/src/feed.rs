@@ -18,6 +18,9 @@ use crate::{Peer, VersionToken};
 
 pub use cursor::{BadCursor, Cursor};
 
+/// The most changes that a shared store counts for a backlog.
+const MAX_COUNTED: u32 = 10_000;
+
 /// Which changes [`Peer::changes`] returns. The default asks for the first hundred.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -106,7 +109,7 @@ impl ChangeKind {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum FeedError {
-    /// The peer has no data directory, and so no feed.
+    /// The peer has neither a data directory nor a database, and so no feed.
     #[error("this daemon has no data directory, so it has no change feed")]
     NoStore,
     /// The cursor is not from this store's history. The reader has to start again without a cursor.
@@ -189,7 +192,8 @@ impl Peer {
         Ok(self.store_with_feed()?.feed_start())
     }
 
-    /// The cursor at the current end of the feed, for a reader that wants only later changes.
+    /// The cursor at the current end of the feed, for a reader that wants only later changes. On a member of a fleet
+    /// it can be about a second old, so the reader may also get some earlier changes.
     ///
     /// # Errors
     /// [`FeedError::NoStore`]; [`FeedError::Stopped`].
@@ -198,12 +202,26 @@ impl Peer {
     }
 
     /// An upper bound on the number of changes after `cursor`. It counts several changes to one document
-    /// separately, and is 0 only at the end of the feed.
+    /// separately, and is 0 only at the end of the feed. On a member of a fleet, it is far above the real number.
     ///
     /// # Errors
     /// See [`FeedError`].
     pub fn feed_backlog(&self, cursor: &Cursor) -> Result<u64, FeedError> {
         self.store_with_feed()?.feed_backlog(cursor)
+    }
+
+    /// Like [`feed_end`](Self::feed_end), but asks a shared store.
+    pub(crate) async fn read_feed_end(&self) -> Result<Cursor, FeedError> {
+        let known = self.feed_end()?;
+        let Some(store) = self.shared_store() else { return Ok(known) };
+        store.read_feed_end().await.map_err(|error| FeedError::Store(error.to_string()))
+    }
+
+    /// Like [`feed_backlog`](Self::feed_backlog), but a shared store counts the changed documents, up to `MAX_COUNTED`.
+    pub(crate) async fn count_changes(&self, cursor: &Cursor) -> Result<u64, FeedError> {
+        let bound = self.feed_backlog(cursor)?;
+        let Some(store) = self.shared_store() else { return Ok(bound) };
+        store.count_changes(cursor, MAX_COUNTED).await.map_err(|error| FeedError::Store(error.to_string()))
     }
 
     fn store_with_feed(&self) -> Result<Arc<dyn Storage>, FeedError> {

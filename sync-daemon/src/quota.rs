@@ -9,22 +9,30 @@
 //! | [`reservation`] | holds room for the write of one HTTP request |
 //! | [`recount`] | corrects the ledger from the store |
 //! | [`owners`] | stores which subject each document is charged to |
+//! | [`member`] | in a fleet, keeps the ledger in step with the database and the other members |
+//! | [`totals`] | estimates what a fleet has stored for each account, without I/O |
+//! | [`reports`] | tracks the connections and edits of the other members, without I/O |
 
 mod allowance;
 mod keeper;
 mod ledger;
+mod member;
 mod owners;
 mod recount;
+mod reports;
 mod reservation;
 mod rules;
+mod totals;
 
 pub(crate) use allowance::Allowance;
 pub(crate) use keeper::Quotas;
 pub(crate) use ledger::{Exceeded, Limit};
 pub(crate) use reservation::Reservation;
+pub(crate) use rules::Account;
+pub(crate) use totals::Amount;
 
 /// Limits for the clients of a daemon. `None` sets no limit; [`u64::MAX`] also lifts one that a wider scope
-/// sets for each folder or subject. Other daemons are never limited.
+/// sets for each folder or subject. Other daemons are never limited. The members of a fleet share each limit.
 ///
 /// ```
 /// use sync_daemon::{PeerOptions, Quota, QuotaScope};

@@ -1,7 +1,7 @@
 //! Versions: saved states of a document, which can be read, compared and restored.
 //!
 //! A version is kept in the store of the peer that saved it, and does not replicate. Restoring one makes a new
-//! edit, which does.
+//! edit, which does. The members of a fleet share one store, and so all versions.
 //!
 //! ```
 //! use sync_daemon::versions::{VersionQuery, View};
@@ -80,7 +80,7 @@ pub const MAX_PERIODIC: usize = 1000;
 /// How many of the versions that were saved before a restore are kept for each document.
 pub const MAX_BEFORE_RESTORE: usize = 20;
 
-/// Which documents get periodic versions. They need a data directory.
+/// Which documents get periodic versions. They need a data directory or a database.
 ///
 /// ```
 /// let mut options = sync_daemon::PeerOptions::default();
@@ -194,11 +194,11 @@ impl View {
 }
 
 /// An operation on versions has failed. The document and its versions are unchanged, except that a write that
-/// was interrupted by a full disk is completed once there is room.
+/// was interrupted by a full disk is completed once there is room, and one that a database did not confirm may have been made.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum VersionError {
-    /// The peer has no data directory.
+    /// The peer has neither a data directory nor a database.
     #[error("versions need a data directory, and this daemon has none")]
     NoStore,
     /// The peer does not have the document.

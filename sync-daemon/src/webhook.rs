@@ -1,7 +1,7 @@
 //! Webhooks: signed HTTP requests that tell an app's backend about each change in the [feed](crate::feed).
 //!
 //! Add a [`Webhook`] to [`PeerOptions::webhooks`]. Each change is delivered at least once, also after an outage of
-//! the endpoint or a crash of the peer.
+//! the endpoint or a crash of the peer. In a fleet, one of the members that have the webhook sends it.
 
 // Each endpoint has one task (`sender`), which reads the feed into a `schedule`, saves its `progress`, and starts a
 // `delivery` for each request that is due.
@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdt::sync::Interest;
+use futures_util::FutureExt;
 use thiserror::Error;
 
 use crate::net::web::{WebClient, WebUrl};
@@ -135,9 +136,10 @@ impl Webhooks {
             }
             let name = format!("the webhook for {}", webhook.url);
             let stats = peer.metrics().webhooks().add(webhook.url.to_string());
-            let task =
-                sender::run(peer.downgrade(), Arc::new(Endpoint::new(webhook, client)), progress, stats);
-            tokio::spawn(peer.supervisor().watch(name, task));
+            let (lease, endpoint) = (progress.name().to_owned(), Arc::new(Endpoint::new(webhook, client)));
+            let start =
+                move |peer| sender::run(peer, Arc::clone(&endpoint), progress.clone(), stats.clone()).boxed();
+            peer.spawn_job(name, lease, Box::new(start));
         }
     }
 }

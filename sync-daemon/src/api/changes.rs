@@ -31,7 +31,7 @@ static BUDGET: Budget = response::json_budget();
 
 async fn get(request: Request) -> Response {
     let is_stream = request.accepts(events::MEDIA_TYPE);
-    let (mut query, wait) = match query(&request).and_then(|query| Ok((query, wait(&request)?))) {
+    let (mut query, wait) = match query(&request).await.and_then(|query| Ok((query, wait(&request)?))) {
         Ok(parameters) => parameters,
         Err(problem) => return problem.into(),
     };
@@ -63,9 +63,9 @@ async fn poll(reader: &mut Reader, wait: Duration) -> Result<ChangePage, Stop> {
     }
 }
 
-fn query(request: &Request) -> Result<ChangeQuery, Problem> {
+async fn query(request: &Request) -> Result<ChangeQuery, Problem> {
     let mut query = ChangeQuery::starting_with(&request.query("prefix").unwrap_or_default());
-    query.cursor = cursor(request)?;
+    query.cursor = cursor(request).await?;
     if let Some(limit) = parameter(request, "limit") {
         let limit = limit.parse().ok().filter(|limit| *limit > 0);
         query.limit = limit.ok_or_else(|| Problem::parameter("limit", "a whole number, at least 1"))?;
@@ -75,7 +75,7 @@ fn query(request: &Request) -> Result<ChangeQuery, Problem> {
 
 /// Where the client wants to start. An `EventSource` that reconnects repeats its URL, so its header comes first.
 /// Polyfills send `lastEventId` instead of the header.
-fn cursor(request: &Request) -> Result<Option<Cursor>, Problem> {
+async fn cursor(request: &Request) -> Result<Option<Cursor>, Problem> {
     let header = request.headers().get("last-event-id").map(|id| id.as_bytes().trim_ascii());
     let header = header.filter(|id| !id.is_empty()).map(|id| String::from_utf8_lossy(id).into_owned());
     let Some(text) =
@@ -84,7 +84,7 @@ fn cursor(request: &Request) -> Result<Option<Cursor>, Problem> {
         return Ok(None);
     };
     if text.eq_ignore_ascii_case("now") {
-        return request.peer().feed_end().map(Some).map_err(problem);
+        return request.peer().read_feed_end().await.map(Some).map_err(problem);
     }
     text.parse().map(Some).map_err(|error| Problem::new(StatusCode::BAD_REQUEST, "invalid_cursor", error))
 }

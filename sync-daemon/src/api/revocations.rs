@@ -59,8 +59,9 @@ impl Named {
 
 /// `GET /v1/revocations`.
 async fn list(request: Request) -> Response {
-    let in_force = request.peer().authenticator().revocations().in_force();
-    respond(&json!({ "revocations": in_force }))
+    let revocations = request.peer().authenticator().revocations();
+    revocations.refresh().await;
+    respond(&json!({ "revocations": revocations.in_force() }))
 }
 
 /// `POST /v1/revocations` and `POST /v1/revocations/undo`. The change is on disk when they succeed.
@@ -87,6 +88,7 @@ async fn change(mut request: Request, action: Action) -> Response {
         return text(StatusCode::CONFLICT, reason);
     }
     let revocations = authenticator.revocations();
+    revocations.refresh().await;
     let (changed, done) = match action {
         Action::Revoke => (revocations.revoke(target, expires), "added a revocation"),
         Action::Undo => (revocations.undo(&target), "undid a revocation"),

@@ -16,6 +16,7 @@ use crate::config::PeerConfig;
 use crate::error::StartError;
 use crate::metrics::Metrics;
 use crate::peer::{Peer, WeakPeer};
+use crate::storage::shared::SharedStore;
 
 /// Checks the credentials of clients. Clones share their state.
 #[derive(Clone, Debug)]
@@ -52,6 +53,13 @@ impl Authenticator {
         })))
     }
 
+    /// Keeps the revocations and the copy of the provider's keys in a shared store, if there is one.
+    pub(crate) async fn use_store(&self, store: Option<Arc<dyn SharedStore>>) -> Result<(), StartError> {
+        let Some(store) = store else { return Ok(()) };
+        self.0.provider.iter().for_each(|provider| provider.cache().use_store(Arc::clone(&store)));
+        self.0.revocations.use_store(store).await
+    }
+
     /// Starts the tasks that keep the provider's keys and the revocations up to date until the peer stops.
     pub(crate) fn start(&self, peer: &Peer) {
         if let Some(provider) = &self.0.provider {
@@ -59,6 +67,9 @@ impl Authenticator {
         }
         if peer.config().role == crdt::sync::Role::Daemon {
             tokio::spawn(revocations::exchange::run(self.revocations().clone(), peer.downgrade()));
+        }
+        if peer.shared_store().is_some() && revocations::exchange::uses_tokens(peer) {
+            tokio::spawn(revocations::shared::follow(self.revocations().clone(), peer.downgrade()));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use hyper::{HeaderMap, StatusCode};
@@ -17,6 +17,8 @@ use crate::config::PeerConfig;
 use crate::error::StartError;
 use crate::metrics::Metrics;
 use crate::platform;
+use crate::storage::shared::SharedStore;
+use crate::store::{SideWrite, Space};
 
 /// How often a URL is fetched.
 const FETCH_EVERY: Duration = Duration::from_secs(60);
@@ -26,7 +28,7 @@ const FETCH_WITHIN: Duration = Duration::from_secs(4);
 /// How often a file is read, and the minimum time between two readings.
 const READ_EVERY: Duration = Duration::from_secs(2);
 const READ_AT_MOST_EVERY: Duration = Duration::from_millis(100);
-/// The file in the data directory with the set that was fetched last.
+/// The file in the data directory, or the side record in a shared store, with the set that was fetched last.
 const COPY_FILE: &str = "jwks-cache.json";
 const NO_USABLE_KEY: &str = "the set has no RS256 key of at least 2048 bits, no ES256 key and no Ed25519 key";
 
@@ -42,7 +44,14 @@ pub(super) struct KeyCache {
 #[derive(Debug)]
 enum Source {
     File(PathBuf),
-    Url { endpoint: Box<Endpoint>, copy: Option<PathBuf> },
+    Url { endpoint: Box<Endpoint>, copy: OnceLock<CopyPlace> },
+}
+
+/// Where the copy of a fetched set is kept.
+#[derive(Debug)]
+enum CopyPlace {
+    File(PathBuf),
+    Store(Arc<dyn SharedStore>),
 }
 
 #[derive(Debug, Default)]
@@ -87,13 +96,23 @@ impl KeyCache {
             Jwks::Url(url) => {
                 let endpoint =
                     Box::new(Endpoint::new("--jwks", url, config.credentials.authority.as_deref())?);
-                let copy = config.data_dir.as_ref().map(|dir| dir.join(COPY_FILE));
-                (Source::Url { endpoint, copy }, Vec::new(), None)
+                let copy = config.data_dir.as_ref().map(|dir| CopyPlace::File(dir.join(COPY_FILE)));
+                (
+                    Source::Url { endpoint, copy: copy.map_or_else(OnceLock::new, OnceLock::from) },
+                    Vec::new(),
+                    None,
+                )
             }
         };
         let keys = RwLock::new(keys.into_iter().map(Arc::new).collect());
         let last = Arc::new(Mutex::new(LastLoad { text, ..LastLoad::default() }));
         Ok(Arc::new(KeyCache { source, keys, last, metrics }))
+    }
+
+    pub(super) fn use_store(&self, store: Arc<dyn SharedStore>) {
+        if let Source::Url { copy, .. } = &self.source {
+            copy.get_or_init(|| CopyPlace::Store(store));
+        }
     }
 
     pub(super) fn keys(&self) -> Arc<[Arc<PublicKey>]> {
@@ -188,9 +207,16 @@ impl Source {
 
     /// Keeps a fetched set for a restart during an outage of the provider.
     async fn save_copy(&self, set: String) {
-        let Source::Url { endpoint, copy: Some(path) } = self else { return };
+        let Source::Url { endpoint, copy } = self else { return };
         let saved = SavedSet { url: fingerprint(&endpoint.url().to_string()), set };
-        let (path, bytes) = (path.clone(), serde_json::to_vec(&saved).unwrap_or_default());
+        let bytes = serde_json::to_vec(&saved).unwrap_or_default();
+        let path = match copy.get() {
+            Some(CopyPlace::File(path)) => path.clone(),
+            Some(CopyPlace::Store(store)) => {
+                return store.side_queue(vec![SideWrite::Put(Space::Auth, COPY_FILE.into(), bytes)]);
+            }
+            None => return,
+        };
         if let Ok(Err(error)) =
             tokio::task::spawn_blocking(move || platform::fs::replace(&path, &bytes)).await
         {
@@ -199,8 +225,12 @@ impl Source {
     }
 
     async fn read_copy(&self) -> Option<String> {
-        let Source::Url { endpoint, copy: Some(path) } = self else { return None };
-        let saved: SavedSet = serde_json::from_str(&read_file(path).await.ok()?).ok()?;
+        let Source::Url { endpoint, copy } = self else { return None };
+        let bytes = match copy.get()? {
+            CopyPlace::File(path) => read_file(path).await.ok()?.into_bytes(),
+            CopyPlace::Store(store) => store.side_get(Space::Auth, COPY_FILE.as_bytes()).await.ok()??,
+        };
+        let saved: SavedSet = serde_json::from_slice(&bytes).ok()?;
         (saved.url == fingerprint(&endpoint.url().to_string())).then_some(saved.set)
     }
 }

@@ -1,4 +1,4 @@
-//! [`Revocations`]: the users and tokens that are refused, in memory and in a file of the data directory.
+//! [`Revocations`]: the users and tokens that are refused, in memory and in the data directory or the database.
 //!
 //! The list is not a document, so no client can reach it, and a daemon has all of it whichever documents it carries.
 //!
@@ -7,22 +7,27 @@
 //! | `target` | names a user or a token |
 //! | `list` | the replicated data type |
 //! | `exchange` | keeps the lists of linked daemons equal |
+//! | `shared` | keeps the list in the database of a fleet |
 
 pub(crate) mod exchange;
 mod list;
+pub(crate) mod shared;
 mod target;
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use crate::error::StartError;
 use crate::platform;
+use crate::storage::shared::SharedStore;
 use list::List;
 pub(crate) use list::{Entry, Rejected};
+use shared::SharedList;
 pub(crate) use target::{Target, TokenFacts};
 
 /// The name of the file in the data directory.
@@ -31,6 +36,8 @@ pub(crate) const FILE: &str = "revocations.json";
 pub(crate) const MAX_BYTES: usize = 16 << 20;
 /// The version of the file's format.
 const FORMAT: u32 = 1;
+/// How long a request waits for the list in a shared store before it uses the one that this daemon has.
+const REFRESH_WITHIN: Duration = Duration::from_secs(2);
 
 /// The list of one daemon. Clones share it.
 #[derive(Clone, Debug)]
@@ -43,6 +50,7 @@ struct Inner {
     dir: Option<PathBuf>,
     /// The list that the file has. Locked while the file is written.
     saved: Mutex<Arc<List>>,
+    shared: OnceLock<SharedList>,
 }
 
 /// The contents of the file.
@@ -85,7 +93,26 @@ impl Revocations {
         let list = Arc::new(dir.map(load).transpose()?.unwrap_or_default());
         let saved = Mutex::new(Arc::clone(&list));
         let (list, dir) = (watch::Sender::new(list), dir.map(Path::to_owned));
-        Ok(Revocations(Arc::new(Inner { list, changing: Mutex::default(), dir, saved })))
+        Ok(Revocations(Arc::new(Inner {
+            list,
+            changing: Mutex::default(),
+            dir,
+            saved,
+            shared: OnceLock::new(),
+        })))
+    }
+
+    /// Loads the list of a shared store, and saves changes there from now on.
+    pub(super) async fn use_store(&self, store: Arc<dyn SharedStore>) -> Result<(), StartError> {
+        let loaded = self.0.shared.get_or_init(|| SharedList::new(store)).load(self).await;
+        loaded.map_err(|error| StartError::Auth { reason: format!("cannot load the revocations: {error}") })
+    }
+
+    /// Loads what other daemons have just saved in a shared store, if that answers.
+    pub(crate) async fn refresh(&self) {
+        if let Some(shared) = self.0.shared.get().filter(|shared| shared.outage().is_none()) {
+            let _ = tokio::time::timeout(REFRESH_WITHIN, shared.load(self)).await;
+        }
     }
 
     pub(super) fn holder(&self, subject: Option<&str>, token: Option<&str>) -> Holder {
@@ -135,8 +162,11 @@ impl Revocations {
         result
     }
 
-    /// Returns once the current list is on disk, or at once without a data directory.
+    /// Returns once the current list is on disk, or at once without a store.
     pub(crate) async fn save(&self) -> io::Result<()> {
+        if let Some(shared) = self.0.shared.get() {
+            return shared.save(self).await.map_err(io::Error::other);
+        }
         let is_saved = self.0.saved.try_lock().is_ok_and(|saved| Arc::ptr_eq(&saved, &self.list()));
         let Some(dir) = self.0.dir.clone().filter(|_| !is_saved) else { return Ok(()) };
         let this = self.clone();
@@ -154,7 +184,7 @@ impl Revocations {
 
     /// Whether the list survives a restart.
     pub(crate) fn is_durable(&self) -> bool {
-        self.0.dir.is_some()
+        self.0.dir.is_some() || self.0.shared.get().is_some()
     }
 
     /// The list for a backup, or nothing if it is empty.

@@ -44,6 +44,11 @@ impl FeedEnd {
         })
     }
 
+    /// Forgets the positions after this one, which a database may have lost while it was away.
+    fn rewind(&self, position: u64) {
+        self.position.send_modify(|end| *end = end.map(|end| end.min(position)));
+    }
+
     pub(super) fn grown_past(&self, position: u64) -> BoxFuture<'static, Result<(), FeedError>> {
         let mut end = self.position.subscribe();
         self.wanted.notify_one();
@@ -75,6 +80,7 @@ pub(super) async fn poll(parts: Arc<Parts>) {
                     grown_at = Instant::now();
                 }
                 if parts.health.pass(Check::Queries) {
+                    feed.rewind(end);
                     parts.relay.mailboxes().report_reconnection();
                 }
             }

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::Quota;
 use super::ledger::{Exceeded, Ledger, Limit};
+use super::member::Member;
 use super::recount::Recounts;
 use super::rules::Rules;
 use crate::metrics::Metrics;
@@ -23,6 +24,7 @@ struct Inner {
     is_active: AtomicBool,
     ledger: Mutex<Ledger>,
     recounts: Recounts,
+    member: Member,
     metrics: Metrics,
 }
 
@@ -49,6 +51,26 @@ impl Quotas {
 
     pub(super) fn recounts(&self) -> &Recounts {
         &self.0.recounts
+    }
+
+    pub(super) fn member(&self) -> &Member {
+        &self.0.member
+    }
+
+    /// Records that a lane has found a document in a shared store.
+    pub(crate) fn record_existing(&self, doc: &DocId) {
+        if let Some(mut ledger) = self.active() {
+            ledger.record_existing(doc);
+        }
+    }
+
+    /// Records that a lane no longer follows these documents of a shared store.
+    pub(crate) fn forget(&self, docs: &[DocId]) {
+        if !docs.is_empty()
+            && let Some(mut ledger) = self.active()
+        {
+            docs.iter().for_each(|doc| ledger.forget(doc));
+        }
     }
 
     /// Records that a lane has passed a delta to the store.

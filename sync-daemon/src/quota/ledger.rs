@@ -1,5 +1,7 @@
 //! [`Ledger`]: the usage of each account, and whether a write or a connection fits in. It does no I/O.
 
+mod fleet;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,11 +11,15 @@ use thiserror::Error;
 use tokio::time::Instant;
 
 use super::rules::{Account, Rules};
+use super::totals::Amount;
+use fleet::{Fleet, owner_name};
 
 /// How long room stays reserved for an accepted write that has not reached the store.
 const RESERVED_FOR: Duration = Duration::from_secs(10);
 /// The edits of this much time may arrive at once.
 const BURST: Duration = Duration::from_secs(1);
+/// The same in a fleet, where the edits at other members arrive in batches.
+const FLEET_BURST: Duration = Duration::from_secs(2);
 /// The longest time for which a connection is paused.
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
@@ -78,13 +84,15 @@ struct Reserved {
 
 #[derive(Clone, Default, Debug)]
 struct Document {
-    /// `None` until a write has reached the store.
+    /// `None` until a write has reached the store. In a fleet, it is then 0.
     stored: Option<u64>,
     reserved: Reserved,
     /// The size of its named versions.
     versions: u64,
     /// The subject that it is charged to.
     owner: Option<Arc<str>>,
+    /// In a fleet, whether the database has confirmed the owner.
+    has_saved_owner: bool,
     /// A deleted document is remembered until the store has it too, or a recount would bring it back.
     is_deleted: bool,
 }
@@ -99,6 +107,7 @@ pub(super) struct Ledger {
     last_batch: Batch,
     /// Owners that have not been saved yet.
     new_owners: Vec<(DocId, Arc<str>)>,
+    fleet: Option<Fleet>,
 }
 
 impl Ledger {
@@ -109,6 +118,7 @@ impl Ledger {
     /// Documents that only the new rules count are missing until they are [recounted](Self::recount).
     pub(super) fn set_rules(&mut self, rules: Rules) {
         self.rules = rules;
+        self.fleet.iter_mut().for_each(|fleet| fleet.looked_up.clear());
         for usage in self.usage.values_mut() {
             (usage.documents, usage.bytes) = (0, 0);
         }
@@ -127,11 +137,13 @@ impl Ledger {
         doc: &DocId,
         bytes: u64,
     ) -> Result<(), Exceeded> {
-        let known = self.documents.get(doc);
-        let owner = known.and_then(|document| document.owner.as_ref()).or(subject);
+        let (known, subject) = (self.documents.get(doc), self.as_owner(subject));
+        let owner = known.and_then(|document| document.owner.as_ref()).or(subject.as_ref());
         for account in self.rules.accounts(Some(doc.as_str()), owner) {
             let (limits, usage) = (self.rules.limits(&account), self.usage.get(&account));
-            let (documents, used) = usage.map_or((0, 0), |usage| (usage.documents, usage.bytes));
+            let own = usage.map(|usage| Amount { documents: usage.documents, bytes: usage.bytes });
+            let stored = self.fleet.as_ref().map(|fleet| fleet.totals.get(&account));
+            let Amount { documents, bytes: used } = own.unwrap_or_default().plus(stored.unwrap_or_default());
             if let Some(most) = limits.documents.filter(|most| known.is_none() && documents >= *most) {
                 return Err(Exceeded { limit: Limit::Documents, most, account });
             }
@@ -140,6 +152,10 @@ impl Ledger {
             }
         }
         Ok(())
+    }
+
+    fn as_owner(&self, subject: Option<&Arc<str>>) -> Option<Arc<str>> {
+        subject.map(if self.fleet.is_some() { owner_name } else { Arc::clone })
     }
 
     /// Reserves room for a write, so that concurrent writes cannot exceed a quota together. Returns `None` if no
@@ -154,10 +170,14 @@ impl Ledger {
         if !self.rules.counts(doc.as_str()) {
             return Ok(None);
         }
-        self.check_room(subject, doc, bytes)?;
-        let new_owner = subject.filter(|_| self.rules.has_owners());
+        self.check_room(subject, doc, bytes)
+            .inspect_err(|exceeded| self.doubt_refusal(doc, &exceeded.account))?;
+        let subject = self.as_owner(subject);
+        let new_owner = subject.as_ref().filter(|_| self.rules.has_owners());
         let new_owner = new_owner.filter(|_| self.documents.get(doc).is_none_or(|it| it.owner.is_none()));
-        self.new_owners.extend(new_owner.map(|owner| (doc.clone(), Arc::clone(owner))));
+        if self.fleet.is_none() {
+            self.new_owners.extend(new_owner.map(|owner| (doc.clone(), Arc::clone(owner))));
+        }
         let mut reserved = self.documents.get(doc).map(|document| document.reserved).unwrap_or_default();
         if reserved.writes == 0 {
             self.last_batch.0 += 1;
@@ -179,7 +199,8 @@ impl Ledger {
     /// Undoes the reservation of a write that was not made, unless its batch has ended.
     pub(super) fn release(&mut self, doc: &DocId, batch: Batch, bytes: u64) {
         let Some(document) = self.documents.get(doc).filter(|it| it.reserved.batch == batch) else { return };
-        let Reserved { writes, has_set_owner, .. } = document.reserved;
+        let (writes, has_set_owner) =
+            (document.reserved.writes, document.reserved.has_set_owner && !document.has_saved_owner);
         if writes > 1 {
             return self.update(doc, |Document { reserved, .. }| {
                 reserved.writes -= 1;
@@ -207,6 +228,9 @@ impl Ledger {
     /// Records that a delta of this size was passed to the store, whoever wrote it.
     pub(super) fn record_stored(&mut self, doc: &DocId, bytes: u64) {
         if self.rules.counts(doc.as_str()) {
+            let is_new = self.documents.get(doc).is_none_or(|document| document.stored.is_none());
+            self.add_to_totals(doc, Amount { documents: is_new.into(), bytes });
+            let bytes = if self.fleet.is_some() { 0 } else { bytes };
             self.update(doc, |document| {
                 document.stored = Some(document.stored.unwrap_or(0).saturating_add(bytes));
                 document.reserved = Reserved::default();
@@ -216,7 +240,9 @@ impl Ledger {
 
     /// Sets the size of a document's named versions, which uses up the room that was reserved for one.
     pub(super) fn record_versions(&mut self, doc: &DocId, bytes: u64) {
-        if self.documents.contains_key(doc) {
+        if self.fleet.is_some() {
+            self.record_stored(doc, self.documents.get(doc).map_or(0, |document| document.reserved.bytes));
+        } else if self.documents.contains_key(doc) {
             self.update(doc, |document| {
                 let added = bytes.saturating_sub(document.versions);
                 document.reserved.bytes = document.reserved.bytes.saturating_sub(added);
@@ -227,6 +253,7 @@ impl Ledger {
 
     pub(super) fn record_deleted(&mut self, doc: &DocId) {
         if self.rules.counts(doc.as_str()) {
+            self.add_to_totals(doc, Amount::default());
             self.update(doc, |document| document.is_deleted = true);
         }
     }
@@ -263,14 +290,19 @@ impl Ledger {
             self.end_batch(&doc);
         }
         self.usage.retain(|_, usage| {
-            usage.documents > 0 || usage.connections > 0 || usage.busy_until.is_some_and(|until| until > now)
+            usage.documents > 0
+                || usage.bytes > 0
+                || usage.connections > 0
+                || usage.busy_until.is_some_and(|until| until > now)
         });
     }
 
     /// Counts a connection in all of these accounts, or in none.
     pub(super) fn connect(&mut self, accounts: &[Account]) -> Result<(), Exceeded> {
         for account in accounts {
-            let open = self.usage.get(account).map_or(0, |usage| usage.connections);
+            let elsewhere = self.fleet.as_ref().and_then(|fleet| fleet.connections.get(account).copied());
+            let here = self.usage.get(account).map_or(0, |usage| usage.connections);
+            let open = here.saturating_add(elsewhere.unwrap_or(0));
             if let Some(most) = self.rules.limits(account).connections.filter(|most| open >= *most) {
                 return Err(Exceeded { limit: Limit::Connections, most, account: account.clone() });
             }
@@ -295,18 +327,30 @@ impl Ledger {
         edits: usize,
     ) -> Option<Overdrawn> {
         let overdrawn = accounts.iter().filter_map(|account| {
-            let most = self.rules.limits(account).edits_per_second?;
-            let cost = Duration::try_from_secs_f64(edits as f64 / most.max(1) as f64).unwrap_or(MAX_PAUSE);
-            let usage = self.usage.entry(account.clone()).or_default();
-            let before =
-                usage.busy_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now));
-            let busy = before.saturating_add(cost).min(BURST + MAX_PAUSE);
-            usage.busy_until = Some(now + busy);
-            let pause = busy.checked_sub(BURST).filter(|pause| !pause.is_zero())?;
-            let exceeded = Exceeded { limit: Limit::Edits, most, account: account.clone() };
-            Some(Overdrawn { until: now + pause, exceeded })
+            if let Some(fleet) = &mut self.fleet
+                && edits > 0
+                && self.rules.limits(account).edits_per_second.is_some()
+            {
+                let unreported = fleet.edits.entry(account.clone()).or_default();
+                *unreported = unreported.saturating_add(edits as u64);
+            }
+            self.spend(now, account, edits as u64)
         });
         overdrawn.max_by_key(|overdrawn| overdrawn.until)
+    }
+
+    /// Counts edits in one account, wherever they were made.
+    fn spend(&mut self, now: Instant, account: &Account, edits: u64) -> Option<Overdrawn> {
+        let most = self.rules.limits(account).edits_per_second?;
+        let burst = if self.fleet.is_some() { FLEET_BURST } else { BURST };
+        let cost = Duration::try_from_secs_f64(edits as f64 / most.max(1) as f64).unwrap_or(MAX_PAUSE);
+        let usage = self.usage.entry(account.clone()).or_default();
+        let before = usage.busy_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now));
+        let busy = before.saturating_add(cost).min(burst + MAX_PAUSE);
+        usage.busy_until = Some(now + busy);
+        let pause = busy.checked_sub(burst).filter(|pause| !pause.is_zero())?;
+        let exceeded = Exceeded { limit: Limit::Edits, most, account: account.clone() };
+        Some(Overdrawn { until: now + pause, exceeded })
     }
 
     /// Changes a document, which is added if it is unknown, and keeps the usage of its accounts up to date.
@@ -335,9 +379,11 @@ impl Ledger {
             .unwrap_or(0)
             .saturating_add(document.reserved.bytes)
             .saturating_add(document.versions);
+        let count = u64::from(self.fleet.is_none() || document.stored.is_none());
         for account in self.rules.accounts(Some(doc.as_str()), document.owner.as_ref()) {
             let usage = self.usage.entry(account).or_default();
-            (usage.documents, usage.bytes) = (operation(usage.documents, 1), operation(usage.bytes, bytes));
+            (usage.documents, usage.bytes) =
+                (operation(usage.documents, count), operation(usage.bytes, bytes));
         }
     }
 }

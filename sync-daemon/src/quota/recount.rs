@@ -11,8 +11,8 @@ use crdt::{Replicated, VersionVector};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use super::Quota;
 use super::owners::OwnersFile;
+use super::{Quota, member};
 use crate::error::PeerError;
 use crate::lane::driver::Driver;
 use crate::peer::{Peer, WeakPeer};
@@ -22,9 +22,9 @@ use crate::throttle::warn_throttled;
 use crate::versions::VersionError;
 
 /// How often reservations expire and new owners are saved.
-const TICK: Duration = Duration::from_secs(1);
+pub(super) const TICK: Duration = Duration::from_secs(1);
 /// The time between two recounts, unless a write is refused for its size.
-const INTERVAL: Duration = Duration::from_secs(600);
+pub(super) const INTERVAL: Duration = Duration::from_secs(600);
 /// After a recount, the next one waits at least this many times as long as it took.
 const REST: u32 = 50;
 /// How many documents are read from the index at once.
@@ -50,12 +50,24 @@ impl Peer {
     /// removed from an account that is above its new quota, and open connections stay.
     ///
     /// # Errors
-    /// [`PeerError::Stopped`]; [`PeerError::Store`] if the sizes of the documents cannot be read.
+    /// [`PeerError::Stopped`]; [`PeerError::Store`] if the sizes of the documents cannot be read;
+    /// [`PeerError::Unavailable`] if the database is away.
     pub async fn set_quotas(&self, quotas: Vec<Quota>) -> Result<(), PeerError> {
+        self.apply_quotas(&quotas, true).await
+    }
+
+    async fn apply_quotas(&self, quotas: &[Quota], is_change: bool) -> Result<(), PeerError> {
         let mut is_running = self.quotas().recounts().is_running.lock().await;
         save_owners(self).await;
-        self.quotas().replace(&quotas);
-        if !quotas.is_empty() && !std::mem::replace(&mut *is_running, true) {
+        self.quotas().replace(quotas);
+        let is_first = !quotas.is_empty() && !std::mem::replace(&mut *is_running, true);
+        if let Some(store) = self.shared_store() {
+            if is_first {
+                member::spawn(self);
+            }
+            return member::catch_up(self, &**store, is_change).await;
+        }
+        if is_first {
             tokio::spawn(self.supervisor().watch("the quota task".to_owned(), maintain(self.downgrade())));
         }
         recount(self).await?;
@@ -68,7 +80,10 @@ impl Peer {
         if let Some(dir) = data_dir {
             self.quotas().recounts().owners.get_or_init(|| OwnersFile::in_directory(dir));
         }
-        if let Err(error) = self.set_quotas(self.options().quotas.clone()).await {
+        if self.shared_store().is_some() {
+            self.quotas().ledger().join_fleet();
+        }
+        if let Err(error) = self.apply_quotas(&self.options().quotas, false).await {
             tracing::warn!(%error, "cannot count the stored documents; quotas count only new writes");
         }
     }

@@ -5,14 +5,34 @@ use std::fmt;
 use std::sync::Arc;
 
 use crdt::sync::Interest;
+use serde::{Deserialize, Serialize};
 
 use super::{Quota, QuotaScope};
 
 /// Whose usage is counted together.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) enum Account {
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(from = "Tagged", into = "Tagged")]
+pub(crate) enum Account {
     Prefix(Arc<str>),
     Subject(Arc<str>),
+}
+
+/// An account as JSON: whether it is that of a subject, and its name.
+type Tagged = (bool, String);
+
+impl From<Tagged> for Account {
+    fn from((is_subject, name): Tagged) -> Self {
+        if is_subject { Account::Subject(name.into()) } else { Account::Prefix(name.into()) }
+    }
+}
+
+impl From<Account> for Tagged {
+    fn from(account: Account) -> Self {
+        match account {
+            Account::Prefix(prefix) => (false, prefix.to_string()),
+            Account::Subject(subject) => (true, subject.to_string()),
+        }
+    }
 }
 
 impl fmt::Display for Account {
@@ -44,7 +64,7 @@ impl Limits {
         }
     }
 
-    fn limits_storage(&self) -> bool {
+    pub(super) fn limits_storage(&self) -> bool {
         self.documents.is_some() || self.bytes.is_some()
     }
 }
@@ -61,6 +81,7 @@ pub(super) struct Rules {
     /// The outermost prefixes under which documents or bytes are limited.
     counted: Vec<String>,
     has_owners: bool,
+    limits_traffic: bool,
 }
 
 impl Rules {
@@ -81,6 +102,7 @@ impl Rules {
             };
             *known = limits.or(*known);
             rules.lengths.extend(prefix.as_ref().map(String::len));
+            rules.limits_traffic |= connections.is_some() || edits_per_second.is_some();
             if limits.limits_storage() {
                 rules.has_owners |= prefix.is_none();
                 counted.prefixes.push(prefix.unwrap_or_default());
@@ -93,6 +115,23 @@ impl Rules {
     /// The prefixes of the documents whose sizes have to be known.
     pub(super) fn counted(&self) -> &[String] {
         &self.counted
+    }
+
+    /// The accounts of the single prefixes whose documents or bytes are limited.
+    pub(super) fn counted_prefixes(&self) -> Vec<Account> {
+        let counted = self.prefixes.iter().filter(|(_, limits)| limits.limits_storage());
+        counted.map(|(prefix, _)| Account::Prefix(prefix.as_str().into())).collect()
+    }
+
+    /// The prefixes below which the documents or bytes of each folder are limited.
+    pub(super) fn counted_parents(&self) -> Vec<String> {
+        let counted = self.each_folder.iter().filter(|(_, limits)| limits.limits_storage());
+        counted.map(|(prefix, _)| prefix.clone()).collect()
+    }
+
+    /// Whether any quota limits connections or edits.
+    pub(super) fn limits_traffic(&self) -> bool {
+        self.limits_traffic
     }
 
     pub(super) fn counts(&self, name: &str) -> bool {

@@ -5,13 +5,14 @@
 use std::time::Duration;
 
 use crdt::sync::Interest;
+use futures_util::FutureExt;
 use tokio::time::{Instant, sleep};
 
 use super::VersionError;
 use super::bookmark::{Bookmark, changes_after};
-use super::keeper::Update;
+use super::keeper::update;
 use super::records::{self, Scan, Section};
-use crate::feed::ChangeKind;
+use crate::feed::{ChangeKind, Cursor};
 use crate::peer::WeakPeer;
 use crate::throttle::warn_throttled;
 use crate::{Peer, PeerError};
@@ -30,10 +31,8 @@ const REST: u32 = 20;
 
 pub(super) fn spawn(peer: &Peer) {
     let name = |what| format!("the task that removes {what}");
-    tokio::spawn(
-        peer.supervisor()
-            .watch(name("the versions of deleted documents"), follow_deletions(peer.downgrade())),
-    );
+    let start = |peer| follow_deletions(peer).boxed();
+    peer.spawn_job(name("the versions of deleted documents"), BOOKMARK.to_owned(), Box::new(start));
 
     let periods = peer.options().retention.iter().filter(|(_, period)| **period < Duration::MAX);
     if let Some(shortest) = periods.clone().map(|(_, period)| *period).min() {
@@ -64,17 +63,26 @@ async fn follow_deletions(peer: WeakPeer) {
     };
     loop {
         // The end comes first, so that a deletion during the work below wakes this task again.
-        let Some(grown) = peer.upgrade().and_then(|peer| Some(peer.wait_for_changes(&peer.feed_end().ok()?)))
-        else {
-            return;
-        };
+        let Some(end) = peer.upgrade().and_then(|peer| peer.feed_end().ok()) else { return };
         let result = deletions.catch_up(&peer).await;
         let is_done = result.is_ok();
         if has_stopped(result) {
             return;
         } else if is_done {
-            let _ = grown.await;
+            wait_for_change(&peer, &end).await;
         }
+        sleep(MIN_PAUSE).await;
+    }
+}
+
+/// Returns when the feed no longer ends here, or the peer has stopped.
+async fn wait_for_change(peer: &WeakPeer, end: &Cursor) {
+    // A waiting reader would make a shared store poll the database more often.
+    let embedded = peer.upgrade().filter(|peer| peer.shared_store().is_none());
+    if let Some(grown) = embedded.map(|peer| peer.wait_for_changes(end)) {
+        let _ = grown.await;
+    }
+    while peer.upgrade().is_some_and(|peer| peer.feed_end().as_ref() == Ok(end)) {
         sleep(MIN_PAUSE).await;
     }
 }
@@ -135,9 +143,9 @@ async fn remove_expired(peer: &WeakPeer, prefix: &str) -> Result<(), VersionErro
         page.retain(|(doc, entry)| peer.has_expired(doc, entry));
         page.dedup_by(|(a, _), (b, _)| a == b);
         let removals = page.iter().map(|(doc, _)| async {
-            match Update::begin(&peer, doc).await {
+            match update(&peer, doc, None, |_| Ok(())).await {
                 Err(VersionError::Deleted) => Ok(()),
-                update => update?.commit().await,
+                result => result,
             }
         });
         futures_util::future::try_join_all(removals).await?;

@@ -1,4 +1,4 @@
-//! [`Keeper`]: what a peer's operations on versions share, and [`Update`]: one change to a document's versions.
+//! [`Keeper`]: what a peer's operations on versions share, and [`update`]: one change to a document's versions.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
@@ -8,7 +8,9 @@ use tokio::sync::{Mutex, MutexGuard, Semaphore, SemaphorePermit};
 use super::history::{Entry, History};
 use super::records::{self, Scan, Section};
 use super::snapshot::Snapshot;
-use super::{VersionError, VersionInfo, cleanup, periodic, rule_for};
+use super::{VersionError, cleanup, periodic, rule_for};
+use crate::storage::Swap;
+use crate::store::{SideWrite, Space};
 use crate::{Peer, PeerError, platform};
 
 /// How many locks all documents share.
@@ -31,7 +33,7 @@ impl Default for Keeper {
 }
 
 impl Keeper {
-    /// Keeps others from changing the versions of a document.
+    /// Keeps the other tasks of this peer from changing the versions of a document.
     pub(super) async fn lock(&self, doc: &DocId) -> MutexGuard<'_, ()> {
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(doc.as_str());
         self.locks[hash as usize % LOCKS].lock().await
@@ -84,68 +86,90 @@ impl Peer {
     }
 }
 
-/// A change to the versions of one document. Nobody else changes them until it is committed or dropped.
-pub(super) struct Update<'a> {
+/// Changes the versions of a document, and returns once that is durable. Versions that have expired are removed too.
+///
+/// `change` may add a version with the state of `snapshot`. It is called again if another daemon was faster.
+pub(super) async fn update<R, E: From<VersionError>>(
+    peer: &Peer,
+    doc: &DocId,
+    snapshot: Option<&Snapshot>,
+    mut change: impl FnMut(&mut History) -> Result<R, E>,
+) -> Result<R, E> {
+    let _lock = peer.version_keeper().lock(doc).await;
+    loop {
+        let mut update = Update::begin(peer, doc).await?;
+        let result = change(&mut update.history)?;
+        if update.commit(snapshot).await? {
+            return Ok(result);
+        }
+    }
+}
+
+/// One attempt to change the versions of a document, under its lock.
+struct Update<'a> {
     peer: &'a Peer,
     doc: &'a DocId,
-    _lock: MutexGuard<'a, ()>,
+    /// What a shared store had as the revision before the history was read.
+    revision: Option<Vec<u8>>,
     stored: History,
     history: History,
-    snapshot: Option<Snapshot>,
 }
 
 impl<'a> Update<'a> {
-    /// Begins by removing the versions that have expired.
-    pub(super) async fn begin(peer: &'a Peer, doc: &'a DocId) -> Result<Self, VersionError> {
-        let lock = peer.version_keeper().lock(doc).await;
-        // If the document is deleted after this check, its cleanup waits for the lock.
+    async fn begin(peer: &'a Peer, doc: &'a DocId) -> Result<Self, VersionError> {
+        // If the document is deleted after this check, its cleanup waits for the lock, or a shared store refuses the commit.
         if peer.is_deleted(doc).await {
             return Err(VersionError::Deleted);
         }
+        let revision = match peer.shared_store() {
+            Some(store) => store.side_get(Space::Versions, &records::revision_key(doc)).await?,
+            None => None,
+        };
         let stored = records::history(peer, doc, &Section::OF_ENTRIES).await?;
         let mut history = stored.clone();
         history.remove_if(|entry| peer.has_expired(doc, entry));
-        Ok(Update { peer, doc, _lock: lock, stored, history, snapshot: None })
+        Ok(Update { peer, doc, revision, stored, history })
     }
 
-    pub(super) fn history(&mut self) -> &mut History {
-        &mut self.history
-    }
-
-    /// Adds a version, and returns `info` with its id.
-    pub(super) fn add(&mut self, snapshot: Snapshot, info: VersionInfo) -> VersionInfo {
-        let info = self.history.add(snapshot.state(), info, platform::new_number);
-        self.snapshot = Some(snapshot);
-        info
-    }
-
-    /// Gives the version with the id of `info` another snapshot.
-    pub(super) fn replace(&mut self, snapshot: Snapshot, info: VersionInfo) {
-        self.history.replace(snapshot.state(), info);
-        self.snapshot = Some(snapshot);
-    }
-
-    /// Saves the whole change or nothing, and returns once it is durable.
-    pub(super) async fn commit(self) -> Result<(), VersionError> {
-        let Update { peer, doc, stored, history, snapshot, _lock } = self;
+    /// Saves the whole change or nothing. Returns `false` if another daemon has changed the versions in the meantime.
+    async fn commit(self, snapshot: Option<&Snapshot>) -> Result<bool, VersionError> {
+        let Update { peer, doc, revision, stored, history } = self;
         let mut writes = records::changes(doc, &stored, &history);
         if writes.is_empty() {
-            return Ok(());
+            return Ok(true);
         }
         if let Some(snapshot) = snapshot.filter(|snapshot| history.states().contains(&*snapshot.state())) {
-            writes.push(records::put_snapshot(doc, &snapshot.state(), snapshot.into_bytes()));
+            writes.push(records::put_snapshot(doc, &snapshot.state(), snapshot.to_bytes()));
         }
         // This comes first, because the write continues even if this future is dropped.
         let is_resized = history.named_bytes() != stored.named_bytes();
         if is_resized {
             peer.quotas().record_versions(doc, history.named_bytes());
         }
-        let written = peer.side_write(writes).await;
-        if is_resized && written.is_err() {
+        let written = write(peer, doc, revision, writes).await;
+        if is_resized && !matches!(written, Ok(true)) {
             peer.quotas().record_versions(doc, stored.named_bytes());
         }
-        Ok(written?)
+        written
     }
+}
+
+/// Makes the writes, unless a shared store no longer has this revision.
+async fn write(
+    peer: &Peer,
+    doc: &DocId,
+    revision: Option<Vec<u8>>,
+    writes: Vec<SideWrite>,
+) -> Result<bool, VersionError> {
+    let Some(store) = peer.shared_store() else { return Ok(peer.side_write(writes).await.map(|()| true)?) };
+    let (key, new) = (records::revision_key(doc), platform::new_number().to_be_bytes().into());
+    let swap = Swap { space: Space::Versions, key, old: revision.clone(), new };
+    if store.side_write_if(swap, Some(doc.clone()), writes).await? {
+        return Ok(true);
+    }
+    // With the same revision, the store has refused because the document is gone.
+    let is_changed = store.side_get(Space::Versions, &records::revision_key(doc)).await? != revision;
+    if is_changed { Ok(false) } else { Err(VersionError::Deleted) }
 }
 
 /// Runs heavy work on another thread.

@@ -7,8 +7,8 @@ use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Document, Kind};
 
 use super::diff::diff_documents;
-use super::history::valid_name;
-use super::keeper::{Update, offload};
+use super::history::{History, valid_name};
+use super::keeper::{offload, update};
 use super::snapshot::{self, Snapshot};
 use super::{Patch, Reason, VersionError, VersionInfo, VersionPage, VersionQuery, View, records};
 use crate::lane::driver::Driver;
@@ -43,17 +43,24 @@ impl Peer {
         let name = valid_name(name)?;
         let snapshot = self.snapshot_present(doc).await?;
         let info = VersionInfo { name: Some(name.to_owned()), ..snapshot.describe(Reason::Named, subject) };
-        let mut update = Update::begin(self, doc).await?;
-        if let Some(same) = update.history().check_name(name, &snapshot.state())? {
+        let mut is_admitted = false;
+        let add = |history: &mut History| {
+            if let Some(same) = history.check_name(name, &snapshot.state())? {
+                return Ok((same.info.clone(), false));
+            }
+            let before = history.named_bytes();
+            let info = history.add(snapshot.state(), info.clone(), platform::new_number);
+            if !std::mem::replace(&mut is_admitted, true) {
+                admit(snapshot.version(), history.named_bytes().saturating_sub(before))?;
+            }
+            Ok::<_, E>((info, true))
+        };
+        let (info, is_new) = update(self, doc, Some(&snapshot), add).await?;
+        if !is_new {
             // The call that saved it may have ended before it was durable.
             self.side_write(Vec::new()).await.map_err(VersionError::from)?;
-            return Ok((same.info.clone(), false));
         }
-        let (before, state) = (update.history().named_bytes(), snapshot.version().clone());
-        let info = update.add(snapshot, info);
-        admit(&state, update.history().named_bytes().saturating_sub(before))?;
-        update.commit().await?;
-        Ok((info, true))
+        Ok((info, is_new))
     }
 
     /// Lists one page of the versions that this peer has of a document, newest first.
@@ -128,10 +135,12 @@ impl Peer {
     /// # Errors
     /// See [`VersionError`].
     pub async fn delete_version(&self, doc: &DocId, id_or_name: &str) -> Result<(), VersionError> {
-        let mut update = Update::begin(self, doc).await?;
-        let id = update.history().find(id_or_name)?.info.id.clone();
-        update.history().remove_if(|entry| entry.info.id == id);
-        update.commit().await
+        let remove = |history: &mut History| {
+            let id = history.find(id_or_name)?.info.id.clone();
+            history.remove_if(|entry| entry.info.id == id);
+            Ok(())
+        };
+        update(self, doc, None, remove).await
     }
 
     async fn stored_snapshot(
@@ -143,13 +152,20 @@ impl Peer {
             return Err(VersionError::Deleted);
         }
         let _lock = self.version_keeper().lock(doc).await;
-        let history = self.history(doc).await?;
-        let entry = history.find(id_or_name)?;
-        Ok((records::snapshot(self, doc, entry).await?, entry.info.clone()))
+        loop {
+            let history = self.history(doc).await?;
+            let entry = history.find(id_or_name)?;
+            match records::snapshot(self, doc, entry).await {
+                // Another daemon has removed or replaced the version since it was listed.
+                Err(VersionError::Unreadable(_)) if !self.history(doc).await?.contains(entry) => {}
+                snapshot => return Ok((snapshot?, entry.info.clone())),
+            }
+        }
     }
 
     /// The version vector that the document has in its lane, if the document can have versions.
     pub(crate) async fn present(&self, doc: &DocId) -> Result<VersionVector, VersionError> {
+        self.refresh(doc).await?;
         let id = doc.clone();
         let read = move |driver: &mut Driver, _| {
             if !driver.has_store() {

@@ -3,11 +3,12 @@
 
 use std::time::Duration;
 
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, sleep};
 
 use super::bookmark::{Bookmark, changes_after, feed_error};
-use super::keeper::Update;
+use super::history::History;
+use super::keeper::update;
 use super::{MAX_PERIODIC, Reason, VersionError, rule_for, snapshot};
 use crate::feed::{Change, Cursor};
 use crate::peer::WeakPeer;
@@ -25,9 +26,12 @@ const RETRY_WITHIN: Duration = Duration::from_secs(10);
 pub(super) fn spawn(peer: &Peer) {
     for (prefix, &interval) in &peer.options().versions.intervals {
         if interval < Duration::MAX {
-            let key = format!("versions/periodic/{prefix}");
-            let task = Schedule { peer: peer.downgrade(), prefix: prefix.clone(), interval, key };
-            tokio::spawn(peer.supervisor().watch("the task for periodic versions".to_owned(), task.run()));
+            let (prefix, key) = (prefix.clone(), format!("versions/periodic/{prefix}"));
+            let (name, lease) = (format!("the task for periodic versions of {prefix}*"), key.clone());
+            let start = move |peer| {
+                Schedule { peer, prefix: prefix.clone(), interval, key: key.clone() }.run().boxed()
+            };
+            peer.spawn_job(name, lease, Box::new(start));
         }
     }
 }
@@ -129,11 +133,12 @@ async fn save(peer: &Peer, pass: &Pass, change: &Change) -> Result<(), VersionEr
         return Ok(());
     }
     let snapshot = peer.snapshot_stored(doc).await?;
-    let mut update = Update::begin(peer, doc).await?;
-    if !update.history().has_saved(&snapshot.state()) {
-        let info = snapshot.describe(Reason::Periodic, None);
-        update.add(snapshot, info);
-        update.history().prune(Reason::Periodic, peer.options().versions.keep.clamp(1, MAX_PERIODIC));
-    }
-    update.commit().await
+    let add = |history: &mut History| {
+        if !history.has_saved(&snapshot.state()) {
+            history.add(snapshot.state(), snapshot.describe(Reason::Periodic, None), platform::new_number);
+            history.prune(Reason::Periodic, peer.options().versions.keep.clamp(1, MAX_PERIODIC));
+        }
+        Ok(())
+    };
+    update(peer, doc, Some(&snapshot), add).await
 }

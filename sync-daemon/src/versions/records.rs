@@ -5,8 +5,12 @@
 //! | `n DOC 0 ID` | the [`Entry`] of a named version, as JSON |
 //! | `a DOC 0 ID` | the same for an automatic version |
 //! | `s DOC 0 STATE` | a snapshot |
+//! | `r DOC 0` | in a shared store, a random number that changes with the other records of the document |
 //!
 //! Quotas scan only the first section, retention only the second, and no scan reads a snapshot.
+//! `fleet/database/services.sql` reads the state and the size in the first section.
+
+use std::collections::BTreeSet;
 
 use crdt::sync::DocId;
 
@@ -25,6 +29,7 @@ pub(super) enum Section {
     Named = b'n',
     Automatic = b'a',
     Snapshots = b's',
+    Revision = b'r',
 }
 
 impl Section {
@@ -49,14 +54,18 @@ pub(super) fn put_snapshot(doc: &DocId, state: &str, bytes: Vec<u8>) -> SideWrit
     SideWrite::Put(Space::Versions, Section::Snapshots.key(doc, state), bytes)
 }
 
+pub(super) fn revision_key(doc: &DocId) -> Vec<u8> {
+    Section::Revision.key(doc, "")
+}
+
 /// The writes that turn one history into another, apart from adding snapshots.
 pub(super) fn changes(doc: &DocId, before: &History, after: &History) -> Vec<SideWrite> {
     let delete = |key| SideWrite::Delete(Space::Versions, key);
     let (old_states, states) = (before.states(), after.states());
     let unused = old_states.difference(&states).map(|state| delete(Section::Snapshots.key(doc, state)));
-    let removed = before.entries().iter().filter(|old| !after.contains(old));
+    let ids = BTreeSet::from_iter(after.entries().iter().map(|entry| &entry.info.id));
+    let removed = before.entries().iter().filter(|old| !ids.contains(&old.info.id));
     let added = after.entries().iter().filter(|new| !before.contains(new));
-    // A replaced entry is deleted and then put again.
     let removed = removed.map(|old| delete(entry_key(doc, old)));
     unused.chain(removed).chain(added.map(|new| put_entry(doc, new))).collect()
 }
@@ -64,7 +73,7 @@ pub(super) fn changes(doc: &DocId, before: &History, after: &History) -> Vec<Sid
 /// The writes that remove all records of a document.
 pub(super) async fn removal(peer: &Peer, doc: &DocId) -> Result<Vec<SideWrite>, VersionError> {
     let mut writes = Vec::new();
-    for section in [Section::Named, Section::Automatic, Section::Snapshots] {
+    for section in [Section::Named, Section::Automatic, Section::Snapshots, Section::Revision] {
         let prefix = section.key(doc, "");
         let keys = peer.side_keys(Space::Versions, &prefix, usize::MAX).await;
         writes

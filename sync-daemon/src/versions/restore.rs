@@ -10,11 +10,12 @@ use crdt::{Delta, Replicated, VersionVector};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::keeper::Update;
+use super::history::History;
+use super::keeper::update;
 use super::snapshot::Snapshot;
 use super::{MAX_BEFORE_RESTORE, Reason, VersionError, VersionInfo};
 use crate::throttle::warn_throttled;
-use crate::{Peer, PeerError, Written, content};
+use crate::{Peer, PeerError, Written, content, platform};
 
 /// A restore whose edit has yet to be made. Dropping it withdraws the version that was saved for it.
 pub(crate) struct PendingRestore {
@@ -107,9 +108,8 @@ async fn add(
     snapshot: Snapshot,
     info: VersionInfo,
 ) -> Result<VersionInfo, VersionError> {
-    let mut update = Update::begin(peer, doc).await?;
-    let info = update.add(snapshot, info);
-    update.commit().await.map(|()| info)
+    let add = |history: &mut History| Ok(history.add(snapshot.state(), info.clone(), platform::new_number));
+    update(peer, doc, Some(&snapshot), add).await
 }
 
 /// Keeps the version `info` if the restore has an `outcome`, and otherwise withdraws it.
@@ -158,13 +158,15 @@ async fn keep(
     mut info: VersionInfo,
     exact: Option<Snapshot>,
 ) -> Result<VersionInfo, VersionError> {
-    let mut update = Update::begin(peer, doc).await?;
-    if let Some(exact) = exact {
+    if let Some(exact) = &exact {
         info = VersionInfo { id: info.id, ..exact.describe(info.reason, info.subject.as_deref()) };
-        update.replace(exact, info.clone());
     }
-    update.history().prune(Reason::BeforeRestore, MAX_BEFORE_RESTORE);
-    update.commit().await.map(|()| info)
+    let settle = |history: &mut History| {
+        exact.iter().for_each(|exact| history.replace(exact.state(), info.clone()));
+        history.prune(Reason::BeforeRestore, MAX_BEFORE_RESTORE);
+        Ok(info.clone())
+    };
+    update(peer, doc, exact.as_ref(), settle).await
 }
 
 #[cfg(all(test, not(feature = "simulation")))]

@@ -72,8 +72,8 @@ impl Snapshot {
         }
     }
 
-    pub(super) fn into_bytes(self) -> Vec<u8> {
-        self.bytes
+    pub(super) fn to_bytes(&self) -> Vec<u8> {
+        self.bytes.clone()
     }
 }
 
@@ -136,7 +136,7 @@ mod tests {
         doc.keep_history();
         doc.transact(0, |tx| tx.text("body").insert(0, "a secret plan"));
         doc.transact(1, |tx| tx.text("body").delete(2..9));
-        let bytes = Snapshot::of(AnyDoc::Doc(doc), 2).unwrap().into_bytes();
+        let bytes = Snapshot::of(AnyDoc::Doc(doc), 2).unwrap().to_bytes();
         let mut copy = load(&bytes).unwrap();
         assert_eq!(copy.value().to_string(), r#"{"body":"a plan"}"#);
         assert_eq!(copy.trim(&copy.version().clone()), 0, "nothing is left to erase");

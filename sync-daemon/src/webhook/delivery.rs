@@ -141,6 +141,8 @@ fn pause(value: &HeaderValue, now: SystemTime) -> Option<Millis> {
 /// The document may be ahead of the feed. This waits until it is on disk, so that an endpoint never has an edit that
 /// a crash takes from the daemon.
 async fn read_durable(peer: Peer, doc: &DocId) -> Result<(VersionToken, Option<Content>), String> {
+    // A member of a fleet can find a change in the feed before it hears of it on the bus.
+    peer.refresh(doc).await.map_err(|error| error.to_string())?;
     let (id, (reply, answer)) = (doc.clone(), oneshot::channel());
     let start_reading = move |driver: &mut Driver, now| {
         let is_slow = driver.node.kind(&id) == Some(Kind::YJS);

@@ -14,12 +14,15 @@ use ring::digest;
 use super::Webhook;
 use super::schedule::{Checkpoint, Failure};
 use crate::feed::Cursor;
+use crate::storage::Swap;
 use crate::store::{SideWrite, Space};
 use crate::{Peer, PeerError};
 
 /// The keys of one webhook's records.
-#[derive(PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Progress {
+    /// `webhook/ID`
+    name: String,
     cursor_key: Vec<u8>,
     failure_prefix: Vec<u8>,
 }
@@ -31,18 +34,27 @@ impl Progress {
         let identity = serde_json::json!([webhook.url.uri().to_string(), prefixes]).to_string();
         let id = HEXLOWER.encode(&digest::digest(&digest::SHA256, identity.as_bytes()).as_ref()[..16]);
         Progress {
+            name: format!("webhook/{id}"),
             cursor_key: format!("webhook/{id}/cursor").into(),
             failure_prefix: format!("webhook/{id}/failed/").into(),
         }
     }
 
-    /// Makes a webhook that has no cursor yet start at the end of the feed.
+    /// Names the webhook among the daemons of a store.
+    pub(super) fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Makes a webhook that has no cursor yet start at the end of the feed. Of several daemons, the first decides.
     pub(super) async fn skip_existing(&self, peer: &Peer) -> Result<(), PeerError> {
-        let cursor = peer.feed_end().map_err(|error| PeerError::Store(error.to_string()))?;
-        match peer.side_get(Space::Cursors, &self.cursor_key).await? {
-            Some(_) => Ok(()),
-            None => self.save(peer, &Checkpoint { cursor, failures: Vec::new() }).await,
-        }
+        let cursor = peer.read_feed_end().await.map_err(|error| PeerError::Store(error.to_string()))?;
+        let swap = Swap {
+            space: Space::Cursors,
+            key: self.cursor_key.clone(),
+            old: None,
+            new: cursor.to_string().into(),
+        };
+        peer.storage()?.side_swap(swap).await.map(drop)
     }
 
     /// What was saved last. It is `None` for a new webhook, and also if a record cannot be parsed: starting again

@@ -105,7 +105,7 @@ impl Sender {
         let peer = running(&self.peer)?;
         self.send_due();
         if self.clock.now() >= self.next_tick {
-            self.report_backlog(&peer);
+            self.report_backlog(&peer).await;
             self.save(&peer).await;
             self.next_tick = self.clock.now() + TICK;
         }
@@ -197,9 +197,9 @@ impl Sender {
         }
     }
 
-    fn report_backlog(&mut self, peer: &Peer) {
+    async fn report_backlog(&mut self, peer: &Peer) {
+        let unread = peer.count_changes(self.schedule.cursor()).await.unwrap_or_default();
         let (now, backlog) = (self.clock.now(), self.schedule.backlog());
-        let unread = peer.feed_backlog(self.schedule.cursor()).unwrap_or_default();
         if unread == 0 {
             self.caught_up_at = now;
         }
@@ -209,5 +209,12 @@ impl Sender {
             backlog.failing as u64,
             now.saturating_sub(oldest),
         );
+    }
+}
+
+/// A daemon that no longer sends a webhook has no backlog for it.
+impl Drop for Sender {
+    fn drop(&mut self) {
+        self.stats.set_backlog(0, 0, 0);
     }
 }

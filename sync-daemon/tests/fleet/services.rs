@@ -1,1 +1,6 @@
-//! Webhooks, versions, revocations and quotas in a fleet.
+//! Webhooks, saved versions, the change feed, revocations and quotas across the members of a fleet.
+
+mod access;
+mod feed;
+mod versions;
+mod webhooks;

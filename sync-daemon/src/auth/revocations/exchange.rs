@@ -102,10 +102,13 @@ pub(in crate::auth) async fn run(revocations: Revocations, peer: WeakPeer) {
     }
 }
 
+pub(in crate::auth) fn uses_tokens(peer: &Peer) -> bool {
+    peer.authenticator().is_required() || peer.dialer().authorization().is_some()
+}
+
 /// The peers to poll: those with a link, unless this daemon has nothing to do with tokens.
 fn partners(peer: &Peer) -> Vec<Target> {
-    let uses_tokens = peer.authenticator().is_required() || peer.dialer().authorization().is_some();
-    if !uses_tokens {
+    if !uses_tokens(peer) {
         return Vec::new();
     }
     let (mut targets, statuses) = (peer.dialed().targets(), peer.peers());

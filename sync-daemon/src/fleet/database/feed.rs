@@ -23,17 +23,28 @@ impl Database {
         number(&self.pool.query_one(END, &[]).await?, 0)
     }
 
+    /// How many documents have changed after a position, up to `limit`, whether or not the feed shows them yet.
+    pub(in crate::fleet) async fn count_changes(&self, position: u64, limit: u32) -> Result<u64, QueryError> {
+        let statement = "SELECT count(*) FROM (SELECT FROM sync_documents WHERE changed > $1 ORDER BY changed LIMIT $2) d";
+        let parameters = [(&signed(position) as _, Type::INT8), (&i64::from(limit) as _, Type::INT8)];
+        number(&self.pool.query_one(statement, &parameters).await?, 0)
+    }
+
     /// Up to `limit` changes after a cursor. Returns `None` if the cursor is from transactions that this database has
     /// not had, as after a restore to an earlier time.
+    ///
+    /// The last page reaches `known_end` even if the end has gone back, or its reader would be woken again at once.
     pub(in crate::fleet) async fn changes(
         &self,
         cursor: &Cursor,
+        known_end: u64,
         scope: Interest,
         limit: usize,
     ) -> Result<Option<ChangePage>, QueryError> {
         // The outer range lets the planner use the index of names for a small folder.
         let statement = format!(
-            "SELECT {HEAD}, h.created, h.changed, f.last, sync_position(pg_snapshot_xmax(pg_current_snapshot()))
+            "SELECT {HEAD}, h.created, h.changed, greatest(f.last, least($7, sync_horizon() - 1)),
+                sync_position(pg_snapshot_xmax(pg_current_snapshot()))
             FROM ({END}) f (last) LEFT JOIN (
                 SELECT * FROM sync_heads
                 WHERE changed > $1 AND changed < (SELECT sync_horizon()) AND name BETWEEN $2 AND $3
@@ -42,7 +53,8 @@ impl Database {
             ) h ON true ORDER BY h.changed"
         );
         let (firsts, lasts) = ranges(&Selection::new(scope, "", ""));
-        let (position, one_more) = (cursor.position().min(i64::MAX as u64).cast_signed(), limit as i64 + 1);
+        let (position, known_end, one_more) =
+            (signed(cursor.position()), signed(known_end), limit as i64 + 1);
         let parameters = [
             (&position as _, Type::INT8),
             (&firsts.first() as _, Type::TEXT),
@@ -50,6 +62,7 @@ impl Database {
             (&firsts as _, Type::TEXT_ARRAY),
             (&lasts as _, Type::TEXT_ARRAY),
             (&one_more as _, Type::INT8),
+            (&known_end as _, Type::INT8),
         ];
         let rows = self.pool.query(&statement, &parameters).await?;
         let (last, next) =
@@ -68,6 +81,10 @@ impl Database {
         }
         Ok(Some(ChangePage { changes, cursor, more }))
     }
+}
+
+fn signed(position: u64) -> i64 {
+    i64::try_from(position).unwrap_or(i64::MAX)
 }
 
 fn change(row: &Row, from: &Cursor, end: &Cursor) -> Result<Change, QueryError> {
