@@ -14,6 +14,7 @@ pub mod local;
 mod member;
 mod message;
 mod relay;
+mod services;
 mod standby;
 mod storage;
 mod url;

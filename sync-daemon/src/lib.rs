@@ -81,6 +81,7 @@ pub mod feed;
 pub mod fleet;
 #[cfg_attr(not(feature = "gateways"), path = "gateway/disabled.rs")]
 mod gateway;
+mod jobs;
 mod lane;
 pub mod lease;
 mod metrics;

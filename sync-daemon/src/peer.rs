@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 use crate::auth::{AccessToken, Authenticator};
 use crate::error::PeerError;
 use crate::event::Event;
+use crate::jobs::Jobs;
 use crate::lane::driver::{Command, Driver, Work};
 use crate::lane::{self, Lanes};
 use crate::lease::decider::DeciderState;
@@ -71,6 +72,7 @@ struct Inner {
     quotas: Quotas,
     topology: Arc<Topology>,
     versions: versions::Keeper,
+    jobs: Jobs,
     site: ReplicaId,
     address: Option<SocketAddr>,
     server: Option<Server>,
@@ -154,6 +156,10 @@ impl Peer {
 
     pub(crate) fn version_keeper(&self) -> &versions::Keeper {
         &self.0.versions
+    }
+
+    pub(crate) fn jobs(&self) -> &Jobs {
+        &self.0.jobs
     }
 
     pub(crate) fn metrics(&self) -> &Metrics {
@@ -512,6 +518,7 @@ impl Peer {
             task.abort();
             let _ = task.await;
         }
+        tokio::join!(self.jobs().stop(), self.leave_quotas());
         for lane in self.0.lanes.all() {
             let _ = lane.send(Command::Stop).await;
         }

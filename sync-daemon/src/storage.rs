@@ -1,6 +1,7 @@
 //! [`Storage`]: what a peer needs from the place where it keeps its documents. The embedded [store](crate::store)
 //! and the PostgreSQL store of a fleet both implement it.
 
+pub(crate) mod services;
 pub(crate) mod shared;
 
 use std::fmt::Debug;

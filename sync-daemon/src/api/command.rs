@@ -111,6 +111,7 @@ async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
     }
     let (peer, concern) = (request.peer(), Concern::new(disks, wait_time(wait)));
     let subject = request.granted().ok().and_then(Granted::subject);
+    peer.prepare_quotas(&doc).await;
     let mut reservation = Reservation::new(peer.quotas().clone(), subject.cloned(), doc.clone());
     if command.is_some() && !request.recent_commands().contains(&doc, &id) {
         reservation.admit(permit.held()).map_err(|exceeded| over_quota(&exceeded))?;

@@ -14,6 +14,7 @@ mod pool;
 mod records;
 mod schema;
 mod url;
+mod usage;
 
 use std::path::Path;
 

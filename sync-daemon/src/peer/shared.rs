@@ -32,6 +32,7 @@ impl Peer {
         work: impl FnOnce(&mut Driver, Millis) -> R + Send + 'static,
         command: impl FnOnce(Work) -> Command,
     ) -> Result<R, PeerError> {
+        self.prepare_quotas(doc).await;
         let command = |work| match self.shared_store() {
             Some(_) => Command::Follow { doc: doc.clone(), then: Box::new(command(work)) },
             None => command(work),

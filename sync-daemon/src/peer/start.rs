@@ -59,6 +59,7 @@ impl Peer {
             return Err(StartError::TooManyInterests);
         }
         let backend = Backend::open(&config, &options, &metrics).await?;
+        authenticator.use_store(backend.shared()).await?;
 
         let address = listener.as_ref().and_then(Listener::local_addr);
         let url = listener.as_ref().and_then(|listener| listener.url(&config)).unwrap_or_default();
@@ -109,6 +110,7 @@ impl Peer {
             quotas,
             topology: Arc::default(),
             versions: Default::default(),
+            jobs: Default::default(),
             address,
             server: listener.as_ref().map(Listener::server),
             cluster_size: config.cluster_size,

@@ -12,6 +12,7 @@ use crdt::{ApplyError, Delta, VersionVector};
 use futures_util::future::BoxFuture;
 use tokio::sync::{Notify, watch};
 
+use super::services::Services;
 use super::{Pending, Storage, Violation};
 use crate::backup::record::Snapshot;
 use crate::store::Read;
@@ -19,7 +20,7 @@ use crate::store::Read;
 /// How many bytes from the bus may wait for one lane. Further messages are dropped.
 const MAX_UNREAD_BYTES: usize = 16 << 20;
 
-pub(crate) trait SharedStore: Storage {
+pub(crate) trait SharedStore: Storage + Services {
     fn mailbox(&self, lane: usize) -> Arc<Mailbox>;
 
     /// Starts to deliver the signals about a topic to the mailboxes. The future is ready once no later signal will

@@ -35,6 +35,10 @@ pub(crate) enum Space {
     Leases = 3,
     /// The leases with which daemons on one store decide who does a job.
     Roles = 4,
+    /// The revocations and the copy of an identity provider's keys, in a shared store.
+    Auth = 5,
+    /// What the daemons on a shared store tell each other for quotas.
+    Quotas = 6,
 }
 
 impl Space {

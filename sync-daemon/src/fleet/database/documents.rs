@@ -272,8 +272,13 @@ fn bound(text: &str) -> String {
 }
 
 /// A text that sorts after every name with this prefix, and before all later names.
+<<<<<<< Updated upstream
 fn last_with_prefix(prefix: &str) -> String {
     let mut last = bound(prefix);
+=======
+pub(super) fn last_with_prefix(prefix: &str) -> String {
+    let mut last = prefix.to_owned();
+>>>>>>> Stashed changes
     last.extend(std::iter::repeat_n(char::MAX, DocId::MAX_BYTES.saturating_sub(prefix.len()) / 4 + 1));
     last
 }
@@ -288,7 +293,7 @@ pub(super) fn has_name(row: &Row) -> bool {
     !matches!(row.try_get::<_, Option<&str>>(0), Ok(None))
 }
 
-fn name(row: &Row) -> Result<DocId, QueryError> {
+pub(super) fn name(row: &Row) -> Result<DocId, QueryError> {
     let name: &str = row.try_get(0)?;
     name.parse()
         .map_err(|error| QueryError::new(format!("the row {name:?} of sync_documents is damaged: {error}")))

@@ -1,12 +1,13 @@
 //! Reads side records, and compares and sets them. Other writes go with a [`Batch`](super::Batch).
 
+use crdt::sync::DocId;
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use super::documents::number;
 use super::{Database, QueryError};
 use crate::storage::{SideScan, Swap};
-use crate::store::{SideRecord, Space};
+use crate::store::{SideRecord, SideWrite, Space};
 
 impl Database {
     /// The value of a record, and the time on the database's clock.
@@ -45,6 +46,34 @@ impl Database {
         let key = space.key(&key);
         let parameters = [(&key as _, Type::BYTEA), (&old as _, Type::BYTEA), (&new as _, Type::BYTEA)];
         Ok(self.pool.query_one("SELECT sync_swap($1, $2, $3)", &parameters).await?.try_get(0)?)
+    }
+
+    /// See [`Services::side_write_if`](crate::storage::services::Services::side_write_if).
+    pub(in crate::fleet) async fn write_if(
+        &self,
+        Swap { space, key, old, new }: Swap,
+        doc: Option<DocId>,
+        writes: Vec<SideWrite>,
+    ) -> Result<bool, QueryError> {
+        let split = |write| match write {
+            SideWrite::Put(space, key, value) => (space.key(&key), Some(value)),
+            SideWrite::Delete(space, key) => (space.key(&key), None),
+        };
+        let (keys, values): (Vec<_>, Vec<_>) = writes.into_iter().map(split).unzip();
+        let (key, doc) = (space.key(&key), doc.as_ref().map(DocId::as_str));
+        let parameters = [
+            (&key as _, Type::BYTEA),
+            (&old as _, Type::BYTEA),
+            (&new as _, Type::BYTEA),
+            (&doc as _, Type::TEXT),
+            (&keys as _, Type::BYTEA_ARRAY),
+            (&values as _, Type::BYTEA_ARRAY),
+        ];
+        Ok(self
+            .pool
+            .query_one("SELECT sync_write_if($1, $2, $3, $4, $5, $6)", &parameters)
+            .await?
+            .try_get(0)?)
     }
 }
 

@@ -66,7 +66,9 @@ impl Driver {
         let Some(follower) = &mut self.follower else { return };
         let waiters = &self.waiters;
         let idle = follower.handle_timeout(now, &|doc| waiters.has_any(doc));
-        follower.forget(self.node.release_idle(idle));
+        let released = self.node.release_idle(idle);
+        self.quotas.forget(&released);
+        follower.forget(released);
     }
 
     /// Publishes this turn's presence and broadcasts, and starts the queries that have become necessary.
@@ -190,6 +192,7 @@ impl Driver {
             }
             let is_news = after > 0 || follower.set().is_followed(doc);
             follower.set_mut().advance(doc, seq);
+            self.quotas.record_existing(doc);
             if !takes_deltas && is_news {
                 self.learn(now, doc, kind, &version);
             } else if !takes_deltas {

@@ -24,7 +24,7 @@ Examples:
 With a document's name, the command prints what changes in that document. For a counter, a set or another typed
 document, each change is printed as the whole new value.
 
-Without a name, it prints which documents are created, changed and deleted. That needs a daemon with a data directory.
+Without a name, it prints which documents are created, changed and deleted. That needs a daemon with a data directory or a database.
 
 Without --count or --for, the command runs until you press Ctrl-C or the named document is deleted.")]
 pub(crate) struct WatchArgs {

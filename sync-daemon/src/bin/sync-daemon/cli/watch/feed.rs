@@ -84,7 +84,11 @@ impl Watcher {
                 errln!("the daemon does not know the cursor; starting at the beginning of its feed");
                 self.cursor.clear();
             }
-            StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
+            // A load balancer answers 502 or 504 when the daemon behind it has died.
+            StatusCode::SERVICE_UNAVAILABLE
+            | StatusCode::TOO_MANY_REQUESTS
+            | StatusCode::BAD_GATEWAY
+            | StatusCode::GATEWAY_TIMEOUT => {
                 return Err(Failure::Temporary(self.client.refused(status, &body)));
             }
             _ => return Err(Failure::Permanent(self.client.refused(status, &body))),
