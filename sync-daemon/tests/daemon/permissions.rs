@@ -15,6 +15,7 @@ use crdt::yjs::{Awareness, Hocuspocus, Message as Yjs};
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use futures_util::future::join_all;
 use futures_util::{SinkExt, StreamExt};
+use sync_daemon::lease::{LeaseOptions, MAX_TTL};
 use sync_daemon::{Credentials, Grant, Keys, Peer, PeerConfig, Rights, http, lane};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::WebSocketStream;
@@ -354,6 +355,10 @@ const ROUTES: &[(&str, &str, &str, &[Token])] = &[
     ("PATCH /v1/doc/*", "team/plan", r#"{"x":3}"#, NOBODY),
     ("POST /v1/doc/*", "yjs/team/plan", "\x01\x01\x07\x00\x04\x01\x01t\x01x\x00", NOBODY),
     ("DELETE /v1/doc/*", "team/plan", "", NOBODY),
+    ("GET /v1/lease/*", "team/plan", "", READERS),
+    ("POST /v1/lease/*", "team/plan?holder=confidential", "", NOBODY),
+    ("PUT /v1/lease/*", "team/plan?fence=1", "", NOBODY),
+    ("DELETE /v1/lease/*", "team/plan?fence=1", "", NOBODY),
     ("GET /v1/backup", "", "", NOBODY),
     ("POST /v1/compact", "", "", NOBODY),
     ("GET /v1/peers", "", "", NOBODY),
@@ -372,6 +377,8 @@ async fn routes() {
     let dir = tempfile::tempdir().unwrap();
     let world = World::start(Some(dir.path())).await;
     world.peer.create_version(&id(TARGETS[0]), "first").await.unwrap();
+    let options = LeaseOptions::default().holder(SECRET).ttl(MAX_TTL);
+    world.peer.acquire_lease(TARGETS[0], &options).await.unwrap();
     let before = world.snapshot().await;
     let request = |route: &str, rest: &str| format!("{}{rest}", route.trim_end_matches('*'));
     for (route, rest, body, allowed) in ROUTES {
