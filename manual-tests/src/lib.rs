@@ -41,6 +41,7 @@ pages! {
     guarantees: "docs/guarantees.md",
     http: "docs/http.md",
     identity: "docs/identity.md",
+    leases: "docs/leases.md",
     migrating: "docs/migrating.md",
     monitoring: "docs/monitoring.md",
     operations: "docs/operations.md",

@@ -288,7 +288,9 @@ async fn a_new_daemon_asks_its_peers_before_it_creates_a_document() {
     // The requests arrive before the new daemon has a link.
     let dial_backoff_max = std::time::Duration::from_millis(20);
     let new = PeerConfig { dial_backoff_max, ..daemon("new", &[url(&old)]) };
-    let new = Server::with(new, PeerOptions::default()).await;
+    let mut options = PeerOptions::default();
+    options.decider = Some(sync_daemon::lease::Decider::ThisDaemon);
+    let new = Server::with(new, options).await;
     let (template, put, absent, _old) = tokio::join!(
         new.send("POST yjs/a", &[BINARY, "if-none-match: *"], yjs_update(8, "template")),
         new.send("PUT notes/a", &[JSON], r#"{"b":2}"#),
