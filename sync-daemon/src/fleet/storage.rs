@@ -88,19 +88,13 @@ impl Storage for Member {
     ) -> BoxFuture<'_, Result<ChangePage, FeedError>> {
         Box::pin(async move {
             self.check_cursor(&cursor)?;
-<<<<<<< Updated upstream
-            let page = self.parts().database.changes(&cursor, scope, limit).await;
+            let page =
+                self.parts().database.changes(&cursor, self.parts().feed.position(), scope, limit).await;
             let page = page.map_err(|error| FeedError::Store(PeerError::from(error).to_string()))?;
             let page = page.ok_or(FeedError::UnknownCursor)?;
             // The end of the feed must not lie before a change that this daemon has reported.
             self.parts().feed.advance(page.changes.last().map_or(0, |last| last.cursor.position()));
             Ok(page)
-=======
-            let page =
-                self.parts().database.changes(&cursor, self.parts().feed.position(), scope, limit).await;
-            page.map_err(|error| FeedError::Store(PeerError::from(error).to_string()))?
-                .ok_or(FeedError::UnknownCursor)
->>>>>>> Stashed changes
         })
     }
 

@@ -272,13 +272,8 @@ fn bound(text: &str) -> String {
 }
 
 /// A text that sorts after every name with this prefix, and before all later names.
-<<<<<<< Updated upstream
-fn last_with_prefix(prefix: &str) -> String {
-    let mut last = bound(prefix);
-=======
 pub(super) fn last_with_prefix(prefix: &str) -> String {
-    let mut last = prefix.to_owned();
->>>>>>> Stashed changes
+    let mut last = bound(prefix);
     last.extend(std::iter::repeat_n(char::MAX, DocId::MAX_BYTES.saturating_sub(prefix.len()) / 4 + 1));
     last
 }

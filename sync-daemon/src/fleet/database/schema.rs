@@ -6,11 +6,8 @@ use super::pool::{Pool, QueryError};
 use crate::platform;
 
 /// The script at index N leads from format N to format N + 1. A released script never changes.
-<<<<<<< Updated upstream
-const MIGRATIONS: [&str; 1] = [concat!(include_str!("schema.sql"), include_str!("restore.sql"))];
-=======
-const MIGRATIONS: [&str; 1] = [concat!(include_str!("schema.sql"), include_str!("services.sql"))];
->>>>>>> Stashed changes
+const MIGRATIONS: [&str; 1] =
+    [concat!(include_str!("schema.sql"), include_str!("restore.sql"), include_str!("services.sql"))];
 /// PostgreSQL 13 has the 64-bit transaction ids on which the change feed rests.
 const OLDEST_SERVER: i32 = 130_000;
 /// The advisory lock under which daemons that start together take turns.
