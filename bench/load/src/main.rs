@@ -6,6 +6,7 @@ mod bystander;
 mod clock;
 mod compaction;
 mod crowd;
+mod fleet;
 mod goals;
 mod link;
 mod redis;
@@ -44,6 +45,10 @@ struct Args {
 enum Command {
     /// Run works and print the measurements
     Run(RunArgs),
+    /// Compare two daemons with two Hocuspocus servers, on PostgreSQL and Redis
+    Fleet(fleet::compare::Args),
+    /// Count what each daemon of a fleet receives and holds, with more and more daemons for the same clients
+    Scale(fleet::scale::Args),
     /// Write load.md and load.svg in this folder again, from its load.csv
     Report { results: PathBuf },
     /// Run a relay that does not look at what it forwards
@@ -115,6 +120,8 @@ fn main() -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     match Args::parse().command {
         Command::Run(args) => runtime.block_on(measure(args)),
+        Command::Fleet(args) => runtime.block_on(fleet::compare::run(&args)),
+        Command::Scale(args) => runtime.block_on(fleet::scale::run(&args)),
         Command::Report { results } => report::write(&results, &[]),
         Command::Relay { listen, framed } => runtime.block_on(async {
             let listener = tokio::net::TcpListener::bind(listen).await?;

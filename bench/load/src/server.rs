@@ -264,6 +264,11 @@ impl Server {
             command.arg("--peer").arg(format!("ws://{peer}"));
         }
         command.envs(programs.variables.iter().copied());
+        Server::spawn(kind, command, address).await
+    }
+
+    /// Runs a command that listens on `address`, and waits until it accepts connections.
+    pub async fn spawn(kind: Kind, mut command: Command, address: SocketAddr) -> anyhow::Result<Self> {
         command.stdin(Stdio::null()).stdout(Stdio::null());
         let child = command.spawn().with_context(|| format!("cannot start {kind:?}"))?;
         let mut server = Server { kind, address, child };
@@ -300,6 +305,11 @@ impl Server {
     /// The current memory, in KiB.
     pub fn rss_kib(&self) -> anyhow::Result<u64> {
         self.memory("VmRSS")
+    }
+
+    /// The current memory without the pages of the program's code, in KiB.
+    pub fn anonymous_kib(&self) -> anyhow::Result<u64> {
+        self.memory("RssAnon")
     }
 
     /// Kills it without warning, and waits until it is gone.

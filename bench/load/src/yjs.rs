@@ -84,6 +84,12 @@ pub fn acknowledges(message: &[u8]) -> bool {
     r.bytes().is_some() && r.byte() == Some(STATUS) && r.byte() == Some(1)
 }
 
+/// Waits until a Hocuspocus server acknowledges an update.
+pub async fn until_acknowledged(ws: &mut Ws) -> anyhow::Result<()> {
+    while !acknowledges(&ws.next().await.context("the server disconnected")??.into_data()) {}
+    Ok(())
+}
+
 /// Requests a document. `held` says how much the sender has from each client.
 pub async fn ask(ws: &mut Ws, name: Option<&str>, held: &[(u64, u64)]) -> anyhow::Result<()> {
     if let Some(name) = name {
