@@ -128,12 +128,7 @@ impl Command {
         subject: Option<Arc<str>>,
     ) -> Result<VersionVector, CommandError> {
         let found = peer.read_any(name, AnyDoc::kind).await?;
-        let kind = match (&self, found) {
-            (Command::Add { .. }, Some(Kind::DOC)) => return Err(CommandError::NotTyped(name.clone())),
-            (Command::Add { .. }, _) | (Command::Rm(_), Some(Kind::TYPED)) => Kind::TYPED,
-            (_, Some(Kind::TYPED)) => return Err(CommandError::Typed(name.clone())),
-            _ => Kind::DOC,
-        };
+        let kind = self.kind_to_edit(name, found)?;
         // Editing creates the document, so a command that fails or changes nothing must not get that far.
         if found.is_none()
             && let Some(mut trial) = AnyDoc::create(kind, peer.id())
@@ -151,6 +146,22 @@ impl Command {
             result
         };
         peer.edit_any(name, kind, edit).await?.value
+    }
+
+    /// The kind of document that the command edits, given the kind that exists.
+    fn kind_to_edit(&self, name: &DocId, found: Option<Kind>) -> Result<Kind, CommandError> {
+        match (self, found) {
+            (Command::Add { .. }, Some(Kind::DOC)) => Err(CommandError::NotTyped(name.clone())),
+            (Command::Add { .. }, _) | (Command::Rm(_), Some(Kind::TYPED)) => Ok(Kind::TYPED),
+            (_, Some(Kind::TYPED)) => Err(CommandError::Typed(name.clone())),
+            _ => Ok(Kind::DOC),
+        }
+    }
+
+    /// Applies the command to a document whose kind has not been checked.
+    pub(crate) fn apply_to_any(&self, doc: &mut AnyDoc, name: &DocId, now: u64) -> Result<(), CommandError> {
+        self.kind_to_edit(name, Some(doc.kind()))?;
+        self.apply(doc, name, now).map(drop)
     }
 
     fn apply(&self, doc: &mut AnyDoc, name: &DocId, now: u64) -> Result<VersionVector, CommandError> {

@@ -15,7 +15,8 @@ use super::docs::wait_time;
 use super::problem::{Problem, shorten};
 use super::response::{self, Response, text};
 use super::write::concern::{Concern, respond};
-use super::write::{self, writable_doc};
+use super::write::conditions::{Conditions, undecided};
+use super::write::{self, Edit, Write, writable_doc};
 use super::{Request, body};
 use crate::auth::{Denied, Granted};
 use crate::command::{
@@ -32,14 +33,15 @@ const MAX_REMEMBERED: usize = 16_384;
 const MAX_ID_BYTES: usize = 64;
 
 /// The result of a command: its new events, or why there are none.
-type Execution = Shared<BoxFuture<'static, Result<VersionVector, NotRun>>>;
+type Run = BoxFuture<'static, Result<VersionVector, NotRun>>;
+type Execution = Shared<Run>;
 
 #[derive(Clone, Debug)]
 enum NotRun {
     /// The command would fail on every replica, for this reason.
     Invalid(String),
-    /// The daemon's copy of the document is damaged, so it cannot write under its own id.
-    Damaged,
+    /// A condition does not hold, or this daemon cannot write at the moment. The command may be sent again.
+    Refused(Problem),
     Stopping,
 }
 
@@ -63,22 +65,25 @@ impl RecentCommands {
             .contains_key(&(doc.clone(), id.to_owned()))
     }
 
-    /// Returns the execution with this id. If there is none, starts `command`, if there is one.
-    fn get_or_start(
-        &self,
-        peer: &Peer,
-        doc: &DocId,
-        id: String,
-        command: Option<Command>,
-        subject: Option<Arc<str>>,
-    ) -> Option<Execution> {
+    fn forget(&self, doc: &DocId, id: &str) {
+        let (mut recent, key) =
+            (self.0.lock().unwrap_or_else(PoisonError::into_inner), (doc.clone(), id.to_owned()));
+        if recent.by_id.remove(&key).is_some()
+            && let Some(place) = recent.order.iter().rposition(|known| *known == key)
+        {
+            recent.order.remove(place);
+        }
+    }
+
+    /// Returns the execution with this id. If there is none, starts `run`, if there is one.
+    fn get_or_start(&self, doc: &DocId, id: String, run: Option<Run>) -> Option<Execution> {
         let mut recent = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (doc.clone(), id);
         if let Some(known) = recent.by_id.get(&key) {
             return Some(known.clone());
         }
         // A task of its own finishes even if the client disconnects.
-        let task = tokio::spawn(run(peer.clone(), doc.clone(), command?, subject));
+        let task = tokio::spawn(run?);
         let execution = task.map(|result| result.unwrap_or(Err(NotRun::Stopping))).boxed().shared();
         if recent.order.len() >= MAX_REMEMBERED
             && let Some(oldest) = recent.order.pop_front()
@@ -98,6 +103,7 @@ pub(super) async fn post(request: Request) -> Response {
 
 async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
     let doc = writable_doc(&request)?;
+    let conditions = Conditions::parse(&request)?;
     let mut permit = body::WRITES.permit();
     let CommandRequest { id, command, disks, wait } = request.json(MAX_REQUEST_BYTES, &mut permit).await?;
     if request.granted().is_ok_and(|granted| granted.has_expired()) {
@@ -118,11 +124,21 @@ async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
         // The command runs even if the client disconnects.
         reservation.keep();
     }
-    let Some(execution) = request.recent_commands().get_or_start(peer, &doc, id, command, subject.cloned())
-    else {
+    let is_conditional = !conditions.is_empty();
+    let run = match command {
+        Some(command) if is_conditional => {
+            Some(run_if(Write::of_command(&request, &doc, conditions, concern)?, command).boxed())
+        }
+        command => command.map(|command| run(peer.clone(), doc.clone(), command, subject.cloned()).boxed()),
+    };
+    let Some(execution) = request.recent_commands().get_or_start(&doc, id.clone(), run) else {
         return Ok(respond(&CommandReply::new(CommandOutcome::Unknown)));
     };
-    let result = execution.await;
+    let result = if is_conditional {
+        peer.await_decision(concern.patience(), execution).await.ok_or_else(|| undecided(peer))?
+    } else {
+        execution.await
+    };
     drop(permit);
     if !result.as_ref().is_ok_and(|events| !events.is_empty()) {
         reservation.release();
@@ -136,7 +152,10 @@ async fn try_post(mut request: Request) -> Result<Response, Box<Response>> {
         Err(NotRun::Invalid(reason)) => {
             respond(&CommandReply { reason: Some(reason), ..CommandReply::new(CommandOutcome::Failed) })
         }
-        Err(NotRun::Damaged) => Problem::from(PeerError::Open(OpenError::Lost)).into(),
+        Err(NotRun::Refused(problem)) => {
+            request.recent_commands().forget(&doc, &id);
+            problem.into()
+        }
         Err(NotRun::Stopping) => response::stopping(),
     })
 }
@@ -149,6 +168,8 @@ async fn run(
 ) -> Result<VersionVector, NotRun> {
     let run = async {
         command::check_name(&doc)?;
+        // During an outage, the command works on what this daemon has.
+        let _ = peer.try_refresh(&doc).await;
         let id = doc.clone();
         if peer.with_doc(&doc, move |driver, _| driver.is_lost(&id)).await? {
             return Err(PeerError::Open(OpenError::Lost).into());
@@ -156,9 +177,20 @@ async fn run(
         command.run_for(&peer, &doc, subject).await
     };
     run.await.map_err(|error| match error {
-        CommandError::Peer(PeerError::Open(OpenError::Lost)) => NotRun::Damaged,
+        CommandError::Peer(error @ (PeerError::Open(OpenError::Lost) | PeerError::Unavailable(_))) => {
+            NotRun::Refused(error.into())
+        }
         CommandError::Peer(PeerError::Stopped) => NotRun::Stopping,
         error => NotRun::Invalid(shorten(&error.to_string())),
+    })
+}
+
+/// Runs a command that has conditions.
+async fn run_if(write: Write, command: Command) -> Result<VersionVector, NotRun> {
+    command::check_name(write.doc()).map_err(|error| NotRun::Invalid(shorten(&error.to_string())))?;
+    write.commit(Edit::command(command)).await.map_err(|refusal| {
+        let problem = Problem::of(&refusal);
+        problem.unprocessable().map(str::to_owned).map_or(NotRun::Refused(problem), NotRun::Invalid)
     })
 }
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use axum::body::Body;
-use crdt::VersionVector;
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Kind, Millis};
+use crdt::sync::{DocId, Document, Kind, Millis, OpenError};
+use crdt::{Replicated, VersionVector};
 use hyper::StatusCode;
 use hyper::header::{self, HeaderValue};
 use tokio::sync::oneshot;
@@ -17,8 +17,10 @@ use super::response::{self, Response, problem};
 use super::write::Handled;
 use crate::builtin;
 use crate::content::native;
+use crate::error::PeerError;
 use crate::lane::driver::Driver;
 use crate::net::budget::Budget;
+use crate::peer::Peer;
 use crate::peer::version_token::Token;
 use crate::status::describe;
 
@@ -36,7 +38,8 @@ static BUDGET: Budget = response::json_budget();
 /// its type to JSON.
 ///
 /// With `?covers=TOKEN`, first waits until the document includes the version in the [`Token`]. With `?durable=true`,
-/// waits until what it has read is on disk. Answers 503 with `Retry-After` if either takes over `?wait=SECONDS`.
+/// waits until what it has read is on disk. With `?consistency=linearizable`, reads the latest durable state. Answers
+/// 503 if one of these takes over `?wait=SECONDS`.
 pub(super) async fn get(request: Request) -> Handled {
     let (doc, peer) = (readable_doc(&request, request.tail())?, request.peer());
     let read = Read {
@@ -52,23 +55,35 @@ pub(super) async fn get(request: Request) -> Handled {
             Some(_) => return Err(Problem::parameter("durable", "true or false").into()),
         };
     let wait = wait_time(request.query("wait").and_then(|wait| wait.parse().ok()));
+    let is_linearizable = is_linearizable(&request)?;
     wait_until_covered(&request, &doc, wait).await?;
 
-    let (reply, response) = oneshot::channel();
-    let version = peer.with_doc(&doc, move |driver, now| read.begin(driver, now, reply));
-    let version = version.await.map_err(Problem::from)??;
-    let mut response = response.await.unwrap_or_else(|_| not_found());
-    if must_be_durable && !peer.wait_saved(&doc, &version, wait).await.map_err(Problem::from)? {
-        return Err(not_yet(
-            "not_durable",
-            "the document's latest edits are not on disk yet; try again later",
-        ));
-    }
+    let mut response = if is_linearizable {
+        read.stored(peer, wait).await?
+    } else {
+        let (version, response) = read.local(peer).await?;
+        if must_be_durable && !peer.wait_saved(&doc, &version, wait).await.map_err(Problem::from)? {
+            return Err(not_yet(
+                "not_durable",
+                "the document's latest edits are not on disk yet; try again later",
+            ));
+        }
+        response
+    };
     response.headers_mut().insert(header::VARY, HeaderValue::from_static("origin, accept"));
     Ok(response)
 }
 
+fn is_linearizable(request: &Request) -> Result<bool, Problem> {
+    match request.query("consistency").map(|text| text.trim().to_ascii_lowercase()).as_deref() {
+        None | Some("local") => Ok(false),
+        Some("linearizable") => Ok(true),
+        Some(_) => Err(Problem::parameter("consistency", "local or linearizable")),
+    }
+}
+
 /// What a request wants of a document.
+#[derive(Clone)]
 struct Read {
     doc: DocId,
     is_native: bool,
@@ -78,6 +93,52 @@ struct Read {
 }
 
 impl Read {
+    /// Reads this daemon's copy, and returns the version that the response shows.
+    async fn local(self, peer: &Peer) -> Result<(VersionVector, Response), Box<Response>> {
+        if peer.shared_store().is_some() {
+            match self.clone().in_lane(peer).await {
+                Err(refusal) if refusal.status() == StatusCode::NOT_FOUND => {}
+                found => return found,
+            }
+            // Another daemon may have just created the document.
+            peer.try_refresh(&self.doc).await.map_err(Problem::from)?;
+        }
+        self.in_lane(peer).await
+    }
+
+    async fn in_lane(self, peer: &Peer) -> Result<(VersionVector, Response), Box<Response>> {
+        let (doc, (reply, response)) = (self.doc.clone(), oneshot::channel());
+        let version = peer.with_doc(&doc, move |driver, now| self.begin(driver, now, reply));
+        let version = version.await.map_err(Problem::from)??;
+        Ok((version, response.await.unwrap_or_else(|_| not_found())))
+    }
+
+    /// Reads the latest durable state.
+    async fn stored(self, peer: &Peer, wait: Duration) -> Handled {
+        let name = self.doc.clone();
+        let respond = move |doc: &mut AnyDoc| {
+            if doc.kind() == Kind::DELETED {
+                return Ok(gone());
+            }
+            self.preconditions.check_read(doc.version())?;
+            let etag = self.etag(doc.version());
+            if self.preconditions.is_cached(&etag) {
+                Ok(not_modified(&etag))
+            } else {
+                self.encode(doc, &etag)
+            }
+        };
+        match peer.read_stored(&name, wait, respond).await {
+            Ok(response) => response.ok_or_else(not_found)?,
+            Err(PeerError::Open(OpenError::Lost)) => Err(quarantined()),
+            Err(error) => Err(Box::new(response::with_retry_after(1, Problem::from(error).into()))),
+        }
+    }
+
+    fn etag(&self, version: &VersionVector) -> ETag {
+        if self.is_native { ETag::of(version).native() } else { ETag::of(version) }
+    }
+
     /// Starts to build the response, and returns the version that it shows.
     fn begin(
         self,
@@ -86,8 +147,7 @@ impl Read {
         reply: oneshot::Sender<Response>,
     ) -> Result<VersionVector, Box<Response>> {
         if driver.is_lost(&self.doc) {
-            let response = problem(StatusCode::SERVICE_UNAVAILABLE, "quarantined", QUARANTINED);
-            return Err(Box::new(response::with_retry_after(5, response)));
+            return Err(quarantined());
         }
         let (id, kind) = (self.doc.clone(), driver.node.kind(&self.doc));
         let version = driver.node.version(&id).filter(|it| !self.is_native || !it.is_empty());
@@ -97,7 +157,7 @@ impl Read {
             return Ok(version);
         }
         self.preconditions.check_read(&version)?;
-        let etag = if self.is_native { ETag::of(&version).native() } else { ETag::of(&version) };
+        let etag = self.etag(&version);
         if self.preconditions.is_cached(&etag) {
             let _ = reply.send(not_modified(&etag));
             return Ok(version);
@@ -133,6 +193,13 @@ fn to_json(doc: &mut AnyDoc) -> Result<String, Box<Response>> {
     }
 }
 
+fn quarantined() -> Box<Response> {
+    Box::new(response::with_retry_after(
+        5,
+        problem(StatusCode::SERVICE_UNAVAILABLE, "quarantined", QUARANTINED),
+    ))
+}
+
 fn not_modified(etag: &ETag) -> Response {
     let mut response = Response::new(Body::empty());
     *response.status_mut() = StatusCode::NOT_MODIFIED;
@@ -141,7 +208,7 @@ fn not_modified(etag: &ETag) -> Response {
 }
 
 /// Whether work on the whole of this document would hold up its lane.
-pub(super) fn is_large(driver: &Driver, doc: &DocId) -> bool {
+pub(crate) fn is_large(driver: &Driver, doc: &DocId) -> bool {
     driver.node.version(doc).is_some_and(|version| version.total() >= LARGE_EVENTS)
 }
 

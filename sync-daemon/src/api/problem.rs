@@ -55,6 +55,17 @@ impl Problem {
         Problem { status, code, detail: detail.trim_end().to_owned() }
     }
 
+    /// The problem that an error response reports.
+    pub(super) fn of(response: &Response) -> Self {
+        let attached = response.extensions().get::<Problem>().cloned();
+        attached.unwrap_or_else(|| Problem::general(response.status(), ""))
+    }
+
+    /// The reason, if the request is well-formed but cannot be carried out.
+    pub(super) fn unprocessable(&self) -> Option<&str> {
+        (self.status == StatusCode::UNPROCESSABLE_ENTITY).then_some(&self.detail)
+    }
+
     fn to_json(&self) -> Vec<u8> {
         #[derive(Serialize)]
         struct Details<'a> {
@@ -86,6 +97,11 @@ impl From<PeerError> for Problem {
                     "the daemon has failed; see its log",
                 );
             }
+            PeerError::Conflict => {
+                let detail = "other daemons kept changing the document; nothing was written, so try again";
+                return Problem::new(StatusCode::SERVICE_UNAVAILABLE, "contended", detail);
+            }
+            PeerError::Fenced => (StatusCode::PRECONDITION_FAILED, "fenced"),
             PeerError::Open(OpenError::Deleted) => (StatusCode::GONE, "deleted"),
             PeerError::Open(OpenError::NotCarried) => (StatusCode::MISDIRECTED_REQUEST, "not_carried"),
             PeerError::Open(OpenError::UnknownKind(_) | OpenError::OtherKind(_)) | PeerError::OtherKind => {
@@ -162,7 +178,7 @@ fn uses_newer_features<B>(request: &hyper::Request<B>) -> bool {
     let is_newer_type = |name: &str| name.ends_with("json") || name == response::BINARY;
     accepted_types(headers).any(|(name, _)| is_newer_type(&name))
         || ["if-match", "if-none-match", "idempotency-key"].iter().any(|name| headers.contains_key(*name))
-        || ["format", "disks", "durable"]
+        || ["format", "disks", "durable", "consistency", "lease", "fence"]
             .iter()
             .any(|name| super::query::values(query, name).next().is_some())
 }

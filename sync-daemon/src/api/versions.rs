@@ -30,7 +30,7 @@ pub(super) const ROUTES: &[Route] = &[
     route(Delete, Prefix("/v1/version/"), Token, |r| delete(r).map(either).boxed()).taking(&["id"]),
     route(Get, Prefix("/v1/diff/"), Token, |r| diff(r).map(either).boxed()).taking(&["from", "to", "view"]),
     route(Post, Prefix("/v1/restore/"), Token, |r| restore(r).map(either).boxed())
-        .taking(&["id", "disks", "wait"]),
+        .taking(&["id", "disks", "wait", "lease", "fence"]),
 ];
 
 const JSON_PATCH: &str = "application/json-patch+json";
@@ -63,6 +63,8 @@ async fn create(mut request: Request) -> Handled {
     let (peer, subject) = (request.peer(), request.granted().ok().and_then(Granted::subject));
     // Taking a snapshot is expensive, so these checks come first, and the request counts whatever its result.
     let preconditions = Preconditions::parse(request.headers());
+    // During an outage, saving the version fails below.
+    let _ = peer.try_refresh(&doc).await;
     preconditions.check_read(&peer.present(&doc).await?)?;
     peer.quotas().admit_edit(subject, &doc).map_err(|exceeded| over_quota(&exceeded))?;
     let admit = |state: &VersionVector, bytes: u64| {
@@ -121,7 +123,11 @@ async fn restore(request: Request) -> Handled {
         // A repeated request gets its first answer even if the document has changed or the version is gone.
         Err(refusal) => return Ok(write.replay_or(id.as_bytes(), refusal).await?.respond()),
     };
-    let answer = write.run(edit.identified_by(id.as_bytes())).await;
+    let answer = match write.run(edit.identified_by(id.as_bytes())).await {
+        // The restore may still be waiting for the store.
+        Err(failure) if failure.status().is_server_error() => return Err(failure),
+        answer => answer,
+    };
     let undo = undo.version().await.map(|version| version.id);
     Ok(answer?.respond_with(&Undo { undo }))
 }
@@ -132,11 +138,11 @@ async fn begin_restore(
     id: &str,
 ) -> Result<(Edit, versions::Undo), Box<Response>> {
     let (peer, subject) = (request.peer(), request.granted().ok().and_then(Granted::subject));
-    let present = peer.present(write.doc()).await?;
-    write.admit(&present).await?;
+    write.check_early().await?;
+    peer.present(write.doc()).await?;
+    write.admit()?;
     let (pending, undo) = peer.begin_restore(write.doc(), id, subject.map(|it| &**it)).await?;
-    let bytes = usize::try_from(pending.bytes()).unwrap_or(usize::MAX);
-    Ok((Edit::new(|doc, now| Ok(pending.apply(doc, now)?)).sized(bytes), undo))
+    Ok((Edit::restore(pending), undo))
 }
 
 /// The value of a parameter, unless it is missing or blank.

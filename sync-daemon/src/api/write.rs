@@ -3,6 +3,8 @@
 //! | module | job |
 //! |---|---|
 //! | [`pipeline`] | checks a request's rights and parameters, and runs the other steps |
+//! | [`conditions`] | reads preconditions and fencing numbers |
+//! | [`task`] | repeats a job until the store has decided it |
 //! | [`edit`] | describes a change, and applies it |
 //! | [`job`] | checks preconditions and quotas in the document's lane, and makes the edit there |
 //! | [`idempotency`] | remembers the results of requests that have an `Idempotency-Key` |
@@ -12,11 +14,13 @@
 
 mod answer;
 pub(super) mod concern;
+pub(super) mod conditions;
 mod delete;
 mod edit;
 pub(crate) mod idempotency;
 mod job;
 mod pipeline;
+mod task;
 
 use crdt::sync::{Kind, MAX_TRANSFER};
 use futures_util::FutureExt;
@@ -38,11 +42,11 @@ pub(super) use pipeline::{Write, over_quota, writable_doc};
 
 pub(super) const ROUTES: &[Route] = &[
     route(Put, Prefix(docs::ROUTE), Token, |r| put(r).map(either).boxed())
-        .taking(&["kind", "text", "counter", "disks", "wait"]),
+        .taking(&["kind", "text", "counter", "disks", "wait", "lease", "fence"]),
     route(Patch, Prefix(docs::ROUTE), Token, |r| patch(r).map(either).boxed())
-        .taking(&["text", "counter", "disks", "wait"]),
+        .taking(&["text", "counter", "disks", "wait", "lease", "fence"]),
     route(Post, Prefix(docs::ROUTE), Token, |r| post(r).map(either).boxed())
-        .taking(&["kind", "disks", "wait"]),
+        .taking(&["kind", "disks", "wait", "lease", "fence"]),
     route(Delete, Prefix(docs::ROUTE), Token, |r| delete::delete(r).map(either).boxed()),
 ];
 

@@ -17,9 +17,10 @@ use crate::error::PeerError;
 use crate::event::Event;
 use crate::lane::driver::{Driver, Publish};
 use crate::platform;
+use crate::storage::Guard;
 
 impl Peer {
-    /// The id of this peer's site: of its data directory or, without one, of this run.
+    /// The id of this peer's site: of its data directory, of its fleet's database or, without either, of this run.
     ///
     /// The rights of a [`BoundedCounter`](crdt::counter::BoundedCounter) belong to sites, so they survive a
     /// restart. Pass this id to `site_rights`, and give it to others so that they can `transfer` rights here.
@@ -31,7 +32,7 @@ impl Peer {
     /// gives the type: any built-in CRDT, or a struct that derives `Crdt`.
     ///
     /// When this returns, the edit is visible locally, and is being saved and replicated in the background. An
-    /// edit that spends rights of a bounded counter is saved first, so it waits for the local disk.
+    /// edit that spends rights of a bounded counter is saved first, so it waits for the local disk or the database.
     ///
     /// ```
     /// use crdt::counter::PnCounter;
@@ -48,7 +49,8 @@ impl Peer {
     ///
     /// # Errors
     /// [`PeerError::Type`] if the document has another type, and [`PeerError::Store`] if the edit spends rights
-    /// and the store has failed. See [`PeerError`] for the others. The document is unchanged, also after a panic
+    /// and the store has failed. In a fleet, such an edit fails with [`PeerError::Conflict`] if another member has
+    /// changed the document at the same time, and can then be repeated. See [`PeerError`] for the others. The document is unchanged, also after a panic
     /// in `edit`, unless the store fails while the edit waits for it.
     pub async fn update<T, R>(
         &self,
@@ -59,7 +61,9 @@ impl Peer {
         T: DotStore + Encode + Decode + Send + 'static,
         R: Send + 'static,
     {
-        let store = self.storage().ok();
+        let (store, is_shared) = (self.storage().ok(), self.shared_store().is_some());
+        // All members of a fleet spend the same rights. Other edits go ahead during an outage.
+        let is_current = self.try_refresh(doc).await;
         let update = move |doc: &mut TypedDoc, now| {
             let prepared = doc.prepare(now, edit)?;
             let Some(store) = store.filter(|_| prepared.spends_rights()) else {
@@ -67,6 +71,10 @@ impl Peer {
             };
             match store.failure() {
                 Some(reason) => Err(PeerError::Store(reason)),
+                None if is_shared => {
+                    let guard = Box::new(Guard { if_unchanged: true, ..Guard::default() });
+                    is_current.map(|()| (prepared.commit(), Publish::If(guard)))
+                }
                 None => Ok((prepared.commit(), Publish::WhenDurable)),
             }
         };

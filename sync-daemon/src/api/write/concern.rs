@@ -38,6 +38,11 @@ impl Concern {
         Ok(Concern::new(disks.transpose()?.unwrap_or(1), wait_time(seconds.transpose()?)))
     }
 
+    /// How long the request waits.
+    pub(in crate::api) fn patience(self) -> Duration {
+        self.wait
+    }
+
     /// Waits until enough disks have these events, or the time is up.
     pub(in crate::api) async fn wait(
         self,

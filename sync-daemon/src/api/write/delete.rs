@@ -1,19 +1,23 @@
 //! `DELETE /v1/doc/NAME`.
 
 use crdt::VersionVector;
-use crdt::sync::{DocId, Kind};
+use crdt::sync::{DocId, Kind, Millis};
 use hyper::StatusCode;
+use tokio::sync::oneshot;
 
 use super::Handled;
 use super::concern::{self, Concern};
+use super::conditions::{Conditions, undecided};
+use super::task::confirm_refusal;
 use crate::api::Request;
-use crate::api::docs::{gone, not_found, readable_doc};
+use crate::api::docs::{gone, not_found, readable_doc, wait_time};
 use crate::api::etag::Preconditions;
 use crate::api::problem::Problem;
 use crate::api::response::{Response, text};
 use crate::error::PeerError;
 use crate::lane::driver::Driver;
-use crate::peer::Peer;
+use crate::peer::decision::{Basis, Decision};
+use crate::storage::Guard;
 
 /// Deletes the document on every peer. With `?disks=`, the answer is that of other writes. Without it, the answer is a
 /// line of text, which comes once the deletion is on this daemon's disk, if it has one.
@@ -28,7 +32,14 @@ pub(super) async fn delete(request: Request) -> Handled {
         return Err(Problem::new(StatusCode::BAD_REQUEST, "invalid_parameter", detail).into());
     }
     let concern = request.query("disks").map(|_| Concern::parse(&request)).transpose()?;
-    let version = delete_if(peer, &doc, Preconditions::parse(request.headers())).await?;
+    let conditions = Conditions::parse(&request)?;
+    let wait = wait_time(request.query("wait").and_then(|wait| wait.trim().parse().ok()));
+    let deleting = delete_if(conditions.decision(peer, &doc, false, wait), &doc, conditions.preconditions());
+    let version = if conditions.is_empty() {
+        deleting.await?
+    } else {
+        peer.await_decision(wait, deleting).await.ok_or_else(|| undecided(peer))??
+    };
     if let Some(concern) = concern {
         return Ok(concern::respond(&concern.wait(peer, &doc, &version).await.map_err(Problem::from)?));
     }
@@ -39,29 +50,65 @@ pub(super) async fn delete(request: Request) -> Handled {
     }
 }
 
-/// Deletes a document that meets the preconditions, and returns the version of the deletion.
+/// Deletes a document that meets the conditions, and returns the version of the deletion.
 async fn delete_if(
-    peer: &Peer,
+    mut decision: Decision,
     doc: &DocId,
-    preconditions: Preconditions,
+    preconditions: &Preconditions,
 ) -> Result<VersionVector, Box<Response>> {
-    let (id, is_unconditional) = (doc.clone(), preconditions.is_empty());
-    let delete = move |driver: &mut Driver, now| {
-        if driver.node.kind(&id) == Some(Kind::DELETED) {
-            return Err(Box::new(gone()));
-        } else if let Some(version) = driver.node.version(&id) {
-            preconditions.check_write(version)?;
-        } else if !is_unconditional {
-            return Err(Box::new(not_found()));
+    let peer = decision.peer().clone();
+    loop {
+        decision.begin().await.map_err(Problem::from)?;
+        let (id, preconditions, guard) = (doc.clone(), preconditions.clone(), decision.guard().cloned());
+        let delete = move |driver: &mut Driver, now| {
+            (Basis::of(driver, &id), begin(driver, now, &id, &preconditions, guard))
+        };
+        // A condition has to see the edits that are in progress, so it waits until the document is in the lane.
+        let begun = if decision.guard().is_some() {
+            peer.with_doc(doc, delete).await
+        } else {
+            peer.with(doc, delete).await
+        };
+        let (basis, begun) = begun.map_err(Problem::from)?;
+        match begun {
+            Ok(deleted) => match deleted.await.unwrap_or(Err(PeerError::Stopped)) {
+                Err(PeerError::Conflict | PeerError::Fenced) => {}
+                // The wait for the disk reports a store that has failed.
+                Ok(()) | Err(PeerError::Store(_)) => {
+                    return Ok(peer.version(doc).await.map_err(Problem::from)?);
+                }
+                Err(error) => return Err(Problem::from(error).into()),
+            },
+            Err(refusal) => {
+                let status = refusal.status();
+                if confirm_refusal(&decision, status, &basis).await.map_err(Problem::from)? {
+                    return Err(refusal);
+                }
+            }
         }
-        match (driver.node.delete(now, &id), driver.node.kind(&id)) {
-            (true, _) => Ok(driver.node.version(&id).cloned().unwrap_or_default()),
-            (false, Some(Kind::DELETED)) => Err(Box::new(gone())),
-            (false, _) => Err(Box::new(not_found())),
-        }
-    };
-    // A precondition has to see the edits that are in progress, so it waits until the document is in the lane.
-    let deleted =
-        if is_unconditional { peer.with(doc, delete).await } else { peer.with_doc(doc, delete).await };
-    deleted.map_err(Problem::from)?
+    }
+}
+
+/// Checks the preconditions, and starts the deletion. The channel reports whether the store has accepted it.
+fn begin(
+    driver: &mut Driver,
+    now: Millis,
+    doc: &DocId,
+    preconditions: &Preconditions,
+    guard: Option<Guard>,
+) -> Result<oneshot::Receiver<Result<(), PeerError>>, Box<Response>> {
+    if driver.node.kind(doc) == Some(Kind::DELETED) {
+        return Err(Box::new(gone()));
+    }
+    let version = driver.node.version(doc);
+    version.map_or(Ok(()), |version| preconditions.check_write(version))?;
+    let (is_absent, (reply, deleted)) = (version.is_none_or(VersionVector::is_empty), oneshot::channel());
+    match guard {
+        Some(_) if is_absent => return Err(Box::new(not_found())),
+        Some(guard) => driver.delete_if(now, doc, guard, Box::new(|result| drop(reply.send(result)))),
+        None if driver.node.delete(now, doc) => drop(reply.send(Ok(()))),
+        None if driver.node.kind(doc) == Some(Kind::DELETED) => return Err(Box::new(gone())),
+        None => return Err(Box::new(not_found())),
+    }
+    Ok(deleted)
 }

@@ -9,6 +9,7 @@ use super::idempotency::{self, Digest};
 use super::pipeline::out_of_room;
 use crate::api::problem::Problem;
 use crate::authors::{self, Identity};
+use crate::command::{Command, CommandError};
 use crate::content::json::{self, JsonEdit, JsonOptions};
 use crate::content::native::{self, NativeError, Rules};
 use crate::error::PeerError;
@@ -16,13 +17,12 @@ use crate::metrics::Metrics;
 use crate::net::budget::Permit;
 use crate::platform;
 use crate::quota::Reservation;
+use crate::versions::PendingRestore;
 
 /// A body of at least this many bytes is parsed and applied on a blocking thread.
 const LARGE_BYTES: usize = 16 << 10;
 
-type Closure = Box<dyn FnOnce(&mut AnyDoc, u64) -> Result<(), Problem> + Send>;
-
-/// A change that is applied as a whole or not at all.
+/// A change that is applied as a whole or not at all. It can be applied again after the store has refused it.
 pub(in crate::api) struct Edit {
     change: Change,
     /// The kind of document to create. Without one, a missing document is an error.
@@ -38,8 +38,8 @@ pub(in crate::api) struct Edit {
 enum Change {
     Json(JsonEdit, JsonOptions),
     Native(Vec<u8>),
-    /// `None` once it has run.
-    Closure(Option<Closure>),
+    Command(Command),
+    Restore(Box<PendingRestore>),
 }
 
 /// The client that an edit is made for.
@@ -49,11 +49,14 @@ pub(super) struct Author {
 }
 
 impl Edit {
-    /// An edit of an existing document. `change` gets the time in milliseconds, and must change nothing if it fails.
-    pub(in crate::api) fn new(
-        change: impl FnOnce(&mut AnyDoc, u64) -> Result<(), Problem> + Send + 'static,
-    ) -> Self {
-        Edit::of(Change::Closure(Some(Box::new(change))))
+    pub(in crate::api) fn restore(pending: PendingRestore) -> Self {
+        let bytes = usize::try_from(pending.bytes()).unwrap_or(usize::MAX);
+        Edit::of(Change::Restore(Box::new(pending))).sized(bytes)
+    }
+
+    pub(in crate::api) fn command(command: Command) -> Self {
+        let kind = if matches!(command, Command::Add { .. }) { Kind::TYPED } else { Kind::DOC };
+        Edit::of(Change::Command(command)).creating(Some(kind))
     }
 
     pub(super) fn json(edit: JsonEdit, options: JsonOptions) -> Self {
@@ -69,7 +72,7 @@ impl Edit {
     }
 
     /// Sets the size that counts for quotas.
-    pub(in crate::api) fn sized(self, bytes: usize) -> Self {
+    fn sized(self, bytes: usize) -> Self {
         Edit { bytes, ..self }
     }
 
@@ -114,7 +117,19 @@ impl Edit {
         is_large(self.bytes)
             || self.update().is_some_and(native::may_be_slow)
             || matches!(&self.change, Change::Json(edit, _) if edit.may_copy())
-            || matches!(self.change, Change::Closure(_))
+            || matches!(self.change, Change::Restore(_))
+    }
+
+    /// Whether it is a JSON patch that has conditions.
+    pub(super) fn has_tests(&self) -> bool {
+        matches!(&self.change, Change::Json(edit, _) if edit.has_tests())
+    }
+
+    /// Ends an edit whose last application stands.
+    pub(super) fn finish(self) {
+        if let Change::Restore(pending) = self.change {
+            pending.confirm();
+        }
     }
 
     /// Applies the edit to the document `name`, and attributes its events. A native update has to follow `rules`.
@@ -140,7 +155,8 @@ impl Edit {
                 })?;
                 room.map_err(|exceeded| out_of_room(&exceeded))?;
             }
-            Change::Closure(change) => change.take().map_or(Ok(()), |change| change(doc, now))?,
+            Change::Command(command) => command.apply_to_any(doc, name, now)?,
+            Change::Restore(pending) => pending.try_apply(doc, now)?,
             Change::Native(update) => {
                 let applied = native::apply(doc, update, rules);
                 if let Err(NativeError::ForeignAuthor(replica)) = applied {
@@ -179,6 +195,12 @@ pub(super) async fn offload_if<R: Send + 'static>(
     work: impl FnOnce() -> R + Send + 'static,
 ) -> Result<R, Problem> {
     if is_slow { platform::offload(work).await.ok_or_else(|| PeerError::Panicked.into()) } else { Ok(work()) }
+}
+
+impl From<CommandError> for Problem {
+    fn from(error: CommandError) -> Self {
+        Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unprocessable", error)
+    }
 }
 
 impl From<NativeError> for Problem {

@@ -1,7 +1,8 @@
 //! `Idempotency-Key`: a request that arrives again gets the result of its first run.
 //!
-//! The result is a side record of the store, which is logged ahead of the edit. A daemon that cannot store records
-//! keeps the latest ones in memory. A refused request has written nothing, and is not recorded.
+//! The result is a side record, which the store saves with the edit, and only if no other daemon has changed the record
+//! since it was read. A daemon that cannot store records keeps the latest ones in memory.
+//! A refused request has written nothing, and is not recorded.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
@@ -16,16 +17,14 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use super::answer::Receipt;
-use super::job::Job;
 use crate::api::Request;
 use crate::api::problem::Problem;
-use crate::api::response::Response;
 use crate::auth::Granted;
 use crate::error::PeerError;
 use crate::peer::{Peer, WeakPeer};
 use crate::platform::wall_clock_ms;
-use crate::storage::Storage;
-use crate::store::{SideWrite, Space};
+use crate::storage::Swap;
+use crate::store::{SideRecord, SideWrite, Space};
 
 const HEADER: &str = "idempotency-key";
 const MAX_KEY_BYTES: usize = 255;
@@ -90,9 +89,9 @@ struct Keys {
 }
 
 /// Makes other requests with this key wait until it is dropped.
-struct Claim<'a>(&'a IdempotencyKeys, Digest);
+pub(super) struct Claim(Arc<IdempotencyKeys>, Digest);
 
-impl Drop for Claim<'_> {
+impl Drop for Claim {
     fn drop(&mut self) {
         self.0.keys().running.remove(&self.1);
     }
@@ -103,13 +102,13 @@ impl IdempotencyKeys {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn claim(&self, key: Digest) -> Claim<'_> {
+    async fn claim(self: &Arc<Self>, key: Digest) -> Claim {
         loop {
             let mut running = match self.keys().running.entry(key) {
                 Entry::Occupied(running) => running.get().subscribe(),
                 Entry::Vacant(free) => {
                     free.insert(watch::Sender::new(()));
-                    return Claim(self, key);
+                    return Claim(Arc::clone(self), key);
                 }
             };
             let _ = running.changed().await;
@@ -132,6 +131,7 @@ impl IdempotencyKeys {
 }
 
 /// A request with an idempotency key.
+#[derive(Clone)]
 pub(super) struct KeyedRequest {
     keys: Arc<IdempotencyKeys>,
     doc: DocId,
@@ -171,52 +171,30 @@ impl KeyedRequest {
         }))
     }
 
-    /// Runs the job, unless an earlier request with this key has. Returns the receipt, and whether it is an earlier one.
-    pub(super) async fn run_once(
-        self,
-        peer: Peer,
-        body: Digest,
-        mut job: Box<Job>,
-    ) -> Result<(Receipt, bool), Box<Response>> {
-        let request = self.request(body);
-        let _claim = self.keys.claim(self.key).await;
-        if let Some(receipt) = self.receipt_of(&peer, &request).await? {
-            return Ok((receipt, true));
-        }
-        let queue = peer.storage().ok();
-        job.record_with(queue.map(|queue| Recorder { queue, key: self.key, request: request.clone() }));
-        let receipt = job.run(&peer).await?;
-        let record = || Record::encode(&request, &receipt);
-        let is_stored = if receipt.is_changed() {
-            peer.storage().is_ok_and(|storage| storage.failure().is_none())
-        } else {
-            // Run again later, the request might undo the edits of others.
-            peer.side_write(vec![SideWrite::Put(Space::Idempotency, self.key.into(), record())]).await.is_ok()
-        };
-        if !is_stored {
-            self.keys.keep_in_memory(self.key, record());
-        }
-        Ok((receipt, false))
+    /// Completes the request with the digest of its body.
+    pub(super) fn with_body(self, body: Digest) -> KeyUse {
+        let request = data_encoding::HEXLOWER.encode(&digest([&self.head[..], &body[..]]));
+        KeyUse { keys: self.keys, doc: self.doc, recorder: Recorder { key: self.key, request, old: None } }
+    }
+}
+
+/// The use of a key by one request.
+pub(super) struct KeyUse {
+    keys: Arc<IdempotencyKeys>,
+    doc: DocId,
+    recorder: Recorder,
+}
+
+impl KeyUse {
+    /// Waits until this daemon has no other request with the key in progress.
+    pub(super) async fn claim(&self) -> Claim {
+        self.keys.claim(self.recorder.key).await
     }
 
-    /// The receipt of an earlier request with this key. If one is in progress, this waits for it.
-    pub(super) async fn earlier_receipt(
-        &self,
-        peer: &Peer,
-        body: Digest,
-    ) -> Result<Option<Receipt>, Problem> {
-        let _claim = self.keys.claim(self.key).await;
-        self.receipt_of(peer, &self.request(body)).await
-    }
-
-    /// The digest of the whole request, as a record has it.
-    fn request(&self, body: Digest) -> String {
-        data_encoding::HEXLOWER.encode(&digest([&self.head[..], &body[..]]))
-    }
-
-    async fn receipt_of(&self, peer: &Peer, request: &str) -> Result<Option<Receipt>, Problem> {
+    /// The receipt of an earlier request with this key.
+    pub(super) async fn look_up(&mut self, peer: &Peer) -> Result<Option<Receipt>, Problem> {
         match self.find(peer).await? {
-            Some(record) if record.request != request => {
+            Some(record) if record.request != self.recorder.request => {
                 let detail = "this Idempotency-Key was used for another request to this document";
                 Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "idempotency_key_reused", detail))
             }
@@ -225,40 +203,66 @@ impl KeyedRequest {
     }
 
     /// The record of this key. One whose edit was lost in a crash does not count.
-    async fn find(&self, peer: &Peer) -> Result<Option<Record>, PeerError> {
-        let mut bytes = self.keys.keys().unstored.get(&self.key).cloned();
+    async fn find(&mut self, peer: &Peer) -> Result<Option<Record>, PeerError> {
+        let key = self.recorder.key;
+        let mut bytes = self.keys.keys().unstored.get(&key).cloned();
         if bytes.is_none() && peer.has_store() {
-            bytes = peer.side_get(Space::Idempotency, &self.key).await?;
+            bytes = peer.side_get(Space::Idempotency, &key).await?;
+            self.recorder.old.clone_from(&bytes);
         }
         let Some(record) = bytes.and_then(|bytes| Record::decode(&bytes, wall_clock_ms())) else {
             return Ok(None);
         };
+        if peer.shared_store().is_some() {
+            // The database commits a record and its edit together, but this daemon may not have heard of the edit.
+            return peer.refresh(&self.doc).await.map(|()| Some(record));
+        }
         Ok(peer.version(&self.doc).await?.covers(record.receipt.events()).then_some(record))
+    }
+
+    /// What saves the receipt with the edit, unless the record has changed since the last look-up.
+    pub(super) fn recorder(&self) -> Recorder {
+        self.recorder.clone()
+    }
+
+    /// Keeps a receipt that the store has not saved with an edit. Returns `false` if another daemon has used the key
+    /// since the last look-up.
+    pub(super) async fn remember(&self, peer: &Peer, receipt: &Receipt) -> bool {
+        let swap = || self.recorder.swap(receipt);
+        match peer.storage() {
+            Ok(storage) if receipt.is_changed() && storage.failure().is_none() => return true,
+            // Run again later, the request might undo the edits of others.
+            Ok(storage) if !receipt.is_changed() => {
+                if let Ok(is_swapped) = storage.side_swap(swap()).await {
+                    return is_swapped;
+                }
+            }
+            _ => {}
+        }
+        self.keys.keep_in_memory(self.recorder.key, swap().new);
+        true
     }
 }
 
-/// Writes the record of one request from inside its edit.
+/// Makes the record of one request from inside its edit.
 #[derive(Clone)]
 pub(super) struct Recorder {
-    queue: Arc<dyn Storage>,
     key: Digest,
+    /// The digest of the whole request, as a record has it.
     request: String,
+    /// What the store had under the key when it was looked up.
+    old: Option<Vec<u8>>,
 }
 
 impl Recorder {
-    pub(super) fn queue(&self, receipt: &Receipt) {
-        let record = Record::encode(&self.request, receipt);
-        self.queue.side_queue(vec![SideWrite::Put(Space::Idempotency, self.key.into(), record)]);
-    }
-
-    /// Removes the record of an edit that was rolled back. The next edit reuses its event ids.
-    pub(super) fn cancel(&self) {
-        self.queue.side_queue(vec![SideWrite::Delete(Space::Idempotency, self.key.into())]);
+    pub(super) fn swap(&self, receipt: &Receipt) -> Swap {
+        let new = Record::encode(&self.request, receipt);
+        Swap { space: Space::Idempotency, key: self.key.into(), old: self.old.clone(), new }
     }
 }
 
 /// Removes expired records from the store from time to time. It never returns.
-pub(crate) async fn expire_keys(peer: &WeakPeer, keys: &IdempotencyKeys) {
+pub(crate) async fn expire_keys(peer: &WeakPeer, keys: &Arc<IdempotencyKeys>) {
     tokio::time::sleep(FIRST_SWEEP).await;
     loop {
         if let Err(error @ PeerError::Store(_)) = sweep(peer, keys, wall_clock_ms()).await {
@@ -268,28 +272,39 @@ pub(crate) async fn expire_keys(peer: &WeakPeer, keys: &IdempotencyKeys) {
     }
 }
 
-async fn sweep(peer: &WeakPeer, keys: &IdempotencyKeys, now_ms: u64) -> Result<(), PeerError> {
-    let is_expired = |record: &[u8]| Record::decode(record, now_ms).is_none();
+async fn sweep(peer: &WeakPeer, keys: &Arc<IdempotencyKeys>, now_ms: u64) -> Result<(), PeerError> {
     let mut after = None;
     loop {
         let peer = peer.upgrade().ok_or(PeerError::Stopped)?;
         let mut page = peer.side_scan(Space::Idempotency, &[], after.as_deref(), SWEEP_PAGE).await?;
-        let expired = page.iter().filter(|(_, record)| is_expired(record));
-        for key in Vec::from_iter(expired.filter_map(|(key, _)| Digest::try_from(&key[..]).ok())) {
-            // A request may have used the key again since the page was read.
-            let _claim = keys.claim(key).await;
-            if peer.side_get(Space::Idempotency, &key).await?.is_some_and(|record| is_expired(&record)) {
-                peer.storage()?.side_queue(vec![SideWrite::Delete(Space::Idempotency, key.into())]);
-            }
+        after = page.get(SWEEP_PAGE - 1).map(|(key, _)| key.clone());
+        page.retain(|(_, record)| Record::decode(record, now_ms).is_none());
+        if !page.is_empty() {
+            remove_unchanged(&peer, keys, page).await?;
         }
-        if page.iter().any(|(_, record)| is_expired(record)) {
-            peer.side_write(Vec::new()).await?;
-        }
-        if page.len() < SWEEP_PAGE {
+        if after.is_none() {
             return Ok(());
         }
-        after = page.pop().map(|(key, _)| key);
     }
+}
+
+/// Removes records, except those whose keys a request has used again since they were read.
+async fn remove_unchanged(
+    peer: &Peer,
+    keys: &Arc<IdempotencyKeys>,
+    records: Vec<SideRecord>,
+) -> Result<(), PeerError> {
+    if let Some(store) = peer.shared_store() {
+        return store.side_remove_unchanged(Space::Idempotency, records).await;
+    }
+    for (key, record) in records {
+        let Ok(digest) = Digest::try_from(&key[..]) else { continue };
+        let _claim = keys.claim(digest).await;
+        if peer.side_get(Space::Idempotency, &key).await? == Some(record) {
+            peer.storage()?.side_queue(vec![SideWrite::Delete(Space::Idempotency, key)]);
+        }
+    }
+    peer.side_write(Vec::new()).await
 }
 
 #[cfg(test)]
@@ -310,7 +325,7 @@ mod tests {
 
     #[tokio::test]
     async fn records_are_removed_after_a_day() {
-        let (dir, keys) = (tempfile::tempdir().unwrap(), IdempotencyKeys::default());
+        let (dir, keys) = (tempfile::tempdir().unwrap(), Arc::default());
         let (peer, count) = (start(&dir).await, SWEEP_PAGE + 10);
         let record = Record::encode("", &Receipt::nothing());
         let put = |n: usize| {
@@ -328,16 +343,15 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (peer, doc) = (start(&dir).await, "notes/a".parse::<DocId>().unwrap());
         let request = KeyedRequest { keys: Arc::default(), doc: doc.clone(), key: [1; 16], head: [2; 16] };
+        let mut request = request.with_body([3; 16]);
         let mut edited = Doc::new(ReplicaId::from_u128(7));
         edited.transact(0, |tx| tx.put("x", 1));
         let delta = crdt::Replicated::delta_since(&edited, &VersionVector::new());
-        let recorder = Recorder { queue: peer.storage().unwrap(), key: request.key, request: String::new() };
-        recorder.queue(&Receipt::of(&mut AnyDoc::Doc(edited), &VersionVector::new(), None));
+        let receipt = Receipt::of(&mut AnyDoc::Doc(edited), &VersionVector::new(), None);
+        peer.side_write(vec![request.recorder().swap(&receipt).into_write()]).await.unwrap();
         assert!(request.find(&peer).await.unwrap().is_none());
         peer.apply(&doc, crdt::sync::Kind::DOC, delta).await.unwrap();
         assert!(request.find(&peer).await.unwrap().is_some());
-        recorder.cancel();
-        assert!(request.find(&peer).await.unwrap().is_none());
     }
 
     #[test]

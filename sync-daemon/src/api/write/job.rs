@@ -23,8 +23,10 @@ use crate::content::native::{Rules, kind_for};
 use crate::error::PeerError;
 use crate::lane::driver::{Driver, Publish};
 use crate::peer::Peer;
+use crate::peer::decision::Basis;
 use crate::peer::loading::{self, Loading};
 use crate::quota::{Quotas, Reservation};
+use crate::storage::Guard;
 
 /// How long a write waits for other daemons to provide its document.
 const MAX_CATCH_UP: Duration = Duration::from_secs(10);
@@ -40,6 +42,8 @@ pub(super) struct Job {
     reservation: Reservation,
     /// Whether the request has been counted towards the rate of edits.
     is_counted: bool,
+    /// The conditions that the store checks in the present attempt.
+    guard: Option<Guard>,
     /// Stores the receipt, if the request has an idempotency key.
     recorder: Option<Recorder>,
     has_caught_up: bool,
@@ -47,21 +51,36 @@ pub(super) struct Job {
     built: Option<AnyDoc>,
 }
 
-/// The result of one turn in the lane.
+/// How one attempt at a job has ended.
+pub(super) enum Attempt {
+    Done(Receipt),
+    Refused(Box<Response>),
+    /// The store has refused the edit, which was taken back.
+    Revoked,
+}
+
+/// What a job has to do next.
 enum Step {
     /// Other daemons may have more of the document.
-    CatchUp(Box<Job>, Loading),
+    CatchUp(Loading),
     /// The document does not exist.
+    Build(Kind, Rules),
+    Edit(Kind, Rules),
+}
+
+/// Where a job is after a turn in the lane.
+enum Turn {
+    CatchUp(Box<Job>, Loading),
     Build(Box<Job>, Kind, Rules),
+    Refused(Box<Job>, Box<Response>),
     Editing(Editing),
 }
 
 /// An edit that has begun.
 struct Editing {
     /// Its result, which only counts if the lane accepts the edit.
-    receipt: oneshot::Receiver<(Result<Receipt, Problem>, Reservation)>,
+    receipt: oneshot::Receiver<(Result<Receipt, Problem>, Box<Job>)>,
     accepted: oneshot::Receiver<Result<(), PeerError>>,
-    recorder: Option<Recorder>,
 }
 
 impl Job {
@@ -82,49 +101,72 @@ impl Job {
             author,
             reservation,
             is_counted,
+            guard: None,
             recorder,
             has_caught_up: false,
             built,
         })
     }
 
-    /// Stores the receipt ahead of the edit. Nobody sees the edit until both are on disk: otherwise a crash could
+    /// Stores the receipt with the edit. Nobody sees the edit until both are on disk: otherwise a crash could
     /// lose the receipt while a peer keeps the edit, and a retry would then apply it again.
-    pub(super) fn record_with(&mut self, recorder: Option<Recorder>) {
-        self.recorder = recorder;
+    pub(super) fn record_with(&mut self, recorder: Recorder) {
+        self.recorder = Some(recorder);
     }
 
-    /// Makes the edit. After an error with a 4xx status, nothing was written.
-    pub(super) async fn run(mut self: Box<Self>, peer: &Peer) -> Result<Receipt, Box<Response>> {
+    /// Tries to make the edit. Returns the job for another attempt, and the state that the document had before.
+    pub(super) async fn attempt(
+        mut self: Box<Self>,
+        peer: &Peer,
+        guard: Option<Guard>,
+    ) -> Result<(Box<Self>, Attempt, Basis), Problem> {
+        self.guard = guard;
         let doc = self.doc.clone();
         loop {
-            let step = peer.with_doc(&doc, move |driver, now| self.step(driver, now));
-            self = match step.await.map_err(Problem::from)?? {
-                Step::Editing(editing) => return Ok(editing.finish().await?),
-                Step::CatchUp(mut job, loading) => {
+            let turn = peer
+                .with_doc(&doc, move |driver, now| (Basis::of(driver, &self.doc), self.turn(driver, now)));
+            let (basis, turn) = turn.await?;
+            let (job, attempt) = match turn.map_err(PeerError::Open)? {
+                Turn::Editing(editing) => editing.finish().await?,
+                Turn::Refused(job, refusal) => (job, Some(Attempt::Refused(refusal))),
+                Turn::CatchUp(mut job, loading) => {
                     let (peer, kind) =
                         (peer.downgrade(), job.edit.creates().unwrap_or_else(|| kind_for(&doc)));
                     let _ = tokio::time::timeout(MAX_CATCH_UP, loading.wait(&peer, &doc, kind)).await;
                     job.has_caught_up = true;
-                    job
+                    (job, None)
                 }
-                Step::Build(job, kind, rules) => {
+                Turn::Build(job, kind, rules) => {
                     // A copy of another document may have this daemon's events, which a `Doc` accepts only
                     // while it has another author. The lane makes the daemon its author again.
                     let is_copy = job.edit.update().is_some() && kind != Kind::YJS;
                     let empty = AnyDoc::create(kind, if is_copy { ReplicaId::MIN } else { peer.id() });
-                    let empty =
-                        empty.ok_or_else(|| Problem::from(PeerError::Open(OpenError::UnknownKind(kind))))?;
-                    match offload_if(job.edit.is_slow(), move || job.build(empty, &rules)).await?? {
-                        Some(job) => job,
-                        None => return Ok(Receipt::nothing()),
-                    }
+                    let empty = empty.ok_or(PeerError::Open(OpenError::UnknownKind(kind)))?;
+                    offload_if(job.edit.is_slow(), move || job.build(empty, &rules)).await?
                 }
             };
+            match attempt {
+                Some(attempt) => return Ok((job, attempt, basis)),
+                None => self = job,
+            }
         }
     }
 
-    fn step(mut self: Box<Self>, driver: &mut Driver, now: Millis) -> Result<Step, Box<Response>> {
+    /// Ends a job whose last attempt stands.
+    pub(super) fn finish(self: Box<Self>) {
+        self.edit.finish();
+    }
+
+    fn turn(mut self: Box<Self>, driver: &mut Driver, now: Millis) -> Result<Turn, OpenError> {
+        Ok(match self.next_step(driver, now) {
+            Ok(Step::CatchUp(loading)) => Turn::CatchUp(self, loading),
+            Ok(Step::Build(kind, rules)) => Turn::Build(self, kind, rules),
+            Ok(Step::Edit(kind, rules)) => Turn::Editing(self.begin(driver, now, kind, rules)?),
+            Err(refusal) => Turn::Refused(self, refusal),
+        })
+    }
+
+    fn next_step(&mut self, driver: &mut Driver, now: Millis) -> Result<Step, Box<Response>> {
         let found = driver.node.kind(&self.doc);
         if found == Some(Kind::DELETED) {
             return Err(Box::new(docs::gone()));
@@ -132,7 +174,7 @@ impl Job {
             return Err(Problem::from(PeerError::Open(OpenError::Lost)).into());
         }
         match self.loading(driver, now) {
-            Some(loading) if !self.has_caught_up => return Ok(Step::CatchUp(self, loading)),
+            Some(loading) if !self.has_caught_up => return Ok(Step::CatchUp(loading)),
             Some(Loading::Missing) if loading::is_awaited(driver, &self.doc) => return Err(catching_up()),
             _ => {}
         }
@@ -148,14 +190,14 @@ impl Job {
             Rules::trusted()
         };
         if found.is_none() && self.built.is_none() {
-            return Ok(Step::Build(self, kind, rules));
+            return Ok(Step::Build(kind, rules));
         }
         let bytes = self.edit.bytes();
         let admitted =
             if self.is_counted { self.reservation.add(bytes) } else { self.reservation.admit(bytes) };
         admitted.map_err(|exceeded| over_quota(&exceeded))?;
-        let editing = self.begin(driver, now, kind, rules);
-        Ok(Step::Editing(editing.map_err(|error| Problem::from(PeerError::Open(error)))?))
+        self.is_counted = true;
+        Ok(Step::Edit(kind, rules))
     }
 
     /// What to wait for before the daemon relies on its own copy of the document, or on having none.
@@ -165,11 +207,17 @@ impl Job {
             .filter(|_| loading::is_awaited(driver, &self.doc) || expects_link())
     }
 
-    /// Applies the edit to a new document. Returns `None` if that stays empty.
-    fn build(mut self: Box<Self>, mut doc: AnyDoc, rules: &Rules) -> Result<Option<Box<Self>>, Problem> {
-        self.edit.apply(&self.doc, &mut doc, &self.author, rules, &mut self.reservation)?;
-        self.built = Some(doc).filter(|doc| !doc.version().is_empty());
-        Ok(self.built.is_some().then_some(self))
+    /// Applies the edit to a new document. The attempt ends here if that fails, or if the document stays empty.
+    fn build(mut self: Box<Self>, mut doc: AnyDoc, rules: &Rules) -> (Box<Self>, Option<Attempt>) {
+        let attempt = match self.edit.apply(&self.doc, &mut doc, &self.author, rules, &mut self.reservation) {
+            Err(problem) => Some(Attempt::Refused(problem.into())),
+            Ok(()) if doc.version().is_empty() => Some(Attempt::Done(Receipt::nothing())),
+            Ok(()) => {
+                self.built = Some(doc);
+                None
+            }
+        };
+        (self, attempt)
     }
 
     fn begin(
@@ -189,7 +237,6 @@ impl Job {
         if self.edit.is_slow() || is_first && docs::is_large(driver, &id) {
             driver.expect_slow(&id);
         }
-        let recorder = self.recorder.clone();
         let edit = move |doc: &mut AnyDoc| {
             let before = doc.version().clone();
             let applied = match built {
@@ -200,37 +247,45 @@ impl Job {
                 None => self.edit.apply(&self.doc, doc, &self.author, &rules, &mut self.reservation),
             };
             let receipt = applied.map(|()| Receipt::of(doc, &before, self.edit.update()));
-            let publish = match (&self.recorder, &receipt) {
-                (Some(recorder), Ok(receipt)) if receipt.is_changed() => {
-                    recorder.queue(receipt);
-                    Publish::WhenDurable
+            let publish = match &receipt {
+                Ok(receipt) if receipt.is_changed() => {
+                    self.reservation.keep();
+                    self.publish(receipt)
                 }
                 _ => Publish::AtOnce,
             };
-            if receipt.as_ref().is_ok_and(Receipt::is_changed) {
-                self.reservation.keep();
-            }
-            let _ = reply.send((receipt, self.reservation));
+            let _ = reply.send((receipt, self));
             ((), publish)
         };
         driver.edit(now, &id, kind, edit, answer)?;
-        Ok(Editing { receipt, accepted, recorder })
+        Ok(Editing { receipt, accepted })
+    }
+
+    fn publish(&self, receipt: &Receipt) -> Publish {
+        match (self.guard.clone(), self.recorder.as_ref().map(|recorder| recorder.swap(receipt))) {
+            (None, None) => Publish::AtOnce,
+            (guard, swap) => Publish::If(Box::new(Guard { swap, ..guard.unwrap_or_default() })),
+        }
     }
 }
 
 impl Editing {
-    async fn finish(mut self) -> Result<Receipt, Problem> {
-        match self.accepted.await.map_err(|_| PeerError::Stopped)? {
+    async fn finish(self) -> Result<(Box<Job>, Option<Attempt>), Problem> {
+        let accepted = self.accepted.await.map_err(|_| PeerError::Stopped)?;
+        let Ok((receipt, mut job)) = self.receipt.await else {
+            return Err(accepted.err().unwrap_or(PeerError::Stopped).into());
+        };
+        let attempt = match (accepted, receipt) {
             // An edit that the store cannot take stays in memory, which the wait for disks reports.
-            Ok(()) | Err(PeerError::Store(_)) => self.receipt.await.map_err(|_| PeerError::Stopped)?.0,
-            Err(error) => {
-                self.recorder.inspect(Recorder::cancel);
-                if let Ok((_, reservation)) = self.receipt.try_recv() {
-                    reservation.release();
-                }
-                Err(error.into())
-            }
+            (Ok(()) | Err(PeerError::Store(_)), Ok(receipt)) => Attempt::Done(receipt),
+            (Ok(()) | Err(PeerError::Store(_)), Err(problem)) => Attempt::Refused(problem.into()),
+            (Err(PeerError::Conflict | PeerError::Fenced), _) => Attempt::Revoked,
+            (Err(error), _) => Attempt::Refused(Problem::from(error).into()),
+        };
+        if !matches!(&attempt, Attempt::Done(receipt) if receipt.is_changed()) {
+            job.reservation.clear();
         }
+        Ok((job, Some(attempt)))
     }
 }
 

@@ -1,23 +1,26 @@
 //! [`Write`]: a request to change a document, from the check of its rights to its answer.
 
 use crdt::VersionVector;
-use crdt::sync::{DocId, Role};
+use crdt::sync::{DocId, Kind, Role};
 use hyper::StatusCode;
 
 use super::answer::Answer;
 use super::concern::Concern;
+use super::conditions::{Conditions, undecided};
 use super::edit::{Author, Edit};
 use super::idempotency::{self, KeyedRequest};
 use super::job::Job;
+use super::task::Task;
 use crate::api::Request;
 use crate::api::docs::readable_doc;
-use crate::api::etag::Preconditions;
 use crate::api::problem::Problem;
 use crate::api::response::{self, Response};
 use crate::auth::{Denied, Granted};
 use crate::authors::Identity;
 use crate::error::PeerError;
+use crate::lane::driver::Driver;
 use crate::peer::Peer;
+use crate::peer::decision::{Basis, Decision};
 use crate::peer::loading::Loading;
 use crate::quota::{Exceeded, Limit};
 
@@ -26,7 +29,7 @@ pub(in crate::api) struct Write {
     peer: Peer,
     doc: DocId,
     granted: Granted,
-    preconditions: Preconditions,
+    conditions: Conditions,
     concern: Concern,
     key: Option<KeyedRequest>,
     /// Whether the request has been counted towards the rate of edits.
@@ -40,12 +43,24 @@ impl Write {
         Ok(Write {
             peer: request.peer().clone(),
             granted: request.granted().map_err(response::unauthorized)?.clone(),
-            preconditions: Preconditions::parse(request.headers()),
+            conditions: Conditions::parse(request)?,
             concern: Concern::parse(request)?,
             key: KeyedRequest::parse(request, &doc)?,
             is_counted: false,
             doc,
         })
+    }
+
+    /// The write of a command, which has been counted towards the rate of edits, and has an id in place of a key.
+    pub(in crate::api) fn of_command(
+        request: &Request,
+        doc: &DocId,
+        conditions: Conditions,
+        concern: Concern,
+    ) -> Result<Self, Box<Response>> {
+        let (peer, granted) =
+            (request.peer().clone(), request.granted().map_err(response::unauthorized)?.clone());
+        Ok(Write { peer, doc: doc.clone(), granted, conditions, concern, key: None, is_counted: true })
     }
 
     pub(in crate::api) fn doc(&self) -> &DocId {
@@ -56,15 +71,34 @@ impl Write {
         self.key.is_some()
     }
 
-    /// Checks the preconditions and the rate of edits ahead of expensive preparations. `version` is the document's
-    /// present one. [`run`](Self::run) checks the preconditions again.
-    pub(in crate::api) async fn admit(&mut self, version: &VersionVector) -> Result<(), Box<Response>> {
-        // A daemon that is catching up may not have the version that the client has seen yet.
-        if let Err(problem) = self.preconditions.check_write(version)
-            && Loading::of(&self.peer.downgrade(), &self.doc).await.map_err(Problem::from)?.is_none()
+    fn decision(&self, has_tests: bool) -> Decision {
+        self.conditions.decision(&self.peer, &self.doc, has_tests, self.concern.patience())
+    }
+
+    /// Checks the conditions ahead of expensive preparations. [`run`](Self::run)
+    /// checks them again.
+    pub(in crate::api) async fn check_early(&self) -> Result<(), Problem> {
+        let (mut decision, doc) = (self.decision(false), self.doc.clone());
+        decision.begin().await?;
+        let look = move |driver: &mut Driver, _| {
+            // A daemon that is catching up may not have the version that the client has seen yet.
+            let is_open =
+                Loading::in_lane(driver, &doc).is_some() || driver.node.kind(&doc) == Some(Kind::DELETED);
+            (Basis::of(driver, &doc), is_open)
+        };
+        let (basis, is_open) = self.peer.with_doc(&self.doc, look).await?;
+        if basis.version().is_empty() {
+            decision.confirm_absence()?;
+        } else if !is_open && let Err(problem) = self.conditions.preconditions().check_write(basis.version())
         {
-            return Err(problem.into());
+            decision.confirm_lasting(basis.version()).await?;
+            return Err(problem);
         }
+        Ok(())
+    }
+
+    /// Counts the request towards the rate of edits, ahead of expensive preparations.
+    pub(in crate::api) fn admit(&mut self) -> Result<(), Box<Response>> {
         self.peer.quotas().admit_edit(self.granted.subject(), &self.doc).map_err(|it| over_quota(&it))?;
         self.is_counted = true;
         Ok(())
@@ -77,9 +111,14 @@ impl Write {
         identity: &[u8],
         refusal: Box<Response>,
     ) -> Result<Answer, Box<Response>> {
-        let Some(key) = &self.key else { return Err(refusal) };
-        let receipt =
-            key.earlier_receipt(&self.peer, idempotency::digest([identity])).await?.ok_or(refusal)?;
+        let Some(key) = self.key.clone() else { return Err(refusal) };
+        let mut key = key.with_body(idempotency::digest([identity]));
+        let look_up = async {
+            let _claim = key.claim().await;
+            key.look_up(&self.peer).await
+        };
+        let found = self.peer.await_decision(self.concern.patience(), look_up).await;
+        let receipt = found.ok_or_else(|| undecided(&self.peer))??.ok_or(refusal)?;
         let reply = self.concern.wait(&self.peer, &self.doc, receipt.events()).await;
         Ok(Answer::new(receipt, reply.map_err(Problem::from)?, true))
     }
@@ -87,24 +126,41 @@ impl Write {
     /// Makes the edit, unless a request with the same idempotency key has, and waits for the write concern.
     /// After an error with a 4xx status, nothing was written.
     pub(in crate::api) async fn run(self, edit: Edit) -> Result<Answer, Box<Response>> {
-        let Write { peer, doc, granted, preconditions, concern, key, is_counted } = self;
         // The token may have expired or been revoked while the body arrived.
-        if granted.has_expired() {
+        if self.granted.has_expired() {
             return Err(Box::new(response::unauthorized(Denied::Expired)));
         }
-        let identity = Identity { subject: granted.subject().cloned(), may_relay: granted.access.daemon };
-        let (author, digest) = (Author { identity, metrics: peer.metrics().clone() }, edit.digest());
-        let job = Job::new(doc.clone(), edit, preconditions, author, peer.quotas().clone(), is_counted);
-        let (receipt, is_replay) = match key {
-            None => (job.run(&peer).await?, false),
+        let (peer, doc, concern) = (self.peer.clone(), self.doc.clone(), self.concern);
+        let task = self.into_task(edit);
+        let (receipt, is_replay) = if task.needs_store() {
             // A task of its own finishes even if the client disconnects.
-            Some(key) => {
-                let task = tokio::spawn(key.run_once(peer.clone(), digest, job));
-                task.await.map_err(|_| Problem::from(PeerError::Stopped))??
-            }
+            let ended = peer.await_decision(concern.patience(), tokio::spawn(task.run())).await;
+            ended.ok_or_else(|| undecided(&peer))?.map_err(|_| Problem::from(PeerError::Stopped))??
+        } else {
+            task.run().await?
         };
         let reply = concern.wait(&peer, &doc, receipt.events()).await;
         Ok(Answer::new(receipt, reply.map_err(Problem::from)?, is_replay))
+    }
+
+    /// Makes the edit, however long the store takes, and returns its events. There are none if nothing has changed.
+    pub(in crate::api) async fn commit(self, edit: Edit) -> Result<VersionVector, Box<Response>> {
+        let (receipt, _) = self.into_task(edit).run().await?;
+        Ok(if receipt.is_changed() { receipt.events().clone() } else { VersionVector::new() })
+    }
+
+    fn into_task(self, edit: Edit) -> Task {
+        let decision = self.decision(edit.has_tests());
+        let Write { peer, doc, granted, conditions, key, is_counted, .. } = self;
+        let identity = Identity { subject: granted.subject().cloned(), may_relay: granted.access.daemon };
+        let author = Author { identity, metrics: peer.metrics().clone() };
+        let (key, preconditions) =
+            (key.map(|key| key.with_body(edit.digest())), conditions.preconditions().clone());
+        Task::new(
+            Job::new(doc, edit, preconditions, author, peer.quotas().clone(), is_counted),
+            decision,
+            key,
+        )
     }
 }
 

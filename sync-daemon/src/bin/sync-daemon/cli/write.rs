@@ -12,6 +12,7 @@ use clap::Args;
 use crdt::sync::DocId;
 use sync_daemon::WriteConcern;
 use sync_daemon::command::{self, Command, CommandOutcome, CommandReply};
+use sync_daemon::http::encode_percent;
 
 use super::SUCCESS;
 use super::client::Client;
@@ -28,6 +29,12 @@ pub(super) struct WriteArgs {
     /// daemon that runs with --cluster-size
     #[arg(long, value_name = "N", default_value = "1", value_parser = parse_write_concern)]
     disks: WriteConcern,
+    /// Write only while this lease is held under the number in --fence. `lock` sets both for its command
+    #[arg(long, value_name = "NAME", env = "SYNC_LEASE", requires = "fence")]
+    lease: Option<String>,
+    /// The fencing number of --lease
+    #[arg(long, value_name = "N", env = "SYNC_FENCE", requires = "lease")]
+    fence: Option<u64>,
     #[command(flatten)]
     client: Client,
 }
@@ -47,6 +54,8 @@ pub(super) struct Destination {
     doc: DocId,
     client: Client,
     disks: usize,
+    /// The query parameters that fence the write.
+    fence: Option<String>,
 }
 
 impl Destination {
@@ -59,7 +68,7 @@ impl Destination {
 
     pub(super) async fn of_any_kind(
         doc: DocId,
-        WriteArgs { disks, client }: WriteArgs,
+        WriteArgs { disks, lease, fence, client }: WriteArgs,
     ) -> anyhow::Result<Self> {
         let disks = match disks {
             WriteConcern::N(disks) => disks,
@@ -74,15 +83,19 @@ impl Destination {
                 disks
             }
         };
-        Ok(Destination { doc, client, disks })
+        let fence =
+            lease.zip(fence).map(|(lease, fence)| format!("lease={}&fence={fence}", encode_percent(&lease)));
+        Ok(Destination { doc, client, disks, fence })
     }
 
     /// Runs a command, waits until enough daemons have its write on disk, and prints the outcome.
     pub(super) async fn run(&self, command: Command) -> anyhow::Result<u8> {
         let started = Instant::now();
-        let reply = match RemoteCommand::new(&self.client, &self.doc, self.disks).run(&command).await {
-            Some(reply) => reply,
-            None => {
+        let remote = RemoteCommand::new(&self.client, &self.doc, self.disks, self.fence.as_deref());
+        let reply = match remote.run(&command).await {
+            Ok(reply) => reply,
+            Err(refusal) if self.fence.is_some() => return Err(refusal),
+            Err(_) => {
                 let session = self.connect(started.elapsed()).await?;
                 let events = command.run(session.peer(), &self.doc).await?;
                 let reply = session.finish_write(&events, self.disks).await?;
@@ -103,6 +116,11 @@ impl Destination {
 
     /// Downloads the document to a temporary replica. `spent` is the part of the timeout that has passed.
     pub(super) async fn connect(&self, spent: Duration) -> anyhow::Result<Session> {
+        if self.fence.is_some() {
+            bail!(
+                "this write merges like that of an app, and cannot be fenced; leave out --lease and --fence, or unset SYNC_LEASE and SYNC_FENCE"
+            );
+        }
         let timeout = self.client.timeout();
         let left = timeout.saturating_sub(spent).max(timeout / 2);
         Session::connect(self.doc.clone(), self.client.clone(), left).await

@@ -31,7 +31,8 @@ impl Destination {
         let (mut answer, mut failure) = (Map::new(), None);
         loop {
             let (wait, separator) = (left().min(MAX_WAIT), if path.contains('?') { '&' } else { '?' });
-            let uri = format!("{path}{separator}disks={}&wait={}", self.disks, wait.as_secs_f64());
+            let fence = self.fence.as_ref().map(|fence| format!("&{fence}")).unwrap_or_default();
+            let uri = format!("{path}{separator}disks={}&wait={}{fence}", self.disks, wait.as_secs_f64());
             let mut request = Request::builder().method(&method).uri(uri).header("idempotency-key", &key);
             if let Some((content_type, _)) = body {
                 request = request.header(CONTENT_TYPE, content_type);
