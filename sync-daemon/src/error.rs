@@ -166,4 +166,13 @@ pub enum PeerError {
     /// An edit was refused, because its lease is not held under its fencing number.
     #[error("the lease has expired or has another fencing number; nothing was written")]
     Fenced,
+    /// An edit was refused, because the document does not have the version in its [`Condition`](crate::Condition).
+    #[error("the document does not have the required version; nothing was written")]
+    OtherVersion,
+    /// The call needs a peer that [decides](crate::Peer::decides); nothing was done.
+    #[error(
+        "this peer does not decide conditional writes and linearizable reads: use the HTTP API of a member of a fleet, \
+         of a single daemon, or of the decider of a mesh"
+    )]
+    NotDecider,
 }

@@ -116,6 +116,7 @@ pub use lane::lane;
 pub use net::dial::Credentials;
 pub use net::tls::Certificate;
 pub use options::PeerOptions;
+pub use peer::conditional::Condition;
 pub use peer::listing::{DocInfo, DocPage, DocQuery};
 pub use peer::reconfigure::{ReconfigureError, ReloadReport, ReloadRequest};
 pub use peer::typed::Observer;

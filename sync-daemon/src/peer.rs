@@ -35,8 +35,11 @@ use crate::versions;
 use version_token::Token;
 
 mod backend;
+pub(crate) mod conditional;
 mod copies;
+pub(crate) mod decision;
 mod edit;
+mod linearizable;
 pub(crate) mod listing;
 pub(crate) mod loading;
 pub(crate) mod reconfigure;

@@ -69,7 +69,7 @@ use crate::error::PeerError;
 pub use diff::diff;
 pub use json_patch::Patch;
 pub(crate) use keeper::Keeper;
-pub(crate) use restore::Undo;
+pub(crate) use restore::{PendingRestore, Undo};
 
 /// The longest name of a version, in bytes.
 pub const MAX_NAME_BYTES: usize = 256;

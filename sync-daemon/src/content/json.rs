@@ -70,6 +70,12 @@ impl JsonEdit {
         parse::operations(parse::json(text)?).map(JsonEdit::JsonPatch)
     }
 
+    /// Whether the edit is a JSON patch with `test` operations.
+    pub(crate) fn has_tests(&self) -> bool {
+        let is_test = |operation| matches!(operation, &PatchOperation::Test(_));
+        matches!(self, JsonEdit::JsonPatch(operations) if operations.iter().any(is_test))
+    }
+
     /// Whether the edit may copy values, and so write much more than its own size.
     pub(crate) fn may_copy(&self) -> bool {
         let copies = |operation| matches!(operation, &PatchOperation::Copy(_) | &PatchOperation::Move(_));

@@ -215,6 +215,10 @@ impl SharedStore for Member {
         self.parts().database.estimate_documents().err_into().boxed()
     }
 
+    fn side_remove_unchanged(&self, space: Space, records: Vec<SideRecord>) -> Pending<'_, ()> {
+        self.parts().database.remove_unchanged(space, records).err_into().boxed()
+    }
+
     fn check_interval(&self) -> Duration {
         let is_down = self.parts().relay.bus().is_some_and(|bus| bus.outage().is_some());
         if is_down { CHECK_INTERVAL_WITHOUT_BUS } else { CHECK_INTERVAL }

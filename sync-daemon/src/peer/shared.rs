@@ -55,7 +55,7 @@ impl Peer {
         if self.shared_store().is_none() || self.is_stopped() {
             return error;
         }
-        PeerError::Unavailable(self.store_outage().unwrap_or_else(|| "it did not answer in time".to_owned()))
+        self.no_answer()
     }
 
     /// Closes all connections whenever this daemon becomes a standby, so that clients move to the active one.

@@ -65,9 +65,7 @@ impl Peer {
         let url = listener.as_ref().and_then(|listener| listener.url(&config)).unwrap_or_default();
         let node_config = node_config(&config, url, backend.id());
         let (store, shared) = (backend.embedded().map(|store| Arc::clone(&store.state)), backend.shared());
-        // Daemons that shared a site could each spend the same rights of a bounded counter.
-        let site =
-            platform::site(backend.id().filter(|_| shared.is_none()).unwrap_or_else(platform::new_number));
+        let site = platform::site(backend.id().unwrap_or_else(platform::new_number));
         let storage = backend.storage();
         if let Some(store) = &store {
             let metrics = metrics.clone();

@@ -50,6 +50,12 @@ impl Reservation {
         self.is_kept = true;
     }
 
+    /// Frees the room, even if it was kept, so that the write can be tried again.
+    pub(crate) fn clear(&mut self) {
+        let empty = Reservation::new(self.quotas.clone(), self.subject.clone(), self.doc.clone());
+        std::mem::replace(self, empty).release();
+    }
+
     /// Frees the room, even if it was kept.
     pub(crate) fn release(mut self) {
         self.is_kept = false;

@@ -15,7 +15,7 @@ use tokio::sync::{Notify, watch};
 use super::services::Services;
 use super::{Pending, Storage, Violation};
 use crate::backup::record::Snapshot;
-use crate::store::Read;
+use crate::store::{Read, SideRecord, Space};
 
 /// How many bytes from the bus may wait for one lane. Further messages are dropped.
 const MAX_UNREAD_BYTES: usize = 16 << 20;
@@ -50,6 +50,9 @@ pub(crate) trait SharedStore: Storage + Services {
 
     /// About how many documents and tombstones the store has.
     fn estimate_documents(&self) -> Pending<'_, u64>;
+
+    /// Removes those of these side records that still have these values.
+    fn side_remove_unchanged(&self, space: Space, records: Vec<SideRecord>) -> Pending<'_, ()>;
 
     /// How often the lanes should look for commits that they have not heard of.
     fn check_interval(&self) -> Duration;

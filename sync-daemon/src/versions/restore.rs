@@ -25,6 +25,8 @@ pub(crate) struct PendingRestore {
     saved: VersionVector,
     /// Takes the edits that came after that state, if the restore has changed the document.
     restored: oneshot::Sender<Option<Delta>>,
+    /// What `restored` gets if the last try is confirmed.
+    outcome: Option<Option<Delta>>,
 }
 
 impl PendingRestore {
@@ -34,15 +36,25 @@ impl PendingRestore {
     }
 
     /// Makes the edit. `now` is the time in milliseconds.
-    pub(crate) fn apply(self, doc: &mut AnyDoc, now: u64) -> Result<(), VersionError> {
+    pub(crate) fn apply(mut self, doc: &mut AnyDoc, now: u64) -> Result<(), VersionError> {
+        self.try_apply(doc, now).map(|()| self.confirm())
+    }
+
+    /// Makes an edit that the store may still refuse.
+    pub(crate) fn try_apply(&mut self, doc: &mut AnyDoc, now: u64) -> Result<(), VersionError> {
         let before = doc.version().clone();
         let late = (!self.saved.covers(&before)).then(|| doc.delta_since(&self.saved));
         content::restore::restore(doc, now, &self.old)
             .map_err(|error| VersionError::NotRestorable(error.to_string()))?;
-        if *doc.version() != before {
+        self.outcome = (*doc.version() != before).then_some(late);
+        Ok(())
+    }
+
+    /// Reports that the last try stands.
+    pub(crate) fn confirm(self) {
+        if let Some(late) = self.outcome {
             let _ = self.restored.send(late);
         }
-        Ok(())
     }
 }
 
@@ -97,7 +109,7 @@ impl Peer {
             settle(&peer, &doc, info?, outcome.await.ok()).await
         });
         is_ready.await.map_err(|_| PeerError::Stopped)??;
-        Ok((PendingRestore { old, bytes, saved, restored }, Undo(undo)))
+        Ok((PendingRestore { old, bytes, saved, restored, outcome: None }, Undo(undo)))
     }
 }
 

@@ -39,6 +39,21 @@ impl Database {
         self.pool.query(statement, &parameters).await?.iter().map(record).collect()
     }
 
+    pub(in crate::fleet) async fn remove_unchanged(
+        &self,
+        space: Space,
+        records: Vec<SideRecord>,
+    ) -> Result<(), QueryError> {
+        let statement = "
+            DELETE FROM sync_records WHERE key IN (
+                SELECT s.key FROM sync_records s JOIN unnest($1, $2) r (key, value) USING (key, value)
+                FOR UPDATE OF s SKIP LOCKED)";
+        let (keys, values): (Vec<_>, Vec<_>) =
+            records.into_iter().map(|(key, value)| (space.key(&key), value)).unzip();
+        let parameters = [(&keys as _, Type::BYTEA_ARRAY), (&values as _, Type::BYTEA_ARRAY)];
+        self.pool.query(statement, &parameters).await.map(drop)
+    }
+
     pub(in crate::fleet) async fn swap(
         &self,
         Swap { space, key, old, new }: Swap,

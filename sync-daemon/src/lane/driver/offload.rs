@@ -7,7 +7,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use crdt::doc::{AnyDoc, Rollback, TentativeEdit};
-use crdt::sync::{DocId, Kind, Lent, Millis, OpenError, Role};
+use crdt::sync::{DocId, Document, Kind, Lent, Millis, OpenError, Role};
+use crdt::{Replicated, VersionVector};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -52,6 +53,8 @@ enum After {
     WriteAhead(Change, Reply),
     /// Roll back a refused edit, then do what the function makes of the error.
     RollBack(Rollback, Refuse),
+    /// The store has a tombstone of this version, so a refused edit needs no rollback.
+    Deleted(VersionVector, Refuse),
 }
 
 type Refuse = Box<dyn FnOnce(PeerError) -> After + Send>;
@@ -209,6 +212,11 @@ impl Driver {
         self.roll_back(lent, rollback, Box::new(|_| After::Call(Box::new(|| reply(Err(error))))));
     }
 
+    /// Gives an unchanged document back in a later turn of the lane, and then reports `error`.
+    pub(super) fn give_back_later(&self, lent: Lent<AnyDoc>, reply: Reply, error: PeerError) {
+        self.offload(lent, |_| After::Call(Box::new(|| reply(Err(error)))));
+    }
+
     /// Rebuilds a document as it was before a refused edit. It stays lent meanwhile, so nobody sees the edit.
     fn roll_back(&mut self, lent: Lent<AnyDoc>, rollback: Rollback, refuse: Refuse) {
         let read = rollback.needs_stored().then(|| self.read_stored(lent.id().clone())).flatten();
@@ -217,12 +225,17 @@ impl Driver {
                 Some(read) => read.await.ok().flatten().map(|(doc, _)| *doc),
                 None => None,
             };
-            move |lent: &mut Lent<AnyDoc>| match rollback.finish(lent, stored) {
-                Some(error) => refuse(error.into()),
-                None => {
-                    tracing::error!(doc = %lent.id(), "cannot reload a document to roll back a rejected edit");
-                    refuse(OpenError::Lost.into())
+            move |lent: &mut Lent<AnyDoc>| {
+                if let Some(tombstone) = stored.as_ref().filter(|doc| doc.kind() == Kind::DELETED) {
+                    return After::Deleted(tombstone.version().clone(), refuse);
                 }
+                refuse(rollback.finish(lent, stored).map_or_else(
+                    || {
+                        tracing::error!(doc = %lent.id(), "cannot reload a document to roll back a rejected edit");
+                        OpenError::Lost.into()
+                    },
+                    PeerError::from,
+                ))
             }
         });
     }
@@ -242,6 +255,12 @@ impl Driver {
         let after = match after {
             Some(After::WriteAhead(change, reply)) => return self.write_ahead(now, lent, change, reply),
             Some(After::RollBack(rollback, refuse)) => return self.roll_back(lent, rollback, refuse),
+            Some(After::Deleted(version, refuse)) => {
+                // The tombstone takes the place of the lent document, which the node then drops.
+                self.learn(now, &id, Kind::DELETED, &version);
+                let after = Some(refuse(OpenError::Deleted.into()));
+                return self.finish_work(now, Finished { lent, took, after });
+            }
             Some(After::Call(after)) => Some(after),
             None => None,
         };

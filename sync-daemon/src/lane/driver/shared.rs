@@ -57,6 +57,11 @@ impl Driver {
         self.follower.as_ref().map_or(0, |follower| follower.set().seq(doc))
     }
 
+    /// Whether the node knows of commits to a document that it has not applied, or has applied out of order.
+    pub(crate) fn lacks_commits(&self, doc: &DocId) -> bool {
+        self.follower.as_ref().is_some_and(|follower| follower.set().has_gap(doc))
+    }
+
     /// Handles what the store and the bus have reported, and the follower's timers.
     pub(super) fn handle_reports(&mut self, now: Millis) {
         let Some(follower) = &mut self.follower else { return };
@@ -208,7 +213,7 @@ impl Driver {
     }
 
     /// Tells the node, and the peer's listeners, of stored events in a document whose content is not needed for that.
-    fn learn(&mut self, now: Millis, doc: &DocId, kind: Kind, version: &VersionVector) {
+    pub(super) fn learn(&mut self, now: Millis, doc: &DocId, kind: Kind, version: &VersionVector) {
         let novel = self.node.learn_stored(now, doc, kind, version);
         if !novel.is_empty() && kind != Kind::DELETED {
             self.publish(Output::Changed { doc: doc.clone(), novel, from: None });

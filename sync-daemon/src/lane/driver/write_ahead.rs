@@ -142,7 +142,9 @@ impl Driver {
         let Some(waiting) = self.write_ahead.waiting.remove(doc) else { return };
         match waiting.change {
             Change::Guarded(_, edit) => self.revoke(waiting.lent, *edit, waiting.reply, violation.into()),
-            _ => self.release(now, Waiting { change: Change::Edit, ..waiting }, Err(violation.into())),
+            // This may be the end of a turn, when work that resumes would no longer reach the store.
+            Change::Deletion(_) => self.give_back_later(waiting.lent, waiting.reply, violation.into()),
+            Change::Edit => self.release(now, waiting, Err(violation.into())),
         }
     }
 

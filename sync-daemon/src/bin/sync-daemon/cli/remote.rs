@@ -5,6 +5,7 @@
 
 use std::time::{Duration, Instant};
 
+use anyhow::anyhow;
 use crdt::sync::DocId;
 use sync_daemon::command::{Command, CommandOutcome, CommandReply, CommandRequest, MAX_REQUEST_BYTES, ROUTE};
 use sync_daemon::http;
@@ -31,31 +32,33 @@ pub(super) struct RemoteCommand<'a> {
 enum Answer {
     Reply(CommandReply),
     /// The daemon, or a proxy before it, has refused the request, so nothing was written.
-    Refused,
+    Refused(anyhow::Error),
     /// The request may or may not have reached the daemon.
-    Lost,
+    Lost(anyhow::Error),
 }
 
 impl<'a> RemoteCommand<'a> {
-    pub(super) fn new(client: &'a Client, doc: &DocId, disks: usize) -> Self {
+    pub(super) fn new(client: &'a Client, doc: &DocId, disks: usize, query: Option<&str>) -> Self {
         // With plain slashes, a proxy would normalize a name such as `a//b` or `a/../b`.
         let path = format!("{ROUTE}{}", http::encode_percent(doc.as_str()).replace('/', "%2F"));
+        let path = query.map_or(path.clone(), |query| format!("{path}?{query}"));
         RemoteCommand { client, path, id: uuid::Uuid::now_v7().simple().to_string(), disks }
     }
 
-    /// Runs the command and waits for its disks. Returns `None` only if the command certainly has not run.
-    pub(super) async fn run(&self, command: &Command) -> Option<CommandReply> {
+    /// Runs the command and waits for its disks. Fails only if the command certainly has not run.
+    pub(super) async fn run(&self, command: &Command) -> anyhow::Result<CommandReply> {
         // A request without a command changes nothing, so it may fail in any way.
         let timeout = self.client.timeout();
-        let Answer::Reply(_) = self.request(None, Duration::ZERO, MAX_PROBE.min(timeout / 2)).await else {
-            return None;
-        };
+        let probed = self.request(None, Duration::ZERO, MAX_PROBE.min(timeout / 2)).await;
+        if let Answer::Refused(error) | Answer::Lost(error) = probed {
+            return Err(error);
+        }
         let started = Instant::now();
         let left = || timeout.saturating_sub(started.elapsed());
         let ask = |command| self.request(command, left().min(MAX_WAIT), left().saturating_add(GRACE));
         let mut answer = ask(Some(command.clone())).await;
-        if matches!(answer, Answer::Refused) {
-            return None;
+        if let Answer::Refused(error) = answer {
+            return Err(error);
         }
         let mut latest = CommandReply::new(CommandOutcome::Pending);
         loop {
@@ -63,8 +66,8 @@ impl<'a> RemoteCommand<'a> {
                 Answer::Reply(reply) if reply.outcome == CommandOutcome::Pending => latest = reply,
                 // The daemon has restarted since it confirmed the write.
                 Answer::Reply(reply) if reply.outcome == CommandOutcome::Unknown && latest.disks > 0 => break,
-                Answer::Reply(reply) => return Some(reply),
-                Answer::Refused | Answer::Lost => {}
+                Answer::Reply(reply) => return Ok(reply),
+                Answer::Refused(_) | Answer::Lost(_) => {}
             }
             tokio::time::sleep(RETRY_INTERVAL.min(left())).await;
             if left().is_zero() {
@@ -72,7 +75,7 @@ impl<'a> RemoteCommand<'a> {
             }
             answer = ask(None).await;
         }
-        Some(latest)
+        Ok(latest)
     }
 
     /// Sends one request, which asks the daemon to `wait` for disks and fails after `timeout`.
@@ -80,17 +83,20 @@ impl<'a> RemoteCommand<'a> {
         let (id, disks, wait) = (self.id.clone(), Some(self.disks), Some(wait.as_secs_f64()));
         let body = serde_json::to_vec(&CommandRequest { id, command, disks, wait });
         let Some(body) = body.ok().filter(|body| body.len() <= MAX_REQUEST_BYTES) else {
-            return Answer::Refused;
+            return Answer::Refused(anyhow!(
+                "the command is over the limit of {} MiB",
+                MAX_REQUEST_BYTES >> 20
+            ));
         };
         let (credentials, address) = (self.client.credentials(), self.client.address());
-        let Ok((status, body)) = http::post_json(&credentials, address, &self.path, body, timeout).await
-        else {
-            return Answer::Lost;
+        let (status, body) = match http::post_json(&credentials, address, &self.path, body, timeout).await {
+            Ok(answer) => answer,
+            Err(error) => return Answer::Lost(error),
         };
         match serde_json::from_str(&body) {
             Ok(reply) => Answer::Reply(reply),
-            Err(_) if status.is_client_error() => Answer::Refused,
-            Err(_) => Answer::Lost,
+            Err(_) if status.is_client_error() => Answer::Refused(self.client.refused(status, &body)),
+            Err(_) => Answer::Lost(self.client.refused(status, &body)),
         }
     }
 }
