@@ -107,7 +107,8 @@ impl Remote {
         let sent = timeout(limit, self.dialer.request_on(&mut sender, &self.target, request)).await;
         let sent = sent.map_err(|_| self.no_answer(&format!("timed out after {} s", limit.as_secs())))?;
         let response = sent.map_err(|error| self.no_answer(&error.to_string()))?;
-        self.idle.keep(&self.target, sender);
+        // After an error, a new connection may reach a restarted daemon, or another one behind a load balancer.
+        self.idle.keep(&self.target, sender.filter(|_| !response.status().is_server_error()));
         Ok(response)
     }
 

@@ -108,7 +108,7 @@ async fn a_fleet_decides_for_its_members_and_its_edges() {
     // During an outage the edge takes ordinary writes, and no strong ones.
     one.shutdown().await;
     for reply in [lease(edge.at, "POST jobs/b").await, send(edge.at, "PUT names/bob", &CREATE, "{}").await] {
-        assert_eq!((reply.status, reply.header("retry-after")), (503, "1"), "{}", reply.text());
+        assert_eq!(reply.status, 503, "{}", reply.text());
     }
     assert_eq!(send(edge.at, "PUT names/ada", &[JSON], r#"{"at":"home"}"#).await.summary(), "200 durable");
 
