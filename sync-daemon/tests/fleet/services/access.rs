@@ -75,7 +75,7 @@ async fn a_revocation_reaches_members_edges_and_members_that_start_later() {
             break close.unwrap();
         }
     };
-    assert_eq!(u16::from(close.code), 4401);
+    assert_eq!(u16::from(close.code), 4501);
     eventually("the edge knows", async || is_refused("ada", address(&edge)).await).await;
 
     assert_eq!(revoke(address(&edge), "eve").await.status, 200);
