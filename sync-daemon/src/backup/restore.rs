@@ -13,8 +13,8 @@ use super::record::{Record, Snapshot};
 use crate::auth::revocations;
 use crate::fleet::{Importer, StoreUrl};
 use crate::lease::floor;
-use crate::store::SideWrite;
 use crate::store::import::{self, ImportError};
+use crate::store::{SideWrite, Space};
 use crate::versions::archive::Shared;
 
 /// What a backup contains, as far as it has been read.
@@ -134,7 +134,11 @@ pub fn restore_to_database(
             Content::Version(writes) => runtime.block_on(database.add_side_records(writes)),
         };
         let Contents { summary, revoked, highest_fence } = read(input, progress, add)?.accept(incomplete)?;
-        let _ = revoked;
+        let stored = runtime.block_on(database.side_record(Space::Auth, revocations::shared::LIST))?;
+        let merged = revocations::shared::records(&revoked, stored.as_deref()).map_err(|error| {
+            RestoreError::Database(format!("its list of revocations cannot be read: {error}"))
+        })?;
+        runtime.block_on(database.add_side_records(merged))?;
         runtime.block_on(database.finish(floor::after_restore(highest_fence)))?;
         Ok(summary)
     };

@@ -249,6 +249,7 @@ async fn survey(peer: &Peer) -> Result<(Vec<(DocId, Location)>, u64), Failure> {
 
 /// The highest fencing number and the revocations, if there are any.
 async fn last_records(peer: &Peer) -> Result<Vec<Record>, Failure> {
+    peer.authenticator().revocations().refresh().await;
     let fence = match async { floor::highest_fence(&*peer.storage()?).await }.await {
         Err(error @ PeerError::Unavailable(_)) => return Err(failure(error)),
         // A damaged table is no reason to give up the documents, because a restore also goes by the clock.

@@ -13,7 +13,7 @@ use crate::conformance::decisions::{acquire, release};
 use crate::conformance::documents::{assert_every_kind, durable, edit_every_kind, inventory, subjects};
 use crate::conformance::feed::assert_feed;
 use crate::conformance::records::version_names;
-use crate::conformance::store::{Store, bearer};
+use crate::conformance::store::{Store, admin_token, bearer};
 use crate::support::{Fleet, JSON, address, daemon, eventually, get, id, merge, send, within};
 
 /// The servers of the tests accept any password.
@@ -68,7 +68,6 @@ async fn everything_moves_into_postgres_and_back() {
         edit_every_kind(&peer, round).await;
         peer.create_version(&id("native"), &name).await.unwrap();
         assert_eq!(send(to, &format!("DELETE many/{round}"), &[], "").await.text(), "durable\n");
-        expect(&mut command(dir.path(), &["revoke", "--to", &to.to_string(), "--user", &name]), 0, "").await;
         versions.insert(0, name);
         let held = acquire(to, "old", "ada", 300).await;
         let before = inventory(&peer).await;
@@ -102,8 +101,6 @@ async fn everything_moves_into_postgres_and_back() {
         assert_eq!(subjects(&peer, "signed").await, ["ada"]);
         assert_eq!(version_names(to, "native").await, versions);
         assert_eq!(get(to, "/v1/version/native?id=v1").await.json(), json!({"t": "ü"}));
-        let revoked = get(to, "/v1/revocations").await;
-        assert!(versions.iter().all(|user| revoked.text().contains(user)), "{}", revoked.text());
         for (name, old) in ["old", "new"].iter().zip(fences) {
             let fence = acquire(to, name, "eve", 300).await;
             assert!(old < fence && fence < 1 << 53, "{old}, {fence}");
@@ -113,6 +110,35 @@ async fn everything_moves_into_postgres_and_back() {
     peer.shutdown().await;
     let Store::Embedded(data) = &last else { panic!() };
     expect(&mut command(data.path(), &["verify", "--data-dir", "."]), 0, "is intact").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn revocations_move_and_join_those_of_the_database() {
+    let Some(postgres) = Store::postgres() else { return };
+    let (dir, first, last) = (tempfile::tempdir().unwrap(), Store::embedded(), Store::embedded());
+    let as_admin = async |peer: &Peer, args: &[&str]| {
+        let mut command = command(dir.path(), args);
+        command.args(["--to", &address(peer).to_string()]).env("SYNC_ACCESS_TOKEN", admin_token());
+        expect(&mut command, 0, "").await;
+    };
+    for (store, user) in [(&postgres, "bob"), (&first, "ada")] {
+        let peer = store.start_with_keys().await;
+        as_admin(&peer, &["revoke", "--user", user]).await;
+        as_admin(&peer, &["backup", "backup"]).await;
+        peer.shutdown().await;
+    }
+    for store in [&postgres, &last] {
+        expect(&mut restore(dir.path(), "backup", store), 0, "restored 0 documents").await;
+        let peer = store.start_with_keys().await;
+        for (user, status) in [("ada", 401), ("bob", 401), ("eve", 200)] {
+            assert_eq!(
+                send(address(&peer), "GET /v1/docs", &[&bearer(user, &["*"])], "").await.status,
+                status
+            );
+        }
+        as_admin(&peer, &["backup", "backup"]).await;
+        peer.shutdown().await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -161,7 +187,11 @@ async fn a_killed_restore_damage_and_a_lost_database_never_pass_for_success() {
     let backup = std::fs::read(dir.join("backup")).unwrap();
     let truncated = &backup[..backup.len() - 1];
 
-    let mut killed = command(dir, &["restore", "-", "--store", &url]).stdin(Stdio::piped()).spawn().unwrap();
+    let mut killed = command(dir, &["restore", "-", "--store", &url])
+        .stdin(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
     killed.stdin.as_mut().unwrap().write_all(truncated).await.unwrap();
     let count = || fleet.postgres.sql("SELECT count(*) FROM sync_documents").unwrap_or_default();
     eventually("a batch is committed", async || !["", "0"].contains(&&*count())).await;

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use sync_daemon::{Grant, Keys, Peer, PeerConfig};
+use sync_daemon::{Grant, Keys, Peer, PeerConfig, Rights};
 use tempfile::TempDir;
 
 use crate::support::{Fleet, daemon};
@@ -85,4 +85,8 @@ pub(crate) fn bearer(subject: &str, documents: &[&str]) -> String {
     let write = Vec::from_iter(documents.iter().map(|pattern| (*pattern).to_owned()));
     let grant = Grant { sub: Some(subject.into()), write, ..Grant::default() };
     format!("authorization: Bearer {}", keys().sign(&grant).unwrap())
+}
+
+pub(crate) fn admin_token() -> String {
+    keys().sign_with(&Grant::default(), Rights::ADMIN).unwrap().to_string()
 }
