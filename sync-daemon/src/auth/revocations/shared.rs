@@ -13,12 +13,13 @@ use super::list::List;
 use super::{Revocations, decode, encode};
 use crate::error::PeerError;
 use crate::peer::WeakPeer;
+use crate::platform;
 use crate::storage::Swap;
 use crate::storage::shared::SharedStore;
 use crate::store::{SideWrite, Space};
 use crate::throttle::warn_throttled;
 
-const LIST: &[u8] = b"revocations/list";
+pub(crate) const LIST: &[u8] = b"revocations/list";
 const DIGEST: &[u8] = b"revocations/digest";
 const POLL_EVERY: Duration = Duration::from_millis(500);
 
@@ -87,13 +88,14 @@ fn put_list(list: &List) -> SideWrite {
     SideWrite::Put(Space::Auth, LIST.into(), encode(list))
 }
 
-/// The writes that add an [exported](Revocations::export) list to a shared store that has none.
-#[allow(dead_code)] // Only the program restores backups.
-pub(crate) fn records(bytes: &[u8]) -> io::Result<Vec<SideWrite>> {
+/// The writes that add an [exported](Revocations::export) list to a shared store whose record [`LIST`] is `stored`.
+#[cfg_attr(not(feature = "cli"), allow(dead_code))]
+pub(crate) fn records(bytes: &[u8], stored: Option<&[u8]>) -> io::Result<Vec<SideWrite>> {
     if bytes.is_empty() {
         return Ok(Vec::new());
     }
-    let list = decode(bytes)?;
+    let mut list = stored.map(decode).transpose()?.unwrap_or_default();
+    list.merge(decode(bytes)?.entries().cloned().collect(), platform::wall_clock_ms());
     Ok(vec![put_list(&list), SideWrite::Put(Space::Auth, DIGEST.into(), list.digest().into())])
 }
 

@@ -15,7 +15,7 @@ use crate::backup::RestoreError;
 use crate::backup::record::Snapshot;
 use crate::lane::lane;
 use crate::platform;
-use crate::store::SideWrite;
+use crate::store::{SideWrite, Space};
 
 /// A batch ends once it has this many documents or bytes. The change feed has room for 65,535 documents.
 const BATCH_DOCUMENTS: usize = 4096;
@@ -64,6 +64,21 @@ impl Importer {
             }
         }
         self.write_if_full().await
+    }
+
+    /// A record that the database had before the restore.
+    pub(crate) async fn side_record(
+        &self,
+        space: Space,
+        key: &[u8],
+    ) -> Result<Option<Vec<u8>>, RestoreError> {
+        let statement = "SELECT (SELECT value FROM sync_records WHERE key = $1)";
+        Ok(self
+            .pool
+            .query_one(statement, &[(&space.key(key), Type::BYTEA)])
+            .await?
+            .try_get(0)
+            .map_err(QueryError::from)?)
     }
 
     /// Makes the restore durable, and lets daemons in. Their fencing numbers will be above `fence_floor`.
