@@ -336,14 +336,14 @@ impl Demo {
             Step::KillServer(server) => {
                 self.servers()?.kill(server)?;
                 self.mark(format!("kill {}", server.name()));
-                self.phase(&format!("killed {}", server.name()));
+                self.phase(&format!("killed the {}", server.name()));
             }
             Step::RestartServer(server) => {
                 self.servers()?.restart(server)?;
                 self.mark(format!("restart {}", server.name()));
-                self.phase(&format!("restarted {}", server.name()));
+                self.phase(&format!("restarted the {}", server.name()));
                 self.watch_catch_up(
-                    &format!("restarting {}", server.name()),
+                    &format!("restarting the {}", server.name()),
                     (0..self.writers.len()).collect(),
                 );
             }
@@ -381,8 +381,8 @@ impl Demo {
         }
         self.typed = (self.typed + percent).min(100.0);
         let until = (self.trace.txns.len() as f64 * self.typed / 100.0).round() as usize;
-        let note = self.view_state.lock().unwrap_or_else(PoisonError::into_inner).phase.clone();
-        self.phase(&format!("replaying the trace up to {:.0}%", self.typed));
+        let after = self.marks.last().map(|(_, fault)| format!(", after `{fault}`")).unwrap_or_default();
+        self.phase(&format!("replaying the trace up to {:.0}%{after}", self.typed));
         let mut pace = tokio::time::interval(PACE);
         while self.done < until {
             let share = (self.rate * PACE.as_secs_f64()).ceil() as usize;
@@ -395,7 +395,6 @@ impl Demo {
                 break;
             }
         }
-        self.phase(&note);
         Ok(())
     }
 

@@ -12,8 +12,8 @@ pub(crate) enum Server {
 impl Server {
     pub(crate) fn name(self) -> &'static str {
         match self {
-            Server::Database => "the database",
-            Server::Bus => "the bus",
+            Server::Database => "database",
+            Server::Bus => "bus",
         }
     }
 }
