@@ -323,10 +323,12 @@ async fn the_commands_of_a_lock_holder_are_fenced() {
     let file = dir.path().join("content.json");
     std::fs::write(&file, r#"{"n":2}"#).unwrap();
     assert_eq!(acquire(address(&peer), "jobs/a", 600.0).await, "lease=jobs/a&fence=1");
-    for (n, arguments) in [(1, ["put", "a", "n", "1"]), (2, ["put", "a", "--file", file.to_str().unwrap()])] {
+    for (n, arguments) in
+        [(1, vec!["put", "a", "n=1"]), (2, vec!["put", "a", "--file", file.to_str().unwrap()])]
+    {
         for fence in ["2", "1"] {
             let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-            command.args(arguments).env("SYNC_TO", address(&peer).to_string());
+            command.args(&arguments).env("SYNC_TO", address(&peer).to_string());
             let output = command.env("SYNC_LEASE", "jobs/a").env("SYNC_FENCE", fence).output().await.unwrap();
             let (errors, content) =
                 (String::from_utf8(output.stderr).unwrap(), get(address(&peer), "a").await);
