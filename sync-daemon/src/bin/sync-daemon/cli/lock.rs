@@ -34,8 +34,8 @@ const AFTER_HELP: &str = r#"Examples:
   sync-daemon lock jobs/migrate -- ./migrate --all
   sync-daemon lock jobs/report --no-wait -- sh -c 'echo "running as number $SYNC_FENCE"'
 
-The command gets the lease's name in SYNC_LEASE, and its fencing number in SYNC_FENCE. If renewals fail, the
-command and its children get SIGTERM, and then SIGKILL before the lease can expire.
+The command gets the lease's name in SYNC_LEASE, and its fencing number in SYNC_FENCE.
+If renewals fail, it and its children get SIGTERM, and SIGKILL before the lease can expire.
 
 The exit code is that of the command, 128 + N if signal N ended it, or:
   123  The lease was lost, and the command was stopped
