@@ -323,9 +323,11 @@ async fn the_commands_of_a_lock_holder_are_fenced() {
     let file = dir.path().join("content.json");
     std::fs::write(&file, r#"{"n":2}"#).unwrap();
     assert_eq!(acquire(address(&peer), "jobs/a", 600.0).await, "lease=jobs/a&fence=1");
-    for (n, arguments) in
-        [(1, vec!["put", "a", "n=1"]), (2, vec!["put", "a", "--file", file.to_str().unwrap()])]
-    {
+    for (n, arguments) in [
+        (1, vec!["put", "a", "n=1"]),
+        (2, vec!["put", "a", "--file", file.to_str().unwrap()]),
+        (3, vec!["delete", "a"]),
+    ] {
         for fence in ["2", "1"] {
             let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
             command.args(&arguments).env("SYNC_TO", address(&peer).to_string());
@@ -334,7 +336,8 @@ async fn the_commands_of_a_lock_holder_are_fenced() {
                 (String::from_utf8(output.stderr).unwrap(), get(address(&peer), "a").await);
             assert_eq!(errors.contains("the lease has expired"), fence == "2", "{errors}");
             assert_eq!(output.status.success(), fence == "1", "{errors}");
-            assert_eq!(content.status == 200 && content.json()["n"] == n, fence == "1");
+            let is_written = content.status == 410 || content.status == 200 && content.json()["n"] == n;
+            assert_eq!(is_written, fence == "1");
         }
     }
 }

@@ -29,14 +29,28 @@ pub(super) struct WriteArgs {
     /// daemon that runs with --cluster-size
     #[arg(long, value_name = "N", default_value = "1", value_parser = parse_write_concern)]
     disks: WriteConcern,
+    #[command(flatten)]
+    fence: FenceArgs,
+    #[command(flatten)]
+    client: Client,
+}
+
+/// The options that make a write depend on a lease.
+#[derive(Clone, Debug, Args)]
+pub(super) struct FenceArgs {
     /// Write only while this lease is held under the number in --fence. `lock` sets both for its command
     #[arg(long, value_name = "NAME", env = "SYNC_LEASE", requires = "fence")]
     lease: Option<String>,
     /// The fencing number of --lease
     #[arg(long, value_name = "N", env = "SYNC_FENCE", requires = "lease")]
     fence: Option<u64>,
-    #[command(flatten)]
-    client: Client,
+}
+
+impl FenceArgs {
+    /// The query parameters that fence a write.
+    pub(super) fn query(&self) -> Option<String> {
+        Some(format!("lease={}&fence={}", encode_percent(self.lease.as_ref()?), self.fence?))
+    }
 }
 
 fn parse_write_concern(text: &str) -> Result<WriteConcern, String> {
@@ -68,7 +82,7 @@ impl Destination {
 
     pub(super) async fn of_any_kind(
         doc: DocId,
-        WriteArgs { disks, lease, fence, client }: WriteArgs,
+        WriteArgs { disks, fence, client }: WriteArgs,
     ) -> anyhow::Result<Self> {
         let disks = match disks {
             WriteConcern::N(disks) => disks,
@@ -83,9 +97,7 @@ impl Destination {
                 disks
             }
         };
-        let fence =
-            lease.zip(fence).map(|(lease, fence)| format!("lease={}&fence={fence}", encode_percent(&lease)));
-        Ok(Destination { doc, client, disks, fence })
+        Ok(Destination { doc, client, disks, fence: fence.query() })
     }
 
     /// Runs a command, waits until enough daemons have its write on disk, and prints the outcome.
