@@ -10,6 +10,7 @@ use sync_daemon::{BusStatus, Compaction, FleetStatus, LinkStatus, PeerStatus, St
 
 use super::client::Client;
 use super::convergence::{self, carries_all_of};
+use super::write::FenceArgs;
 use super::{SUCCESS, WRITE_NOT_RECEIVED};
 use crate::output::{self, errln, escape, outln};
 
@@ -78,6 +79,8 @@ and the name cannot be used again. To remove values and keep the document, use `
 pub(crate) struct DeleteArgs {
     /// Name of the document
     doc: String,
+    #[command(flatten)]
+    fence: FenceArgs,
     #[command(flatten)]
     client: Client,
 }
@@ -211,9 +214,12 @@ fn describe_clients(status: &Status) -> Option<String> {
 }
 
 pub(crate) async fn delete(args: DeleteArgs) -> anyhow::Result<u8> {
-    let path = format!("/v1/doc/{}", http::encode_percent(&args.doc));
+    let query = args.fence.query().map(|query| format!("?{query}")).unwrap_or_default();
+    let path = format!("/v1/doc/{}{query}", http::encode_percent(&args.doc));
     let (status, body) = args.client.request(Method::DELETE, &path, args.client.timeout()).await?;
-    if !status.is_success() {
+    if !status.is_success() && !query.is_empty() {
+        return Err(args.client.refused(status, &body));
+    } else if !status.is_success() {
         bail!("{}: {}{}", escape(&args.doc), escape(body.trim()), args.client.token_hint(status));
     }
     let deleted = format!("deleted {}, {} at {}", args.doc, body.trim(), args.client.host());
