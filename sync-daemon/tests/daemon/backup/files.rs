@@ -120,7 +120,7 @@ fn intact_records_in_the_wrong_place_are_refused() {
 fn later_formats_are_refused_and_optional_records_are_skipped() {
     let with = |tag| assemble(&[records(FORMAT_1), vec![(tag, b"new".to_vec())]].concat());
     assert!(matches!(backup::check(&with(127)[..], |_| ()), Err(ReadError::Newer(_))));
-    assert_eq!(backup::check(&with(129)[..], |_| ()).unwrap().documents, 5);
+    assert_eq!(backup::check(&with(255)[..], |_| ()).unwrap().documents, 5);
     assert!(
         refusal(&assemble(&[(1, br#"{"format":2}"#.to_vec())])).contains("format 2, which needs a newer")
     );
