@@ -15,6 +15,7 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
 use x509_cert::der::Decode;
 
 use crate::error::StartError;
+pub(crate) use verifier::Check;
 use verifier::Verifier;
 
 /// How often to check whether the files of a certificate have changed.
@@ -155,15 +156,33 @@ fn unusable(path: &Path, why: impl ToString) -> StartError {
 /// The settings for outgoing connections. They trust the authorities that this machine trusts, and the
 /// certificates in the given file, each as an authority or as a server's own certificate.
 pub(crate) fn client_config(authority: Option<&Path>) -> Result<ClientConfig, StartError> {
-    let path = authority.unwrap_or(Path::new(""));
-    let given = authority.map(certificates).transpose()?.unwrap_or_default();
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    for certificate in &given {
-        roots.add(certificate.clone()).map_err(|why| unusable(path, why))?;
+    Trust { file: authority, has_system_roots: true, check: Check::IssuerAndName }.client_config()
+}
+
+/// Which servers an outgoing connection accepts.
+#[derive(Debug)]
+pub(crate) struct Trust<'a> {
+    /// Certificates to trust, each as an authority or as a server's own certificate.
+    pub(crate) file: Option<&'a Path>,
+    /// Whether the authorities that this machine trusts count too.
+    pub(crate) has_system_roots: bool,
+    pub(crate) check: Check,
+}
+
+impl Trust<'_> {
+    pub(crate) fn client_config(&self) -> Result<ClientConfig, StartError> {
+        let path = self.file.unwrap_or(Path::new(""));
+        let given = self.file.map(certificates).transpose()?.unwrap_or_default();
+        let mut roots = RootCertStore::empty();
+        if self.has_system_roots {
+            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        }
+        for certificate in &given {
+            roots.add(certificate.clone()).map_err(|why| unusable(path, why))?;
+        }
+        let verifier = Verifier::new(roots, given, self.check, provider().signature_verification_algorithms);
+        let config = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+        let config = config.map_err(|why| unusable(path, why))?;
+        Ok(config.dangerous().with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth())
     }
-    let verifier = Verifier::new(roots, given, provider().signature_verification_algorithms);
-    let config = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
-    let config = config.map_err(|why| unusable(path, why))?;
-    Ok(config.dangerous().with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth())
 }

@@ -1,22 +1,27 @@
-//! [`Pool`]: the connections to the database.
+//! [`Pool`]: the connections to the database, which follow its primary from one host to another.
+
+mod connector;
+mod host;
 
 use std::error::Error;
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use deadpool_postgres::{Manager, Object};
-use tokio_postgres::config::TargetSessionAttrs;
+use deadpool_postgres::Object;
+use tokio::time::{sleep, timeout};
+use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
-use tokio_postgres::{NoTls, Row};
 
 use super::StoreUrl;
 use crate::error::PeerError;
+use connector::Connector;
+use host::Host;
 
-const CONNECTIONS: usize = 8;
-/// How long it may take to get a connection.
-const CONNECT_WITHIN: Duration = Duration::from_secs(5);
-/// How long a statement may take before its connection is given up.
+/// While a statement runs, its server is probed at this interval.
+const PROBE_EVERY: Duration = Duration::from_secs(2);
+/// How long a statement may take on a working server before its connection is given up.
 const ANSWER_WITHIN: Duration = Duration::from_secs(30);
 
 /// The parameters of a statement, with their types, so that it needs no round trip to be prepared.
@@ -39,6 +44,10 @@ impl QueryError {
     pub(in crate::fleet) fn code(&self) -> Option<&str> {
         self.code.as_ref().map(SqlState::code)
     }
+
+    fn at(self, host: &str) -> Self {
+        QueryError { message: format!("{host}: {}", self.message), ..self }
+    }
 }
 
 impl From<tokio_postgres::Error> for QueryError {
@@ -58,15 +67,19 @@ impl From<QueryError> for PeerError {
 }
 
 #[derive(Debug)]
-pub(super) struct Pool(deadpool_postgres::Pool);
+pub(super) struct Pool {
+    hosts: Vec<Host>,
+    /// The index of the host to try first.
+    preferred: AtomicUsize,
+}
 
 impl Pool {
-    pub(super) fn new(url: &StoreUrl, _authority: Option<&Path>) -> Result<Self, QueryError> {
-        let mut config = url.0.clone();
-        config.target_session_attrs(TargetSessionAttrs::ReadWrite);
-        let pool =
-            deadpool_postgres::Pool::builder(Manager::new(config, NoTls)).max_size(CONNECTIONS).build();
-        pool.map(Pool).map_err(|error| QueryError::new(error.to_string()))
+    pub(super) fn new(url: &StoreUrl, authority: Option<&Path>) -> Result<Self, QueryError> {
+        let settings = url.settings().map_err(QueryError::new)?;
+        let tls = settings.tls_config(authority).map_err(QueryError::new)?;
+        let connector = Connector::new(tls, settings.is_tls_optional());
+        let hosts = settings.hosts.iter().map(|host| Host::new(host.clone(), &settings, connector.clone()));
+        Ok(Pool { hosts: hosts.collect::<Result<_, _>>()?, preferred: AtomicUsize::new(0) })
     }
 
     pub(super) async fn query(
@@ -74,9 +87,9 @@ impl Pool {
         statement: &str,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, QueryError> {
-        let connection = self.connection().await?;
-        let rows = tokio::time::timeout(ANSWER_WITHIN, connection.query_typed(statement, parameters)).await;
-        Ok(rows.map_err(|_| discard(connection))??)
+        let (index, connection) = self.connection().await?;
+        let rows = self.watch(index, connection.query_typed(statement, parameters)).await;
+        self.release(index, connection, rows)
     }
 
     /// Runs a statement that returns exactly one row.
@@ -93,26 +106,73 @@ impl Pool {
 
     /// Runs several statements in one transaction.
     pub(super) async fn script(&self, statements: &str) -> Result<(), QueryError> {
-        let connection = self.connection().await?;
-        let done = tokio::time::timeout(ANSWER_WITHIN, connection.batch_execute(statements)).await;
-        Ok(done.map_err(|_| discard(connection))??)
+        let (index, connection) = self.connection().await?;
+        let done = self.watch(index, connection.batch_execute(statements)).await;
+        self.release(index, connection, done)
     }
 
-    async fn connection(&self) -> Result<Object, QueryError> {
-        match tokio::time::timeout(CONNECT_WITHIN, self.0.get()).await {
-            Ok(Ok(connection)) => Ok(connection),
-            Ok(Err(deadpool_postgres::PoolError::Backend(error))) => Err(error.into()),
-            Ok(Err(error)) => Err(QueryError::new(error.to_string())),
-            Err(_) => Err(QueryError::new(format!("no connection within {} s", CONNECT_WITHIN.as_secs()))),
+    /// Returns a connection to a host that accepts writes, and the index of that host.
+    async fn connection(&self) -> Result<(usize, Object), QueryError> {
+        let (first, mut reasons) = (self.preferred.load(Ordering::Relaxed), Vec::new());
+        for index in (first..self.hosts.len()).chain(0..first) {
+            match self.hosts[index].connection().await {
+                Ok(connection) => {
+                    self.preferred.store(index, Ordering::Relaxed);
+                    return Ok((index, connection));
+                }
+                Err(error) => reasons.push(error.message),
+            }
+        }
+        reasons.sort();
+        Err(QueryError::new(reasons.join("; ")))
+    }
+
+    /// Waits for a statement for as long as its server is a working primary.
+    async fn watch<T>(
+        &self,
+        index: usize,
+        statement: impl Future<Output = Result<T, tokio_postgres::Error>>,
+    ) -> Result<T, QueryError> {
+        tokio::select! {
+            biased;
+            answer = statement => Ok(answer?),
+            error = self.give_up(index) => Err(error),
         }
     }
 
-    pub(super) fn close(&self) {
-        self.0.close();
+    /// Returns once a statement on this host should be given up.
+    async fn give_up(&self, index: usize) -> QueryError {
+        let probes = async {
+            loop {
+                sleep(PROBE_EVERY).await;
+                if let Err(error) = Box::pin(self.hosts[index].probe()).await {
+                    return error;
+                }
+            }
+        };
+        let late = |_| QueryError::new(format!("no answer within {} s", ANSWER_WITHIN.as_secs()));
+        timeout(ANSWER_WITHIN, probes).await.unwrap_or_else(late)
     }
-}
 
-fn discard(connection: Object) -> QueryError {
-    drop(Object::take(connection));
-    QueryError::new(format!("no answer within {} s", ANSWER_WITHIN.as_secs()))
+    /// Returns a connection to the pool, unless the outcome of its statement shows that its server is of no more use.
+    fn release<T>(
+        &self,
+        index: usize,
+        connection: Object,
+        outcome: Result<T, QueryError>,
+    ) -> Result<T, QueryError> {
+        if let Err(error) = &outcome
+            && error.code.as_ref().is_none_or(|code| *code == SqlState::READ_ONLY_SQL_TRANSACTION)
+        {
+            drop(Object::take(connection));
+            self.hosts[index].drop_idle_connections();
+            let next = (index + 1) % self.hosts.len();
+            let _ = self.preferred.compare_exchange(index, next, Ordering::Relaxed, Ordering::Relaxed);
+        }
+        outcome
+    }
+
+    pub(super) fn close(&self) {
+        self.hosts.iter().for_each(Host::close);
+    }
 }

@@ -1,17 +1,69 @@
-//! [`StoreUrl`]: where the database is, and how to log in.
+//! [`StoreUrl`]: where the database is, and how to log in. Its parameters mean what they mean in libpq.
 
+mod settings;
+mod tls;
+
+use std::fmt;
+use std::path::Path;
 use std::str::FromStr;
 
+use crate::error::StartError;
 use crate::fleet::BadUrl;
+use crate::fleet::url::Url;
+pub(super) use settings::Settings;
 
-/// The address of a PostgreSQL database.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StoreUrl(pub(super) tokio_postgres::Config);
+const SCHEMES: [&str; 2] = ["postgres", "postgresql"];
+const EXAMPLE: &str = "postgres://USER:PASSWORD@HOST:PORT/DATABASE";
+
+/// The address of a PostgreSQL database, as a connection URL of libpq. It prints without its password.
+///
+/// With several hosts, the one that accepts writes is used. The variables `PGUSER`, `PGPASSWORD`, `PGSSLMODE` and
+/// `PGSSLROOTCERT` supply what the URL leaves out.
+///
+/// ```
+/// let url: sync_daemon::fleet::StoreUrl = "postgres://sync:secret@one,two/notes?sslmode=require".parse()?;
+/// assert_eq!(url.to_string(), "postgres://sync:***@one,two/notes?sslmode=require");
+/// # Ok::<(), sync_daemon::fleet::BadUrl>(())
+/// ```
+#[derive(Clone, PartialEq, Eq)]
+pub struct StoreUrl(Url);
+
+impl StoreUrl {
+    /// Checks the environment variables and the certificates that a connection would use, without connecting.
+    /// `authority` is [`Credentials::authority`](crate::Credentials::authority).
+    ///
+    /// # Errors
+    /// One of them cannot be used.
+    pub fn check(&self, authority: Option<&Path>) -> Result<(), StartError> {
+        let checked = self.settings().and_then(|settings| settings.tls_config(authority));
+        checked
+            .map(drop)
+            .map_err(|reason| StartError::Fleet { reason: format!("cannot use the database: {reason}") })
+    }
+
+    pub(super) fn settings(&self) -> Result<Settings, String> {
+        Settings::new(&self.0, &|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
+    }
+}
 
 impl FromStr for StoreUrl {
     type Err = BadUrl;
 
     fn from_str(text: &str) -> Result<Self, BadUrl> {
-        text.parse().map(StoreUrl).map_err(|_| BadUrl("expected postgres://USER@HOST/DATABASE".to_owned()))
+        let url = Url::parse(text, &SCHEMES, EXAMPLE)?;
+        Settings::new(&url, &|_| None).map_err(BadUrl)?;
+        Ok(StoreUrl(url))
+    }
+}
+
+impl fmt::Display for StoreUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl fmt::Debug for StoreUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "StoreUrl({self})")
     }
 }

@@ -1,14 +1,17 @@
-//! [`Redis`]: a Redis or Valkey server that stores nothing.
+//! [`Redis`]: a Redis or Valkey server that stores nothing, alone or as a node of a cluster.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Child, Command};
+use std::time::{Duration, Instant};
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use tempfile::TempDir;
 
-use super::{missing, on_path, spawn};
+use super::{START_WITHIN, missing, on_path, spawn};
+
+const SLOTS: usize = 16_384;
 
 pub(super) fn program() -> Option<PathBuf> {
     on_path("redis-server").or_else(|| on_path("valkey-server"))
@@ -35,6 +38,44 @@ impl Redis {
         let mut redis = Redis { dir, port: crate::free_address()?.port(), options, server: None };
         redis.start()?;
         Ok(redis)
+    }
+
+    /// Starts a cluster of primaries that share the slots evenly. A node keeps its slots when it is started again.
+    pub fn cluster(shards: usize) -> anyhow::Result<Vec<Self>> {
+        let mut nodes: Vec<Redis> = Vec::new();
+        for shard in 0..shards {
+            let node = Redis::cluster_node(&nodes)?;
+            let (first, last) = (shard * SLOTS / shards, (shard + 1) * SLOTS / shards - 1);
+            node.demand(&format!("CLUSTER ADDSLOTSRANGE {first} {last}"))?;
+            nodes.push(node);
+        }
+        let started = Instant::now();
+        for node in &nodes {
+            while !node.command("CLUSTER INFO")?.contains("cluster_state:ok") {
+                ensure!(started.elapsed() < START_WITHIN, "the cluster has not formed");
+                std::thread::sleep(Duration::from_millis(50));
+            }
+        }
+        Ok(nodes)
+    }
+
+    /// Starts a node without slots, and introduces it to the others.
+    pub fn cluster_node(others: &[Redis]) -> anyhow::Result<Self> {
+        // The default, 10,000 above the node's port, may be taken or out of range.
+        let gossip_port = crate::free_address()?.port().to_string();
+        let options = ["--cluster-enabled", "yes", "--cluster-port", &gossip_port];
+        let node = Redis::with(&[&options[..], &["--repl-diskless-sync-delay", "0"]].concat())?;
+        // Nodes with equal epochs would first have to settle them.
+        node.demand(&format!("CLUSTER SET-CONFIG-EPOCH {}", others.len() + 1))?;
+        for other in others {
+            other.demand(&format!("CLUSTER MEET 127.0.0.1 {} {gossip_port}", node.port))?;
+        }
+        Ok(node)
+    }
+
+    /// The process id, while the server runs.
+    pub fn pid(&self) -> Option<u32> {
+        self.server.as_ref().map(Child::id)
     }
 
     pub fn port(&self) -> u16 {
@@ -71,6 +112,13 @@ impl Redis {
         write!(stream, "{line}\r\nQUIT\r\n")?;
         stream.read_to_string(&mut reply)?;
         Ok(reply.strip_suffix("+OK\r\n").unwrap_or(&reply).trim_end().to_owned())
+    }
+
+    /// Sends a command that must succeed.
+    pub fn demand(&self, line: &str) -> anyhow::Result<()> {
+        let reply = self.command(line)?;
+        ensure!(reply == "+OK", "Redis has answered {line} with {reply}");
+        Ok(())
     }
 }
 

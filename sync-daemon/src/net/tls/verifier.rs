@@ -11,14 +11,25 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use x509_cert::TbsCertificate;
-use x509_cert::der::Decode;
 use x509_cert::der::oid::db::{rfc4519, rfc5280};
+use x509_cert::der::{Decode, Encode};
+
+/// What is checked of a server's certificate. The weaker checks are those of PostgreSQL's `sslmode`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Check {
+    /// The server must only have the certificate's private key, on which channel binding rests.
+    Nothing,
+    #[cfg_attr(not(feature = "fleet"), expect(dead_code))]
+    Issuer,
+    IssuerAndName,
+}
 
 #[derive(Debug)]
 pub(super) struct Verifier {
     roots: RootCertStore,
     /// The certificates that a server may present as its own.
     trusted: Vec<CertificateDer<'static>>,
+    check: Check,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -26,9 +37,10 @@ impl Verifier {
     pub(super) fn new(
         roots: RootCertStore,
         trusted: Vec<CertificateDer<'static>>,
+        check: Check,
         algorithms: WebPkiSupportedAlgorithms,
     ) -> Self {
-        Verifier { roots, trusted, algorithms }
+        Verifier { roots, trusted, check, algorithms }
     }
 }
 
@@ -41,11 +53,15 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        if self.check == Check::Nothing {
+            return Ok(ServerCertVerified::assertion());
+        }
+        let checks_name = self.check == Check::IssuerAndName;
         let parsed = ParsedCertificate::try_from(presented)?;
         let fields = x509_cert::Certificate::from_der(presented).ok().map(|it| it.tbs_certificate);
         if let Some(fields) = fields.as_ref().filter(|_| self.trusted.iter().any(|it| it == presented)) {
             check_validity(fields, now)?;
-            if !has_only_common_name(fields, name) {
+            if checks_name && !has_only_common_name(fields, name) {
                 verify_server_name(&parsed, name)?;
             }
             return Ok(ServerCertVerified::assertion());
@@ -59,7 +75,9 @@ impl ServerCertVerifier for Verifier {
             self.algorithms.all,
         )
         .map_err(|error| if is_self_signed { CertificateError::UnknownIssuer.into() } else { error })?;
-        verify_server_name(&parsed, name)?;
+        if checks_name {
+            verify_server_name(&parsed, name)?;
+        }
         Ok(ServerCertVerified::assertion())
     }
 
@@ -78,6 +96,18 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
+        // The Web PKI cannot parse the version 1 certificates that the commands in PostgreSQL's manual make.
+        if self.check == Check::Nothing
+            && let Ok(parsed) = x509_cert::Certificate::from_der(certificate)
+            && let Ok(key) = parsed.tbs_certificate.subject_public_key_info.to_der()
+        {
+            return crypto::verify_tls13_signature_with_raw_key(
+                message,
+                &key.into(),
+                signature,
+                &self.algorithms,
+            );
+        }
         crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms)
     }
 

@@ -84,14 +84,17 @@ fn every_flag_works_in_the_file_and_the_environment() {
         "a bytes=7",
         "signing",
         signing_secret,
+        "postgres://127.0.0.1:7",
+        "redis://127.0.0.1:7",
     ];
-    let companions: [&[&str]; 6] = [
+    let companions: [&[&str]; 7] = [
         &[],
         &["--keys=secret"],
         &["--tls-key=key"],
         &["--tls-cert=chain"],
         &["--jwks=https://127.0.0.1:7", "--issuer=issuer", "--audience=audience"],
         &["--webhook-secret-file=signing"],
+        &["--store=postgres://127.0.0.1:7"],
     ];
     let mut printed_alone = BTreeMap::new();
     for (flag, placeholder, variable) in flags {
@@ -242,6 +245,11 @@ fn secrets_are_neither_printed_nor_quoted_in_errors() {
         ("access-token = 'hunter2'", true),
         ("fleet-secret = 'hunter2'", true),
         ("peers = ['ws://127.0.0.1:1/sync?access_token=hunter2']", true),
+        ("store = 'postgres://ada:hunter2@127.0.0.1:1/notes'", true),
+        ("store = 'postgres://127.0.0.1:1?password=hunter2'\nbus = 'redis://:hunter2@127.0.0.1:1'", true),
+        ("store = 'mysql://ada:hunter2@127.0.0.1:1/notes'", false),
+        ("store = 'host=127.0.0.1 password=hunter2'", false),
+        ("data-dir = 'postgres://ada:hunter2@127.0.0.1:1/notes'", false),
         ("access-token = hunter2", false),
         ("access-token = 'Bearer hunter2'", false),
         ("acess-token = 'hunter2'", false),
@@ -253,4 +261,34 @@ fn secrets_are_neither_printed_nor_quoted_in_errors() {
             "{line}: {printed:?}"
         );
     }
+}
+
+#[test]
+fn a_store_excludes_the_settings_of_the_embedded_one() {
+    let (dir, store) = (TempDir::new().unwrap(), "--store=postgres://ada:hunter2@127.0.0.1:1/notes");
+    for (flags, cause) in [
+        (&[store, "--data-dir=data"][..], "--store cannot be used with --data-dir"),
+        (&[store, "--in-memory"], "--store cannot be used with --in-memory"),
+        (&[store, "--retention=*=1d"], "--store cannot be used with --retention"),
+        (&["--bus=redis://127.0.0.1:1"], "--bus needs --store"),
+        (&["--store="], "--store: the value is empty"),
+        (&[store, "--bus= "], "--bus: the value is empty"),
+        (&[&format!("{store}?sslmode=verify-full&sslrootcert=absent.pem"), "--check-config"], "absent.pem"),
+    ] {
+        let (_, error) = print(&dir, flags, &[], "").unwrap_err();
+        assert!(error.contains(cause) && !error.contains("hunter2"), "{error}");
+    }
+    let unexpanded = [("SYNC_STORE", ""), ("SYNC_BUS", "redis://127.0.0.1:1")];
+    assert!(print(&dir, &[], &unexpanded, "").unwrap_err().1.contains("SYNC_STORE is empty"));
+
+    let in_container = [("SYNC_DATA_DIR", "/data"), ("SYNC_STORE", store.trim_start_matches("--store="))];
+    for printed in [print(&dir, &[], &in_container, ""), print(&dir, &[store], &[], "data-dir = 'data'")] {
+        let printed = printed.unwrap();
+        assert_lines(
+            &printed,
+            &["# store is set to postgres://ada:***@127.0.0.1:1/notes; secrets are not printed."],
+        );
+        assert!(!printed.contains("data-dir"), "{printed}");
+    }
+    assert!(!run(program(&dir).args(["run", "--help"]).envs(in_container)).unwrap().contains("hunter2"));
 }

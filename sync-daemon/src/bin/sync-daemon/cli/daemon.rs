@@ -43,9 +43,12 @@ pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
     }
     if args.checks_config() {
         http::check_certificates(&config.peer)?;
+        if let Some(store) = &config.options.store {
+            store.check(config.peer.credentials.authority.as_deref())?;
+        }
     }
     if args.prints_config() {
-        show::print(&config.values)?;
+        show::print(&config.values, &config.options)?;
         return Ok(SUCCESS);
     } else if args.checks_config() {
         output::line("the configuration is valid")?;
@@ -109,10 +112,18 @@ async fn stop(peer: &Peer, settings: &args::Settings) {
 fn banner(config: &PeerConfig, options: &PeerOptions, url: &str) -> Vec<String> {
     let version = env!("CARGO_PKG_VERSION");
     let mut lines = vec![format!("sync-daemon {version} is {:?}, ready at {url}", config.name)];
-    lines.push(match &config.data_dir {
-        Some(dir) => format!("  storage     {}", dir.display()),
-        None => "  storage     in memory only; documents are lost on exit".to_owned(),
+    lines.push(match (&options.store, &config.data_dir) {
+        (Some(store), _) => format!("  storage     {store}"),
+        (None, Some(dir)) => format!("  storage     {}", dir.display()),
+        (None, None) => "  storage     in memory only; documents are lost on exit".to_owned(),
     });
+    lines.extend(options.store.as_ref().map(|_| {
+        match &options.bus {
+            Some(bus) => format!("  bus         {bus}"),
+            None => "  bus         none; one daemon of this database is active, and the others are standbys"
+                .to_owned(),
+        }
+    }));
     let only = config.interest.prefixes.join(", ");
     if !only.is_empty() {
         lines.push(format!("  prefixes    {only}"));

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use clap::Args;
 use crdt::sync::DocId;
+use sync_daemon::fleet::{BusUrl, StoreUrl};
 
 use super::auth_args::AuthArgs;
 use super::quota_args::QuotaArgs;
@@ -102,11 +103,11 @@ pub(super) struct Settings {
     /// Keep documents in this PostgreSQL database instead of a directory, such as
     /// postgres://user:password@host/database. Prefer the environment variable if the URL has a password
     #[arg(long, value_name = "URL", env = "SYNC_STORE", hide_env_values = true, help_heading = STORAGE)]
-    pub(super) store: Option<String>,
+    pub(super) store: Option<StoreUrl>,
     /// Let all daemons of one --store serve at the same time, and send changes between them over this Redis or Valkey
     /// server or cluster, such as redis://host:6379 [default: one daemon is active, and the others are standbys]
     #[arg(long, value_name = "URL", env = "SYNC_BUS", hide_env_values = true, help_heading = STORAGE)]
-    pub(super) bus: Option<String>,
+    pub(super) bus: Option<BusUrl>,
     /// Size of the document cache, in MiB. Documents that do not fit are loaded from disk on demand. The
     /// database uses up to 25% more for its own cache
     #[arg(long, value_name = "MIB", env = "SYNC_CACHE_MB", help_heading = STORAGE)]

@@ -29,6 +29,7 @@ impl Config {
     pub(super) fn load(args: &RunArgs) -> anyhow::Result<Config> {
         let mut values = Values::merge(args)?;
         let settings = values.parse()?;
+        check_storage(&settings, &values)?;
         let (peer, options) = (peer_config(&settings, &values)?, peer_options(&settings, &values)?);
         refuse_empty_authentication(&values)?;
         values.set("name", [&peer.name]);
@@ -68,6 +69,38 @@ fn refuse_empty_authentication(values: &Values) -> anyhow::Result<()> {
         Some(name) => bail!("{name} is empty: give it a value, or unset it to run without authentication"),
         None => Ok(()),
     }
+}
+
+/// Refuses settings that contradict `--store`, or need it.
+fn check_storage(settings: &Settings, values: &Values) -> anyhow::Result<()> {
+    // The URL would become the name of a directory, and the banner would show its password.
+    let data_dir = settings.data_dir.as_deref().map(Path::to_string_lossy).unwrap_or_default();
+    ensure!(
+        !["postgres://", "postgresql://"].iter().any(|scheme| data_dir.starts_with(scheme)),
+        "--data-dir takes a directory; use --store for a database"
+    );
+    if settings.store.is_none() {
+        let is_empty = values.empty_variables().iter().any(|name| name == "SYNC_STORE");
+        let hint = if is_empty { ", and SYNC_STORE is empty" } else { "" };
+        ensure!(
+            settings.bus.is_none(),
+            "--bus needs --store: the daemons of a fleet share one database{hint}"
+        );
+        return Ok(());
+    }
+    // The container image sets the variable, and has no way to unset it.
+    let gives_way =
+        values.is_from_environment("data-dir") || values.compare_sources("data-dir", "store").is_lt();
+    ensure!(gives_way, "--store cannot be used with --data-dir: documents are kept in one of the two");
+    ensure!(
+        !settings.in_memory,
+        "--store cannot be used with --in-memory: documents are kept in one of the two"
+    );
+    ensure!(
+        settings.retention.is_empty(),
+        "--store cannot be used with --retention: a PostgreSQL store keeps all history"
+    );
+    Ok(())
 }
 
 fn peer_config(settings: &Settings, values: &Values) -> anyhow::Result<PeerConfig> {
@@ -127,14 +160,7 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
     settings.auth.apply(settings.audience.as_deref(), &mut options)?;
     options.allow_relay =
         settings.allow_relay.iter().map(|prefix| prefix.trim_end_matches('*').to_owned()).collect();
-    options.store = settings
-        .store
-        .as_deref()
-        .map(str::parse)
-        .transpose()
-        .map_err(|error| values.invalid("store", error))?;
-    options.bus =
-        settings.bus.as_deref().map(str::parse).transpose().map_err(|error| values.invalid("bus", error))?;
+    (options.store, options.bus) = (settings.store.clone(), settings.bus.clone());
     let decider = settings.decider.as_deref().filter(|decider| !decider.trim().is_empty());
     options.decider =
         decider.map(str::parse).transpose().map_err(|error| values.invalid("decider", error))?;

@@ -2,6 +2,8 @@
 
 use std::ffi::OsString;
 
+use sync_daemon::PeerOptions;
+
 use super::sources::{Value, Values};
 use crate::output::{WriteError, outln};
 
@@ -10,7 +12,7 @@ const SECRET_WORDS: [&str; 5] = ["token", "secret", "key", "password", "sig"];
 const REDACTED: &str = "REDACTED";
 
 /// Prints the settings as a configuration file.
-pub(super) fn print(values: &Values) -> Result<(), WriteError> {
+pub(super) fn print(values: &Values, options: &PeerOptions) -> Result<(), WriteError> {
     let mut secrets = Vec::new();
     for value in values.iter().filter(|value| value.setting.is_in_file()) {
         match as_toml(value) {
@@ -19,7 +21,14 @@ pub(super) fn print(values: &Values) -> Result<(), WriteError> {
             None => {}
         }
     }
-    secrets.into_iter().try_for_each(|key| outln!("# {key} is set; secrets are not printed."))
+    secrets.into_iter().try_for_each(|key| {
+        let url = match key {
+            "store" => options.store.as_ref().map(|url| format!(" to {url}")),
+            "bus" => options.bus.as_ref().map(|url| format!(" to {url}")),
+            _ => None,
+        };
+        outln!("# {key} is set{}; secrets are not printed.", url.unwrap_or_default())
+    })
 }
 
 /// Describes how a setting has changed.

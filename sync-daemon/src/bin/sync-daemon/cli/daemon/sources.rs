@@ -243,6 +243,10 @@ impl Values {
         self.0.iter().any(Value::is_from_file)
     }
 
+    pub(super) fn is_from_environment(&self, key: &str) -> bool {
+        self.get(key).is_some_and(|value| matches!(value.source, Source::Variable(_)))
+    }
+
     /// Compares the precedence of the sources of two settings.
     pub(super) fn compare_sources(&self, key: &str, other: &str) -> std::cmp::Ordering {
         let precedence = |key| self.get(key).map(|value| value.source.precedence());

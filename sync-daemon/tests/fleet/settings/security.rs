@@ -1,0 +1,174 @@
+//! Passwords and TLS, for the database and the bus.
+
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::Path;
+
+use serde_json::json;
+use sync_daemon::fleet::local::{Postgres, Redis};
+use sync_daemon::{Credentials, Peer, PeerConfig, PeerOptions, free_address};
+
+use super::process::Logged;
+use crate::bus::Pair;
+use crate::support::{address, daemon, get, has_servers, merge, send};
+
+const PASSWORD: &str = "hunter2/@:%?=é";
+const ENCODED: &str = "hunter2%2F%40%3A%25%3F%3D%C3%A9";
+
+/// Writes `ca.pem`, a certificate for 127.0.0.1 that it has signed, and an unrelated authority, `other.pem`.
+fn certify(dir: &Path) {
+    let write = |name: &str, pem: String| {
+        let (path, owner) = (dir.join(name), dir.metadata().unwrap());
+        std::fs::write(&path, pem).unwrap();
+        std::fs::set_permissions(&path, PermissionsExt::from_mode(0o600)).unwrap();
+        std::os::unix::fs::chown(&path, Some(owner.uid()), Some(owner.gid())).unwrap();
+    };
+    let authority = |name: &str| {
+        let (mut fields, key) = (rcgen::CertificateParams::default(), rcgen::KeyPair::generate().unwrap());
+        fields.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        fields.distinguished_name.push(rcgen::DnType::CommonName, name);
+        write(name, fields.self_signed(&key).unwrap().pem());
+        rcgen::Issuer::new(fields, key)
+    };
+    authority("other.pem");
+    let (server, key) =
+        (rcgen::CertificateParams::new(["127.0.0.1".to_owned()]), rcgen::KeyPair::generate().unwrap());
+    write("server.crt", server.unwrap().signed_by(&key, &authority("ca.pem")).unwrap().pem());
+    write("server.key", key.serialize_pem());
+}
+
+/// A database whose user `app` needs TLS and a password, and whose user `plain` must not use TLS.
+fn secure_postgres() -> Postgres {
+    let mut postgres = Postgres::new().unwrap();
+    let users = format!("CREATE USER app PASSWORD '{PASSWORD}'; CREATE USER plain IN ROLE app");
+    postgres
+        .sql(&format!(
+            "SET password_encryption = 'scram-sha-256'; {users}; GRANT ALL ON SCHEMA public TO app"
+        ))
+        .unwrap();
+    postgres.crash().unwrap();
+    certify(&postgres.data_dir());
+    let rules = "host all sync all trust\nhostssl all app all scram-sha-256\nhostnossl all plain all trust\n";
+    std::fs::write(postgres.data_dir().join("pg_hba.conf"), rules).unwrap();
+    postgres.configure("ssl = on").unwrap();
+    postgres.start().unwrap();
+    postgres
+}
+
+/// A bus and its TLS port. Its user `sync` has the permissions that the manual lists, and `mute` has no channels.
+fn secure_redis(certificates: &Path) -> (Redis, u16) {
+    let (port, dir) = (free_address().unwrap().port(), certificates.display());
+    let options = format!(
+        "--tls-port {port} --tls-cert-file {dir}/server.crt --tls-key-file {dir}/server.key --tls-auth-clients no"
+    );
+    let redis = Redis::with(&Vec::from_iter(options.split(' '))).unwrap();
+    redis.demand(&format!("ACL SETUSER sync on >{PASSWORD} &sync1:* +@pubsub +ping +cluster|slots")).unwrap();
+    redis.demand(&format!("ACL SETUSER mute on >{PASSWORD} resetchannels +@all")).unwrap();
+    redis.demand(&format!("CONFIG SET requirepass {PASSWORD}")).unwrap();
+    (redis, port)
+}
+
+async fn start(store: &str, bus: &str, authority: Option<&Path>) -> Result<Peer, String> {
+    let mut options = PeerOptions::default();
+    (options.store, options.bus) = (Some(store.parse().unwrap()), Some(bus.parse().unwrap()));
+    let credentials = Credentials { authority: authority.map(Path::to_owned), access_token: None };
+    Peer::start_with(PeerConfig { credentials, ..daemon("member") }, options)
+        .await
+        .map_err(|error| error.to_string())
+}
+
+/// The start must succeed if `cause` is empty, and otherwise fail with these words.
+async fn check(store: &str, bus: &str, authority: Option<&Path>, cause: &str) {
+    match start(store, bus, authority).await {
+        Ok(member) => {
+            assert_eq!(cause, "", "{store} and {bus} were accepted");
+            member.shutdown().await;
+        }
+        Err(error) => {
+            assert!(!cause.is_empty() && error.contains(cause), "{store} and {bus}: {error}");
+            assert!(!error.contains("hunter"), "{error}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn passwords_and_certificates_are_checked_and_no_password_is_shown() {
+    if !has_servers() {
+        return;
+    }
+    let postgres = secure_postgres();
+    let (dir, port) = (postgres.data_dir(), postgres.port());
+    let ((redis, tls_port), ca) = (secure_redis(&dir), dir.join("ca.pem"));
+    let [by_ip, by_name] =
+        ["127.0.0.1", "localhost"].map(|host| format!("postgres://app:{ENCODED}@{host}:{port}/postgres"));
+    let (bus, plain_bus) = (format!("rediss://sync:{ENCODED}@127.0.0.1:{tls_port}"), redis.url());
+    let [trusted, other] =
+        ["ca.pem", "other.pem"].map(|file| format!("sslrootcert={}", dir.join(file).display()));
+    let no_tls = format!("postgres://plain@127.0.0.1:{port}/postgres");
+    let open_bus = plain_bus.replace("//", &format!("//:{ENCODED}@"));
+
+    for (store, cause) in [
+        (by_ip.clone(), ""),
+        (no_tls.clone(), ""),
+        (format!("{no_tls}?sslmode=require"), "pg_hba.conf"),
+        (format!("{no_tls}?sslmode=disable&channel_binding=require"), "channel binding"),
+        (format!("{by_ip}?sslmode=disable"), "pg_hba.conf"),
+        (format!("{by_name}?sslmode=require&channel_binding=require"), ""),
+        (format!("{by_ip}?sslmode=require&{other}"), "UnknownIssuer"),
+        (format!("{by_name}?sslmode=verify-ca&{trusted}"), ""),
+        (format!("{by_ip}?sslmode=verify-ca"), "needs sslrootcert"),
+        (format!("{by_ip}?sslmode=verify-full&{trusted}"), ""),
+        (format!("{by_name}?sslmode=verify-full&{trusted}"), "cannot use the database"),
+        (format!("{by_ip}?sslmode=verify-full"), "UnknownIssuer"),
+        (by_ip.replace("hunter2", "hunter3"), "password authentication failed"),
+    ] {
+        check(&store, &open_bus, None, cause).await;
+    }
+    check(&format!("{by_ip}?sslmode=verify-full&{other}"), &bus, Some(&ca), "UnknownIssuer").await;
+    check(&no_tls, &bus, None, "UnknownIssuer").await;
+    for (bus, cause) in [
+        (bus.replace("127.0.0.1", "localhost"), "not valid for name"),
+        (bus.replace("hunter2", "hunter3"), "refused the user name or the password"),
+        (bus.replace("sync:", "mute:"), "NOPERM"),
+        (format!("{bus},127.0.0.1:{tls_port}"), "not part of a cluster"),
+        (plain_bus, "requires a password"),
+    ] {
+        check(&no_tls, &bus, Some(&ca), cause).await;
+    }
+
+    // One member has its passwords in a file, and logs all that it can.
+    let (store, config) =
+        (format!("{by_ip}?sslmode=verify-full&channel_binding=require"), dir.join("sync.toml"));
+    let write = |store: &str| {
+        std::fs::write(&config, format!("store = '{store}'\nbus = '{bus}'\nca = '{}'", ca.display()))
+            .unwrap();
+    };
+    write(&store);
+    let traced =
+        Logged::run(&["--config", config.to_str().unwrap(), "--log-level=trace"], &[]).await.unwrap();
+    let (member, docs) = (start(&store, &bus, Some(&ca)).await.unwrap(), ["notes/a".to_owned()]);
+    Pair::new([traced.address, address(&member)], &docs).await.hears(&docs).await;
+    assert_eq!(merge(traced.address, "notes/a", json!({"n": 1})).await, "201 durable");
+    write(&store.replace("hunter2", "hunter3"));
+    let reload = send(traced.address, "POST /v1/reload", &[], "").await;
+    assert_eq!(reload.json()["needs_restart"], json!(["store changed"]));
+    let mut shown = traced.output();
+    assert!(shown.contains(&format!("storage     postgres://app:***@127.0.0.1:{port}/postgres?")), "{shown}");
+    assert!(
+        shown.contains(&format!("bus         rediss://sync:***@127.0.0.1:{tls_port}"))
+            && shown.contains("TRACE")
+    );
+    for path in ["/v1/status", "/metrics", "/readyz"] {
+        let reply = get(traced.address, path).await;
+        assert_eq!(reply.status, 200, "{path}");
+        shown += reply.text();
+    }
+
+    let flags = ["--store", &by_ip.replace(&format!(":{ENCODED}"), ""), "--log-level=trace"];
+    shown += &Logged::run(&flags, &[("PGPASSWORD", PASSWORD)]).await.unwrap().output();
+    shown += &Logged::run(&flags, &[("PGPASSWORD", "hunter3")]).await.unwrap_err();
+    shown += &format!("{member:?}");
+    // `Debug` prints bytes as numbers.
+    for form in ["hunter", "104, 117, 110, 116, 101, 114", "68756e746572"] {
+        assert!(!shown.contains(form), "{:?}", shown.lines().find(|line| line.contains(form)));
+    }
+}
