@@ -57,7 +57,7 @@ impl Url {
             match name.to_ascii_lowercase().as_str() {
                 "user" | "username" => url.user = Some(decode(value)),
                 "password" => url.password = Some(percent_decode_str(value).collect()),
-                _ if login.is_empty() && value.contains('@') => {
+                _ if value.contains('@') => {
                     return Err(BadUrl("write ? in a password as %3F, and @ in a parameter as %40".into()));
                 }
                 name => url.parameters.push((name.to_owned(), decode(value))),

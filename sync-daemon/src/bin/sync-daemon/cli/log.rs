@@ -56,9 +56,11 @@ pub(super) fn filter(text: &str) -> Result<String, String> {
     if is_valid { Ok(filter) } else { Err(EXPECTED.to_owned()) }
 }
 
-/// At the trace level, the WebSocket library prints whole requests and messages, with their access tokens.
+/// At the trace level, the WebSocket library prints whole requests and messages, with their access tokens. The
+/// PostgreSQL library prints the parameters of every statement, which contain documents.
 fn is_free_of_secrets(event: &tracing::Metadata<'_>) -> bool {
-    *event.level() != tracing::Level::TRACE || !event.target().contains("tungstenite")
+    (*event.level() != tracing::Level::TRACE || !event.target().contains("tungstenite"))
+        && !event.target().starts_with("tokio_postgres")
 }
 
 /// Changes the level of the installed log.
