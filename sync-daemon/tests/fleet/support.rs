@@ -23,7 +23,7 @@ pub(crate) fn has_servers() -> bool {
     assert!(std::env::var_os("SYNC_REQUIRE_FLEET").is_none(), "{missing}");
     // The test harness would hide the output of `eprintln!`.
     let test = std::thread::current().name().unwrap_or_default().to_owned();
-    writeln!(std::io::stderr(), "left out {test}: {missing}").unwrap();
+    std::io::stderr().write_all(format!("left out {test}: {missing}\n").as_bytes()).unwrap();
     false
 }
 

@@ -139,7 +139,7 @@ impl Live {
             let records = batch(&id, self.ledger.keyed.len());
             self.ledger.keyed.push((id.clone(), Dot::new(author, doc.version().get(author))));
             let writes = records.map(|(key, value)| SideWrite::Put(Space::Idempotency, key, value));
-            self.writer.state.side_queue().push(&writes);
+            self.writer.state.side_queue(&writes);
             self.held.extend(self.writer.state.side().take_queued());
         }
         self.held.push(Record { doc: id, kind: Kind::DOC, delta });

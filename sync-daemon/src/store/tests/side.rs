@@ -19,7 +19,7 @@ fn snapshot(store: &Stepped, prefix: &[u8]) -> SideSnapshot {
 
 /// Commits a batch, and returns whether that was acknowledged.
 fn write(store: &mut Stepped, writes: &[SideWrite]) -> bool {
-    store.writer.state.side_queue().push(writes);
+    store.writer.state.side_queue(writes);
     let (reply, mut saved) = oneshot::channel();
     store.run(Task::Flush(reply));
     saved.try_recv().is_ok()
@@ -105,7 +105,7 @@ async fn a_peer_keeps_side_records_across_a_restart_and_a_rebuild() {
     let peer = start(dir.path()).await;
     peer.side_write(vec![put(b"large", &large), put(b"small", b"1")]).await.unwrap();
     // Nothing but the shutdown commits this one.
-    peer.side_queue().unwrap().push(&[put(b"queued", b"2")]);
+    peer.storage().unwrap().side_queue(vec![put(b"queued", b"2")]);
     assert_eq!(peer.side_get(Space::Versions, b"queued").await.unwrap().unwrap(), b"2");
     peer.shutdown().await;
     assert!(matches!(peer.side_get(Space::Versions, b"small").await, Err(PeerError::Stopped)));
