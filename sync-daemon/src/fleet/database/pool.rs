@@ -56,7 +56,9 @@ impl From<tokio_postgres::Error> for QueryError {
             return QueryError { message: error.message().to_owned(), code: Some(error.code().clone()) };
         }
         let causes = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
-        QueryError::new(Vec::from_iter(causes.map(ToString::to_string)).join(": "))
+        let message = Vec::from_iter(causes.map(ToString::to_string)).join(": ");
+        let advice = "it has X.509 version 1; issue it again with a subject alternative name";
+        QueryError::new(message.replace("Other(OtherError(UnsupportedCertVersion))", advice))
     }
 }
 

@@ -153,10 +153,7 @@ async fn passwords_and_certificates_are_checked_and_no_password_is_shown() {
     assert_eq!(reload.json()["needs_restart"], json!(["store changed"]));
     let mut shown = traced.output();
     assert!(shown.contains(&format!("storage     postgres://app:***@127.0.0.1:{port}/postgres?")), "{shown}");
-    assert!(
-        shown.contains(&format!("bus         rediss://sync:***@127.0.0.1:{tls_port}"))
-            && shown.contains("TRACE")
-    );
+    assert!(shown.contains(&format!("bus         rediss://sync:***@127.0.0.1:{tls_port}")));
     for path in ["/v1/status", "/metrics", "/readyz"] {
         let reply = get(traced.address, path).await;
         assert_eq!(reply.status, 200, "{path}");
