@@ -36,6 +36,16 @@ need() {
     command -v "$1" >/dev/null || fail "$1 is not on PATH after installing ${2:-$1}"
 }
 
+# Installs PostgreSQL, Redis and PgBouncer, and makes the fleet's tests fail without them. The tests start their own servers.
+need_fleet_servers() {
+    # Debian keeps PostgreSQL's programs off PATH.
+    command -v initdb >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || install_package postgresql
+    need redis-server
+    PATH=$PATH:/usr/sbin
+    need pgbouncer
+    export SYNC_REQUIRE_FLEET=1
+}
+
 # Installs the Python tools of .ci/requirements.txt into a virtual environment, and sets $python_tools to their folder.
 need_python_tools() {
     local venv

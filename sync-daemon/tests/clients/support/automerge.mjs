@@ -2,7 +2,7 @@
 import { Repo } from '@automerge/automerge-repo'
 import { WebSocketClientAdapter } from '@automerge/automerge-repo-network-websocket'
 import { defer } from './cleanup.mjs'
-import { until } from './wait.mjs'
+import { until, when } from './wait.mjs'
 
 /** The stock adapter, except that it survives a reset connection as it does in a browser; in Node it throws. */
 class Adapter extends WebSocketClientAdapter {
@@ -51,3 +51,15 @@ export async function openDocument(t, daemon, url) {
 }
 
 export const sameHeads = (a, b) => `${a.heads().toSorted()}` === `${b.heads().toSorted()}`
+
+/** Resolves at the moment when the server of `connectRepo` has confirmed all changes of a document. */
+export function savedOnServer({ repo, adapter }, handle) {
+  return when('the changes are saved', done => {
+    const check = () => {
+      const saved = handle.getSyncInfo(repo.getStorageIdOfPeer(adapter.remotePeerId))?.lastHeads ?? []
+      if (handle.heads().every(head => saved.includes(head))) done()
+    }
+    handle.on('remote-heads', check)
+    check()
+  })
+}

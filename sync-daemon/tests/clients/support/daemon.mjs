@@ -12,9 +12,9 @@ import { defer } from './cleanup.mjs'
 import { Relay } from './relay.mjs'
 import { until } from './wait.mjs'
 
-const BINARY = process.env.SYNC_DAEMON ?? fileURLToPath(new URL('../../../../target/debug/sync-daemon', import.meta.url))
+export const BINARY = process.env.SYNC_DAEMON ?? fileURLToPath(new URL('../../../../target/debug/sync-daemon', import.meta.url))
 /** A developer's own SYNC_PEERS or SYNC_CONFIG must not reach the daemons under test. */
-const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('SYNC_')))
+export const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('SYNC_')))
 const scratch = mkdtempSync(join(tmpdir(), 'sync-daemon-clients-'))
 const running = new Set()
 
@@ -66,7 +66,8 @@ export class Daemon {
   /** Starts the process, by default with the arguments of its last start. */
   async start(args = this.#args) {
     this.#args = args
-    const child = spawn(this.binary, ['run', '--listen', '127.0.0.1:0', '--data-dir', this.#dataDir, ...args], { env })
+    const store = args.includes('--store') ? [] : ['--data-dir', this.#dataDir]
+    const child = spawn(this.binary, ['run', '--listen', '127.0.0.1:0', ...store, ...args], { env })
     await once(child, 'spawn')
     this.#child = child
     running.add(child)

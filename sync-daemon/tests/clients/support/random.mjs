@@ -12,6 +12,13 @@ export class Random {
     t.diagnostic(`to repeat this schedule: SEED=${this.#seed}`)
   }
 
+  /** A generator whose draws do not affect those of this one. */
+  fork() {
+    const fork = new Random({ diagnostic() {} })
+    fork.#seed = this.text(16)
+    return fork
+  }
+
   bytes(length) {
     return createHash('shake128', { outputLength: length }).update(`${this.#seed}/${this.#draws++}`).digest()
   }
