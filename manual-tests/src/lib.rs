@@ -47,6 +47,7 @@ pages! {
     operations: "docs/operations.md",
     quotas: "docs/quotas.md",
     retention: "docs/retention.md",
+    scaling: "docs/scaling.md",
     security: "docs/security.md",
     store: "docs/store.md",
     syncing: "docs/syncing.md",

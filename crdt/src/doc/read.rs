@@ -14,6 +14,7 @@ pub(super) mod cursor;
 pub(super) mod display;
 mod names;
 pub(super) mod refs;
+#[cfg(feature = "sync")]
 pub(super) mod rich;
 pub(super) mod spans;
 pub(super) mod tree;
