@@ -89,8 +89,13 @@ impl Writer {
             if let Some(rest) = began.and_then(|began| COMMIT_EVERY.checked_sub(began.elapsed())) {
                 std::thread::sleep(rest);
             }
-            began = Some(std::time::Instant::now());
-            self.write(self.with_side_records(gather(first, || queue.try_recv().ok())));
+            let (now, received) = (std::time::Instant::now(), gather(first, || queue.try_recv().ok()));
+            let is_alone = received.len() == 1;
+            let tasks = self.with_side_records(received);
+            // A write with an idempotency key holds its document until it is durable. If it came alone, the next
+            // writes are probably waiting for that document, and a pause would not collect more of them.
+            began = (!is_alone || tasks.len() == 1).then_some(now);
+            self.write(tasks);
         }
         self.end();
     }

@@ -21,6 +21,8 @@ use crate::cli::transfer::source::Part;
 /// The types of a chunk with one change, and of such a chunk after compression.
 const CHANGE: u8 = 1;
 const COMPRESSED_CHANGE: u8 = 2;
+/// Up to this size, a document is sent as its changes, which the daemon would otherwise have to extract again.
+const MAX_PLAIN_BYTES: usize = 8 << 10;
 /// How many faults of one document are named.
 const MAX_FAULTS: usize = 5;
 
@@ -48,7 +50,10 @@ pub(super) fn read(parts: Vec<Part>) -> anyhow::Result<(Readable, Option<[u8; 32
     if let (None, Some(damage)) = (first_change, &damage) {
         bail!("{damage}");
     }
-    if !is_one_chunk {
+    let changes = doc.as_automerge_mut().map(|doc| doc.save_changes());
+    if let Some(changes) = changes.filter(|changes| (1..=MAX_PLAIN_BYTES).contains(&changes.len())) {
+        body = changes;
+    } else if !is_one_chunk {
         body = native::encode(&mut doc, false)?;
     }
     Ok((Readable { body, damage }, first_change))
