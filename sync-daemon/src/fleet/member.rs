@@ -1,5 +1,6 @@
 //! [`Member`]: one daemon's part in a fleet, from joining it to leaving it.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -43,6 +44,8 @@ pub(super) struct Parts {
     /// `None` with a bus.
     pub(super) leadership: Option<Leadership>,
     pub(super) metrics: Metrics,
+    /// Whether the daemon has stopped with deltas that it could not commit.
+    pub(super) has_dropped_edits: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -78,24 +81,28 @@ impl Member {
             compactor: Compactor::default(),
             leadership: options.bus.is_none().then(|| Leadership::new(&config.name, own)),
             metrics: metrics.clone(),
+            has_dropped_edits: AtomicBool::new(false),
             database,
         });
         if let Some(leadership) = &member.parts.leadership {
             leadership.contend(&*member).await.map_err(|error| unusable(&error))?;
         }
+        standby::warn_of_mixed_settings(&member).await;
         Ok(Some(member))
     }
 
     fn start(parts: Parts) -> Arc<Self> {
         let (parts, (queue, tasks), is_closing) =
             (Arc::new(parts), mpsc::unbounded_channel(), watch::Sender::new(false));
-        let writer = tokio::spawn(write_until_closed(Arc::clone(&parts), tasks, is_closing.subscribe()));
+        let room = std::array::from_fn(|_| Arc::new(Semaphore::new(QUEUE_BYTES)));
+        let writer =
+            tokio::spawn(write_until_closed(Arc::clone(&parts), tasks, room.clone(), is_closing.subscribe()));
         Arc::new_cyclic(|member| {
             let mut others = JoinSet::new();
             others.spawn(feed::poll(Arc::clone(&parts)));
             others.spawn(compactor::run(Arc::clone(&parts)));
             others.spawn(standby::keep_contending(member.clone()));
-            let room = std::array::from_fn(|_| Arc::new(Semaphore::new(QUEUE_BYTES)));
+            others.spawn(standby::keep_announcing_bus(member.clone()));
             Member { parts, queue, room, is_closing, tasks: Mutex::new(Some((writer, others))) }
         })
     }
@@ -167,6 +174,7 @@ fn check_settings(config: &PeerConfig, options: &PeerOptions) -> Result<(), &'st
 async fn write_until_closed(
     parts: Arc<Parts>,
     tasks: mpsc::UnboundedReceiver<Task>,
+    room: [Arc<Semaphore>; LANES],
     mut is_closing: watch::Receiver<bool>,
 ) {
     let give_up = async {
@@ -176,12 +184,15 @@ async fn write_until_closed(
             let is_standby =
                 parts.leadership.as_ref().is_some_and(|leadership| *leadership.standby().borrow());
             if is_standby || parts.health.outage().is_some() {
-                return;
+                return room.iter().any(|room| room.available_permits() < QUEUE_BYTES);
             }
         }
     };
     tokio::select! {
         () = writer::run(Arc::clone(&parts), tasks) => {}
-        () = give_up => tracing::warn!("stopping without the database; clients still have the edits that were not acknowledged"),
+        has_edits = give_up => {
+            tracing::warn!(has_edits, "stopping without the database");
+            parts.has_dropped_edits.store(has_edits, Ordering::Relaxed);
+        }
     }
 }

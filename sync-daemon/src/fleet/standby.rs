@@ -18,6 +18,9 @@ const LEASE: &str = "active";
 /// A standby takes over this long after the last renewal, plus at most one pause.
 const TTL: Duration = Duration::from_secs(6);
 const PAUSE: Duration = Duration::from_millis(500);
+/// One of the daemons that use a bus holds this lease, so that a daemon without a bus can tell that they exist.
+const BUS_LEASE: &str = "bus";
+const BUS_TTL: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(super) struct Leadership {
@@ -91,5 +94,31 @@ pub(super) async fn keep_contending(member: Weak<Member>) {
         if leadership.contend(&*member).await.is_ok_and(|is_new| is_new) {
             member.parts().relay.mailboxes().report_reconnection();
         }
+    }
+}
+
+/// Warns if the database also has daemons with a bus while this one has none, or the other way round. That loses
+/// nothing, but each side sees the edits of the other only when it next compares with the database.
+pub(super) async fn warn_of_mixed_settings(member: &Member) {
+    let (lease, warning) = match member.parts().leadership {
+        Some(_) => (
+            BUS_LEASE,
+            "this daemon has no bus, but others have used this database with one in the last minute",
+        ),
+        None => (LEASE, "this daemon has a bus, but another one uses this database without"),
+    };
+    if LeaseKey::new(member, Space::Roles, lease).current().await.is_ok_and(|lease| lease.is_some()) {
+        tracing::warn!("{warning}; edits between them will take seconds, so give all daemons the same --bus");
+    }
+}
+
+/// Keeps the lease that [`warn_of_mixed_settings`] looks for, if this daemon has a bus.
+pub(super) async fn keep_announcing_bus(member: Weak<Member>) {
+    while let Some(member) = member.upgrade().filter(|member| member.parts().leadership.is_none()) {
+        let holder = format!("{:016x}", member.parts().own);
+        // The next attempt comes before the lease ends.
+        let _ = LeaseKey::new(&*member, Space::Roles, BUS_LEASE).acquire(&holder, BUS_TTL).await;
+        drop(member);
+        tokio::time::sleep(BUS_TTL / 3).await;
     }
 }

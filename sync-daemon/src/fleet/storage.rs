@@ -235,6 +235,10 @@ impl SharedStore for Member {
             .map_or_else(|| watch::channel(false).1, |leadership| leadership.standby())
     }
 
+    fn has_dropped_edits(&self) -> bool {
+        self.parts().has_dropped_edits.load(std::sync::atomic::Ordering::Relaxed)
+    }
+
     fn begin_closing(&self) {
         self.mark_closing();
     }

@@ -107,7 +107,8 @@ impl Peer {
     /// Like [`shutdown`](Self::shutdown), but first refuses new connections, lets HTTP requests finish, closes
     /// the connections of clients, and hands all edits to the linked daemons.
     ///
-    /// These steps take at most `limit` together. Saving the edits to disk is never cut short.
+    /// These steps take at most `limit` together. Saving the edits to disk is never cut short, but a peer
+    /// [gives up](Self::has_dropped_edits) on a database that is away.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -149,6 +150,11 @@ impl Peer {
             );
         }
         self.shutdown().await;
+    }
+
+    /// Whether the peer has stopped with edits that its PostgreSQL store could not take. None of them was acknowledged.
+    pub fn has_dropped_edits(&self) -> bool {
+        self.shared_store().is_some_and(|store| store.has_dropped_edits())
     }
 
     /// Waits until everything that the linked daemons want has been sent to them.

@@ -66,6 +66,9 @@ pub(crate) trait SharedStore: Storage + Services {
     /// Limits how much longer queued writes wait for a store that is away, because the peer is stopping.
     fn begin_closing(&self);
 
+    /// Whether it has closed with deltas that it could not commit.
+    fn has_dropped_edits(&self) -> bool;
+
     /// Commits what is queued, and ends all tasks.
     fn close(&self) -> BoxFuture<'_, ()>;
 }

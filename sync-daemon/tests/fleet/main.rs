@@ -11,6 +11,7 @@ mod edges;
 mod faults;
 mod leases;
 mod members;
+mod mistakes;
 mod services;
 mod settings;
 mod standby;

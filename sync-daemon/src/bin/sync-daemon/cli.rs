@@ -32,6 +32,7 @@ use anyhow::bail;
 use clap::{Parser, Subcommand};
 
 use crate::harness::{chaos, demo, soak};
+use crate::input;
 use crate::output::{self, WriteError};
 use crate::signal;
 use client::Unreachable;
@@ -195,8 +196,10 @@ pub(crate) fn print_usage(usage: &clap::Error) -> u8 {
     }
     // The error may quote an argument. Escape sequences in it would look like those of clap's colours, so
     // such an error is printed without colours and escaped.
-    if std::env::args_os().any(|arg| arg.to_string_lossy().contains(output::is_control)) {
-        output::diagnostic(usage.render().to_string().trim_end());
+    let plain = usage.render().to_string();
+    let shown = input::hide_passwords(&plain);
+    if shown != plain || std::env::args_os().any(|arg| arg.to_string_lossy().contains(output::is_control)) {
+        output::diagnostic(shown.trim_end());
     } else {
         let _ = usage.print();
     }

@@ -27,6 +27,20 @@ fn add_tip(mut error: clap::Error) -> clap::Error {
     error
 }
 
+/// Shortens each URL with credentials that a message quotes from the arguments or the environment.
+pub(crate) fn hide_passwords(message: &str) -> String {
+    let given = std::env::args_os().chain(std::env::vars_os().map(|(_, value)| value));
+    given.fold(message.to_owned(), |message, text| match text.to_string_lossy().trim().split_once("://") {
+        Some((_, rest)) if rest.contains('@') || rest.to_ascii_lowercase().contains("password=") => {
+            // Some messages quote it with escapes.
+            message
+                .replace(&format!("://{rest}"), "://***")
+                .replace(&format!("://{}", rest.escape_debug()), "://***")
+        }
+        _ => message,
+    })
+}
+
 /// Parses a prefix of document names, which may end in `*` as it does in a token.
 pub(crate) fn prefix(text: &str) -> Result<String, Infallible> {
     Ok(text.strip_suffix('*').unwrap_or(text).to_owned())

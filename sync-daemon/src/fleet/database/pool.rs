@@ -58,6 +58,8 @@ impl From<tokio_postgres::Error> for QueryError {
         let causes = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
         let message = Vec::from_iter(causes.map(ToString::to_string)).join(": ");
         let advice = "it has X.509 version 1; issue it again with a subject alternative name";
+        let message = message
+            .replace("password missing", "the server wants a password; put it into the URL or PGPASSWORD");
         QueryError::new(message.replace("Other(OtherError(UnsupportedCertVersion))", advice))
     }
 }

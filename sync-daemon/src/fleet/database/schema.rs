@@ -27,10 +27,22 @@ pub(super) async fn migrate(pool: &Pool) -> Result<(), QueryError> {
         let done = pool.script(&format!("SELECT pg_advisory_xact_lock({LOCK}); {script}")).await;
         // Another daemon may have been first, which makes the script fail as a whole.
         if done.is_err() && format(pool).await? <= from {
-            done?;
+            done.map_err(with_advice)?;
         }
     }
     Ok(())
+}
+
+/// Says what a role needs to create the tables.
+fn with_advice(error: QueryError) -> QueryError {
+    let advice = match error.code() {
+        Some("42501") => "make the role the owner of the database, or grant it CREATE on the schema",
+        Some("3F000") => {
+            "create the schema that the URL or the role's search path names, and let the role own it"
+        }
+        _ => return error,
+    };
+    QueryError::new(format!("{error}; {advice}"))
 }
 
 /// Makes the tables ready for a daemon. Returns the id of the store and the timeline of its feed.

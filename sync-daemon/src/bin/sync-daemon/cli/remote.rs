@@ -10,7 +10,7 @@ use crdt::sync::DocId;
 use sync_daemon::command::{Command, CommandOutcome, CommandReply, CommandRequest, MAX_REQUEST_BYTES, ROUTE};
 use sync_daemon::http;
 
-use super::client::Client;
+use super::client::{Client, Refused};
 
 /// The longest wait for the first answer. A proxy that passes only WebSocket may never give one.
 const MAX_PROBE: Duration = Duration::from_secs(5);
@@ -61,12 +61,18 @@ impl<'a> RemoteCommand<'a> {
             return Err(error);
         }
         let mut latest = CommandReply::new(CommandOutcome::Pending);
+        let mut cause = None;
         loop {
             match answer {
                 Answer::Reply(reply) if reply.outcome == CommandOutcome::Pending => latest = reply,
                 // The daemon has restarted since it confirmed the write.
                 Answer::Reply(reply) if reply.outcome == CommandOutcome::Unknown && latest.disks > 0 => break,
+                Answer::Reply(mut reply) if reply.outcome == CommandOutcome::Unknown => {
+                    reply.reason = cause;
+                    return Ok(reply);
+                }
                 Answer::Reply(reply) => return Ok(reply),
+                Answer::Lost(error) if error.is::<Refused>() => cause = Some(error.to_string()),
                 Answer::Refused(_) | Answer::Lost(_) => {}
             }
             tokio::time::sleep(RETRY_INTERVAL.min(left())).await;

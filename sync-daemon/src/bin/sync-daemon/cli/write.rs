@@ -15,7 +15,7 @@ use sync_daemon::command::{self, Command, CommandOutcome, CommandReply};
 use sync_daemon::http::encode_percent;
 
 use super::SUCCESS;
-use super::client::Client;
+use super::client::{Client, Refused};
 use super::remote::RemoteCommand;
 use super::session::Session;
 use crate::output::{self, escape, outln};
@@ -107,6 +107,9 @@ impl Destination {
         let reply = match remote.run(&command).await {
             Ok(reply) => reply,
             Err(refusal) if self.fence.is_some() => return Err(refusal),
+            Err(refusal) if refusal.downcast_ref().is_some_and(Refused::is_unavailable) => {
+                return Err(refusal);
+            }
             Err(_) => {
                 let session = self.connect(started.elapsed()).await?;
                 let events = command.run(session.peer(), &self.doc).await?;
@@ -159,6 +162,9 @@ impl Destination {
                 bail!(
                     "the daemon at {host} has the write in memory only, but will still replicate it: {reason}"
                 )
+            }
+            (CommandOutcome::Unknown, _) if !reason.is_empty() => {
+                bail!(Unconfirmed(format!("{reason}; {UNCERTAIN}")))
             }
             (CommandOutcome::Unknown, _) => bail!(Unconfirmed(format!(
                 "the connection to the daemon was lost during the write; {UNCERTAIN}"

@@ -84,21 +84,23 @@ fn check_storage(settings: &Settings, values: &Values) -> anyhow::Result<()> {
         let hint = if is_empty { ", and SYNC_STORE is empty" } else { "" };
         ensure!(
             settings.bus.is_none(),
-            "--bus needs --store: the daemons of a fleet share one database{hint}"
+            "--bus needs --store: the daemons of a fleet share one database{hint}{}",
+            values.variable_hint("bus")
         );
         return Ok(());
     }
+    let hint = values.variable_hint("store");
     // The container image sets the variable, and has no way to unset it.
     let gives_way =
         values.is_from_environment("data-dir") || values.compare_sources("data-dir", "store").is_lt();
-    ensure!(gives_way, "--store cannot be used with --data-dir: documents are kept in one of the two");
+    ensure!(gives_way, "--store cannot be used with --data-dir: documents are kept in one of the two{hint}");
     ensure!(
         !settings.in_memory,
-        "--store cannot be used with --in-memory: documents are kept in one of the two"
+        "--store cannot be used with --in-memory: documents are kept in one of the two{hint}"
     );
     ensure!(
         settings.retention.is_empty(),
-        "--store cannot be used with --retention: a PostgreSQL store keeps all history"
+        "--store cannot be used with --retention: a PostgreSQL store keeps all history{hint}"
     );
     Ok(())
 }

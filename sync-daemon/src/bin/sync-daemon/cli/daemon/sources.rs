@@ -243,6 +243,14 @@ impl Values {
         self.0.iter().any(Value::is_from_file)
     }
 
+    /// What to add to an error about a setting, if it comes from a variable that the user may have forgotten.
+    pub(super) fn variable_hint(&self, key: &str) -> String {
+        match self.get(key).map(|value| &value.source) {
+            Some(Source::Variable(name)) => format!("; {name} is set in the environment"),
+            _ => String::new(),
+        }
+    }
+
     pub(super) fn is_from_environment(&self, key: &str) -> bool {
         self.get(key).is_some_and(|value| matches!(value.source, Source::Variable(_)))
     }
