@@ -33,12 +33,13 @@ impl StoreState {
         }
         if self.feed().tail().after(query.cursor.position()).is_some() {
             // Each commit wakes all readers that have caught up. The first one completes the new entries for all.
-            let _completing = self.feed().completing.lock().await;
-            if let Some(page) = query.in_memory(self.feed())? {
-                return Ok(page);
+            if let Ok(_completing) = self.feed().completing.try_write() {
+                let (cursor, scope) = (query.cursor.clone(), Interest::everything());
+                self.read_tables(Query { cursor, scope, limit: MAX_COMPLETED }).await?;
+            } else {
+                // The others continue together. In a queue, each would wait for a turn of the runtime.
+                drop(self.feed().completing.read().await);
             }
-            let (cursor, scope) = (query.cursor.clone(), Interest::everything());
-            self.read_tables(Query { cursor, scope, limit: MAX_COMPLETED }).await?;
             if let Some(page) = query.in_memory(self.feed())? {
                 return Ok(page);
             }
