@@ -111,6 +111,7 @@ pub use reconcile::diff_text;
 #[cfg(feature = "serde")]
 pub use reconcile::{ElementMatch, Excerpt, Shape, match_elements};
 pub use state::marks::Expand;
+pub use transaction::open::OpenTransaction;
 pub use undo::{UndoManager, UndoOptions};
 pub use utf16::patches_to_delta_utf16;
 pub use value::{Scalar, Value};

@@ -46,6 +46,7 @@
 //! | in `src/sync` | contents |
 //! |---|---|
 //! | `node.rs`, `node/` | the entry points; `receive.rs` dispatches frames, `transmit.rs` orders senders |
+//! | `mux.rs`, `outbox.rs` | for clients: all lanes of a connection to a daemon; counting unsynced edits |
 //! | `frame.rs` | the encoding of frames, which `docs/formats.md` in the repository specifies |
 //! | `link.rs`, `link/` | one connection: handshake, permissions, peer versions, send queue, transfers |
 //! | `gossip/` | pushing deltas, announcing versions, requesting missing events, Plumtree |
@@ -87,7 +88,9 @@ mod limit_tests;
 mod link;
 #[cfg(feature = "testkit")]
 mod model_check;
+mod mux;
 mod node;
+mod outbox;
 mod presence;
 mod quota;
 mod summaries;
@@ -110,7 +113,9 @@ pub use interest::Interest;
 pub use io::{Input, LinkId, Output, PeerInfo};
 #[cfg(feature = "testkit")]
 pub use model_check::InjectedBug;
+pub use mux::Mux;
 pub use node::Node;
+pub use outbox::Outbox;
 pub use presence::RelayedPresence;
 pub use traffic::Traffic;
 

@@ -22,7 +22,7 @@ use tokio::sync::{Semaphore, mpsc};
 use crate::lane::driver::Command;
 
 /// The number of lanes. It is part of the protocol: all peers of a network must agree on it.
-pub(crate) const LANES: usize = 8;
+pub(crate) const LANES: usize = Lane::COUNT as usize;
 /// How many bytes of messages a lane may hold, from all connections together, from reading them until their content is with the
 /// store. All lanes together hold at most 64 MiB, however many connections there are and however slow the disk is.
 pub(crate) const MAX_INFLIGHT_BYTES: usize = 8 << 20;
@@ -50,8 +50,7 @@ pub fn lane(doc: &DocId) -> u8 {
 
 /// The part of an interest that concerns one lane.
 pub(crate) fn part(interest: &Interest, number: usize) -> Interest {
-    let names = interest.names.iter().filter(|name| usize::from(lane(name)) == number);
-    Interest { prefixes: interest.prefixes.clone(), names: names.cloned().collect() }
+    Lane { number: number as u8, of: Lane::COUNT }.part(interest)
 }
 
 /// Handles to all lanes of a peer.

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `names.rs` | the current names of keys that were deleted and created again |
 //! | `refs.rs` | a path step by step, with typed results |
+//! | `elements.rs` | the ids of list elements |
 //! | `tree.rs` | a movable tree |
 //! | `spans.rs` | rich text, as runs with equal attributes |
 //! | `rich.rs` | the whole document, with the formatting of its texts |
@@ -12,6 +13,7 @@
 
 pub(super) mod cursor;
 pub(super) mod display;
+mod elements;
 mod names;
 pub(super) mod refs;
 #[cfg(feature = "sync")]

@@ -4,6 +4,7 @@
 //! restored from a backup (`transaction/backup.rs`), and what the observers have recorded is dropped.
 
 pub(super) mod backup;
+pub(super) mod open;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
@@ -15,6 +16,7 @@ use super::{Doc, Tx};
 use backup::Backup;
 
 /// What is needed to commit or roll back a running transaction.
+#[derive(Debug)]
 struct Attempt {
     backup: Box<Backup>,
     inverses: Option<InversesEnd>,

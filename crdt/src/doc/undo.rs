@@ -75,7 +75,8 @@ impl Default for UndoOptions {
 /// changes nothing where others have set or removed the same attribute later, even if their edit has not arrived
 /// yet.
 ///
-/// A document has one manager, which records edits from [`new`](Self::new) on.
+/// A document records edits for one manager at a time, from [`new`](Self::new) on. Several can
+/// [take turns](Self::resume).
 ///
 /// ```
 /// use crdt::doc::{UndoManager, UndoOptions};
@@ -310,6 +311,43 @@ impl UndoManager {
         self.collect(doc);
         self.done.clear();
         self.undone.clear();
+    }
+
+    /// Stops recording, and keeps the steps so far.
+    ///
+    /// ```
+    /// use crdt::doc::{UndoManager, UndoOptions};
+    /// # let mut doc = crdt::Doc::new(crdt::ReplicaId::from_u128(1));
+    /// let mut undo = UndoManager::new(&mut doc, UndoOptions::default());
+    /// undo.pause(&mut doc);
+    /// doc.transact(0, |tx| tx.put("x", 1));
+    /// assert_eq!(undo.undo_steps(&mut doc), 0);
+    /// ```
+    pub fn pause(&mut self, doc: &mut Doc) {
+        self.collect(doc);
+        doc.observers.remove_undo_log();
+    }
+
+    /// Records again. Pause the manager that is recording before you resume or create another, and call the other
+    /// methods of a manager only while no other one is recording.
+    ///
+    /// ```
+    /// use crdt::doc::{UndoManager, UndoOptions};
+    /// # let mut doc = crdt::Doc::new(crdt::ReplicaId::from_u128(1));
+    /// let mut title = UndoManager::new(&mut doc, UndoOptions::default());
+    /// doc.transact(0, |tx| tx.text("title").insert(0, "Trip"));
+    /// title.pause(&mut doc);
+    /// let mut body = UndoManager::new(&mut doc, UndoOptions::default());
+    /// doc.transact(0, |tx| tx.text("body").insert(0, "Bring a tent."));
+    /// body.pause(&mut doc);
+    /// title.resume(&mut doc);
+    /// title.undo(&mut doc, 1_000);
+    /// assert_eq!(doc.value().to_string(), r#"{"body":"Bring a tent."}"#);
+    /// ```
+    pub fn resume(&mut self, doc: &mut Doc) {
+        self.collect(doc);
+        let (options, ids) = (self.options.clone(), Arc::clone(&self.ids));
+        doc.observers.set_undo_log(UndoLog { options, steps: Backlog::default(), ids });
     }
 
     /// Collects what was edited since the last call.

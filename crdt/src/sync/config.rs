@@ -145,6 +145,30 @@ pub struct Lane {
 }
 
 impl Lane {
+    /// The number of lanes on a connection to a daemon. It is part of the protocol.
+    pub const COUNT: u8 = 8;
+
+    /// Splits a message on such a connection into the number of its lane, which is its last byte, and its frames.
+    /// Returns `None` if it has no valid number.
+    ///
+    /// ```
+    /// # use crdt::sync::Lane;
+    /// assert_eq!(Lane::split(&[40, 41, 7]), Some((7, &[40, 41][..])));
+    /// assert_eq!(Lane::split(&[40, 41, 8]), None);
+    /// ```
+    pub fn split(message: &[u8]) -> Option<(u8, &[u8])> {
+        message
+            .split_last()
+            .map(|(number, frames)| (*number, frames))
+            .filter(|(number, _)| *number < Self::COUNT)
+    }
+
+    /// The part of an interest that concerns this lane: its names, and all prefixes.
+    pub fn part(self, interest: &Interest) -> Interest {
+        let names = interest.names.iter().filter(|name| self.includes(name));
+        Interest { prefixes: interest.prefixes.clone(), names: names.cloned().collect() }
+    }
+
     /// The lane of a document among `lanes`: the FNV-1a hash of its name, with both halves combined, modulo
     /// `lanes`. 0 if there are none.
     pub fn of(doc: &DocId, lanes: u8) -> u8 {

@@ -364,9 +364,7 @@ impl Driver {
         if self.unopened.is_empty() {
             return;
         }
-        let config = self.node.config();
-        let wants = !config.interest.prefixes.is_empty() || !config.interest.names.is_empty();
-        if self.lane == 0 || config.role == Role::Daemon || wants || self.node.versions().next().is_some() {
+        if self.node.needs_link() {
             for link in self.unopened.clone() {
                 self.open_link(now, link);
             }

@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use crdt::sync::LinkId;
+use crdt::sync::{Lane, LinkId};
 use futures_util::StreamExt;
 use futures_util::future::OptionFuture;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf, Take};
@@ -446,7 +446,7 @@ where
             Ok(None) => continue,
             Err(end) => return end,
         };
-        let number = bytes.last().map_or(LANES, |last| usize::from(*last));
+        let number = Lane::split(&bytes).map_or(LANES, |(number, _)| number.into());
         let (Some(lane), Some(open), Some(queue)) =
             (lanes.get(number), open.get_mut(number), queues.get_mut(number))
         else {

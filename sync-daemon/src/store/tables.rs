@@ -347,7 +347,7 @@ pub(super) fn checkpoint<'a>(
         for record in records {
             let (doc, name) = (&record.doc, record.doc.as_str());
             if record.kind == OUTBOX {
-                outbox.entry(doc).or_default().add(&record.delta);
+                outbox.entry(doc).or_default().merge_delta(&record.delta);
                 continue;
             }
             if record.kind == SIDE {

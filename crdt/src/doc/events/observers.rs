@@ -80,6 +80,10 @@ impl Observers {
         self.undo_log = Some(Box::new(log));
     }
 
+    pub(in crate::doc) fn remove_undo_log(&mut self) {
+        self.undo_log = None;
+    }
+
     pub(in crate::doc) fn undo_log_mut(&mut self) -> Option<&mut UndoLog> {
         self.undo_log.as_deref_mut()
     }

@@ -59,6 +59,18 @@ pub struct Ref<'a> {
 }
 
 impl Doc {
+    /// Refers to whatever is at a JSON pointer.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.map("trip").list("todo").push("tickets"));
+    /// assert_eq!(doc.at_pointer("/trip/todo").list_len(), Some(1));
+    /// ```
+    pub fn at_pointer(&self, pointer: &str) -> Ref<'_> {
+        Ref { doc: self, pointer: pointer.to_owned() }
+    }
+
     /// The root with this name, as the start of a path.
     ///
     /// ```

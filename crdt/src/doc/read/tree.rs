@@ -69,6 +69,19 @@ impl<'a> TreeView<'a> {
         self.tree.parent(node)
     }
 
+    /// The number of a node's row, which is its index in a JSON pointer; `None` if it is not shown. `O(log n)`.
+    ///
+    /// ```
+    /// # use crdt::{Doc, ReplicaId, tree::Position};
+    /// # let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// let chapter = doc.transact(0, |tx| tx.tree("book").create(None, Position::Last));
+    /// doc.transact(1, |tx| tx.tree("book").create(None, Position::First));
+    /// assert_eq!(doc.tree("book").unwrap().row(chapter), Some(1));
+    /// ```
+    pub fn row(&self, node: NodeId) -> Option<usize> {
+        self.doc.row_of(&self.path, node)
+    }
+
     /// Whether a node is shown. `O(log n)`.
     ///
     /// ```
