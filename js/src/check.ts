@@ -1,0 +1,91 @@
+// Checks the types of arguments before they reach WebAssembly, which would convert a wrong one silently.
+
+import type { Scalar, Shape, Value } from './types.js'
+
+const MAX_INDEX = 0x7fff_ffff
+const MAX_DEPTH = 64
+
+function describe(value: unknown): string {
+  if (typeof value === 'object' && value !== null) {
+    return `an instance of ${(Object.getPrototypeOf(value) as object | null)?.constructor.name ?? 'Object'}`
+  }
+  return typeof value === 'number' || value === null || value === undefined ? String(value) : `a ${typeof value}`
+}
+
+export function wrongType(name: string, expected: string, value: unknown): TypeError {
+  return new TypeError(`${name} must be ${expected}, not ${describe(value)}`)
+}
+
+export function checkString(value: unknown, name: string): string {
+  if (typeof value !== 'string') throw wrongType(name, 'a string', value)
+  return value
+}
+
+export function checkFunction(value: unknown, name: string): void {
+  if (typeof value !== 'function') throw wrongType(name, 'a function', value)
+}
+
+export function checkBytes(value: unknown, name: string): Uint8Array {
+  if (value instanceof Uint8Array) return value
+  if (value instanceof ArrayBuffer) return new Uint8Array(value)
+  throw wrongType(name, 'a Uint8Array', value)
+}
+
+export function checkIndex(value: unknown, name: string): number {
+  if (typeof value !== 'number' || !Number.isInteger(value)) throw wrongType(name, 'an integer', value)
+  if (value < 0 || value > MAX_INDEX) throw new RangeError(`${name} is out of range: ${String(value)}`)
+  return value
+}
+
+export function checkRange(from: number, to: number): void {
+  if (checkIndex(from, 'from') > checkIndex(to, 'to')) {
+    throw new RangeError(`the range from ${String(from)} to ${String(to)} ends before it starts`)
+  }
+}
+
+export function isScalar(value: unknown): value is Scalar {
+  const type = typeof value
+  return type === 'string' || type === 'number' || type === 'boolean' || type === 'bigint' || value === null || value instanceof Uint8Array
+}
+
+export function checkScalar(value: unknown, name: string): Scalar {
+  if (!isScalar(value)) throw wrongType(name, 'null, a boolean, a number, a string or a Uint8Array', value)
+  return value
+}
+
+function isPlainObject(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== 'object' || value === null) return false
+  const prototype = Object.getPrototypeOf(value) as object | null
+  // The prototype of an object from another frame is not this frame's Object.prototype.
+  return prototype === null || Object.getPrototypeOf(prototype) === null
+}
+
+/** Returns a copy of the value, so that no getter or proxy runs while WebAssembly reads it. */
+export function checkValue(value: unknown, name: string, depth = 0): Value {
+  if (isScalar(value)) return value
+  if (depth >= MAX_DEPTH) throw new RangeError(`the value contains itself, or nests more than ${String(MAX_DEPTH)} levels`)
+  if (Array.isArray(value)) {
+    return Array.from(value, (element, index) => checkValue(element, `${name}[${String(index)}]`, depth + 1))
+  }
+  if (!isPlainObject(value)) throw wrongType(name, 'JSON, a bigint or a Uint8Array', value)
+  const entries = Object.entries(value).filter(([, field]) => field !== undefined)
+  return Object.fromEntries(entries.map(([key, field]) => [key, checkValue(field, `${name}.${key}`, depth + 1)]))
+}
+
+export function checkObject(value: unknown, name: string): Record<string, Value> {
+  if (!isPlainObject(value)) throw wrongType(name, 'a plain object', value)
+  return checkValue(value, name) as Record<string, Value>
+}
+
+/** Returns the rules of a shape, each as its name, its pattern and perhaps a field. */
+export function checkShape(shape: Shape | undefined): string[][] {
+  if (shape === undefined) return []
+  return Object.entries(checkObject(shape, 'shape')).flatMap(([rule, patterns]) => {
+    const name = `shape.${rule}`
+    if (rule === 'key' || rule === 'tag') {
+      return Object.entries(checkObject(patterns, name)).map(([pattern, field]) => [rule, pattern, checkString(field, name)])
+    }
+    if (!Array.isArray(patterns)) throw wrongType(name, 'an array of patterns', patterns)
+    return patterns.map((pattern) => [rule, checkString(pattern, `a pattern of ${name}`)])
+  })
+}

@@ -1,0 +1,122 @@
+import { checkBytes, checkObject, checkString, wrongType } from './check.js'
+import { Engine } from './engine.js'
+import { RawDoc } from './generated/bindings.js'
+import { MapHandle } from './handles/nested.js'
+import { requireModule } from './init.js'
+import { newReplicaId } from './replica-id.js'
+import type { Change, Conflict, Input, Patch, Shape, Unsubscribe, Version } from './types.js'
+
+export interface DocOptions {
+  /** The replica id, a UUID. It is random by default. Two documents that write under one id corrupt each other. */
+  id?: string
+}
+
+export interface TransactOptions {
+  /** A label that listeners and undo managers see. */
+  origin?: string
+}
+
+function authorOf(options: DocOptions): string {
+  requireModule()
+  return options.id === undefined ? newReplicaId() : checkString(options.id, 'id')
+}
+
+/** A JSON-like document whose values are CRDTs. It is its own outermost map. An edit outside `transact` is a transaction by itself. */
+export class Doc extends MapHandle {
+  constructor(options?: DocOptions)
+  /** @internal */
+  // eslint-disable-next-line @typescript-eslint/unified-signatures -- this one is left out of the declarations
+  constructor(raw: RawDoc)
+  constructor(source: DocOptions | RawDoc = {}) {
+    super(new Engine(source instanceof RawDoc ? source : new RawDoc(authorOf(source))), '')
+  }
+
+  /** Loads the result of `save`. */
+  static load(bytes: Uint8Array, options: DocOptions = {}): Doc {
+    return new Doc(RawDoc.load(checkBytes(bytes, 'bytes'), authorOf(options)))
+  }
+
+  /** Makes a document with this content. Let one replica do so: if two merge their own, each list and text has the content twice. */
+  static from(value: Readonly<Record<string, Input | undefined>>, shape?: Shape, options?: DocOptions): Doc {
+    const doc = new Doc(options)
+    doc.reconcile(value, shape)
+    return doc
+  }
+
+  /** The id under which this replica writes. */
+  get id(): string {
+    return this.engine.raw.author()
+  }
+
+  get version(): Version {
+    return this.engine.raw.version() as Version
+  }
+
+  /** Groups edits, so that listeners, undo and other replicas see all of them or none. If `edits` throws, the edits so far stay. */
+  transact<Result>(edits: () => Result, options: TransactOptions = {}): Result {
+    return this.engine.transact(edits, checkString(options.origin ?? '', 'origin'))
+  }
+
+  /** Like `transact`, but if `edits` throws, the document is as before. The first call copies the document as a backup. */
+  tryTransact<Result>(edits: () => Result, options: TransactOptions = {}): Result {
+    return this.engine.transact(edits, checkString(options.origin ?? '', 'origin'), true)
+  }
+
+  /** Calls the listener after each transaction, undo and merge that has changed something visible or caused a conflict. */
+  onChange(listener: (change: Change) => void): Unsubscribe {
+    return this.engine.onChange(listener)
+  }
+
+  /** The concurrent writes that have lost. Each is listed until someone writes its value again. */
+  conflicts(): Conflict[] {
+    return this.engine.raw.conflicts() as Conflict[]
+  }
+
+  /** A snapshot with all that merging needs. Rust's `Doc::load` reads it too. */
+  save(): Uint8Array {
+    return this.engine.raw.save()
+  }
+
+  /** What a replica at this version lacks; by default, everything. */
+  deltaSince(version?: Version): Uint8Array {
+    return this.engine.raw.deltaSince(version === undefined ? undefined : checkObject(version, 'version'))
+  }
+
+  /**
+   * Applies a delta or a snapshot, in any order and any number of times. Returns false if the delta builds on edits that have not
+   * arrived. It then waits in memory, and is applied after them.
+   */
+  apply(delta: Uint8Array): boolean {
+    const isApplied = this.engine.raw.apply(checkBytes(delta, 'delta'))
+    this.engine.updated('remote')
+    return isApplied
+  }
+
+  /** Applies the edits of another document in this program. */
+  merge(other: Doc): void {
+    if (!(other instanceof Doc)) throw wrongType('other', 'a Doc', other)
+    if (other.engine === this.engine) return
+    this.engine.raw.merge(other.engine.raw)
+    this.engine.updated('remote')
+  }
+
+  /** A copy that can be edited separately and merged later. */
+  fork(options: DocOptions = {}): Doc {
+    return new Doc(this.engine.raw.fork(authorOf(options)))
+  }
+
+  /** Keeps the history from now on, for `at` and `diff`. It is saved and replicated, and cannot be turned off. */
+  keepHistory(): void {
+    this.engine.raw.keepHistory()
+  }
+
+  /** A copy of the document as it was at a version. */
+  at(version: Version): Doc {
+    return new Doc(this.engine.raw.at(checkObject(version, 'version'), newReplicaId()))
+  }
+
+  /** The patches that lead from one version to a later one. */
+  diff(from: Version, to: Version = this.version): Patch[] {
+    return this.engine.raw.diff(checkObject(from, 'from'), checkObject(to, 'to')) as Patch[]
+  }
+}

@@ -1,0 +1,68 @@
+import { checkFunction } from '../check.js'
+import type { Engine } from '../engine.js'
+import { isEqual } from '../equal.js'
+import type { Change, Unsubscribe } from '../types.js'
+
+/** Where the ids of list elements and tree nodes begin in an address. `js/wasm/src/address.rs` describes addresses. */
+const FIRST_ID = /\/~[#@]/
+
+function isWithin(path: string, outer: string): boolean {
+  return path === outer || path.startsWith(`${outer}/`)
+}
+
+/**
+ * Refers to a container in a document. It holds no data and needs no cleanup. It follows its container when list elements or
+ * tree nodes move. After its element or node was removed, it reads as empty, and an edit throws.
+ */
+export abstract class Handle<Content> {
+  /** @internal */
+  readonly engine: Engine
+  /** @internal */
+  readonly address: string
+
+  /** @internal */
+  constructor(engine: Engine, address: string) {
+    this.engine = engine
+    this.address = address
+  }
+
+  /** The JSON pointer that patches have for this container now; undefined if its element or node was removed. */
+  get path(): string | undefined {
+    return this.engine.raw.pointer(this.address)
+  }
+
+  /** A copy of the content as plain data. */
+  abstract toJSON(): Content
+
+  /** Calls the listener with the content, at once and after each change of it. */
+  subscribe(listener: (content: Content) => void): Unsubscribe {
+    checkFunction(listener, 'listener')
+    let content = this.toJSON()
+    const unsubscribe = this.engine.onChange((change) => {
+      if (!this.mayBeAffectedBy(change)) return
+      const next = this.toJSON()
+      if (!isEqual(next, content)) listener((content = next))
+    })
+    try {
+      listener(content)
+    } catch (error) {
+      unsubscribe()
+      throw error
+    }
+    return unsubscribe
+  }
+
+  /**
+   * Indices can shift within a change, so this compares only the part of the address that has none.
+   * @internal
+   */
+  mayBeAffectedBy(change: Change): boolean {
+    const [fixed = ''] = this.address.split(FIRST_ID)
+    return change.patches.some(({ path }) => isWithin(path, fixed) || isWithin(fixed, path))
+  }
+
+  /** @internal */
+  protected read(rest = ''): unknown {
+    return this.engine.raw.get(this.address, rest)
+  }
+}

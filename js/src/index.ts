@@ -1,0 +1,8 @@
+export { Doc, type DocOptions, type TransactOptions } from './doc.js'
+export { Handle } from './handles/handle.js'
+export { CounterHandle, ExtremeHandle, FlagHandle, LogHandle, MultiValueHandle, SetHandle } from './handles/leaves.js'
+export { ListHandle, MapHandle, TreeHandle, type TreeRow } from './handles/nested.js'
+export { TextHandle } from './handles/text.js'
+export { init } from './init.js'
+export type * from './types.js'
+export { UndoManager, type UndoOptions } from './undo.js'

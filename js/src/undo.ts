@@ -1,0 +1,70 @@
+import { checkIndex, checkString, wrongType } from './check.js'
+import type { Engine } from './engine.js'
+import { UndoCommand } from './generated/bindings.js'
+import { Handle } from './handles/handle.js'
+
+export interface UndoOptions {
+  /** The origins of the transactions to track. By default, these are all that no other manager names. */
+  origins?: readonly string[]
+  /** Transactions within this many milliseconds of each other form one step. The default is 500. */
+  captureTimeout?: number
+  /** How many steps are kept. The default is 1,000. */
+  maxSteps?: number
+}
+
+/** Reverts this replica's edits and leaves those of others. Each transaction goes to one manager: the newest that tracks it. */
+export class UndoManager {
+  readonly #engine: Engine
+  readonly #number: number
+
+  /** Takes the document, or any handle in it. It tracks edits anywhere in that document. */
+  constructor(doc: Handle<unknown>, { origins, captureTimeout = 500, maxSteps = 1000 }: UndoOptions = {}) {
+    if (!(doc instanceof Handle)) throw wrongType('doc', 'a Doc', doc)
+    if (origins !== undefined && !Array.isArray(origins)) throw wrongType('origins', 'an array', origins)
+    const names = origins?.map((origin) => checkString(origin, 'an origin'))
+    this.#engine = doc.engine
+    this.#number = doc.engine.raw.createUndo(names, checkIndex(captureTimeout, 'captureTimeout'), checkIndex(maxSteps, 'maxSteps'))
+  }
+
+  get canUndo(): boolean {
+    return this.#run(UndoCommand.CanUndo)
+  }
+
+  get canRedo(): boolean {
+    return this.#run(UndoCommand.CanRedo)
+  }
+
+  /** Returns whether there was a step to undo. */
+  undo(): boolean {
+    return this.#edit(UndoCommand.Undo)
+  }
+
+  /** Returns whether there was a step to redo. */
+  redo(): boolean {
+    return this.#edit(UndoCommand.Redo)
+  }
+
+  /** Makes the next transaction a step of its own, however soon it follows. */
+  stopCapturing(): void {
+    this.#run(UndoCommand.StopCapturing)
+  }
+
+  clear(): void {
+    this.#run(UndoCommand.Clear)
+  }
+
+  /** Stops tracking, and drops the steps. */
+  destroy(): void {
+    this.#engine.raw.destroyUndo(this.#number)
+  }
+
+  #run(command: UndoCommand): boolean {
+    return this.#engine.raw.undo(this.#number, command)
+  }
+
+  #edit(command: UndoCommand): boolean {
+    const hadStep = this.#run(command)
+    this.#engine.updated('local')
+    return hadStep
+  }
+}

@@ -1,0 +1,136 @@
+//! Maps and lists.
+
+use crdt::doc::Value;
+use js_sys::Array;
+use wasm_bindgen::prelude::*;
+
+use crate::convert::{scalar_from_js, value_from_js};
+use crate::doc::RawDoc;
+use crate::error::{Result, check_index, check_position, range_error, type_error};
+use crate::values::{Mode, shape_from_js};
+
+/// The containers that can be elements of a list, or be kept while they are empty.
+#[wasm_bindgen]
+#[derive(Clone, Copy)]
+pub enum Nested {
+    Map,
+    List,
+    Text,
+}
+
+#[wasm_bindgen]
+impl RawDoc {
+    #[wasm_bindgen(js_name = mapPut)]
+    pub fn map_put(&mut self, address: &str, key: &str, value: &JsValue) -> Result<()> {
+        let mut value = scalar_from_js(value)?;
+        self.edit(address, &mut |slot| {
+            slot.with_map(|map| {
+                map.put(key, std::mem::take(&mut value));
+                Ok(())
+            })
+        })
+    }
+
+    #[wasm_bindgen(js_name = mapDelete)]
+    pub fn map_delete(&mut self, address: &str, key: &str, keeps_concurrent_edits: bool) -> Result<()> {
+        self.edit(address, &mut |slot| {
+            slot.with_map(|map| {
+                if keeps_concurrent_edits {
+                    map.remove(key)
+                } else {
+                    map.delete(key)
+                }
+                Ok(())
+            })
+        })
+    }
+
+    /// Keeps the container at an address while it is empty.
+    pub fn create(&mut self, address: &str, kind: Nested) -> Result<()> {
+        self.edit(address, &mut |slot| {
+            let (map, key) = slot.key()?;
+            match kind {
+                Nested::Map => _ = map.create_map(key),
+                Nested::List => _ = map.create_list(key),
+                Nested::Text => _ = map.create_text(key),
+            }
+            Ok(())
+        })
+    }
+
+    #[wasm_bindgen(js_name = listLength)]
+    pub fn list_length(&self, address: &str) -> Result<usize> {
+        Ok(self.inspect(address, |doc, pointer| doc.at_pointer(pointer).list_len())?.unwrap_or(0))
+    }
+
+    #[wasm_bindgen(js_name = listInsert)]
+    pub fn list_insert(&mut self, address: &str, index: usize, value: &JsValue, rules: &Array) -> Result<()> {
+        let len = self.list_length(address)?;
+        check_position(index, len)?;
+        match value_from_js(value)? {
+            Value::Scalar(mut scalar) if rules.length() == 0 => self.edit(address, &mut |slot| {
+                slot.list()?.insert(index, std::mem::take(&mut scalar));
+                Ok(())
+            }),
+            // A path cannot name an index of a list that does not exist yet.
+            value => {
+                let rest = if index == len { "/-".to_owned() } else { format!("/{index}") };
+                self.write(address, &rest, &value, &shape_from_js(rules)?, Mode::Insert)
+            }
+        }
+    }
+
+    /// Inserts an empty container.
+    #[wasm_bindgen(js_name = listInsertNested)]
+    pub fn list_insert_nested(&mut self, address: &str, index: usize, kind: Nested) -> Result<()> {
+        check_position(index, self.list_length(address)?)?;
+        self.edit(address, &mut |slot| {
+            let mut list = slot.list()?;
+            match kind {
+                Nested::Map => _ = list.insert_map(index),
+                Nested::List => _ = list.insert_list(index),
+                Nested::Text => _ = list.insert_text(index),
+            }
+            Ok(())
+        })
+    }
+
+    #[wasm_bindgen(js_name = listDelete)]
+    pub fn list_delete(&mut self, address: &str, index: usize, count: usize) -> Result<()> {
+        check_position(index.saturating_add(count), self.list_length(address)?)?;
+        self.edit(address, &mut |slot| {
+            let mut list = slot.list()?;
+            (0..count).for_each(|_| _ = list.delete(index));
+            Ok(())
+        })
+    }
+
+    #[wasm_bindgen(js_name = listMove)]
+    pub fn list_move(&mut self, address: &str, from: usize, to: usize) -> Result<()> {
+        check_index(from.max(to), self.list_length(address)?)?;
+        self.edit(address, &mut |slot| slot.list().map(|mut list| _ = list.move_to(from, to)))
+    }
+
+    /// The id of an element, which must be of this kind if one is given.
+    #[wasm_bindgen(js_name = listElement)]
+    pub fn list_element(&self, address: &str, index: usize, kind: Option<Nested>) -> Result<String> {
+        check_index(index, self.list_length(address)?)?;
+        let found = self.inspect(address, |doc, pointer| {
+            let at = format!("{pointer}/{index}");
+            let mismatch = match kind {
+                Some(Nested::Map) if !doc.at_pointer(&at).is_map() => Some("a map"),
+                Some(Nested::List) if doc.at_pointer(&at).list_len().is_none() => Some("a list"),
+                Some(Nested::Text) if doc.text(&at).is_none() && doc.get(&at) != Some("".into()) => {
+                    Some("a text")
+                }
+                _ => None,
+            };
+            Some((doc.element_id(pointer, index)?, mismatch))
+        })?;
+        match found {
+            Some((_, Some(expected))) => Err(type_error(format_args!("element {index} is not {expected}"))),
+            Some((id, None)) => Ok(id.to_string()),
+            None => Err(range_error(format_args!("the list has no element {index}"))),
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! [`RawDoc`]: a document, its transactions and its bytes. Other files add the methods for each kind of container.
+
+use std::cell::{Ref, RefCell, RefMut};
+use std::rc::Rc;
+
+use crdt::doc::{DeltaBuffer, OpenTransaction, Tx};
+use crdt::{Delta, Doc, Replicated, VersionVector};
+use js_sys::Date;
+use wasm_bindgen::prelude::*;
+
+use crate::address::{Edit, Place, pointer_of};
+use crate::changes::ChangeQueue;
+use crate::convert::{parse_replica, version_from_js, version_to_js};
+use crate::error::{Result, error};
+use crate::undo::UndoManagers;
+
+/// The first bytes of what `Doc::save` writes.
+const SNAPSHOT_MAGIC: &[u8] = b"CRDT";
+
+#[wasm_bindgen]
+pub struct RawDoc {
+    /// A sync session shares it.
+    doc: Rc<RefCell<Doc>>,
+    transaction: Option<OpenTransaction>,
+    /// The deltas whose dependencies have not arrived.
+    early: DeltaBuffer,
+    changes: ChangeQueue,
+    undo: UndoManagers,
+}
+
+pub(crate) fn now() -> u64 {
+    Date::now() as u64
+}
+
+impl RawDoc {
+    pub(crate) fn of(doc: Doc) -> Self {
+        let (early, changes, undo) = Default::default();
+        RawDoc { doc: Rc::new(RefCell::new(doc)), transaction: None, early, changes, undo }
+    }
+
+    pub(crate) fn shared(&self) -> Rc<RefCell<Doc>> {
+        Rc::clone(&self.doc)
+    }
+
+    pub(crate) fn read(&self) -> Ref<'_, Doc> {
+        self.doc.borrow()
+    }
+
+    /// The document, for work that cannot be a part of a transaction.
+    pub(crate) fn settled(&self) -> Result<RefMut<'_, Doc>> {
+        match self.transaction {
+            Some(_) => Err(error("this cannot be done inside a transaction")),
+            None => Ok(self.doc.borrow_mut()),
+        }
+    }
+
+    pub(crate) fn with_undo<R>(&mut self, work: impl FnOnce(&mut UndoManagers, &mut Doc) -> R) -> Result<R> {
+        drop(self.settled()?);
+        Ok(work(&mut self.undo, &mut self.doc.borrow_mut()))
+    }
+
+    /// Edits in the open transaction, or else in one of its own.
+    pub(crate) fn transact(&mut self, edit: &mut dyn FnMut(&mut Tx<'_>) -> Result<()>) -> Result<()> {
+        let mut doc = self.doc.borrow_mut();
+        match &self.transaction {
+            Some(open) => edit(&mut open.edit(&mut doc)),
+            None => {
+                self.undo.select_for("", &mut doc);
+                doc.transact(now(), edit)
+            }
+        }
+    }
+
+    /// Edits the container at an address.
+    pub(crate) fn edit(&mut self, address: &str, edit: Edit<'_>) -> Result<()> {
+        let place = Place::for_edit(&self.read(), address)?;
+        self.transact(&mut |tx| place.edit(tx, edit))
+    }
+
+    /// Reads the container at an address by its JSON pointer. The result is `None` if it has been removed.
+    pub(crate) fn inspect<R>(
+        &self,
+        address: &str,
+        read: impl FnOnce(&Doc, &str) -> Option<R>,
+    ) -> Result<Option<R>> {
+        let doc = self.read();
+        Ok(pointer_of(&doc, address)?.and_then(|pointer| read(&doc, &pointer)))
+    }
+}
+
+#[wasm_bindgen]
+impl RawDoc {
+    #[wasm_bindgen(constructor)]
+    pub fn new(author: &str) -> Result<RawDoc> {
+        Ok(RawDoc::of(Doc::new(parse_replica(author)?)))
+    }
+
+    pub fn load(bytes: &[u8], author: &str) -> Result<RawDoc> {
+        let doc = Doc::load(bytes, parse_replica(author)?);
+        doc.map(RawDoc::of).map_err(|cause| error(format_args!("cannot load the document: {cause}")))
+    }
+
+    pub fn fork(&self, author: &str) -> Result<RawDoc> {
+        Ok(RawDoc::of(self.settled()?.fork(parse_replica(author)?)))
+    }
+
+    pub fn author(&self) -> String {
+        self.read().author().to_string()
+    }
+
+    pub fn begin(&mut self, origin: &str, is_fallible: bool) -> Result<()> {
+        let open = self.with_undo(|undo, doc| {
+            undo.select_for(origin, doc);
+            if is_fallible {
+                doc.begin_fallible_transaction(origin, now())
+            } else {
+                doc.begin_transaction(origin, now())
+            }
+        });
+        self.transaction = Some(open?);
+        Ok(())
+    }
+
+    pub fn end(&mut self, has_failed: bool) {
+        let mut doc = self.doc.borrow_mut();
+        match self.transaction.take() {
+            Some(open) if has_failed => _ = open.roll_back(&mut doc),
+            Some(open) => open.commit(&mut doc),
+            None => {}
+        }
+    }
+
+    /// Starts or stops collecting changes. Edits are faster while nobody observes them.
+    pub fn observe(&mut self, is_wanted: bool) {
+        self.changes.observe(&mut self.doc.borrow_mut(), is_wanted);
+    }
+
+    #[wasm_bindgen(js_name = takeChanges)]
+    pub fn take_changes(&mut self) -> JsValue {
+        self.changes.take(&self.doc.borrow())
+    }
+
+    pub fn pointer(&self, address: &str) -> Result<Option<String>> {
+        self.inspect(address, |_, pointer| Some(pointer.to_owned()))
+    }
+
+    pub fn version(&self) -> JsValue {
+        version_to_js(self.read().version())
+    }
+
+    pub fn save(&self) -> Result<Vec<u8>> {
+        Ok(self.settled()?.save())
+    }
+
+    #[wasm_bindgen(js_name = deltaSince)]
+    pub fn delta_since(&self, version: &JsValue) -> Result<Vec<u8>> {
+        let since = if version.is_undefined() { VersionVector::new() } else { version_from_js(version)? };
+        Ok(self.settled()?.delta_since(&since).to_bytes())
+    }
+
+    /// Applies a delta or a saved document. Returns `false` if it has to wait for earlier deltas.
+    pub fn apply(&mut self, bytes: &[u8]) -> Result<bool> {
+        drop(self.settled()?);
+        let (mut doc, invalid) = (self.doc.borrow_mut(), |cause: &dyn std::fmt::Display| {
+            error(format_args!("cannot apply the delta: {cause}"))
+        });
+        let delta = if bytes.starts_with(SNAPSHOT_MAGIC) {
+            Doc::load(bytes, crdt::ReplicaId::MIN)
+                .map_err(|cause| invalid(&cause))?
+                .delta_since(doc.version())
+        } else {
+            Delta::from_bytes(bytes).map_err(|cause| invalid(&cause))?
+        };
+        Ok(!self.early.apply(&mut *doc, &delta).map_err(|cause| invalid(&cause))?.buffered)
+    }
+
+    pub fn merge(&mut self, other: &RawDoc) -> Result<()> {
+        let mut doc = self.settled()?;
+        doc.merge(&*other.settled()?)
+            .map_err(|cause| error(format_args!("cannot merge the documents: {cause}")))?;
+        drop(doc);
+        self.retry();
+        Ok(())
+    }
+
+    /// Applies the waiting deltas whose dependencies have arrived in another way. Returns how many still wait.
+    pub fn retry(&mut self) -> usize {
+        if !self.early.is_empty() && self.transaction.is_none() {
+            self.early.retry(&mut *self.doc.borrow_mut());
+        }
+        self.early.len()
+    }
+}

@@ -1,0 +1,35 @@
+//! The errors that JavaScript sees.
+
+use std::fmt::Display;
+
+use wasm_bindgen::JsValue;
+
+pub(crate) type Result<T> = std::result::Result<T, JsValue>;
+
+pub(crate) fn error(message: impl Display) -> JsValue {
+    js_sys::Error::new(&message.to_string()).into()
+}
+
+pub(crate) fn type_error(message: impl Display) -> JsValue {
+    js_sys::TypeError::new(&message.to_string()).into()
+}
+
+pub(crate) fn range_error(message: impl Display) -> JsValue {
+    js_sys::RangeError::new(&message.to_string()).into()
+}
+
+/// Checks that a position lies within something of this length, or at its end.
+pub(crate) fn check_position(position: usize, len: usize) -> Result<()> {
+    if position > len {
+        return Err(range_error(format_args!("position {position} is out of range; the length is {len}")));
+    }
+    Ok(())
+}
+
+/// Checks that an element with this index exists.
+pub(crate) fn check_index(index: usize, len: usize) -> Result<()> {
+    if index >= len {
+        return Err(range_error(format_args!("index {index} is out of range; the length is {len}")));
+    }
+    Ok(())
+}

@@ -1,0 +1,20 @@
+//! The WebAssembly side of the npm package: thin classes over `crdt`, which the TypeScript in `js/src` wraps.
+//!
+//! A panic would abort the module for all documents. So TypeScript checks the types of arguments, this crate checks
+//! them against the document before an edit, and nothing here calls back into the app.
+
+mod address;
+mod changes;
+mod collections;
+mod convert;
+mod doc;
+mod error;
+mod history;
+mod hosted;
+mod leaves;
+mod outbox;
+mod session;
+mod text;
+mod tree;
+mod undo;
+mod values;

@@ -1,0 +1,149 @@
+//! [`RawSession`]: the sync protocol for one document and one daemon. TypeScript owns the socket and the timer.
+//!
+//! Each `now` is a monotonic time in milliseconds.
+
+use crdt::sync::{Config, DocId, Input, Interest, Kind, LinkId, Mux, Node, Output, Role};
+use js_sys::Uint8Array;
+use wasm_bindgen::prelude::*;
+
+use crate::convert::{array, object, version_from_js};
+use crate::doc::{self, RawDoc};
+use crate::error::{Result, type_error};
+use crate::hosted::Hosted;
+use crate::outbox::RawOutbox;
+
+#[wasm_bindgen]
+pub struct RawSession {
+    mux: Mux<Hosted>,
+    name: DocId,
+    /// The present or latest connection.
+    link: LinkId,
+}
+
+/// Throws unless a document can have this name.
+#[wasm_bindgen(js_name = checkName)]
+pub fn check_name(name: &str) -> Result<()> {
+    parse_name(name).map(drop)
+}
+
+fn parse_name(name: &str) -> Result<DocId> {
+    name.parse().map_err(type_error)
+}
+
+impl RawSession {
+    fn node(&mut self) -> &mut Node<Hosted> {
+        self.mux.node_mut(&self.name)
+    }
+
+    /// Tells the node the time, and of the events that the document has got from the app or from other tabs.
+    fn prepare(&mut self, now: f64) -> u64 {
+        let (now, name) = (now as u64, self.name.clone());
+        let node = self.node();
+        node.set_clock(now, doc::now());
+        if node.doc(&name).is_some_and(Hosted::is_stale) {
+            // It fails only for a deleted document, which is not stale, or one with millions of writers.
+            let _ = node.edit(now, &name, Kind::DOC, Hosted::catch_up);
+        }
+        now
+    }
+
+    fn handle(&mut self, now: f64, input: Input) {
+        let now = self.prepare(now);
+        self.mux.handle(now, input);
+    }
+}
+
+#[wasm_bindgen]
+impl RawSession {
+    /// `client` is the name that the daemon's console shows.
+    #[wasm_bindgen(constructor)]
+    pub fn new(doc: &RawDoc, name: &str, client: &str, seed: u32) -> Result<RawSession> {
+        let name = parse_name(name)?;
+        let config = Config::new(doc.read().author(), client, Role::Client);
+        let mut mux = Mux::new(Config { interest: Interest::one(name.clone()), ..config }, seed.into());
+        mux.node_mut(&name).load(name.clone(), Hosted::new(doc.shared()));
+        Ok(RawSession { mux, name, link: LinkId(0) })
+    }
+
+    pub fn connect(&mut self, now: f64) {
+        self.disconnect(now);
+        self.link.0 += 1;
+        self.handle(now, Input::LinkUp { link: self.link, dialed: true });
+    }
+
+    pub fn disconnect(&mut self, now: f64) {
+        self.handle(now, Input::LinkDown { link: self.link });
+    }
+
+    pub fn receive(&mut self, now: f64, bytes: Vec<u8>) {
+        self.handle(now, Input::Frame { link: self.link, bytes });
+    }
+
+    /// Reports that the local store has this version.
+    pub fn stored(&mut self, now: f64, version: &JsValue) -> Result<()> {
+        let version = version_from_js(version)?;
+        self.handle(now, Input::Durable { doc: self.name.clone(), version });
+        Ok(())
+    }
+
+    pub fn wake(&mut self, now: f64) {
+        self.handle(now, Input::Wake);
+    }
+
+    /// When to call `wake`.
+    pub fn deadline(&self) -> Option<f64> {
+        self.mux.next_deadline().map(|at| at as f64)
+    }
+
+    /// The next message for the socket.
+    pub fn transmit(&mut self, now: f64) -> Option<Vec<u8>> {
+        let now = self.prepare(now);
+        self.mux.poll_transmit(now, self.link)
+    }
+
+    #[wasm_bindgen(js_name = setPresence)]
+    pub fn set_presence(&mut self, now: f64, value: Option<Vec<u8>>) {
+        let (now, name) = (self.prepare(now), self.name.clone());
+        self.node().set_presence(now, &name, value);
+    }
+
+    /// Whether the document has everything that the daemon has announced on this connection.
+    #[wasm_bindgen(js_name = isSynced)]
+    pub fn is_synced(&self) -> bool {
+        self.mux.node(&self.name).is_synced(self.link, &self.name)
+    }
+
+    /// Whether the daemon accepts edits of the document; `None` before it has said so.
+    #[wasm_bindgen(js_name = mayWrite)]
+    pub fn may_write(&self) -> Option<bool> {
+        self.mux.node(&self.name).peer_writable(self.link).map(|writable| writable.includes(&self.name))
+    }
+
+    /// Returns what has happened since the last call, and records in the outbox what the daemon is known to have.
+    pub fn events(&mut self, now: f64, outbox: &mut RawOutbox) -> JsValue {
+        self.prepare(now);
+        let mut events = Vec::new();
+        let mut push = |kind: &str, fields: Vec<(&str, JsValue)>| {
+            events.push(object([("type", kind.into())].into_iter().chain(fields)));
+        };
+        while let Some(output) = self.mux.poll_output() {
+            match output {
+                Output::Changed { novel, from: Some(_), .. } => {
+                    outbox.mark_replicated(&novel.iter().map(|span| (span.replica, span.to)).collect());
+                    push("changed", Vec::new());
+                }
+                Output::Acked { version, .. } => outbox.mark_replicated(&version),
+                Output::Deleted { .. } => push("deleted", Vec::new()),
+                Output::Presence { from, value, .. } => {
+                    let value = value.map_or(JsValue::UNDEFINED, |bytes| Uint8Array::from(&bytes[..]).into());
+                    push("presence", vec![("from", from.to_string().into()), ("value", value)]);
+                }
+                Output::Refused { reason, .. } => push("refused", vec![("reason", reason.into())]),
+                Output::Early { ahead, .. } => push("clockSkew", vec![("aheadMs", (ahead as f64).into())]),
+                Output::Close { reason, .. } => push("close", vec![("reason", reason.into())]),
+                _ => {}
+            }
+        }
+        array(events)
+    }
+}

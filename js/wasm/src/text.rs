@@ -1,0 +1,155 @@
+//! Texts, their marks, and cursors. All positions count UTF-16 code units.
+
+use crdt::doc::{Attributes, Cursor, Expand, Scalar, TextMut};
+use crdt::text::{Side, Text};
+use wasm_bindgen::prelude::*;
+
+use crate::address::root_key;
+use crate::convert::{array, entries, object, scalar_from_js, scalar_to_js};
+use crate::doc::RawDoc;
+use crate::error::{Result, check_position, type_error};
+
+fn parse_expand(name: &str) -> Result<Expand> {
+    match name {
+        "none" => Ok(Expand::None),
+        "before" => Ok(Expand::Before),
+        "after" => Ok(Expand::After),
+        "both" => Ok(Expand::Both),
+        _ => Err(type_error(format_args!(
+            "expand must be \"none\", \"before\", \"after\" or \"both\", not {name:?}"
+        ))),
+    }
+}
+
+fn attributes_to_js(attributes: &Attributes<'_>) -> JsValue {
+    object(attributes.iter().map(|(key, value)| (key, scalar_to_js(value))))
+}
+
+impl RawDoc {
+    /// Edits a text, which must reach at least up to `end`.
+    fn edit_text(&mut self, address: &str, end: usize, edit: &mut dyn FnMut(&mut TextMut<'_>)) -> Result<()> {
+        // Most keystrokes go to a text directly in the document, which needs no look-up.
+        if let Some(key) = root_key(address) {
+            return self.transact(&mut |tx| {
+                let mut text = tx.text(key);
+                check_position(end, text.len_utf16()).map(|()| edit(&mut text))
+            });
+        }
+        check_position(end, self.text_length(address)?)?;
+        self.edit(address, &mut |slot| slot.text().map(|mut text| edit(&mut text)))
+    }
+}
+
+#[wasm_bindgen]
+impl RawDoc {
+    #[wasm_bindgen(js_name = textLength)]
+    pub fn text_length(&self, address: &str) -> Result<usize> {
+        Ok(self.inspect(address, |doc, pointer| doc.text(pointer).map(Text::len_utf16))?.unwrap_or(0))
+    }
+
+    #[wasm_bindgen(js_name = textString)]
+    pub fn text_string(&self, address: &str) -> Result<String> {
+        Ok(self.inspect(address, |doc, pointer| doc.text(pointer).map(Text::to_string))?.unwrap_or_default())
+    }
+
+    #[wasm_bindgen(js_name = textSlice)]
+    pub fn text_slice(&self, address: &str, from: usize, to: usize) -> Result<String> {
+        check_position(to, self.text_length(address)?)?;
+        Ok(self
+            .inspect(address, |doc, pointer| Some(doc.text(pointer)?.slice_utf16(from..to)))?
+            .unwrap_or_default())
+    }
+
+    #[wasm_bindgen(js_name = textReplace)]
+    pub fn text_replace(&mut self, address: &str, from: usize, to: usize, inserted: &str) -> Result<()> {
+        self.edit_text(address, to, &mut |text| text.replace_utf16(from..to, inserted))
+    }
+
+    /// Inserts text that has exactly these attributes. `expands` maps their keys to their rules.
+    #[wasm_bindgen(js_name = textInsertWith)]
+    pub fn text_insert_with(
+        &mut self,
+        address: &str,
+        index: usize,
+        inserted: &str,
+        attributes: &JsValue,
+        expands: &JsValue,
+    ) -> Result<()> {
+        let (mut marks, mut rules): (Vec<(String, Scalar)>, Vec<(String, Expand)>) = Default::default();
+        for (key, value) in entries(attributes)? {
+            marks.push((key, scalar_from_js(&value)?));
+        }
+        for (key, rule) in entries(expands)? {
+            rules.push((key, parse_expand(&rule.as_string().unwrap_or_default())?));
+        }
+        let expand =
+            |key: &str| rules.iter().find(|(name, _)| name == key).map_or(Expand::After, |(_, rule)| *rule);
+        self.edit_text(address, index, &mut |text| {
+            let marks = marks.iter().map(|(key, value)| (key.as_str(), value.clone()));
+            text.insert_with_utf16(index, inserted, marks, expand);
+        })
+    }
+
+    #[wasm_bindgen(js_name = textSet)]
+    pub fn text_set(&mut self, address: &str, content: &str) -> Result<()> {
+        self.edit_text(address, 0, &mut |text| text.set(content))
+    }
+
+    /// Removes the mark if the value is undefined.
+    #[wasm_bindgen(js_name = textMark)]
+    pub fn text_mark(
+        &mut self,
+        address: &str,
+        from: usize,
+        to: usize,
+        key: &str,
+        value: &JsValue,
+        expand: &str,
+    ) -> Result<()> {
+        let value = if value.is_undefined() { None } else { Some(scalar_from_js(value)?) };
+        let expand = parse_expand(expand)?;
+        self.edit_text(address, to, &mut |text| match &value {
+            Some(value) => text.mark_utf16(from..to, key, value.clone(), expand),
+            None => text.unmark_utf16(from..to, key, expand),
+        })
+    }
+
+    #[wasm_bindgen(js_name = textSpans)]
+    pub fn text_spans(&self, address: &str, from: usize, to: usize) -> Result<JsValue> {
+        check_position(to, self.text_length(address)?)?;
+        let spans = self.inspect(address, |doc, pointer| {
+            let spans = doc.spans_in_utf16(pointer, from..to)?;
+            Some(array(spans.map(|span| {
+                object([
+                    ("text", span.to_string().into()),
+                    ("attributes", attributes_to_js(span.attributes())),
+                ])
+            })))
+        })?;
+        Ok(spans.unwrap_or_else(|| array([])))
+    }
+
+    /// The attributes that text typed at this position would get.
+    #[wasm_bindgen(js_name = textAttributesForInsert)]
+    pub fn text_attributes_for_insert(&self, address: &str, index: usize) -> Result<JsValue> {
+        check_position(index, self.text_length(address)?)?;
+        let found = self.inspect(address, |doc, pointer| {
+            doc.attributes_for_insert_utf16(pointer, index).as_ref().map(attributes_to_js)
+        })?;
+        Ok(found.unwrap_or_else(|| object::<&str>([])))
+    }
+
+    /// A cursor in a text or list; `None` if that has never been written.
+    pub fn cursor(&self, address: &str, index: usize, sticks_to_previous: bool) -> Result<Option<Vec<u8>>> {
+        let side = if sticks_to_previous { Side::After } else { Side::Before };
+        self.inspect(address, |doc, pointer| Some(doc.cursor_utf16(pointer, index, side)?.to_bytes()))
+    }
+
+    /// The index of a cursor, if it is in the text or list at this address.
+    pub fn position(&self, address: &str, cursor: &[u8]) -> Result<Option<usize>> {
+        let Ok(cursor) = Cursor::from_bytes(cursor) else { return Ok(None) };
+        self.inspect(address, |doc, pointer| {
+            doc.position_utf16(&cursor).filter(|(found, _)| found == pointer).map(|(_, index)| index)
+        })
+    }
+}

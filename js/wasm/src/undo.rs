@@ -1,0 +1,103 @@
+//! [`UndoManagers`]: lets each editor on a document have its own undo steps.
+
+use std::collections::BTreeMap;
+
+use crdt::Doc;
+use crdt::doc::{UndoManager, UndoOptions};
+use wasm_bindgen::prelude::*;
+
+use crate::doc::{RawDoc, now};
+use crate::error::{Result, error};
+
+/// A document records for one manager at a time, so they take turns by the origin of each transaction.
+#[derive(Default)]
+pub(crate) struct UndoManagers {
+    /// Each manager by its number, with the origins that it tracks; `None` stands for all that no other one names.
+    all: BTreeMap<u32, (Option<Vec<String>>, UndoManager)>,
+    recording: Option<u32>,
+    created: u32,
+}
+
+impl UndoManagers {
+    /// Lets the newest manager that tracks this origin record.
+    pub(crate) fn select_for(&mut self, origin: &str, doc: &mut Doc) {
+        if self.all.is_empty() {
+            return;
+        }
+        let newest = || self.all.iter().rev();
+        let named = newest().find(|(_, (origins, _))| origins.iter().flatten().any(|name| name == origin));
+        if let Some((number, _)) = named.or_else(|| newest().find(|(_, (origins, _))| origins.is_none())) {
+            self.select(Some(*number), doc);
+        }
+    }
+
+    fn select(&mut self, number: Option<u32>, doc: &mut Doc) -> Option<&mut UndoManager> {
+        let before = std::mem::replace(&mut self.recording, number);
+        if before != number
+            && let Some((_, manager)) = before.and_then(|before| self.all.get_mut(&before))
+        {
+            manager.pause(doc);
+        }
+        let (_, manager) = self.all.get_mut(&number?)?;
+        if before != number {
+            manager.resume(doc);
+        }
+        Some(manager)
+    }
+}
+
+#[wasm_bindgen]
+#[derive(Clone, Copy)]
+pub enum UndoCommand {
+    Undo,
+    Redo,
+    CanUndo,
+    CanRedo,
+    StopCapturing,
+    Clear,
+}
+
+#[wasm_bindgen]
+impl RawDoc {
+    #[wasm_bindgen(js_name = createUndo)]
+    pub fn create_undo(
+        &mut self,
+        origins: Option<Vec<String>>,
+        capture_timeout_ms: u32,
+        max_steps: usize,
+    ) -> Result<u32> {
+        let mut options = UndoOptions::default();
+        (options.capture_timeout_ms, options.max_steps) = (capture_timeout_ms.into(), max_steps);
+        options.tracked_origins.clone_from(&origins);
+        self.with_undo(|managers, doc| {
+            managers.created += 1;
+            managers.select(Some(managers.created), doc);
+            managers.all.insert(managers.created, (origins, UndoManager::new(doc, options)));
+            managers.created
+        })
+    }
+
+    #[wasm_bindgen(js_name = destroyUndo)]
+    pub fn destroy_undo(&mut self, number: u32) -> Result<()> {
+        self.with_undo(|managers, doc| {
+            managers.select(None, doc);
+            managers.all.remove(&number);
+        })
+    }
+
+    pub fn undo(&mut self, number: u32, command: UndoCommand) -> Result<bool> {
+        let result = self.with_undo(|managers, doc| {
+            let manager = managers.select(Some(number), doc)?;
+            match command {
+                UndoCommand::Undo => return Some(manager.undo(doc, now())),
+                UndoCommand::Redo => return Some(manager.redo(doc, now())),
+                UndoCommand::CanUndo => return Some(manager.undo_steps(doc) > 0),
+                UndoCommand::CanRedo => return Some(manager.redo_steps(doc) > 0),
+                UndoCommand::StopCapturing => manager.stop_capturing(doc),
+                UndoCommand::Clear => manager.clear(doc),
+            }
+            Some(true)
+        });
+        result?.ok_or_else(|| error("the undo manager has been destroyed"))
+    }
+}
