@@ -187,9 +187,10 @@ impl<D: Document> Node<D> {
 
     /// Reports that the peer has written a document of the same name and another kind, which cannot be merged.
     fn report_other_kind(&mut self, id: LinkId, doc: &DocId, theirs: Kind) {
-        let is_written = !self.docs.version(doc).is_empty();
+        // An empty document can still become one of the peer's kind, if this program supports that.
+        let is_final = !self.docs.version(doc).is_empty() || D::create(theirs, self.config.id).is_none();
         let may_know = self.links.get(&id).is_some_and(|link| link.scope.may_read(doc));
-        let Some(ours) = self.docs.kind(doc).filter(|_| is_written && may_know) else { return };
+        let Some(ours) = self.docs.kind(doc).filter(|_| is_final && may_know) else { return };
         if ours != theirs && ours != Kind::DELETED && theirs != Kind::DELETED {
             self.mark_incompatible(id, doc);
             let (ours, theirs) = (ours.describe(), theirs.describe());
