@@ -43,8 +43,6 @@ pub(crate) struct Feed {
     tail: Mutex<Tail>,
     /// The number of the last durable change; `None` unless the store is open.
     grown: watch::Sender<Option<u64>>,
-    /// The reader that is completing the new entries of the tail holds the write lock.
-    completing: tokio::sync::RwLock<()>,
 }
 
 impl Feed {

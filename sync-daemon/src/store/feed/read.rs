@@ -16,8 +16,6 @@ use crate::store::{Error, StoreState, reading};
 
 /// How many rows one page looks at, however few of them match.
 const MAX_LOOKED_AT: usize = if cfg!(test) { 64 } else { 2 * ChangeQuery::MAX_LIMIT };
-/// How many entries of the tail one reader completes for the others.
-const MAX_COMPLETED: usize = 512;
 
 impl StoreState {
     /// Reads up to `limit` changes after a cursor, to documents within `scope`.
@@ -31,24 +29,11 @@ impl StoreState {
         if let Some(page) = query.in_memory(self.feed())? {
             return Ok(page);
         }
-        if self.feed().tail().after(query.cursor.position()).is_some() {
-            // Each commit wakes all readers that have caught up. The first one completes the new entries for all.
-            if let Ok(_completing) = self.feed().completing.try_write() {
-                let (cursor, scope) = (query.cursor.clone(), Interest::everything());
-                self.read_tables(Query { cursor, scope, limit: MAX_COMPLETED }).await?;
-            } else {
-                // The others continue together. In a queue, each would wait for a turn of the runtime.
-                drop(self.feed().completing.read().await);
-            }
-            if let Some(page) = query.in_memory(self.feed())? {
-                return Ok(page);
-            }
-        }
-        self.read_tables(query).await
-    }
-
-    async fn read_tables(self: &Arc<Self>, query: Query) -> Result<ChangePage, FeedError> {
         let access = self.access().await.ok_or(FeedError::Stopped)?;
+        // While this reader waited for its turn, another one may have completed the same entries.
+        if let Some(page) = query.in_memory(self.feed())? {
+            return Ok(page);
+        }
         let state = Arc::clone(self);
         access.run(move |db| query.in_store(db, &state)).await.ok_or(FeedError::Stopped)?
     }
