@@ -1,0 +1,211 @@
+// The ProseMirror document that shows a text, and the correspondence between its positions and the text's offsets.
+
+import { Fragment, Slice, type Node } from 'prosemirror-model'
+
+import type { Span } from '../types.js'
+import { Builder } from './builder.js'
+import { characterOf, type Decoder } from './codec.js'
+import { MARKER, NODE } from './format.js'
+import type { Line } from './mirror.js'
+
+/** A block without blocks inside it. Each code unit of its text and each inline node is one code unit of the stored text. */
+export interface Block {
+  node: Node
+  /** The position before the node. */
+  position: number
+  /** Where its content starts in the text. */
+  offset: number
+  /** The line whose marker precedes the content. A block that the schema requires, or that holds stray text, has none. */
+  line: Line | undefined
+}
+
+/** Beyond this many changed lines, one new document is cheaper than replacing each block. */
+const MAX_REPLACED_BLOCKS = 16
+
+export function isLeafBlock(node: Node): boolean {
+  return node.isTextblock || node.childCount === 0
+}
+
+/** The index of the last block that satisfies a condition which holds for a prefix of the blocks; 0 if none does. */
+export function lastIndexWhere(blocks: readonly Block[], holds: (block: Block) => boolean): number {
+  let [low, high] = [0, blocks.length - 1]
+  while (low < high) {
+    const middle = Math.ceil((low + high) / 2)
+    if (holds(blocks[middle] as Block)) low = middle
+    else high = middle - 1
+  }
+  return low
+}
+
+/** The length in the text of a block's content, up to a position in it. */
+function lengthOf({ node }: Block, end = node.content.size): number {
+  let length = 0
+  node.forEach((child, start) => {
+    if (start < end) length += child.isText ? Math.min(child.nodeSize, end - start) : 1
+  })
+  return length
+}
+
+export class Rendering {
+  readonly #decoder: Decoder
+  /** The block that a line describes, with its text if it can hold that. */
+  readonly #leaves = new WeakMap<Line, Node | undefined>()
+  #lines: readonly Line[] = []
+  #doc: Node
+  #blocks: Block[] = []
+  /** Whether a line had no place of its own in the document. */
+  #hasOverflow = false
+
+  constructor(decoder: Decoder, top: Node) {
+    this.#decoder = decoder
+    this.#doc = top
+    this.#build([])
+  }
+
+  get doc(): Node {
+    return this.#doc
+  }
+
+  /** The blocks in order. There is at least one. */
+  get blocks(): readonly Block[] {
+    return this.#blocks
+  }
+
+  /** Shows these lines. The result depends only on them and on the schema. */
+  update(lines: readonly Line[]): void {
+    if (lines !== this.#lines && !this.#replaceBlocks(lines)) this.#build(lines)
+    this.#lines = lines
+  }
+
+  /** A position between blocks counts as the start of the next one. */
+  offsetAt(position: number): number {
+    const index = lastIndexWhere(this.#blocks, (block) => block.position <= position)
+    const [block, next] = [this.#blocks[index] as Block, this.#blocks[index + 1]]
+    if (next !== undefined && position >= block.position + block.node.nodeSize) return next.offset
+    return block.offset + lengthOf(block, position - block.position - 1)
+  }
+
+  /** The offset of a block that holds no text gives the position before that block. */
+  positionAt(offset: number): number {
+    let index = lastIndexWhere(this.#blocks, (block) => block.offset <= offset)
+    const reaches = (block: Block | undefined) => block?.node.isTextblock === true && block.offset + lengthOf(block) >= offset
+    while (reaches(this.#blocks[index - 1])) index--
+    const block = this.#blocks[index] as Block
+    if (!block.node.isTextblock) return block.position
+    let [position, rest] = [block.position + 1, offset - block.offset]
+    block.node.forEach((child) => {
+      if (rest > 0) position += child.isText ? Math.min(child.nodeSize, rest) : child.nodeSize
+      rest -= child.isText ? child.nodeSize : 1
+    })
+    return position
+  }
+
+  /** Handles the usual change, which stays inside text blocks. If it returns false, the document must be built again. */
+  #replaceBlocks(lines: readonly Line[]): boolean {
+    if (lines.length !== this.#lines.length || this.#hasOverflow) return false
+    let [end, replaced] = [0, 0]
+    for (const [index, line] of lines.entries()) {
+      const [old, start] = [this.#lines[index] as Line, end]
+      end += line.length
+      if (line === old) continue
+      if (++replaced > MAX_REPLACED_BLOCKS || line.hasMarker !== old.hasMarker || line.description !== old.description) return false
+      const [before, leaf] = [this.#leaves.get(old), this.#leafOf(line)]
+      const found = lastIndexWhere(this.#blocks, (block) => block.offset <= start + Number(line.hasMarker))
+      const block = this.#blocks[found] as Block
+      if (leaf?.isTextblock !== true || block.node !== before) return false
+      this.#doc = this.#doc.replace(block.position, block.position + before.nodeSize, new Slice(Fragment.from(leaf), 0, 0))
+      block.node = leaf
+      block.line &&= line
+      for (const later of this.#blocks.slice(found + 1)) {
+        later.position += leaf.nodeSize - before.nodeSize
+        later.offset += line.length - old.length
+      }
+    }
+    return true
+  }
+
+  #build(lines: readonly Line[]): void {
+    const { doc, placed } = this.#place(lines)
+    const length = lines.reduce((sum, line) => sum + line.length, 0)
+    this.#doc = doc
+    this.#blocks = []
+    let index = 0
+    doc.descendants((node, position) => {
+      if (!isLeafBlock(node)) return true
+      const next = placed[index]
+      // The builder copies a node to drop the marks that its parent does not allow.
+      const isPlaced = next?.node === node || (next !== undefined && next.node.marks.length > 0 && next.node.attrs === node.attrs && next.node.content === node.content)
+      if (next !== undefined && isPlaced) this.#blocks.push({ ...(placed[index++] as Block), node, position })
+      else this.#blocks.push({ node, position, offset: next === undefined ? length : next.offset - Number(next.line !== undefined), line: undefined })
+      return false
+    })
+  }
+
+  /** Builds the document, and lists the blocks that come from the lines. */
+  #place(lines: readonly Line[]): { doc: Node; placed: Block[] } {
+    const builder = new Builder(this.#doc)
+    const placed: Block[] = []
+    let end = 0
+    for (const line of lines) {
+      const offset = end + Number(line.hasMarker)
+      end += line.length
+      const { parents } = this.#decoder.block(line.description)
+      let marked = line.hasMarker ? line : undefined
+      const add = (node: Node | undefined) => node !== undefined && builder.add(node, parents) && placed.push({ node, position: 0, offset, line: marked }) > 0
+      const leaf = this.#leafOf(line)
+      if (add(leaf)) {
+        if (leaf?.isTextblock === true || line.spans.length === 0) continue
+        // Text after the marker of a block such as a rule gets a block of its own.
+        marked = undefined
+      }
+      if (!this.#decoder.plainTypes.some((type) => add(this.#fill(type.create(), line.spans)))) return this.#placeOverflow(lines, line)
+    }
+    this.#hasOverflow = false
+    if (placed.length === 0 && this.#doc.type.contentMatch.validEnd) builder.add(this.#decoder.plainTypes[0].create(), [])
+    return { doc: builder.finish(), placed }
+  }
+
+  /** The schema allows no more blocks, so a line and all after it continue the line before, with their markers as text. */
+  #placeOverflow(lines: readonly Line[], first: Line): { doc: Node; placed: Block[] } {
+    const kept = lines.slice(0, Math.max(0, lines.indexOf(first) - 1))
+    const [previous, ...rest] = lines.slice(kept.length)
+    if (previous === undefined || (rest.length === 0 && previous.description === undefined)) {
+      throw new TypeError('collaboration needs a schema whose document can hold a block of text')
+    }
+    const spans = previous.spans.concat(rest.flatMap((line) => [{ text: MARKER, attributes: {} }, ...line.spans]))
+    const length = rest.reduce((sum, line) => sum + line.length, previous.length)
+    const isText = rest.length > 0 && this.#decoder.block(previous.description).leaf?.isTextblock === true
+    const result = this.#place([...kept, { ...previous, description: isText ? previous.description : undefined, spans, length }])
+    this.#hasOverflow = true
+    return result
+  }
+
+  #leafOf(line: Line): Node | undefined {
+    if (!this.#leaves.has(line)) {
+      const leaf = this.#decoder.block(line.description).leaf ?? this.#decoder.plainTypes[0].create()
+      this.#leaves.set(line, this.#fill(leaf, leaf.isTextblock ? line.spans : []))
+    }
+    return this.#leaves.get(line)
+  }
+
+  /** A new block like `empty` with this content; undefined if that is not valid. An inline node that it cannot hold shows as its character. */
+  #fill(empty: Node, spans: readonly Span[]): Node | undefined {
+    const { type } = empty
+    const children: Node[] = []
+    let match = type.contentMatch
+    const append = (child: Node) => {
+      children.push(child)
+      match = match.matchType(child.type) ?? match
+    }
+    for (const { text, attributes } of spans) {
+      const marks = this.#decoder.marks(attributes, type)
+      const inline = this.#decoder.inline(attributes[NODE])
+      for (const part of inline === undefined ? [text] : text) {
+        const isNode = inline !== undefined && part === characterOf(inline) && match.matchType(inline.type) !== null
+        append(isNode ? inline.mark(marks) : type.schema.text(part, marks))
+      }
+    }
+    const content = Fragment.fromArray(children)
+    return type.validContent(content) ? type.create(empty.attrs, content, empty.marks) : undefined
+  }
+}

@@ -1,0 +1,65 @@
+// The Tiptap extension: `@sync-daemon/crdt/tiptap`.
+
+import { Extension, type Command } from '@tiptap/core'
+import type { Command as ProseMirrorCommand } from 'prosemirror-state'
+
+import type { TextHandle } from './handles/text.js'
+import { collaboration, isFromCollaboration, redo, undo } from './prosemirror.js'
+import type { Presence } from './types.js'
+
+export { isFromCollaboration }
+
+export interface CollaborationOptions {
+  /** The text that holds the editor's content, such as `doc.text('body')`. It is required. */
+  text: TextHandle | undefined
+  /** With it, the editor shows the carets of peers, and they see this user's. */
+  presence: Presence | undefined
+}
+
+declare module '@tiptap/core' {
+  interface Commands<ReturnType> {
+    crdtCollaboration: {
+      /** Reverts the last edit that was made in this editor, and leaves those of others. */
+      undo: () => ReturnType
+      /** Makes the last edit again that `undo` has reverted. */
+      redo: () => ReturnType
+    }
+  }
+}
+
+function historyCommand(command: ProseMirrorCommand): () => Command {
+  return () =>
+    ({ editor, tr, dispatch }) => {
+      if (dispatch === undefined) return command(editor.state)
+      // The binding dispatches the change itself, and Tiptap's transaction would no longer fit the document.
+      tr.setMeta('preventDispatch', true)
+      return command(editor.state, editor.view.dispatch, editor.view)
+    }
+}
+
+/** Binds an editor to a text, with the carets of peers and undo of only this user's edits. It takes the place of `UndoRedo`. */
+export const Collaboration = Extension.create<CollaborationOptions>({
+  name: 'collaboration',
+  // Of commands with one name, that with the lowest priority wins; of key handlers, that with the highest.
+  priority: 1,
+
+  addOptions: () => ({ text: undefined, presence: undefined }),
+
+  addCommands: () => ({ undo: historyCommand(undo), redo: historyCommand(redo) }),
+
+  addExtensions() {
+    const { text, presence } = this.options
+    if (text === undefined) throw new TypeError('Collaboration needs a text: Collaboration.configure({ text: doc.text("body") })')
+    return [
+      Extension.create({
+        name: 'collaborationPlugins',
+        priority: 1000,
+        addProseMirrorPlugins: () => collaboration(text, { presence }),
+        onTransaction({ transaction }) {
+          // Tiptap knows remote changes by this name, and does not report them as the user's in its `delete` event.
+          if (isFromCollaboration(transaction)) transaction.setMeta('y-sync$', { isChangeOrigin: true })
+        },
+      }),
+    ]
+  },
+})
