@@ -14,6 +14,7 @@ mod hosted;
 mod leaves;
 mod outbox;
 mod session;
+mod spans;
 mod text;
 mod tree;
 mod undo;

@@ -1,24 +1,66 @@
 //! [`RawOutbox`]: counts the edits that no daemon has on its disk yet.
 
 use crdt::sync::Outbox;
-use crdt::{Delta, Dot, Replicated, VersionVector};
+use crdt::{Delta, Dot, Replicated, Span, VersionVector};
 use wasm_bindgen::prelude::*;
 
 use crate::doc::RawDoc;
+use crate::spans::{decode_version, encode_version};
+
+#[derive(Default)]
+struct Progress {
+    /// The edits of the tabs, and the version that a daemon has acknowledged.
+    edits: Outbox,
+    /// The events that came from a daemon. It passes events on before they are on its disk, and they may be those of
+    /// another tab, so this is no acknowledgement.
+    received: VersionVector,
+}
+
+impl Progress {
+    /// The length of the first part in four bytes, and then both parts.
+    fn to_bytes(&self) -> Vec<u8> {
+        let edits = self.edits.to_delta().to_bytes();
+        [&(edits.len() as u32).to_le_bytes()[..], &edits, &encode_version(&self.received)].concat()
+    }
+
+    fn merge(&mut self, bytes: &[u8]) -> Option<()> {
+        let (length, parts) = bytes.split_first_chunk()?;
+        let (edits, received) = parts.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+        self.edits.merge_delta(&Delta::from_bytes(edits).ok()?);
+        self.received.merge(&decode_version(received).ok()?);
+        Some(())
+    }
+
+    /// Whether these unacknowledged events were written elsewhere.
+    fn is_foreign(&self, events: &Span) -> bool {
+        let has_recorded_edits = self.edits.edits_in(&Span { to: u64::MAX, ..*events }) > 1;
+        !has_recorded_edits && self.received.get(events.replica) >= events.to
+    }
+}
 
 #[wasm_bindgen]
 #[derive(Default)]
 pub struct RawOutbox {
-    all: Outbox,
+    all: Progress,
     /// What this tab has recorded since the last call of `take`.
-    news: Outbox,
+    news: Progress,
+    /// The last event of this tab's latest edit.
+    recorded: u64,
 }
 
 impl RawOutbox {
-    pub(crate) fn mark_replicated(&mut self, version: &VersionVector) {
-        let news = version.since(self.all.remote_version()).map(|span| (span.replica, span.to)).collect();
-        self.all.mark_replicated(&news);
-        self.news.mark_replicated(&news);
+    pub(crate) fn mark_acknowledged(&mut self, version: &VersionVector) {
+        let news = version.since(self.all.edits.remote_version());
+        let news = news.map(|span| (span.replica, span.to)).collect();
+        self.all.edits.mark_replicated(&news);
+        self.news.edits.mark_replicated(&news);
+    }
+
+    pub(crate) fn mark_received(&mut self, events: &[Span]) {
+        for span in events {
+            self.all.received.advance(span.replica, span.to);
+            self.news.received.advance(span.replica, span.to);
+        }
     }
 }
 
@@ -29,36 +71,37 @@ impl RawOutbox {
         RawOutbox::default()
     }
 
-    /// Records that a transaction has ended with the latest event of the document's author.
+    /// Records that a transaction has ended. Returns whether it has added events.
     #[wasm_bindgen(js_name = recordEdit)]
-    pub fn record_edit(&mut self, doc: &RawDoc) {
+    pub fn record_edit(&mut self, doc: &RawDoc) -> bool {
         let doc = doc.read();
         let seq = doc.version().get(doc.author());
-        if seq > self.all.remote_version().get(doc.author()) {
-            self.all.record_edit(Dot::new(doc.author(), seq));
-            self.news.record_edit(Dot::new(doc.author(), seq));
+        let is_new = seq > std::mem::replace(&mut self.recorded, seq);
+        if is_new {
+            self.all.edits.record_edit(Dot::new(doc.author(), seq));
+            self.news.edits.record_edit(Dot::new(doc.author(), seq));
         }
+        is_new
     }
 
     pub fn unsynced(&self, doc: &RawDoc) -> f64 {
-        self.all.unsynced(doc.read().version()) as f64
+        let (doc, edits) = (doc.read(), &self.all.edits);
+        let own = doc.version().since(edits.remote_version()).filter(|events| !self.all.is_foreign(events));
+        own.map(|events| edits.edits_in(&events)).sum::<u64>() as f64
     }
 
     /// What has been recorded since the last call, if anything, for the store and for other tabs.
     pub fn take(&mut self) -> Option<Vec<u8>> {
-        Some(std::mem::take(&mut self.news))
-            .filter(|news| !news.is_empty())
-            .map(|news| news.to_delta().to_bytes())
+        let news = std::mem::take(&mut self.news);
+        (!news.edits.is_empty() || !news.received.is_empty()).then(|| news.to_bytes())
     }
 
     pub fn save(&self) -> Vec<u8> {
-        self.all.to_delta().to_bytes()
+        self.all.to_bytes()
     }
 
     /// Merges a result of `take` or `save`. Damaged bytes only make the count less exact.
     pub fn merge(&mut self, bytes: &[u8]) {
-        if let Ok(delta) = Delta::from_bytes(bytes) {
-            self.all.merge_delta(&delta);
-        }
+        self.all.merge(bytes);
     }
 }

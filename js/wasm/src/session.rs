@@ -2,15 +2,17 @@
 //!
 //! Each `now` is a monotonic time in milliseconds.
 
+use crdt::VersionVector;
 use crdt::sync::{Config, DocId, Input, Interest, Kind, LinkId, Mux, Node, Output, Role};
 use js_sys::Uint8Array;
 use wasm_bindgen::prelude::*;
 
-use crate::convert::{array, object, version_from_js};
+use crate::convert::{array, object};
 use crate::doc::{self, RawDoc};
 use crate::error::{Result, type_error};
 use crate::hosted::Hosted;
 use crate::outbox::RawOutbox;
+use crate::spans::decode_version;
 
 #[wasm_bindgen]
 pub struct RawSession {
@@ -18,6 +20,18 @@ pub struct RawSession {
     name: DocId,
     /// The present or latest connection.
     link: LinkId,
+    /// The version that the document had when that connection began.
+    initial: VersionVector,
+}
+
+/// What the daemon allows on a connection.
+#[wasm_bindgen]
+pub enum Permission {
+    /// The daemon has not said so yet.
+    Unknown,
+    None,
+    Read,
+    Write,
 }
 
 /// Throws unless a document can have this name.
@@ -62,12 +76,13 @@ impl RawSession {
         let config = Config::new(doc.read().author(), client, Role::Client);
         let mut mux = Mux::new(Config { interest: Interest::one(name.clone()), ..config }, seed.into());
         mux.node_mut(&name).load(name.clone(), Hosted::new(doc.shared()));
-        Ok(RawSession { mux, name, link: LinkId(0) })
+        Ok(RawSession { mux, name, link: LinkId(0), initial: VersionVector::new() })
     }
 
     pub fn connect(&mut self, now: f64) {
         self.disconnect(now);
         self.link.0 += 1;
+        self.initial = self.mux.node(&self.name).version(&self.name).cloned().unwrap_or_default();
         self.handle(now, Input::LinkUp { link: self.link, dialed: true });
     }
 
@@ -80,8 +95,8 @@ impl RawSession {
     }
 
     /// Reports that the local store has this version.
-    pub fn stored(&mut self, now: f64, version: &JsValue) -> Result<()> {
-        let version = version_from_js(version)?;
+    pub fn stored(&mut self, now: f64, version: &[u8]) -> Result<()> {
+        let version = decode_version(version)?;
         self.handle(now, Input::Durable { doc: self.name.clone(), version });
         Ok(())
     }
@@ -107,38 +122,52 @@ impl RawSession {
         self.node().set_presence(now, &name, value);
     }
 
-    /// Whether the document has everything that the daemon has announced on this connection.
-    #[wasm_bindgen(js_name = isSynced)]
-    pub fn is_synced(&self) -> bool {
-        self.mux.node(&self.name).is_synced(self.link, &self.name)
+    /// Whether each side has what the other had when the connection began. This daemon may lack edits that another one
+    /// has acknowledged.
+    #[wasm_bindgen(js_name = isCaughtUp)]
+    pub fn is_caught_up(&self) -> bool {
+        let node = self.mux.node(&self.name);
+        let is_uploaded = self.initial.is_empty()
+            || matches!(self.permission(), Permission::Read)
+            || node.peer_durable(self.link, &self.name).is_some_and(|durable| durable.covers(&self.initial));
+        is_uploaded && node.is_synced(self.link, &self.name)
     }
 
-    /// Whether the daemon accepts edits of the document; `None` before it has said so.
-    #[wasm_bindgen(js_name = mayWrite)]
-    pub fn may_write(&self) -> Option<bool> {
-        self.mux.node(&self.name).peer_writable(self.link).map(|writable| writable.includes(&self.name))
+    pub fn permission(&self) -> Permission {
+        let node = self.mux.node(&self.name);
+        match node.peer_interest(self.link).zip(node.peer_writable(self.link)) {
+            None => Permission::Unknown,
+            Some((_, writable)) if writable.includes(&self.name) => Permission::Write,
+            Some((readable, _)) if readable.includes(&self.name) => Permission::Read,
+            Some(_) => Permission::None,
+        }
     }
 
     /// Returns what has happened since the last call, and records in the outbox what the daemon is known to have.
     pub fn events(&mut self, now: f64, outbox: &mut RawOutbox) -> JsValue {
         self.prepare(now);
+        let node = self.mux.node(&self.name);
+        let is_deleted = node.kind(&self.name) == Some(Kind::DELETED);
+        let refusal = if node.is_incompatible(self.link, &self.name) { "otherKind" } else { "refused" };
         let mut events = Vec::new();
         let mut push = |kind: &str, fields: Vec<(&str, JsValue)>| {
             events.push(object([("type", kind.into())].into_iter().chain(fields)));
         };
         while let Some(output) = self.mux.poll_output() {
             match output {
+                // The version of a tombstone includes edits that the daemon has never stored.
+                Output::Changed { .. } | Output::Acked { .. } if is_deleted => {}
                 Output::Changed { novel, from: Some(_), .. } => {
-                    outbox.mark_replicated(&novel.iter().map(|span| (span.replica, span.to)).collect());
+                    outbox.mark_received(&novel);
                     push("changed", Vec::new());
                 }
-                Output::Acked { version, .. } => outbox.mark_replicated(&version),
+                Output::Acked { version, .. } => outbox.mark_acknowledged(&version),
                 Output::Deleted { .. } => push("deleted", Vec::new()),
                 Output::Presence { from, value, .. } => {
                     let value = value.map_or(JsValue::UNDEFINED, |bytes| Uint8Array::from(&bytes[..]).into());
                     push("presence", vec![("from", from.to_string().into()), ("value", value)]);
                 }
-                Output::Refused { reason, .. } => push("refused", vec![("reason", reason.into())]),
+                Output::Refused { reason, .. } => push(refusal, vec![("reason", reason.into())]),
                 Output::Early { ahead, .. } => push("clockSkew", vec![("aheadMs", (ahead as f64).into())]),
                 Output::Close { reason, .. } => push("close", vec![("reason", reason.into())]),
                 _ => {}

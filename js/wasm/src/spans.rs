@@ -1,0 +1,73 @@
+//! Versions and ranges of events as opaque bytes, which the store and the tabs compare after each edit. A version as a
+//! JavaScript object would cost a string for each replica that has ever written.
+//!
+//! The bytes are a delta without a body. A version is the spans that start at the first event of each replica.
+
+use crdt::{Delta, Replicated, Span, VersionVector};
+use js_sys::Uint8Array;
+use wasm_bindgen::prelude::*;
+
+use crate::doc::RawDoc;
+use crate::error::{Result, error};
+
+fn encode(spans: Vec<Span>) -> Vec<u8> {
+    Delta { spans, ..Delta::default() }.to_bytes()
+}
+
+fn decode(bytes: &[u8]) -> Result<Vec<Span>> {
+    Delta::from_bytes(bytes).map(|delta| delta.spans).map_err(error)
+}
+
+pub(crate) fn encode_version(version: &VersionVector) -> Vec<u8> {
+    encode(version.since(&VersionVector::new()).collect())
+}
+
+/// The version at which the spans end.
+pub(crate) fn decode_version(bytes: &[u8]) -> Result<VersionVector> {
+    Ok(decode(bytes)?.iter().map(|span| (span.replica, span.to)).collect())
+}
+
+#[wasm_bindgen(js_name = versionOf)]
+pub fn version_of(doc: &RawDoc) -> Vec<u8> {
+    encode_version(doc.read().version())
+}
+
+/// The events in a delta. Throws if the delta is damaged.
+#[wasm_bindgen(js_name = spansOf)]
+pub fn spans_of(delta: &[u8]) -> Result<Vec<u8>> {
+    decode(delta).map(encode)
+}
+
+/// The latest version that these spans cover together without a gap.
+#[wasm_bindgen(js_name = joinSpans)]
+pub fn join_spans(parts: Vec<Uint8Array>) -> Result<Vec<u8>> {
+    let mut spans = std::collections::BTreeSet::new();
+    for part in parts {
+        spans.extend(decode(&part.to_vec())?.iter().map(|span| (span.replica, span.after, span.to)));
+    }
+    let mut version = VersionVector::new();
+    for (replica, after, to) in spans {
+        if after <= version.get(replica) {
+            version.advance(replica, to);
+        }
+    }
+    Ok(encode_version(&version))
+}
+
+#[wasm_bindgen]
+pub fn covers(version: &[u8], spans: &[u8]) -> Result<bool> {
+    Ok(decode_version(version)?.covers(&decode_version(spans)?))
+}
+
+/// What a replica at this version lacks, if anything.
+#[wasm_bindgen(js_name = deltaAfter)]
+pub fn delta_after(doc: &RawDoc, version: &[u8]) -> Result<Option<Vec<u8>>> {
+    let (doc, version) = (doc.settled()?, decode_version(version)?);
+    Ok((!version.covers(doc.version())).then(|| doc.delta_since(&version).to_bytes()))
+}
+
+/// The checksum of a stored record. A delta has none of its own.
+#[wasm_bindgen]
+pub fn crc32(bytes: &[u8]) -> u32 {
+    crc32fast::hash(bytes)
+}
