@@ -84,7 +84,7 @@ export class SyncedDoc extends Doc {
     })
   }
 
-  /** Stores the edits so far, and disconnects without waiting for the daemon. It rejects like `whenStored`. */
+  /** Stores the edits so far, and disconnects without waiting for the daemon. It rejects if edits are neither stored nor synced. */
   close(): Promise<void> {
     return this.#coordinator.close()
   }

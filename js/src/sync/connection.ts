@@ -204,6 +204,7 @@ export class Connection {
   }
 
   #dropLink(): void {
+    if (this.#link?.isEstablished) this.#error = undefined
     this.#link?.close()
     this.#link = undefined
     clearTimeout(this.#refusedTimer)

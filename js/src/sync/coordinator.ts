@@ -123,6 +123,7 @@ export class Coordinator {
   async whenStored(): Promise<void> {
     if (this.#hasEditAfterClose) throw new SyncError(CLOSED)
     await (this.#closing ?? this.#persistence.flush())
+    if (this.#closing && this.#persistence.failure) throw new SyncError(this.#persistence.failure)
   }
 
   close(): Promise<void> {
@@ -131,7 +132,9 @@ export class Coordinator {
       this.#suspend()
       this.#lifetime.abort()
       this.#schedule()
-      await this.#persistence.close()
+      await this.#persistence.close().catch((error: unknown) => {
+        if (this.#replica.unsynced > 0) throw error
+      })
     })
     return this.#closing
   }

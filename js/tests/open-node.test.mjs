@@ -1,0 +1,233 @@
+// `open` in Node, with real files and real daemons.
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { test } from 'node:test'
+import { crc32 } from 'node:zlib'
+import { open, SyncError } from '@sync-daemon/crdt'
+import { Daemon, daemonWithKeys, defer, Relay, until } from './support/index.mjs'
+
+function newDirectory(t) {
+  const directory = mkdtempSync(join(tmpdir(), 'crdt-open-'))
+  defer(t, () => rmSync(directory, { recursive: true, force: true }))
+  return directory
+}
+
+async function openDoc(t, options) {
+  const doc = await open({ name: 'notes', ...options, directory: options.directory ?? newDirectory(t) })
+  defer(t, () => doc.close())
+  return doc
+}
+
+function filesIn(directory, extension) {
+  return readdirSync(directory, { recursive: true }).filter(file => file.endsWith(extension)).sort().map(file => join(directory, file))
+}
+
+const hasError = (doc, code) => until(`the error is ${code}`, () => doc.status.error?.code === code && doc.status.error)
+
+test('edits are counted offline, survive a restart, and are synced only once the daemon has them on disk', async t => {
+  const [daemon, directory] = [await Daemon.create(t), newDirectory(t)]
+  const first = await openDoc(t, { directory, server: daemon.url })
+  first.put('a', 1)
+  first.transact(() => ['b', 'c'].forEach(key => first.put(key, 2)))
+  first.text('body').insert(0, 'hi 🙂')
+  assert.equal(first.status.unsynced, 3)
+  await first.close()
+  await assert.rejects(first.whenSynced(), { code: 'closed' })
+  first.put('late', true)
+  assert.equal(first.status.error.code, 'closed')
+
+  const doc = await openDoc(t, { directory, server: ` ${daemon.url.replace('ws', 'HTTP')}/ ` })
+  const content = { a: 1, b: 2, c: 2, body: 'hi 🙂' }
+  assert.deepEqual(doc.toJSON(), content)
+  await until('it is offline', () => doc.status.state === 'offline')
+  assert.deepEqual(doc.status, { state: 'offline', unsynced: 3 })
+  assert.equal(doc.status, doc.status)
+  await daemon.start([])
+  await doc.whenSynced()
+  await daemon.restart('SIGKILL')
+  assert.deepEqual(await daemon.read('notes'), content)
+
+  await daemon.command('put', 'notes', 'd=theirs')
+  await until('the edit arrives', () => doc.get('d') === 'theirs')
+  await doc.close()
+  const local = await openDoc(t, { directory })
+  assert.deepEqual([local.get('d'), local.status], ['theirs', { state: 'offline', unsynced: 0 }])
+  await assert.rejects(local.whenSynced(), error => error instanceof SyncError && error.code === 'no-server')
+
+  const empty = await Daemon.start(t)
+  await (await openDoc(t, { directory, server: empty.url })).whenSynced()
+  assert.deepEqual(await empty.read('notes'), { ...content, d: 'theirs' })
+})
+
+test('two processes share a directory, and keep every stored edit when they are killed', async t => {
+  const directory = newDirectory(t)
+  const program = `
+    import { open } from '@sync-daemon/crdt'
+    const [directory, key] = process.argv.slice(1)
+    const doc = await open({ name: 'notes', directory })
+    for (let count = 1; ; count++) {
+      doc.transact(() => {
+        doc.counter(key).add()
+        doc.put('padding', String(count).repeat(2000))
+      })
+      await doc.whenStored()
+      console.log(count)
+    }`
+  const stored = await Promise.all(['a', 'b'].map(async key => {
+    const options = { cwd: new URL('.', import.meta.url), stdio: ['ignore', 'pipe', 'inherit'] }
+    const child = spawn(process.execPath, ['--input-type=module', '--eval', program, directory, key], options)
+    defer(t, () => child.kill('SIGKILL'))
+    const exit = once(child, 'exit')
+    let count = 0
+    for await (const line of createInterface(child.stdout)) if ((count = Number(line)) === 100) child.kill('SIGKILL')
+    assert.deepEqual(await exit, [null, 'SIGKILL'])
+    return count
+  }))
+  const records = filesIn(directory, '.record')
+  assert.ok(records.length < 100, 'the log was compacted')
+  writeFileSync(records[0].replace('.record', '0.tmp'), readFileSync(records[0]).subarray(0, 9))
+  const doc = await openDoc(t, { directory })
+  assert.ok(doc.get('a') >= stored[0] && doc.get('b') >= stored[1])
+  assert.deepEqual(doc.status, { state: 'offline', unsynced: doc.get('a') + doc.get('b') })
+})
+
+test('a damaged record is set aside, and the edits after it return with the help of the daemon', async t => {
+  const [daemon, directory] = [await Daemon.start(t), newDirectory(t)]
+  const doc = await openDoc(t, { directory, server: daemon.url })
+  doc.text('body').insert(0, 'synced')
+  await Promise.all([doc.whenStored(), doc.whenSynced()])
+  await daemon.stop('SIGKILL')
+  doc.text('body').insert(6, ' and not')
+  await doc.close()
+  const file = filesIn(directory, '.record').find(record => readFileSync(record).includes('synced'))
+  writeFileSync(file, readFileSync(file, 'latin1').replace('synced', 'sinced'), 'latin1')
+
+  const reopened = await openDoc(t, { directory, server: daemon.url })
+  assert.match((await hasError(reopened, 'storage-damaged')).message, /checksum/)
+  assert.equal(filesIn(directory, '.damaged').length, 1)
+  for (let index = 0; index < 3; index++) {
+    reopened.put('padding', crypto.getRandomValues(new Uint8Array(60_000)))
+    await reopened.whenStored()
+  }
+  await reopened.close()
+  await daemon.start()
+  await openDoc(t, { directory, server: daemon.url })
+  await until('the daemon has both edits', async () => (await daemon.read('notes')).body === 'synced and not')
+})
+
+test('a deleted directory is written again, and a later format is left alone', async t => {
+  const directory = newDirectory(t)
+  const doc = await openDoc(t, { directory })
+  doc.put('a', 1)
+  await doc.whenStored()
+  rmSync(directory, { recursive: true })
+  doc.put('b', 2)
+  await doc.whenStored()
+  assert.equal(doc.status.error.code, 'storage-cleared')
+  await doc.close()
+  const reopened = await openDoc(t, { directory })
+  assert.deepEqual([reopened.toJSON(), reopened.status], [{ a: 1, b: 2 }, { state: 'offline', unsynced: 2 }])
+  await reopened.close()
+
+  const files = filesIn(directory, '')
+  const bytes = readFileSync(files.at(-1))
+  bytes[4] = 2
+  bytes.writeUInt32LE(crc32(bytes.subarray(4)))
+  writeFileSync(files.at(-1), bytes)
+  await assert.rejects(open({ name: 'notes', directory }), { code: 'storage-too-new' })
+  assert.deepEqual(filesIn(directory, ''), files)
+  await assert.rejects(open({ name: 'notes', directory: files.at(-1) }), { code: 'storage-failed', message: /ENOTDIR/ })
+})
+
+test('every valid name gets a directory of its own, and wrong options throw', async t => {
+  const parent = newDirectory(t)
+  const directory = join(parent, 'data')
+  const names = ['..', '../out', '/', 'a/b', 'a_b', 'A/B', 'CON', 'c:\\x', '🙂'.repeat(160)]
+  for (const name of names) {
+    const doc = await open({ name, directory })
+    assert.deepEqual(doc.toJSON(), {})
+    doc.put('name', name)
+    await doc.close()
+  }
+  assert.deepEqual(readdirSync(parent), ['data'])
+  assert.equal(readdirSync(directory).filter(entry => /^[a-z0-9_-]+$/.test(entry)).length, names.length)
+  for (const options of [{ name: '' }, { name: 'a\0' }, { name: 1 }, { server: 'ftp://127.0.0.1' }, { server: '' }, { token: 1 }]) {
+    await assert.rejects(open({ name: 'notes', directory, ...options }), TypeError)
+  }
+  await assert.rejects(open('notes'), /options must be an object/)
+})
+
+test('a token that does not allow the edits is reported, and the edits wait for a better one', async t => {
+  const [{ daemon, sign }, directory] = [await daemonWithKeys(t), newDirectory(t)]
+  let token = () => Promise.reject(new Error('not logged in'))
+  const doc = await openDoc(t, { directory, server: daemon.url, token: () => token() })
+  assert.match((await hasError(doc, 'token-failed')).message, /not logged in/)
+  token = () => 'nonsense'
+  await assert.rejects(doc.whenSynced(), { code: 'unauthorized' })
+  token = () => sign({ write: ['other'] })
+  await hasError(doc, 'forbidden')
+  token = () => sign({ read: ['notes'] })
+  await until('it is synced', () => doc.status.state === 'synced')
+  assert.deepEqual(doc.status, { state: 'synced', unsynced: 0 })
+  doc.put('a', 1)
+  await assert.rejects(doc.whenSynced(), { code: 'read-only' })
+  token = () => sign({ write: ['notes'] })
+  await daemon.restart('SIGKILL')
+  await until('it is synced', () => doc.status.state === 'synced')
+  const reader = await openDoc(t, { server: daemon.url, token: `${sign({ read: ['notes'] })}\n` })
+  await reader.whenSynced()
+  assert.deepEqual(reader.toJSON(), { a: 1 })
+})
+
+test('a full quota, a deleted document and one of another kind are reported, and the edits stay', async t => {
+  const daemon = await Daemon.start(t, '--quota', 'small/* bytes=1KiB')
+  const large = await openDoc(t, { name: 'small/a', server: daemon.url })
+  large.put('a', crypto.getRandomValues(new Uint8Array(5000)))
+  await assert.rejects(large.whenSynced(), { code: 'edits-refused', message: /quota/ })
+  assert.deepEqual([large.status.state, large.status.unsynced], ['syncing', 1])
+
+  const directory = newDirectory(t)
+  await daemon.command('put', 'notes', 'a=1')
+  const before = await openDoc(t, { directory, server: daemon.url })
+  await before.whenSynced()
+  await before.close()
+  await daemon.command('delete', 'notes')
+  const doc = await openDoc(t, { directory, server: daemon.url })
+  doc.put('b', 2)
+  await assert.rejects(doc.whenSynced(), { code: 'deleted' })
+  assert.deepEqual([doc.toJSON(), doc.status.state, doc.status.unsynced], [{ a: 1, b: 2 }, 'offline', 1])
+
+  await daemon.command('add', 'visits', '--type', 'counter', '1')
+  const other = await openDoc(t, { name: 'visits', server: daemon.url })
+  other.put('a', 1)
+  await assert.rejects(other.whenSynced(), { code: 'wrong-kind' })
+})
+
+test('a document larger than the socket buffer arrives, and a silent connection is replaced', async t => {
+  const daemon = await Daemon.start(t)
+  const relay = await Relay.start(t, daemon)
+  const doc = await openDoc(t, { server: relay.url })
+  for (let index = 0; index < 50; index++) doc.put(`part${index}`, crypto.getRandomValues(new Uint8Array(60_000)))
+  await doc.whenSynced()
+  const copy = await openDoc(t, { server: daemon.url })
+  await copy.whenSynced()
+  assert.deepEqual(copy.toJSON(), doc.toJSON())
+  await copy.close()
+
+  // The answer to this edit sets the timer for silence on the fake clock.
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  doc.put('a', 1)
+  await doc.whenSynced()
+  relay.stall()
+  doc.put('a', 2)
+  const synced = doc.whenSynced()
+  const clock = setInterval(() => t.mock.timers.tick(doc.status.state === 'syncing' ? 5000 : 10), 10)
+  await synced.finally(() => clearInterval(clock))
+  t.mock.timers.reset()
+  assert.equal((await daemon.read('notes')).a, 2)
+})

@@ -1,0 +1,27 @@
+// The page and the worker of open-browser.test.mjs.
+import { open } from '@sync-daemon/crdt'
+
+/** The sockets that this tab has made, the errors that it has reported, and its open document. */
+Object.assign(globalThis, { sockets: [], errors: new Set(), doc: undefined })
+
+globalThis.WebSocket = class extends WebSocket {
+  constructor(url) {
+    super(url)
+    globalThis.sockets.push(this)
+  }
+}
+
+globalThis.start = async ({ asksForToken, ...options }) => {
+  const doc = await open({ name: 'notes', token: asksForToken ? () => globalThis.getToken() : undefined, ...options })
+  doc.onStatus(({ error }) => error && globalThis.errors.add(error.code))
+  return (globalThis.doc = doc)
+}
+
+if (typeof document === 'undefined') {
+  globalThis.onmessage = async ({ data }) => {
+    const doc = await globalThis.start(data)
+    doc.set('items').add('worker')
+    await doc.whenSynced()
+    postMessage(doc.set('items').toJSON())
+  }
+}
