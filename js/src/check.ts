@@ -2,13 +2,13 @@
 
 import type { Scalar, Shape, Value } from './types.js'
 
-const MAX_INDEX = 0x7fff_ffff
-const MAX_DEPTH = 64
+export const MAX_INDEX = 0x7fff_ffff
+export const MAX_DEPTH = 64
 
 function describe(value: unknown): string {
-  if (typeof value === 'object' && value !== null) {
-    return `an instance of ${(Object.getPrototypeOf(value) as object | null)?.constructor.name ?? 'Object'}`
-  }
+  if (Array.isArray(value)) return 'an array'
+  if (isPlainObject(value)) return 'an object'
+  if (typeof value === 'object' && value !== null) return `an instance of ${(value as { constructor?: { name: string } }).constructor?.name ?? 'a class'}`
   return typeof value === 'number' || value === null || value === undefined ? String(value) : `a ${typeof value}`
 }
 
@@ -25,10 +25,38 @@ export function checkFunction(value: unknown, name: string): void {
   if (typeof value !== 'function') throw wrongType(name, 'a function', value)
 }
 
+export function checkBoolean(value: unknown, name: string): boolean {
+  if (typeof value !== 'boolean') throw wrongType(name, 'a boolean', value)
+  return value
+}
+
+export function checkArray(value: unknown, name: string): unknown[] {
+  if (!Array.isArray(value)) throw wrongType(name, 'an array', value)
+  return value
+}
+
+export function checkOptions<Options extends object>(options: Options): Options {
+  if (!isPlainObject(options)) throw wrongType('options', 'an object', options)
+  return options
+}
+
+/** Unlike `instanceof`, this accepts the arrays of another frame, and refuses proxies. */
+export function isBytes(value: unknown): value is Uint8Array {
+  return ArrayBuffer.isView(value) && (value as Partial<Uint8Array>)[Symbol.toStringTag] === 'Uint8Array'
+}
+
 export function checkBytes(value: unknown, name: string): Uint8Array {
-  if (value instanceof Uint8Array) return value
+  if (isBytes(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
   if (value instanceof ArrayBuffer) return new Uint8Array(value)
   throw wrongType(name, 'a Uint8Array', value)
+}
+
+/** Checks an integer that a number holds exactly. */
+export function checkInteger(value: unknown, name: string): number {
+  if (typeof value !== 'number' || !Number.isInteger(value)) throw wrongType(name, 'an integer', value)
+  if (!Number.isSafeInteger(value)) throw new RangeError(`${name} is out of range: ${String(value)}`)
+  // A negative zero would be stored as a float.
+  return value === 0 ? 0 : value
 }
 
 export function checkIndex(value: unknown, name: string): number {
@@ -45,15 +73,17 @@ export function checkRange(from: number, to: number): void {
 
 export function isScalar(value: unknown): value is Scalar {
   const type = typeof value
-  return type === 'string' || type === 'number' || type === 'boolean' || type === 'bigint' || value === null || value instanceof Uint8Array
+  return type === 'string' || type === 'number' || type === 'boolean' || type === 'bigint' || value === null || isBytes(value)
 }
 
+/** Bytes are copied, because an error while WebAssembly reads them, as from a detached buffer, would leave the document locked. */
 export function checkScalar(value: unknown, name: string): Scalar {
   if (!isScalar(value)) throw wrongType(name, 'null, a boolean, a number, a string or a Uint8Array', value)
-  return value
+  if (typeof value === 'bigint' && BigInt.asIntN(64, value) !== value) throw new RangeError(`${name} must fit into 64 bits`)
+  return typeof value === 'object' && value !== null ? new Uint8Array(value) : value
 }
 
-function isPlainObject(value: unknown): value is Record<string, unknown> {
+export function isPlainObject(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false
   const prototype = Object.getPrototypeOf(value) as object | null
   // The prototype of an object from another frame is not this frame's Object.prototype.
@@ -62,8 +92,8 @@ function isPlainObject(value: unknown): value is Record<string, unknown> {
 
 /** Returns a copy of the value, so that no getter or proxy runs while WebAssembly reads it. */
 export function checkValue(value: unknown, name: string, depth = 0): Value {
-  if (isScalar(value)) return value
-  if (depth >= MAX_DEPTH) throw new RangeError(`the value contains itself, or nests more than ${String(MAX_DEPTH)} levels`)
+  if (isScalar(value)) return checkScalar(value, name)
+  if (depth > MAX_DEPTH) throw new RangeError(`the value contains itself, or nests more than ${String(MAX_DEPTH)} levels`)
   if (Array.isArray(value)) {
     return Array.from(value, (element, index) => checkValue(element, `${name}[${String(index)}]`, depth + 1))
   }

@@ -1,9 +1,8 @@
-import { checkBytes, checkObject, checkString, wrongType } from './check.js'
+import { checkBytes, checkObject, checkOptions, checkString, wrongType } from './check.js'
 import { Engine } from './engine.js'
 import { RawDoc } from './generated/bindings.js'
 import { MapHandle } from './handles/nested.js'
-import { requireModule } from './init.js'
-import { newReplicaId } from './replica-id.js'
+import { authorOf, newReplicaId } from './replica-id.js'
 import type { Change, Conflict, Input, Patch, Shape, Unsubscribe, Version } from './types.js'
 
 export interface DocOptions {
@@ -16,16 +15,14 @@ export interface TransactOptions {
   origin?: string
 }
 
-function authorOf(options: DocOptions): string {
-  requireModule()
-  return options.id === undefined ? newReplicaId() : checkString(options.id, 'id')
+function originOf(options: TransactOptions): string {
+  return checkString(checkOptions(options).origin ?? '', 'origin')
 }
 
 /** A JSON-like document whose values are CRDTs. It is its own outermost map. An edit outside `transact` is a transaction by itself. */
 export class Doc extends MapHandle {
   constructor(options?: DocOptions)
   /** @internal */
-  // eslint-disable-next-line @typescript-eslint/unified-signatures -- this one is left out of the declarations
   constructor(raw: RawDoc)
   constructor(source: DocOptions | RawDoc = {}) {
     super(new Engine(source instanceof RawDoc ? source : new RawDoc(authorOf(source))), '')
@@ -33,7 +30,8 @@ export class Doc extends MapHandle {
 
   /** Loads the result of `save`. */
   static load(bytes: Uint8Array, options: DocOptions = {}): Doc {
-    return new Doc(RawDoc.load(checkBytes(bytes, 'bytes'), authorOf(options)))
+    const author = authorOf(options)
+    return new Doc(RawDoc.load(checkBytes(bytes, 'bytes'), author))
   }
 
   /** Makes a document with this content. Let one replica do so: if two merge their own, each list and text has the content twice. */
@@ -54,12 +52,12 @@ export class Doc extends MapHandle {
 
   /** Groups edits, so that listeners, undo and other replicas see all of them or none. If `edits` throws, the edits so far stay. */
   transact<Result>(edits: () => Result, options: TransactOptions = {}): Result {
-    return this.engine.transact(edits, checkString(options.origin ?? '', 'origin'))
+    return this.engine.transact(edits, originOf(options))
   }
 
   /** Like `transact`, but if `edits` throws, the document is as before. The first call copies the document as a backup. */
   tryTransact<Result>(edits: () => Result, options: TransactOptions = {}): Result {
-    return this.engine.transact(edits, checkString(options.origin ?? '', 'origin'), true)
+    return this.engine.transact(edits, originOf(options), true)
   }
 
   /** Calls the listener after each transaction, undo and merge that has changed something visible or caused a conflict. */

@@ -5,10 +5,16 @@ import type { RawDoc } from './generated/bindings.js'
 import { Listeners } from './listeners.js'
 import type { Change, Unsubscribe } from './types.js'
 
+const NOT_ASYNC = 'a transaction must not be async'
+
 export class Engine {
   readonly raw: RawDoc
   readonly #changes = new Listeners<Change>()
   readonly #updates = new Listeners<'local' | 'remote'>()
+  /** The calls of listeners that are due, in order. */
+  readonly #due: (() => void)[] = []
+  #afterTransaction: (() => void)[] = []
+  #unreported = 0
   #isInTransaction = false
   #isNotifying = false
 
@@ -16,16 +22,27 @@ export class Engine {
     this.raw = raw
   }
 
+  /** Whether no transaction is open, and every change has reached all listeners. */
+  get isSettled(): boolean {
+    return !this.#isInTransaction && !this.#isNotifying
+  }
+
+  /** Whether the document has changes that listeners have yet to hear of, apart from the one that they are hearing now. */
+  get isAhead(): boolean {
+    return this.#isInTransaction || this.#unreported > 0
+  }
+
   /** Runs the edits in a transaction. One that begins inside another is a part of it. */
   transact<Result>(edits: () => Result, origin = '', isFallible = false): Result {
     checkFunction(edits, 'the transaction')
+    if (Symbol.toStringTag in edits && edits[Symbol.toStringTag] === 'AsyncFunction') throw new TypeError(NOT_ASYNC)
     if (this.#isInTransaction && !isFallible) return edits()
     this.raw.begin(origin, isFallible)
     this.#isInTransaction = true
     let hasFailed = true
     try {
       const result = edits()
-      if (result instanceof Promise) throw new TypeError('a transaction must not be async')
+      if (result instanceof Promise) throw new TypeError(NOT_ASYNC)
       hasFailed = false
       return result
     } finally {
@@ -38,21 +55,40 @@ export class Engine {
   /** Must follow each call that may have changed `raw`. */
   updated(source: 'local' | 'remote'): void {
     if (this.#isInTransaction) return
-    if (this.#updates.size > 0) this.#updates.emit(source)
-    if (this.#changes.size > 0 && !this.#isNotifying) this.#notify()
-  }
+    if (this.#changes.size > 0) this.#queueChanges()
+    else if (this.#updates.size === 0) return
 
-  /** A listener may edit. All listeners hear of that after they have heard of the changes before it. */
-  #notify(): void {
+    // A listener may edit. All listeners hear of that after they have heard of the changes before it.
+    const isInListener = this.#isNotifying
     this.#isNotifying = true
-    for (let changes; (changes = this.raw.takeChanges() as Change[]).length > 0; ) {
-      for (const change of changes) this.#changes.emit(change)
-    }
+    this.#updates.emit(source)
+    if (isInListener) return
+    for (const call of this.#due) call()
+    this.#due.length = 0
     this.#isNotifying = false
   }
 
+  #queueChanges(): void {
+    for (const change of this.raw.takeChanges() as Change[]) {
+      this.#unreported++
+      this.#due.push(() => {
+        this.#unreported--
+        this.#changes.emit(change)
+      })
+    }
+    if (this.#afterTransaction.length === 0) return
+    this.#due.push(...this.#afterTransaction)
+    this.#afterTransaction = []
+  }
+
+  /** The listener hears only of the transactions and merges that begin after this call. */
   onChange(listener: (change: Change) => void): Unsubscribe {
-    const remove = this.#changes.add(listener)
+    checkFunction(listener, 'listener')
+    let hasStarted = this.isSettled
+    if (!hasStarted) (this.#isInTransaction ? this.#afterTransaction : this.#due).push(() => (hasStarted = true))
+    const remove = this.#changes.add((change) => {
+      if (hasStarted) listener(change)
+    })
     this.raw.observe(true)
     return () => {
       remove()

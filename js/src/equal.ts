@@ -8,3 +8,11 @@ export function isEqual(a: unknown, b: unknown): boolean {
   const others = b as Record<string, unknown>
   return entries.length === Object.keys(b).length && entries.every(([key, value]) => Object.hasOwn(b, key) && isEqual(value, others[key]))
 }
+
+/** A deep copy of a value of a document. */
+export function copyOf<Content>(value: Content): Content {
+  if (typeof value !== 'object' || value === null) return value
+  if (value instanceof Uint8Array) return value.slice() as Content
+  if (Array.isArray(value)) return value.map(copyOf) as Content
+  return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, copyOf(field)])) as Content
+}

@@ -1,3 +1,6 @@
+import { checkOptions, checkString } from './check.js'
+import { requireModule } from './init.js'
+
 /** A random version 4 UUID. `crypto.randomUUID` is missing on pages without HTTPS. */
 export function newReplicaId(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(16))
@@ -6,4 +9,11 @@ export function newReplicaId(): string {
     return marked.toString(16).padStart(2, '0')
   })
   return hex.join('').replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+}
+
+/** The id that the options of a new document or counter ask for. It also makes sure that the module is loaded. */
+export function authorOf(options: { id?: string }): string {
+  requireModule()
+  const { id } = checkOptions(options)
+  return id === undefined ? newReplicaId() : checkString(id, 'id')
 }

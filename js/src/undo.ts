@@ -1,4 +1,4 @@
-import { checkIndex, checkString, wrongType } from './check.js'
+import { checkArray, checkIndex, checkOptions, checkString, MAX_INDEX, wrongType } from './check.js'
 import type { Engine } from './engine.js'
 import { UndoCommand } from './generated/bindings.js'
 import { Handle } from './handles/handle.js'
@@ -12,18 +12,22 @@ export interface UndoOptions {
   maxSteps?: number
 }
 
+function checkLimit(limit: number, name: string): number {
+  return limit === Infinity ? MAX_INDEX : checkIndex(limit, name)
+}
+
 /** Reverts this replica's edits and leaves those of others. Each transaction goes to one manager: the newest that tracks it. */
 export class UndoManager {
   readonly #engine: Engine
   readonly #number: number
 
   /** Takes the document, or any handle in it. It tracks edits anywhere in that document. */
-  constructor(doc: Handle<unknown>, { origins, captureTimeout = 500, maxSteps = 1000 }: UndoOptions = {}) {
+  constructor(doc: Handle<unknown>, options: UndoOptions = {}) {
     if (!(doc instanceof Handle)) throw wrongType('doc', 'a Doc', doc)
-    if (origins !== undefined && !Array.isArray(origins)) throw wrongType('origins', 'an array', origins)
-    const names = origins?.map((origin) => checkString(origin, 'an origin'))
+    const { origins, captureTimeout = 500, maxSteps = 1000 } = checkOptions(options)
+    const names = origins === undefined ? undefined : Array.from(checkArray(origins, 'origins'), (origin) => checkString(origin, 'an origin'))
     this.#engine = doc.engine
-    this.#number = doc.engine.raw.createUndo(names, checkIndex(captureTimeout, 'captureTimeout'), checkIndex(maxSteps, 'maxSteps'))
+    this.#number = doc.engine.raw.createUndo(names, checkLimit(captureTimeout, 'captureTimeout'), checkLimit(maxSteps, 'maxSteps'))
   }
 
   get canUndo(): boolean {

@@ -1,10 +1,16 @@
-import { checkFunction } from '../check.js'
+import { checkFunction, checkString } from '../check.js'
 import type { Engine } from '../engine.js'
-import { isEqual } from '../equal.js'
+import { copyOf, isEqual } from '../equal.js'
+import { Expected } from '../generated/bindings.js'
 import type { Change, Unsubscribe } from '../types.js'
 
 /** Where the ids of list elements and tree nodes begin in an address. `js/wasm/src/address.rs` describes addresses. */
 const FIRST_ID = /\/~[#@]/
+
+/** The part of an address that leads to a key. */
+export function segment(key: string): string {
+  return `/${checkString(key, 'key').replaceAll('~', '~0').replaceAll('/', '~1')}`
+}
 
 function isWithin(path: string, outer: string): boolean {
   return path === outer || path.startsWith(`${outer}/`)
@@ -38,13 +44,26 @@ export abstract class Handle<Content> {
   subscribe(listener: (content: Content) => void): Unsubscribe {
     checkFunction(listener, 'listener')
     let content = this.toJSON()
-    const unsubscribe = this.engine.onChange((change) => {
-      if (!this.mayBeAffectedBy(change)) return
+    // The listener gets a copy, because it may change what it gets.
+    const refresh = (): void => {
       const next = this.toJSON()
-      if (!isEqual(next, content)) listener((content = next))
+      if (!isEqual(next, content)) listener(copyOf((content = next)))
+    }
+    const stopListening = this.engine.onChange((change) => {
+      if (this.mayBeAffectedBy(change)) refresh()
     })
+    // `onChange` does not report the rest of a transaction that is open now.
+    const stopWaiting = this.engine.onUpdate(() => {
+      stopWaiting()
+      refresh()
+    })
+    if (this.engine.isSettled) stopWaiting()
+    const unsubscribe = (): void => {
+      stopListening()
+      stopWaiting()
+    }
     try {
-      listener(content)
+      listener(copyOf(content))
     } catch (error) {
       unsubscribe()
       throw error
@@ -62,7 +81,7 @@ export abstract class Handle<Content> {
   }
 
   /** @internal */
-  protected read(rest = ''): unknown {
-    return this.engine.raw.get(this.address, rest)
+  protected read(expected = Expected.Any, rest = ''): unknown {
+    return this.engine.raw.get(this.address + rest, expected)
   }
 }

@@ -1,41 +1,71 @@
-// The containers that hold only plain values.
+// The containers that hold only plain values. Each reads as empty while its key holds only a value of another type.
 
-import { checkScalar } from '../check.js'
+import { checkBoolean, checkInteger, checkScalar } from '../check.js'
 import type { Engine } from '../engine.js'
-import { isEqual } from '../equal.js'
-import { LeafEdit } from '../generated/bindings.js'
+import { Expected, type Leaf } from '../generated/bindings.js'
 import type { Scalar } from '../types.js'
 import { Handle } from './handle.js'
 
-/** A container under a key that has a value of another type reads as empty. */
-abstract class Leaf<Content> extends Handle<Content> {
+/** The type of the values that a schema allows in a container. */
+export interface ValueType<Type> {
+  accepts(stored: unknown): boolean
+  read(stored: unknown): Type
+  check(value: unknown, name: string): Type
+}
+
+const ANY_SCALAR: ValueType<Scalar> = { accepts: () => true, read: (stored) => stored as Scalar, check: checkScalar }
+
+export abstract class LeafHandle<Content> extends Handle<Content> {
   /** @internal */
-  protected edit(edit: LeafEdit, value: unknown): void {
-    this.engine.raw.editLeaf(this.address, edit, checkScalar(value, 'value'))
+  protected readonly leaf: Leaf
+
+  /** @internal */
+  constructor(engine: Engine, address: string, leaf: Leaf) {
+    super(engine, address)
+    this.leaf = leaf
+  }
+
+  /** @internal */
+  protected edit(value: Scalar): void {
+    this.engine.raw.editLeaf(this.address, this.leaf, value)
     this.engine.updated('local')
   }
 
   /** @internal */
-  protected readArray<Element>(): Element[] {
-    const value = this.read()
-    return Array.isArray(value) ? (value as Element[]) : []
+  protected readLeaf(): unknown {
+    return this.engine.raw.readLeaf(this.address, this.leaf)
   }
+}
+
+/** A leaf with several values. It leaves out those that its schema does not allow. */
+export abstract class CollectionHandle<Entry> extends LeafHandle<Entry[]> implements Iterable<Entry> {
+  /** @internal */
+  protected readonly type: ValueType<Entry>
 
   /** @internal */
-  protected readNumber(): number | undefined {
-    const value = this.read()
-    return typeof value === 'number' || typeof value === 'bigint' ? Number(value) : undefined
+  constructor(engine: Engine, address: string, leaf: Leaf, type = ANY_SCALAR as ValueType<Entry>) {
+    super(engine, address, leaf)
+    this.type = type
+  }
+
+  toJSON(): Entry[] {
+    const entries = this.readLeaf()
+    return Array.isArray(entries) ? entries.filter((entry) => this.type.accepts(entry)).map((entry) => this.type.read(entry)) : []
+  }
+
+  [Symbol.iterator](): Iterator<Entry> {
+    return this.toJSON().values()
   }
 }
 
 /** An integer whose concurrent changes add up. */
-export class CounterHandle extends Leaf<number> {
+export class CounterHandle extends LeafHandle<number> {
   get value(): number {
-    return this.readNumber() ?? 0
+    return Number(this.readLeaf() ?? 0)
   }
 
   add(amount = 1): void {
-    this.edit(LeafEdit.CounterAdd, amount)
+    this.edit(checkInteger(amount, 'amount'))
   }
 
   toJSON(): number {
@@ -44,56 +74,33 @@ export class CounterHandle extends Leaf<number> {
 }
 
 /** A sorted set. If a member is added and deleted concurrently, it stays, unless this is a remove-wins set. */
-export class SetHandle<Member extends Scalar = Scalar> extends Leaf<Member[]> implements Iterable<Member> {
-  readonly #removeWins: boolean
-
-  /** @internal */
-  constructor(engine: Engine, address: string, removeWins: boolean) {
-    super(engine, address)
-    this.#removeWins = removeWins
-  }
-
+export class SetHandle<Member extends Scalar = Scalar> extends CollectionHandle<Member> {
   get size(): number {
-    return this.toJSON().length
+    return this.type === ANY_SCALAR ? this.engine.raw.setSize(this.address, this.leaf) : this.toJSON().length
   }
 
   has(member: Member): boolean {
-    return this.toJSON().some((other) => isEqual(other, member))
+    return this.engine.raw.setHas(this.address, this.leaf, checkScalar(member, 'member')) && this.type.accepts(member)
   }
 
   add(member: Member): void {
-    this.edit(this.#removeWins ? LeafEdit.RemoveWinsSetAdd : LeafEdit.SetAdd, member)
+    this.edit(this.type.check(member, 'member'))
   }
 
   delete(member: Member): void {
-    this.edit(this.#removeWins ? LeafEdit.RemoveWinsSetDelete : LeafEdit.SetDelete, member)
-  }
-
-  toJSON(): Member[] {
-    return this.readArray()
-  }
-
-  [Symbol.iterator](): Iterator<Member> {
-    return this.toJSON().values()
+    this.engine.raw.setDelete(this.address, this.leaf, checkScalar(member, 'member'))
+    this.engine.updated('local')
   }
 }
 
 /** A boolean. If it is enabled and disabled concurrently, it is enabled, unless this is a disable-wins flag. */
-export class FlagHandle extends Leaf<boolean> {
-  readonly #edit: LeafEdit
-
-  /** @internal */
-  constructor(engine: Engine, address: string, disableWins: boolean) {
-    super(engine, address)
-    this.#edit = disableWins ? LeafEdit.DisableWinsFlag : LeafEdit.Flag
-  }
-
+export class FlagHandle extends LeafHandle<boolean> {
   get value(): boolean {
-    return this.read() === true
+    return this.readLeaf() === true
   }
 
   set(value: boolean): void {
-    this.edit(this.#edit, value)
+    this.edit(checkBoolean(value, 'value'))
   }
 
   toJSON(): boolean {
@@ -102,21 +109,14 @@ export class FlagHandle extends Leaf<boolean> {
 }
 
 /** The greatest or the least integer that anyone has set. */
-export class ExtremeHandle extends Leaf<number | undefined> {
-  readonly #edit: LeafEdit
-
-  /** @internal */
-  constructor(engine: Engine, address: string, keeps: 'max' | 'min') {
-    super(engine, address)
-    this.#edit = keeps === 'max' ? LeafEdit.Max : LeafEdit.Min
-  }
-
+export class ExtremeHandle extends LeafHandle<number | undefined> {
   get value(): number | undefined {
-    return this.readNumber()
+    const value = this.readLeaf()
+    return value === undefined ? undefined : Number(value)
   }
 
   set(value: number): void {
-    this.edit(this.#edit, value)
+    this.edit(checkInteger(value, 'value'))
   }
 
   toJSON(): number | undefined {
@@ -125,31 +125,24 @@ export class ExtremeHandle extends Leaf<number | undefined> {
 }
 
 /** Entries that can only be appended, in the order of their timestamps. */
-export class LogHandle<Entry extends Scalar = Scalar> extends Leaf<Entry[]> implements Iterable<Entry> {
+export class LogHandle<Entry extends Scalar = Scalar> extends CollectionHandle<Entry> {
   append(entry: Entry): void {
-    this.edit(LeafEdit.LogAppend, entry)
-  }
-
-  toJSON(): Entry[] {
-    return this.readArray()
-  }
-
-  [Symbol.iterator](): Iterator<Entry> {
-    return this.toJSON().values()
+    this.edit(this.type.check(entry, 'entry'))
   }
 }
 
 /** A register that keeps all concurrent writes until the next one. */
-export class MultiValueHandle<Entry extends Scalar = Scalar> extends Leaf<Entry[]> {
+export class MultiValueHandle<Entry extends Scalar = Scalar> extends CollectionHandle<Entry> {
   get values(): Entry[] {
-    return this.readArray()
+    return this.toJSON()
   }
 
   set(value: Entry): void {
-    this.edit(LeafEdit.MultiValue, value)
+    this.edit(this.type.check(value, 'value'))
   }
 
-  toJSON(): Entry[] {
-    return this.values
+  /** @internal */
+  protected override readLeaf(): unknown {
+    return this.read(Expected.MultiValue)
   }
 }

@@ -1,16 +1,13 @@
 // Maps, lists and trees. They share a file because each can contain the others.
 
-import { checkIndex, checkObject, checkShape, checkString, checkValue, isScalar, wrongType } from '../check.js'
-import { Nested } from '../generated/bindings.js'
-import type { Cursor, Input, Scalar, Shape, Value } from '../types.js'
-import { cursorAt, positionOf, type Neighbour } from './cursors.js'
-import { Handle } from './handle.js'
+import { checkArray, checkIndex, checkObject, checkScalar, checkShape, checkString, checkValue, isScalar } from '../check.js'
+import { Expected, Leaf, Nested } from '../generated/bindings.js'
+import { checkSchema, type Schema } from '../schema/schema.js'
+import type { Input, Scalar, Shape, Value } from '../types.js'
+import { Handle, segment } from './handle.js'
 import { CounterHandle, ExtremeHandle, FlagHandle, LogHandle, MultiValueHandle, SetHandle } from './leaves.js'
+import { ListBase, TreeBase, type TreeRow } from './structure.js'
 import { TextHandle } from './text.js'
-
-function segment(key: string): string {
-  return `/${checkString(key, 'key').replaceAll('~', '~0').replaceAll('/', '~1')}`
-}
 
 /**
  * A map. A container under a key needs no creation: two replicas that both write to the text `body` edit the same text. It shows
@@ -18,28 +15,33 @@ function segment(key: string): string {
  */
 export class MapHandle extends Handle<Record<string, Value>> {
   get(key: string): Value | undefined {
-    return this.read(segment(key)) as Value | undefined
+    return this.read(Expected.Any, segment(key)) as Value | undefined
   }
 
   has(key: string): boolean {
-    return this.get(key) !== undefined
+    return this.engine.raw.exists(this.address + segment(key))
   }
 
   /** The keys, sorted. */
   keys(): string[] {
-    return Object.keys(this.toJSON()).sort()
+    return (this.engine.raw.mapKeys(this.address) as string[]).sort()
   }
 
   toJSON(): Record<string, Value> {
-    const value = this.read()
-    return value === undefined || isScalar(value) || Array.isArray(value) ? {} : (value as Record<string, Value>)
+    return (this.read(Expected.Map) ?? {}) as Record<string, Value>
+  }
+
+  /** A typed handle for this map. It writes nothing. */
+  as<Typed>(schema: Schema<unknown, unknown, Typed, 'map'>): Typed {
+    checkSchema(schema, 'schema', 'an object or record schema', ['map'])
+    return schema.open(this.engine, this.address)
   }
 
   /** Replaces the value under a key. Objects become maps and arrays become lists. Of concurrent writes, the latest wins as a whole. */
   put(key: string, value: Input, shape?: Shape): void {
     const { raw } = this.engine
-    if (isScalar(value) && shape === undefined) raw.mapPut(this.address, checkString(key, 'key'), value)
-    else raw.putValue(this.address, segment(key), checkValue(value, 'value'), checkShape(shape))
+    if (isScalar(value) && shape === undefined) raw.mapPut(this.address, checkString(key, 'key'), checkScalar(value, 'value'))
+    else raw.mapPutValue(this.address, segment(key), checkValue(value, 'value'), checkShape(shape))
     this.engine.updated('local')
   }
 
@@ -99,62 +101,53 @@ export class MapHandle extends Handle<Record<string, Value>> {
   }
 
   counter(key: string): CounterHandle {
-    return new CounterHandle(this.engine, this.address + segment(key))
+    return new CounterHandle(this.engine, this.address + segment(key), Leaf.Counter)
   }
 
   /** The set under a key. To write a value, use `put`. */
   set<Member extends Scalar = Scalar>(key: string): SetHandle<Member> {
     // The method of the same name in `Map` writes, and this call would lose the value silently.
     if (arguments.length > 1) throw new TypeError('set(key) returns the set under a key; to write a value, call put(key, value)')
-    return new SetHandle(this.engine, this.address + segment(key), false)
+    return new SetHandle(this.engine, this.address + segment(key), Leaf.Set)
   }
 
   removeWinsSet<Member extends Scalar = Scalar>(key: string): SetHandle<Member> {
-    return new SetHandle(this.engine, this.address + segment(key), true)
+    return new SetHandle(this.engine, this.address + segment(key), Leaf.RemoveWinsSet)
   }
 
   flag(key: string): FlagHandle {
-    return new FlagHandle(this.engine, this.address + segment(key), false)
+    return new FlagHandle(this.engine, this.address + segment(key), Leaf.Flag)
   }
 
   disableWinsFlag(key: string): FlagHandle {
-    return new FlagHandle(this.engine, this.address + segment(key), true)
+    return new FlagHandle(this.engine, this.address + segment(key), Leaf.DisableWinsFlag)
   }
 
   max(key: string): ExtremeHandle {
-    return new ExtremeHandle(this.engine, this.address + segment(key), 'max')
+    return new ExtremeHandle(this.engine, this.address + segment(key), Leaf.Max)
   }
 
   min(key: string): ExtremeHandle {
-    return new ExtremeHandle(this.engine, this.address + segment(key), 'min')
+    return new ExtremeHandle(this.engine, this.address + segment(key), Leaf.Min)
   }
 
   log<Entry extends Scalar = Scalar>(key: string): LogHandle<Entry> {
-    return new LogHandle(this.engine, this.address + segment(key))
+    return new LogHandle(this.engine, this.address + segment(key), Leaf.Log)
   }
 
   multiValue<Entry extends Scalar = Scalar>(key: string): MultiValueHandle<Entry> {
-    return new MultiValueHandle(this.engine, this.address + segment(key))
+    return new MultiValueHandle(this.engine, this.address + segment(key), Leaf.MultiValue)
   }
 }
 
 /** A list whose elements can be moved. If two users move one element at once, it ends up in one place. */
-export class ListHandle<Element = Value> extends Handle<Element[]> implements Iterable<Element> {
-  get length(): number {
-    return this.engine.raw.listLength(this.address)
-  }
-
+export class ListHandle<Element = Value> extends ListBase<Element> {
   get(index: number): Element | undefined {
-    return this.read(`/${String(checkIndex(index, 'index'))}`) as Element | undefined
+    return this.readElement(index) as Element | undefined
   }
 
   toJSON(): Element[] {
-    const value = this.read()
-    return Array.isArray(value) ? (value as Element[]) : []
-  }
-
-  [Symbol.iterator](): Iterator<Element> {
-    return this.toJSON().values()
+    return (this.read(Expected.List) ?? []) as Element[]
   }
 
   insert(index: number, value: Element, shape?: Shape): void {
@@ -168,45 +161,26 @@ export class ListHandle<Element = Value> extends Handle<Element[]> implements It
 
   /** Replaces an element. */
   put(index: number, value: Element, shape?: Shape): void {
-    this.id(index)
-    this.engine.raw.putValue(this.address, `/${String(index)}`, checkValue(value, 'value'), checkShape(shape))
+    this.engine.raw.listPut(this.address, checkIndex(index, 'index'), checkValue(value, 'value'), checkShape(shape))
     this.engine.updated('local')
   }
 
   /** Changes the content to this array. Elements are matched by their field `id` if they have one, and then edited or moved. */
   reconcile(values: readonly Element[], shape?: Shape): void {
-    if (!Array.isArray(values)) throw wrongType('values', 'an array', values)
-    this.engine.raw.reconcile(this.address, checkValue(values, 'values'), checkShape(shape))
+    this.engine.raw.reconcile(this.address, checkValue(checkArray(values, 'values'), 'values'), checkShape(shape))
     this.engine.updated('local')
-  }
-
-  /** Deletes elements, together with concurrent edits inside them. */
-  delete(index: number, count = 1): void {
-    this.engine.raw.listDelete(this.address, checkIndex(index, 'index'), checkIndex(count, 'count'))
-    this.engine.updated('local')
-  }
-
-  /** Moves an element, so that it has the index `to` afterwards. */
-  move(from: number, to: number): void {
-    this.engine.raw.listMove(this.address, checkIndex(from, 'from'), checkIndex(to, 'to'))
-    this.engine.updated('local')
-  }
-
-  /** The id of an element, which is the same on all replicas and stays when the element moves. */
-  id(index: number): string {
-    return this.engine.raw.listElement(this.address, checkIndex(index, 'index'))
   }
 
   map(index: number): MapHandle {
-    return new MapHandle(this.engine, this.#element(index, Nested.Map))
+    return new MapHandle(this.engine, this.elementAddress(index, Nested.Map))
   }
 
   list<Inner = Value>(index: number): ListHandle<Inner> {
-    return new ListHandle(this.engine, this.#element(index, Nested.List))
+    return new ListHandle(this.engine, this.elementAddress(index, Nested.List))
   }
 
   text(index: number): TextHandle {
-    return new TextHandle(this.engine, this.#element(index, Nested.Text))
+    return new TextHandle(this.engine, this.elementAddress(index, Nested.Text))
   }
 
   /** Inserts an empty map, by default at the end. */
@@ -222,84 +196,30 @@ export class ListHandle<Element = Value> extends Handle<Element[]> implements It
     return new TextHandle(this.engine, this.#insertEmpty(index, Nested.Text))
   }
 
-  #element(index: number, kind: Nested): string {
-    return `${this.address}/~#${this.engine.raw.listElement(this.address, checkIndex(index, 'index'), kind)}`
-  }
-
   #insertEmpty(index: number, kind: Nested): string {
     this.engine.raw.listInsertNested(this.address, checkIndex(index, 'index'), kind)
     // A listener may move the element.
-    const address = this.#element(index, kind)
+    const address = this.elementAddress(index, kind)
     this.engine.updated('local')
     return address
   }
-
-  cursor(index: number, neighbour: Neighbour = 'next'): Cursor {
-    return cursorAt(this, this.length, index, neighbour)
-  }
-
-  /** Where a cursor is now; undefined if it belongs to another list, or to edits that have not arrived. */
-  position(cursor: Cursor): number | undefined {
-    return positionOf(this, cursor)
-  }
-}
-
-/** A node of a tree. The rows of a tree list each node before its children. */
-export interface TreeRow {
-  id: string
-  depth: number
-  data: Record<string, Value>
-}
-
-function checkParent(parent: unknown): string | undefined {
-  return parent === null ? undefined : checkString(parent, 'parent')
-}
-
-function checkOptionalIndex(index: unknown): number | undefined {
-  return index === undefined ? undefined : checkIndex(index, 'index')
 }
 
 /** A tree whose nodes can be moved. Concurrent moves never duplicate a node or make a cycle. The parent `null` is the top. */
-export class TreeHandle extends Handle<TreeRow[]> {
+export class TreeHandle extends TreeBase<Record<string, Value>> {
   /** Creates a node, by default after its siblings, and returns its id. */
   create(parent: string | null = null, index?: number): string {
-    const node = this.engine.raw.treeCreate(this.address, checkParent(parent), checkOptionalIndex(index))
+    const node = this.createNode(parent, index)
     this.engine.updated('local')
     return node
   }
 
-  /** Moves a node with everything below it. `index` counts the other children of the parent. */
-  move(node: string, parent: string | null, index?: number): void {
-    this.engine.raw.treeMove(this.address, checkString(node, 'node'), checkParent(parent), checkOptionalIndex(index))
-    this.engine.updated('local')
-  }
-
-  /** Deletes a node with everything below it. */
-  delete(node: string): void {
-    this.engine.raw.treeDelete(this.address, checkString(node, 'node'))
-    this.engine.updated('local')
-  }
-
-  has(node: string): boolean {
-    return this.engine.raw.treeHas(this.address, checkString(node, 'node'))
-  }
-
-  children(parent: string | null = null): string[] {
-    return this.engine.raw.treeChildren(this.address, checkParent(parent)) as string[]
-  }
-
-  parent(node: string): string | null {
-    return this.engine.raw.treeParent(this.address, checkString(node, 'node')) ?? null
-  }
-
   /** The map that holds the content of a node. */
   data(node: string): MapHandle {
-    if (!this.has(node)) throw new RangeError(`the tree has no node ${node}`)
-    return new MapHandle(this.engine, `${this.address}/~@${node}`)
+    return new MapHandle(this.engine, this.dataAddress(node))
   }
 
   toJSON(): TreeRow[] {
-    const value = this.read()
-    return Array.isArray(value) ? (value as TreeRow[]) : []
+    return (this.read(Expected.Tree) ?? []) as TreeRow[]
   }
 }

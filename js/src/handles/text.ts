@@ -1,7 +1,12 @@
-import { checkIndex, checkObject, checkRange, checkScalar, checkString } from '../check.js'
+import { checkIndex, checkInteger, checkObject, checkRange, checkScalar, checkString } from '../check.js'
 import type { Attributes, Cursor, Expand, Scalar, Span } from '../types.js'
 import { cursorAt, positionOf, type Neighbour } from './cursors.js'
 import { Handle } from './handle.js'
+
+function clamp(position: number, name: string, length: number): number {
+  if (position === Infinity) return length
+  return checkInteger(position, name) < 0 ? Math.max(length + position, 0) : Math.min(position, length)
+}
 
 /**
  * A text that people edit together. Positions count UTF-16 code units, like those of a string. A position inside a surrogate
@@ -20,9 +25,11 @@ export class TextHandle extends Handle<string> {
     return this.toString()
   }
 
-  slice(from = 0, to = this.length): string {
-    checkRange(from, to)
-    return this.engine.raw.textSlice(this.address, from, to)
+  /** Like the method of a string: a negative position counts from the end, and one beyond the end means the end. */
+  slice(from = 0, to = Infinity): string {
+    const { length } = this
+    const start = clamp(from, 'from', length)
+    return this.engine.raw.textSlice(this.address, start, Math.max(start, clamp(to, 'to', length)))
   }
 
   /**

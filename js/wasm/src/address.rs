@@ -7,6 +7,7 @@ use std::borrow::Cow;
 
 use crdt::doc::{ListMut, MapMut, TextMut, TreeMut, Tx};
 use crdt::{Doc, Dot};
+use wasm_bindgen::JsValue;
 
 use crate::convert::parse_dot;
 use crate::error::{Result, error, range_error, type_error};
@@ -19,8 +20,21 @@ enum Step<'a> {
 
 /// An address, resolved in the present state of a document.
 pub(crate) struct Place<'a> {
-    steps: Vec<Step<'a>>,
+    /// Each step, with the length of the pointer before it.
+    steps: Vec<(usize, Step<'a>)>,
     pointer: String,
+}
+
+/// What an edit expects at its address. Of several containers under one key, a document shows the first in the order
+/// of these variants, so an edit of a later one would have no visible effect.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+pub(crate) enum Target {
+    /// A text, or a value that replaces whatever is there.
+    Shown,
+    List,
+    Map,
+    Tree,
+    Leaf,
 }
 
 /// Where a container is within its parent.
@@ -38,45 +52,64 @@ pub(crate) fn root_key(address: &str) -> Option<&str> {
 
 /// The JSON pointer of an address; `None` if an element or a node on the way is gone.
 pub(crate) fn pointer_of<'a>(doc: &Doc, address: &'a str) -> Result<Option<Cow<'a, str>>> {
-    if !address.contains('~') {
+    if !address.bytes().any(|byte| byte == b'~' || byte.is_ascii_digit()) {
         return Ok(Some(address.into()));
     }
-    Ok(Place::find(doc, address)?.map(|place| place.pointer.into()))
+    Ok(Place::find(doc, address)?.filter(|place| place.is_unambiguous(doc)).map(|place| place.pointer.into()))
 }
 
 impl<'a> Place<'a> {
     fn find(doc: &Doc, address: &'a str) -> Result<Option<Self>> {
         let (mut steps, mut pointer) = (Vec::new(), String::new());
         for segment in address.split('/').skip(1) {
-            if let Some(id) = segment.strip_prefix("~#") {
+            let start = pointer.len();
+            let step = if let Some(id) = segment.strip_prefix("~#") {
                 let Some(index) = doc.element_index(&pointer, parse_dot(id)?) else { return Ok(None) };
                 pointer += &format!("/{index}");
-                steps.push(Step::Element(index));
+                Step::Element(index)
             } else if let Some(id) = segment.strip_prefix("~@") {
                 let node = parse_dot(id)?;
                 let Some(row) = doc.tree(&pointer).and_then(|tree| tree.row(node)) else { return Ok(None) };
                 pointer += &format!("/{row}/data");
-                steps.push(Step::Node(node));
+                Step::Node(node)
             } else {
                 pointer.extend(["/", segment]);
-                let is_escaped = segment.contains('~');
-                let key = if is_escaped {
-                    segment.replace("~1", "/").replace("~0", "~").into()
-                } else {
-                    segment.into()
-                };
-                steps.push(Step::Key(key));
-            }
+                Step::Key(unescape(segment))
+            };
+            steps.push((start, step));
         }
         Ok(Some(Place { steps, pointer }))
     }
 
-    /// Fails unless the container can be edited.
-    pub(crate) fn for_edit(doc: &Doc, address: &'a str) -> Result<Self> {
+    /// Whether the pointer means this place. Below a list, it would take a key such as `0` for an index.
+    fn is_unambiguous(&self, doc: &Doc) -> bool {
+        self.steps.iter().all(|(start, step)| {
+            let parent = || doc.at_pointer(&self.pointer[..*start]);
+            !matches!(step, Step::Key(key) if key.parse::<usize>().is_ok())
+                || parent().is_map()
+                || !parent().exists()
+        })
+    }
+
+    /// `None` if there cannot be anything at the address.
+    pub(crate) fn for_read(doc: &Doc, address: &'a str) -> Result<Option<Self>> {
+        Ok(Self::find(doc, address)?.filter(|place| place.depth() <= Doc::MAX_DEPTH))
+    }
+
+    /// Fails unless the container can be edited, and the edit would show.
+    pub(crate) fn for_edit(doc: &Doc, address: &'a str, target: Target) -> Result<Self> {
         let place = Self::find(doc, address)?.ok_or_else(removed)?;
-        // An edit writes one level below its container.
-        if place.steps.len() >= Doc::MAX_DEPTH {
+        let has_children = matches!(target, Target::List | Target::Map | Target::Tree);
+        if place.depth() + usize::from(has_children) > Doc::MAX_DEPTH {
             return Err(range_error(format_args!("a document nests at most {} levels", Doc::MAX_DEPTH)));
+        }
+        // The lists and trees on the way are shown, or `find` would have failed. So is the data of a node.
+        for (index, (_, step)) in place.steps.iter().enumerate() {
+            match (step, place.steps.get(index + 1)) {
+                (Step::Node(_), _) | (_, Some((_, Step::Element(_) | Step::Node(_)))) => {}
+                (_, Some((end, Step::Key(_)))) => check_shown(doc, &place.pointer[..*end], Target::Map)?,
+                (_, None) => check_shown(doc, &place.pointer, target)?,
+            }
         }
         Ok(place)
     }
@@ -85,16 +118,49 @@ impl<'a> Place<'a> {
         &self.pointer
     }
 
+    fn depth(&self) -> usize {
+        self.steps.len()
+    }
+
+    pub(crate) fn is_under_key(&self) -> bool {
+        matches!(self.steps.last(), Some((_, Step::Key(_))))
+    }
+
+    /// Splits off the last key and the indices after it. Returns the map that has this key, and the pointer from there.
+    pub(crate) fn in_enclosing_map(mut self) -> (Self, String) {
+        let last_key = self.steps.iter().rposition(|(_, step)| matches!(step, Step::Key(_))).unwrap_or(0);
+        let rest = self.pointer.split_off(self.steps.get(last_key).map_or(0, |(start, _)| *start));
+        self.steps.truncate(last_key);
+        (self, rest)
+    }
+
     pub(crate) fn edit(&self, tx: &mut Tx<'_>, edit: Edit<'_>) -> Result<()> {
         descend(Slot::Root(tx), &self.steps, edit)
     }
 }
 
+pub(crate) fn unescape(segment: &str) -> Cow<'_, str> {
+    if segment.contains('~') { segment.replace("~1", "/").replace("~0", "~").into() } else { segment.into() }
+}
+
+fn check_shown(doc: &Doc, pointer: &str, target: Target) -> Result<()> {
+    let has_text = || doc.text(pointer).is_some_and(|text| !text.is_empty());
+    let has_list = || doc.at_pointer(pointer).list_len().is_some_and(|len| len > 0);
+    if target > Target::Shown && has_text() || target > Target::List && has_list() {
+        return Err(other_type(pointer));
+    }
+    Ok(())
+}
+
+pub(crate) fn other_type(pointer: &str) -> JsValue {
+    type_error(format_args!("{pointer} holds a value of another type; delete or replace it first"))
+}
+
 /// It is not generic, which keeps the module small.
 pub(crate) type Edit<'e> = &'e mut dyn FnMut(Slot<'_, '_>) -> Result<()>;
 
-fn descend(slot: Slot<'_, '_>, steps: &[Step<'_>], edit: Edit<'_>) -> Result<()> {
-    match steps.split_first() {
+fn descend(slot: Slot<'_, '_>, steps: &[(usize, Step<'_>)], edit: Edit<'_>) -> Result<()> {
+    match steps.split_first().map(|((_, step), rest)| (step, rest)) {
         None => edit(slot),
         Some((Step::Key(key), rest)) => slot.with_map(|map| descend(Slot::Key(map, key), rest, edit)),
         Some((Step::Element(index), rest)) => descend(Slot::Element(&mut slot.list()?, *index), rest, edit),
@@ -102,7 +168,7 @@ fn descend(slot: Slot<'_, '_>, steps: &[Step<'_>], edit: Edit<'_>) -> Result<()>
     }
 }
 
-fn removed() -> wasm_bindgen::JsValue {
+fn removed() -> JsValue {
     error("the list element or tree node of this handle has been removed")
 }
 

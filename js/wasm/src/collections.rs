@@ -4,10 +4,11 @@ use crdt::doc::Value;
 use js_sys::Array;
 use wasm_bindgen::prelude::*;
 
-use crate::convert::{scalar_from_js, value_from_js};
+use crate::address::Target;
+use crate::convert::{array, scalar_from_js, value_from_js, value_to_js};
 use crate::doc::RawDoc;
 use crate::error::{Result, check_index, check_position, range_error, type_error};
-use crate::values::{Mode, shape_from_js};
+use crate::values::shape_from_js;
 
 /// The containers that can be elements of a list, or be kept while they are empty.
 #[wasm_bindgen]
@@ -20,10 +21,24 @@ pub enum Nested {
 
 #[wasm_bindgen]
 impl RawDoc {
+    #[wasm_bindgen(js_name = mapKeys)]
+    pub fn map_keys(&self, address: &str) -> Result<JsValue> {
+        let mut keys = Vec::new();
+        if self.inspect(address, |doc, pointer| Some(doc.at_pointer(pointer).is_map()))? == Some(true) {
+            self.peek(address, &mut |slot| {
+                slot.with_map(|map| {
+                    keys.extend(map.keys());
+                    Ok(())
+                })
+            })?;
+        }
+        Ok(array(keys.iter().map(JsValue::from)))
+    }
+
     #[wasm_bindgen(js_name = mapPut)]
     pub fn map_put(&mut self, address: &str, key: &str, value: &JsValue) -> Result<()> {
         let mut value = scalar_from_js(value)?;
-        self.edit(address, &mut |slot| {
+        self.edit(address, Target::Map, &mut |slot| {
             slot.with_map(|map| {
                 map.put(key, std::mem::take(&mut value));
                 Ok(())
@@ -33,7 +48,7 @@ impl RawDoc {
 
     #[wasm_bindgen(js_name = mapDelete)]
     pub fn map_delete(&mut self, address: &str, key: &str, keeps_concurrent_edits: bool) -> Result<()> {
-        self.edit(address, &mut |slot| {
+        self.edit(address, Target::Map, &mut |slot| {
             slot.with_map(|map| {
                 if keeps_concurrent_edits {
                     map.remove(key)
@@ -47,7 +62,7 @@ impl RawDoc {
 
     /// Keeps the container at an address while it is empty.
     pub fn create(&mut self, address: &str, kind: Nested) -> Result<()> {
-        self.edit(address, &mut |slot| {
+        self.edit(address, Target::Shown, &mut |slot| {
             let (map, key) = slot.key()?;
             match kind {
                 Nested::Map => _ = map.create_map(key),
@@ -63,19 +78,28 @@ impl RawDoc {
         Ok(self.inspect(address, |doc, pointer| doc.at_pointer(pointer).list_len())?.unwrap_or(0))
     }
 
+    #[wasm_bindgen(js_name = listGet)]
+    pub fn list_get(&self, address: &str, index: usize) -> Result<JsValue> {
+        let value = self.inspect(address, |doc, pointer| {
+            let list = doc.at_pointer(pointer);
+            list.list_len().and_then(|_| list.at(index).value())
+        })?;
+        Ok(value.as_ref().map_or(JsValue::UNDEFINED, value_to_js))
+    }
+
     #[wasm_bindgen(js_name = listInsert)]
     pub fn list_insert(&mut self, address: &str, index: usize, value: &JsValue, rules: &Array) -> Result<()> {
         let len = self.list_length(address)?;
         check_position(index, len)?;
         match value_from_js(value)? {
-            Value::Scalar(mut scalar) if rules.length() == 0 => self.edit(address, &mut |slot| {
-                slot.list()?.insert(index, std::mem::take(&mut scalar));
-                Ok(())
-            }),
-            // A path cannot name an index of a list that does not exist yet.
+            Value::Scalar(mut scalar) if rules.length() == 0 => {
+                self.edit(address, Target::List, &mut |slot| {
+                    slot.list()?.insert(index, std::mem::take(&mut scalar));
+                    Ok(())
+                })
+            }
             value => {
-                let rest = if index == len { "/-".to_owned() } else { format!("/{index}") };
-                self.write(address, &rest, &value, &shape_from_js(rules)?, Mode::Insert)
+                self.insert_value(address, (index < len).then_some(index), &value, &shape_from_js(rules)?)
             }
         }
     }
@@ -84,7 +108,7 @@ impl RawDoc {
     #[wasm_bindgen(js_name = listInsertNested)]
     pub fn list_insert_nested(&mut self, address: &str, index: usize, kind: Nested) -> Result<()> {
         check_position(index, self.list_length(address)?)?;
-        self.edit(address, &mut |slot| {
+        self.edit(address, Target::List, &mut |slot| {
             let mut list = slot.list()?;
             match kind {
                 Nested::Map => _ = list.insert_map(index),
@@ -98,7 +122,7 @@ impl RawDoc {
     #[wasm_bindgen(js_name = listDelete)]
     pub fn list_delete(&mut self, address: &str, index: usize, count: usize) -> Result<()> {
         check_position(index.saturating_add(count), self.list_length(address)?)?;
-        self.edit(address, &mut |slot| {
+        self.edit(address, Target::List, &mut |slot| {
             let mut list = slot.list()?;
             (0..count).for_each(|_| _ = list.delete(index));
             Ok(())
@@ -108,7 +132,7 @@ impl RawDoc {
     #[wasm_bindgen(js_name = listMove)]
     pub fn list_move(&mut self, address: &str, from: usize, to: usize) -> Result<()> {
         check_index(from.max(to), self.list_length(address)?)?;
-        self.edit(address, &mut |slot| slot.list().map(|mut list| _ = list.move_to(from, to)))
+        self.edit(address, Target::List, &mut |slot| slot.list().map(|mut list| _ = list.move_to(from, to)))
     }
 
     /// The id of an element, which must be of this kind if one is given.

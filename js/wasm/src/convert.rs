@@ -9,7 +9,7 @@ use wasm_bindgen::{JsCast, JsValue};
 
 use crate::error::{Result, range_error, type_error};
 
-const MAX_SAFE_INTEGER: i64 = (1 << 53) - 1;
+pub(crate) const MAX_SAFE_INTEGER: i64 = (1 << 53) - 1;
 
 /// A number, or a bigint if a number would not be exact.
 pub(crate) fn integer_to_js(n: i64) -> JsValue {

@@ -8,10 +8,10 @@ use crdt::{Delta, Doc, Replicated, VersionVector};
 use js_sys::Date;
 use wasm_bindgen::prelude::*;
 
-use crate::address::{Edit, Place, pointer_of};
+use crate::address::{Edit, Place, Target, pointer_of};
 use crate::changes::ChangeQueue;
 use crate::convert::{parse_replica, version_from_js, version_to_js};
-use crate::error::{Result, error};
+use crate::error::{Result, error, range_error};
 use crate::undo::UndoManagers;
 
 /// The first bytes of what `Doc::save` writes.
@@ -27,6 +27,8 @@ pub struct RawDoc {
     changes: ChangeQueue,
     undo: UndoManagers,
 }
+
+type Transaction<'t> = &'t mut dyn FnMut(&mut Tx<'_>) -> Result<()>;
 
 pub(crate) fn now() -> u64 {
     Date::now() as u64
@@ -60,21 +62,31 @@ impl RawDoc {
     }
 
     /// Edits in the open transaction, or else in one of its own.
-    pub(crate) fn transact(&mut self, edit: &mut dyn FnMut(&mut Tx<'_>) -> Result<()>) -> Result<()> {
+    pub(crate) fn transact(&mut self, edit: Transaction<'_>) -> Result<()> {
+        if self.transaction.is_none() {
+            self.undo.select_for("", &mut self.doc.borrow_mut());
+        }
+        self.run(edit)
+    }
+
+    fn run(&self, work: Transaction<'_>) -> Result<()> {
         let mut doc = self.doc.borrow_mut();
         match &self.transaction {
-            Some(open) => edit(&mut open.edit(&mut doc)),
-            None => {
-                self.undo.select_for("", &mut doc);
-                doc.transact(now(), edit)
-            }
+            Some(open) => work(&mut open.edit(&mut doc)),
+            None => doc.transact(now(), work),
         }
     }
 
     /// Edits the container at an address.
-    pub(crate) fn edit(&mut self, address: &str, edit: Edit<'_>) -> Result<()> {
-        let place = Place::for_edit(&self.read(), address)?;
+    pub(crate) fn edit(&mut self, address: &str, target: Target, edit: Edit<'_>) -> Result<()> {
+        let place = Place::for_edit(&self.read(), address, target)?;
         self.transact(&mut |tx| place.edit(tx, edit))
+    }
+
+    /// Reads through the handles of a transaction, which select a container by its type and do not copy it.
+    pub(crate) fn peek(&self, address: &str, read: Edit<'_>) -> Result<()> {
+        let Some(place) = Place::for_read(&self.read(), address)? else { return Ok(()) };
+        self.run(&mut |tx| place.edit(tx, read))
     }
 
     /// Reads the container at an address by its JSON pointer. The result is `None` if it has been removed.
@@ -101,7 +113,11 @@ impl RawDoc {
     }
 
     pub fn fork(&self, author: &str) -> Result<RawDoc> {
-        Ok(RawDoc::of(self.settled()?.fork(parse_replica(author)?)))
+        let (doc, author) = (self.settled()?, parse_replica(author)?);
+        if author == doc.author() {
+            return Err(range_error("a fork needs an id of its own"));
+        }
+        Ok(RawDoc::of(doc.fork(author)))
     }
 
     pub fn author(&self) -> String {

@@ -1,56 +1,175 @@
 //! The containers that hold only plain values.
 
-use crdt::doc::Scalar;
+use crdt::doc::{FlagMut, MapMut, Scalar, SetMut, Value};
 use wasm_bindgen::prelude::*;
 
-use crate::convert::scalar_from_js;
+use crate::address::{Place, Slot, Target, other_type};
+use crate::convert::{array, integer_to_js, scalar_from_js, scalar_to_js};
 use crate::doc::RawDoc;
 use crate::error::{Result, type_error};
+use crate::values::is_empty_collection;
 
-/// Each kind of edit of such a container.
 #[wasm_bindgen]
-#[derive(Clone, Copy)]
-pub enum LeafEdit {
-    CounterAdd,
-    SetAdd,
-    SetDelete,
-    RemoveWinsSetAdd,
-    RemoveWinsSetDelete,
+#[derive(Clone, Copy, PartialEq)]
+pub enum Leaf {
+    Plain,
+    MultiValue,
+    Counter,
+    Set,
+    RemoveWinsSet,
     Flag,
     DisableWinsFlag,
     Max,
     Min,
-    LogAppend,
-    MultiValue,
+    Log,
+}
+
+impl Leaf {
+    fn set<'m>(self, map: &'m mut MapMut<'_>, key: &str) -> SetMut<'m> {
+        if self == Leaf::Set { map.set(key) } else { map.rw_set(key) }
+    }
+
+    fn flag<'m>(self, map: &'m mut MapMut<'_>, key: &str) -> FlagMut<'m> {
+        if self == Leaf::Flag { map.flag(key) } else { map.dw_flag(key) }
+    }
+
+    fn extreme(self, map: &mut MapMut<'_>, key: &str) -> Option<i64> {
+        if self == Leaf::Max { map.max(key).get() } else { map.min(key).get() }
+    }
+
+    /// Whether the key holds another value, which would hide an edit of this container.
+    fn is_hidden(self, map: &mut MapMut<'_>, key: &str) -> bool {
+        let is_empty = match self {
+            Leaf::Plain | Leaf::MultiValue => return false,
+            Leaf::Counter => map.counter(key).get() == 0,
+            Leaf::Set | Leaf::RemoveWinsSet => self.set(map, key).is_empty(),
+            Leaf::Flag | Leaf::DisableWinsFlag => !self.flag(map, key).get(),
+            Leaf::Max | Leaf::Min => self.extreme(map, key).is_none(),
+            Leaf::Log => map.log(key).is_empty(),
+        };
+        is_empty
+            && map.get(key).is_some_and(|shown| match shown {
+                Value::Scalar(_) => !matches!(self, Leaf::Counter | Leaf::Set | Leaf::Flag),
+                shown => !is_empty_collection(&shown),
+            })
+    }
+
+    fn write(self, map: &mut MapMut<'_>, key: &str, value: Scalar) -> Result<()> {
+        match (self, value) {
+            (Leaf::Plain, value) => map.put(key, value),
+            (Leaf::MultiValue, value) => map.offer(key, value),
+            (Leaf::Counter, Scalar::Int(n)) => map.counter(key).add(n),
+            (Leaf::Set | Leaf::RemoveWinsSet, member) => self.set(map, key).insert(member),
+            (Leaf::Flag | Leaf::DisableWinsFlag, Scalar::Bool(true)) => self.flag(map, key).enable(),
+            (Leaf::Flag | Leaf::DisableWinsFlag, Scalar::Bool(false)) => {
+                self.flag(map, key).disable();
+                // A disabled flag does not hide a plain `true`.
+                if map.get(key) == Some(true.into()) {
+                    map.put(key, false);
+                }
+            }
+            (Leaf::Max, Scalar::Int(n)) => map.max(key).set(n),
+            (Leaf::Min, Scalar::Int(n)) => map.min(key).set(n),
+            (Leaf::Log, entry) => map.log(key).append(entry),
+            _ => return Err(type_error("this container cannot hold such a value")),
+        }
+        Ok(())
+    }
+}
+
+/// A member, and the float that another language may have written for it. JavaScript cannot tell the two apart.
+fn forms_of(member: &JsValue) -> Result<Vec<Scalar>> {
+    let scalar = scalar_from_js(member)?;
+    let float = member.as_f64().filter(|_| matches!(scalar, Scalar::Int(_))).map(Scalar::Float);
+    Ok(float.into_iter().chain([scalar]).collect())
+}
+
+impl RawDoc {
+    fn peek_entry(&self, address: &str, read: &mut dyn FnMut(&mut MapMut<'_>, &str)) -> Result<()> {
+        self.peek(address, &mut |slot| slot.key().map(|(map, key)| read(map, key)))
+    }
+
+    fn edit_entry(
+        &mut self,
+        address: &str,
+        leaf: Leaf,
+        edit: &mut dyn FnMut(&mut MapMut<'_>, &str) -> Result<()>,
+    ) -> Result<()> {
+        let target = if leaf == Leaf::MultiValue { Target::Shown } else { Target::Leaf };
+        let place = Place::for_edit(&self.read(), address, target)?;
+        self.transact(&mut |tx| {
+            place.edit(tx, &mut |slot| {
+                let (map, key) = slot.key()?;
+                if leaf.is_hidden(map, key) { Err(other_type(place.pointer())) } else { edit(map, key) }
+            })
+        })
+    }
 }
 
 #[wasm_bindgen]
 impl RawDoc {
+    /// The content of the container of this type; undefined if there is none.
+    #[wasm_bindgen(js_name = readLeaf)]
+    pub fn read_leaf(&self, address: &str, leaf: Leaf) -> Result<JsValue> {
+        let mut content = JsValue::UNDEFINED;
+        self.peek_entry(address, &mut |map, key| {
+            content = match leaf {
+                Leaf::Plain | Leaf::MultiValue => JsValue::UNDEFINED,
+                Leaf::Counter => integer_to_js(map.counter(key).get()),
+                Leaf::Set | Leaf::RemoveWinsSet => array(leaf.set(map, key).iter().map(scalar_to_js)),
+                Leaf::Flag | Leaf::DisableWinsFlag => leaf.flag(map, key).get().into(),
+                Leaf::Max | Leaf::Min => leaf.extreme(map, key).map_or(JsValue::UNDEFINED, integer_to_js),
+                Leaf::Log => array(map.log(key).iter().map(scalar_to_js)),
+            }
+        })?;
+        Ok(content)
+    }
+
+    /// Adds to a counter, set or log, or sets any other leaf.
     #[wasm_bindgen(js_name = editLeaf)]
-    pub fn edit_leaf(&mut self, address: &str, edit: LeafEdit, value: &JsValue) -> Result<()> {
+    pub fn edit_leaf(&mut self, address: &str, leaf: Leaf, value: &JsValue) -> Result<()> {
         let mut value = scalar_from_js(value)?;
-        self.edit(address, &mut |slot| {
-            let (map, key) = slot.key()?;
-            match (edit, std::mem::take(&mut value)) {
-                (LeafEdit::CounterAdd, Scalar::Int(n)) => map.counter(key).add(n),
-                (LeafEdit::Max, Scalar::Int(n)) => map.max(key).set(n),
-                (LeafEdit::Min, Scalar::Int(n)) => map.min(key).set(n),
-                (LeafEdit::CounterAdd | LeafEdit::Max | LeafEdit::Min, _) => {
-                    return Err(type_error("expected an integer"));
+        if leaf != Leaf::Plain {
+            return self
+                .edit_entry(address, leaf, &mut |map, key| leaf.write(map, key, std::mem::take(&mut value)));
+        }
+        // Only a plain value can also be an element of a list.
+        self.edit(address, Target::Shown, &mut |slot| {
+            let value = std::mem::take(&mut value);
+            if let Slot::Element(list, index) = slot {
+                list.put(index, value);
+                return Ok(());
+            }
+            slot.key().and_then(|(map, key)| leaf.write(map, key, value))
+        })
+    }
+
+    #[wasm_bindgen(js_name = setSize)]
+    pub fn set_size(&self, address: &str, leaf: Leaf) -> Result<usize> {
+        let mut size = 0;
+        self.peek_entry(address, &mut |map, key| size = leaf.set(map, key).len())?;
+        Ok(size)
+    }
+
+    #[wasm_bindgen(js_name = setHas)]
+    pub fn set_has(&self, address: &str, leaf: Leaf, member: &JsValue) -> Result<bool> {
+        let (forms, mut has) = (forms_of(member)?, false);
+        self.peek_entry(address, &mut |map, key| {
+            has = forms.iter().any(|form| leaf.set(map, key).contains(form.clone()));
+        })?;
+        Ok(has)
+    }
+
+    #[wasm_bindgen(js_name = setDelete)]
+    pub fn set_delete(&mut self, address: &str, leaf: Leaf, member: &JsValue) -> Result<()> {
+        let forms = forms_of(member)?;
+        self.edit_entry(address, leaf, &mut |map, key| {
+            let mut set = leaf.set(map, key);
+            for form in &forms {
+                // A remove-wins set keeps a tombstone for each removal, so an absent float is left alone.
+                if Some(form) == forms.last() || set.contains(form.clone()) {
+                    set.remove(form.clone());
                 }
-                (LeafEdit::Flag, Scalar::Bool(true)) => map.flag(key).enable(),
-                (LeafEdit::Flag, Scalar::Bool(false)) => map.flag(key).disable(),
-                (LeafEdit::DisableWinsFlag, Scalar::Bool(true)) => map.dw_flag(key).enable(),
-                (LeafEdit::DisableWinsFlag, Scalar::Bool(false)) => map.dw_flag(key).disable(),
-                (LeafEdit::Flag | LeafEdit::DisableWinsFlag, _) => {
-                    return Err(type_error("expected a boolean"));
-                }
-                (LeafEdit::SetAdd, member) => map.set(key).insert(member),
-                (LeafEdit::SetDelete, member) => map.set(key).remove(member),
-                (LeafEdit::RemoveWinsSetAdd, member) => map.rw_set(key).insert(member),
-                (LeafEdit::RemoveWinsSetDelete, member) => map.rw_set(key).remove(member),
-                (LeafEdit::LogAppend, entry) => map.log(key).append(entry),
-                (LeafEdit::MultiValue, value) => map.offer(key, value),
             }
             Ok(())
         })

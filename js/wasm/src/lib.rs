@@ -7,6 +7,7 @@ mod address;
 mod changes;
 mod collections;
 mod convert;
+mod counters;
 mod doc;
 mod error;
 mod history;

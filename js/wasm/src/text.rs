@@ -4,7 +4,7 @@ use crdt::doc::{Attributes, Cursor, Expand, Scalar, TextMut};
 use crdt::text::{Side, Text};
 use wasm_bindgen::prelude::*;
 
-use crate::address::root_key;
+use crate::address::{Target, root_key};
 use crate::convert::{array, entries, object, scalar_from_js, scalar_to_js};
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position, type_error};
@@ -36,7 +36,7 @@ impl RawDoc {
             });
         }
         check_position(end, self.text_length(address)?)?;
-        self.edit(address, &mut |slot| slot.text().map(|mut text| edit(&mut text)))
+        self.edit(address, Target::Shown, &mut |slot| slot.text().map(|mut text| edit(&mut text)))
     }
 }
 
@@ -75,7 +75,8 @@ impl RawDoc {
         attributes: &JsValue,
         expands: &JsValue,
     ) -> Result<()> {
-        let (mut marks, mut rules): (Vec<(String, Scalar)>, Vec<(String, Expand)>) = Default::default();
+        let mut marks: Vec<(String, Scalar)> = Vec::new();
+        let mut rules: Vec<(String, Expand)> = Vec::new();
         for (key, value) in entries(attributes)? {
             marks.push((key, scalar_from_js(&value)?));
         }

@@ -5,9 +5,11 @@ use crdt::doc::TreeView;
 use crdt::tree::Position;
 use wasm_bindgen::prelude::*;
 
+use crate::address::{Target, other_type};
 use crate::convert::{array, dot_to_js, parse_dot};
 use crate::doc::RawDoc;
 use crate::error::{Result, check_position, range_error};
+use crate::values::is_empty_collection;
 
 impl RawDoc {
     fn view<R>(&self, address: &str, read: impl FnOnce(TreeView<'_>) -> R) -> Result<Option<R>> {
@@ -44,7 +46,7 @@ impl RawDoc {
 impl RawDoc {
     #[wasm_bindgen(js_name = treeHas)]
     pub fn tree_has(&self, address: &str, node: &str) -> Result<bool> {
-        let node = parse_dot(node)?;
+        let Ok(node) = parse_dot(node) else { return Ok(false) };
         Ok(self.view(address, |tree| tree.contains(node))?.unwrap_or(false))
     }
 
@@ -69,7 +71,12 @@ impl RawDoc {
         index: Option<usize>,
     ) -> Result<String> {
         let ((parent, position), mut id) = (self.destination(address, parent, index, None)?, String::new());
-        self.edit(address, &mut |slot| {
+        let taken = self.inspect(address, |doc, pointer| {
+            let is_taken = doc.tree(pointer).is_none() && !is_empty_collection(&doc.get(pointer)?);
+            is_taken.then(|| other_type(pointer))
+        })?;
+        taken.map_or(Ok(()), Err)?;
+        self.edit(address, Target::Tree, &mut |slot| {
             slot.tree().map(|mut tree| id = tree.create(parent, position).to_string())
         })?;
         Ok(id)
@@ -85,7 +92,7 @@ impl RawDoc {
     ) -> Result<()> {
         let node = self.existing(address, node)?;
         let (parent, position) = self.destination(address, parent, index, Some(node))?;
-        self.edit(address, &mut |slot| {
+        self.edit(address, Target::Tree, &mut |slot| {
             let has_moved = slot.tree()?.move_to(node, parent, position);
             has_moved.then_some(()).ok_or_else(|| range_error("a node cannot be moved below itself"))
         })
@@ -94,6 +101,6 @@ impl RawDoc {
     #[wasm_bindgen(js_name = treeDelete)]
     pub fn tree_delete(&mut self, address: &str, node: &str) -> Result<()> {
         let node = self.existing(address, node)?;
-        self.edit(address, &mut |slot| slot.tree().map(|mut tree| _ = tree.remove(node)))
+        self.edit(address, Target::Tree, &mut |slot| slot.tree().map(|mut tree| _ = tree.remove(node)))
     }
 }

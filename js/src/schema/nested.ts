@@ -1,0 +1,134 @@
+// The schemas of the containers that hold other fields.
+
+import { checkArray, checkIndex, isPlainObject, wrongType } from '../check.js'
+import type { MapHandle } from '../handles/nested.js'
+import type { TreeRow } from '../handles/structure.js'
+import type { Input } from '../types.js'
+import { ObjectHandle, RecordHandle, TypedListHandle, TypedTreeHandle, type Fields, type ObjectContent, type ObjectInit } from './handles.js'
+import { checkSchema, Schema, type Behaviour, type ElementSchema, type Infer, type InitOf, type MapSchema } from './schema.js'
+
+/** Replaces a container with an empty one, and fills that. */
+function refill<Init, Typed>(empty: Input, fill: (handle: Typed, input: Init) => void): Pick<Behaviour<unknown, Init, Typed>, 'fill' | 'replace'> {
+  return {
+    fill,
+    replace: (map: MapHandle, key, input, handle) => {
+      map.put(key, empty)
+      fill(handle, input)
+    },
+  }
+}
+
+/** The properties of an input that are not undefined. */
+function entriesOf(input: unknown, name: string): [string, unknown][] {
+  if (!isPlainObject(input)) throw wrongType(name, 'a plain object', input)
+  return Object.entries(input).filter(([, value]) => value !== undefined)
+}
+
+export type ObjectSchema<Of extends Fields> = Schema<ObjectContent<Of>, ObjectInit<Of>, ObjectHandle<Of>, 'map'>
+
+/** A map with fixed fields, like a struct in Rust. It leaves alone the keys that it does not know. */
+export function object<Of extends Fields>(fields: Of): ObjectSchema<Of> {
+  const all = new Map(entriesOf(fields, 'fields').map(([key, field]) => [key, checkSchema(field, `fields.${key}`)]))
+  const fieldAt = (key: string): Schema => {
+    const field = all.get(key)
+    if (field === undefined) throw new TypeError(`the schema has no field ${JSON.stringify(key)}`)
+    return field
+  }
+  const schema: ObjectSchema<Of> = new Schema('map', {
+    depth: 1 + Math.max(0, ...Array.from(all.values(), (field) => field.behaviour.depth)),
+    accepts: isPlainObject,
+    read: (stored) => {
+      const valueAt = (key: string): unknown => (isPlainObject(stored) && Object.hasOwn(stored, key) ? stored[key] : undefined)
+      return Object.fromEntries(Array.from(all, ([key, field]) => [key, field.behaviour.read(valueAt(key))])) as ObjectContent<Of>
+    },
+    check: (input, name) => {
+      const entries = entriesOf(input, name).map(([key, value]) => [key, fieldAt(key).behaviour.check(value, `${name}.${key}`)])
+      return Object.fromEntries(entries) as ObjectInit<Of>
+    },
+    open: (engine, address) => new ObjectHandle<Of>(engine, address, schema, fieldAt),
+    ...refill({}, (handle: ObjectHandle<Of>, input: ObjectInit<Of>) => {
+      for (const [key, field] of all) if (Object.hasOwn(input, key)) field.behaviour.fill(handle.at(key), input[key])
+    }),
+  })
+  return schema
+}
+
+type RecordInit<Entry extends Schema> = Readonly<Record<string, InitOf<Entry>>>
+
+export type RecordSchema<Entry extends Schema> = Schema<Record<string, Infer<Entry>>, RecordInit<Entry>, RecordHandle<Entry>, 'map'>
+
+/** A map with any keys, whose values all have one schema. */
+export function record<Entry extends Schema>(entry: Entry): RecordSchema<Entry> {
+  const { behaviour } = checkSchema(entry, 'the entry')
+  const schema: RecordSchema<Entry> = new Schema('map', {
+    depth: 1 + behaviour.depth,
+    accepts: isPlainObject,
+    read: (stored) => {
+      const entries = Object.entries(isPlainObject(stored) ? stored : {}).filter(([, value]) => behaviour.accepts(value))
+      return Object.fromEntries(entries.map(([key, value]) => [key, behaviour.read(value)]))
+    },
+    check: (input, name) => Object.fromEntries(entriesOf(input, name).map(([key, value]) => [key, behaviour.check(value, `${name}.${key}`)])),
+    open: (engine, address) => new RecordHandle<Entry>(engine, address, schema, () => entry),
+    ...refill({}, (handle: RecordHandle<Entry>, input: RecordInit<Entry>) => {
+      for (const [key, value] of Object.entries(input)) {
+        behaviour.fill(handle.at(key), value)
+        // An entry without content, such as a counter at zero, would leave no key.
+        if (!handle.untyped.has(key)) handle.put(key, value)
+      }
+    }),
+  })
+  return schema
+}
+
+export type ListSchema<Element extends ElementSchema> = Schema<Infer<Element>[], readonly InitOf<Element>[], TypedListHandle<Element>, 'list'>
+
+/** A list whose elements can be moved. They are plain values, texts, lists, objects or records. */
+export function list<Element extends ElementSchema>(element: Element): ListSchema<Element> {
+  const { behaviour } = checkSchema(element, 'the element', 'the schema of a plain value, text, list, object or record', ['plain', 'text', 'list', 'map'])
+  return new Schema('list', {
+    depth: 1 + behaviour.depth,
+    accepts: Array.isArray,
+    read: (stored) => (Array.isArray(stored) ? stored.map((value) => behaviour.read(value)) : []),
+    check: (input, name) => Array.from(checkArray(input, name), (value, index) => behaviour.check(value, `${name}[${String(index)}]`)),
+    open: (engine, address) => new TypedListHandle(engine, address, element),
+    ...refill([], (handle: TypedListHandle<Element>, input: readonly InitOf<Element>[]) => {
+      for (const value of input) handle.push(value)
+    }),
+  })
+}
+
+/** A tree is created from rows like those that it reads as. Its nodes get new ids. */
+type TreeInit<Data extends MapSchema> = readonly { id?: string; depth: number; data: InitOf<Data> }[]
+
+export type TreeSchema<Data extends MapSchema> = Schema<TreeRow<Infer<Data>>[], TreeInit<Data>, TypedTreeHandle<Data>, 'keyed'>
+
+function isRow(stored: unknown): stored is TreeRow {
+  return isPlainObject(stored) && typeof stored.id === 'string' && typeof stored.depth === 'number'
+}
+
+/** A tree whose nodes can be moved. Each node has an object or a record as its data. */
+export function tree<Data extends MapSchema>(data: Data): TreeSchema<Data> {
+  const { behaviour } = checkSchema(data, 'the data', 'an object or record schema', ['map'])
+  const accepts = (stored: unknown): stored is TreeRow[] => Array.isArray(stored) && stored.every(isRow)
+  return new Schema('keyed', {
+    depth: 1 + behaviour.depth,
+    accepts,
+    read: (stored) => (accepts(stored) ? stored.map((row) => ({ id: row.id, depth: row.depth, data: behaviour.read(row.data) })) : []),
+    check: (input, name) => {
+      let deepest = 0
+      return Array.from(checkArray(input, name), (row, index) => {
+        const rowName = `${name}[${String(index)}]`
+        if (!isPlainObject(row)) throw wrongType(rowName, 'a row with depth and data', row)
+        const depth = checkIndex(row.depth, `${rowName}.depth`)
+        if (depth > deepest) throw new RangeError(`${rowName} has no parent at depth ${String(depth - 1)}`)
+        deepest = depth + 1
+        return { depth, data: behaviour.check(row.data, `${rowName}.data`) }
+      })
+    },
+    open: (engine, address) => new TypedTreeHandle(engine, address, data),
+    ...refill([], (handle: TypedTreeHandle<Data>, rows: TreeInit<Data>) => {
+      const ancestors: string[] = []
+      for (const row of rows) ancestors[row.depth] = handle.create(row.data, ancestors[row.depth - 1] ?? null)
+    }),
+  })
+}

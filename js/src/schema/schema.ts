@@ -1,0 +1,74 @@
+// `Schema`: the description of one field. `index.ts` has the functions that make one.
+
+import { MAX_DEPTH, wrongType } from '../check.js'
+import type { Engine } from '../engine.js'
+import type { MapHandle } from '../handles/nested.js'
+import type { ValueHandle } from './handles.js'
+
+/** A list can hold each kind but `keyed`: those containers must be under a key of a map. */
+export type Kind = 'plain' | 'text' | 'list' | 'map' | 'keyed'
+
+/** What a type of field does. */
+export interface Behaviour<Content, Init, Typed> {
+  /** How many levels lie below the field. */
+  readonly depth: number
+  /** Whether a stored value has this type. Its parts need not. */
+  accepts(stored: unknown): boolean
+  /** Converts a stored value, or `undefined`. Whatever has another type reads as empty. */
+  read(stored: unknown): Content
+  /** Throws unless all of the input fits, and returns a copy. It precedes the first edit, so that a failed call writes nothing. */
+  check(input: unknown, name: string): Init
+  open(engine: Engine, address: string): Typed
+  /** Writes checked input into an empty field, with the same edits that an app would make through the handle. */
+  fill(handle: Typed, input: Init): void
+  /** Writes checked input in place of the value under a key. */
+  replace(map: MapHandle, key: string, input: Init, handle: Typed): void
+}
+
+/** Describes a field: what it reads as, what it can be created from, and its handle. */
+export class Schema<Content = unknown, Init = unknown, Typed = unknown, Is extends Kind = Kind> {
+  /** Only the compiler uses this. Read it with `Infer`, `InitOf` and `HandleOf`. */
+  declare readonly types: { content: Content; init: Init; handle: Typed }
+  readonly kind: Is
+  /** @internal */
+  readonly behaviour: Behaviour<Content, Init, Typed>
+
+  /** @internal */
+  constructor(kind: Is, behaviour: Behaviour<Content, Init, Typed>) {
+    this.kind = kind
+    this.behaviour = behaviour
+  }
+
+  /**
+   * Opens the outermost field. Its depth is checked here, so that no write fails halfway.
+   * @internal
+   */
+  open(engine: Engine, address: string): Typed {
+    if (address.split('/').length - 1 + this.behaviour.depth > MAX_DEPTH) {
+      throw new RangeError(`a document nests at most ${String(MAX_DEPTH)} levels`)
+    }
+    return this.behaviour.open(engine, address)
+  }
+}
+
+/** The plain data that a field reads as. */
+export type Infer<Field extends Schema> = Field['types']['content']
+
+/** The data that a field can be created from. Each property of an object is optional. */
+export type InitOf<Field extends Schema> = Field['types']['init']
+
+export type HandleOf<Field extends Schema> = Field['types']['handle']
+
+/** The schema of a value that is written as a whole. */
+export type PlainSchema<Type> = Schema<Type, Type, ValueHandle<Type>, 'plain'>
+
+export type ElementSchema = Schema<unknown, unknown, unknown, Exclude<Kind, 'keyed'>>
+
+export type MapSchema = Schema<unknown, unknown, unknown, 'map'>
+
+export function checkSchema(schema: unknown, name: string, expected = 'a schema', kinds?: readonly Kind[]): Schema {
+  if (!(schema instanceof Schema)) throw wrongType(name, expected, schema)
+  const checked = schema as Schema
+  if (kinds?.includes(checked.kind) === false) throw new TypeError(`${name} must be ${expected}`)
+  return checked
+}
