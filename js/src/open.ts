@@ -22,7 +22,7 @@ export interface OpenOptions {
   /** The address of a daemon, such as `wss://sync.example`. Without one, the document stays on this device. */
   server?: string | undefined
   /** An access token, or a function that is asked for one before each attempt to connect. */
-  token?: Token | undefined
+  token?: Token | null | undefined
   /** Where Node stores documents. The default is `crdt-data` in the working directory. A browser ignores it. */
   directory?: string | undefined
 }
@@ -93,7 +93,8 @@ export class SyncedDoc extends Doc {
 /** Loads the local copy of a document, which is empty at first, and starts to sync it. It does not wait for the network. */
 export async function open(options: OpenOptions): Promise<SyncedDoc> {
   if (typeof options !== 'object' || (options as unknown) === null) throw wrongType('options', 'an object with a name', options)
-  const { name, server, token, directory } = options
+  const { name, server, directory } = options
+  const token = options.token ?? undefined
   checkString(name, 'name')
   if (token !== undefined && typeof token !== 'string' && typeof token !== 'function') throw wrongType('token', 'a string or a function', token)
   if (directory !== undefined) checkString(directory, 'directory')

@@ -23,6 +23,13 @@ async function openDoc(t, options) {
   return doc
 }
 
+function startProgram(t, source, ...args) {
+  const options = { cwd: new URL('.', import.meta.url), stdio: ['pipe', 'pipe', 'inherit'] }
+  const child = spawn(process.execPath, ['--input-type=module', '--eval', source, ...args], options)
+  defer(t, () => child.kill('SIGKILL'))
+  return child
+}
+
 function filesIn(directory, extension) {
   return readdirSync(directory, { recursive: true }).filter(file => file.endsWith(extension)).sort().map(file => join(directory, file))
 }
@@ -79,9 +86,7 @@ test('two processes share a directory, and keep every stored edit when they are 
       console.log(count)
     }`
   const stored = await Promise.all(['a', 'b'].map(async key => {
-    const options = { cwd: new URL('.', import.meta.url), stdio: ['ignore', 'pipe', 'inherit'] }
-    const child = spawn(process.execPath, ['--input-type=module', '--eval', program, directory, key], options)
-    defer(t, () => child.kill('SIGKILL'))
+    const child = startProgram(t, program, directory, key)
     const exit = once(child, 'exit')
     let count = 0
     for await (const line of createInterface(child.stdout)) if ((count = Number(line)) === 100) child.kill('SIGKILL')
@@ -94,6 +99,32 @@ test('two processes share a directory, and keep every stored edit when they are 
   const doc = await openDoc(t, { directory })
   assert.ok(doc.get('a') >= stored[0] && doc.get('b') >= stored[1])
   assert.deepEqual(doc.status, { state: 'offline', unsynced: doc.get('a') + doc.get('b') })
+})
+
+test('presence reaches others, has a limit, and ends when a process closes its document and exits by itself', async t => {
+  const daemon = await Daemon.start(t)
+  const doc = await openDoc(t, { server: daemon.url })
+  doc.presence.update({ user: { name: 'ada' }, gone: 1 })
+  doc.presence.update({ gone: undefined })
+  assert.throws(() => doc.presence.update({ large: 'x'.repeat(20_000) }), RangeError)
+  assert.deepEqual(doc.presence.get(), { user: { name: 'ada' } })
+  const seen = []
+  doc.presence.subscribe(peers => seen.push([...peers.values()]))
+  const program = `
+    import { open } from '@sync-daemon/crdt'
+    const [directory, server] = process.argv.slice(1)
+    const leftOpen = await open({ name: 'local', directory })
+    leftOpen.put('a', 1)
+    const doc = await open({ name: 'notes', directory, server })
+    doc.presence.subscribe(peers => peers.forEach((state, id) => doc.presence.update({ sees: { [id]: state } })))
+    process.stdin.on('end', () => doc.close()).resume()`
+  const child = startProgram(t, program, newDirectory(t), daemon.url)
+  const exit = once(child, 'exit')
+  await until('the other process is present', () => seen.length > 1)
+  child.stdin.end()
+  assert.deepEqual(await exit, [0, null])
+  await until('it has left', () => seen.length > 2)
+  assert.deepEqual(seen, [[], [{ sees: { [doc.presence.id]: { user: { name: 'ada' } } } }], []])
 })
 
 test('a damaged record is set aside, and the edits after it return with the help of the daemon', async t => {
@@ -177,7 +208,6 @@ test('a token that does not allow the edits is reported, and the edits wait for 
   doc.put('a', 1)
   await assert.rejects(doc.whenSynced(), { code: 'read-only' })
   token = () => sign({ write: ['notes'] })
-  await daemon.restart('SIGKILL')
   await until('it is synced', () => doc.status.state === 'synced')
   const reader = await openDoc(t, { server: daemon.url, token: `${sign({ read: ['notes'] })}\n` })
   await reader.whenSynced()
@@ -204,7 +234,6 @@ test('a full quota, a deleted document and one of another kind are reported, and
 
   await daemon.command('add', 'visits', '--type', 'counter', '1')
   const other = await openDoc(t, { name: 'visits', server: daemon.url })
-  other.put('a', 1)
   await assert.rejects(other.whenSynced(), { code: 'wrong-kind' })
 })
 

@@ -8,6 +8,7 @@ import type { Store } from './store.js'
 const RECORD_WEIGHT = 256
 /** The log is compacted when the other records outweigh both this and the largest one. */
 const MIN_WEIGHT_TO_COMPACT = 64 * 1024
+const MAX_NEW_RECORDS = 1000
 
 interface Entry {
   spans: Spans | undefined
@@ -25,8 +26,8 @@ export class Log {
   /** The records that the replica has read or written. */
   readonly #entries = new Map<string, Entry>()
   #version = joinSpans([])
-  /** The weight of the records that the last compaction had to keep. */
-  #keptWeight = 0
+  /** What the last compaction has left, so that one that fails or cannot remove much is not repeated after every edit. */
+  #left = { weight: 0, records: 0 }
 
   /** `onLoss` is called when records turn out to be gone or damaged. */
   constructor(store: Store, replica: Replica, onLoss: (error: StatusError) => void) {
@@ -46,9 +47,8 @@ export class Log {
   }
 
   get needsCompaction(): boolean {
-    let [total, largest] = [0, 0]
-    for (const { weight } of this.#entries.values()) [total, largest] = [total + weight, Math.max(largest, weight)]
-    return total - largest - this.#keptWeight > Math.max(largest, MIN_WEIGHT_TO_COMPACT)
+    const { largest, others } = this.#weigh()
+    return others - this.#left.weight > Math.max(largest, MIN_WEIGHT_TO_COMPACT) || this.#entries.size - this.#left.records > MAX_NEW_RECORDS
   }
 
   /** Applies the records that others have written, and finds out which are gone. */
@@ -91,14 +91,21 @@ export class Log {
   /** Replaces the records by one. Those stay whose edits the replica lacks: they wait for earlier edits, which a daemon may have. */
   async compact(): Promise<void> {
     const version = this.#replica.version
-    const replaces = []
-    let keptWeight = 0
-    for (const [key, { spans, weight }] of this.#entries) {
-      if (spans === undefined || covers(version, spans)) replaces.push(key)
-      else keptWeight += weight
+    const replaces = [...this.#entries].filter(([, { spans }]) => spans === undefined || covers(version, spans)).map(([key]) => key)
+    try {
+      await this.#write({ delta: this.#replica.deltaAfter(joinSpans([])), outbox: [this.#replica.saveOutbox()] }, replaces)
+    } finally {
+      this.#left = { weight: this.#weigh().others, records: this.#entries.size }
     }
-    await this.#write({ delta: this.#replica.deltaAfter(joinSpans([])), outbox: [this.#replica.saveOutbox()] }, replaces)
-    this.#keptWeight = keptWeight
+  }
+
+  #weigh(): { largest: number; others: number } {
+    let [total, largest] = [0, 0]
+    for (const { weight } of this.#entries.values()) {
+      total += weight
+      largest = Math.max(largest, weight)
+    }
+    return { largest, others: total - largest }
   }
 
   /** Returns what is wrong with the record, if anything. */

@@ -122,7 +122,7 @@ export class Persistence {
         if (this.#mustRead) await this.#read()
         if (!(await this.#log.append(this.#takeOutbox()))) this.#mustRead = true
       } while (this.#mustRead)
-      // The edits are safe without it, and it is tried again after the next write.
+      // The edits are safe without it, and it is tried again when the log has grown further.
       if (this.#log.needsCompaction) await this.#log.compact().catch(() => undefined)
       this.#failure = undefined
       this.#backoff.reset()

@@ -12,8 +12,6 @@ const LONGEST_LOOPBACK_PAUSE_MS = 1000
 /** How long the token function may keep other tabs from connecting, and how long it may take at all. */
 const TOKEN_PATIENCE_MS = 1000
 const TOKEN_TIMEOUT_MS = 30_000
-/** A link that does not accept the edits is replaced after this long, because the next token may allow more. */
-const RETRY_REFUSED_MS = 30_000
 
 export type Token = string | (() => string | null | undefined | Promise<string | null | undefined>)
 
@@ -41,11 +39,13 @@ export class Connection {
   readonly #events: ConnectionEvents
   readonly #lock: Lock
   readonly #backoff: Backoff
+  /** How long a read-only link is kept while edits wait. The next token, or that of another tab, may allow them. */
+  readonly #readOnlyBackoff = new Backoff()
   /** It outlasts its links, because the daemon ignores presence whose counter starts again. */
   #session: RawSession | undefined
   #link: Link | undefined
   #running: AbortController | undefined
-  #refusedTimer: Timer | undefined
+  #readOnlyTimer: Timer | undefined
   #hasFailed = false
   #error: StatusError | undefined
   #presence = new Map<string, string>()
@@ -107,11 +107,11 @@ export class Connection {
       session.setPresence(performance.now(), presence === undefined ? undefined : new TextEncoder().encode(presence))
     }
     link.send()
-    const code = link.error?.code
-    if (code !== 'read-only' && code !== 'edits-refused') return
-    this.#refusedTimer ??= setTimeout(() => {
+    if (link.error?.code !== 'read-only') return
+    this.#readOnlyTimer ??= setTimeout(() => {
+      this.#backoff.reset()
       link.close()
-    }, RETRY_REFUSED_MS)
+    }, this.#readOnlyBackoff.next())
   }
 
   /** Lets the daemon know what the local store has. */
@@ -163,7 +163,7 @@ export class Connection {
     }
     this.#events.onChange()
     await link.ended
-    if (link.hasCaughtUp && link.error === undefined) this.#backoff.reset()
+    if (link.hasCaughtUp && link.error?.code !== 'protocol') this.#backoff.reset()
     return link.hasOpened ? link.error : url
   }
 
@@ -207,8 +207,8 @@ export class Connection {
     if (this.#link?.isEstablished) this.#error = undefined
     this.#link?.close()
     this.#link = undefined
-    clearTimeout(this.#refusedTimer)
-    this.#refusedTimer = undefined
+    clearTimeout(this.#readOnlyTimer)
+    this.#readOnlyTimer = undefined
     this.#lock.release()
   }
 }

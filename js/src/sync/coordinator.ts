@@ -186,7 +186,10 @@ export class Coordinator {
     if (this.#connection === undefined || this.#ticker === undefined) return NO_CONNECTION
     const leader = this.#connection.lock.isHeld ? undefined : this.#leader()
     if (leader?.state !== 'synced' && leader?.state !== 'syncing') return this.#connection.report
-    return leader.caughtUpAt !== undefined && this.#replica.has(leader.caughtUpAt) ? leader : { ...leader, state: 'syncing' }
+    const hasCaughtUp = leader.caughtUpAt !== undefined && this.#replica.has(leader.caughtUpAt)
+    // A leader that may not write soon passes the lock on, and this tab's token may be a better one.
+    const isWaitingForTurn = leader.error?.code === 'read-only' && this.#connection.report.error?.code !== 'read-only'
+    return { state: hasCaughtUp ? 'synced' : 'syncing', error: isWaitingForTurn ? undefined : leader.error, presence: leader.presence }
   }
 
   #schedule(): void {

@@ -1,0 +1,253 @@
+// `open` in Chromium, with real daemons.
+/* global doc, errors, sockets, start */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { after, before, test } from 'node:test'
+import { isDeepStrictEqual, promisify } from 'node:util'
+import { launch, newProfile, servePage } from './support/browser.mjs'
+import { BINARY, Daemon, daemonWithKeys, until } from './support/index.mjs'
+
+const SYNCED = { state: 'synced', unsynced: 0 }
+let browser, site
+
+before(async () => {
+  ;[browser, site] = await Promise.all([launch(), servePage(new URL('pages/open.mjs', import.meta.url))])
+})
+
+after(async () => {
+  await browser.close()
+  site.close()
+})
+
+async function load(tab, options) {
+  await tab.goto(site.origin)
+  await tab.evaluate(async options => void (await start(options)), options)
+  return tab
+}
+
+const openTab = async (profile, options = {}) => load(await profile.newPage(), options)
+const add = (tab, item) => tab.evaluate(item => doc.set('items').add(item), item)
+const items = () => doc.set('items').toJSON().sort()
+const status = () => doc.status
+const errorCode = () => doc.status.error?.code
+const peerNames = () => [...doc.presence.peers().values()].map(({ user }) => user.name).sort()
+const setName = (tab, name) => tab.evaluate(name => doc.presence.update({ user: { name } }), name)
+const openSockets = () => sockets.filter(socket => socket.readyState === WebSocket.OPEN).length
+
+/** Waits until `read` returns the value in each of the tabs. */
+async function expectIn(tabs, read, expected) {
+  for (const tab of tabs) {
+    let actual
+    await until('it is as expected', async () => isDeepStrictEqual((actual = await tab.evaluate(read)), expected), 25)
+      .catch(error => assert.deepEqual(actual, expected, `${read}: ${JSON.stringify(actual)}; ${error.message}`))
+  }
+}
+
+/** A profile that can load the page while it is offline, as it would with a service worker. */
+async function newOfflineProfile(t) {
+  const profile = await newProfile(t, browser)
+  // Chromium does not count a page that was fulfilled by a route as local. Older versions have no such permission.
+  await profile.grantPermissions(['local-network-access']).catch(() => {})
+  await profile.route(`${site.origin}/**`, async route => {
+    const response = await fetch(route.request().url())
+    await route.fulfill({ contentType: response.headers.get('content-type'), body: await response.text() })
+  })
+  return profile
+}
+
+test('a tab takes the socket from one that hangs, which catches up afterwards', async t => {
+  const [daemon, profile] = await Promise.all([Daemon.start(t, '--origin', site.origin), newProfile(t, browser)])
+  const leader = await openTab(profile, { server: daemon.url })
+  await setName(leader, 'ada')
+  await expectIn([leader], status, SYNCED)
+  const other = await profile.newPage()
+  // The test runs this tab's interval, so that it need not wait. Playwright's clock would affect the other tab too.
+  await other.addInitScript(() => (window.setInterval = callback => ((window.tick = callback), 1)))
+  await load(other, { server: daemon.url })
+  await expectIn([other], peerNames, ['ada'])
+
+  const devtools = await profile.newCDPSession(leader)
+  await devtools.send('Debugger.enable')
+  const paused = new Promise(resolve => devtools.once('Debugger.paused', resolve))
+  await devtools.send('Debugger.pause')
+  await add(other, 'milk')
+  await paused
+  await other.evaluate(() => Array.from({ length: 4 }, window.tick))
+  await expectIn([other], status, SYNCED)
+  await expectIn([other], openSockets, 1)
+  await devtools.send('Debugger.resume')
+  await expectIn([leader], items, ['milk'])
+  await expectIn([leader], openSockets, 0)
+})
+
+test('tabs share edits without a daemon, then one socket, and lose nothing offline or when the leader closes', async t => {
+  const [daemon, profile] = await Promise.all([Daemon.create(t), newOfflineProfile(t)])
+  const options = { server: daemon.url }
+  const tabs = [await openTab(profile, options), await openTab(profile, options)]
+  await add(tabs[0], 'a')
+  await add(tabs[1], 'b')
+  await add(tabs[0], 'c')
+  await expectIn(tabs, items, ['a', 'b', 'c'])
+  await expectIn(tabs, status, { state: 'offline', unsynced: 3 })
+
+  await daemon.start(['--origin', site.origin])
+  await expectIn(tabs, status, SYNCED)
+  assert.deepEqual((await Promise.all(tabs.map(tab => tab.evaluate(openSockets)))).sort(), [0, 1])
+
+  await profile.setOffline(true)
+  await expectIn(tabs, status, { state: 'offline', unsynced: 0 })
+  await add(tabs[0], 'd')
+  await add(tabs[1], 'e')
+  await load(tabs[1], options)
+  await expectIn(tabs, items, [...'abcde'])
+  await expectIn(tabs, status, { state: 'offline', unsynced: 2 })
+  await profile.setOffline(false)
+  await expectIn(tabs, status, SYNCED)
+
+  const [leader, follower] = (await tabs[0].evaluate(openSockets)) === 1 ? tabs : tabs.toReversed()
+  await add(leader, 'f')
+  await leader.close()
+  await add(follower, 'g')
+  await expectIn([follower], status, SYNCED)
+  await daemon.restart('SIGKILL')
+  assert.deepEqual((await daemon.read('notes')).items, [...'abcdefg'])
+})
+
+test('two browsers on two daemons see each other, go offline, reload and converge, also with a Rust peer', async t => {
+  const first = await Daemon.start(t, '--origin', site.origin)
+  const daemons = [first, await Daemon.start(t, '--origin', site.origin, '--peer', first.url)]
+  const profiles = [await newOfflineProfile(t), await newOfflineProfile(t)]
+  const tabs = await Promise.all(profiles.map((profile, index) => openTab(profile, { server: daemons[index].url })))
+  await expectIn(tabs, status, SYNCED)
+  const follower = await openTab(profiles[0], { server: first.url })
+  await Promise.all([setName(tabs[0], 'ada'), setName(tabs[1], 'bob'), setName(follower, 'cy')])
+  await expectIn([tabs[1]], peerNames, ['ada', 'cy'])
+  await expectIn([follower], peerNames, ['ada', 'bob'])
+  await follower.close({ runBeforeUnload: true })
+  await expectIn([tabs[1]], peerNames, ['ada'])
+
+  // This command runs a `Peer`, which speaks the same protocol.
+  await first.command('edit', 'notes', 'body', '--append', 'rust 🦀')
+  await expectIn(tabs, () => doc.get('body'), 'rust 🦀')
+  await Promise.all(profiles.map(async (profile, index) => {
+    await profile.setOffline(true)
+    await expectIn([tabs[index]], peerNames, [])
+    // The second edit is made while the first is being written, and the page is left in the same task.
+    const reloaded = tabs[index].waitForEvent('load')
+    await tabs[index].evaluate(async index => {
+      doc.text('body').insert(index * 5, `${index}`)
+      await Promise.resolve().then().then()
+      doc.text('body').insert(index * 5 + 1, '🙂')
+      location.reload()
+    }, index)
+    await reloaded
+    await tabs[index].evaluate(async server => void (await start({ server })), daemons[index].url)
+  }))
+  await expectIn(tabs, status, { state: 'offline', unsynced: 2 })
+  await first.command('edit', 'notes', 'body', '--append', '!')
+  await Promise.all(profiles.map(profile => profile.setOffline(false)))
+  await expectIn(tabs, () => doc.get('body'), '0🙂rust 1🙂🦀!')
+  await expectIn(tabs, status, SYNCED)
+  await until('Rust has the same text', async () => (await first.get('notes')).body === '0🙂rust 1🙂🦀!')
+})
+
+test('a refused origin and token are explained, an expired token is replaced, and a tab that may not write blocks nobody', async t => {
+  const [{ daemon, keys, sign }, profile] = await Promise.all([daemonWithKeys(t), newProfile(t, browser)])
+  const anonymous = await openTab(profile, { server: daemon.url })
+  await expectIn([anonymous], errorCode, 'connection-refused')
+  assert.ok((await anonymous.evaluate(status)).error.message.endsWith(`--origin ${site.origin}`))
+  await daemon.stop('SIGKILL')
+  await daemon.start(['--keys', keys, '--origin', site.origin])
+  await expectIn([anonymous], errorCode, 'unauthorized')
+  await add(anonymous, 'a')
+  await anonymous.evaluate(async server => {
+    await doc.close()
+    await start({ server, token: () => new Promise(() => {}) })
+  }, daemon.url)
+
+  const tab = await profile.newPage()
+  let calls = 0
+  const shortLived = () => promisify(execFile)(BINARY, ['access-token', '--keys', keys, '--write', 'notes', '--for', '2s']).then(({ stdout }) => stdout)
+  await tab.exposeFunction('getToken', () => (++calls === 1 ? shortLived() : sign({ write: ['notes'] })))
+  await load(tab, { server: daemon.url, asksForToken: true })
+  await expectIn([tab], items, ['a'])
+  // The daemon notices the expiry with the next message. The other tab may have the lock for a moment.
+  await until('the token was replaced', () => add(tab, 'b').then(() => calls > 1), 200)
+  await expectIn([tab, anonymous], status, SYNCED)
+
+  await tab.evaluate(() => doc.close())
+  await anonymous.evaluate(async options => {
+    await doc.close()
+    await (await start(options)).whenSynced()
+  }, { server: daemon.url, token: sign({ read: ['notes'] }) })
+  await tab.evaluate(async options => {
+    await start(options)
+    doc.set('items').add('c')
+    await doc.whenSynced()
+  }, { server: daemon.url, token: sign({ write: ['notes'] }) })
+  await expectIn([anonymous], status, SYNCED)
+})
+
+test('a full store and a cleared one are reported, and written again', async t => {
+  const profile = await newProfile(t, browser)
+  const tab = await profile.newPage()
+  const devtools = await profile.newCDPSession(tab)
+  await tab.goto(site.origin)
+  const { origin } = site
+  await devtools.send('Storage.overrideQuotaForOrigin', { origin, quotaSize: 100_000 })
+  await load(tab, {})
+  const failure = await tab.evaluate(() => {
+    for (const key of 'vwxyz') doc.put(key, crypto.getRandomValues(new Uint8Array(60_000)))
+    return doc.whenStored().catch(error => error.code)
+  })
+  assert.equal(failure, 'storage-full')
+  await expectIn([tab], errorCode, 'storage-full')
+
+  // Another tab has the edits, and stores them when there is room, although their own tab has gone.
+  const heir = await openTab(profile)
+  await expectIn([heir], () => doc.keys(), [...'vwxyz'])
+  await expectIn([heir], errorCode, 'storage-full')
+  await tab.evaluate(() => doc.close().catch(() => {}))
+  await devtools.send('Storage.overrideQuotaForOrigin', { origin })
+  await expectIn([heir], status, { state: 'offline', unsynced: 5 })
+
+  await devtools.send('Storage.clearDataForOrigin', { origin, storageTypes: 'indexeddb' })
+  await expectIn([heir], errorCode, 'storage-cleared')
+  await heir.evaluate(() => doc.close())
+  await load(heir, {})
+  assert.deepEqual(await heir.evaluate(() => [doc.keys(), doc.status]), [[...'vwxyz'], { state: 'offline', unsynced: 5 }])
+})
+
+test('a worker syncs for a page without a server, which catches up after it was frozen', async t => {
+  const [daemon, profile] = await Promise.all([Daemon.start(t, '--origin', site.origin), newProfile(t, browser)])
+  const tab = await openTab(profile)
+  await add(tab, 'page')
+  await tab.evaluate(() => doc.whenStored().then(() => document.dispatchEvent(new Event('freeze'))))
+  const seen = await tab.evaluate(server => new Promise((resolve, reject) => {
+    const worker = Object.assign(new Worker('/app.js', { type: 'module' }), { onmessage: ({ data }) => resolve(data), onerror: reject })
+    worker.postMessage({ server })
+  }), daemon.url)
+  assert.deepEqual([seen, (await daemon.read('notes')).items], [['page', 'worker'], ['page', 'worker']])
+  assert.deepEqual(await tab.evaluate(items), ['page'])
+  await tab.evaluate(() => {
+    document.dispatchEvent(new Event('resume'))
+    const channel = new BroadcastChannel('sync-daemon:notes 1')
+    for (const fields of [{ delta: new Uint8Array(3) }, { version: new Uint8Array([9]) }, { profile: { leading: null } }]) {
+      channel.postMessage({ from: 'other', type: 'update', ...fields })
+    }
+    channel.postMessage(null)
+  })
+  await expectIn([tab], items, ['page', 'worker'])
+  await expectIn([tab], status, { state: 'offline', unsynced: 0 })
+})
+
+test('without Web Locks each tab connects, and without IndexedDB it works online', async t => {
+  const [daemon, profile] = await Promise.all([Daemon.start(t, '--origin', site.origin), newProfile(t, browser)])
+  await profile.addInitScript(() => delete Navigator.prototype.locks && delete globalThis.indexedDB)
+  const tabs = [await openTab(profile, { server: daemon.url }), await openTab(profile, { server: daemon.url })]
+  await add(tabs[0], 'a')
+  await setName(tabs[0], 'ada')
+  await expectIn([tabs[1]], peerNames, ['ada'])
+  await expectIn(tabs, () => [doc.get('items'), doc.status.state, [...errors]], [['a'], 'synced', ['storage-unavailable']])
+  await expectIn(tabs, openSockets, 1)
+})
