@@ -188,7 +188,7 @@ test('a refused origin and token are explained, an expired token is replaced, an
   await expectIn([anonymous], status, SYNCED)
 })
 
-test('a full store and a cleared one are reported, and written again', async t => {
+test('a full store and a cleared one are reported, written again and compacted', async t => {
   const profile = await newProfile(t, browser)
   const tab = await profile.newPage()
   const devtools = await profile.newCDPSession(tab)
@@ -213,9 +213,19 @@ test('a full store and a cleared one are reported, and written again', async t =
 
   await devtools.send('Storage.clearDataForOrigin', { origin, storageTypes: 'indexeddb' })
   await expectIn([heir], errorCode, 'storage-cleared')
-  await heir.evaluate(() => doc.close())
+  const records = await heir.evaluate(async () => {
+    for (let index = 0; index < 10; index++) {
+      doc.put('z', crypto.getRandomValues(new Uint8Array(60_000)))
+      await doc.whenStored()
+    }
+    await doc.close()
+    const result = request => new Promise(resolve => (request.onsuccess = () => resolve(request.result)))
+    const database = await result(indexedDB.open('sync-daemon:notes'))
+    return result(database.transaction('records').objectStore('records').count())
+  })
+  assert.ok(records < 10, 'the log was compacted')
   await load(heir, {})
-  assert.deepEqual(await heir.evaluate(() => [doc.keys(), doc.status]), [[...'vwxyz'], { state: 'offline', unsynced: 5 }])
+  assert.deepEqual(await heir.evaluate(() => [doc.keys(), doc.status]), [[...'vwxyz'], { state: 'offline', unsynced: 15 }])
 })
 
 test('a worker syncs for a page without a server, which catches up after it was frozen', async t => {
