@@ -19,6 +19,9 @@ const NAME = /^.{0,100}/su
 /** A hex colour, a keyword, or a colour function of plain numbers. None of them can end a declaration or load a URL. */
 const COLOR = /^(?:#(?:[\da-f]{3,4}|[\da-f]{6}|[\da-f]{8})|[a-z]{3,20}|(?:rgba?|hsla?|hwb|(?:ok)?l(?:ab|ch))\([\w .,%/+-]{1,100}\))$/i
 
+/** For each peer, the last selection that had a place in its text. */
+const lastLocated = new WeakMap<Presence, Map<string, Record<string, unknown>>>()
+
 function fieldsOf(value: unknown): Record<string, unknown> {
   return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {}
 }
@@ -36,15 +39,27 @@ function colorOf(color: unknown, id: string): string {
   return DEFAULT_COLORS[sum % DEFAULT_COLORS.length] ?? 'gray'
 }
 
-/** The selections that the peers have in this text. One that refers to edits that have not arrived is left out until they do. */
+function locate(text: TextHandle, selection: Record<string, unknown>): { anchor: number; head: number } | undefined {
+  if (typeof selection.anchor !== 'string' || typeof selection.head !== 'string') return undefined
+  if (selection.text !== undefined && selection.text !== text.address) return undefined
+  const [anchor, head] = [text.position(selection.anchor), text.position(selection.head)]
+  return anchor === undefined || head === undefined ? undefined : { anchor, head }
+}
+
+/**
+ * The selections that the peers have in this text. A selection often arrives before the edits that it refers to. Until they
+ * follow, the peer's previous one stands in for it, so that the caret of someone who types does not flicker.
+ */
 export function remoteSelections(text: TextHandle, presence: Presence): RemoteSelection[] {
-  return [...presence.peers()].flatMap(([id, state]) => {
+  const peers = presence.peers()
+  const previous = new Map([...(lastLocated.get(presence) ?? [])].filter(([id]) => peers.has(id)))
+  lastLocated.set(presence, previous)
+  return [...peers].flatMap(([id, state]) => {
     const [selection, user] = [fieldsOf(fieldsOf(state).selection), fieldsOf(fieldsOf(state).user)]
-    if (typeof selection.anchor !== 'string' || typeof selection.head !== 'string') return []
-    if (selection.text !== undefined && selection.text !== text.address) return []
-    const [anchor, head] = [text.position(selection.anchor), text.position(selection.head)]
-    if (anchor === undefined || head === undefined) return []
-    return [{ id, name: nameOf(user.name), color: colorOf(user.color, id), anchor, head }]
+    let range = locate(text, selection)
+    if (range !== undefined) previous.set(id, selection)
+    else if (selection.text === text.address) range = locate(text, previous.get(id) ?? {})
+    return range === undefined ? [] : [{ id, name: nameOf(user.name), color: colorOf(user.color, id), ...range }]
   })
 }
 

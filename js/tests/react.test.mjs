@@ -1,0 +1,135 @@
+// The React hooks, on a server and under StrictMode in Chromium.
+/* global Notes, flushSync, hydrate, openDoc, render, useLayoutEffect, opened, props */
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import { Doc } from '@sync-daemon/crdt'
+import { useValue } from '@sync-daemon/crdt/react'
+import { createElement } from 'react'
+import { renderToString } from 'react-dom/server'
+import * as components from './pages/react-notes.mjs'
+import { launch, newProfile, servePage } from './support/browser.mjs'
+import { daemonWithKeys, until } from './support/index.mjs'
+
+let browser, site
+before(async () => {
+  [browser, site] = await Promise.all([launch(), servePage(new URL('pages/react.mjs', import.meta.url))])
+})
+after(async () => {
+  await browser?.close()
+  site?.close()
+})
+
+async function newPage(t) {
+  const page = await (await newProfile(t, browser)).newPage()
+  await page.goto(site.origin)
+  await page.evaluate(() => globalThis.ready)
+  return page
+}
+
+test('a server renders the content of a document, and a wrong argument is named', () => {
+  const Title = ({ handle }) => createElement('h1', null, useValue(handle))
+  const doc = new Doc()
+  doc.text('title').insert(0, '<Notes>')
+  assert.equal(renderToString(createElement(Title, { handle: doc.text('title') })), '<h1>&lt;Notes&gt;</h1>')
+  assert.throws(() => renderToString(createElement(Title, { handle: 'title' })), /handle must be a Doc or a handle/)
+})
+
+test('useValue renders only when its value changes, and misses no change', async t => {
+  const page = await newPage(t)
+  const result = await page.evaluate(() => {
+    const [doc, otherDoc] = [new Doc(), new Doc()]
+    otherDoc.list('items').push('other')
+    const values = []
+    function Items({ handle }) {
+      const value = useValue(handle())
+      values.push(value)
+      // This edit falls between the first render and the subscription.
+      useLayoutEffect(() => doc.list('items').reconcile(['early']), [])
+      return JSON.stringify(value) ?? 'none'
+    }
+    const shown = () => document.querySelector('main').textContent
+    const rendersAfter = edit => {
+      values.length = 0
+      flushSync(edit)
+      return [values.length > 0, shown()]
+    }
+    const items = doc.list('items')
+    const first = render(Items, { handle: () => doc.list('items') })
+    const value = values.at(-1)
+    render(Items, { handle: () => doc.list('items') })
+    return {
+      first,
+      keepsIdentity: values.at(-1) === value,
+      elsewhere: rendersAfter(() => doc.put('title', 'Notes')),
+      sameContent: rendersAfter(() => doc.transact(() => [items.push('brief'), items.delete(1)])),
+      changed: rendersAfter(() => items.push('late')),
+      switched: [() => doc.text('items'), () => otherDoc.list('items'), () => undefined].map(handle => render(Items, { handle })),
+      abandoned: rendersAfter(() => items.push('unseen')),
+    }
+  })
+  assert.deepEqual(result, {
+    first: '["early"]',
+    keepsIdentity: true,
+    elsewhere: [false, '["early"]'],
+    sameContent: [false, '["early"]'],
+    changed: [true, '["early","late"]'],
+    switched: ['""', '["other"]', 'none'],
+    abandoned: [false, 'none'],
+  })
+})
+
+test('a page from the server hydrates, opens its document once, follows it, and closes it', async t => {
+  const { daemon, keys, sign } = await daemonWithKeys(t)
+  const restart = () => daemon.start(['--keys', keys, '--origin', site.origin])
+  await daemon.stop('SIGKILL')
+  await restart()
+  const token = sign({ sub: 'ada', write: ['*'] })
+  const options = { name: 'notes', server: daemon.url, token }
+  const html = renderToString(createElement(components.Notes, { options }))
+  assert.equal(html, '<p>loading|offline 0|</p>')
+
+  const [page, peer] = await Promise.all([newPage(t), newPage(t)])
+  const shows = content => until(`the page shows ${content}`, async () => content.test(await page.textContent('main')))
+  const peerSees = count => peer.waitForFunction(count => opened.presence.peers().size === count, count)
+  await page.evaluate(([html, options]) => {
+    globalThis.opened = []
+    const onOpen = doc => {
+      opened.push(doc)
+      doc.presence.update({ user: { name: 'Ada' } })
+    }
+    globalThis.props = changes => ({ options: { ...options, ...changes }, onOpen })
+    hydrate(html, Notes, props())
+  }, [html, options])
+  await peer.evaluate(async options => {
+    globalThis.opened = await openDoc(options)
+    opened.text('title').insert(0, 'Plans')
+    opened.presence.update({ user: { name: 'Bob' } })
+  }, options)
+  await shows(/^Plans\|synced 0\|Bob$/)
+  await peerSees(1)
+
+  await daemon.stop('SIGKILL')
+  await page.evaluate(token => {
+    const newToken = () => {
+      globalThis.hasAskedForToken = true
+      return token
+    }
+    render(Notes, props({ token: newToken }))
+    opened[0].text('title').insert(5, '!')
+  }, token)
+  await shows(/^Plans!\|(offline|connecting) 1\|/)
+  await restart()
+  await shows(/^Plans!\|synced 0\|Bob$/)
+  await peerSees(1)
+  assert.deepEqual(await page.evaluate(() => [opened.length, globalThis.hasAskedForToken]), [1, true])
+
+  assert.equal(await page.evaluate(() => render(Notes, props({ name: 'another' }))), 'loading|offline 0|')
+  await shows(/^\|synced 0\|$/)
+  await peerSees(0)
+  await page.evaluate(() => render(Notes, props({ name: 7 })))
+  await shows(/name must be a string/)
+  await page.evaluate(() => render(Notes, props()))
+  await peerSees(1)
+  await page.evaluate(() => render(() => 'unmounted'))
+  await peerSees(0)
+})
