@@ -255,6 +255,17 @@ test('a remote change keeps the selection and the stored marks, and waits for a 
   assert.match(a.state.doc.lastChild.textContent, /^\[\]t(\(かな!|かな!\()ree\)$/)
 })
 
+test('deltas that arrive in reverse order show at once, even if their lengths cancel out', () => {
+  const [a, b] = pair(stored([paragraph, '😀😀'], [paragraph, 'two'], [paragraph, 'three']))
+  const deltas = [() => a.select(8).type('x'), () => a.select(1).type('abc'), () => a.select(17, 20).type('')].map(edit => {
+    const { version } = a.doc
+    edit()
+    return a.doc.deltaSince(version)
+  })
+  for (const delta of deltas.reverse()) b.doc.apply(delta)
+  assert.equal(b.shown, a.shown)
+})
+
 test('an editor follows its text when its list element moves, and listeners may edit', () => {
   const doc = new Doc()
   const notes = doc.list('notes')

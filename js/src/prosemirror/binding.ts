@@ -6,7 +6,7 @@ import type { DecorationSet, EditorView } from 'prosemirror-view'
 
 import { publishSelection, remoteSelections, withdrawSelection } from '../carets.js'
 import type { TextHandle } from '../handles/text.js'
-import type { Presence, Unsubscribe } from '../types.js'
+import type { Change, Presence, Unsubscribe } from '../types.js'
 import { UndoManager } from '../undo.js'
 import { caretDecorations } from './carets.js'
 import { compare } from './cells.js'
@@ -58,6 +58,7 @@ export class Binding {
   readonly #subscriptions: Unsubscribe[] = []
   /** The editor's document when it last agreed with the text. */
   #agreed: Node | undefined
+  #syncedState: EditorState | undefined
   #selection: SavedSelection | undefined
   /** The peers' selections as they are drawn, in JSON; undefined after an edit has moved them. */
   #drawnCarets: string | undefined = '[]'
@@ -65,6 +66,7 @@ export class Binding {
   #isAttached = false
   #isSyncing = false
   #needsSync = false
+  #isHearing = false
   #isUndoing = false
   /** Whether a remote change waits for the end of a composition, which drawing it would break. Local edits wait with it. */
   #isHeld = false
@@ -82,9 +84,7 @@ export class Binding {
     this.#history = new UndoManager(text, { origins: [this.#origin] })
     this.#subscriptions.push(
       text.engine.onChange((change) => {
-        if (change.origin === this.#origin || change.origin === this.#untrackedOrigin) return
-        this.#mirror.note(change)
-        if (this.#mirror.isStale) this.sync()
+        this.#hear(change)
       }),
     )
     const unsubscribe = presence?.subscribe(() => {
@@ -105,7 +105,9 @@ export class Binding {
 
   detach(): void {
     this.#isAttached = false
-    if (this.#isHeld) this.#writeEdits()
+    if (!this.#isHeld) return
+    this.#mirror.catchUp(this.#isTextAhead)
+    this.#writeEdits()
   }
 
   destroy(): void {
@@ -137,6 +139,9 @@ export class Binding {
     try {
       while (this.#needsSync && this.#isAttached) {
         this.#needsSync = false
+        // Nothing is urgent, and it is cheaper to wait for the patches than to read the whole text.
+        if (this.#isTextAhead && this.#view.state === this.#syncedState) continue
+        this.#mirror.catchUp(this.#isTextAhead)
         if (this.#holdsForComposition()) continue
         this.#writeEdits()
         this.#show()
@@ -150,6 +155,22 @@ export class Binding {
         this.#poll = undefined
         this.sync()
       }, COMPOSITION_POLL_MS)
+    }
+  }
+
+  /** Whether the text may have changes that `#hear` has not been given. */
+  get #isTextAhead(): boolean {
+    return this.#isHearing ? this.#text.engine.isAhead : !this.#text.engine.isSettled
+  }
+
+  #hear(change: Change): void {
+    if (change.origin !== this.#origin && change.origin !== this.#untrackedOrigin) this.#mirror.note(change)
+    if (this.#text.engine.isAhead || !this.#mirror.isStale) return
+    this.#isHearing = true
+    try {
+      this.sync()
+    } finally {
+      this.#isHearing = false
     }
   }
 
@@ -242,6 +263,7 @@ export class Binding {
   #shareSelection(): void {
     const { doc, selection } = this.#view.state
     if (doc !== this.#agreed || this.#mirror.isStale) return
+    this.#syncedState = this.#view.state
     const [anchor, head] = offsetsOf(selection, this.#rendering)
     this.#selection = saveOffsets(this.#text, anchor, head)
     if (this.#presence !== undefined && this.#view.hasFocus()) publishSelection(this.#text, this.#presence, anchor, head)

@@ -54,16 +54,18 @@ export class Mirror {
   #unchanged: { start: number; end: number } | undefined
   /** The edits since the lines were read; undefined if they are not known. */
   #splices: Splice[] | undefined
+  /** Whether the lines may already have the edits that the next patches report. */
+  #isAheadOfPatches = false
 
   constructor(text: TextHandle) {
     this.#text = text
-    this.invalidate()
+    this.#invalidate()
   }
 
   /** Whether the text differs from the lines. */
   get isStale(): boolean {
-    // A text is ahead of its patches inside a transaction, and while listeners edit it.
-    if (this.#text.length !== this.#expectedLength) this.invalidate()
+    // A transaction that is rolled back reports no change.
+    if (this.#text.length !== this.#expectedLength) this.#invalidate()
     return this.#unchanged !== undefined
   }
 
@@ -78,14 +80,16 @@ export class Mirror {
     return this.#unchanged !== undefined && this.#unchanged.start <= to && this.#length - this.#unchanged.end >= from
   }
 
-  invalidate(): void {
-    this.#unchanged = { start: 0, end: 0 }
-    this.#splices = undefined
+  /** Must precede each use of the lines. `isAhead` says that the text may have edits whose patches have yet to come. */
+  catchUp(isAhead: boolean): void {
+    if (isAhead) this.#invalidate()
+    this.#isAheadOfPatches = isAhead
   }
 
   /** Takes note of a change of the document. */
   note(change: Change): void {
     if (!this.#text.mayBeAffectedBy(change)) return
+    if (this.#isAheadOfPatches) this.#invalidate()
     const own = this.#path
     for (const patch of change.patches) {
       if (patch.type === 'insert' || patch.type === 'delete' || patch.type === 'mark') {
@@ -95,7 +99,7 @@ export class Mirror {
         else this.noteFormat(patch.from, patch.to)
       } else if (own === undefined || `${own}/`.startsWith(`${patch.path}/`)) {
         // The text may have been replaced or moved, and then its old path means another one.
-        this.invalidate()
+        this.#invalidate()
       }
     }
   }
@@ -145,5 +149,10 @@ export class Mirror {
     this.#unchanged = undefined
     this.#splices = []
     return this.#lines
+  }
+
+  #invalidate(): void {
+    this.#unchanged = { start: 0, end: 0 }
+    this.#splices = undefined
   }
 }
