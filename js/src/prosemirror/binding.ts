@@ -34,8 +34,8 @@ export const pluginKey = new PluginKey<PluginState>('collaboration')
 
 /** An edit can change how its neighbours are repaired, and then their markers are written too. One more pass is the usual most. */
 const MAX_PASSES = 10
-/** ProseMirror has no event for the end of a composition: it reads the last input later, and on Android a timer ends it. */
-const COMPOSITION_POLL_MS = 50
+/** How often waiting work is tried again. ProseMirror has no event for the end of a composition, which on Android is a timer. */
+const POLL_MS = 50
 
 let editorCount = 0
 
@@ -150,11 +150,11 @@ export class Binding {
     } finally {
       this.#isSyncing = false
     }
-    if (this.#isAttached && (this.#isHeld || this.#hasCaretNews)) {
+    if (this.#isAttached && (this.#isHeld || this.#hasCaretNews || this.#isTextAhead)) {
       this.#poll ??= setTimeout(() => {
         this.#poll = undefined
         this.sync()
-      }, COMPOSITION_POLL_MS)
+      }, POLL_MS)
     }
   }
 

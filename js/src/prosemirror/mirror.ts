@@ -82,7 +82,7 @@ export class Mirror {
 
   /** Must precede each use of the lines. `isAhead` says that the text may have edits whose patches have yet to come. */
   catchUp(isAhead: boolean): void {
-    if (isAhead) this.#invalidate()
+    if (isAhead || this.#isAheadOfPatches) this.#invalidate()
     this.#isAheadOfPatches = isAhead
   }
 
