@@ -3,7 +3,7 @@ import { Engine } from './engine.js'
 import { RawDoc } from './generated/bindings.js'
 import { MapHandle } from './handles/nested.js'
 import { authorOf, newReplicaId } from './replica-id.js'
-import type { Change, Conflict, Input, Patch, Shape, Unsubscribe, Version } from './types.js'
+import type { Change, Conflict, Patch, Shape, Storable, Unsubscribe, Version } from './types.js'
 
 export interface DocOptions {
   /** The replica id, a UUID. It is random by default. Two documents that write under one id corrupt each other. */
@@ -35,9 +35,9 @@ export class Doc extends MapHandle {
   }
 
   /** Makes a document with this content. Let one replica do so: if two merge their own, each list and text has the content twice. */
-  static from(value: Readonly<Record<string, Input | undefined>>, shape?: Shape, options?: DocOptions): Doc {
+  static from<Data extends object>(value: Data & Storable<Data>, shape?: Shape, options?: DocOptions): Doc {
     const doc = new Doc(options)
-    doc.reconcile(value, shape)
+    doc.reconcile<Data>(value, shape)
     return doc
   }
 

@@ -8,6 +8,13 @@ export type Value = Scalar | Value[] | { [key: string]: Value }
 /** What can be written. Like JSON, a document leaves out the properties that are undefined. */
 export type Input = Scalar | readonly Input[] | { readonly [key: string]: Input | undefined }
 
+/** `Input` for data that an interface describes. An interface has no index signature, so it is checked field by field. */
+export type Storable<Data> = Data extends Input | undefined
+  ? Data
+  : Data extends symbol | ((...parameters: never[]) => unknown)
+    ? never
+    : { [Key in keyof Data]: Storable<Data[Key]> }
+
 /** How many events a document has from each replica. It can be stored and sent as JSON. */
 export type Version = Readonly<Record<string, number>>
 

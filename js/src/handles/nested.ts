@@ -3,7 +3,7 @@
 import { checkArray, checkIndex, checkObject, checkScalar, checkShape, checkString, checkValue, isScalar } from '../check.js'
 import { Expected, Leaf, Nested } from '../generated/bindings.js'
 import { checkSchema, type Schema } from '../schema/schema.js'
-import type { Input, Scalar, Shape, Value } from '../types.js'
+import type { Input, Scalar, Shape, Storable, Value } from '../types.js'
 import { Handle, segment } from './handle.js'
 import { CounterHandle, ExtremeHandle, FlagHandle, LogHandle, MultiValueHandle, SetHandle } from './leaves.js'
 import { ListBase, TreeBase, type TreeRow } from './structure.js'
@@ -38,7 +38,7 @@ export class MapHandle extends Handle<Record<string, Value>> {
   }
 
   /** Replaces the value under a key. Objects become maps and arrays become lists. Of concurrent writes, the latest wins as a whole. */
-  put(key: string, value: Input, shape?: Shape): void {
+  put<Data extends object>(key: string, value: Input | (Data & Storable<Data>), shape?: Shape): void {
     const { raw } = this.engine
     if (isScalar(value) && shape === undefined) raw.mapPut(this.address, checkString(key, 'key'), checkScalar(value, 'value'))
     else raw.mapPutValue(this.address, segment(key), checkValue(value, 'value'), checkShape(shape))
@@ -46,7 +46,7 @@ export class MapHandle extends Handle<Record<string, Value>> {
   }
 
   /** Changes the content to this object. Only the differences become edits, so concurrent edits of other parts stay. */
-  reconcile(value: Readonly<Record<string, Input | undefined>>, shape?: Shape): void {
+  reconcile<Data extends object>(value: Data & Storable<Data>, shape?: Shape): void {
     this.engine.raw.reconcile(this.address, checkObject(value, 'value'), checkShape(shape))
     this.engine.updated('local')
   }

@@ -103,15 +103,35 @@ impl<'a> Place<'a> {
         if place.depth() + usize::from(has_children) > Doc::MAX_DEPTH {
             return Err(range_error(format_args!("a document nests at most {} levels", Doc::MAX_DEPTH)));
         }
-        // The lists and trees on the way are shown, or `find` would have failed. So is the data of a node.
-        for (index, (_, step)) in place.steps.iter().enumerate() {
-            match (step, place.steps.get(index + 1)) {
-                (Step::Node(_), _) | (_, Some((_, Step::Element(_) | Step::Node(_)))) => {}
-                (_, Some((end, Step::Key(_)))) => check_shown(doc, &place.pointer[..*end], Target::Map)?,
-                (_, None) => check_shown(doc, &place.pointer, target)?,
-            }
-        }
+        place.check_shown(doc, target)?;
         Ok(place)
+    }
+
+    /// Checks each container from here outwards, until one is shown: those around that one are shown too.
+    fn check_shown(&self, doc: &Doc, mut target: Target) -> Result<()> {
+        let (mut end, is_unambiguous) = (self.pointer.len(), self.is_unambiguous(doc));
+        for (start, step) in self.steps.iter().rev() {
+            let pointer = &self.pointer[..end];
+            let is_shown = match (step, target) {
+                (Step::Node(_), _) => true,
+                (_, Target::Map) => doc.at_pointer(pointer).is_map(),
+                (_, Target::List) => doc.at_pointer(pointer).list_len().is_some(),
+                _ => false,
+            };
+            if is_shown && is_unambiguous {
+                break;
+            }
+            if !is_shown && is_hidden(doc, pointer, target) {
+                return Err(other_type(pointer));
+            }
+            end = *start;
+            target = match step {
+                Step::Key(_) => Target::Map,
+                Step::Element(_) => Target::List,
+                Step::Node(_) => Target::Tree,
+            };
+        }
+        Ok(())
     }
 
     pub(crate) fn pointer(&self) -> &str {
@@ -143,13 +163,10 @@ pub(crate) fn unescape(segment: &str) -> Cow<'_, str> {
     if segment.contains('~') { segment.replace("~1", "/").replace("~0", "~").into() } else { segment.into() }
 }
 
-fn check_shown(doc: &Doc, pointer: &str, target: Target) -> Result<()> {
+fn is_hidden(doc: &Doc, pointer: &str, target: Target) -> bool {
     let has_text = || doc.text(pointer).is_some_and(|text| !text.is_empty());
     let has_list = || doc.at_pointer(pointer).list_len().is_some_and(|len| len > 0);
-    if target > Target::Shown && has_text() || target > Target::List && has_list() {
-        return Err(other_type(pointer));
-    }
-    Ok(())
+    target > Target::Shown && has_text() || target > Target::List && has_list()
 }
 
 pub(crate) fn other_type(pointer: &str) -> JsValue {

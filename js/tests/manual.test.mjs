@@ -1,0 +1,52 @@
+// Runs the examples of docs/javascript.md. The first one needs a Vite project, and has a test of its own.
+import assert from 'node:assert/strict'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { transform } from 'esbuild'
+import { launch, newProfile, servePage } from './support/browser.mjs'
+import { defer } from './support/index.mjs'
+
+const page = readFileSync(new URL('../../docs/javascript.md', import.meta.url), 'utf8')
+const [, ...examples] = Array.from(page.matchAll(/^```[jt]s\r?\n(.*?)^```/gms), ([, code]) => code)
+const needsBrowser = code => code.includes('indexedDB')
+const importing = (location, code) => code.replace("'@sync-daemon/crdt'", JSON.stringify(location))
+
+test('the examples for Node run', async t => {
+  t.mock.method(console, 'log', () => {})
+  const inNode = examples.filter(code => !needsBrowser(code))
+  assert.ok(inNode.length >= 9)
+  for (const example of inNode) {
+    const { code } = await transform(importing(import.meta.resolve('@sync-daemon/crdt'), example), { loader: 'ts' })
+    await import(`data:text/javascript,${encodeURIComponent(code)}`)
+  }
+})
+
+test('two tabs that race and reload spend the rights of a stored counter exactly once', async t => {
+  const directory = mkdtempSync(join(tmpdir(), 'manual-'))
+  defer(t, () => rmSync(directory, { recursive: true }))
+  const entry = join(directory, 'page.js')
+  const example = importing(fileURLToPath(new URL('../dist/index.js', import.meta.url)), examples.find(needsBrowser))
+  writeFileSync(entry, `${example}\nglobalThis.update = update\n`)
+  const [server, browser] = await Promise.all([servePage(pathToFileURL(entry)), launch()])
+  defer(t, () => Promise.all([server.close(), browser.close()]))
+  const profile = await newProfile(t, browser)
+  const load = async tab => {
+    await tab.goto(server.origin)
+    await tab.waitForFunction(() => globalThis.update)
+    return tab
+  }
+  const sell = (tab, attempts) => tab.evaluate(async length => {
+    const sales = await Promise.allSettled(Array.from({ length }, () => globalThis.update('tickets', counter => counter.take(1))))
+    return sales.filter(sale => sale.status === 'fulfilled').length
+  }, attempts)
+
+  const [first, second] = await Promise.all([profile.newPage().then(load), profile.newPage().then(load)])
+  await first.evaluate(async () => void (await globalThis.update('tickets', counter => counter.add(10))))
+  assert.equal(await sell(first, 3), 3)
+  await load(first)
+  const sold = await Promise.all([sell(first, 6), sell(second, 6)])
+  assert.equal(sold[0] + sold[1], 7)
+})
