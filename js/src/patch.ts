@@ -63,12 +63,12 @@ function applyAt(value: unknown, patch: Patch): [unknown, boolean] {
 }
 
 /** `splice` takes the new elements as arguments, and a long list of those would overflow the stack. */
-function spliced(array: unknown[], patch: Patch & { type: 'splice' }): unknown[] {
+function spliced(array: unknown[], patch: Extract<Patch, { type: 'splice' }>): unknown[] {
   checkFit(patch.index + patch.removed <= array.length, patch)
   return array.slice(0, patch.index).concat(copyOf(patch.inserted), array.slice(patch.index + patch.removed))
 }
 
-function withTreePatch(rows: TreeRow[], patch: Patch & { node: string }): TreeRow[] {
+function withTreePatch(rows: TreeRow[], patch: Extract<Patch, { node: string }>): TreeRow[] {
   const [start, end] = patch.type === 'createNode' ? [0, 0] : subtree(rows, patch.node, patch)
   const others = rows.slice(0, start).concat(rows.slice(end))
   if (patch.type === 'removeNode') return others

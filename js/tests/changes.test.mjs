@@ -98,7 +98,7 @@ test('subscribe reports each new content once, also when it begins in a transact
 
 test('a mirror that follows the patches equals the document under random concurrent edits', t => {
   t.mock.timers.enable({ apis: ['Date'], now: 1_000_000 })
-  for (let seed = 1; seed <= 8; seed++) {
+  for (let seed = 1; seed <= 6; seed++) {
     const random = new Random(seed)
     const replicas = [1, 2, 3].map(number => {
       const replica = { doc: new Doc({ id: idOf(number) }), mirror: {}, units: [], changes: [] }

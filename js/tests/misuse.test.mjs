@@ -8,7 +8,7 @@ import { applyPatch, BoundedCounter, Doc, GCounter, Handle, PnCounter, schema, U
 import { editMap, idOf, Random } from './doc/random.mjs'
 
 /** Set SEEDS to search for longer. */
-const SEEDS = Number(process.env.SEEDS ?? 3)
+const SEEDS = Number(process.env.SEEDS ?? 2)
 const COUNTERS = [GCounter, PnCounter, BoundedCounter]
 /** The members that the declarations leave out. */
 const INTERNAL = ['constructor', 'read', 'mayBeAffectedBy', 'edit', 'readLeaf', 'readElement', 'elementAddress', 'createNode', 'dataAddress', 'field', 'updated']

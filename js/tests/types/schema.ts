@@ -53,6 +53,7 @@ doc.reconcile(described)
 Doc.from(described).reconcile(doc.toJSON())
 doc.list<CardData>('cards').push(data)
 
+/* eslint-disable @typescript-eslint/no-unsafe-class-instance-assignment -- these lines are wrong on purpose */
 // @ts-expect-error the check of types can fail
 typeOf(data.votes).is<string>(true)
 // @ts-expect-error the schema has no such field
