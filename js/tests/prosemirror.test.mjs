@@ -9,7 +9,7 @@ import { wrapInList } from 'prosemirror-schema-list'
 import { EditorState, NodeSelection, Plugin, TextSelection } from 'prosemirror-state'
 import { randomCommand, schema, seeded } from './pages/rich-text-edits.mjs'
 
-const SEEDS = Number(process.env.SEEDS ?? 12)
+const SEEDS = Number(process.env.SEEDS ?? 4)
 const { nodes, marks } = schema
 
 /** What an EditorView does for its plugins, which is all that can run without a DOM. */

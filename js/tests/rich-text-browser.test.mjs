@@ -1,5 +1,5 @@
 // ProseMirror and Tiptap in Chromium, with real daemons.
-/* global Doc, Plugin, caretAfter, doc, randomCommand, seeded, start, tiptap, view */
+/* global Doc, EditorPlugin, caretAfter, doc, randomCommand, seeded, start, tiptap, view */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { launch, newProfile, servePage } from './support/browser.mjs'
@@ -176,8 +176,8 @@ test('Tiptap writes nothing when it mounts or shows remote changes, and survives
     editor.commands.setTextSelection(2)
     const [merged, written] = [editor.getHTML(), doc.id in doc.version]
 
-    editor.chain().setTextSelection(6).insertContent('!').setImage({ src: 'data:,' }).run()
-    editor.registerPlugin(new Plugin({}))
+    editor.chain().setTextSelection(6).insertContent('!').setHardBreak().setImage({ src: 'data:,' }).run()
+    editor.registerPlugin(new EditorPlugin({}))
     await Promise.resolve()
     const edited = editor.getHTML()
     const undone = [editor.can().undo(), editor.commands.undo(), editor.can().undo(), editor.getHTML() === merged]
@@ -185,7 +185,7 @@ test('Tiptap writes nothing when it mounts or shows remote changes, and survives
     const other = tiptap(doc.fork().text('body'))
     return { mounted, merged, written, edited, undone, redone: other.getHTML() }
   })
-  const edited = '<h2>Links!<img src="data:,"></h2><p>see example.com </p><pre><code>code</code></pre><p></p>'
+  const edited = '<h2>Links!<br><img src="data:,"></h2><p>see example.com </p><pre><code>code</code></pre><p></p>'
   assert.deepEqual(result, {
     mounted: '<h2>Links</h2>',
     merged: '<h2>Links</h2><p>see example.com </p><pre><code>code</code></pre>',

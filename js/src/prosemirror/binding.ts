@@ -203,7 +203,7 @@ export class Binding {
   /** Returns the selection, if it is in the blocks that have changed. */
   #write(doc: Node, edit: Edit, anchor: number, head: number): SavedSelection | undefined {
     const hasRemoteEdits = this.#mirror.isStale
-    let comparison = compare(this.#rendering, doc, edit.maps)
+    const comparison = compare(this.#rendering, doc, edit.maps)
     if (comparison === undefined) return undefined
     this.#writer.write(comparison)
     const { after } = comparison
@@ -212,12 +212,17 @@ export class Binding {
       return cell !== undefined && position <= cell.position + cell.character.length ? cell.offset + cell.width : undefined
     })
     const saved = anchorOffset === undefined || headOffset === undefined ? undefined : saveOffsets(this.#text, anchorOffset, headOffset)
-    for (let pass = 1; pass < MAX_PASSES && !hasRemoteEdits && this.#mirror.isStale; pass++) {
-      this.#rendering.update(this.#mirror.read())
-      comparison = compare(this.#rendering, doc)
-      if (comparison !== undefined) this.#writer.write(comparison)
-    }
+    if (!hasRemoteEdits) this.#writeUntilEqual(doc)
     return saved
+  }
+
+  #writeUntilEqual(doc: Node): void {
+    for (let pass = 1; pass < MAX_PASSES && this.#mirror.isStale; pass++) {
+      this.#rendering.update(this.#mirror.read())
+      const comparison = compare(this.#rendering, doc)
+      if (comparison === undefined) this.#rendering.adopt(doc)
+      else this.#writer.write(comparison)
+    }
   }
 
   #show(): void {
@@ -240,6 +245,7 @@ export class Binding {
 
     const isMounting = this.#agreed === undefined
     this.#agreed = tr.doc
+    rendering.adopt(tr.doc)
     if (!tr.docChanged && shown.carets === undefined && tr.selection.eq(state.selection)) return
     tr.setMeta(pluginKey, shown).setMeta('addToHistory', false)
     // While a view is being constructed, the app's `dispatchTransaction` cannot refer to it yet.

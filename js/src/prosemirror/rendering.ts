@@ -77,6 +77,11 @@ export class Rendering {
     this.#lines = lines
   }
 
+  /** Takes an equal document in place of its own. The two then share their nodes, which makes the next comparison fast. */
+  adopt(doc: Node): void {
+    this.#doc = doc
+  }
+
   /** A position between blocks counts as the start of the next one. */
   offsetAt(position: number): number {
     const index = lastIndexWhere(this.#blocks, (block) => block.position <= position)

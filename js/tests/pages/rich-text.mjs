@@ -44,4 +44,4 @@ function caretAfter(view, string) {
   view.focus()
 }
 
-Object.assign(globalThis, { Doc, Plugin, caretAfter, randomCommand, seeded, start, tiptap, ready: init() })
+Object.assign(globalThis, { Doc, EditorPlugin: Plugin, caretAfter, randomCommand, seeded, start, tiptap, ready: init() })
