@@ -16,9 +16,13 @@ const UNBUNDLED = `./node_modules/${manifest.name}/dist/index.js`
 const [, FIRST_EXAMPLE] = /^```ts\r?\n(.*?)^```/ms.exec(readFileSync(join(PACKAGE_DIR, '../docs/javascript.md'), 'utf8'))
 
 const project = new Project()
-const address = { host: '127.0.0.1', port: 0 }
-const viteConfig = { root: project.root, logLevel: 'error', server: address, preview: address }
 let browser, packedFiles
+
+/** Vite changes the object that it is given, so each run gets a new one. */
+function viteConfig(more) {
+  const address = { host: '127.0.0.1', port: 0 }
+  return { root: project.root, logLevel: 'error', server: address, preview: address, ...more }
+}
 
 const html = (script, type = 'module') => `<!doctype html><meta charset="utf-8"><body><script type="${type}" src="${script}"></script>`
 const importing = (from, code) => `import * as crdt from '${from}'\nimport * as use from './use.mjs'\n${code}`
@@ -70,6 +74,7 @@ test('the tarball has each export, the licences and the README, and nothing with
 
 for (const mode of ['development', 'production']) {
   test(`Vite in ${mode} runs the first example of the docs, and a worker`, async t => {
+    process.env.NODE_ENV = mode // Vite would keep that of its first run in this process.
     const daemon = await startDaemon(t)
     assert.ok(FIRST_EXAMPLE.includes('ws://127.0.0.1:7420'))
     project.write({
@@ -80,8 +85,8 @@ for (const mode of ['development', 'production']) {
       'vite-worker.js': importing(manifest.name, 'use.answer(crdt)'),
     })
     const input = ['index.html', 'vite-worker.html'].map(name => project.path(name))
-    if (mode === 'production') await vite.build({ ...viteConfig, build: { rolldownOptions: { input } } })
-    const base = urlOf(t, mode === 'production' ? await vite.preview(viteConfig) : await (await vite.createServer(viteConfig)).listen())
+    if (mode === 'production') await vite.build(viteConfig({ build: { rolldownOptions: { input } } }))
+    const base = urlOf(t, mode === 'production' ? await vite.preview(viteConfig()) : await (await vite.createServer(viteConfig())).listen())
 
     const page = await newPage(t)
     await page.goto(base)
@@ -113,7 +118,7 @@ test('a bundle from esbuild, a module script without a bundler, and a worker wit
   const { warnings } = await esbuild.build({ absWorkingDir: project.root, entryPoints: ['esbuild.js'], bundle: true, outfile: 'bundle.js' })
   assert.deepEqual(warnings, [])
   // The preview server sends files as they are.
-  const base = urlOf(t, await vite.preview({ ...viteConfig, build: { outDir: '.' } }))
+  const base = urlOf(t, await vite.preview(viteConfig({ build: { outDir: '.' } })))
   const page = await newPage(t)
   for (const name of ['esbuild', 'script', 'worker']) await checkPage(page, daemon, base, name)
 })
@@ -153,8 +158,8 @@ test('with the editors and React installed', async t => {
   })
 
   await t.test('a server renders the hooks, from the package and from a bundle', async () => {
-    const { output: [bundle] } = await vite.build({ ...viteConfig, ssr: { noExternal: [manifest.name] }, build: { ssr: 'server.mjs', outDir: 'ssr' } })
-    for (const file of ['server.mjs', `ssr/${bundle.fileName}`]) {
+    await vite.build(viteConfig({ ssr: { noExternal: [manifest.name] }, build: { ssr: 'server.mjs', outDir: 'ssr' } }))
+    for (const file of ['server.mjs', 'ssr/server.js']) {
       assert.deepEqual(JSON.parse(await project.node(file)), ['loading,offline,0', { count: 1 }])
     }
   })
