@@ -15,8 +15,8 @@ use crdt::yjs::{Awareness, Hocuspocus, Message as Yjs};
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use futures_util::future::join_all;
 use futures_util::{SinkExt, StreamExt};
-use sync_daemon::lease::{LeaseOptions, MAX_TTL};
-use sync_daemon::{Credentials, Grant, Keys, Peer, PeerConfig, Rights, http, lane};
+use sync_daemon::lease::{Decider, LeaseOptions, MAX_TTL};
+use sync_daemon::{Credentials, Grant, Keys, Peer, PeerConfig, PeerOptions, Rights, http, lane};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
@@ -114,7 +114,9 @@ impl World {
         let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let config =
             PeerConfig { keys: Some(keys.clone()), data_dir: data_dir.map(Into::into), ..daemon("d", &[]) };
-        let peer = Peer::start(config).await.unwrap();
+        let mut options = PeerOptions::default();
+        options.decider = data_dir.map(|_| Decider::ThisDaemon);
+        let peer = Peer::start_with(config, options).await.unwrap();
         let [plan, room, board] = TARGETS.map(id);
         let in_lane = |prefix: &str| {
             (0..).map(|n| id(&format!("{prefix}-{n}"))).find(|doc| lane(doc) == lane(&plan)).unwrap()
