@@ -21,6 +21,7 @@ use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
 use crate::clock::id::{Dot, ReplicaId};
+use crate::util::sort::LeanSort;
 
 use compact::Previous;
 pub(crate) use reader::DuplicateCheck;
@@ -457,7 +458,7 @@ pub(crate) fn read_body<T>(
     }
     if !table.is_sorted_by(|a, b| a < b) {
         let mut sorted = table.clone();
-        sorted.sort_unstable();
+        sorted.lean_sort_unstable();
         if sorted.windows(2).any(|pair| pair[0] == pair[1]) {
             return Err(r.invalid("duplicate replica id"));
         }

@@ -9,6 +9,7 @@ use crate::clock::hlc::Hlc;
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::util::sort::LeanSort;
 
 /// A set of events of one document, encoded by the document's type.
 ///
@@ -194,7 +195,7 @@ impl Delta {
             span.replica == *other
         } else {
             let mut table = self.table();
-            table.sort_unstable();
+            table.lean_sort_unstable();
             table.windows(2).any(|w| w[0] == w[1])
         };
         if twice {

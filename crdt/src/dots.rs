@@ -22,6 +22,7 @@ use crate::clock::hlc::Hlc;
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::util::sort::LeanSort;
 
 pub(crate) use index::ImplicitKey;
 pub use map::DotMap;
@@ -461,7 +462,7 @@ impl<V: Clone + PartialEq + Debug> DotStore for DotFun<V> {
 
     fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
         let new = other.iter().filter(|(dot, _)| !self.has(*dot) && !ours.contains(*dot));
-        let new: SmallVec<[(Dot, V); 1]> = new.map(|(dot, value)| (dot, value.clone())).collect();
+        let mut new: SmallVec<[(Dot, V); 1]> = new.map(|(dot, value)| (dot, value.clone())).collect();
         self.values.retain(|(dot, _)| {
             let stays = stays(*dot, other.has(*dot), theirs);
             if !stays {
@@ -469,10 +470,13 @@ impl<V: Clone + PartialEq + Debug> DotStore for DotFun<V> {
             }
             stays
         });
-        if !new.is_empty() {
-            new.iter().for_each(|(dot, _)| changes.add(*dot));
+        new.iter().for_each(|(dot, _)| changes.add(*dot));
+        if new.len() == 1 {
+            let entry = new.remove(0);
+            self.values.insert(self.values.partition_point(|v| v.0 < entry.0), entry);
+        } else if !new.is_empty() {
             self.values.extend(new);
-            self.values.sort_unstable_by_key(|v| v.0);
+            self.values.lean_sort_unstable_by_key(|v| v.0);
         }
     }
 

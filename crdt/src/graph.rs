@@ -28,6 +28,7 @@ use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::compress::Compressed;
 use crate::codec::{DecodeError, Reader, Writer};
+use crate::util::sort::LeanSort;
 use crate::util::sorted_map::SortedMap;
 
 pub(crate) use ancestry::Ancestry;
@@ -435,10 +436,10 @@ impl EventGraph {
             ordered.iter().filter(|span| span.after > 0).map(|span| Dot::new(span.replica, span.after));
         let mut gone: Vec<Dot> = named.chain(before).collect();
         gone.dedup(); // several may build on the same event
-        gone.sort_unstable();
+        gone.lean_sort_unstable();
         self.heads.extend(ordered.iter().map(|span| Dot::new(span.replica, span.to)));
         self.heads.retain(|head| gone.binary_search(head).is_err());
-        self.heads.sort(); // two sorted runs are merged in one pass
+        self.heads.lean_sort(); // two sorted runs are merged in one pass
     }
 
     /// Replaces the events that a span builds on by its last event. There is at most one head for each replica, so

@@ -44,6 +44,7 @@ use crate::clock::version::VersionVector;
 use crate::codec::compress::Compressed;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::graph::LinearOrder;
+use crate::util::sort::LeanSort;
 
 pub(crate) use compact::appended::PLACEHOLDER;
 use compact::{Compact, Either};
@@ -55,7 +56,7 @@ pub use patch::TextPatch;
 use representation::{Materialized, Representation};
 pub use rope::metrics::Extent;
 use rope::metrics::Unit;
-use rope::view::Pieces;
+use rope::view::{Pieces, View};
 pub(crate) use sequence::chunk::small;
 
 /// A text of a [`Doc`](crate::Doc), for reading. Positions count characters (Unicode scalar values).
@@ -170,7 +171,7 @@ impl Text {
 
     /// The UTF-16 offset of the character at `pos`; past the end, the length. `O(log n)`.
     pub fn char_to_utf16(&self, pos: usize) -> usize {
-        self.measure(pos, Unit::Utf16)
+        if self.has_no_pairs() { pos.min(self.len()) } else { self.measure(pos, Unit::Utf16) }
     }
 
     /// The line of the character at `pos`, counted from 0. `O(log n)`.
@@ -185,12 +186,24 @@ impl Text {
 
     /// The character that contains the given UTF-16 code unit; past the end, the length. `O(log n)`.
     pub fn utf16_to_char(&self, unit: usize) -> usize {
-        self.find(Unit::Utf16, unit)
+        if self.has_no_pairs() { unit.min(self.len()) } else { self.find(Unit::Utf16, unit) }
     }
 
     /// The first character of a line, counted from 0; past the last line, the length. `O(log n)`.
     pub fn line_to_char(&self, line: usize) -> usize {
         self.find(Unit::Lines, line)
+    }
+
+    /// Whether each character is known to be one UTF-16 code unit, so that positions need no conversion.
+    fn has_no_pairs(&self) -> bool {
+        if let Some(flat) = self.flat() {
+            return flat.text.len() == flat.chars;
+        }
+        match &self.0 {
+            Representation::Stored(stored) => View::default().has_no_pairs(stored.total()),
+            Representation::Draft(draft) => draft.view().has_no_pairs(draft.rope().total()),
+            _ => self.pending().view(self.core()).has_no_pairs(self.core().sequence.total()),
+        }
     }
 
     fn measure(&self, pos: usize, unit: Unit) -> usize {
@@ -519,7 +532,7 @@ impl Text {
             Some(compact) => compact.authors(),
             None => self.core().replicas.iter().map(|(_, author)| author).collect(),
         };
-        authors.sort_unstable();
+        authors.lean_sort_unstable();
         authors.dedup();
         authors.into_iter().flat_map(|replica| self.ops(Span { replica, after: 0, to: Dot::MAX_SEQ }))
     }

@@ -1,7 +1,8 @@
-//! Private helpers: the macro for error messages, sorted collections, and `Display` for the data types.
+//! Private helpers: the macro for error messages, sorts, sorted collections, and `Display` for the data types.
 
 #[macro_use]
 pub(crate) mod error_macro;
 pub(crate) mod display;
 pub(crate) mod ranked_set;
+pub(crate) mod sort;
 pub(crate) mod sorted_map;

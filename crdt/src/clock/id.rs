@@ -29,7 +29,22 @@ pub struct ReplicaId([u8; 16]);
 impl Ord for ReplicaId {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
+        if cfg!(target_family = "wasm") {
+            return compare_without_swap(&self.0, &other.0);
+        }
         u128::from_be_bytes(self.0).cmp(&u128::from_be_bytes(other.0))
+    }
+}
+
+/// Compares the first bytes that differ. WebAssembly has no instruction that reverses the bytes of a number.
+#[inline]
+fn compare_without_swap(a: &[u8; 16], b: &[u8; 16]) -> Ordering {
+    match u128::from_le_bytes(*a) ^ u128::from_le_bytes(*b) {
+        0 => Ordering::Equal,
+        difference => {
+            let first = difference.trailing_zeros() as usize / 8;
+            a[first].cmp(&b[first])
+        }
     }
 }
 
@@ -220,7 +235,9 @@ impl Dot {
 impl Ord for Dot {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        if self.replica == other.replica {
+        if cfg!(target_family = "wasm") {
+            self.replica.cmp(&other.replica).then(self.seq.cmp(&other.seq))
+        } else if self.replica == other.replica {
             self.seq.cmp(&other.seq)
         } else {
             self.replica.cmp(&other.replica)
@@ -289,5 +306,19 @@ impl Span {
     #[cfg(feature = "doc")]
     pub(crate) fn dots(self) -> impl Iterator<Item = Dot> {
         (self.after + 1..=self.to).map(move |seq| Dot::new(self.replica, seq))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_comparison_for_webassembly_orders_by_bytes() {
+        let with = |at: usize, byte| core::array::from_fn(|index| if index == at { byte } else { 0x80 });
+        let ids: [[u8; 16]; 64] = core::array::from_fn(|n| with(n / 4, [0, 0x7f, 0x80, 0x81][n % 4]));
+        for (a, b) in ids.iter().flat_map(|a| ids.iter().map(move |b| (a, b))) {
+            assert_eq!(compare_without_swap(a, b), a.cmp(b));
+        }
     }
 }

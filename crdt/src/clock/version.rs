@@ -11,6 +11,7 @@ use core::hash::{Hash, Hasher};
 
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::util::sort::LeanSort;
 use crate::util::sorted_map::{GallopCursor, is_small_batch};
 use list::Entry;
 #[cfg(feature = "sync")]
@@ -436,7 +437,7 @@ impl FromIterator<(ReplicaId, u64)> for VersionVector {
             list::set(&mut entries, Err(end), entry);
         }
         if !entries.is_sorted_by(|a, b| a.0 < b.0) {
-            entries.sort_unstable_by_key(|&(replica, seq)| (replica, core::cmp::Reverse(seq)));
+            entries.lean_sort_unstable_by_key(|&(replica, seq)| (replica, core::cmp::Reverse(seq)));
             entries.dedup_by_key(|entry| entry.0);
         }
         VersionVector::from_sorted(entries)

@@ -15,6 +15,7 @@ use miniz_oxide::deflate::core::{
 use zune_inflate::{DeflateDecoder, DeflateOptions};
 
 use crate::codec::{DecodeError, Reader, Writer};
+use crate::util::sort::LeanSort;
 
 mod bit_packed;
 mod huffman;
@@ -91,7 +92,7 @@ impl Compressed {
         }
         let mut order: Vec<&mut Compressed> = parts.iter_mut().collect();
         let growth = |part: &&mut Compressed| part.len - part.bytes.len();
-        order.sort_by_key(growth);
+        order.lean_sort_by_key(growth);
         let enough = order.partition_point(|part| !is_ratio_allowed(packed + growth(part), len));
         let lesser: usize = order.iter().take(enough).map(growth).sum();
         order.truncate(if is_ratio_allowed(packed + lesser, len) { enough } else { enough + 1 });

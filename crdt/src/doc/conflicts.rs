@@ -25,6 +25,7 @@ use crate::text::Text;
 use crate::types::flag::DwFlag;
 use crate::types::register::LwwRegister;
 use crate::types::tree::Parent;
+use crate::util::sort::LeanSort;
 
 use super::events::recorder::Recorder;
 use super::events::{Candidate, Conflict, Rule};
@@ -284,7 +285,7 @@ impl Doc {
         for (by, ended) in self.removals_naming(contested) {
             all.extend(ended.meet(contested).iter_ranges().map(|span| (span, by)));
         }
-        all.sort_unstable_by_key(|(span, by)| (span.replica, span.after, *by));
+        all.lean_sort_unstable_by_key(|(span, by)| (span.replica, span.after, *by));
         let mut pairs: BTreeMap<(Dot, Dot), DotRanges> = BTreeMap::new();
         let (mut kinds, mut open) = (BTreeMap::new(), Vec::<(Span, Dot)>::new());
         let mut is_edit = |by: Dot| *kinds.entry(by).or_insert_with(|| self.leaf_of(by).is_some());
@@ -399,5 +400,5 @@ pub(super) fn contested_dots(removals: &RemovalLog) -> DotRanges {
 
 /// Sorts conflicts by path, keeping the order of those with the same path.
 pub(super) fn sort_by_path(conflicts: &mut [Conflict]) {
-    conflicts.sort_by(|a, b| a.path.cmp(&b.path));
+    conflicts.lean_sort_by(|a, b| a.path.cmp(&b.path));
 }

@@ -291,7 +291,15 @@ impl Edit<'_> {
             recorder.log(path, self.root, core::iter::once(Dot::new(self.author, last + 1)));
         }
         let mut cx = Cx::new(self.author, last, self.stamp);
-        at(self.root, above, key, &mut cx, mutate);
+        if cfg!(target_family = "wasm") {
+            // All edits share one copy of the descent, which keeps the module small.
+            let mut mutate = Some(mutate);
+            let shared: &mut dyn FnMut(&mut Container, &mut Cx) =
+                &mut |container, cx| mutate.take().map_or((), |mutate| mutate(container, cx));
+            at(self.root, above, key, &mut cx, shared);
+        } else {
+            at(self.root, above, key, &mut cx, mutate);
+        }
         let (used, removed) = (cx.used(), cx.removed());
         if let Some(span) = cx.span() {
             self.graph.append(self.author, used);

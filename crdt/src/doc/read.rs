@@ -30,12 +30,13 @@ use smallvec::SmallVec;
 use crate::clock::id::Dot;
 use crate::text::Text;
 use crate::types::log::Log;
+use crate::util::sort::LeanSort;
 
 use super::conflicts::{contested_dots, sort_by_path};
 use super::events::Conflict;
 use super::path::{ContainerType, Key, Name, Path, point, segments};
 use super::state::container::{Children, Container};
-use super::state::generation::is_deleted;
+use super::state::generation::deleted_among;
 use super::state::list::List;
 use super::state::marks::{self, Index, MarkChanges, Marks, Placed};
 use super::{Doc, Scalar, Value};
@@ -338,9 +339,10 @@ impl Doc {
                 keys.push(key.clone());
             }
         }
-        keys.sort_unstable();
+        keys.lean_sort_unstable();
         keys.dedup();
-        keys.retain(|key| !is_deleted(children, key));
+        let mut is_deleted = deleted_among(children);
+        keys.retain(|key| !is_deleted(key));
         keys
     }
 
@@ -384,10 +386,10 @@ impl Doc {
 
     /// The visible entries of a map.
     fn entries(&self, path: &Path, children: Option<&Children>) -> BTreeMap<String, Value> {
-        let mut entries = BTreeMap::new();
+        let (mut entries, mut is_deleted) = (BTreeMap::new(), deleted_among(children));
         self.for_each_child(path, children, &mut |key, container| {
             if let Some(name) = key.name.as_str()
-                && !is_deleted(children, &key)
+                && !is_deleted(&key)
                 && !entries.contains_key(name)
                 && let Some(value) = self.visible_child(path, &key, container)
             {
@@ -461,7 +463,8 @@ impl Doc {
             ContainerType::List => self.list_len(path) > 0,
             ContainerType::Map => {
                 let children = container().and_then(Container::children);
-                let mut below = self.child_keys(path, children).filter(|key| !is_deleted(children, key));
+                let mut is_deleted = deleted_among(children);
+                let mut below = self.child_keys(path, children).filter(|key| !is_deleted(key));
                 below.any(|key| self.is_visible(&path.child(key.clone())))
             }
             ContainerType::Tree => matches!(container(), Some(Container::Tree(tree)) if !tree.is_empty()),

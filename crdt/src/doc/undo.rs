@@ -14,6 +14,7 @@ use std::sync::Arc;
 use crate::clock::context::DotRanges;
 use crate::clock::id::{Dot, Span};
 use crate::text::Cursor;
+use crate::util::sort::LeanSort;
 
 use super::Doc;
 use super::edit::{Existence, ListMut, Place, Priority, Spot, TextMut, TreeMut, Tx};
@@ -607,7 +608,7 @@ fn delete(tx: &mut Tx<'_>, path: &Path, first: Dot, len: u64, ids: &IdMap) {
     let dots = (span.after + 1..=span.to).map(|seq| ids.character(Dot::new(span.replica, seq)));
     let visible = dots.filter_map(|dot| text.place_of(dot)).filter(|(_, visible)| *visible);
     let mut at: Vec<usize> = visible.map(|(pos, _)| pos).collect();
-    at.sort_unstable();
+    at.lean_sort_unstable();
     while let Some(last) = at.pop() {
         let mut from = last;
         while at.last().is_some_and(|before| before + 1 == from) {

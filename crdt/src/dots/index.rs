@@ -6,6 +6,7 @@ use smallvec::SmallVec;
 
 use super::DotSorter;
 use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::util::sort::LeanSort;
 use crate::util::sorted_map::{FEW, SortedMap};
 
 /// Maps each live dot to the key under which it is stored.
@@ -83,7 +84,7 @@ impl<K: Ord + Clone> Index<K> {
                     [dot] => insert(all, dot.replica, dot.seq, dot.seq, key),
                     dots => {
                         let mut dots: SmallVec<[Dot; 4]> = dots.into();
-                        dots.sort_unstable();
+                        dots.lean_sort_unstable();
                         for run in dots.chunk_by(|a, b| a.replica == b.replica && a.seq + 1 == b.seq) {
                             insert(all, run[0].replica, run[0].seq, run[run.len() - 1].seq, key.clone());
                         }
@@ -100,7 +101,7 @@ impl<K: Ord + Clone> Index<K> {
             Index::Unbuilt => {}
             Index::Few(dots) => *dots += added.len(),
             Index::Many(all) => {
-                added.sort_unstable_by_key(|entry| entry.0);
+                added.lean_sort_unstable_by_key(|entry| entry.0);
                 for (dot, key) in added {
                     insert(all, dot.replica, dot.seq, dot.seq, key);
                 }

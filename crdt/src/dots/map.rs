@@ -14,6 +14,7 @@ use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::id::{Dot, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
+use crate::util::sort::LeanSort;
 use crate::util::sorted_map::collect_small;
 use crate::util::sorted_map::{FEW, SortedMap};
 use smallvec::SmallVec;
@@ -148,7 +149,7 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
                     keys.extend(here.filter(|(_, store)| any(store)).map(|(key, _)| key));
                 }
             }
-            keys.sort_unstable();
+            keys.lean_sort_unstable();
             keys.dedup();
         } else {
             keys.extend(self.entries.iter().filter(|(_, store)| any(store)).map(|(key, _)| key));

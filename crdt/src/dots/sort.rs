@@ -8,6 +8,7 @@ use crate::clock::context::DotRanges;
 #[cfg(feature = "doc")]
 use crate::clock::id::Span;
 use crate::clock::id::{Dot, ReplicaId};
+use crate::util::sort::LeanSort;
 
 /// Collects dots in any order, each with a payload, and then sorts them.
 #[derive(Debug)]
@@ -77,7 +78,7 @@ fn by_number<T: Copy>(mut dots: Vec<(Dot, T)>, sorted: &mut Vec<(Dot, T)>) -> Op
         sorted.extend(places.into_iter().filter(|i| *i != NONE).map(|i| dots[i as usize]));
         return Some(());
     }
-    dots.sort_unstable_by_key(|entry| entry.0);
+    dots.lean_sort_unstable_by_key(|entry| entry.0);
     if dots.windows(2).any(|pair| pair[0].0 == pair[1].0) {
         return None;
     }

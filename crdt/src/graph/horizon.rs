@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clock::id::{Dot, Span};
 use crate::clock::version::VersionVector;
+use crate::util::sort::LeanCollect;
 
 use super::Parents;
 
@@ -39,7 +40,7 @@ impl Horizon {
     /// The horizon moved forward to `cut`; `parents` are those of the events after the current one.
     pub(super) fn moved(&self, cut: VersionVector, parents: &Parents) -> Horizon {
         let named = parents.0.iter().filter(|(event, _)| cut.contains(**event)).flat_map(|(_, named)| named);
-        let named: BTreeSet<Dot> = named.copied().collect();
+        let named: BTreeSet<Dot> = named.copied().lean_collect();
         let last = cut.iter().map(|(replica, seq)| Dot::new(replica, seq));
         let is_head = |dot: &Dot| {
             let new = self.cut.get(dot.replica) < dot.seq;
@@ -87,7 +88,7 @@ impl Horizon {
             }
             let named = parents.0.get(&first).into_iter().flatten();
             let others = named.flat_map(|parent| self.seen(*parent, &[known, &fresh]));
-            let seen: BTreeSet<Dot> = before.iter().chain(others).copied().collect();
+            let seen: BTreeSet<Dot> = before.iter().chain(others).copied().lean_collect();
             if all && seen.len() < self.heads.len() {
                 return None;
             }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::util::sort::LeanSort;
 
 /// A run of one replica's events, preceded by the number of events before it in the order.
 pub(crate) type Turn = (u64, Span);
@@ -47,7 +48,7 @@ impl LinearOrder {
             let from = of.partition_point(|n| turn(n).to <= span.after);
             found.extend(of[from..].iter().take_while(|n| turn(n).after < span.to));
         }
-        found.sort_unstable();
+        found.lean_sort_unstable();
         found.dedup();
         found.into_iter().map(|n| self.all[n as usize]).collect()
     }

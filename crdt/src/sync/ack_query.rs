@@ -22,6 +22,7 @@ use crate::sync::link::{Fault, Link};
 use crate::sync::node::Node;
 use crate::sync::quota::Quota;
 use crate::sync::{DocId, Document, Kind, LinkId, Millis, Output, Role};
+use crate::util::sort::LeanCollect;
 
 /// The maximum size of the open queries from one link, in version entries.
 const MAX_QUERY_ENTRIES: usize = 65_536;
@@ -332,7 +333,7 @@ impl<D: Document> Node<D> {
         let query_ids: BTreeSet<QueryId> = all
             .filter(|(_, question)| self.may_forward(question, id, link))
             .map(|(query_id, _)| *query_id)
-            .collect();
+            .lean_collect();
         if let Some(link) = self.links.get_mut(&id) {
             link.queries.questions = query_ids;
         }

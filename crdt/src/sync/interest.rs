@@ -2,6 +2,7 @@
 
 use crate::sync::DocId;
 use crate::sync::anti_entropy::reconcile;
+use crate::util::sort::LeanSort;
 
 /// The documents that a peer wants to receive. A daemon carries exactly these.
 ///
@@ -98,7 +99,7 @@ impl Interest {
     /// ```
     pub fn outermost(&self) -> Vec<&str> {
         let mut prefixes: Vec<&str> = self.prefixes.iter().map(String::as_str).collect();
-        prefixes.sort_unstable();
+        prefixes.lean_sort_unstable();
         prefixes.dedup_by(|later, outer| later.starts_with(*outer));
         prefixes
     }
@@ -133,9 +134,9 @@ impl Interest {
 
     /// Sorted, without duplicates.
     fn sorted(mut self) -> Interest {
-        self.prefixes.sort_unstable();
+        self.prefixes.lean_sort_unstable();
         self.prefixes.dedup();
-        self.names.sort_unstable();
+        self.names.lean_sort_unstable();
         self.names.dedup();
         self
     }

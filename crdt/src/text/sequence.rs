@@ -28,6 +28,8 @@ use super::rope::view::Pieces;
 use chunk::{Chunk, Id, MAX_BYTES, MAX_RUN, Run, Spot, by_number};
 use id_index::IdIndex;
 
+use crate::util::sort::LeanSort;
+
 /// A position in the sequence. It also identifies the character that follows it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
@@ -402,7 +404,7 @@ impl Sequence {
         let runs = rest.runs.iter().filter(|_| !self.is_unindexed);
         let runs = runs.map(|run| (run.first().replica, run.first().seq, run.end()));
         let mut moved: SmallVec<[(u32, u64, u64); 32]> = runs.collect();
-        moved.sort_unstable();
+        moved.lean_sort_unstable();
         for runs in moved.chunk_by(|a, b| a.0 == b.0 && a.2 == b.1) {
             let ((replica, first, _), (_, _, end)) = (runs[0], runs[runs.len() - 1]);
             self.note(Id::new(replica, first), end - 1, new);

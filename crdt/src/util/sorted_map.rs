@@ -10,6 +10,9 @@ use core::ops::RangeInclusive;
 
 use chunks::Chunks;
 
+#[cfg(feature = "doc")]
+use crate::util::sort::LeanSort;
+
 /// Builds a small standard map or set by insertion. `collect` would instantiate a sort for each element type,
 /// which costs more compile time than it saves at run time.
 pub(crate) fn collect_small<T, M: Default + Extend<T>>(all: impl IntoIterator<Item = T>) -> M {
@@ -176,7 +179,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         }
         let mut all = core::mem::take(self).into_entries();
         all.extend(batch);
-        all.sort_by(|a, b| a.0.cmp(&b.0)); // two runs: merged in one pass
+        all.lean_sort_by(|a, b| a.0.cmp(&b.0)); // two runs: merged in one pass
         *self = Self::from_sorted(all);
     }
 

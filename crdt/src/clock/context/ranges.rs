@@ -10,6 +10,7 @@ use smallvec::SmallVec;
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::util::sort::LeanSort;
 use by_replica::ByReplica;
 
 /// A set of dots, stored for each replica as sorted ranges that neither touch nor overlap.
@@ -307,7 +308,7 @@ fn extend_runs(runs: &mut Runs, other: &Runs) {
         other.iter().for_each(|&(after, to)| insert_run(runs, after, to));
     } else {
         runs.extend_from_slice(other);
-        runs.sort(); // two sorted lists
+        runs.lean_sort(); // two sorted lists
         runs.dedup_by(|next, kept| {
             let touch = next.0 <= kept.1;
             kept.1 = if touch { kept.1.max(next.1) } else { kept.1 };
@@ -320,7 +321,7 @@ fn extend_runs(runs: &mut Runs, other: &Runs) {
 impl FromIterator<Span> for DotRanges {
     fn from_iter<I: IntoIterator<Item = Span>>(spans: I) -> Self {
         let mut spans: SmallVec<[Span; 4]> = spans.into_iter().collect();
-        spans.sort_unstable();
+        spans.lean_sort_unstable();
         let mut set = DotRanges::new();
         spans.into_iter().for_each(|span| set.insert_span(span));
         set

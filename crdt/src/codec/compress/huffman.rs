@@ -8,6 +8,7 @@
 //! length-limited Huffman codes*, 1990.
 
 use crate::codec::{DecodeError, Reader, Writer};
+use crate::util::sort::LeanSort;
 
 /// The low three bits of the first byte. Deflate reserves this block type, so the two cannot be confused.
 pub(super) const MARK: u8 = 0b111;
@@ -46,7 +47,7 @@ fn lengths(bytes: &[u8]) -> [usize; 256] {
         let pairs =
             packages.chunks_exact(2).map(|two| (two[0].0 + two[1].0, [&*two[0].1, &two[1].1].concat()));
         packages = symbols.iter().cloned().chain(pairs).collect();
-        packages.sort_by_key(|(count, _)| *count);
+        packages.lean_sort_by_key(|(count, _)| *count);
     }
     let mut lengths = [0; 256];
     let cheapest = packages.iter().take(2 * symbols.len().saturating_sub(1));

@@ -5,6 +5,7 @@ use crate::clock::version::VersionVector;
 use crate::delta::Delta;
 use crate::doc::encoding::delta::decode;
 use crate::doc::encoding::snapshot::is_snapshot;
+use crate::util::sort::LeanSort;
 
 /// The events outside a delta that it refers to. These are the ones whose absence makes a document return
 /// [`Missing`](crate::ApplyError::Missing).
@@ -21,7 +22,7 @@ pub(in crate::doc) fn of(delta: &Delta) -> VersionVector {
     for (_, marks) in body.state.marks() {
         events.extend(marks.anchors());
     }
-    events.sort_unstable();
+    events.lean_sort_unstable();
     for event in events {
         let span = delta.spans.binary_search_by_key(&event.replica, |span| span.replica);
         if !span.is_ok_and(|index| event.seq <= delta.spans[index].to) {

@@ -14,11 +14,13 @@ use crate::doc::path::{ContainerType, Key, Name, Path};
 use crate::doc::state::container::Container;
 use crate::doc::state::generation::is_deleted;
 use crate::doc::{Doc, Value};
+use crate::util::sort::{LeanCollect, LeanSort};
 
 impl Doc {
     /// The conflicts of all deleted keys.
     pub(in crate::doc) fn deleted_key_conflicts(&self) -> Vec<Conflict> {
-        let mut deleted: BTreeSet<_> = self.texts.paths().filter_map(|text| self.deleted_on(text)).collect();
+        let mut deleted: BTreeSet<_> =
+            self.texts.paths().filter_map(|text| self.deleted_on(text)).lean_collect();
         self.root.walk(&Path::default(), &mut |path, siblings, key, _| {
             let is_deleted = is_deleted(Some(siblings), key);
             if is_deleted {
@@ -63,7 +65,7 @@ impl Doc {
         let (event, winner) = self.whole_value(map, &current)?;
         let names = self.generation_names(map, key);
         let mut rivals: Vec<_> = names.iter().filter_map(|name| self.rival(map, name, &current)).collect();
-        rivals.sort_by_key(|(_, rival)| Reverse((rival.stamp, rival.author)));
+        rivals.lean_sort_by_key(|(_, rival)| Reverse((rival.stamp, rival.author)));
         let (mut events, losers): (Vec<Dot>, Vec<Candidate>) = rivals.into_iter().unzip();
         events.push(event);
         let path = self.pointer(&map.child(Key::generation_of(key)))?;

@@ -19,6 +19,7 @@ use crate::doc::path::{Key, Name, Path};
 use crate::doc::state::container::Container;
 use crate::doc::state::tree::{TreeState, id_of};
 use crate::doc::{Doc, Scalar};
+use crate::util::sort::{LeanCollect, LeanSort};
 
 impl Doc {
     /// The edits inside the removed nodes of a tree that were concurrent with the removals.
@@ -51,7 +52,8 @@ impl Doc {
             let written = part.items().iter().filter_map(|(key, _)| key.item_name());
             let typed = recorder.texts().filter_map(|text| node_below(&path, text));
             let changed = moved.iter().copied().chain(written).chain(typed);
-            let removed: BTreeSet<NodeId> = changed.filter_map(|node| removed_with(tree, node)).collect();
+            let removed: BTreeSet<NodeId> =
+                changed.filter_map(|node| removed_with(tree, node)).lean_collect();
             for node in removed {
                 let Some((conflict, events)) = self.lost_with(&path, tree, node) else { continue };
                 let way_is_new = || moved.iter().any(|moved| removed_with(tree, *moved) == Some(node));
@@ -103,7 +105,7 @@ impl Doc {
         removal: Dot,
         mut lost: Vec<(Dot, Scalar)>,
     ) -> Option<(Conflict, Vec<Dot>)> {
-        lost.sort_unstable_by(|(a, _), (b, _)| b.cmp(a));
+        lost.lean_sort_unstable_by(|(a, _), (b, _)| b.cmp(a));
         // Two additions to a number by one author are reported as one.
         let mut told: BTreeSet<(ReplicaId, String)> = BTreeSet::new();
         lost.retain(|(dot, value)| told.insert((dot.replica, value.to_string())));
@@ -186,7 +188,7 @@ impl Doc {
     fn removals_of(&self, elements: impl Iterator<Item = Dot>) -> BTreeMap<Dot, Dot> {
         // The first content of an element is written by the event before the one that places it.
         let held = |element: Dot| Some((Dot::new(element.replica, element.seq.checked_sub(1)?), element));
-        let mut ended: BTreeMap<Dot, Dot> = elements.filter_map(held).collect();
+        let mut ended: BTreeMap<Dot, Dot> = elements.filter_map(held).lean_collect();
         // Forged events may have ended each other, so each is followed only once.
         let (mut removals, mut followed) = (BTreeMap::new(), BTreeSet::new());
         while !ended.is_empty() {
@@ -222,7 +224,7 @@ pub(in crate::doc) fn elements_above(path: &Path) -> impl Iterator<Item = (Path,
 /// The nodes that a merge moved, or that are elsewhere because others were moved.
 fn moved_in(recorder: &Recorder, path: &Path, tree: &TreeState) -> BTreeSet<NodeId> {
     let Some(Moved { placed, gave_way }) = recorder.moved.get(path) else { return BTreeSet::new() };
-    let now: BTreeSet<NodeId> = tree.gave_way().collect();
+    let now: BTreeSet<NodeId> = tree.gave_way().lean_collect();
     placed.iter().chain(now.symmetric_difference(gave_way)).copied().collect()
 }
 

@@ -5,6 +5,7 @@ use crate::doc::schema::Schema;
 use crate::doc::state::container::Container;
 use crate::doc::{Doc, Ref, Scalar, TreeView, Value};
 use crate::types::tree::NodeId;
+use crate::util::sort::LeanSort;
 
 use super::{CounterMut, ExtremeMut, FlagMut, ListMut, LogMut, MapMut, SetMut, TreeMut, Tx};
 
@@ -100,7 +101,7 @@ impl MapMut<'_> {
                 names.push(name.to_string());
             }
         }
-        names.sort_unstable(); // keys that were deleted and created again come last
+        names.lean_sort_unstable(); // keys that were deleted and created again come last
         names.dedup(); // one name can hold containers of several types
         names.into_iter()
     }

@@ -26,6 +26,7 @@ use crate::text::{Op, Ops, Text};
 use crate::doc::path::{ContainerType, Path};
 use crate::doc::state::container::{Children, Container, decode_children};
 use crate::doc::state::marks::Marks;
+use crate::util::sort::LeanSort;
 
 const STATE: u8 = 1;
 const TEXTS: u8 = 2;
@@ -313,7 +314,7 @@ impl Body<'_> {
         if !self.texts.is_empty() {
             let typed = self.texts.iter().flat_map(|(_, ops)| ops).map(|(at, op)| op.events(*at));
             let mut all: Vec<Span> = done.iter_ranges().chain(typed).collect();
-            all.sort_unstable();
+            all.lean_sort_unstable();
             if all.windows(2).any(|w| matches!(w, [a, b] if a.replica == b.replica && b.after < a.to)) {
                 return Err("one event is used for two edits");
             }

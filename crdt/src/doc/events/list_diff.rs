@@ -13,6 +13,7 @@ use crate::types::log::Log;
 
 use crate::doc::Scalar;
 use crate::doc::state::list::List;
+use crate::util::sort::LeanSort;
 
 /// The state of the touched part of a list before a change.
 #[derive(Clone, Debug)]
@@ -123,7 +124,7 @@ impl LogDiff {
             (before.is_some() != now.is_some()).then_some((before.or(now)?, *entry, now.is_some()))
         });
         let mut changed: Vec<(Hlc, Dot, bool)> = changed.collect();
-        changed.sort_unstable();
+        changed.lean_sort_unstable();
         let mut all = Vec::new();
         for (stamp, entry, came) in changed {
             Splice::add(&mut all, log.rank(stamp, entry), (!came).then_some(entry), came.then_some(entry));

@@ -11,6 +11,7 @@ use crate::util::sorted_map::collect_small;
 use crate::doc::state::marks::index::{Index, Placed, Rank};
 use crate::doc::state::marks::sweep::{Sweep, runs};
 use crate::doc::state::marks::{MarkChanges, MarkEntry};
+use crate::util::sort::{LeanCollect, LeanSort};
 
 /// For each key, the ranges where its value changed, with the new value.
 type Found<'a> = BTreeMap<&'a str, Vec<(Range<usize>, Option<&'a Scalar>)>>;
@@ -73,7 +74,7 @@ fn note_key<'a>(
     found: &mut Found<'a>,
 ) {
     let (from, to) = (Rank::before(range.start), Rank::behind(range.end));
-    let added: BTreeSet<Dot> = changes.added.iter().map(|(dot, _)| *dot).collect();
+    let added: BTreeSet<Dot> = changes.added.iter().map(|(dot, _)| *dot).lean_collect();
     let kept = index.between(from, to, text).filter(|placed| !added.contains(&placed.dot));
     let gone = changes.removed.iter().filter_map(|made: &MarkEntry| Placed::new(made, text));
     let before = runs(kept.chain(gone), range.clone(), key);
@@ -97,7 +98,7 @@ fn value_at<'a>(runs: &[(Range<usize>, &'a Scalar)], pos: usize) -> Option<&'a S
 fn into_patches(pointer: &str, text: &Text, found: Found<'_>) -> Vec<Patch> {
     let mut all: Vec<(Range<usize>, &str, Option<&Scalar>)> = Vec::new();
     for (key, mut ranges) in found {
-        ranges.sort_unstable_by_key(|(range, _)| range.start);
+        ranges.lean_sort_unstable_by_key(|(range, _)| range.start);
         for (range, value) in ranges {
             match all.last_mut().filter(|(last, k, v)| *k == key && last.end == range.start && *v == value) {
                 Some((last, ..)) => last.end = range.end,
@@ -105,7 +106,7 @@ fn into_patches(pointer: &str, text: &Text, found: Found<'_>) -> Vec<Patch> {
             }
         }
     }
-    all.sort_by_key(|(range, ..)| range.start);
+    all.lean_sort_by_key(|(range, ..)| range.start);
     let patch = |(range, key, value): (Range<usize>, &str, Option<&Scalar>)| Patch::Mark {
         path: pointer.to_owned(),
         range: text.extent_to(range.start)..text.extent_to(range.end),
@@ -118,7 +119,7 @@ fn into_patches(pointer: &str, text: &Text, found: Found<'_>) -> Vec<Patch> {
 /// The sorted union of ranges: touching ones are merged, empty ones dropped.
 fn union(mut ranges: Vec<Range<usize>>) -> Vec<Range<usize>> {
     ranges.retain(|range| !range.is_empty());
-    ranges.sort_unstable_by_key(|range| range.start);
+    ranges.lean_sort_unstable_by_key(|range| range.start);
     let mut out: Vec<Range<usize>> = Vec::with_capacity(ranges.len());
     for range in ranges {
         match out.last_mut().filter(|last| last.end >= range.start) {

@@ -30,6 +30,7 @@ use crate::doc::state::texts::Texts;
 use crate::doc::state::tree::TreeState;
 use crate::doc::undo::{Inverse, Inverses};
 use crate::doc::{Doc, Scalar, Value, read};
+use crate::util::sort::LeanCollect;
 use visibility::Visibility;
 
 /// The changes made so far by the running transaction or merge.
@@ -429,7 +430,7 @@ fn list_patches(
 pub(in crate::doc) fn common(old: &[Dot], new: &[Dot]) -> Vec<Dot> {
     let prefix = old.iter().zip(new).take_while(|(a, b)| a == b).count();
     let (old, rest) = (&old[prefix..], &new[prefix..]);
-    let place: BTreeMap<Dot, usize> = rest.iter().enumerate().map(|(i, dot)| (*dot, i)).collect();
+    let place: BTreeMap<Dot, usize> = rest.iter().enumerate().map(|(i, dot)| (*dot, i)).lean_collect();
     // `tails[n]`: the run of length n + 1 that ends earliest, as an index into `links`.
     let (mut tails, mut links): (Vec<usize>, Vec<(usize, Option<usize>)>) = (Vec::new(), Vec::new());
     for at in old.iter().filter_map(|dot| place.get(dot)).copied() {

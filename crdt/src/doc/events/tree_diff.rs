@@ -13,6 +13,7 @@ use crate::util::sorted_map::collect_small;
 use super::list_diff::Splice;
 use super::recorder::common;
 use crate::doc::{TreePatch, Value};
+use crate::util::sort::LeanSort;
 
 /// The positions of the touched nodes of a tree before a change.
 #[derive(Clone, Debug)]
@@ -87,7 +88,7 @@ impl TreeDiff {
         }
         let (mut patches, mut moved) = (Vec::new(), BTreeSet::new());
         while let Some(((depth, place), mut changed)) = places.pop_first() {
-            changed.sort_unstable();
+            changed.lean_sort_unstable();
             let parent = match place {
                 Parent::Node(node) => Some(node),
                 Parent::Root | Parent::Trash => None,

@@ -25,6 +25,7 @@ use crate::doc::state::marks::{Index, Mark, MarkEntry, Placed};
 use crate::doc::state::tree::{Spot, TreeState};
 use crate::doc::undo::{IdMap, Inverse, run};
 use crate::doc::{Doc, Origin, Scalar, Value};
+use crate::util::sort::{LeanCollect, LeanSort};
 
 /// Describes what a [rebased](Doc::rebase) edit does, so that a user can review it. Also exported as
 /// [`RebasedChange`](crate::doc::RebasedChange).
@@ -442,7 +443,7 @@ impl Finder<'_> {
         };
         let all = self.stale.marks_of(path).into_iter().flat_map(Index::iter);
         let mut made: Vec<&MarkEntry> = all.filter(|(dot, _)| unsent.contains(*dot)).collect();
-        made.sort_unstable_by_key(|(dot, mark)| (mark.stamp, *dot));
+        made.lean_sort_unstable_by_key(|(dot, mark)| (mark.stamp, *dot));
         for placed in made.into_iter().filter_map(|made| Placed::new(made, text)) {
             let Mark { key, value, start, end, .. } = &**placed.mark;
             let what = Rescued::Marked {
@@ -700,7 +701,7 @@ impl Finder<'_> {
                 self.note(path, Rescued::Moved(value), redo);
             }
         }
-        let here: BTreeSet<Dot> = elements.into_iter().collect();
+        let here: BTreeSet<Dot> = elements.into_iter().lean_collect();
         for element in onto.elements(path).into_iter().filter(|element| !here.contains(element)) {
             let slot = slot(onto, element);
             let dropped = gone
@@ -724,7 +725,7 @@ impl Finder<'_> {
         let nothing = TreeState::default();
         let now = onto.container(path.keys()).and_then(Container::tree).unwrap_or(&nothing);
         let known = |node: Dot| onto.version().contains(node);
-        let placed: BTreeSet<Dot> = written.placed().collect();
+        let placed: BTreeSet<Dot> = written.placed().lean_collect();
         let walk: Vec<Dot> = tree.walk().map(|(_, node)| node).filter(|node| placed.contains(node)).collect();
         // A new node includes everything created below it, so only the topmost one is an edit.
         let (made, moved): (Vec<Dot>, Vec<Dot>) = walk.into_iter().partition(|node| !known(*node));

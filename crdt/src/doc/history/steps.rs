@@ -6,6 +6,7 @@ use crate::clock::id::{ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::delta::{Delta, Replicated};
 use crate::doc::Doc;
+use crate::util::sort::LeanSort;
 
 use super::timeline::TimelineSlot;
 
@@ -96,7 +97,7 @@ impl History {
             let later = steps.iter().skip(steps.partition_point(|(last, _)| *last <= span.after));
             indexes.extend(later.take_while(|(last, _)| *last <= span.to).map(|(_, index)| *index));
         }
-        indexes.sort_unstable();
+        indexes.lean_sort_unstable();
         indexes.dedup();
         indexes.into_iter().filter_map(|index| self.step(index))
     }

@@ -13,6 +13,7 @@ use crate::doc::Doc;
 use crate::doc::encoding::delta::in_order;
 use crate::doc::encoding::snapshot::is_snapshot;
 use crate::doc::path::Path;
+use crate::util::sort::LeanSort;
 
 const HIDDEN_DEPENDENCY: ApplyError =
     ApplyError::Refused("a text edit refers to a character that its author claims not to have seen");
@@ -49,7 +50,7 @@ pub(in crate::doc) fn check(
                 names.extend(foreign_references(at, &op).into_iter().flatten().map(|named| (at, named)));
             }
         }
-        names.sort_unstable();
+        names.lean_sort_unstable();
         let of_run = |run: &Span| {
             let until = |seq| names.partition_point(|(event, _)| *event <= Dot::new(run.replica, seq));
             names[until(run.after)..until(run.to)].iter().copied()

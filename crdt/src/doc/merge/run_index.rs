@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use crate::clock::id::{Dot, Span};
 use crate::text::{Op, small};
+use crate::util::sort::LeanSort;
 
 /// With at most this many runs or texts, each text simply passes all runs.
 const FEW: usize = small(8, 1);
@@ -24,7 +25,7 @@ impl<'a> RunIndex<'a> {
         let mut ends = Vec::new();
         if texts.min(ordered.len()) > FEW {
             ends.extend(ordered.iter().map(|run| Dot::new(run.replica, run.to)).zip(0..));
-            ends.sort_unstable();
+            ends.lean_sort_unstable();
         }
         RunIndex { ordered, ends }
     }
@@ -45,7 +46,7 @@ impl<'a> RunIndex<'a> {
             let from = self.ends.partition_point(|(end, _)| end < at);
             found.extend(self.ends[from..].iter().map(|(_, run)| *run).take_while(overlaps));
         }
-        found.sort_unstable();
+        found.lean_sort_unstable();
         found.dedup();
         found.into_iter().map(|run| self.ordered[run]).collect()
     }

@@ -10,6 +10,7 @@ use crate::types::register::LwwRegister;
 use crate::doc::path::{ContainerType, Key, Name, Path};
 use crate::doc::state::container::Container;
 use crate::doc::{Doc, Scalar, Value};
+use crate::util::sort::LeanSort;
 
 /// Writes JSON. The alternate form (`{:#}`) writes one line for each value, with its authors.
 ///
@@ -169,7 +170,7 @@ fn latest(f: &mut Formatter<'_>, register: &LwwRegister<Scalar>) -> fmt::Result 
 /// The number that is shown, and the numbers of others that it beats.
 fn ranked(f: &mut Formatter<'_>, all: impl Iterator<Item = (i64, Dot)>, ascending: bool) -> fmt::Result {
     let mut all: Vec<(i64, Dot)> = all.collect();
-    all.sort_unstable();
+    all.lean_sort_unstable();
     if !ascending {
         all.reverse();
     }

@@ -17,6 +17,7 @@ use crate::doc::edit::Existence;
 use crate::doc::path::{ContainerType, Key, Name};
 use crate::doc::{MapMut, Scalar, SetMut, Value};
 use crate::text::Text;
+use crate::util::sort::LeanCollect;
 
 pub(super) type Entries = BTreeMap<String, Node>;
 
@@ -266,8 +267,8 @@ fn show_as_list_when_empty(map: &mut MapMut<'_>, key: &str) {
 
 /// Returns whether a member was removed.
 fn update_set(set: &mut SetMut<'_>, old: &[Value], new: Vec<&Scalar>) -> bool {
-    let old: BTreeSet<&Scalar> = old.iter().filter_map(Value::as_scalar).collect();
-    let new = BTreeSet::from_iter(new);
+    let old: BTreeSet<&Scalar> = old.iter().filter_map(Value::as_scalar).lean_collect();
+    let new: BTreeSet<_> = new.lean_collect();
     for member in old.difference(&new) {
         set.remove((*member).clone());
     }

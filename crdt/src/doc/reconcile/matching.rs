@@ -9,6 +9,7 @@ use std::mem::discriminant;
 use super::diff::{Hunk, hunks};
 use crate::doc::convert::node::{ListKind, Node};
 use crate::doc::{Scalar, Value};
+use crate::util::sort::LeanCollect;
 
 /// The field that identifies an element if the shape names none.
 const DEFAULT_KEY: &str = "id";
@@ -135,7 +136,7 @@ fn by_content(old: &[&Value], new: &[&Node]) -> Sources {
         sources[index] = unmatched.get_mut(&new_hashes[index]).and_then(VecDeque::pop_front);
     }
 
-    let unmatched: BTreeSet<usize> = unmatched.into_values().flatten().collect();
+    let unmatched: BTreeSet<usize> = unmatched.into_values().flatten().lean_collect();
     for Hunk { old: old_range, new: new_range } in hunks {
         let from: Vec<usize> = unmatched.range(old_range).copied().collect();
         let to: Vec<usize> = new_range.filter(|index| sources[*index].is_none()).collect();

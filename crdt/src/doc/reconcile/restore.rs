@@ -13,6 +13,7 @@ use crate::doc::convert::node::{Node, ScalarKind};
 use crate::doc::path::{ContainerType, Key, Name};
 use crate::doc::state::container::Container;
 use crate::doc::{Doc, ListMut, MapMut, Scalar, TextMut, TreeMut, Value, ValueError, ValueErrorKind};
+use crate::util::sort::LeanCollect;
 
 impl MapMut<'_> {
     /// Makes the edits that turn the content at a path into an excerpt, including its container types and marks.
@@ -188,10 +189,10 @@ fn create_leaf(map: &mut MapMut<'_>, key: &str, ty: ContainerType, then: &Value)
 fn restore_text(text: &mut TextMut<'_>, then: &RichText) {
     text.set(&then.string);
     let (now, len) = (excerpt::formats(text, text.marks()), text.len());
-    for key in now.keys().chain(then.formats.keys()).collect::<BTreeSet<_>>() {
+    for key in now.keys().chain(then.formats.keys()).lean_collect::<BTreeSet<_>>() {
         let sides = [now.get(key), then.formats.get(key)];
         let edges: BTreeSet<usize> =
-            sides.iter().flatten().flat_map(|changes| changes.keys().copied()).chain([len]).collect();
+            sides.iter().flatten().flat_map(|changes| changes.keys().copied()).chain([len]).lean_collect();
         for (&start, &end) in edges.iter().zip(edges.iter().skip(1)) {
             match sides.map(|changes| changes?.range(..=start).next_back()?.1.as_ref()) {
                 [Some((now, _)), Some((then, _))] if now == then => {}
@@ -212,9 +213,9 @@ fn continues(now: &Part, then: &Part) -> bool {
 /// Matches list elements by their ids. An element that was deleted and restored has a new id, so the others are
 /// matched if they are equal.
 fn element_sources(now: &[(Dot, Part)], then: &[(Dot, Part)]) -> matching::Sources {
-    let mut unmatched: BTreeMap<Dot, usize> = now.iter().map(|(id, _)| *id).zip(0..).collect();
+    let mut unmatched: BTreeMap<Dot, usize> = now.iter().map(|(id, _)| *id).zip(0..).lean_collect();
     let mut sources: matching::Sources = then.iter().map(|(id, _)| unmatched.remove(id)).collect();
-    let rest = BTreeSet::from_iter(unmatched.into_values());
+    let rest: BTreeSet<_> = unmatched.into_values().lean_collect();
     let mut equal = ByValue::new(rest.into_iter().map(|index| (now[index].1.value(), index)));
     for (source, (_, then)) in sources.iter_mut().zip(then) {
         *source = source.or_else(|| equal.take(&then.value())).filter(|from| continues(&now[*from].1, then));
@@ -267,7 +268,7 @@ fn restore_tree(tree: &mut TreeMut<'_>, then: &[Row]) {
     let state = tree.0.container().and_then(Container::tree);
     let exists = |node: &Dot| state.is_some_and(|state| state.parent_of(*node).is_some());
     // A node that was purged and restored has a new id.
-    let listed: BTreeSet<Dot> = then.iter().map(|row| row.node).collect();
+    let listed: BTreeSet<Dot> = then.iter().map(|row| row.node).lean_collect();
     let others = tree::shown_nodes(tree).into_iter().filter(|node| !listed.contains(node));
     let mut equal =
         ByValue::new(others.map(|node| (excerpt::value_of(&excerpt::node_data(doc, path, node)), node)));

@@ -7,6 +7,7 @@ use crate::doc::convert::node::{Absent, Node};
 use crate::doc::state::tree::id_of;
 use crate::doc::{MapMut, Scalar, TreeMut, Value};
 use crate::types::tree::{NodeId, Position};
+use crate::util::sort::LeanCollect;
 
 struct Row<'a> {
     id: Option<&'a str>,
@@ -42,7 +43,7 @@ fn rows(items: &[Node]) -> Option<Vec<Row<'_>>> {
 pub(super) fn reconcile(tree: &mut TreeMut<'_>, items: &[Node]) -> Option<bool> {
     let rows = rows(items)?;
     let mut unmatched: BTreeMap<String, NodeId> =
-        shown_nodes(tree).into_iter().map(|node| (id_of(node), node)).collect();
+        shown_nodes(tree).into_iter().map(|node| (id_of(node), node)).lean_collect();
     let slot = |row: &Row<'_>| Slot { node: row.id.and_then(|id| unmatched.remove(id)), parent: row.parent };
     let slots: Vec<Slot> = rows.iter().map(slot).collect();
     Some(arrange(tree, &slots, &mut |data, index| {
@@ -91,9 +92,9 @@ pub(super) fn arrange(
     }
 
     // Removing a node also removes the nodes below it.
-    let kept = BTreeSet::from_iter(nodes);
+    let kept: BTreeSet<_> = nodes.lean_collect();
     let removed: BTreeSet<NodeId> =
-        shown_nodes(tree).into_iter().filter(|node| !kept.contains(node)).collect();
+        shown_nodes(tree).into_iter().filter(|node| !kept.contains(node)).lean_collect();
     for node in &removed {
         if tree.parent(*node).is_none_or(|parent| !removed.contains(&parent)) {
             tree.remove(*node);
@@ -104,7 +105,7 @@ pub(super) fn arrange(
 
 /// The slots whose nodes keep their parent and need no move among their siblings.
 fn staying(tree: &TreeMut<'_>, slots: &[Slot]) -> BTreeSet<usize> {
-    let rows: BTreeMap<NodeId, usize> = shown_nodes(tree).into_iter().zip(0..).collect();
+    let rows: BTreeMap<NodeId, usize> = shown_nodes(tree).into_iter().zip(0..).lean_collect();
     let mut siblings: BTreeMap<Option<usize>, (Vec<usize>, matching::Sources)> = BTreeMap::new();
     for (index, slot) in slots.iter().enumerate() {
         let Some((node, row)) = slot.node.and_then(|node| rows.get_key_value(&node)) else { continue };

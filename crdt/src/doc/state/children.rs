@@ -28,6 +28,7 @@ use crate::util::sorted_map::{SortedMap, collect_small};
 
 use super::container::Container;
 use crate::doc::path::{ContainerType, Key, Name, Path};
+use crate::util::sort::LeanSort;
 use dot_index::DotIndex;
 use packed::{Packed, Packer};
 
@@ -261,11 +262,11 @@ impl Children {
             }
         }
         if let Some(packed) = &large.packed {
-            rows.sort_unstable();
+            rows.lean_sort_unstable();
             rows.dedup();
             keys.extend(rows.into_iter().map(|row| packed.key(row)));
         }
-        keys.sort();
+        keys.lean_sort();
         keys.dedup();
         keys
     }
@@ -416,7 +417,7 @@ impl DotStore for Children {
         if let Form::Small(dots) = &mut self.form {
             *dots += new.len();
         }
-        added.sort_unstable_by_key(|(dot, _)| *dot);
+        added.lean_sort_unstable_by_key(|(dot, _)| *dot);
         self.record(added.iter().map(|(dot, key)| (*dot, key)), removed.len());
     }
 

@@ -183,6 +183,21 @@ pub(in crate::doc) fn is_deleted(children: Option<&Children>, key: &Key) -> bool
         && key.name.as_str().is_some_and(|name| Generation::current(children, name) != key.name.generation())
 }
 
+/// Like [`is_deleted`], for a pass over the children. It finds the current generation once for adjacent generations of a
+/// key, of which many concurrent replacements leave as many.
+pub(in crate::doc) fn deleted_among(children: Option<&Children>) -> impl FnMut(&Key) -> bool {
+    let mut known: Option<(Name, Generation)> = None;
+    move |key| {
+        let (Name::Renewed(_), Some(name)) = (&key.name, key.name.as_str()) else {
+            return is_deleted(children, key);
+        };
+        known.take_if(|(last, _)| last.as_str() != Some(name));
+        key.ty != ContainerType::Generation
+            && known.get_or_insert_with(|| (key.name.clone(), Generation::current(children, name))).1
+                != key.name.generation()
+    }
+}
+
 impl Container {
     /// Removes the content with one event, but keeps the generations of the keys of a map. Without them,
     /// concurrent edits under those keys would be hidden, and deleted values would return.

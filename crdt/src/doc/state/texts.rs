@@ -17,6 +17,7 @@ use crate::clock::version::VersionVector;
 use crate::text::{Ops, Text, small};
 
 use crate::doc::path::Path;
+use crate::util::sort::LeanSort;
 use event_index::EventIndex;
 use path_order::PathOrder;
 
@@ -121,7 +122,7 @@ impl Texts {
             found.extend(indexed.filter(|(_, text)| text.touches(spans)));
         }
         if found.len() > 1 {
-            found.sort_unstable_by_key(|(path, _): &(&Path, &Text)| *path);
+            found.lean_sort_unstable_by_key(|(path, _): &(&Path, &Text)| *path);
         }
         found
     }
@@ -137,7 +138,7 @@ impl Texts {
                 numbers.extend(loaded.by_event.get_or_init(|| index(&self.all)).texts_in(*span));
             }
         }
-        numbers.sort_unstable();
+        numbers.lean_sort_unstable();
         numbers.dedup();
         numbers
     }
@@ -237,7 +238,7 @@ impl Texts {
                 }
             }
         }
-        starts.sort_unstable();
+        starts.lean_sort_unstable();
         for (first, number) in starts {
             self.by_event.note(first, number);
         }

@@ -13,6 +13,7 @@ use crate::doc::state::marks::{Index, Rank, Style};
 use crate::doc::state::tree::Spot as NodeSpot;
 use crate::doc::{Doc, Scalar};
 use crate::text::{Cursor, Text};
+use crate::util::sort::LeanSort;
 
 use super::Reformat;
 
@@ -68,7 +69,7 @@ fn ends_within(text: &Text, index: Option<&Index>, range: Range<usize>) -> Vec<u
     let ends = marks.flat_map(|placed| [placed.start.pos, placed.end.pos]);
     let mut ends: Vec<usize> =
         ends.filter(|pos| range.start < *pos && *pos < range.end).map(|pos| pos - range.start).collect();
-    ends.sort_unstable();
+    ends.lean_sort_unstable();
     ends.dedup();
     ends
 }

@@ -15,6 +15,7 @@ use crate::doc::Scalar;
 use crate::doc::edit::{Priority, TextMut};
 use crate::doc::state::marks::{Edge, Index, Piece, Placed, Rank, Style, pieces};
 use crate::text::{Cursor, Side, Text};
+use crate::util::sort::LeanCollect;
 
 use super::IdMap;
 
@@ -208,7 +209,7 @@ pub(super) fn restored_styles(
         (offset < len).then(|| offset + usize::from(anchor.side() == Side::After))
     };
     let anchors = theirs.iter().flat_map(|placed| [placed.mark.start, placed.mark.end]);
-    let cuts: BTreeSet<usize> = anchors.filter_map(offset).chain([0, len]).collect();
+    let cuts: BTreeSet<usize> = anchors.filter_map(offset).chain([0, len]).lean_collect();
     let run = |(&from, &to): (&usize, &usize)| {
         let mut style = had.clone();
         if let Some((start, end)) = rank(from, Side::Before).zip(rank(from, Side::After)) {

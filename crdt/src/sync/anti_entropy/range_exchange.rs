@@ -7,6 +7,7 @@ use crate::sync::frame::Frame;
 use crate::sync::link::Fault;
 use crate::sync::node::Node;
 use crate::sync::{Document, LinkId, Millis};
+use crate::util::sort::LeanCollect;
 
 /// The maximum number of ranges in each queue of a link. The next round finds the others.
 pub(super) const MAX_RANGES: usize = 65_536;
@@ -71,7 +72,7 @@ impl<D: Document> Node<D> {
             // Only small ranges are listed by hashes. If this one has grown since, the next round handles it.
             Message::Lacks { prefix, hashes } if hashes.is_empty() || index.is_large(*prefix) => {}
             Message::Lacks { prefix, hashes } => {
-                let asked: BTreeSet<u64> = hashes.iter().copied().collect();
+                let asked: BTreeSet<u64> = hashes.iter().copied().lean_collect();
                 items = index.items(*prefix);
                 items.retain(|item| asked.contains(&item.hash()));
             }

@@ -24,6 +24,7 @@ use crate::clock::id::{ReplicaId, Span};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::sync::docs::catalogue::Catalogue;
 use crate::sync::{DocId, Kind};
+use crate::util::sort::LeanSort;
 
 pub use cost::{Cost, simulate, simulate_sketch};
 pub use cost::{simulate as rehearse, simulate_sketch as rehearse_sketch};
@@ -453,7 +454,7 @@ impl Index {
         }
         if let Some(on_disk) = self.on_disk_in(&prefix.places()) {
             items.extend(on_disk.items(prefix.places(), |item| self.root.has(item.key)));
-            items.sort_unstable();
+            items.lean_sort_unstable();
         }
         items
     }
@@ -530,13 +531,13 @@ impl Index {
     /// ```
     pub fn compare(&self, prefix: Prefix, hashes: &[u64]) -> (Vec<Item>, Vec<u64>) {
         let mut theirs = hashes.to_vec();
-        theirs.sort_unstable();
+        theirs.lean_sort_unstable();
         let mut ours = self.items(prefix);
         let mut here: Vec<u64> = ours.iter().map(Item::hash).collect();
-        here.sort_unstable();
+        here.lean_sort_unstable();
         theirs.retain(|hash| here.binary_search(hash).is_err());
         let mut told = hashes.to_vec();
-        told.sort_unstable();
+        told.lean_sort_unstable();
         ours.retain(|item| told.binary_search(&item.hash()).is_err());
         (ours, theirs)
     }

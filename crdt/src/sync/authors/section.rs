@@ -15,6 +15,7 @@ use super::{Attribution, Authors, Basis};
 use crate::clock::id::Span;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::delta::Delta;
+use crate::util::sort::LeanCollect;
 
 /// The first byte of a body with this section. No body of any kind starts with it.
 const AUTHORS: u8 = 129;
@@ -110,7 +111,7 @@ fn encode(mut delta: Delta, mut runs: &[(Span, &Attribution)]) -> Delta {
     if runs.is_empty() {
         return delta;
     }
-    let mut subjects: BTreeMap<&str, u64> = runs.iter().map(|(_, of)| (&*of.subject, 0)).collect();
+    let mut subjects: BTreeMap<&str, u64> = runs.iter().map(|(_, of)| (&*of.subject, 0)).lean_collect();
     let mut w = Writer::new();
     w.u64(subjects.len() as u64);
     for (index, (subject, number)) in (0..).zip(&mut subjects) {

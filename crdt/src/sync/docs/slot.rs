@@ -13,6 +13,7 @@ use crate::sync::docs::delta_cache::{DeltaCache, LARGE_EVENTS, events};
 use crate::sync::docs::offload::Journal;
 use crate::sync::docs::pending::Pending;
 use crate::sync::{DocId, Document, Kind, LinkId, MAX_REMOTE_WRITERS, MAX_VERSION_ENTRIES, Millis};
+use crate::util::sort::LeanCollect;
 
 /// Roughly how many bytes of memory a byte of encoded events takes.
 const PER_BYTE: usize = 8;
@@ -197,7 +198,7 @@ impl<D: Document> DocSlot<D> {
     /// the changes since are examined.
     pub(crate) fn missing_from(&self, known: &VersionVector, at: u64) -> Vec<Span> {
         let Some(novel) = self.since(at) else { return self.version().since(known).collect() };
-        let authors: BTreeSet<ReplicaId> = novel.map(|span| span.replica).collect();
+        let authors: BTreeSet<ReplicaId> = novel.map(|span| span.replica).lean_collect();
         let span = |replica| Span { replica, after: known.get(replica), to: self.version().get(replica) };
         authors.into_iter().map(span).filter(|span| span.after < span.to).collect()
     }

@@ -14,6 +14,7 @@ use crate::sync::gossip::link_tree::LAST_RESORT;
 use crate::sync::link::{Fault, Link};
 use crate::sync::node::Node;
 use crate::sync::{DocId, Document, LinkId, Millis, Role};
+use crate::util::sort::LeanSort;
 
 /// The maximum number of authors with trees. Beyond it, those that have been silent longest are forgotten.
 pub(super) const MAX_TREES: usize = 65_536;
@@ -137,7 +138,7 @@ impl Plumtree {
     /// Forgets the half of the authors that have been silent longest.
     fn forget_silent(&mut self) {
         let mut by_time: Vec<_> = self.parents.iter().map(|(author, parent)| (parent.at, *author)).collect();
-        by_time.sort_unstable();
+        by_time.lean_sort_unstable();
         by_time.truncate(by_time.len().div_ceil(2));
         for (_, author) in by_time {
             self.remove(author);
@@ -313,7 +314,7 @@ impl<D: Document> Node<D> {
     fn graft_best(&mut self, now: Millis, author: ReplicaId) {
         let ranked = self.links.daemons().filter_map(|(id, link)| Some((link.tree.rank(author)?, id)));
         let mut best: Vec<(u64, LinkId)> = ranked.collect();
-        best.sort_unstable();
+        best.lean_sort_unstable();
         if best.first().is_some_and(|(rank, _)| *rank < LAST_RESORT) {
             best.retain(|(rank, _)| *rank < LAST_RESORT);
             best.truncate(GRAFTS);

@@ -10,6 +10,7 @@ use crate::sync::link::Link;
 use crate::sync::link::doc_index::DocLinks;
 use crate::sync::link::handshake::{Capabilities, Handshake};
 use crate::sync::{DocId, Interest, LinkId, Millis, PeerInfo, Role};
+use crate::util::sort::LeanSort;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Links {
@@ -153,14 +154,14 @@ impl Links {
         let wants = |link: &Link| link.scope.wants(doc) && link.scope.accepts_name(doc);
         let mut wanting = self.by_name.of(doc);
         wanting.extend(self.by_prefix.iter().filter(|id| self.get(id).is_some_and(wants)));
-        wanting.sort_unstable();
+        wanting.lean_sort_unstable();
         wanting.dedup();
         wanting
     }
 
     /// Updates the deadlines of the touched links, and returns those that have newly become ready to send.
     pub(crate) fn poll_ready(&mut self) -> Vec<LinkId> {
-        self.touched.sort_unstable();
+        self.touched.lean_sort_unstable();
         let mut ready = Vec::new();
         for id in std::mem::take(&mut self.touched) {
             let Some(entry) = self.all.get_mut(&id) else { continue };
@@ -217,7 +218,7 @@ impl Links {
             self.deadlines.extend(entry.deadline.map(|at| (at, *id)));
         }
         self.touched.retain(|id| self.all.get(id).is_some_and(|entry| entry.touched));
-        self.touched.sort_unstable();
+        self.touched.lean_sort_unstable();
     }
 }
 

@@ -13,6 +13,7 @@ use crate::sync::link::handshake::Capabilities;
 use crate::sync::link::wire::Wire;
 use crate::sync::node::Node;
 use crate::sync::{DocId, Document, Kind, LinkId, MAX_TRANSFER, Millis};
+use crate::util::sort::LeanSort;
 
 /// The size of a fragment. Deltas up to this size are sent in one frame.
 pub(crate) const FRAGMENT_BYTES: usize = 64 * 1024;
@@ -299,7 +300,7 @@ impl<D: Document> Node<D> {
         if total <= limit {
             return;
         }
-        parts.sort_unstable();
+        parts.lean_sort_unstable();
         for (_, bytes, id, inherited) in parts {
             if total <= limit {
                 return;

@@ -13,6 +13,7 @@ use crate::delta::Delta;
 use crate::sync::frame::{Entry, Frame};
 use crate::sync::link::Fault;
 use crate::sync::{DocId, Kind, Lane, MAX_FRAME_ENTRIES, MAX_MESSAGE, Traffic};
+use crate::util::sort::LeanSort;
 
 /// The maximum number of documents in a dictionary.
 pub(crate) const MAX_DOC_INDICES: usize = 65_536;
@@ -186,7 +187,7 @@ impl Wire {
         for (index, seq) in entries {
             version.push((self.replica_at(*index)?, *seq));
         }
-        version.sort_unstable();
+        version.lean_sort_unstable();
         Ok(version.into_iter().collect())
     }
 

@@ -13,6 +13,7 @@ use crate::text::core::Core;
 use crate::text::oplog::op::Op;
 use crate::text::sequence::chunk::{Id, by_number};
 use crate::text::sequence::redeleted::Redeleted;
+use crate::util::sort::LeanSort;
 
 /// A text at some point in its history.
 pub(in crate::text) struct Replay<'a> {
@@ -51,9 +52,9 @@ impl<'a> Replay<'a> {
             }
         }
         let sorted = |[mut begins, mut ends]: [Vec<u64>; 2]| {
-            ends.sort_unstable();
+            ends.lean_sort_unstable();
             begins.append(&mut ends);
-            begins.sort(); // two runs: merged in one pass
+            begins.lean_sort(); // two runs: merged in one pass
             begins
         };
         let cuts: Vec<Vec<u64>> = cuts.into_iter().map(sorted).collect();

@@ -13,6 +13,7 @@ use crate::text::gc::history::{MAX_PIECE, Piece};
 use crate::text::rope::btree::BTree;
 use crate::text::rope::metrics::{Extent, Unit};
 use crate::text::sequence::chunk::Id;
+use crate::util::sort::LeanSort;
 
 /// A run of characters as it was inserted, before others were inserted into it.
 #[derive(Clone, Copy, Debug)]
@@ -107,7 +108,7 @@ pub(in crate::text) fn encode(core: &Core, pieces: &[Piece], replicas: &[Replica
     }
     let mut by_number: Vec<(usize, u64, usize)> =
         pieces.iter().zip(0..).map(|(piece, n)| (number(piece), piece.first.seq, n)).collect();
-    by_number.sort_unstable();
+    by_number.lean_sort_unstable();
 
     let [mut counts, mut heads, mut lens, mut ways] = [(); 4].map(|()| Writer::new());
     let mut there = FenwickTree::new(pieces.len());

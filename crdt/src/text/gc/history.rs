@@ -24,6 +24,7 @@ use crate::text::rope::metrics::{Extent, byte_of_char};
 use crate::text::sequence::Sequence;
 use crate::text::sequence::chunk::Id;
 use crate::text::sequence::redeleted::Redeleted;
+use crate::util::sort::LeanSort;
 
 /// The garbage collection horizon of a text, and what is kept about the characters below it.
 #[derive(Clone, Debug, Default)]
@@ -79,7 +80,7 @@ impl Forgotten {
     }
 
     fn sort(&mut self) {
-        self.by_replica.iter_mut().for_each(|horizon| horizon.apart.sort_unstable());
+        self.by_replica.iter_mut().for_each(|horizon| horizon.apart.lean_sort_unstable());
     }
 }
 
@@ -346,7 +347,7 @@ fn decode_pieces(spans: &[Span], r: &mut Reader<'_>) -> Result<Vec<Piece>, Decod
 /// Checks that the pieces fit the text and the log, which has `inserted` characters: all of those must be there.
 fn check(core: &Core, pieces: &[Piece], visible: &str, inserted: u64) -> Result<(), &'static str> {
     let mut by_name: Vec<&Piece> = pieces.iter().collect();
-    by_name.sort_unstable_by_key(|piece| (piece.first.replica, piece.first.seq));
+    by_name.lean_sort_unstable_by_key(|piece| (piece.first.replica, piece.first.seq));
     let overlap =
         |a: &Piece, b: &Piece| a.first.replica == b.first.replica && a.first.seq + a.len > b.first.seq;
     if by_name.windows(2).any(|pair| matches!(pair, [a, b] if overlap(a, b))) {

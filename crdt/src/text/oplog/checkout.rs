@@ -6,6 +6,7 @@ use crate::clock::version::VersionVector;
 use crate::text::Text;
 use crate::text::core::Core;
 use crate::text::sequence::chunk::Id;
+use crate::util::sort::LeanSort;
 
 impl Text {
     /// Returns the text as it was at `version`; `None` if any of the document's history has been
@@ -62,7 +63,7 @@ fn gone(core: &Core, version: &VersionVector) -> Vec<(Id, u64)> {
         Some((first, span.to + 1))
     });
     let mut all: Vec<(Id, u64)> = ids.collect();
-    all.sort_unstable_by_key(|(first, _)| (first.replica, first.seq));
+    all.lean_sort_unstable_by_key(|(first, _)| (first.replica, first.seq));
     all.dedup_by(|next, last| {
         let joined = last.0.replica == next.0.replica && next.0.seq <= last.1;
         if joined {

@@ -36,6 +36,9 @@ pub struct Extent(pub(in crate::text) [usize; UNITS]);
 impl Extent {
     /// The length of a text. `O(n)`.
     pub fn of(text: &str) -> Extent {
+        if cfg!(target_family = "wasm") {
+            return Extent::by_words(text);
+        }
         let (mut chars, mut pairs, mut lines) = (0, 0, 0);
         // Blocks so short that each sum fits into a byte: then the compiler can vectorize the loop.
         for block in text.as_bytes().chunks(192) {
@@ -49,6 +52,26 @@ impl Extent {
             let [first, pair, line] = sums.map(usize::from);
             (chars, pairs, lines) = (chars + first, pairs + pair, lines + line);
         }
+        Extent([chars, text.len(), chars + pairs, lines])
+    }
+
+    /// Like [`of`](Self::of), with eight bytes at a time, for targets without vector instructions.
+    fn by_words(text: &str) -> Extent {
+        const EACH_BYTE: u64 = u64::MAX / 0xff;
+        const HIGH_BITS: u64 = 0x80 * EACH_BYTE;
+        let count = |bits: u64| (bits & HIGH_BITS).count_ones() as usize;
+        let (mut continuations, mut pairs, mut lines) = (0, 0, 0);
+        let (words, rest) = text.as_bytes().as_chunks::<8>();
+        let last = rest.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));
+        for index in 0..words.len() + 1 {
+            let word = words.get(index).map_or(last, |bytes| u64::from_le_bytes(*bytes));
+            // Each expression sets the high bit of the bytes that it counts: 10xxxxxx, 1111xxxx and the line feed.
+            continuations += count(word & !(word << 1));
+            pairs += count(word & word << 1 & word << 2 & word << 3);
+            let difference = word ^ (u64::from(b'\n') * EACH_BYTE);
+            lines += count(!(((difference & !HIGH_BITS) + !HIGH_BITS) | difference));
+        }
+        let chars = text.len() - continuations;
         Extent([chars, text.len(), chars + pairs, lines])
     }
 
@@ -130,8 +153,15 @@ pub(in crate::text) fn boundary(text: &str, byte: usize) -> usize {
 /// The longest prefix of `text` with at most `most` of a unit, in bytes. For lines, it ends just behind the `most`-th
 /// line feed.
 pub(in crate::text) fn byte_within(text: &str, unit: Unit, most: usize) -> usize {
-    let mut seen = 0;
-    for (byte, c) in text.char_indices() {
+    let (mut start, mut seen) = (0_usize, 0);
+    // No character has more units than bytes, so as many bytes as units remain can be counted in bulk.
+    while unit != Unit::Lines && (most - seen).min(text.len() - start) >= 16 {
+        let end = boundary(text, start.saturating_add(most - seen));
+        seen += Extent::of(&text[start..end]).get(unit);
+        start = end;
+    }
+    for (offset, c) in text[start..].char_indices() {
+        let byte = start + offset;
         if unit == Unit::Lines && seen == most {
             return byte;
         }
@@ -159,6 +189,15 @@ mod tests {
             let pairs = text.chars().map(char::len_utf16).sum();
             let count = [text.chars().count(), text.len(), pairs, text.matches('\n').count()];
             prop_assert_eq!(Extent::of(&text), Extent(count));
+            prop_assert_eq!(Extent::by_words(&text), Extent(count));
+        }
+
+        #[test]
+        fn finds_the_longest_prefix(text in "[a\né€👋]{0,120}", most in 0usize..300) {
+            for unit in [Unit::Chars, Unit::Utf8, Unit::Utf16] {
+                let fits = |end: &usize| text.get(..*end).is_some_and(|start| Extent::of(start).get(unit) <= most);
+                prop_assert_eq!(Some(byte_within(&text, unit, most)), (0..=text.len()).rfind(fits));
+            }
         }
     }
 }

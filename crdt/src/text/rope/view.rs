@@ -81,6 +81,12 @@ impl<'a> View<'a> {
         below.pieces(before).chain([added]).chain(below.pieces(behind))
     }
 
+    /// Whether neither the pieces, which have this extent, nor the edit have a surrogate pair in UTF-16.
+    pub(in crate::text) fn has_no_pairs(&self, below: &Extent) -> bool {
+        below.utf16() == below.chars()
+            && (self.added.len() == self.len || Extent::of(self.added).utf16() == self.len)
+    }
+
     /// The extent of the first `pos` characters.
     pub(in crate::text) fn extent_to(&self, below: &impl Pieces, pos: usize) -> Extent {
         let start = below.extent_to(pos.min(self.at));

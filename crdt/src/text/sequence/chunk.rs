@@ -6,6 +6,7 @@ use smallvec::SmallVec;
 
 use crate::text::rope::metrics::Extent;
 use crate::text::rope::view::byte_in;
+use crate::util::sort::LeanSort;
 
 /// The id of a character: its replica's index in the text's replica table, and its sequence number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -40,7 +41,7 @@ pub(in crate::text) fn by_number<T>(all: impl Iterator<Item = (Id, T)>) -> Vec<V
         }
         by_replica[replica].push((id.seq, of));
     }
-    by_replica.iter_mut().for_each(|values| values.sort_unstable_by_key(|(seq, _)| *seq));
+    by_replica.iter_mut().for_each(|values| values.lean_sort_unstable_by_key(|(seq, _)| *seq));
     by_replica
 }
 

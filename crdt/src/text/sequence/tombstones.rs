@@ -9,6 +9,7 @@ use crate::clock::id::{Dot, Span};
 use super::chunk::Id;
 use super::pending_edit::PendingEdit;
 use crate::text::Text;
+use crate::util::sort::LeanSort;
 
 impl Text {
     /// Which of two characters comes first, deleted or not; `None` if one is not in this text. `O(log n)`.
@@ -30,7 +31,7 @@ impl Text {
     pub(crate) fn in_order(&self, dots: impl Iterator<Item = Dot>) -> Vec<(Dot, usize, bool)> {
         if let Some(compact) = self.compact() {
             let mut all: Vec<_> = dots.filter_map(|dot| Some((dot, compact.locate(dot)?))).collect();
-            all.sort_unstable_by_key(|(_, found)| found.rank);
+            all.lean_sort_unstable_by_key(|(_, found)| found.rank);
             return all.into_iter().map(|(dot, found)| (dot, found.pos, found.is_visible)).collect();
         }
         let core = self.core();
@@ -39,7 +40,7 @@ impl Text {
             Some((at, found, dot))
         };
         let mut all: Vec<_> = dots.filter_map(place).collect();
-        all.sort_by(|(a, found, _), (b, other, _)| {
+        all.lean_sort_by(|(a, found, _), (b, other, _)| {
             let by_place = || found.zip(*other).map(|(a, b)| core.sequence.place_order(a, b));
             a.cmp(b).then_with(|| by_place().unwrap_or(Ordering::Equal))
         });

@@ -8,6 +8,7 @@ use crate::clock::hlc::Hlc;
 use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotFun, DotStore, wraps_store};
+use crate::util::sort::LeanSort;
 
 /// A last-writer-wins register. Of concurrent writes, the one with the latest timestamp wins. Ties go to the
 /// greater replica id.
@@ -122,7 +123,7 @@ impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
     /// ```
     pub fn candidates(&self) -> impl Iterator<Item = (Dot, Hlc, &T)> {
         let mut all: Vec<_> = self.0.iter().map(|(dot, (stamp, value))| (dot, *stamp, value)).collect();
-        all.sort_unstable_by_key(|(dot, stamp, _)| core::cmp::Reverse((*stamp, *dot)));
+        all.lean_sort_unstable_by_key(|(dot, stamp, _)| core::cmp::Reverse((*stamp, *dot)));
         all.into_iter()
     }
 

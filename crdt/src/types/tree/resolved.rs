@@ -14,6 +14,7 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, ImplicitKey};
 use crate::types::register::LwwRegister;
 use crate::util::ranked_set::RankedSet;
+use crate::util::sort::LeanSort;
 
 use super::fractional_index::OrderKey;
 use super::tour::{Bracket, Tour, TourPosition};
@@ -161,7 +162,7 @@ impl ResolvedTree {
                 None => tops.push(node.slot),
             }
         });
-        placed.sort_unstable();
+        placed.lean_sort_unstable();
         shape.below.resize_with(shape.ids.len(), Siblings::default);
         for children in placed.chunk_by_mut(|a, b| a.0 == b.0) {
             let (parent, above) = (children[0].0, slot_of(nodes, children[0].0));
@@ -212,7 +213,7 @@ impl ResolvedTree {
     /// Detaches the nodes that are about to move, and all reverted nodes.
     pub(super) fn lift<V: DotStore>(&mut self, nodes: &mut Nodes<V>, touched: &[NodeId]) -> Lifted {
         let mut lifted: SmallVec<[NodeId; 1]> = touched.iter().chain(self.reverted.keys()).copied().collect();
-        lifted.sort_unstable();
+        lifted.lean_sort_unstable();
         lifted.dedup();
         let lifted = lifted.into_iter().map(|node| (node, self.detach(nodes, node))).collect();
         self.reverted.clear();

@@ -8,6 +8,7 @@ use crate::doc::path::{ContainerType, Key, Name, Path, point};
 use crate::doc::state::container::{Children, Container};
 use crate::doc::state::generation::Generation;
 use crate::doc::{Doc, Patch, Value, read};
+use crate::util::sort::LeanCollect;
 
 impl Recorder {
     /// Records the current generation of a key before its container at `path` changes, if that can change it.
@@ -58,7 +59,7 @@ impl Recorder {
             return;
         }
         sets.forget_positions();
-        let pointers: BTreeSet<String> = whole.keys().cloned().collect();
+        let pointers: BTreeSet<String> = whole.keys().cloned().lean_collect();
         let is_below = |path: &str| path.match_indices('/').any(|(end, _)| pointers.contains(&path[..end]));
         patches.retain(|patch| !pointers.contains(patch.path()) && !is_below(patch.path()));
         let outermost = whole.into_iter().filter(|(path, _)| !is_below(path));

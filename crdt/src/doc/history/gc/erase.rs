@@ -5,6 +5,7 @@ use crate::clock::version::VersionVector;
 #[cfg(feature = "sync")]
 use crate::doc::AnyDoc;
 use crate::doc::Doc;
+use crate::util::sort::LeanSort;
 
 impl Doc {
     /// Erases the text that events in `before` deleted, and returns the number of newly erased characters.
@@ -69,7 +70,7 @@ impl Doc {
         }
         if !latest.is_empty() {
             needed.extend(latest.iter().map(|(replica, seq)| Dot::new(replica, seq)));
-            needed.sort_unstable();
+            needed.lean_sort_unstable();
             needed.dedup();
         }
     }

@@ -4,6 +4,7 @@ use crate::clock::id::{Dot, Span};
 use crate::doc::path::Key;
 use crate::doc::state::container::Container;
 use crate::dots::DotStore;
+use crate::util::sort::LeanSort;
 use crate::util::sorted_map::SortedMap;
 
 /// Maps disjoint ranges of events to keys. If a dot in a range is live, it is stored under that key.
@@ -22,7 +23,7 @@ impl DotIndex {
         for (key, container) in entries.iter() {
             container.for_each_dot(&mut |dot| dots.push((dot, key)));
         }
-        dots.sort_by_key(|(dot, _)| *dot);
+        dots.lean_sort_by_key(|(dot, _)| *dot);
         dots.dedup_by_key(|(dot, _)| *dot); // only invalid input has duplicates, and it is refused later
         let ranges = dots.chunk_by(|a, b| a.0.replica == b.0.replica && std::ptr::eq(a.1, b.1));
         let ranges = ranges.map(|range| (range[0].0, (range[range.len() - 1].0.seq, range[0].1.clone())));

@@ -14,6 +14,7 @@ use crate::doc::path::{ContainerType, Key, Name};
 use crate::doc::state::container::Container;
 use crate::dots::DotStore;
 use crate::types::register::LwwRegister;
+use crate::util::sort::LeanSort;
 
 use super::dot_column::DotColumn;
 use super::row_cache::RowCache;
@@ -335,7 +336,7 @@ impl<'a> Packer<'a> {
         if rows.is_empty() {
             return None;
         }
-        new_dots.sort_by_key(|(dot, _)| *dot);
+        new_dots.lean_sort_by_key(|(dot, _)| *dot);
         let mut new_dots = new_dots.into_iter().peekable();
         let old_dots = old.into_iter().flat_map(|old| old.dots.iter().zip(&old.dot_rows));
         let mut old_dots =

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use crate::clock::hlc::Hlc;
 use crate::clock::id::Dot;
 use crate::text::{Cursor, Side, Text};
+use crate::util::sort::LeanSort;
 
 use super::{Mark, MarkEntry, Marks};
 
@@ -147,7 +148,7 @@ impl Index {
     pub(in crate::doc) fn new(marks: Option<&Marks>, text: &Text) -> Index {
         let all: Vec<MarkEntry> = marks.into_iter().flat_map(Marks::all).collect();
         let mut placed: Vec<Placed<'_>> = all.iter().filter_map(|made| Placed::new(made, text)).collect();
-        placed.sort_by(|a, b| a.start.cmp(&b.start, text));
+        placed.lean_sort_by(|a, b| a.start.cmp(&b.start, text));
         let last = placed.iter().map(|placed| placed.mark.stamp).max().unwrap_or_default();
         let made = |placed: &Placed<'_>| (placed.dot, Arc::clone(placed.mark));
         let marks = placed.chunks(MAX_BLOCK).map(|marks| Entries::Marks(marks.iter().map(made).collect()));

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use crate::text::{Cursor, Text};
+use crate::util::sort::LeanSort;
 
 use super::{Placed, Rank};
 
@@ -24,7 +25,7 @@ pub(in crate::doc) fn pieces<'a>(marks: &[Placed<'a>], from: Edge, to: Edge, tex
         marks.iter().flat_map(|placed| [(placed.mark.start, placed.start), (placed.mark.end, placed.end)]);
     let inside = |(_, rank): &Edge| rank.cmp(&from.1, text).is_gt() && rank.cmp(&to.1, text).is_lt();
     let mut cuts: Vec<Edge> = edges.filter(inside).chain([from, to]).collect();
-    cuts.sort_by(|(_, a), (_, b)| a.cmp(b, text));
+    cuts.lean_sort_by(|(_, a), (_, b)| a.cmp(b, text));
     cuts.dedup_by(|(_, b), (_, a)| a.cmp(b, text).is_eq());
 
     let mut waiting = marks.iter().copied().peekable();
@@ -34,7 +35,7 @@ pub(in crate::doc) fn pieces<'a>(marks: &[Placed<'a>], from: Edge, to: Edge, tex
             covering.push(placed);
         }
         covering.retain(|placed| placed.end.cmp(&start.1, text).is_gt());
-        covering.sort_by_key(|placed| Reverse(placed.priority()));
+        covering.lean_sort_by_key(|placed| Reverse(placed.priority()));
         pieces.push(Piece { start: *start, end: *end, marks: covering.clone() });
     }
     pieces

@@ -6,6 +6,7 @@ use std::ops::Range;
 use crate::clock::hlc::Hlc;
 use crate::clock::id::Dot;
 use crate::doc::Scalar;
+use crate::util::sort::LeanSort;
 
 use super::index::Placed;
 
@@ -31,7 +32,7 @@ impl<'a> Sweep<'a> {
         let marks: Vec<Placed<'a>> = marks.filter(|mark| mark.start.pos < mark.end.pos).collect();
         let ends = marks.iter().enumerate().flat_map(|(i, mark)| [(mark.start.pos, i), (mark.end.pos, i)]);
         let mut edges: Vec<(usize, usize)> = ends.collect();
-        edges.sort_unstable();
+        edges.lean_sort_unstable();
         let mut sweep = Sweep {
             marks,
             edges,

@@ -1,6 +1,7 @@
 //! [`EventIndex`]: finds the texts that some events have edited.
 
 use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::util::sort::LeanSort;
 use crate::util::sorted_map::SortedMap;
 
 /// Records each event at which a replica turned to another text. Until its next entry, the replica's events edit
@@ -16,7 +17,7 @@ impl EventIndex {
     /// Builds the index from the first event and the text of each operation, in any order.
     pub(super) fn of(starts: impl Iterator<Item = (Dot, usize)>) -> EventIndex {
         let mut starts: Vec<(Dot, u32)> = starts.map(|(first, text)| (first, text as u32)).collect();
-        starts.sort_unstable();
+        starts.lean_sort_unstable();
         // Only a forged file has two operations with the same event.
         starts
             .dedup_by(|next, last| next.0 == last.0 || next.0.replica == last.0.replica && next.1 == last.1);
