@@ -3,14 +3,14 @@
 //! The module is embedded in a JavaScript file, because that is the only kind of file that every bundler carries along
 //! without a plugin. It is compressed first, so that Base64 adds almost nothing to a compressed download.
 
-use std::io::Write;
+mod reorder;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
 use anyhow::{Context, Result, ensure};
-use flate2::Compression;
-use flate2::write::GzEncoder;
+use libdeflater::{CompressionLvl, Compressor};
 use wasm_bindgen_cli_support::Bindgen;
 
 const TARGET: &str = "wasm32-unknown-unknown";
@@ -19,19 +19,17 @@ fn main() -> Result<()> {
     let crate_dir = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("no parent directory")?;
     let module = compile(crate_dir)?;
     let out = crate_dir.join("../src/generated");
-    let mut bindgen = Bindgen::new();
-    bindgen
+    Bindgen::new()
         .input_path(module)
         .out_name("bindings")
         .web(true)?
         .typescript(true)
-        .omit_default_module_path(true);
-    bindgen.remove_name_section(true).remove_producers_section(true).generate(&out)?;
+        .omit_default_module_path(true)
+        .generate(&out)?;
 
     let file = out.join("bindings_bg.wasm");
-    let (bytes, mut gzip) = (fs::read(&file)?, GzEncoder::new(Vec::new(), Compression::best()));
-    gzip.write_all(&bytes)?;
-    let compressed = gzip.finish()?;
+    let bytes = reorder::sort_functions(&fs::read(&file)?)?;
+    let compressed = gzip(&bytes)?;
     let base64 = data_encoding::BASE64.encode(&compressed);
     fs::write(out.join("module.js"), format!("export default '{base64}'\n"))?;
     fs::write(out.join("module.d.ts"), "declare const gzipInBase64: string\nexport default gzipInBase64\n")?;
@@ -39,6 +37,15 @@ fn main() -> Result<()> {
     fs::remove_file(out.join("bindings_bg.wasm.d.ts"))?;
     println!("the module has {} bytes, and {} with gzip", bytes.len(), compressed.len());
     Ok(())
+}
+
+/// The best level of libdeflate makes smaller files than that of zlib, in the same format.
+fn gzip(bytes: &[u8]) -> Result<Vec<u8>> {
+    let mut compressor = Compressor::new(CompressionLvl::best());
+    let mut compressed = vec![0; compressor.gzip_compress_bound(bytes.len())];
+    let len = compressor.gzip_compress(bytes, &mut compressed)?;
+    compressed.truncate(len);
+    Ok(compressed)
 }
 
 /// Returns the path of the compiled module.
@@ -49,6 +56,19 @@ fn compile(crate_dir: &Path) -> Result<PathBuf> {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or("cargo".into()));
     cargo.args(["build", "--release", "--package", "crdt-wasm", "--target", TARGET]);
     cargo.arg("--manifest-path").arg(crate_dir.join("Cargo.toml")).arg("--target-dir").arg(&target_dir);
+    cargo.env("CARGO_ENCODED_RUSTFLAGS", rustc_flags(crate_dir).join("\x1f"));
     ensure!(cargo.status().context("cannot run cargo")?.success(), "the module does not compile");
     Ok(target_dir.join(TARGET).join("release/crdt_wasm.wasm"))
+}
+
+fn rustc_flags(crate_dir: &Path) -> Vec<String> {
+    // By itself, `opt-level = "z"` does not even inline the small functions of iterators. With this threshold, the module
+    // is about as fast as with "s", and much smaller.
+    let mut flags = vec!["-Cllvm-args=-inline-threshold=40".to_owned()];
+    // Panic messages name source files, and should not reveal where the package was built.
+    let repository = crate_dir.ancestors().nth(2).map(PathBuf::from);
+    for directory in [repository, env::var_os("CARGO_HOME").map(PathBuf::from)].into_iter().flatten() {
+        flags.push(format!("--remap-path-prefix={}=", directory.display()));
+    }
+    flags
 }
