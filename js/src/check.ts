@@ -35,9 +35,20 @@ export function checkArray(value: unknown, name: string): unknown[] {
   return value
 }
 
-export function checkOptions<Options extends object>(options: Options): Options {
-  if (!isPlainObject(options)) throw wrongType('options', 'an object', options)
+/** An option with a wrong name would otherwise be ignored. */
+export function checkOptions<Options extends object>(options: Options, names: readonly (keyof Options & string)[]): Options {
+  const expected = `{ ${names.join(', ')} }`
+  if (!isPlainObject(options)) throw wrongType('options', `an object such as ${expected}`, options)
+  const unknown = Object.keys(options).find((name) => !(names as readonly string[]).includes(name))
+  if (unknown !== undefined) throw new TypeError(`there is no option ${JSON.stringify(unknown)}; the options are ${expected}`)
   return options
+}
+
+export function checkPresence<Given>(presence: Given): Given {
+  if (presence !== undefined && typeof (presence as { peers?: unknown } | null)?.peers !== 'function') {
+    throw wrongType('presence', 'the presence of an open document, such as doc.presence', presence)
+  }
+  return presence
 }
 
 /** Unlike `instanceof`, this accepts the arrays of another frame, and refuses proxies. */
@@ -110,6 +121,7 @@ export function checkObject(value: unknown, name: string): Record<string, Value>
 /** Returns the rules of a shape, each as its name, its pattern and perhaps a field. */
 export function checkShape(shape: Shape | undefined): string[][] {
   if (shape === undefined) return []
+  if (!isPlainObject(shape)) throw new TypeError('the argument after a value must be its shape; to write several values, make a call for each')
   return Object.entries(checkObject(shape, 'shape')).flatMap(([rule, patterns]) => {
     const name = `shape.${rule}`
     if (rule === 'key' || rule === 'tag') {

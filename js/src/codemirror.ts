@@ -3,7 +3,7 @@
 import { Facet, Prec, type Extension } from '@codemirror/state'
 import { EditorView, keymap, ViewPlugin, type Command } from '@codemirror/view'
 
-import { wrongType } from './check.js'
+import { checkOptions, checkPresence, wrongType } from './check.js'
 import { Carets } from './codemirror/carets.js'
 import { takeOverHistory, type Direction } from './codemirror/history.js'
 import { Sync } from './codemirror/sync.js'
@@ -60,11 +60,9 @@ function carets(text: TextHandle, presence: Presence, sync: ViewPlugin<Sync>): E
 }
 
 /** Binds an editor to a text: edits pass in both directions, and undo reverts only those that were made in this editor. */
-export function collaboration(text: TextHandle, { presence }: CollaborationOptions = {}): Extension {
+export function collaboration(text: TextHandle, options: CollaborationOptions = {}): Extension {
   if (!(text instanceof TextHandle)) throw wrongType('text', 'a TextHandle, such as doc.text(key)', text)
-  if (presence !== undefined && typeof (presence as Partial<Presence> | null)?.peers !== 'function') {
-    throw wrongType('presence', 'the presence of an open document', presence)
-  }
+  const presence = checkPresence(checkOptions(options, ['presence']).presence)
   const sync = ViewPlugin.define((view) => new Sync(view, text))
   // A write calls the document's listeners, which may dispatch, so it waits until the update is over.
   // It comes before the app's update listeners, so that they find the edit in the text.

@@ -16,7 +16,7 @@ export interface TransactOptions {
 }
 
 function originOf(options: TransactOptions): string {
-  return checkString(checkOptions(options).origin ?? '', 'origin')
+  return checkString(checkOptions(options, ['origin']).origin ?? '', 'origin')
 }
 
 /** A JSON-like document whose values are CRDTs. It is its own outermost map. An edit outside `transact` is a transaction by itself. */

@@ -1,4 +1,4 @@
-import { checkFunction, checkString, wrongType } from './check.js'
+import { checkFunction, checkOptions, checkString, wrongType } from './check.js'
 import { Doc } from './doc.js'
 import { checkName } from './generated/bindings.js'
 import { init } from './init.js'
@@ -92,8 +92,7 @@ export class SyncedDoc extends Doc {
 
 /** Loads the local copy of a document, which is empty at first, and starts to sync it. It does not wait for the network. */
 export async function open(options: OpenOptions): Promise<SyncedDoc> {
-  if (typeof options !== 'object' || (options as unknown) === null) throw wrongType('options', 'an object with a name', options)
-  const { name, server, directory } = options
+  const { name, server, directory } = checkOptions(options, ['name', 'server', 'token', 'directory'])
   const token = options.token ?? undefined
   checkString(name, 'name')
   if (token !== undefined && typeof token !== 'string' && typeof token !== 'function') throw wrongType('token', 'a string or a function', token)

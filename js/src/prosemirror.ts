@@ -3,7 +3,7 @@
 import { Plugin, type Command, type Transaction } from 'prosemirror-state'
 import { DecorationSet, type EditorView } from 'prosemirror-view'
 
-import { wrongType } from './check.js'
+import { checkOptions, checkPresence, wrongType } from './check.js'
 import { TextHandle } from './handles/text.js'
 import { Binding, pluginKey, type PluginState, type Shown } from './prosemirror/binding.js'
 import { EditLog } from './prosemirror/edits.js'
@@ -55,8 +55,9 @@ function runFor(event: Event, command: Command | undefined, view: EditorView): b
  * The plugins that bind an editor to a text: they show it in place of the editor's own document, write each edit to it, draw the
  * carets of peers, and handle the keys for undo and redo. Use them instead of `prosemirror-history`.
  */
-export function collaboration(text: TextHandle, { presence }: CollaborationOptions = {}): Plugin[] {
+export function collaboration(text: TextHandle, options: CollaborationOptions = {}): Plugin[] {
   if (!(text instanceof TextHandle)) throw wrongType('text', 'a text of a document, such as doc.text("body")', text)
+  const presence = checkPresence(checkOptions(options, ['presence']).presence)
   const bindings = new Map<EditorView, Binding>()
   const edits = new EditLog()
 

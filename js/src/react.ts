@@ -2,10 +2,10 @@
 
 import { useInsertionEffect, useMemo, useRef, useSyncExternalStore } from 'react'
 
-import { wrongType } from './check.js'
+import { checkPresence, wrongType } from './check.js'
 import { isEqual } from './equal.js'
 import { Handle } from './handles/handle.js'
-import { open, type OpenOptions, type Status, type SyncedDoc } from './open.js'
+import { open, SyncedDoc, type OpenOptions, type Status } from './open.js'
 import type { Presence, PresenceState, Unsubscribe } from './types.js'
 
 /** Both fields are undefined while the document is loading. */
@@ -118,6 +118,7 @@ export function useValue<Content>(handle: Handle<Content> | undefined): Content 
 
 /** The sync status. Without a document, and on a server, it is offline with no unsynced edits. */
 export function useStatus(doc: SyncedDoc | undefined): Status {
+  if (doc !== undefined && !(doc instanceof SyncedDoc)) throw wrongType('doc', 'an open document, such as that of useOpen', doc)
   const store = useMemo(() => (doc === undefined ? constant(NO_STATUS) : storeOf(() => doc.status, doc.onStatus.bind(doc))), [doc])
   return useSyncExternalStore(store.subscribe, store.get, () => NO_STATUS)
 }
@@ -126,6 +127,7 @@ export function useStatus(doc: SyncedDoc | undefined): Status {
 export function usePeers<State extends object = PresenceState>(
   presence: Presence<State> | undefined,
 ): ReadonlyMap<string, Partial<State>> {
+  checkPresence(presence)
   const store = useMemo<Store<ReadonlyMap<string, Partial<State>>>>(() => {
     if (presence === undefined) return constant(NO_PEERS)
     return storeOf(presence.peers.bind(presence), presence.subscribe.bind(presence), (a, b) => isEqual([...a], [...b]))

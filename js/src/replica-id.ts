@@ -14,6 +14,6 @@ export function newReplicaId(): string {
 /** The id that the options of a new document or counter ask for. It also makes sure that the module is loaded. */
 export function authorOf(options: { id?: string }): string {
   requireModule()
-  const { id } = checkOptions(options)
+  const { id } = checkOptions(options, ['id'])
   return id === undefined ? newReplicaId() : checkString(id, 'id')
 }

@@ -3,6 +3,7 @@
 import { Extension, type Command } from '@tiptap/core'
 import type { Command as ProseMirrorCommand } from 'prosemirror-state'
 
+import { checkPresence } from './check.js'
 import type { TextHandle } from './handles/text.js'
 import { collaboration, isFromCollaboration, redo, undo } from './prosemirror.js'
 import type { Presence } from './types.js'
@@ -49,7 +50,10 @@ export const Collaboration = Extension.create<CollaborationOptions>({
 
   addExtensions() {
     const { text, presence } = this.options
-    if (text === undefined) throw new TypeError('Collaboration needs a text: Collaboration.configure({ text: doc.text("body") })')
+    if (text === undefined) {
+      throw new TypeError('Collaboration needs a text, such as doc.text("body"); in React, mount the editor after the document has opened')
+    }
+    checkPresence(presence)
     return [
       Extension.create({
         name: 'collaborationPlugins',

@@ -260,3 +260,11 @@ test('a document larger than the socket buffer arrives, and a silent connection 
   t.mock.timers.reset()
   assert.equal((await daemon.read('notes')).a, 2)
 })
+
+test('mistakes in the options and the address are named', async t => {
+  await assert.rejects(open({ name: 'notes', url: 'ws://127.0.0.1:1' }), /no option "url".*server/)
+  const daemon = await Daemon.start(t)
+  const doc = await openDoc(t, { server: daemon.url.replace('ws:', 'wss:') })
+  await until('the cause is known', () => doc.status.error)
+  assert.match(doc.status.error.message, /does not use TLS/)
+})

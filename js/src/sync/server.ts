@@ -44,7 +44,11 @@ export async function diagnose(socketUrl: URL): Promise<StatusError | undefined>
   const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS)
   const request = (target: URL, options: RequestInit) => fetch(target, { ...options, signal, cache: 'no-store' }).catch(() => undefined)
 
-  if ((await request(new URL('healthz', url), { mode: 'no-cors', method: 'HEAD' })) === undefined) return undefined
+  const answers = async (base: string) => (await request(new URL('healthz', base), { mode: 'no-cors', method: 'HEAD' })) !== undefined
+  if (!(await answers(url.href))) {
+    const lacksTls = url.protocol === 'https:' && isLoopback(url) && (await answers(url.href.replace('https:', 'http:')))
+    return lacksTls ? { code: 'connection-refused', message: `${url.host} does not use TLS; write ws:// instead of wss://` } : undefined
+  }
   // A socket sends cookies, but a page that only `--origin *` allows cannot read the answer to a request with them.
   const response = (await request(url, { credentials: 'include' })) ?? (await request(url, { credentials: 'omit' }))
   if (response === undefined) {
