@@ -103,7 +103,7 @@ export class Doc extends MapHandle {
     return new Doc(this.engine.raw.fork(authorOf(options)))
   }
 
-  /** Keeps the history from now on, for `at` and `diff`. It is saved and replicated, and cannot be turned off. */
+  /** Keeps the history from now on, for `at` and `diff`. It is stored and replicated with the next edit, and cannot be turned off. */
   keepHistory(): void {
     this.engine.raw.keepHistory()
   }
