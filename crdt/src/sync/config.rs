@@ -164,6 +164,14 @@ impl Lane {
     }
 
     /// The part of an interest that concerns this lane: its names, and all prefixes.
+    ///
+    /// ```
+    /// # use crdt::sync::{Interest, Lane};
+    /// let interest = Interest::one("notes/shopping".parse()?);
+    /// assert_eq!(Lane { number: 2, of: Lane::COUNT }.part(&interest), interest);
+    /// assert!(Lane { number: 3, of: Lane::COUNT }.part(&interest).names.is_empty());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
     pub fn part(self, interest: &Interest) -> Interest {
         let names = interest.names.iter().filter(|name| self.includes(name));
         Interest { prefixes: interest.prefixes.clone(), names: names.cloned().collect() }

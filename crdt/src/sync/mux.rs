@@ -33,6 +33,7 @@ const LANES: usize = Lane::COUNT as usize;
 ///     }
 /// }
 /// assert_eq!(daemon.node(&note).doc(&note).unwrap().value().to_string(), r#"{"x":1}"#);
+/// assert!(app.next_deadline().is_some()); // when to pass `Input::Wake`
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Debug)]

@@ -17,6 +17,7 @@ use crate::delta::Delta;
 /// outbox.record_edit(Dot::new(me, 3));
 /// outbox.record_edit(Dot::new(me, 9));
 /// assert_eq!(outbox.unsynced(&version(9)), 2);
+/// assert_eq!(outbox.edits_in(&crdt::Span { replica: me, after: 3, to: 9 }), 1);
 /// outbox.mark_replicated(&version(3));
 /// assert_eq!(outbox.unsynced(&version(9)), 1);
 /// ```

@@ -148,8 +148,11 @@ async fn writes_are_pending_while_the_database_is_away() {
     fleet.postgres.start().unwrap();
     within("the pending edit is committed", durable()).await;
     shows(address(&b), "notes/a", json!({"before": 1, "during": 1, "app": 1})).await;
-    eventually("ready", async || get(address(&a), "/readyz").await.status == 200).await;
-    assert_eq!(get(address(&b), "notes/unknown").await.status, 404);
+    for member in [&a, &b] {
+        eventually("ready", async || get(address(member), "/readyz").await.status == 200).await;
+    }
+    eventually("the refused write is absent", async || get(address(&b), "notes/unknown").await.status == 404)
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
