@@ -129,6 +129,22 @@ describe('restoring a Yjs version', { concurrency: 4 }, () => {
     }
   })
 
+  test('the start of a text comes back in place after several items were inserted into an emoji', async t => {
+    const doc = new Y.Doc()
+    const text = doc.getText('text')
+    const backend = new Backend(await Daemon.start(t))
+    text.insert(0, 'a😀b')
+    await backend.post(ROOM, Y.encodeStateAsUpdate(doc))
+    text.insert(2, 'x')
+    text.insert(0, 'first')
+    const before = text.toDelta()
+    await changeAndRestore(backend, ROOM, doc, () => {
+      text.insert(7, 'new', { bold: true })
+      text.delete(0, 1)
+    })
+    assert.deepEqual(text.toDelta(), before)
+  })
+
   test('any version of a random history can be restored, and restoring it again writes nothing', async t => {
     const random = new Random(t)
     const backend = new Backend(await Daemon.start(t))

@@ -73,7 +73,9 @@ impl YjsDoc {
     /// [`ApplyError::Refused`] if `old` has items that this document lacks, if its types are nested in more than
     /// [`Masked::MAX_DEPTH`] levels, or if a document has items that Yjs does not write.
     pub fn mask_since(&self, old: &YjsDoc, random: u32) -> Result<Masked, ApplyError> {
-        let (then, now) = integrated_versions(old, self)?;
+        let (before, after) = (view(old)?, view(self)?);
+        let (then, now) = integrated_versions(&before, &after, &self.version)?;
+        let keyed = after.keyed_items(&then);
         let (client, holder) = self.free_clients(random);
         let kept = redact(old.between(&VersionVector::new(), &then).0, &old.deleted);
         let mut pairs = SurrogatePairs::of(&kept);
@@ -81,7 +83,10 @@ impl YjsDoc {
             Placeholders { holder, roots: BTreeMap::new(), contents: Vec::new(), count: 0 };
 
         let added = map_blocks(self.between(&then, &now).0, |client, block| {
-            if block.content == Content::Nothing || pairs.is_split_by(&block) {
+            pairs.note_insertion(&block);
+            // The copy of a map entry must follow the newest value of its key. A copy in a sequence goes between two
+            // old items, so the newer items of sequences are left out, all of them, because they refer to each other.
+            if !keyed.contains(Dot::new(client, block.to)) {
                 return Block::nothing(block.after, block.to);
             }
             placeholders.nest(block.piece(client, block.after, block.to, Content::Deleted))
@@ -169,10 +174,13 @@ fn view(doc: &YjsDoc) -> Result<View<'_>, ApplyError> {
 }
 
 /// Checks that a library can safely load both states, and returns the items that Yjs shows of each.
-fn integrated_versions(old: &YjsDoc, doc: &YjsDoc) -> Result<(VersionVector, VersionVector), ApplyError> {
-    let (before, after) = (view(old)?, view(doc)?);
+fn integrated_versions(
+    before: &View<'_>,
+    after: &View<'_>,
+    received: &VersionVector,
+) -> Result<(VersionVector, VersionVector), ApplyError> {
     let (then, now) = (before.integrated(), after.integrated());
-    let refusal = if !then.iter().all(|(client, last)| last <= doc.version.get(client)) {
+    let refusal = if !then.iter().all(|(client, last)| last <= received.get(client)) {
         "the old state has edits that the document lacks"
     } else if before.depth() > Masked::MAX_DEPTH {
         "the old state has shared types that are nested in more than 1,000 levels"
@@ -311,18 +319,20 @@ impl SurrogatePairs {
         SurrogatePairs { all, split: Vec::new() }
     }
 
-    /// Notes a cut after an event, and returns whether it splits a pair.
-    fn cut(&mut self, replica: ReplicaId, after: u64) -> bool {
+    /// Notes a cut after an event, if it splits a pair.
+    fn cut(&mut self, replica: ReplicaId, after: u64) {
         let splits = after > 0 && self.all.contains(&Dot::new(replica, after));
         self.split.extend(splits.then(|| Span { replica, after: after - 1, to: after + 1 }));
-        splits
     }
 
-    /// Notes the pairs that a new block was inserted into, and returns whether there is one.
-    fn is_split_by(&mut self, block: &Block) -> bool {
-        let left = block.origin.is_some_and(|left| self.cut(left.replica, left.seq));
-        let right = block.right.is_some_and(|right| self.cut(right.replica, right.seq - 1));
-        left || right
+    /// Notes the pairs that a new block was inserted into.
+    fn note_insertion(&mut self, block: &Block) {
+        if let Some(left) = block.origin {
+            self.cut(left.replica, left.seq);
+        }
+        if let Some(right) = block.right {
+            self.cut(right.replica, right.seq - 1);
+        }
     }
 
     /// The deletions, together with the pairs that they or new blocks have split.

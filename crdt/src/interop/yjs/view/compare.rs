@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use super::super::block::{Content, Kind, Parent};
 use super::{Piece, View};
-use crate::clock::id::Dot;
+use crate::clock::context::DotRanges;
+use crate::clock::id::{Dot, Span};
 use crate::clock::version::VersionVector;
 
 /// Visible content, without its ids.
@@ -99,6 +100,17 @@ impl<'a> View<'a> {
         self.pieces
             .iter()
             .all(|piece| list(piece.origin()).zip(list(piece.block.right)).is_none_or(|(a, b)| a == b))
+    }
+
+    /// The items that have a key, in the roots and in the types that existed at `version`.
+    pub(in super::super) fn keyed_items(&self, version: &VersionVector) -> DotRanges {
+        let existed = |within: &Parent| match within {
+            Parent::Root(_) => true,
+            Parent::Item(item) => item.seq <= version.get(item.replica),
+        };
+        let lists = self.names.iter().filter(|(within, _)| existed(within)).flat_map(|(_, lists)| lists);
+        let pieces = lists.filter(|(key, _)| key.is_some()).flat_map(|(_, list)| self.pieces(Some(*list)));
+        pieces.map(|piece| Span { replica: piece.of, after: piece.after, to: piece.to }).collect()
     }
 
     /// The items that Yjs has integrated. The others wait for items that the document lacks.
