@@ -75,6 +75,9 @@ impl Storage for Store {
     }
 
     fn side_get<'a>(&'a self, space: Space, key: &'a [u8]) -> Pending<'a, Option<Vec<u8>>> {
+        if space == Space::Idempotency {
+            return self.state.side_look_up(space, key).boxed();
+        }
         let owned = key.to_vec();
         self.state.side_read(space, key, move |records| records.get(&owned)).boxed()
     }

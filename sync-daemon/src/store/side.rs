@@ -5,6 +5,7 @@
 //! [`rows`] of the database.
 
 mod batch;
+mod lookups;
 mod overlay;
 pub(super) mod rows;
 
@@ -16,6 +17,7 @@ use super::tables::shared::{Reading, SharedDatabase};
 use super::{Error, StoreState, Task, reading};
 use crate::error::PeerError;
 pub(super) use batch::to_record;
+pub(super) use lookups::Lookups;
 use overlay::Newer;
 pub(super) use overlay::Overlay;
 

@@ -24,7 +24,7 @@ use super::memtable::Memtable;
 use super::reclaim::{ReclaimError, Reclaimed};
 use super::recovery::quarantine::Report;
 use super::retention::{Retention, Trim};
-use super::side::Overlay;
+use super::side::{Lookups, Overlay};
 use super::ticker::Ticker;
 use super::usage::DiskUsage;
 use super::{Error, Record, Task};
@@ -38,6 +38,7 @@ pub(crate) struct StoreState {
     memtable: Memtable,
     feed: Feed,
     side: Overlay,
+    lookups: Lookups,
     /// Each side record is compared and set under one of these.
     swap_locks: [tokio::sync::Mutex<()>; 32],
     mailboxes: [Mailbox; LANES],
@@ -111,6 +112,10 @@ impl StoreState {
 
     pub(crate) fn feed(&self) -> &Feed {
         &self.feed
+    }
+
+    pub(super) fn lookups(&self) -> &Lookups {
+        &self.lookups
     }
 
     pub(super) fn side(&self) -> &Overlay {

@@ -1,7 +1,8 @@
 //! Loading documents from the store, and evicting them when memory is short.
 //!
 //! Eviction approximates least recently used with a second-chance queue: a document that was used since its
-//! last turn goes to the back.
+//! last turn goes to the back. Documents that are [unlikely to be needed](Node::evict_early) wait in a short queue of
+//! their own, so that an import neither fills the cache nor displaces the documents in use.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,6 +16,8 @@ use crate::sync::{Catalogue, DocId, Document, Kind, Millis, Output};
 
 /// How many documents are considered for eviction after one input.
 const MAX_CANDIDATES: usize = 16;
+/// How many documents that are to be evicted early stay in memory.
+const MAX_EARLY: usize = 64;
 /// The minimum size in memory of a document that can be [`Pinned`].
 const MIN_PINNED_BYTES: usize = 1 << 20;
 /// How long a document stays pinned after its last use, at least. It may stay for twice as long.
@@ -34,7 +37,9 @@ struct Pinned {
 pub(crate) struct DocCache {
     /// The resident documents, in the order in which they are considered for eviction.
     eviction_queue: VecDeque<DocId>,
-    /// Their approximate size in bytes.
+    /// The resident documents that are evicted before those, oldest first.
+    early: VecDeque<DocId>,
+    /// The approximate size of all of them, in bytes.
     memory: usize,
     pinned: Option<Pinned>,
     /// Documents that could not be loaded. They can be received from peers, but not edited here.
@@ -43,7 +48,7 @@ pub(crate) struct DocCache {
 
 impl DocCache {
     pub(crate) fn len(&self) -> usize {
-        self.eviction_queue.len()
+        self.eviction_queue.len() + self.early.len()
     }
 
     pub(crate) fn memory(&self) -> usize {
@@ -68,14 +73,23 @@ impl DocCache {
         }
     }
 
-    pub(super) fn retain(&mut self, keep: impl FnMut(&DocId) -> bool) {
-        self.eviction_queue.retain(keep);
+    pub(super) fn retain(&mut self, mut keep: impl FnMut(&DocId) -> bool) {
+        self.eviction_queue.retain(&mut keep);
+        self.early.retain(keep);
     }
 
-    /// Takes the next document to consider for eviction, if the documents take more than `limit`.
-    fn next_candidate(&mut self, limit: usize) -> Option<DocId> {
+    /// Takes the next document to consider for eviction, if the documents take more than `limit` or too many are to be
+    /// evicted early. Also returns whether it gets a second chance.
+    fn next_candidate(&mut self, limit: usize) -> Option<(DocId, bool)> {
         let pinned = self.pinned.as_ref().map_or(0, |pinned| pinned.memory);
-        if self.memory > limit.saturating_add(pinned) { self.eviction_queue.pop_front() } else { None }
+        let is_full = self.memory > limit.saturating_add(pinned);
+        if self.early.len() > if is_full { 0 } else { MAX_EARLY } {
+            self.early.pop_front().map(|id| (id, false))
+        } else if is_full {
+            self.eviction_queue.pop_front().map(|id| (id, true))
+        } else {
+            None
+        }
     }
 
     /// Pins a document that is in use, if it is large enough for that.
@@ -112,10 +126,12 @@ impl<D: Document> Node<D> {
         self.docs.trim_names(self.cache.len(), |doc, item| self.anti_entropy.move_to_disk(doc, item));
         self.cache.expire_pin(now);
         for _ in 0..MAX_CANDIDATES.min(self.cache.len()) {
-            let Some(id) = self.cache.next_candidate(self.config.cache_bytes) else { return };
+            let Some((id, second_chance)) = self.cache.next_candidate(self.config.cache_bytes) else {
+                return;
+            };
             let Some(slot) = self.docs.get_mut(&id) else { continue };
             let (kind, memory) = (slot.kind(), slot.memory());
-            let stays = match slot.poll_evictable() {
+            let stays = match slot.poll_evictable(second_chance) {
                 Some(_) if self.cache.is_pinned(&id) => true,
                 Some(version) if version.is_empty() => self.remove_doc(&id).is_none(),
                 Some(version) => {
@@ -132,6 +148,31 @@ impl<D: Document> Node<D> {
             if stays {
                 self.cache.push(id);
             }
+        }
+    }
+
+    /// Says that the document that has just been created is unlikely to be needed soon, as during an import. It is
+    /// evicted once 64 more documents were marked like this, even if the cache has room. If it is not durable by then,
+    /// or is loaded again later, it is cached like any other. The call has no effect on an older document.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, DocId, Input, Kind, Node, Role};
+    /// # use crdt::ReplicaId;
+    /// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+    /// for n in 0..200 {
+    ///     let doc: DocId = format!("archive/{n}").parse()?;
+    ///     node.edit(0, &doc, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("n", n)))?;
+    ///     node.evict_early(&doc);
+    ///     let version = node.version(&doc).unwrap().clone();
+    ///     node.handle(0, Input::Durable { doc, version });
+    /// }
+    /// assert_eq!((node.written(), node.memory().0), (200, 64));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn evict_early(&mut self, id: &DocId) {
+        if self.cache.eviction_queue.back() == Some(id) {
+            self.cache.early.extend(self.cache.eviction_queue.pop_back());
         }
     }
 

@@ -429,10 +429,10 @@ impl<D: Document> DocSlot<D> {
     }
 
     /// Returns the version if the document can be evicted, or removed if it is empty. It cannot if it has
-    /// events that are not durable, if anything waits for it, or if it was used since the last call.
-    pub(crate) fn poll_evictable(&mut self) -> Option<VersionVector> {
+    /// events that are not durable, if anything waits for it, or if it gets a second chance and was used since the last call.
+    pub(crate) fn poll_evictable(&mut self, second_chance: bool) -> Option<VersionVector> {
         let State::Resident(resident) = &mut self.state else { return None };
-        let used = std::mem::take(&mut resident.used);
+        let used = std::mem::take(&mut resident.used) && second_chance;
         let version = resident.doc.version();
         let needless = !version.is_empty() || !resident.opened;
         (!used && needless && resident.durable.covers(version) && resident.is_quiet())

@@ -231,6 +231,7 @@ impl Job {
             (self.doc.clone(), oneshot::channel(), oneshot::channel());
         // Someone else may have created the document while this one was being built.
         let built = self.built.take().filter(|_| driver.node.kind(&id).is_none());
+        let is_new = built.is_some();
         // After the daemon's first edit of a document, the lane knows how long one takes.
         let is_first =
             driver.node.version(&id).is_none_or(|version| version.get(driver.node.config().id) == 0);
@@ -258,6 +259,9 @@ impl Job {
             ((), publish)
         };
         driver.edit(now, &id, kind, edit, answer)?;
+        if is_new && driver.has_store() {
+            driver.node.evict_early(&id);
+        }
         Ok(Editing { receipt, accepted })
     }
 
