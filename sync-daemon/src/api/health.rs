@@ -35,7 +35,7 @@ pub(super) async fn ready(request: Request) -> Response {
         } else {
             "the database is unavailable".to_owned()
         });
-    } else if peer.is_standby() {
+    } else if peer.is_confirmed_standby().await {
         return unavailable(STANDBY);
     }
     match peer.store_failure().await {

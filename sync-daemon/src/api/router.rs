@@ -221,17 +221,17 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
         let reason = "unknown host name: run the daemon with --host NAME, or use its IP address\n";
         return response::problem(StatusCode::FORBIDDEN, "host_not_allowed", reason);
     }
+    let peer = request.peer();
+    let is_refused_by_standby = serves_clients(auth, is_socket) && peer.is_confirmed_standby().await;
     match matched {
         _ if is_misrouted => text(
             StatusCode::BAD_REQUEST,
             "a proxy has changed the document's name; make it pass paths on unchanged\n",
         ),
-        Match::Route(_) if serves_clients(auth, is_socket) && request.peer().is_standby() => {
-            response::with_retry_after(
-                1,
-                response::problem(StatusCode::SERVICE_UNAVAILABLE, "standby", health::STANDBY),
-            )
-        }
+        Match::Route(_) if is_refused_by_standby => response::with_retry_after(
+            1,
+            response::problem(StatusCode::SERVICE_UNAVAILABLE, "standby", health::STANDBY),
+        ),
         Match::Route(route) if request.peer().options().read_only && route.is_client_write() => {
             request.peer().metrics().refused("read_only");
             response::problem(StatusCode::FORBIDDEN, "read_only", READ_ONLY)

@@ -7,6 +7,7 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
 
 use super::Member;
 use crate::error::PeerError;
@@ -18,6 +19,8 @@ const LEASE: &str = "active";
 /// A standby takes over this long after the last renewal, plus at most one pause.
 const TTL: Duration = Duration::from_secs(6);
 const PAUSE: Duration = Duration::from_millis(500);
+/// How long a request waits to learn whether the lease was lost during a pause.
+const CONFIRM_WITHIN: Duration = Duration::from_secs(3);
 /// One of the daemons that use a bus holds this lease, so that a daemon without a bus can tell that they exist.
 const BUS_LEASE: &str = "bus";
 const BUS_TTL: Duration = Duration::from_secs(60);
@@ -28,12 +31,19 @@ pub(super) struct Leadership {
     /// The fencing number, while this daemon is active.
     fence: watch::Sender<Option<u64>>,
     is_standby: watch::Sender<bool>,
+    /// When the last finished attempt to get the lease began.
+    attempted_at: watch::Sender<Instant>,
 }
 
 impl Leadership {
     pub(super) fn new(name: &str, own: u64) -> Self {
         let holder = format!("{name} ({own:016x})");
-        Leadership { holder, fence: watch::Sender::new(None), is_standby: watch::Sender::new(false) }
+        Leadership {
+            holder,
+            fence: watch::Sender::new(None),
+            is_standby: watch::Sender::new(false),
+            attempted_at: watch::Sender::new(Instant::now()),
+        }
     }
 
     pub(super) fn key() -> Vec<u8> {
@@ -53,6 +63,21 @@ impl Leadership {
             .ok()
             .and_then(|fence| *fence)
             .unwrap_or_default()
+    }
+
+    /// Waits for the next attempt if the lease may have expired unnoticed, as it does while the process is paused.
+    /// A write that was accepted then would stay queued, and overwrite newer ones at the next failover.
+    pub(super) async fn confirm(&self) {
+        let mut attempts = self.attempted_at.subscribe();
+        let is_silent = timeout(CONFIRM_WITHIN, attempts.wait_for(|at| at.elapsed() < TTL)).await.is_err();
+        if is_silent {
+            // A database that hangs counts as a failed attempt, so that the following requests do not wait.
+            self.record_attempt(Instant::now());
+        }
+    }
+
+    fn record_attempt(&self, began: Instant) {
+        self.attempted_at.send_modify(|last| *last = began.max(*last));
     }
 
     /// Renews the lease, or takes it if it is free. Returns whether the fencing number is new.
@@ -78,9 +103,7 @@ impl Leadership {
     pub(super) async fn resign(&self, storage: &dyn Storage) {
         if let Some(fence) = self.fence.send_replace(None) {
             // Otherwise the lease expires.
-            let _ =
-                tokio::time::timeout(2 * PAUSE, LeaseKey::new(storage, Space::Roles, LEASE).release(fence))
-                    .await;
+            let _ = timeout(2 * PAUSE, LeaseKey::new(storage, Space::Roles, LEASE).release(fence)).await;
         }
     }
 }
@@ -91,9 +114,11 @@ pub(super) async fn keep_contending(member: Weak<Member>) {
         tokio::time::sleep(PAUSE).await;
         let Some(member) = member.upgrade() else { return };
         let Some(leadership) = &member.parts().leadership else { return };
+        let began = Instant::now();
         if leadership.contend(&*member).await.is_ok_and(|is_new| is_new) {
             member.parts().relay.mailboxes().report_reconnection();
         }
+        leadership.record_attempt(began);
     }
 }
 

@@ -235,6 +235,14 @@ impl SharedStore for Member {
             .map_or_else(|| watch::channel(false).1, |leadership| leadership.standby())
     }
 
+    fn confirm_role(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            if let Some(leadership) = &self.parts().leadership {
+                leadership.confirm().await;
+            }
+        })
+    }
+
     fn has_dropped_edits(&self) -> bool {
         self.parts().has_dropped_edits.load(std::sync::atomic::Ordering::Relaxed)
     }

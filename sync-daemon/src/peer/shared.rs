@@ -25,6 +25,14 @@ impl Peer {
         self.shared_store().is_some_and(|store| *store.standby().borrow())
     }
 
+    /// Like [`is_standby`](Self::is_standby), but after a pause it first learns whether another daemon has taken over.
+    pub(crate) async fn is_confirmed_standby(&self) -> bool {
+        if let Some(store) = self.shared_store() {
+            store.confirm_role().await;
+        }
+        self.is_standby()
+    }
+
     /// Like [`run`], in the lane of a document once that lane knows what the store has of it.
     pub(super) async fn run_on<R: Send + 'static>(
         &self,

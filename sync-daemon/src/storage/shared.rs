@@ -63,6 +63,9 @@ pub(crate) trait SharedStore: Storage + Services {
     /// Whether another daemon serves in the place of this one. The channel reports changes.
     fn standby(&self) -> watch::Receiver<bool>;
 
+    /// Waits until [`standby`](Self::standby) is up to date, which it is not right after a long pause of the process.
+    fn confirm_role(&self) -> BoxFuture<'_, ()>;
+
     /// Limits how much longer queued writes wait for a store that is away, because the peer is stopping.
     fn begin_closing(&self);
 

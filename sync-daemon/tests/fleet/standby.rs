@@ -22,11 +22,11 @@ async fn a_standby_takes_over_and_the_paused_leader_commits_nothing_more() {
     first.signal("STOP");
     eventually("the standby takes over", async || is_ready(&second).await).await;
     assert_eq!(merge(second.address, "notes/a", json!({"second": 1})).await, "200 durable");
-    // The former leader finds this request when it wakes up, perhaps before it learns that it was replaced.
+    // The former leader finds this request when it wakes up. If it accepted it, it would commit it at the next failover.
     let late = tokio::spawn(merge(first.address, "notes/a?wait=1", json!({"late": 1})));
     tokio::time::sleep(std::time::Duration::from_millis(200)).await;
     first.signal("CONT");
-    assert!(["202 pending", "503 standby"].contains(&late.await.unwrap().as_str()));
+    assert_eq!(late.await.unwrap(), "503 standby");
     eventually("the former leader steps back", async || !is_ready(&first).await).await;
     assert_eq!(postgres.sql("SELECT seq FROM sync_documents").unwrap(), "2");
     shows(second.address, "notes/a", json!({"first": 1, "second": 1})).await;
@@ -34,8 +34,7 @@ async fn a_standby_takes_over_and_the_paused_leader_commits_nothing_more() {
     second.signal("TERM");
     assert!(second.child.wait().await.unwrap().success());
     eventually("the first daemon is active again", async || is_ready(&first).await).await;
-    eventually("it has the other's edit", async || get(first.address, "notes/a").await.json()["second"] == 1)
-        .await;
+    shows(first.address, "notes/a", json!({"first": 1, "second": 1})).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
