@@ -391,6 +391,32 @@ async fn bad_rows_and_wrong_sources_are_explained() {
     assert_says(&check(&["missing"]).await, &["cannot import missing"]);
     assert_says(&check(&["in/README.md", "--from", "hocuspocus"]).await, &["not a SQLite database"]);
     assert_says(&check(&["repo", "--prefix", "a/"]).await, &["--prefix does not apply"]);
+    scratch.write("empty.sqlite", "");
+    assert_says(&check(&["empty.sqlite"]).await, &["cannot import empty.sqlite", "it is empty"]);
+}
+
+#[tokio::test]
+async fn the_summary_says_that_a_damaged_database_was_not_read_to_its_end() {
+    const PAGE: usize = 4096;
+    let scratch = Scratch::new();
+    let database = rusqlite::Connection::open(scratch.path("db")).unwrap();
+    database.execute("CREATE TABLE documents (name, data)", []).unwrap();
+    let rows = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500) \
+                INSERT INTO documents SELECT i, ?1 FROM n";
+    database.execute(rows, [YJS_UPDATE]).unwrap();
+    drop(database);
+
+    // The fourth page has the rows in the middle, and the second is the root of the table.
+    for (page, before) in [(3, " valid"), (1, "0 documents")] {
+        let mut bytes = fs::read(scratch.path("db")).unwrap();
+        bytes[page * PAGE..][..PAGE].fill(0);
+        scratch.write("db", bytes);
+        let text = scratch.run("", &["import", "db", "--dry-run"], 1).await;
+        let summary = format!("{before}; the source was not read to its end");
+        assert_says(&text, &["unread: ", summary.as_str()]);
+        let text = scratch.run("", &["import", "db", "--dry-run", "--json"], 1).await;
+        assert_says(&text, &[r#""finished":false"#, r#""unread":1"#]);
+    }
 }
 
 #[cfg(unix)]

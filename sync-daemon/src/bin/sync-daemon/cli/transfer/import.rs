@@ -90,7 +90,7 @@ pub(super) async fn run(args: ImportArgs) -> anyhow::Result<u8> {
     let mut report =
         Report::new(if args.dry_run { "checking" } else { "importing" }, source.count(), args.json);
     let ended = Importer::new(&args, collisions, pool).import(source, &mut report).await;
-    if ended.is_ok() && report.documents() == 0 {
+    if ended.is_ok() && report.documents() == 0 && !report.has_unread() {
         bail!("found no documents in {path}");
     }
     report.finish(ended)
@@ -158,6 +158,7 @@ impl<'a> Importer<'a> {
                 }
             }
             Content::Unreadable(error) => Err(error),
+            Content::Unlisted(reason) => return skipped(row, Outcome::Unread, reason),
             Content::Skipped(reason) => return skipped(row, Outcome::Skipped, reason.to_owned()),
             Content::Store(reason) => return skipped(row, Outcome::Store, reason),
         };

@@ -34,6 +34,8 @@ pub(super) enum Outcome {
     Store,
     /// The file is not a document.
     Skipped,
+    /// A part of the source cannot be listed, so an unknown number of documents is missing.
+    Unread,
 }
 
 /// What has become of one document. It is a line of `--json`.
@@ -81,6 +83,7 @@ impl Report {
         let names = names.join(" -> ");
         let label = match row.outcome {
             Outcome::Failed => Some("failed"),
+            Outcome::Unread => Some("unread"),
             Outcome::Incomplete => Some("incomplete"),
             Outcome::Deleted => Some("deleted"),
             Outcome::Store => Some("skipped"),
@@ -102,9 +105,13 @@ impl Report {
 
     /// How many documents there have been so far.
     pub(super) fn documents(&self) -> u64 {
-        let skipped =
-            [Outcome::Superseded, Outcome::Store, Outcome::Skipped].map(|outcome| self.count(outcome));
+        let skipped = [Outcome::Superseded, Outcome::Store, Outcome::Skipped, Outcome::Unread]
+            .map(|outcome| self.count(outcome));
         self.counts.values().sum::<u64>() - skipped.iter().sum::<u64>()
+    }
+
+    pub(super) fn has_unread(&self) -> bool {
+        self.count(Outcome::Unread) > 0
     }
 
     fn count(&self, outcome: Outcome) -> u64 {
@@ -114,14 +121,16 @@ impl Report {
     /// Prints the summary and returns the exit code. `ended` is the error that has cut the command short, if any.
     pub(super) fn finish(self, ended: anyhow::Result<()>) -> anyhow::Result<u8> {
         self.progress.erase();
+        let is_finished = ended.is_ok() && !self.has_unread();
         let printed = if self.is_json {
-            output::json_line(&json!({ "summary": self.counts, "finished": ended.is_ok() }))
+            output::json_line(&json!({ "summary": self.counts, "finished": is_finished }))
         } else {
             outln!("{}{}", if ended.is_ok() { "" } else { "stopped after " }, self.summary())
         };
         ended?;
         printed?;
-        Ok(if self.count(Outcome::Failed) + self.count(Outcome::Incomplete) == 0 { SUCCESS } else { FAILED })
+        let faults = self.count(Outcome::Failed) + self.count(Outcome::Incomplete);
+        Ok(if is_finished && faults == 0 { SUCCESS } else { FAILED })
     }
 
     fn summary(&self) -> String {
@@ -142,6 +151,7 @@ impl Report {
                 }
                 Outcome::Store => format!("; skipped {} to import separately", count(n, "store")),
                 Outcome::Skipped => format!("; skipped {}", count(n, "other file")),
+                Outcome::Unread => "; the source was not read to its end, and may have more".to_owned(),
             };
         }
         summary

@@ -50,6 +50,8 @@ pub(super) struct Entry {
 pub(super) enum Content {
     Document(Document),
     Unreadable(anyhow::Error),
+    /// It is a folder or a range of rows whose documents cannot be listed, for this reason.
+    Unlisted(String),
     /// It is not a document, for this reason.
     Skipped(&'static str),
     /// It is the storage of a server, with this advice.
@@ -126,7 +128,11 @@ fn detect(path: &Path) -> Option<SourceType> {
     if path.is_dir() {
         automerge_repo::is_storage(path).then_some(SourceType::AutomergeRepo)
     } else {
-        hocuspocus::is_sqlite(path).then_some(SourceType::Hocuspocus)
+        // An empty or damaged database has no signature, and would otherwise be read as a Yjs update.
+        let extension = path.extension().unwrap_or_default();
+        let is_named_sqlite =
+            ["sqlite", "sqlite3"].into_iter().any(|known| extension.eq_ignore_ascii_case(known));
+        (is_named_sqlite || hocuspocus::is_sqlite(path)).then_some(SourceType::Hocuspocus)
     }
 }
 
@@ -152,6 +158,10 @@ fn check_is_no_store(path: &Path) -> anyhow::Result<()> {
 impl Entry {
     fn new(origin: String, document: anyhow::Result<Document>) -> Entry {
         Entry { origin, content: document.map_or_else(Content::Unreadable, Content::Document) }
+    }
+
+    fn unlisted(origin: String, reason: String) -> Entry {
+        Entry { origin, content: Content::Unlisted(reason) }
     }
 
     /// How many bytes it holds in memory.

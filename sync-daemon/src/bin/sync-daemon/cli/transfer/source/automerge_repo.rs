@@ -54,7 +54,10 @@ pub(super) fn count(root: &Path) -> u64 {
 pub(super) fn read(root: &Path, visit: Visit<'_, Entry>) -> ControlFlow<()> {
     find(root, 0, &mut |dir, listed| {
         let origin = dir.strip_prefix(root).unwrap_or(dir).display().to_string();
-        match listed.context("cannot list it").and_then(|()| read_document(dir)) {
+        if let Err(error) = listed {
+            return visit(Entry::unlisted(origin, format!("cannot list it: {error}")));
+        }
+        match read_document(dir) {
             Ok(document) if document.parts.is_empty() => ControlFlow::Continue(()),
             document => visit(Entry::new(origin, document)),
         }

@@ -62,7 +62,7 @@ pub(super) fn read(root: &Path, given: Option<Format>, visit: Visit<'_, Entry>) 
                 let advice = format!("it is {what}; import {} by itself", path.display());
                 Entry { origin, content: Content::Store(advice) }
             }
-            Found::Unreadable(error) => Entry::new(origin, Err(error).context("cannot list it")),
+            Found::Unreadable(error) => Entry::unlisted(origin, format!("cannot list it: {error}")),
         })
     })
 }

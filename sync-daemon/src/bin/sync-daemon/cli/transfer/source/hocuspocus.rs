@@ -58,6 +58,7 @@ fn header(path: &Path) -> std::io::Result<Vec<u8>> {
 impl Database {
     pub(super) fn open(path: &Path) -> anyhow::Result<Database> {
         let (path, header) = (path.canonicalize()?, header(path)?);
+        ensure!(!header.is_empty(), "it is empty");
         ensure!(header.starts_with(MAGIC), "it is not a SQLite database");
         // Even a reader creates the log and its index if they are missing. They are missing only while no
         // server has the database open, and then all data is in the file itself.
@@ -88,8 +89,8 @@ impl Database {
                 Ok(None) => break,
                 Err(error) => {
                     let origin = last.map_or("all rows".to_owned(), |last| format!("the rows after {last}"));
-                    let error = anyhow::anyhow!("{error}; `sqlite3 FILE .recover` may save more");
-                    return visit(Entry::new(origin, Err(error)));
+                    let reason = format!("{error}; `sqlite3 FILE .recover` may save more");
+                    return visit(Entry::unlisted(origin, reason));
                 }
             };
             let name = row.name.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
