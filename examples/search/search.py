@@ -11,6 +11,7 @@ program can be killed at any moment. It takes an access token from SYNC_ACCESS_T
 import argparse
 import json
 import os
+import re
 import sqlite3
 import sys
 import time
@@ -32,6 +33,7 @@ CREATE VIRTUAL TABLE IF NOT EXISTS words USING fts5 (text);
 """
 WAIT_SECONDS = 25
 RETRY_SECONDS = 0.5
+TAG = re.compile(r"<(/?)([\w:.-]+)(?: [^<>]*)?>")
 
 
 @dataclass
@@ -70,6 +72,20 @@ def strings(value: object) -> Iterator[str]:
                 stack.extend(reversed(items))
 
 
+def without_tags(xml: str) -> str:
+    """The text of Yjs XML. That is not escaped, so an XML parser cannot read it."""
+    closed = {name for slash, name in TAG.findall(xml) if slash}
+
+    def replace(tag: re.Match[str]) -> str:
+        if tag[2] not in closed:  # A user has typed it, as in Vec<String>.
+            return tag[0]
+        # Blocks and empty elements end a word, but a mark can be inside of one.
+        boundary = "<" if tag[1] else "</"
+        return " " if xml.startswith(boundary, tag.end()) else ""
+
+    return TAG.sub(replace, xml)
+
+
 def store(db: sqlite3.Connection, name: str, content: str | None) -> None:
     """Replaces or removes a document. Doing that twice does no harm."""
     for (row,) in db.execute("SELECT id FROM docs WHERE name = ?", [name]).fetchall():
@@ -78,7 +94,8 @@ def store(db: sqlite3.Connection, name: str, content: str | None) -> None:
     if content is None:
         return
     try:
-        text = " ".join(strings(json.loads(content)))
+        texts = strings(json.loads(content))
+        text = " ".join(map(without_tags, texts) if name.startswith("yjs/") else texts)
     except RecursionError:  # One absurdly nested document must not stop the others.
         text = content
     added = db.execute("INSERT INTO docs (name, json) VALUES (?, ?)", [name, content])

@@ -15,7 +15,7 @@ import { defer } from './support/cleanup.mjs'
 import { Daemon } from './support/daemon.mjs'
 import { Relay } from './support/relay.mjs'
 import { until } from './support/wait.mjs'
-import { hocuspocus, saved, yWebsocket } from './support/yjs.mjs'
+import { element, hocuspocus, saved, yWebsocket } from './support/yjs.mjs'
 
 const PYTHON = process.env.PYTHON ?? 'python3'
 const EXAMPLE = fileURLToPath(new URL('../../../examples/search/search.py', import.meta.url))
@@ -179,6 +179,19 @@ test('the search example finds text, forgets deleted documents, and starts again
   target.port = second.port
   relay.cut()
   await index.equals({ 'notes/new': { title: 'coffee' } })
+})
+
+test('the search example indexes the text of Yjs XML, without its tags', async t => {
+  const daemon = await Daemon.start(t)
+  const index = searchIndex(t)
+  index.follow(daemon)
+  const body = yWebsocket(t, daemon, 'page').doc.getXmlFragment('body')
+  body.push([element('heading', { level: 1 }, 'Oatmeal'), element('paragraph', {}, 'tea & Vec<String>')])
+  body.get(0).get(0).format(0, 3, { bold: true })
+  await index.equals({ 'yjs/page': { body: body.toString() } })
+
+  assert.deepEqual(await index.search('oatmeal', 'tea', 'string'), ['yjs/page\t[Oatmeal] [tea] & Vec<[String]>'])
+  for (const word of ['heading', 'level', 'paragraph', 'bold']) assert.deepEqual(await index.search(word), [])
 })
 
 test('no change is missed when the daemon and the reader are killed under load', async t => {
