@@ -246,7 +246,7 @@ fn commands_that_are_shown_work() {
         Command::new("sh").args(["-c", &line]).output().unwrap()
     };
     assert!(err(&shown("put")).contains("has the write in memory only"), "{said:?}");
-    assert!(out(&shown("status")).contains("1 documents"), "{said:?}");
+    assert!(out(&shown("status")).contains("1 document, "), "{said:?}");
     assert!(said.iter().any(|line| line.contains("web UI      http://localhost:")), "{said:?}");
 }
 

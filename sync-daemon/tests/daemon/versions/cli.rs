@@ -42,6 +42,15 @@ async fn fails(to: &str, args: &[&str], code: i32, says: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn save_is_an_alias_of_create() {
+    let (_dir, peer) = start().await;
+    put(&peer, "n", 1).await;
+    assert!(
+        output(&url(&peer), &["versions", "save", "notes/a", "draft"]).await.starts_with("saved version ")
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_command_saves_shows_restores_and_deletes_versions() {
     let (_dir, peer) = start().await;
     let (to, name) = (&url(&peer), "draft \u{202e}1");

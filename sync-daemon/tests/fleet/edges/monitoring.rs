@@ -48,7 +48,7 @@ async fn a_member_reports_its_working_set_its_bus_and_its_database() {
     eventually("the document is in use", async || metric(at, "documents").await == 1).await;
     assert!(metric(address(&a), r#"bus_bytes_total{direction="out"}"#).await > 0);
     assert!(metric(at, "bus_channels").await > 0);
-    says(at, &["status"], "1 documents in use here").await;
+    says(at, &["status"], "1 document in use here").await;
     says(at, &["docs"], "notes/b").await;
 
     fleet.redis.crash().unwrap();

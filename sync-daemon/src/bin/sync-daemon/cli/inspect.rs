@@ -8,6 +8,7 @@ use hyper::{Method, StatusCode};
 use sync_daemon::command::to_pointer;
 use sync_daemon::{BusStatus, Compaction, FleetStatus, LinkStatus, PeerStatus, Status, Token, http};
 
+use super::backup::progress::count;
 use super::client::Client;
 use super::convergence::{self, carries_all_of};
 use super::write::FenceArgs;
@@ -145,8 +146,8 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     }
     let mib = |bytes: usize| bytes.div_ceil(1 << 20);
     outln!(
-        "{} documents{}, {} in memory, using about {} MiB{}",
-        status.documents,
+        "{}{}, {} in memory, using about {} MiB{}",
+        count(status.documents as u64, "document"),
         if status.fleet.is_some() { " in use here (`docs` lists the database)" } else { "" },
         status.in_memory,
         mib(status.memory_bytes),
@@ -158,7 +159,8 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     )?;
     if status.compaction.done > 0 || status.compaction.waiting > 0 {
         let Compaction { waiting, done, bytes_before, bytes_after } = status.compaction;
-        outln!("compacted {done} documents from {bytes_before} B to {bytes_after} B; {waiting} pending")?;
+        let documents = count(done, "document");
+        outln!("compacted {documents} from {bytes_before} B to {bytes_after} B; {waiting} pending")?;
     }
     Ok(SUCCESS)
 }
@@ -172,8 +174,10 @@ fn describe_fleet(fleet: &FleetStatus) -> String {
             format!("member of a fleet, bus unavailable: {reason}")
         }
         Some(BusStatus { channels, messages_in, messages_out, dropped, .. }) => format!(
-            "member of a fleet, bus ok: {channels} channels; {messages_in} messages received, {messages_out} published \
-             and {dropped} dropped since the start"
+            "member of a fleet, bus ok: {}; {} received, {messages_out} published \
+             and {dropped} dropped since the start",
+            count(*channels, "channel"),
+            count(*messages_in, "message")
         ),
     }
 }
@@ -208,9 +212,8 @@ fn describe_clients(status: &Status) -> Option<String> {
     let kinds: Vec<String> = connected.map(|(protocol, count)| format!("{count} {protocol}")).collect();
     let kinds = if kinds.is_empty() { String::new() } else { format!(" ({})", kinds.join(", ")) };
     let (sent, received) = (status.client_traffic.bytes_out, status.client_traffic.bytes_in);
-    Some(format!(
-        "{total} clients{kinds}; {sent} B sent to clients and {received} B received since the start"
-    ))
+    let clients = count(total as u64, "client");
+    Some(format!("{clients}{kinds}; {sent} B sent to clients and {received} B received since the start"))
 }
 
 pub(crate) async fn delete(args: DeleteArgs) -> anyhow::Result<u8> {

@@ -48,6 +48,7 @@ enum Action {
     /// List the versions of a document, newest first
     List(ListArgs),
     /// Save the present state of a document under a name
+    #[command(alias = "save")]
     Create(CreateArgs),
     /// Print a version as JSON
     Show(ShowArgs),
