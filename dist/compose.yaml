@@ -1,5 +1,5 @@
-# A fleet: three daemons on PostgreSQL and Valkey, behind nginx. This file has never been started, because no Docker
-# engine was available when it was written. README.md says how to use it, and what was checked.
+# A fleet: three daemons on PostgreSQL and Valkey, behind nginx. `docker-compose config` accepts this file, but the
+# containers have not been run. README.md says how to use it, and what was checked.
 name: sync-fleet
 
 x-daemon: &daemon
