@@ -336,6 +336,8 @@ async fn the_commands_of_a_lock_holder_are_fenced() {
                 (String::from_utf8(output.stderr).unwrap(), get(address(&peer), "a").await);
             assert_eq!(errors.contains("the lease has expired"), fence == "2", "{errors}");
             assert_eq!(output.status.success(), fence == "1", "{errors}");
+            let said = String::from_utf8_lossy(&output.stdout);
+            assert_eq!(said.contains(" at the decider"), fence == "1", "{said}");
             let is_written = content.status == 410 || content.status == 200 && content.json()["n"] == n;
             assert_eq!(is_written, fence == "1");
         }

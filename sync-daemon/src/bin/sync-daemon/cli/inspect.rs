@@ -225,7 +225,8 @@ pub(crate) async fn delete(args: DeleteArgs) -> anyhow::Result<u8> {
     } else if !status.is_success() {
         bail!("{}: {}{}", escape(&args.doc), escape(body.trim()), args.client.token_hint(status));
     }
-    let deleted = format!("deleted {}, {} at {}", args.doc, body.trim(), args.client.host());
+    let place = if query.is_empty() { args.client.host() } else { "the decider" };
+    let deleted = format!("deleted {}, {} at {place}", args.doc, body.trim());
     output::line(&deleted).context(escape(&deleted))?;
     Ok(SUCCESS)
 }

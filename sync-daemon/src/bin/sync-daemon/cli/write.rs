@@ -152,7 +152,9 @@ impl Destination {
         match (reply.outcome, reply.disks) {
             (CommandOutcome::Unchanged, _) => outln!("nothing to change in {doc}")?,
             (CommandOutcome::Durable, disks) => {
-                let place = if disks > 1 { format!("{disks} daemons") } else { host.to_owned() };
+                // The daemon may have forwarded a fenced write, and then does not have it yet.
+                let writer = if self.fence.is_some() { "the decider" } else { host };
+                let place = if disks > 1 { format!("{disks} daemons") } else { writer.to_owned() };
                 // If the output fails, the error must say that the write has succeeded, so that nobody repeats it.
                 let saved = format!("saved in {doc}, durable at {place}");
                 output::line(&saved).and_then(|()| outln!("token {token}")).context(saved)?;
