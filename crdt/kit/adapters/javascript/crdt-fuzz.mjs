@@ -1,0 +1,307 @@
+// Connects a JavaScript class to `crdt-fuzz external`, which tests that its replicas converge.
+//
+// The class needs `constructor(replica)`, `command(pick)`, `edit(now, command)`, `merge(other)` and `view()`.
+// Call `await check(url, 'YourClass')` in a test, or run:
+//
+//     crdt-fuzz external -- node crdt-fuzz.mjs your-module.mjs YourClass
+import { AssertionError } from 'node:assert'
+import { spawn } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { realpathSync } from 'node:fs'
+import { text } from 'node:stream/consumers'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { isDeepStrictEqual } from 'node:util'
+import { deserialize, serialize } from 'node:v8'
+
+const SELF = fileURLToPath(import.meta.url)
+const COPY_HINT = 'Give the class `save()` and `static load(saved)`, which convert a state to plain data and back.'
+const OPTIONS = ['replicas', 'steps', 'true_clocks', 'causal', 'once', 'canonical']
+
+/** @typedef {(...args: any[]) => any} Call */
+
+/** The commands by their JSON, which is what a picture shows but which has lost their types and identity. @type {Map<string, unknown>} */
+const commands = new Map()
+/** @type {Set<string>} */
+const reached = new Set()
+/** How many more values are checked for surviving a copy. Checking all of them would be slow. */
+let checksLeft = 2000
+
+/** The five choices for one command. */
+export class Pick {
+  #choices
+
+  /** @param {number[]} choices */
+  constructor(choices) {
+    this.#choices = choices
+  }
+
+  /** A number from 0 to `n - 1`. It takes one choice for each byte of `n - 1`. @param {number} n @returns {number} */
+  below(n) {
+    if (!Number.isInteger(n)) throw new TypeError(`pick.below needs an integer, not ${n}`)
+    const choice = this.#choices.shift() ?? fail('a command can make only five choices, each among up to 256 options')
+    return (n > 256 ? choice + 256 * this.below(Math.ceil(n / 256)) : choice) % Math.max(n, 1)
+  }
+
+  flip() {
+    return this.below(2) === 1
+  }
+
+  /** @template T @param {Iterable<T>} items */
+  oneOf(items) {
+    const options = [...items]
+    if (options.length === 0) throw new RangeError('pick.oneOf has nothing to choose from')
+    return /** @type {T} */ (options[this.below(options.length)])
+  }
+}
+
+/** Records that one of the class's `situations` has occurred. @param {string} situation */
+export function reach(situation) {
+  reached.add(situation)
+}
+
+/**
+ * Tests a class, and throws an `AssertionError` with the picture if it is wrong. Returns the report otherwise.
+ * @param {URL | string} module The file that exports the class. It must not be the test file.
+ * @param {string} name The name of the export.
+ * @param {string[]} options Arguments for `crdt-fuzz external`.
+ */
+export async function check(module, name, ...options) {
+  const file = module instanceof URL || module.startsWith('file:') ? fileURLToPath(module) : module
+  const program = process.env.CRDT_FUZZ_BIN ?? 'crdt-fuzz'
+  const run = spawn(program, ['external', ...options, '--', process.execPath, SELF, file, name])
+  await once(run, 'spawn').catch((cause) => {
+    throw new Error(`cannot start ${program}: install it, or set CRDT_FUZZ_BIN to its path`, { cause })
+  })
+  const [[status], report, errors] = await Promise.all([once(run, 'close'), text(run.stdout), text(run.stderr)])
+  const law = Math.max(report.indexOf('law broken:'), 0)
+  const message = (report.slice(law) + report.slice(0, law) + errors.slice(-10_000)).trim()
+  if (status !== 0) throw status === 1 ? new AssertionError({ message }) : new Error(message)
+  return report
+}
+
+/** Ends the run because the class cannot be tested. @param {string} message @returns {never} */
+function fail(message) {
+  console.error(`crdt-fuzz.mjs: ${message}`)
+  process.exit(2)
+}
+
+/** @param {unknown} value */
+function pack(value) {
+  try {
+    const bytes = serialize(value)
+    if (checksLeft-- > 0 && !isDeepStrictEqual(deserialize(bytes), value)) throw new Error('it contains an instance of a class, or an object without a prototype')
+    return bytes.toString('base64')
+  } catch (error) {
+    return fail(`a state, delta or operation cannot be copied: ${error}. ${COPY_HINT}`)
+  }
+}
+
+/** @param {string} packed */
+const unpack = (packed) => deserialize(Buffer.from(packed, 'base64'))
+
+/** @param {string} name */
+const snakeCase = (name) => name.replace(/[A-Z]/g, '_$&').toLowerCase()
+
+/** Converts a view or a command to JSON data. @param {any} value @returns {unknown} */
+function plain(value) {
+  if (typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value) || value === null || value === undefined) return value
+  if (Array.isArray(value)) return value.map(plain)
+  if (Number.isNaN(value)) fail('a view or a command contains NaN, which cannot be compared')
+  if (typeof value === 'function') fail(`a view or a command contains the function ${value.name} instead of its result`)
+  if (typeof value !== 'object') return String(value)
+  if (value instanceof Set) return [...value].map(show).sort().map((item) => JSON.parse(item))
+  if (value instanceof Map) return plain([...value.keys()].every((key) => typeof key === 'string') ? Object.fromEntries(value) : new Set(value))
+  if (value instanceof Uint8Array) return [...value]
+  if (typeof value.toJSON === 'function') return plain(value.toJSON())
+  if (Symbol.iterator in value) return Array.from(value, plain)
+  const fields = Object.keys(value).sort().map((key) => [key, plain(value[key])])
+  const kind = Object.getPrototypeOf(value)?.constructor?.name ?? 'Object'
+  if (kind === 'Object') return Object.fromEntries(fields)
+  if (fields.length === 0) fail(`a view or a command contains a ${kind}, which has neither public fields nor toJSON()`)
+  return { [kind]: Object.fromEntries(fields) }
+}
+
+/** @param {unknown} value */
+const show = (value) => JSON.stringify(plain(value) ?? null)
+
+/** @param {unknown} command */
+function remember(command) {
+  const shown = plain(command) ?? null
+  const json = JSON.stringify(shown)
+  if (!commands.has(json)) commands.set(json, command)
+  else if (!isDeepStrictEqual(recall(shown), command)) fail(`two commands differ, but both look like ${json} as JSON`)
+  return shown
+}
+
+/** @param {number} step */
+const sampleChoices = (step) => (step === 0 ? [0, 0, 0, 0, 0] : [...createHash('sha256').update(`${step}`).digest()].slice(0, 5))
+
+/** @param {unknown} shown @param {() => any} [loadAuthor] */
+function recall(shown, loadAuthor) {
+  const json = JSON.stringify(shown)
+  // After a crash or a timeout, a new process gets commands that it did not choose, and has to find them again.
+  const author = commands.has(json) ? undefined : loadAuthor?.()
+  for (let step = 0; author && step < 1000 && !commands.has(json); step++) remember(author.command(new Pick(sampleChoices(step))))
+  const command = commands.has(json) ? commands.get(json) : shown
+  if (show(command) !== json) fail(`a method has changed the command ${json}; it must change a copy instead`)
+  return command
+}
+
+/** Runs a check and ignores an exception of the class, which the kit finds again and shrinks. @param {() => void} inspect */
+function aside(inspect) {
+  const before = [...reached]
+  try {
+    inspect()
+  } catch {
+    // See above.
+  }
+  reached.clear()
+  before.forEach(reach)
+}
+
+/** Refuses members that would be ignored. The kit itself notices if a method of a group is missing. @param {any} Crdt @param {string[]} methods */
+function checkMembers(Crdt, methods) {
+  /** @param {object | null} object @returns {string[]} */
+  const namesOf = (object) => (object ? [...Object.getOwnPropertyNames(object), ...namesOf(Object.getPrototypeOf(object))] : [])
+  const names = [...namesOf(Crdt), ...namesOf(Crdt.prototype)].filter((name) => !name.startsWith('_'))
+  for (const name of [...methods, 'options', 'situations'].filter((name) => !names.includes(name))) {
+    const standsAlone = ['invariant', 'reborn', 'spec', 'options', 'situations'].includes(name)
+    /** @param {string} word */
+    const typos = (word) => [word, ...(standsAlone ? Array.from(word, (_, at) => word.slice(0, at) + word.slice(at + 1)) : [])]
+    const other = names.find((other) => typos(other.replaceAll('_', '').toLowerCase()).some((typo) => typos(name.toLowerCase()).includes(typo)))
+    if (other) fail(`${other} would be ignored; call it ${name}, or _${other} if it is not meant for the kit`)
+  }
+  const replica = new Crdt(0)
+  for (const name of methods) {
+    const isStatic = name === 'spec' || name === 'decode'
+    const [owner, other] = isStatic ? [Crdt, replica] : [replica, Crdt]
+    if (!(name in owner) && typeof other[name] === 'function') fail(`${name} must ${isStatic ? 'be' : 'not be'} static`)
+    if (owner[name]?.constructor?.name === 'AsyncFunction') fail(`${name} must not be async`)
+    if (Object.hasOwn(replica, name) && typeof replica[name] === 'function') fail(`${name} must be a method, not a field with a function`)
+  }
+  if (replica.situations && !Crdt.situations) fail('situations must be static')
+  if (!Crdt.options && Object.keys(replica.options ?? {}).some((name) => OPTIONS.includes(snakeCase(name)))) fail('options must be static')
+}
+
+/** Makes edits until the view changes, because a constant view would obey every law. @param {any} call The functions of the protocol. */
+function checkEditsShow(call) {
+  /** @param {string} state */
+  const view = (state) => show(call.view(state))
+  let states = [0, 1, 2, 3].map((replica) => call.create(replica))
+  const [first, empty] = [states[0], view(states[0])]
+  for (let step = 0; step < 1000; step++) {
+    const [me, now] = [step % 4, 1000 * (step + 1)]
+    const command = call.command(states[me], sampleChoices(step))
+    if (call.edit) {
+      states[me] = call.edit(states[me], now, command)
+    } else {
+      const op = call.prepare(states[me], now, command)
+      states = states.map((state) => call.effect(state, op))
+    }
+    if (view(first) !== empty) fail('the view of an untouched replica has changed; keep the state in this, not in static fields or globals')
+    if (view(states[me]) !== empty) return
+    if (call.edit) states[me] = call.merge(states[me], states.at(me - 1))
+    if (view(states[me]) !== empty) return
+  }
+  fail(`the view is still ${empty} after 1000 edits; view must return the value, and an edit must change it`)
+}
+
+/**
+ * The functions of the protocol. Each works on a copy, so the methods may change `this`.
+ * @param {any} Crdt
+ * @returns {Record<string, Call>}
+ */
+function functionsOf(Crdt) {
+  /** @param {any} replica */
+  const save = (replica) => pack(Crdt.load ? replica.save() : { ...replica })
+  /** @param {string} state */
+  const load = (state) => (Crdt.load ? Crdt.load(unpack(state)) : Object.assign(Object.create(Crdt.prototype), unpack(state)))
+  /** @param {string} method @param {string} state @param {unknown[]} args */
+  const change = (method, state, ...args) => {
+    const replica = load(state)
+    const result = replica[method](...args)
+    if (result instanceof Crdt) return save(result)
+    if (result === undefined || typeof result === 'boolean') return save(replica)
+    return fail(`${method} returned a value of the type ${result?.constructor?.name}; it must change this and return nothing, or return a ${Crdt.name}`)
+  }
+  let mergesToCheck = 200 // checking all of them would be slow
+  /** @type {Record<string, Call>} */
+  const methods = {
+    command: (state, choices) => remember(load(state).command(new Pick(choices))),
+    edit: (state, now, command) => change('edit', state, now, recall(command, () => load(state))),
+    merge(state, otherState) {
+      const other = load(otherState)
+      const merged = change('merge', state, other)
+      if (mergesToCheck-- > 0) aside(() => show(other.view()) === show(load(otherState).view()) || fail('merge must not change the other replica'))
+      return merged
+    },
+    view: (state) => plain(load(state).view()),
+    version: (state) => pack(load(state).version()),
+    deltaSince: (state, version) => pack(load(state).deltaSince(unpack(version))),
+    applyDelta: (state, delta) => change('applyDelta', state, unpack(delta)),
+    // The protocol's `prepare` cannot change the state, so the operation carries the change to its author's `effect`.
+    prepare(state, now, command) {
+      const replica = load(state)
+      const [op, after] = [pack(replica.prepare(now, recall(command, () => load(state)))), save(replica)]
+      return after === state ? [op] : [op, state, after]
+    },
+    effect: (state, [op, before, after]) => change('effect', state === before ? after : state, unpack(op)),
+    invariant: (state) => plain(load(state).invariant()),
+    reborn: (state, replica) => change('reborn', state, replica),
+    encode: (state) => [...load(state).encode()],
+    decode: (replica, bytes) => save(Crdt.decode(replica, Uint8Array.from(bytes))),
+    spec: (history) => plain(Crdt.spec(history.map((/** @type {any} */ edit) => ({ ...edit, command: recall(edit.command) })))),
+  }
+  const offered = Object.entries(methods).filter(([name]) => name in Crdt.prototype || typeof Crdt[name] === 'function')
+  const functions = {
+    ...Object.fromEntries(offered.map(([name, method]) => [snakeCase(name), method])),
+    create: (/** @type {number} */ replica) => save(new Crdt(replica)),
+  }
+  const describe = () => {
+    aside(() => checkMembers(Crdt, Object.keys(methods)))
+    aside(() => checkEditsShow(functions))
+    const options = Object.fromEntries(Object.entries(Crdt.options ?? {}).map(([name, value]) => [snakeCase(name), value]))
+    return { name: Crdt.name, functions: Object.keys(functions), situations: plain(Crdt.situations), options }
+  }
+  return { ...functions, describe }
+}
+
+/** @param {ReturnType<typeof functionsOf>} functions @param {string} line */
+function answer(functions, line) {
+  const { call, args } = JSON.parse(line)
+  reached.clear()
+  try {
+    const result = functions[call]?.(...args) ?? null
+    return JSON.stringify({ result, reached: reached.size > 0 ? [...reached] : undefined })
+  } catch (error) {
+    if (/private member|Receiver must be an instance/.test(String(error))) fail(`private fields cannot be copied. ${COPY_HINT}`)
+    const place = error instanceof Error ? /^ +at (?:.*[/\\])?(.*?)\)?$/m.exec(error.stack ?? '')?.[1] : undefined
+    return JSON.stringify({ error: place ? `${error} (${place})` : String(error) })
+  }
+}
+
+/** @param {string[]} args */
+async function serve([file, name = 'default']) {
+  if (file === undefined) fail('usage: crdt-fuzz external -- node crdt-fuzz.mjs MODULE CLASS')
+  // Only replies may reach standard output, so whatever the class prints goes to standard error.
+  const reply = process.stdout.write.bind(process.stdout)
+  process.stdout.write = process.stderr.write.bind(process.stderr)
+  const module = await import(pathToFileURL(file).href).catch((error) => {
+    if (error?.code === 'ERR_UNKNOWN_FILE_EXTENSION') fail(`this version of Node cannot load ${file}; compile it to JavaScript first`)
+    throw error
+  })
+  // What a CommonJS module exports is in `default`.
+  const candidates = [module[name], module.default?.[name], module.default?.name === name && module.default]
+  const Crdt = candidates.find((candidate) => candidate?.prototype) ?? fail(`${file} does not export a class as ${name}`)
+  const functions = functionsOf(Crdt)
+  let unfinished = ''
+  for await (const chunk of process.stdin.setEncoding('utf8')) {
+    const lines = (unfinished + chunk).split('\n')
+    unfinished = lines.pop() ?? ''
+    reply(lines.map((line) => `${answer(functions, line)}\n`).join(''))
+  }
+}
+
+// The class may import this module, so it must not wait here.
+if (process.argv[1] && realpathSync(process.argv[1]) === SELF) void serve(process.argv.slice(2))

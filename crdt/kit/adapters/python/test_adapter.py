@@ -1,0 +1,129 @@
+"""Tests of the adapter itself. For an example to copy, see test_cart.py."""
+
+import os
+from collections import defaultdict
+from dataclasses import dataclass
+from enum import Enum
+
+import pytest
+from crdt_fuzz import check
+
+
+class Color(Enum):
+    RED = 1
+    BLUE = 2
+
+
+@dataclass(frozen=True)
+class Paint:
+    color: Color
+    at: tuple
+
+
+class Tally:
+    def __init__(self, replica):
+        self.replica = replica
+        self.counts = defaultdict(lambda: 0)
+
+    def command(self, pick):
+        return Paint(pick.one_of(Color), (0, pick.below(2)))
+
+    def edit(self, now, command):
+        self.counts[self.replica, command.color, command.at] += 1
+
+    def merge(self, other):
+        for key, count in other.counts.items():
+            self.counts[key] = max(count, self.counts[key])
+
+    def view(self):
+        return self.counts
+
+
+class CountsInPrepare(Tally):
+    edit = merge = None
+    last_id = 0
+
+    def prepare(self, now, command):
+        self.last_id += 1
+        return self.replica, self.last_id
+
+    def effect(self, op):
+        assert op not in self.counts
+        self.counts[op] = 1
+
+
+class NoView(Tally):
+    def view(self):
+        pass
+
+
+class ReturnsData(Tally):
+    def edit(self, now, command):
+        return {command: 1}
+
+
+class SharesState(Tally):
+    counts = defaultdict(int)  # noqa: RUF012
+
+    def __init__(self, replica):
+        self.replica = replica
+
+
+class ChangesOther(Tally):
+    def merge(self, other):
+        super().merge(other)
+        other.counts.clear()
+
+
+class Misspelled(Tally):
+    def invarient(self):
+        return False
+
+
+class SixChoices(Tally):
+    def command(self, pick):
+        return [pick.flip() for _ in range(6)]
+
+
+class CrashesOnBlue(Tally):
+    def edit(self, now, command):
+        if command.color is Color.BLUE:
+            os._exit(7)
+        super().edit(now, command)
+
+
+class DiffersInLastDigit(Tally):
+    def view(self):
+        return 2**70 + self.replica
+
+
+@pytest.fixture
+def fuzz(tmp_path):
+    return lambda crdt: check(crdt, "--threads", "1", "--schedules", "64", "--out", str(tmp_path))
+
+
+@pytest.mark.parametrize("crdt", [Tally, CountsInPrepare])
+def test_right_types_pass(fuzz, crdt):
+    fuzz(crdt)
+
+
+@pytest.mark.parametrize(
+    ("crdt", "message"),
+    [
+        (NoView, "the view is still None"),
+        (ReturnsData, "edit returned a value of the type dict"),
+        (SharesState, "an untouched replica has changed"),
+        (ChangesOther, "must not change the other replica"),
+        (Misspelled, "call it invariant"),
+        (SixChoices, "only five choices"),
+        (CrashesOnBlue, r'"call":"edit".*Color\.BLUE.*$'),
+    ],
+)
+def test_mistakes_are_named(fuzz, crdt, message):
+    with pytest.raises(RuntimeError, match=message):
+        fuzz(crdt)
+
+
+def test_a_failure_begins_with_the_law(fuzz):
+    with pytest.raises(AssertionError, match=r"^law broken: "):
+        fuzz(DiffersInLastDigit)
