@@ -42,11 +42,13 @@
 //! | test a type | [`fuzz_crdt!`](crate::fuzz_crdt), [`Kit`] |
 //! | test its deltas, operations and encoding | [`Deltas`], [`Ops`], [`Codec`]; `fuzz_crdt!(name: Type, deltas, ops, codec)` |
 //! | check it against a specification or an invariant | [`Spec`], [`Model::invariant`] |
+//! | make sure that the schedules reach the hard cases | [`Model::SITUATIONS`], [`reach`] |
 //! | test a purely operation-based type | [`ByOps`] |
 //! | compare a text CRDT with a reference implementation | [`FugueMax`] |
 //! | run every schedule up to a small size | [`Kit::exhaustive`] |
 //! | use a coverage-guided fuzzer or a property test | [`Kit::check`] |
 //! | run it from a command line | [`cli`](cli()) |
+//! | test a type in another language | `crdt-fuzz external`, in the `crdt-kit` crate |
 //! | see common bugs | `crdt-fuzz list`, in the `crdt-kit` crate |
 //! | read a failure report | [`reading`] |
 //! | simulate networks of sync nodes | [`sim`] |
@@ -67,6 +69,7 @@ mod exhaustive;
 mod faces;
 mod frames;
 mod fugue;
+mod guide;
 mod kit;
 mod law;
 mod model;
@@ -77,9 +80,11 @@ pub mod strategy;
 pub mod reading {
     #![doc = include_str!("testkit/reading.md")]
 }
+mod report;
 mod schedule;
 mod shrink;
 pub mod sim;
+mod situation;
 mod story;
 mod subject;
 mod tester;
@@ -88,16 +93,18 @@ mod trace;
 mod world;
 
 pub use by_ops::{ByOps, OnItsWay, OnItsWay as TaggedOp, OpModel};
-pub use cli::cli;
+pub use cli::{Cli, cli};
 pub use damage::damaged;
 pub use exhaustive::{Exhausted, Exhausted as ExhaustiveReport, Scope};
 pub use frames::frames;
 pub use fugue::{FugueMax, FugueOp, FugueSide};
-pub use kit::{Kit, ReplayError, Report};
+pub use kit::{Kit, ReplayError};
 pub use law::Law;
 pub use model::{Codec, Deltas, Event, History, Model, Ops, Pick, Spec};
 pub use own::{Edited, edit_doc};
+pub use report::Report;
 pub use schedule::{Form, Kind, Schedule, Step};
+pub use situation::{Situations, reach, reach_if};
 pub use story::{BadReplay, Story, Story as Counterexample};
 pub use subject::Subject;
 pub use tester::test;

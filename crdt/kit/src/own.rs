@@ -9,6 +9,8 @@ mod forgetting;
 mod logs;
 mod moves;
 mod redone;
+mod rich_text;
+mod situations;
 mod twins;
 mod typed;
 mod undo;
@@ -26,6 +28,7 @@ use crdt::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 use crdt::testkit::{Edited, Kit, Spec, Subject};
 use crdt::tree::Tree;
 use crdt::{Doc, ReplicaId, VersionVector};
+use situations::Situated;
 
 /// Returns a subject for each type. Their values start empty and stay small.
 ///
@@ -33,15 +36,18 @@ use crdt::{Doc, ReplicaId, VersionVector};
 /// assert!(crdt_kit::types().iter().any(|subject| subject.name() == "aw-set"));
 /// ```
 pub fn types() -> Vec<Subject> {
-    fn own<T: Edited>(name: &'static str, about: &'static str) -> Subject {
-        Subject::new(name, about, Kit::<Replica<T>>::new().deltas().ops().codec().rollback())
+    fn kit<T: Edited + Situated>() -> Kit<Replica<T>> {
+        Kit::new().deltas().ops().codec().rollback().situations([situations::GAP]).situations(T::situations())
+    }
+    fn own<T: Edited + Situated>(name: &'static str, about: &'static str) -> Subject {
+        Subject::new(name, about, kit::<T>())
     }
     /// With a specification, too.
-    fn meant<T: Edited>(name: &'static str, about: &'static str) -> Subject
+    fn meant<T: Edited + Situated>(name: &'static str, about: &'static str) -> Subject
     where
         Replica<T>: Spec,
     {
-        Subject::new(name, about, Kit::<Replica<T>>::new().deltas().ops().codec().rollback().spec())
+        Subject::new(name, about, kit::<T>().spec().situations([situations::CLEARED]))
     }
     type Deep = OrMap<u8, OrMap<u8, OrMap<u8, AwSet<u8>>>>;
     vec![
@@ -82,7 +88,7 @@ pub fn types() -> Vec<Subject> {
         Subject::new(
             "doc",
             "documents: texts with marks, lists, trees, maps, sets, counters, flags, registers",
-            Kit::<Doc>::new().deltas().ops().codec().rollback(),
+            Kit::<Doc>::new().deltas().ops().codec().rollback().situations(situations::DOC),
         ),
         #[cfg(feature = "automerge")]
         Subject::new(
@@ -163,6 +169,11 @@ pub fn scenarios() -> Vec<Subject> {
             "undo",
             "undoing and redoing every step of one user, in documents with rich text",
             Kit::<undo::Undo>::new().rollback().steps(12),
+        ),
+        Subject::new(
+            "rich-text",
+            "typing, marks, undo and redo by several users in one text",
+            Kit::<rich_text::RichText>::new().deltas().steps(60),
         ),
         Subject::new("damaged", "slightly corrupt deltas and snapshots", Kit::<damaged::Damaged>::new()),
     ]

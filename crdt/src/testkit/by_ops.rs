@@ -17,6 +17,9 @@ pub trait OpModel: Clone {
     /// An operation, as sent to other replicas.
     type Op: Clone;
 
+    /// The situations that a test ought to reach. See [`Model::SITUATIONS`].
+    const SITUATIONS: &'static [&'static str] = &[];
+
     /// Creates an empty replica with the unique id `me`.
     fn new(me: u8) -> Self;
 
@@ -32,6 +35,14 @@ pub trait OpModel: Clone {
 
     /// Returns the value that a user sees.
     fn view(&self) -> Self::View;
+
+    /// Checks a property that must hold in every state.
+    ///
+    /// # Errors
+    /// Returns a description of the violation.
+    fn invariant(&self) -> Result<(), String> {
+        Ok(())
+    }
 
     /// Called with a new id after a restore from a backup. See [`Model::reborn`].
     fn reborn(&mut self, me: u8) {
@@ -104,6 +115,7 @@ impl<T: OpModel> ByOps<T> {
 impl<T: OpModel + 'static> Model for ByOps<T> {
     type Command = T::Command;
     type View = T::View;
+    const SITUATIONS: &'static [&'static str] = T::SITUATIONS;
 
     fn new(me: u8) -> Self {
         ByOps { me, inner: T::new(me), log: Vec::new(), seen: BTreeMap::new() }
@@ -125,6 +137,10 @@ impl<T: OpModel + 'static> Model for ByOps<T> {
 
     fn view(&self) -> T::View {
         self.inner.view()
+    }
+
+    fn invariant(&self) -> Result<(), String> {
+        self.inner.invariant()
     }
 
     fn reborn(&mut self, me: u8) {

@@ -6,13 +6,19 @@ use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::faces::Faces;
+use super::guide::{BATCH, Batch, Guides, Outcome};
 use super::law::{Broken, Law};
 use super::model::{Codec, Deltas, Model, Ops, Spec};
+use super::report::Report;
 use super::schedule::{Form, Kind, Schedule};
-use super::sim::{Rng, mix};
+use super::sim::Rng;
+use super::situation::{self, Situations};
 use super::story::{BadReplay, Story};
 use super::trace::Trace;
 use super::world::{Checked, Counts, World};
+
+/// See [`Kit::rehearse`].
+type Rehearse = fn(&dyn Fn());
 
 /// The test runner for one type, configured with the interfaces and faults to test.
 ///
@@ -66,46 +72,8 @@ pub struct Kit<T: Model> {
     /// unchanged.
     replicas: Option<(u8, u8)>,
     steps: Option<usize>,
-}
-
-/// The statistics and the result of a test run.
-#[derive(Clone, Default, Debug)]
-pub struct Report {
-    /// The number of schedules that were run.
-    pub schedules: u64,
-    /// The first failure, after shrinking.
-    pub failure: Option<Box<Story>>,
-    pub(super) counts: Counts,
-}
-
-impl Report {
-    /// Adds the report of the schedules that followed.
-    pub(super) fn add(&mut self, next: Report) {
-        self.schedules += next.schedules;
-        self.counts.add(&next.counts);
-        self.failure = next.failure;
-    }
-
-    /// Returns how many steps of each kind were run.
-    pub fn steps(&self) -> impl Iterator<Item = (Kind, u64)> + '_ {
-        Kind::ALL.into_iter().zip(self.counts.kinds)
-    }
-
-    /// Returns how many times each law was checked.
-    pub fn laws(&self) -> impl Iterator<Item = (Law, u64)> + '_ {
-        Law::ALL.into_iter().zip(self.counts.laws)
-    }
-}
-
-impl fmt::Display for Report {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(failure) = &self.failure {
-            return failure.fmt(f);
-        }
-        let laws = self.laws().filter(|(_, n)| *n > 0).count();
-        let kinds = self.steps().filter(|(kind, n)| *n > 0 && *kind > Kind::Sync).count();
-        write!(f, "ok: {} schedules, {laws} laws, {kinds} kinds of fault", self.schedules)
-    }
+    situations: Situations,
+    rehearse: Option<Rehearse>,
 }
 
 impl<T: Model> fmt::Debug for Kit<T> {
@@ -180,6 +148,8 @@ impl<T: Model + 'static> Kit<T> {
             skew: true,
             replicas: None,
             steps: None,
+            situations: Situations::new(T::SITUATIONS.iter().copied()),
+            rehearse: None,
         }
     }
 
@@ -252,38 +222,74 @@ impl<T: Model + 'static> Kit<T> {
         self
     }
 
+    /// Names situations that a run must [reach](super::reach), in addition to [`Model::SITUATIONS`].
+    pub fn situations(mut self, names: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        let known = self.situations.counts().map(|(name, _)| name.to_owned());
+        self.situations = Situations::new(known.chain(names.into_iter().map(Into::into)));
+        self
+    }
+
+    /// Lets a type whose calls are round trips, such as one in another process, make them in bulk.
+    ///
+    /// Before each batch of random schedules, the kit calls `rehearse` with a function that plays the whole batch and
+    /// ignores the results. During that function the type can return placeholders that are equal to everything, and
+    /// note the calls. It can then fetch all answers at once, before the batch is played in earnest.
+    pub fn rehearse(mut self, rehearse: fn(&dyn Fn())) -> Self {
+        self.rehearse = Some(rehearse);
+        self
+    }
+
     /// Runs up to `schedules` random schedules generated from `seed`. Stops at the first failure and shrinks
-    /// it.
+    /// it. Once a schedule has reached a rare [situation](super::reach), half of them are variations of such schedules.
     pub fn run(&self, seed: u64, schedules: u64) -> Report {
         self.run_while(seed, |report| report.schedules < schedules)
     }
 
     /// Like [`run`](Self::run), but continues while `more` returns `true`. Use it for progress reports and
     /// time limits.
-    pub fn run_while(&self, seed: u64, more: impl FnMut(&Report) -> bool) -> Report {
-        self.run_from(seed, 0, more)
-    }
-
-    /// Like `run_while`, but starts at schedule number `first`, so that threads can share a run.
-    pub(super) fn run_from(&self, seed: u64, first: u64, mut more: impl FnMut(&Report) -> bool) -> Report {
-        let (kinds, replicas, steps) =
-            (self.kinds(), self.replicas.unwrap_or((2, 4)), self.steps.unwrap_or(40));
-        let mut report = Report::default();
-        while more(&report) {
-            // Each schedule has its own seed, so it can be generated without its predecessors. Mixing keeps
-            // adjacent run seeds from sharing schedules.
-            let mut rng = Rng::new(mix(seed).wrapping_add(first + report.schedules));
-            rng = Rng::new(rng.next());
-            let schedule = Schedule::random(&mut rng, replicas, steps, &kinds);
-            report.schedules += 1;
-            let played = self.play(&schedule, false);
-            report.counts.add(&played.counts);
-            if let Some((step, broken)) = played.broken {
-                report.failure = Some(self.failure(schedule, step, *broken));
-                break;
-            }
+    pub fn run_while(&self, seed: u64, mut more: impl FnMut(&Report) -> bool) -> Report {
+        let mut report = self.empty_report();
+        let mut guides = Guides::new(!self.situations.is_empty());
+        for number in 0.. {
+            let Some(guide) = guides.for_batch(number) else { break };
+            let batch = Batch { seed, number, len: BATCH, guide };
+            let Some(outcomes) = self.run_batch(&batch, &mut report, &mut more) else { break };
+            guides.push(outcomes);
         }
         report
+    }
+
+    pub(super) fn empty_report(&self) -> Report {
+        Report::new(self.situations.clone())
+    }
+
+    /// Runs a batch, and adds it to `report`. Returns `None` after a failure, or if `more` has ended the run.
+    pub(super) fn run_batch(
+        &self,
+        batch: &Batch,
+        report: &mut Report,
+        more: &mut dyn FnMut(&Report) -> bool,
+    ) -> Option<Vec<Outcome>> {
+        let schedules =
+            batch.schedules(self.replicas.unwrap_or((2, 4)), self.steps.unwrap_or(40), &self.kinds());
+        let mut outcomes = Vec::new();
+        for (index, (schedule, is_variation)) in schedules.iter().enumerate() {
+            if !more(report) {
+                return None;
+            }
+            if let Some(rehearse) = self.rehearse.filter(|_| index == 0) {
+                rehearse(&|| schedules.iter().for_each(|(schedule, _)| drop(self.play(schedule, false))));
+            }
+            let (played, reached) = report.situations.observe_steps(|| self.play(schedule, false));
+            report.schedules += 1;
+            report.counts.add(&played.counts);
+            if let Some((step, broken)) = played.broken {
+                report.failure = Some(self.failure(schedule.clone(), step, *broken));
+                return None;
+            }
+            outcomes.push(Outcome { schedule: schedule.clone(), is_variation: *is_variation, reached });
+        }
+        Some(outcomes)
     }
 
     /// Decodes any bytes as a schedule and runs it. Call this from fuzz targets and property tests.
@@ -367,6 +373,7 @@ impl<T: Model + 'static> Kit<T> {
             for step in &schedule.steps {
                 world.step(step)?;
                 at.set(at.get() + 1);
+                situation::begin_step(at.get());
             }
             world.settle(schedule.form)
         })

@@ -43,6 +43,10 @@ pub trait Model: Clone {
     /// The value that a user sees. Replicas that have seen the same edits must have equal views.
     type View: Clone + PartialEq + Debug;
 
+    /// The situations that a test of this type ought to reach, such as "two moves made a cycle". The type reports them
+    /// with [`reach`](super::reach). A run that never reaches one of them fails.
+    const SITUATIONS: &'static [&'static str] = &[];
+
     /// Creates an empty replica with the unique id `me`.
     fn new(me: u8) -> Self;
 

@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 
 use super::model::{Codec, Deltas, Model, Ops, Pick};
+use super::situation::reach_if;
 use crate::codec::{Decode, Encode};
 use crate::dots::{Cx, DotStore};
 use crate::replica::{Change, Replica};
@@ -13,7 +14,6 @@ use crate::types::log::Log;
 use crate::types::map::{GMap, LwwMap, OrMap};
 use crate::types::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
 use crate::types::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
-use crate::types::tree::{NodeId, Position, Tree};
 use crate::{ReplicaId, VersionVector};
 
 pub use doc::edit_doc;
@@ -115,6 +115,7 @@ mod answers;
 mod automerge;
 mod doc;
 mod meaning;
+mod tree;
 
 // What bytes mean. Small scopes have only the first few, of one byte: 0 puts something in, and 1 takes that away.
 
@@ -209,48 +210,6 @@ impl Edited for () {
     }
 }
 
-impl<V: Edited> Edited for Tree<V> {
-    /// The nodes in order with their depths, which each replica works out for itself, and all that they hold.
-    type Shown = (Vec<(usize, NodeId)>, Self);
-
-    fn shown(&self) -> Self::Shown {
-        (self.walk().collect(), self.clone())
-    }
-
-    fn edit(&mut self, pick: &mut Pick<'_>, cx: &mut Cx) {
-        let (n, nodes): (_, Vec<_>) = (pick.byte(), self.walk().map(|(_, node)| node).collect());
-        let pick = |n: u8| nodes.get(usize::from(n) % (nodes.len() + 1)).copied();
-        match (n % 4, pick(n / 4)) {
-            _ if is_clear(n) => cleared(self, cx),
-            (0, parent) => {
-                let node = self.create(parent, Position::Last, cx);
-                assert_eq!(
-                    self.children(parent).next_back(),
-                    Some(node),
-                    "a new node is in the wrong position"
-                );
-            }
-            (1, Some(node)) => drop(self.update(node, cx, |value, cx| value.edit(&mut Pick::new(&[n]), cx))),
-            (2, Some(node)) => {
-                let parent = pick(n / 9);
-                let is_moved = self.move_to(node, parent, Position::First, cx);
-                assert_eq!(
-                    self.children(parent).next() == Some(node),
-                    is_moved,
-                    "a moved node is in the wrong position"
-                );
-            }
-            (3, Some(node)) if n.is_multiple_of(3) => assert!(self.remove(node, cx) && !self.contains(node)),
-            (3, None) => self.purge(cx),
-            _ => {}
-        }
-    }
-
-    fn is_consistent(&self) -> bool {
-        self.is_indexed()
-    }
-}
-
 fn sorted<'a>(all: impl Iterator<Item = &'a u8>) -> Vec<u8> {
     let mut all: Vec<u8> = all.copied().collect();
     all.sort_unstable();
@@ -318,6 +277,7 @@ impl<T: Edited> Model for Replica<T> {
     }
 
     fn edit(&mut self, now: u64, command: &[u8; 5]) {
+        reach_if(!self.seen().beyond().is_empty(), "an edit was made while an earlier operation was missing");
         self.edit_with(now, |value, cx| value.edit(&mut Pick::new(command), cx));
     }
 

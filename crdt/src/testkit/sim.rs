@@ -28,6 +28,7 @@ mod net;
 
 use std::collections::BTreeSet;
 
+use super::situation::reach_if;
 use crate::sync::{DocId, Interest, Traffic};
 use crate::{Replicated, VersionVector};
 use graph::distances;
@@ -36,6 +37,26 @@ use net::{Crash, Hardware, Micros, Net, Spread};
 
 /// The time that nodes have to converge after each stage, in virtual milliseconds.
 pub const SETTLE_MS: u64 = 120_000;
+
+/// The [situations](super::reach) that simulations ought to reach. One run seldom reaches all of them.
+///
+/// ```
+/// use crdt::testkit::Situations;
+/// use crdt::testkit::sim::{Plan, SITUATIONS, run};
+///
+/// let mut situations = Situations::new(SITUATIONS);
+/// situations.observe(|| run(&Plan { nodes: 4, edits: 0, ..Plan::default() }, |_| ()))?;
+/// print!("{situations}");
+/// # Ok::<(), crdt::testkit::sim::Violation>(())
+/// ```
+pub const SITUATIONS: [&str; 6] = [
+    net::BROKE_IN_FLIGHT,
+    net::CRASHED_UNSAVED,
+    net::RESTORED_BEHIND,
+    net::LOST_OWN_EDITS,
+    net::DELIVERED_LATE,
+    net::RECEIVED_TWICE,
+];
 
 /// The parameters of a simulation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -218,6 +239,7 @@ pub fn run(plan: &Plan, mut progress: impl FnMut(&str)) -> Result<Report, Violat
         calm = run.stage()?;
         run.check()?;
     }
+    reach_if(run.net.traffic().events_again > 0, net::RECEIVED_TWICE);
     let edits: u64 = run.net.truth.values().map(VersionVector::total).sum();
     Ok(Report {
         links: edges.len(),
@@ -555,6 +577,17 @@ mod tests {
     fn a_run_replays_exactly() {
         let plan = Plan { nodes: 9, edits: 5, ..Plan::default() };
         assert_eq!(run(&plan, |_| ()), run(&plan, |_| ()));
+    }
+
+    #[test]
+    fn faults_reach_every_situation() {
+        let mut situations = crate::testkit::Situations::new(SITUATIONS);
+        for seed in 0..20 {
+            situations
+                .observe(|| run(&Plan { nodes: 5, edits: 0, seed, ..Plan::default() }, |_| ()))
+                .unwrap();
+        }
+        assert!(situations.counts().all(|(_, runs)| runs >= 2), "{situations}");
     }
 
     #[test]

@@ -100,7 +100,8 @@ impl fmt::Display for Story {
 
 /// Parses the output of [`Story::replay`].
 pub(super) fn parse(text: &str) -> Result<Schedule, BadReplay> {
-    let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let lines =
+        text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim_start().starts_with('#'));
     let words: Vec<&str> = lines.flat_map(str::split_whitespace).collect();
     let (version, words) = words.split_first().ok_or(BadReplay)?;
     if *version != VERSION {

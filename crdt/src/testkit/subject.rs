@@ -3,8 +3,10 @@
 use std::fmt;
 
 use super::exhaustive::{Exhausted, Scope};
-use super::kit::{Kit, ReplayError, Report};
+use super::guide::{Batch, Outcome};
+use super::kit::{Kit, ReplayError};
 use super::model::Model;
+use super::report::Report;
 use super::schedule::Schedule;
 use super::story::Story;
 
@@ -31,9 +33,14 @@ impl fmt::Debug for Subject {
     }
 }
 
+/// Decides whether a run goes on.
+type More<'a> = &'a mut dyn FnMut(&Report) -> bool;
+
 /// The object-safe interface of a kit.
 trait Play: Sync {
-    fn run_from(&self, seed: u64, first: u64, more: &mut dyn FnMut(&Report) -> bool) -> Report;
+    fn run_while(&self, seed: u64, more: More<'_>) -> Report;
+    fn empty_report(&self) -> Report;
+    fn run_batch(&self, batch: &Batch, report: &mut Report, more: More<'_>) -> Option<Vec<Outcome>>;
     fn check(&self, schedule: Schedule) -> Result<(), Box<Story>>;
     fn replay(&self, text: &str) -> Result<(), ReplayError>;
     fn draw(&self, schedule: Schedule) -> Story;
@@ -43,8 +50,16 @@ trait Play: Sync {
 }
 
 impl<T: Model + 'static> Play for Kit<T> {
-    fn run_from(&self, seed: u64, first: u64, more: &mut dyn FnMut(&Report) -> bool) -> Report {
-        Kit::run_from(self, seed, first, more)
+    fn run_while(&self, seed: u64, more: More<'_>) -> Report {
+        Kit::run_while(self, seed, more)
+    }
+
+    fn empty_report(&self) -> Report {
+        Kit::empty_report(self)
+    }
+
+    fn run_batch(&self, batch: &Batch, report: &mut Report, more: More<'_>) -> Option<Vec<Outcome>> {
+        Kit::run_batch(self, batch, report, more)
     }
 
     fn check(&self, schedule: Schedule) -> Result<(), Box<Story>> {
@@ -108,14 +123,23 @@ impl Subject {
         self.kit.example(seed)
     }
 
-    /// Like [`run_while`](Self::run_while), but starts at schedule number `first`.
-    pub(super) fn run_from(&self, seed: u64, first: u64, more: &mut dyn FnMut(&Report) -> bool) -> Report {
-        self.kit.run_from(seed, first, more)
+    pub(super) fn empty_report(&self) -> Report {
+        self.kit.empty_report()
+    }
+
+    /// See [`Kit::run_batch`].
+    pub(super) fn run_batch(
+        &self,
+        batch: &Batch,
+        report: &mut Report,
+        more: More<'_>,
+    ) -> Option<Vec<Outcome>> {
+        self.kit.run_batch(batch, report, more)
     }
 
     /// Runs random schedules. See [`Kit::run_while`].
     pub fn run_while(&self, seed: u64, more: &mut dyn FnMut(&Report) -> bool) -> Report {
-        self.run_from(seed, 0, more)
+        self.kit.run_while(seed, more)
     }
 
     /// Runs one schedule. See [`Kit::check_schedule`].

@@ -58,8 +58,8 @@ macro_rules! fuzz_crdt {
 ///
 /// # Panics
 /// Panics with a diagram of the counterexample if a law fails. Also panics if neither of the first two
-/// commands changes the view, since the exhaustive search would then test nothing, and if an environment
-/// variable is invalid.
+/// commands changes the view, since the exhaustive search would then test nothing, if the random schedules
+/// never reach a [situation](super::reach), and if an environment variable is invalid.
 #[allow(clippy::panic)] // A test fails by panicking.
 pub fn test<T: Model + 'static>(kit: &Kit<T>, name: &str, dir: &str) {
     let var = |name| std::env::var(name).ok();
@@ -82,14 +82,18 @@ pub fn test<T: Model + 'static>(kit: &Kit<T>, name: &str, dir: &str) {
             changes > 0 || small.is_some(),
             "{name}: neither of the first two commands changes the view; make Model::command return a simple edit when every pick is 0"
         );
-        small.or_else(|| kit.run(seed, schedules).failure)
+        small.or_else(|| {
+            let report = kit.run(seed, schedules);
+            assert!(report.passed() || report.failure.is_some() || schedules == 0, "\n{name}: {report}");
+            report.failure
+        })
     };
     if let Some(failure) = failure {
         let dir = var("CARGO_TARGET_DIR").map_or_else(|| Path::new(dir).join("target"), PathBuf::from);
         // The test harness names tests without their crate.
         let test = name.split_once("::").map_or(name, |(_, test)| test);
         let again = |file: &Path| format!("CRDT_FUZZ_REPLAY={} cargo test -- --exact {test}", file.display());
-        let files = write(&failure, name, &kit.source(), &dir.join("crdt-fuzz"), again);
+        let files = write(&failure, name, Some(&kit.source()), &dir.join("crdt-fuzz"), again);
         panic!("\n{name}: {failure}{files}");
     }
 }
@@ -105,11 +109,12 @@ fn replay<T: Model + 'static>(kit: &Kit<T>, file: &str) -> Option<Box<Story>> {
 }
 
 /// Writes the diagram, the HTML page, the replay and a regression test into `dir`, and returns a message with
-/// their paths. `source` is the expression that builds the kit, and `again` formats the replay command.
+/// their paths. `source` is the expression that builds the kit, without which there is no test, and
+/// `again` formats the replay command.
 pub(super) fn write(
     failure: &Story,
     name: &str,
-    source: &str,
+    source: Option<&str>,
     dir: &Path,
     again: impl Fn(&Path) -> String,
 ) -> String {
@@ -117,12 +122,12 @@ pub(super) fn write(
     let law = failure.outcome();
     let path = |ending: &str| dir.join(format!("{stem}-{law}.{ending}"));
     let short = name.rsplit("::").next().unwrap_or(name);
-    let files = [
+    let mut files = vec![
         (path("svg"), failure.svg()),
         (path("html"), failure.html(name)),
         (path("replay"), format!("# {name}: {}\n{}\n", law, failure.replay())),
-        (path("rs"), failure.regression_test(short, source)),
     ];
+    files.extend(source.map(|source| (path("rs"), failure.regression_test(short, source))));
     let written = std::fs::create_dir_all(dir)
         .and_then(|()| files.iter().try_for_each(|(path, content)| std::fs::write(path, content)));
     let mut said = String::new();
@@ -131,7 +136,9 @@ pub(super) fn write(
         Ok(()) => {
             let _ = writeln!(said, "picture: {} (and .html)", path("svg").display());
             let _ = writeln!(said, "again:   {}", again(&path("replay")));
-            let _ = writeln!(said, "keep it: {} is a regression test", path("rs").display());
+            if source.is_some() {
+                let _ = writeln!(said, "keep it: {} is a regression test", path("rs").display());
+            }
         }
     }
     said

@@ -2,14 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc;
+use std::sync::{Mutex, mpsc};
 use std::thread;
 
-use super::kit::Report;
+use super::guide::{BATCH, Batch, Guides};
+use super::report::Report;
 use super::subject::Subject;
-
-/// The number of schedules that a thread claims at a time.
-const BATCH: u64 = 64;
 
 impl Subject {
     /// Runs up to `schedules` random schedules on `threads` threads, while `more` returns `true`. It reports
@@ -30,45 +28,56 @@ impl Subject {
         schedules: u64,
         more: &mut dyn FnMut(&Report) -> bool,
     ) -> Report {
-        let next = AtomicU64::new(0);
+        let (threads, batches) = (threads.max(1), schedules.div_ceil(BATCH));
         // The first batch that is no longer needed.
-        let end = AtomicU64::new(schedules.div_ceil(BATCH));
+        let end = AtomicU64::new(batches);
         let wanted = |batch| batch < end.load(Ordering::Relaxed);
-        let (done, reports) = mpsc::channel();
-        let work = |done: mpsc::Sender<(u64, Report)>| loop {
-            let batch = next.fetch_add(1, Ordering::Relaxed);
-            if !wanted(batch) {
-                return;
-            }
-            let first = batch * BATCH;
-            let most = BATCH.min(schedules - first);
-            let report = self.run_from(seed, first, &mut |r| r.schedules < most && wanted(batch));
-            if report.failure.is_some() {
-                end.fetch_min(batch + 1, Ordering::Relaxed);
-            }
-            if done.send((batch, report)).is_err() {
-                return;
+        let ((start, started), (done, results)) = (mpsc::channel::<Batch>(), mpsc::channel());
+        let started = Mutex::new(started);
+        let next_batch = || started.lock().ok()?.recv().ok();
+        let work = |done: mpsc::Sender<_>| {
+            while let Some(batch) = next_batch() {
+                let mut report = self.empty_report();
+                let outcomes = self.run_batch(&batch, &mut report, &mut |_| wanted(batch.number));
+                if report.failure.is_some() {
+                    end.fetch_min(batch.number + 1, Ordering::Relaxed);
+                }
+                let _ = done.send((batch.number, (report, outcomes.unwrap_or_default())));
             }
         };
         thread::scope(|scope| {
-            for _ in 0..threads.max(1) {
+            for _ in 0..threads {
                 let done = done.clone();
                 scope.spawn(|| work(done));
             }
             drop(done);
-            // Combine the reports in order, so that the earliest failing schedule is the one reported.
-            let (mut early, mut all, mut expected) = (BTreeMap::new(), Report::default(), 0);
-            for (batch, report) in reports {
-                early.insert(batch, report);
-                while let Some(report) = early.remove(&expected).filter(|_| all.failure.is_none()) {
+            let start = start; // the workers end when it is dropped
+            let mut all = self.empty_report();
+            let mut guides = Guides::new(!all.situations().is_empty());
+            let (mut number, mut running, mut expected, mut early) = (0, 0, 0, BTreeMap::new());
+            loop {
+                while running < 2 * threads
+                    && wanted(number)
+                    && let Some(guide) = guides.for_batch(number)
+                {
+                    let _ =
+                        start.send(Batch { seed, number, len: BATCH.min(schedules - number * BATCH), guide });
+                    (number, running) = (number + 1, running + 1);
+                }
+                let Some(Ok((ended, result))) = (running > 0).then(|| results.recv()) else { return all };
+                running -= 1;
+                // Combine the reports in order, so that the earliest failing schedule is the one reported.
+                early.insert(ended, result);
+                while let Some((report, outcomes)) = early.remove(&expected).filter(|_| all.failure.is_none())
+                {
                     all.add(report);
+                    guides.push(outcomes);
                     expected += 1;
                 }
                 if !more(&all) {
                     end.store(0, Ordering::Relaxed);
                 }
             }
-            all
         })
     }
 }

@@ -2,10 +2,13 @@
 
 use crdt::doc::Value;
 use crdt::matrix::MatrixClock;
-use crdt::testkit::{Deltas, Model, Pick};
+use crdt::testkit::{Deltas, Model, Pick, reach_if};
 use crdt::{Delta, Doc, VersionVector};
 
 use super::{id, members, same, stable};
+
+const EDIT_AFTER_GC: &str = "an edit followed a garbage collection";
+const BEHIND: &str = "a delta went to a replica that had collected less";
 
 #[derive(Clone)]
 pub(crate) struct ForgetfulDoc {
@@ -18,6 +21,7 @@ impl Model for ForgetfulDoc {
     type Command = [u8; 4];
     /// Without conflicts: those of removals are forgotten with them.
     type View = Value;
+    const SITUATIONS: &[&str] = &[EDIT_AFTER_GC, BEHIND];
 
     fn new(me: u8) -> Self {
         ForgetfulDoc { me, doc: Model::new(me), told: members() }
@@ -25,16 +29,18 @@ impl Model for ForgetfulDoc {
 
     /// Few kinds of edit at one name, which meet often: there are only a few rounds in which to forget.
     fn command(&self, pick: &mut Pick<'_>) -> [u8; 4] {
-        let [kind, a, b, c] = self.doc.command(pick);
+        let [kind, a, b, c] = self.doc.command(&mut Pick::new(&[(); 4].map(|()| pick.byte())));
         let removed = [0, 4, 24, 29, 36, 37, 34, 35];
         if pick.flip() { [removed[usize::from(kind % 8)], 0, b, c] } else { [kind, a, b, c] }
     }
 
     fn edit(&mut self, now: u64, command: &[u8; 4]) {
+        reach_if(!self.doc.forgotten().is_empty(), EDIT_AFTER_GC);
         self.doc.edit(now, command);
     }
 
     fn merge(&mut self, other: &Self) {
+        reach_if(!self.doc.forgotten().covers(other.doc.forgotten()), BEHIND);
         self.apply_delta(&other.delta_since(&self.version()));
     }
 

@@ -1,16 +1,18 @@
-//! [`Moves`]: a tree of few nodes that all move at once. Where a tree begins empty, hardly a schedule gets as far as a cycle.
+//! [`Moves`]: a document with a small tree whose nodes all move at once, with patches and undo.
 
 use std::collections::BTreeMap;
 
-use crdt::doc::{Conflict, Patch, TreeMut, TreePatch, UndoManager, UndoOptions, Value};
-use crdt::testkit::{Codec, Deltas, Model, Pick};
+use crdt::doc::{Conflict, Patch, Rule, TreeMut, TreePatch, UndoManager, UndoOptions, Value};
+use crdt::testkit::{Codec, Deltas, Model, Pick, reach_if};
 use crdt::tree::{NodeId, Position};
 use crdt::{Delta, Doc, VersionVector};
 
+use super::situations::CYCLE;
 use super::watched::changes;
 use super::{id, same};
 
 const TREE: &str = "outline";
+const UNDO_AFTER_CYCLE: &str = "an undo followed a cycle";
 
 /// What stands right below each node, and at the top; no list is empty.
 type Lists = BTreeMap<Option<NodeId>, Vec<NodeId>>;
@@ -45,6 +47,10 @@ impl Moves {
         tree.iter().flat_map(|tree| tree.walk().map(|(_, node)| node).chain(tree.trash())).collect()
     }
 
+    fn has_cycle(&self) -> bool {
+        self.doc.conflicts().iter().any(|conflict| conflict.rule == Rule::Circle)
+    }
+
     fn watch(&mut self, act: impl FnOnce(&mut Doc, &mut UndoManager)) {
         for change in changes(&mut self.doc, |doc| act(doc, &mut self.undo)) {
             for patch in &change.patches {
@@ -60,6 +66,7 @@ impl Model for Moves {
     /// One transaction.
     type Command = Vec<Edit>;
     type View = (Value, Vec<Conflict>);
+    const SITUATIONS: &[&str] = &[CYCLE, UNDO_AFTER_CYCLE];
 
     fn new(me: u8) -> Self {
         thread_local! {
@@ -96,6 +103,7 @@ impl Model for Moves {
     }
 
     fn edit(&mut self, now: u64, edits: &Vec<Edit>) {
+        reach_if(edits.iter().any(|edit| matches!(edit, Edit::Undo)) && self.has_cycle(), UNDO_AFTER_CYCLE);
         let nodes = self.nodes();
         self.watch(|doc, undo| {
             doc.transact(now, |tx| {
@@ -120,6 +128,7 @@ impl Model for Moves {
     }
 
     fn invariant(&self) -> Result<(), String> {
+        reach_if(self.has_cycle(), CYCLE);
         same!(self.screen, lists(&self.doc));
         Ok(())
     }

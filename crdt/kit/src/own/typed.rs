@@ -2,8 +2,11 @@
 
 use std::ops::Range;
 
-use crdt::testkit::{Codec, Deltas, Event, FugueMax, FugueOp, History, Model, Pick, Spec};
+use crdt::testkit::{Codec, Deltas, Event, FugueMax, FugueOp, History, Model, Pick, Spec, reach_if};
 use crdt::{Delta, Doc, Dot, ReplicaId, VersionVector};
+
+const SAME_PLACE: &str = "two replicas typed at the same index concurrently";
+const INTO_DELETED: &str = "a replica typed into a range that another deleted concurrently";
 
 /// A document with one text in it.
 #[derive(Clone)]
@@ -22,6 +25,7 @@ fn meant([what, pos, len]: [u8; 3], chars: usize) -> (Range<usize>, &'static str
 impl Model for Typed {
     type Command = [u8; 3];
     type View = String;
+    const SITUATIONS: &[&str] = &[SAME_PLACE, INTO_DELETED];
 
     fn new(me: u8) -> Self {
         Typed(<Doc as Model>::new(me))
@@ -84,10 +88,19 @@ impl Codec for Typed {
     }
 }
 
+/// The range that an edit deletes, and whether it types there.
+type Splice = (Range<usize>, bool);
+
+fn note_situations((at, types): &Splice, (other, other_types): &Splice) {
+    reach_if(*types && *other_types && at.start == other.start && at.start > 0, SAME_PLACE);
+    reach_if(*types && other.start < at.start && at.start < other.end, INTO_DELETED);
+}
+
 impl Spec for Typed {
     /// Every edit is done again by FugueMax in the text that its author saw.
     fn spec(history: &History<'_, [u8; 3]>) -> String {
         let mut all: Vec<(&Event<[u8; 3]>, Dot, FugueOp)> = Vec::new();
+        let mut edits: Vec<(&Event<[u8; 3]>, String, Splice)> = Vec::new();
         for event in history.events() {
             let mut text = FugueMax::new();
             for (_, dot, op) in all.iter().filter(|(other, ..)| event.saw(other)) {
@@ -95,6 +108,15 @@ impl Spec for Typed {
             }
             let chars = text.text().chars().count();
             let (range, typed) = meant(event.command, chars);
+            // Indexes can only be compared between edits of the same text.
+            let edit = (range.clone(), !typed.is_empty());
+            for (_, _, other) in
+                edits.iter().filter(|(other, saw, _)| !event.saw(other) && *saw == text.text())
+            {
+                note_situations(&edit, other);
+                note_situations(other, &edit);
+            }
+            edits.push((event, text.text(), edit));
             // Later events have greater numbers: that is all that is asked of a dot.
             let author = ReplicaId::from_u128(u128::from(event.me) + 1);
             let mut done = |op: Option<FugueOp>, text: &mut FugueMax| {

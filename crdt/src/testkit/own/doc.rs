@@ -3,8 +3,9 @@
 use std::cell::OnceCell;
 
 use super::id;
-use crate::doc::{Conflict, Expand, ListMut, MapMut, Scalar, TextMut, TreeMut, Tx, Value};
+use crate::doc::{Conflict, Expand, ListMut, MapMut, Rule, Scalar, TextMut, TreeMut, Tx, Value};
 use crate::testkit::model::{Codec, Deltas, Model, Pick};
+use crate::testkit::situation::{reach, reach_if};
 use crate::types::tree::Position;
 use crate::{Delta, Doc, Replicated, VersionVector};
 
@@ -20,7 +21,15 @@ impl Model for Doc {
         let [kind, a, b, c] = [(); 4].map(|()| pick.byte());
         // The first few are all that small scopes have: a text, its removal, and two other types.
         let kind = [0, 19, 8, 12].get(usize::from(kind)).copied().unwrap_or(kind);
-        [kind, a, b, c]
+        // Edits spread over so many values that they rarely meet. Half of them therefore return to what exists.
+        let nodes = self.tree("t").map_or(0, |tree| tree.walk().count());
+        match pick.byte() / 32 {
+            4 if self.text("k").is_some_and(|text| !text.is_empty()) => [22, 0, b, c],
+            5 if self.get("/v/0").is_some() => [if self.get("/v/1").is_some() { 26 } else { 24 }, a, b, c],
+            6 | 7 if nodes > 1 => [13, a, b, c],
+            6 | 7 if nodes > 0 => [12, a, 1, c],
+            _ => [kind, a, b, c],
+        }
     }
 
     /// One transaction; some make two edits.
@@ -59,7 +68,9 @@ impl Model for Doc {
         };
         let marks = ["k", "l", "m"].map(|name| self.to_delta(name));
         let of_list = (0..elements).map(|at| self.to_delta(&format!("/v/{at}")));
-        (self.value(), marks.into_iter().chain(of_list).collect(), self.conflicts())
+        let conflicts = self.conflicts();
+        conflicts.iter().for_each(note_situation);
+        (self.value(), marks.into_iter().chain(of_list).collect(), conflicts)
     }
 
     fn reborn(&mut self, me: u8) {
@@ -67,6 +78,18 @@ impl Model for Doc {
             *self = again;
         }
     }
+}
+
+fn note_situation(conflict: &Conflict) {
+    reach_if(conflict.is_tie(), "concurrent writes had the same timestamp");
+    reach(match conflict {
+        Conflict { mark: Some(_), .. } => "concurrent marks overlapped",
+        Conflict { rule: Rule::Circle, .. } => "two moves made a cycle",
+        Conflict { rule: Rule::Later, item: Some(_), .. } => "one node or element was moved concurrently",
+        Conflict { rule: Rule::Later, .. } => "one key was written concurrently",
+        Conflict { rule: Rule::EditStays, .. } => "a write survived a concurrent removal",
+        Conflict { rule: Rule::RemovalWins, .. } => "a removal overrode a concurrent edit",
+    });
 }
 
 /// Whether a document is taken in whole, and not event by event: of two that merge, one does this and one that.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Edited, amount, is_clear, key, member, takes};
 use crate::replica::Replica;
 use crate::testkit::model::{Event, History, Spec};
+use crate::testkit::situation::reach_if;
 use crate::types::counter::{BoundedCounter, GCounter, PnCounter};
 use crate::types::flag::{DwFlag, EwFlag};
 use crate::types::log::Log;
@@ -31,7 +32,28 @@ impl<T: Specified> Spec for Replica<T> {
 /// What a part of a value is to show, by what its edits leave for it; see [`History::part`].
 fn meant<T: Specified, C>(history: &History<'_, C>, of: impl Fn(&C) -> Option<Option<[u8; 5]>>) -> T::Shown {
     let (all, known) = history.part(of);
-    T::spec(&History { all: &all, known })
+    let part = History { all: &all, known };
+    reach_if(
+        are_concurrent(&part, |a, b| is_clear(a) && !is_clear(b)),
+        "an edit was concurrent with a removal of the whole value",
+    );
+    T::spec(&part)
+}
+
+/// Whether two concurrent edits did what `test` asks for.
+fn are_concurrent(history: &Edits<'_>, test: impl Fn(u8, u8) -> bool) -> bool {
+    history.events().any(|a| history.events().any(|b| history.concurrent(a, b) && test(what(a), what(b))))
+}
+
+/// Reports the situation that decides which kind of set or map this is.
+fn note_insertion_and_removal(history: &Edits<'_>) {
+    let meet = |a, b| !is_clear(a) && !is_clear(b) && takes(a) && !takes(b) && member(a) == member(b);
+    reach_if(are_concurrent(history, meet), "an element was inserted and removed concurrently");
+}
+
+fn note_enabling_and_disabling(history: &Edits<'_>) {
+    let meet = |a: u8, b: u8| a.is_multiple_of(2) && !b.is_multiple_of(2);
+    reach_if(are_concurrent(history, meet), "the flag was enabled and disabled concurrently");
 }
 
 /// The byte that says what an event did.
@@ -79,6 +101,7 @@ impl Specified for GCounter {
 impl Specified for EwFlag {
     /// Some enabling was seen by no disabling.
     fn spec(history: &Edits<'_>) -> bool {
+        note_enabling_and_disabling(history);
         let enables = |event: &Edit| what(event).is_multiple_of(2);
         let ended = |on| history.events().any(|off| !enables(off) && off.saw(on));
         history.events().any(|event| enables(event) && !ended(event))
@@ -88,6 +111,7 @@ impl Specified for EwFlag {
 impl Specified for AwSet<u8> {
     /// A member is in if some insertion of it was seen by no removal of it.
     fn spec(history: &Edits<'_>) -> Vec<u8> {
+        note_insertion_and_removal(history);
         let member = |event| member(what(event));
         let inserts = |event| !is_clear(what(event)) && !takes(what(event));
         let removals: Vec<_> = history.events().filter(|event| !inserts(event)).collect();
@@ -105,6 +129,7 @@ impl Specified for MvRegister<u8> {
     /// The writes that nothing else saw.
     fn spec(history: &Edits<'_>) -> Vec<u8> {
         let mut values: Vec<u8> = history.latest().map(what).filter(|n| !is_clear(*n)).collect();
+        reach_if(values.len() > 2, "three writes were concurrent");
         values.sort_unstable();
         values
     }
@@ -160,6 +185,7 @@ fn untaken(edits: &[&Edit], takes: fn(u8) -> bool) -> bool {
 impl Specified for DwFlag {
     /// Of the last edits some enable, and none disables. To disable what nobody enabled is no event.
     fn spec(history: &Edits<'_>) -> bool {
+        note_enabling_and_disabling(history);
         let disables = |n: u8| !n.is_multiple_of(2);
         let acts = |n: u8, seen: &[&Edit]| !disables(n) || seen.iter().any(|edit| !disables(what(edit)));
         held(history, |_| 0, acts).values().any(|edits| untaken(edits, disables))
@@ -169,6 +195,7 @@ impl Specified for DwFlag {
 impl Specified for RwSet<u8> {
     /// As a flag for each member.
     fn spec(history: &Edits<'_>) -> Vec<u8> {
+        note_insertion_and_removal(history);
         let acts = |n: u8, seen: &[&Edit]| !takes(n) || seen.iter().any(|edit| !takes(what(edit)));
         members(held(history, member, acts), |edits| untaken(edits, takes))
     }
@@ -177,6 +204,7 @@ impl Specified for RwSet<u8> {
 impl Specified for TwoPhaseSet<u8> {
     /// Only what never was can be put in, and only what is in can be taken away.
     fn spec(history: &Edits<'_>) -> Vec<u8> {
+        note_insertion_and_removal(history);
         let acts = |n: u8, seen: &[&Edit]| if takes(n) { untaken(seen, takes) } else { seen.is_empty() };
         members(held(history, member, acts), |edits| untaken(edits, takes))
     }
@@ -216,6 +244,7 @@ impl Stamps {
         for event in history.all {
             let seen = stamps.iter().filter(|(other, _)| event.saw(other)).map(|(_, stamp)| *stamp);
             let (time, before) = seen.max().unwrap_or_default();
+            reach_if(time > event.now, "a replica wrote after seeing a timestamp ahead of its clock");
             stamps.push((event, (time, before + 1).max((event.now, 0))));
         }
         Stamps(stamps.into_iter().map(|(event, stamp)| (event.id, stamp)).collect())
@@ -223,6 +252,8 @@ impl Stamps {
 
     /// What the last of these did.
     fn last(&self, edits: &[&Edit]) -> Option<u8> {
+        let is_tie = |a: &&Edit| edits.iter().any(|b| a.id != b.id && self.0.get(&a.id) == self.0.get(&b.id));
+        reach_if(edits.iter().any(is_tie), "concurrent writes had the same timestamp");
         edits.iter().max_by_key(|edit| (self.0.get(&edit.id), edit.me)).map(|edit| what(edit))
     }
 }
@@ -237,6 +268,7 @@ impl Specified for LwwRegister<u8> {
 impl Specified for LwwSet<u8> {
     /// What the last edit of a member says. To take away what is not in is no event.
     fn spec(history: &Edits<'_>) -> Vec<u8> {
+        note_insertion_and_removal(history);
         let stamps = Stamps::of(history);
         let is_in = |edits: &[&Edit]| stamps.last(edits).is_some_and(|n| !takes(n));
         members(held(history, member, |n, seen| !takes(n) || is_in(seen)), is_in)
@@ -245,6 +277,7 @@ impl Specified for LwwSet<u8> {
 
 impl Specified for LwwMap<u8, u8> {
     fn spec(history: &Edits<'_>) -> Vec<(u8, u8)> {
+        note_insertion_and_removal(history);
         let stamps = Stamps::of(history);
         let entry = |edits: &[&Edit]| stamps.last(edits).filter(|n| !takes(*n));
         let held = held(history, member, |n, seen| !takes(n) || entry(seen).is_some());
@@ -280,7 +313,14 @@ impl Specified for BoundedCounter<-3> {
             };
             let amount = amount(n);
             let seen = moves.iter().filter(|step| by.saw(step.by));
-            if from.is_none() || amount as i64 <= balance(seen, me) {
+            let has_received = seen.clone().any(|step| step.to == me && step.by.me != by.me);
+            let is_allowed = from.is_none() || amount as i64 <= balance(seen, me);
+            reach_if(!is_allowed, "a replica had too few rights");
+            reach_if(
+                is_allowed && to.is_none() && has_received,
+                "a replica spent rights after a transfer to it",
+            );
+            if is_allowed {
                 moves.push(Move { by, from, to, amount });
             }
         }

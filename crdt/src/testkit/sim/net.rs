@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use super::ledger::{LEDGER, Ledger};
 use super::{Rng, Violation};
 use crate::sync::{Config, DocId, Input, Interest, LinkId, Node, Output, Role, Traffic};
+use crate::testkit::situation::reach_if;
 use crate::{Dot, ReplicaId, Replicated, VersionVector};
 
 /// Microseconds of virtual time.
@@ -18,6 +19,13 @@ const WINDOW: usize = 8;
 /// How long a byte occupies a link: 100 Mbit/s.
 const NANOS_PER_BYTE: u64 = 80;
 const GENERATIONS: u64 = 1 << 32;
+
+pub(super) const BROKE_IN_FLIGHT: &str = "a link broke with messages in flight";
+pub(super) const CRASHED_UNSAVED: &str = "a node crashed with events that were not on its disk";
+pub(super) const RESTORED_BEHIND: &str = "a node restarted from a backup that lacked durable events";
+pub(super) const LOST_OWN_EDITS: &str = "a node restarted without edits that it had made itself";
+pub(super) const DELIVERED_LATE: &str = "a stalled link delivered its messages late";
+pub(super) const RECEIVED_TWICE: &str = "a node received an event twice";
 
 #[derive(Debug)]
 pub(super) struct Peer {
@@ -224,6 +232,7 @@ impl Net {
         if !std::mem::take(&mut self.wires[w].up) {
             return;
         }
+        reach_if(self.wires[w].flying != [0; 2], BROKE_IN_FLIGHT);
         let link = self.link(w);
         self.wires[w].generation += 1;
         self.wires[w].silent = [false; 2];
@@ -243,6 +252,7 @@ impl Net {
         self.wires[w].silent = [false; 2];
         let generation = self.wires[w].generation;
         for (end, held) in std::mem::take(&mut self.wires[w].held).into_iter().enumerate() {
+            reach_if(!held.is_empty(), DELIVERED_LATE);
             for bytes in held {
                 self.at(self.now, Event::Arrive { wire: w, end: 1 - end, generation, bytes });
             }
@@ -265,9 +275,19 @@ impl Net {
         peer.alive = true;
         peer.syncing = false;
         peer.wake_at = None;
+        let has_saved = |(name, doc): (&DocId, &Ledger)| {
+            doc.version().is_empty() || peer.disk.get(name).is_some_and(|saved| saved.covers(doc.version()))
+        };
+        reach_if(!peer.node.docs().all(has_saved), CRASHED_UNSAVED);
         if how == Crash::Rollback {
+            reach_if(peer.disk != peer.backup, RESTORED_BEHIND);
             peer.disk = peer.backup.clone();
         }
+        let own = peer.node.config().id;
+        let is_behind = |(name, doc): (&DocId, &Ledger)| {
+            peer.disk.get(name).map_or(0, |saved| saved.get(own)) < doc.version().get(own)
+        };
+        reach_if(peer.node.docs().any(is_behind), LOST_OWN_EDITS);
         let interest = peer.node.config().interest.clone();
         let old = std::mem::replace(&mut peer.node, new_node(p, peer.life, interest));
         for (name, version) in &peer.disk {

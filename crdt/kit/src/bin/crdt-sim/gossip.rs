@@ -79,7 +79,7 @@ pub(crate) fn table(folder: &str) -> ExitCode {
     let (graphs, rest) = rows.split_at(GRAPHS.len());
     let (busy, large) = rest.split_at(1);
     let text = markdown(graphs, busy, large);
-    println!("{text}");
+    say!("{text}");
     write_files([
         (format!("{folder}/gossip.md"), text),
         (format!("{folder}/gossip.csv"), csv(&rows)),

@@ -1,5 +1,14 @@
 //! `crdt-sim` simulates networks of sync nodes, and reports their cost or the guarantee that they violated.
 
+/// Prints a line. The program ends quietly if a reader such as `head` has closed the pipe; `println!` would panic.
+macro_rules! say {
+    ($($what:tt)*) => {
+        if std::io::Write::write_fmt(&mut std::io::stdout(), format_args!("{}\n", format_args!($($what)*))).is_err() {
+            std::process::exit(141);
+        }
+    };
+}
+
 mod bars;
 mod gossip;
 mod reconcile;
@@ -9,7 +18,8 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use bars::Group;
-use crdt::testkit::sim::{Plan, Report, Stage, Topology, run};
+use crdt::testkit::Situations;
+use crdt::testkit::sim::{Plan, Report, SITUATIONS, Stage, Topology, run};
 
 const HELP: &str = "\
 Simulates networks of sync nodes in virtual time, with latency, load, partitions, crashes and restores
@@ -42,6 +52,7 @@ Options:
   --service US      Time to process one message, in microseconds [default: 20]
   --seed N          Seed for all random choices; the same seed gives the same run [default: 1]
   --runs N          Number of consecutive seeds to run [default: 1]
+  --reach-all       Fail if the runs together miss one of the situations listed after the table
   --csv FILE        Also write the table as CSV
   --svg FILE        Also plot frames/least as SVG
   --quiet           Do not show progress on standard error
@@ -60,7 +71,7 @@ Columns:
 
 Exit status:
   0  Every guarantee held
-  1  A guarantee was violated; the seed is printed
+  1  A guarantee was violated; the seed is printed. Or a situation was missed, with --reach-all
   2  Invalid arguments, or a file could not be written
 ";
 
@@ -71,6 +82,7 @@ struct Options {
     csv: Option<String>,
     svg: Option<String>,
     quiet: bool,
+    reach_all: bool,
 }
 
 /// A run in which every guarantee held.
@@ -82,7 +94,7 @@ struct Row {
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     if args.iter().any(|a| a == "--help" || a == "-h") {
-        print!("{HELP}");
+        say!("{}", HELP.trim_end());
         return ExitCode::SUCCESS;
     }
     if let Some((first, rest)) = args.split_first()
@@ -113,11 +125,12 @@ fn main() -> ExitCode {
 fn options(args: &[String]) -> Result<Options, String> {
     let plan = Plan { nodes: 1_000, ..Plan::default() };
     let topologies = vec![Topology::Ring, Topology::Tree, Topology::Random, Topology::ScaleFree];
-    let mut options = Options { plan, topologies, runs: 1, csv: None, svg: None, quiet: false };
+    let mut options =
+        Options { plan, topologies, runs: 1, csv: None, svg: None, quiet: false, reach_all: false };
     let mut args = args.iter();
     while let Some(name) = args.next() {
-        if name == "--quiet" {
-            options.quiet = true;
+        if name == "--quiet" || name == "--reach-all" {
+            *(if name == "--quiet" { &mut options.quiet } else { &mut options.reach_all }) = true;
             continue;
         }
         let value = args.next().ok_or_else(|| format!("option {name} is unknown or needs a value"))?;
@@ -164,15 +177,15 @@ fn range(name: &str, value: &str) -> Result<(u64, u64), String> {
 }
 
 fn simulate(options: &Options) -> ExitCode {
-    println!("{}", heading());
-    let mut rows = Vec::new();
+    say!("{}", heading());
+    let (mut rows, mut situations) = (Vec::new(), Situations::new(SITUATIONS));
     for topology in &options.topologies {
         for seed in options.plan.seed..options.plan.seed.saturating_add(options.runs) {
             let plan = Plan { topology: *topology, seed, ..options.plan.clone() };
-            let report = run(&plan, |stage| progress(options, &plan, stage));
+            let report = situations.observe(|| run(&plan, |stage| progress(options, &plan, stage)));
             match report {
                 Ok(report) => {
-                    println!("{}", lines(&plan, &report));
+                    say!("{}", lines(&plan, &report));
                     rows.push(Row { plan, report });
                 }
                 Err(broken) => {
@@ -182,9 +195,11 @@ fn simulate(options: &Options) -> ExitCode {
             }
         }
     }
+    say!("\nRuns that reached each situation:\n{}", situations.to_string().trim_end());
     let files = [(&options.csv, csv(&rows)), (&options.svg, svg(&rows))];
     let files = files.into_iter().filter_map(|(file, text)| file.clone().map(|file| (file, text)));
-    write_files(files)
+    let status = write_files(files);
+    if options.reach_all && situations.unreached().next().is_some() { ExitCode::FAILURE } else { status }
 }
 
 /// Writes files; the exit code says whether all could be.

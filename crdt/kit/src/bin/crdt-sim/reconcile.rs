@@ -105,7 +105,7 @@ pub(crate) fn table(arguments: &[String]) -> ExitCode {
     };
     let rows: Vec<Row> = sizes.into_iter().flat_map(measure).collect();
     let text = markdown(&rows);
-    println!("{text}");
+    say!("{text}");
     let files = folder.map(|folder| {
         [
             (format!("{folder}/reconcile.md"), text),
