@@ -1,11 +1,13 @@
 //! Applies the convergence kit ([`crdt::testkit`]) to the types of `crdt`, and tests the kit itself.
 //!
 //! [`subjects`] lists what `crdt-fuzz` runs: the types of `crdt`, and a [`gallery`] of types with known bugs.
-//! [`targets`] holds the bodies of the fuzz targets. This is a separate crate so that users of the kit need
+//! [`external`] tests types in other languages, and [`targets`] holds the bodies of the fuzz targets. This is a separate crate so that users of the kit need
 //! not compile any of it.
 
 use crdt::testkit::Subject;
 
+#[cfg(any(unix, windows))]
+pub mod external;
 mod formats;
 pub mod gallery;
 mod own;

@@ -20,8 +20,6 @@ const OPTIONS = ['replicas', 'steps', 'true_clocks', 'causal', 'once', 'canonica
 
 /** @typedef {(...args: any[]) => any} Call */
 
-/** The commands by their JSON, which is what a picture shows but which has lost their types and identity. @type {Map<string, unknown>} */
-const commands = new Map()
 /** @type {Set<string>} */
 const reached = new Set()
 /** How many more values are checked for surviving a copy. Checking all of them would be slow. */
@@ -125,28 +123,8 @@ function plain(value) {
 /** @param {unknown} value */
 const show = (value) => JSON.stringify(plain(value) ?? null)
 
-/** @param {unknown} command */
-function remember(command) {
-  const shown = plain(command) ?? null
-  const json = JSON.stringify(shown)
-  if (!commands.has(json)) commands.set(json, command)
-  else if (!isDeepStrictEqual(recall(shown), command)) fail(`two commands differ, but both look like ${json} as JSON`)
-  return shown
-}
-
 /** @param {number} step */
 const sampleChoices = (step) => (step === 0 ? [0, 0, 0, 0, 0] : [...createHash('sha256').update(`${step}`).digest()].slice(0, 5))
-
-/** @param {unknown} shown @param {() => any} [loadAuthor] */
-function recall(shown, loadAuthor) {
-  const json = JSON.stringify(shown)
-  // After a crash or a timeout, a new process gets commands that it did not choose, and has to find them again.
-  const author = commands.has(json) ? undefined : loadAuthor?.()
-  for (let step = 0; author && step < 1000 && !commands.has(json); step++) remember(author.command(new Pick(sampleChoices(step))))
-  const command = commands.has(json) ? commands.get(json) : shown
-  if (show(command) !== json) fail(`a method has changed the command ${json}; it must change a copy instead`)
-  return command
-}
 
 /** Runs a check and ignores an exception of the class, which the kit finds again and shrinks. @param {() => void} inspect */
 function aside(inspect) {
@@ -154,7 +132,7 @@ function aside(inspect) {
   try {
     inspect()
   } catch {
-    // See above.
+    // The kit reports it with a schedule.
   }
   reached.clear()
   before.forEach(reach)
@@ -225,11 +203,13 @@ function functionsOf(Crdt) {
     if (result === undefined || typeof result === 'boolean') return save(replica)
     return fail(`${method} returned a value of the type ${result?.constructor?.name}; it must change this and return nothing, or return a ${Crdt.name}`)
   }
+  /** A command is chosen again where it is used, which keeps its class and identity. @param {{ state: string, choices: number[] }} command */
+  const choose = ({ state, choices }) => load(state).command(new Pick([...choices]))
   let mergesToCheck = 200 // checking all of them would be slow
   /** @type {Record<string, Call>} */
   const methods = {
-    command: (state, choices) => remember(load(state).command(new Pick(choices))),
-    edit: (state, now, command) => change('edit', state, now, recall(command, () => load(state))),
+    command: (state, choices) => ({ state, choices, $label: plain(choose({ state, choices })) ?? null }),
+    edit: (state, now, command) => change('edit', state, now, choose(command)),
     merge(state, otherState) {
       const other = load(otherState)
       const merged = change('merge', state, other)
@@ -243,7 +223,7 @@ function functionsOf(Crdt) {
     // The protocol's `prepare` cannot change the state, so the operation carries the change to its author's `effect`.
     prepare(state, now, command) {
       const replica = load(state)
-      const [op, after] = [pack(replica.prepare(now, recall(command, () => load(state)))), save(replica)]
+      const [op, after] = [pack(replica.prepare(now, choose(command))), save(replica)]
       return after === state ? [op] : [op, state, after]
     },
     effect: (state, [op, before, after]) => change('effect', state === before ? after : state, unpack(op)),
@@ -251,7 +231,7 @@ function functionsOf(Crdt) {
     reborn: (state, replica) => change('reborn', state, replica),
     encode: (state) => [...load(state).encode()],
     decode: (replica, bytes) => save(Crdt.decode(replica, Uint8Array.from(bytes))),
-    spec: (history) => plain(Crdt.spec(history.map((/** @type {any} */ edit) => ({ ...edit, command: recall(edit.command) })))),
+    spec: (history) => plain(Crdt.spec(history.map((/** @type {any} */ edit) => ({ ...edit, command: choose(edit.command) })))),
   }
   const offered = Object.entries(methods).filter(([name]) => name in Crdt.prototype || typeof Crdt[name] === 'function')
   const functions = {

@@ -35,8 +35,6 @@ T = TypeVar("T")
 _Functions = dict[str, Callable[..., Any]]
 
 _reached: list[str] = []
-# The pickled commands by their JSON, which is what a picture shows but which has lost their types.
-_commands: dict[str, str] = {}
 _encode = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
 
 
@@ -154,25 +152,18 @@ def _plain(value: Any) -> Any:
     _fail(f"a view or a command contains a value of the type {kind.__name__}; use plain data, an enum or a dataclass")
 
 
-def _remember(command: object) -> object:
-    shown, packed = _plain(command), _pack(command)
-    known = _commands.setdefault(repr(shown), packed)
-    if known != packed and _unpack(known) != command:
-        _fail(f"the commands {_unpack(known)!r} and {command!r} differ, but look the same as JSON")
-    return shown
+def _pack_command(command: object) -> dict[str, object]:
+    """A picture shows the label, and the pickle keeps the types."""
+    return {"pickle": _pack(command), "$label": _plain(command)}
+
+
+def _unpack_command(command: Any) -> Any:
+    return _unpack(command["pickle"])
 
 
 def _sample_choices() -> Iterable[list[int]]:
     numbers = random.Random(0)
     return (list(numbers.randbytes(5)) if step else [0] * 5 for step in range(1000))
-
-
-def _recall(shown: object, state: str | None = None) -> object:
-    key = repr(shown)
-    if key not in _commands and state:
-        # After a crash or a timeout, a new process gets commands that it did not choose, and has to find them again.
-        any(_remember(_unpack(state).command(Pick(choices))) == shown for choices in _sample_choices())
-    return _unpack(_commands[key]) if key in _commands else shown
 
 
 def _check_members(crdt: type, methods: Iterable[str]) -> None:
@@ -245,7 +236,7 @@ def _functions(crdt: Any) -> _Functions:
     # The protocol's `prepare` cannot change the state, so the operation carries the change to its author's `effect`.
     def prepare(state: str, now: int, command: object) -> list[str]:
         replica = _unpack(state)
-        op, after = _pack(replica.prepare(now, _recall(command, state))), _pack(replica)
+        op, after = _pack(replica.prepare(now, _unpack_command(command))), _pack(replica)
         return [op] if after == state else [op, state, after]
 
     def effect(state: str, op: list[str]) -> str:
@@ -262,8 +253,8 @@ def _functions(crdt: Any) -> _Functions:
         return {"name": crdt.__name__, "functions": list(functions), **settings}
 
     methods: _Functions = {
-        "command": lambda state, choices: _remember(_unpack(state).command(Pick(choices))),
-        "edit": lambda state, now, command: change("edit", state, now, _recall(command, state)),
+        "command": lambda state, choices: _pack_command(_unpack(state).command(Pick(choices))),
+        "edit": lambda state, now, command: change("edit", state, now, _unpack_command(command)),
         "merge": merge,
         "view": lambda state: _plain(_unpack(state).view()),
         "version": lambda state: _pack(_unpack(state).version()),
@@ -275,7 +266,7 @@ def _functions(crdt: Any) -> _Functions:
         "reborn": lambda state, replica: change("reborn", state, replica),
         "encode": lambda state: list(_unpack(state).encode()),
         "decode": lambda replica, data: _pack(crdt.decode(replica, bytes(data))),
-        "spec": lambda history: _plain(crdt.spec([{**edit, "command": _recall(edit["command"])} for edit in history])),
+        "spec": lambda history: _plain(crdt.spec([{**edit, "command": _unpack_command(edit["command"])} for edit in history])),
     }
     functions = {name: function for name, function in methods.items() if callable(getattr(crdt, name, None))}
     functions["create"] = lambda replica: _pack(crdt(replica))

@@ -1,0 +1,218 @@
+//! Calls the functions of the type under test. Each thread has a process and a cache of its own.
+//!
+//! The functions are pure, so a call is made only once for the same arguments. Round trips would still dominate, so
+//! the kit [rehearses](rehearse) each batch of schedules: calls then return placeholders, and are afterwards sent in
+//! as few rounds as their dependencies allow. The real run finds all results in the cache.
+
+use std::cell::RefCell;
+use std::fmt;
+use std::rc::Rc;
+use std::sync::OnceLock;
+
+use crdt::testkit::reach;
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use super::connection::{Connection, Target};
+use super::json::{Interner, Json};
+use super::process;
+
+const PROTOCOL: u8 = 1;
+/// The cache is emptied at about this size. A small one is faster, as most calls are repeated within a batch.
+const CACHE_BYTES: usize = 16 << 20;
+const BYTES_PER_CALL: usize = 200;
+
+static TARGET: OnceLock<Target> = OnceLock::new();
+
+thread_local! {
+    static CALLER: RefCell<Caller> = RefCell::default();
+}
+
+/// A state, command, view or other value of the type under test.
+#[derive(Clone)]
+pub(super) enum Value {
+    Known(Json),
+    /// During a rehearsal: the result of the call with this index.
+    Placeholder(usize),
+}
+
+impl Value {
+    /// `json` must be valid JSON on one line.
+    pub(super) fn of(json: impl fmt::Display) -> Self {
+        Value::Known(CALLER.with_borrow_mut(|caller| caller.interner.intern(&json.to_string())))
+    }
+
+    pub(super) fn text(&self) -> Option<&str> {
+        match self {
+            Value::Known(json) => Some(json.text()),
+            Value::Placeholder(_) => None,
+        }
+    }
+}
+
+impl PartialEq for Value {
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Value::Known(a), Value::Known(b)) => a.means_same(b),
+            _ => true,
+        }
+    }
+}
+
+impl fmt::Debug for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Value::Known(json) => json.fmt(f),
+            Value::Placeholder(_) => f.write_str("?"),
+        }
+    }
+}
+
+/// Sets the program that all threads start.
+pub(super) fn connect_to(target: Target) {
+    if TARGET.set(target).is_err() {
+        process::abort("a program can test only one external command");
+    }
+}
+
+/// Asks the program about its type. The process that answers is not needed afterwards.
+pub(super) fn describe() -> String {
+    let description = try_call("describe", &[&Value::of(PROTOCOL)]);
+    CALLER.take();
+    match description {
+        Ok(description) => description.text().unwrap_or_default().to_owned(),
+        Err(error) => process::abort(&format!("the program cannot describe its type: {error}")),
+    }
+}
+
+/// Calls a function. An error unwinds, which the kit reports as it does a panic.
+pub(super) fn call(function: &'static str, args: &[&Value]) -> Value {
+    try_call(function, args).unwrap_or_else(|error| std::panic::resume_unwind(Box::new(error)))
+}
+
+pub(super) fn try_call(function: &'static str, args: &[&Value]) -> Result<Value, String> {
+    CALLER.with_borrow_mut(|caller| caller.call(function, args))
+}
+
+/// Runs `play` with placeholders, and then fetches the results of its calls. See [`Kit::rehearse`](crdt::testkit::Kit::rehearse).
+pub(super) fn rehearse(play: &dyn Fn()) {
+    CALLER.with_borrow_mut(|caller| {
+        caller.limit_cache(CACHE_BYTES);
+        caller.rehearsal = Some(Vec::new());
+    });
+    play();
+    CALLER.with_borrow_mut(Caller::end_rehearsal);
+}
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+struct Call {
+    function: &'static str,
+    args: [Option<Json>; 3],
+}
+
+impl Call {
+    /// `None` if an argument is not known.
+    fn new<'a>(
+        function: &'static str,
+        args: impl IntoIterator<Item = &'a Value>,
+        results: &[Option<Json>],
+    ) -> Option<Self> {
+        let mut call = Call { function, args: [None, None, None] };
+        for (slot, arg) in call.args.iter_mut().zip(args) {
+            *slot = Some(match arg {
+                Value::Known(json) => json.clone(),
+                Value::Placeholder(index) => results.get(*index)?.clone()?,
+            });
+        }
+        Some(call)
+    }
+
+    fn request(&self) -> String {
+        let args = Vec::from_iter(self.args.iter().flatten().map(Json::text)).join(",");
+        [r#"{"call":""#, self.function, r#"","args":["#, &args, "]}"].concat()
+    }
+}
+
+struct Answer {
+    result: Result<Json, Rc<str>>,
+    reached: Vec<String>,
+}
+
+/// A call during a rehearsal.
+struct Planned {
+    function: &'static str,
+    args: Vec<Value>,
+    /// How many rounds must pass before its arguments are known.
+    round: usize,
+}
+
+#[derive(Default)]
+struct Caller {
+    connection: Option<Connection>,
+    interner: Interner,
+    answers: FxHashMap<Call, Answer>,
+    rehearsal: Option<Vec<Planned>>,
+}
+
+impl Caller {
+    fn call(&mut self, function: &'static str, args: &[&Value]) -> Result<Value, String> {
+        let call = Call::new(function, args.iter().copied(), &[]);
+        if let Some(Answer { result, reached }) = call.as_ref().and_then(|call| self.answers.get(call)) {
+            reached.iter().for_each(|situation| reach(situation));
+            return result.clone().map(Value::Known).map_err(|error| error.to_string());
+        }
+        if let Some(plan) = &mut self.rehearsal {
+            let round = |arg: &&Value| match arg {
+                Value::Known(_) => 0,
+                Value::Placeholder(index) => plan[*index].round + 1,
+            };
+            let round = args.iter().map(round).max().unwrap_or(0);
+            plan.push(Planned { function, args: args.iter().copied().cloned().collect(), round });
+            return Ok(Value::Placeholder(plan.len() - 1));
+        }
+        // Exhaustive searches and shrinking have no batches between which the cache could be emptied.
+        self.limit_cache(4 * CACHE_BYTES);
+        self.fetch(&[call.ok_or("a placeholder has outlived its rehearsal")?]);
+        self.call(function, args)
+    }
+
+    fn end_rehearsal(&mut self) {
+        let plan = self.rehearsal.take().unwrap_or_default();
+        let mut order = Vec::from_iter(0..plan.len());
+        order.sort_by_key(|index| plan[*index].round);
+        let mut results = vec![None; plan.len()];
+        for round in order.chunk_by(|a, b| plan[*a].round == plan[*b].round) {
+            // A call is left out if one that it depends on has failed.
+            let with_args = |index: &usize| {
+                let Planned { function, args, .. } = &plan[*index];
+                Some((*index, Call::new(function, args, &results)?))
+            };
+            let calls = Vec::from_iter(round.iter().filter_map(with_args));
+            let mut unique = FxHashSet::default();
+            let is_new = |call: &&Call| !self.answers.contains_key(call) && unique.insert(Call::clone(call));
+            let new = Vec::from_iter(calls.iter().map(|(_, call)| call).filter(is_new).cloned());
+            self.fetch(&new);
+            for (index, call) in calls {
+                results[index] = self.answers.get(&call).and_then(|answer| answer.result.clone().ok());
+            }
+        }
+    }
+
+    /// Makes calls, and puts their answers into the cache.
+    fn fetch(&mut self, calls: &[Call]) {
+        let Some(target) = TARGET.get() else { process::abort("there is no command to test") };
+        let connection = self.connection.get_or_insert_with(|| Connection::open(target));
+        let (requests, mut calls) = (Vec::from_iter(calls.iter().map(Call::request)), calls.iter());
+        connection.exchange(&requests, &mut |reply| {
+            let (result, reached) = reply.into_parts();
+            let result = result.map(|text| self.interner.intern(text)).map_err(Rc::from);
+            self.answers.extend(calls.next().map(|call| (call.clone(), Answer { result, reached })));
+        });
+    }
+
+    fn limit_cache(&mut self, max_bytes: usize) {
+        if self.interner.bytes() + self.answers.len() * BYTES_PER_CALL > max_bytes {
+            self.interner = Interner::default();
+            self.answers.clear();
+        }
+    }
+}

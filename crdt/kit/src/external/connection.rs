@@ -1,0 +1,207 @@
+//! [`Connection`]: requests to a process and its replies, one line of JSON each.
+
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
+
+use super::json::printable;
+use super::process::{self, Process, Silence};
+
+/// How long a process may take for a reply, unless the user says otherwise.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The same for its first reply. The command may have to compile the program.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+const MAX_LINE_BYTES: usize = 64 << 20;
+/// How many characters of a line an error shows.
+const SHOWN_CHARS: usize = 2_000;
+
+/// The program under test.
+#[derive(Debug)]
+pub(super) struct Target {
+    /// The program and its arguments; not empty.
+    pub(super) command: Vec<String>,
+    pub(super) timeout: Option<Duration>,
+}
+
+/// A line from the process. It has a result or an error.
+#[derive(Deserialize)]
+pub(super) struct Reply<'a> {
+    #[serde(borrow, default, deserialize_with = "even_null")]
+    result: Option<&'a RawValue>,
+    error: Option<String>,
+    reached: Option<Vec<String>>,
+}
+
+fn even_null<'a, D: Deserializer<'a>>(deserializer: D) -> Result<Option<&'a RawValue>, D::Error> {
+    <&RawValue>::deserialize(deserializer).map(Some)
+}
+
+impl<'a> Reply<'a> {
+    fn parse(line: &'a [u8]) -> Result<Self, String> {
+        if !line.starts_with(b"{") {
+            return Err("it is not a JSON object".to_owned());
+        }
+        match serde_json::from_slice(line).map_err(|error| printable(&error.to_string()))? {
+            Reply { result: None, error: None, .. } => {
+                Err(r#"it has neither "result" nor "error""#.to_owned())
+            }
+            reply => Ok(reply),
+        }
+    }
+
+    /// The JSON text of the result or the error's message, and the situations that the call has reached.
+    pub(super) fn into_parts(self) -> (Result<&'a str, String>, Vec<String>) {
+        let result =
+            self.error.as_deref().map(printable).map_or(Ok(self.result.map_or("null", RawValue::get)), Err);
+        (result, self.reached.unwrap_or_default())
+    }
+}
+
+/// How a process has broken the protocol.
+enum Fault {
+    Silent(Silence),
+    /// A line, and why it is not a reply.
+    Unexpected(Vec<u8>, String),
+}
+
+/// A running process. If it breaks the protocol, the whole program [aborts](process::abort).
+pub(super) struct Connection {
+    target: &'static Target,
+    process: Process,
+    /// Output, of which the first `consumed` bytes have been handled.
+    output: Vec<u8>,
+    consumed: usize,
+    /// The last request that was answered, and its reply.
+    last_exchange: Option<(String, Vec<u8>)>,
+    /// Whether requests are sent before earlier ones are answered.
+    pipelines: bool,
+}
+
+impl Connection {
+    pub(super) fn open(target: &'static Target) -> Self {
+        let (program, args) = (&target.command[0], &target.command[1..]);
+        let process = Process::start(program, args)
+            .unwrap_or_else(|error| process::abort(&format!("cannot start {program}: {error}")));
+        Connection { target, process, output: Vec::new(), consumed: 0, last_exchange: None, pipelines: true }
+    }
+
+    /// Sends requests, and passes their replies to `receive` in order.
+    pub(super) fn exchange(&mut self, requests: &[String], receive: &mut dyn FnMut(Reply<'_>)) {
+        let mut answered = 0;
+        if self.pipelines && requests.len() > 1 {
+            let counting = &mut |reply: Reply<'_>| {
+                answered += 1;
+                receive(reply);
+            };
+            let Err(fault) = self.try_exchange(requests, counting) else { return };
+            // The process may have held back replies, so any of the other requests can be the cause. A new process
+            // gets them one at a time.
+            let error = self.explain(&fault, requests.get(answered));
+            *self = Connection { pipelines: false, ..Connection::open(self.target) };
+            self.exchange(&requests[answered..], receive);
+            // After a timeout, the process was only slow to answer so many.
+            if !matches!(fault, Fault::Silent(Silence::TimedOut)) {
+                process::abort(&format!(
+                    "{error}\nThis did not happen again when a new process got the open requests."
+                ));
+            }
+            return;
+        }
+        for request in requests {
+            if let Err(fault) = self.try_exchange(std::slice::from_ref(request), receive) {
+                process::abort(&self.explain(&fault, Some(request)));
+            }
+        }
+    }
+
+    fn try_exchange(&mut self, requests: &[String], receive: &mut dyn FnMut(Reply<'_>)) -> Result<(), Fault> {
+        self.process.write((requests.join("\n") + "\n").into_bytes());
+        for request in requests {
+            let line = self.read_line()?;
+            match Reply::parse(&line) {
+                Ok(reply) => receive(reply),
+                Err(reason) => return Err(Fault::Unexpected(line, reason)),
+            }
+            let (last_request, last_reply) = self.last_exchange.get_or_insert_default();
+            last_request.clone_from(request);
+            *last_reply = line;
+        }
+        match self.output[self.consumed..].trim_ascii() {
+            [] => Ok(()),
+            rest => Err(Fault::Unexpected(rest.to_vec(), "every request was answered already".to_owned())),
+        }
+    }
+
+    /// The next line that is not blank.
+    fn read_line(&mut self) -> Result<Vec<u8>, Fault> {
+        let (mut searched, mut deadline) = (self.consumed, None);
+        loop {
+            if let Some(len) = self.output[searched..].iter().position(|byte| *byte == b'\n') {
+                let line = &self.output[self.consumed..searched + len];
+                let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii();
+                searched += len + 1;
+                self.consumed = searched;
+                if !line.is_empty() {
+                    return Ok(line.to_vec());
+                }
+                continue;
+            }
+            self.output.drain(..std::mem::take(&mut self.consumed));
+            searched = self.output.len();
+            if searched > MAX_LINE_BYTES {
+                let line = std::mem::take(&mut self.output);
+                return Err(Fault::Unexpected(line, "it is longer than 64 MiB".to_owned()));
+            }
+            let left =
+                deadline.get_or_insert_with(|| now() + self.timeout()).saturating_duration_since(now());
+            self.output.extend(self.process.read(left).map_err(Fault::Silent)?);
+        }
+    }
+
+    fn timeout(&self) -> Duration {
+        let usual = if self.last_exchange.is_none() { START_TIMEOUT } else { TIMEOUT };
+        self.target.timeout.unwrap_or(usual)
+    }
+
+    /// Describes a fault, with the last exchange and the request that has no reply.
+    fn explain(&self, fault: &Fault, open: Option<&String>) -> String {
+        let unfinished = self.output.get(self.consumed..).filter(|rest| !rest.is_empty());
+        let (what, printed) = match fault {
+            Fault::Silent(Silence::Exited(status)) => {
+                (format!("ended before it replied ({status})"), unfinished)
+            }
+            Fault::Silent(Silence::ClosedOutput) => ("closed its standard output".to_owned(), unfinished),
+            Fault::Silent(Silence::TimedOut) => {
+                let hint = "it hangs, does not flush its output, or needs a longer --timeout";
+                (format!("did not reply within {:?}: {hint}", self.timeout()), unfinished)
+            }
+            Fault::Unexpected(line, reason) => {
+                let hint = "Standard output is for replies only; log to standard error";
+                (format!("printed a line that is not a reply: {reason}. {hint}"), Some(&line[..]))
+            }
+        };
+        let last = self.last_exchange.iter();
+        let last = last.flat_map(|(request, reply)| [("sent", request.as_bytes()), ("received", &reply[..])]);
+        let is_open =
+            |request: &&String| self.last_exchange.as_ref().is_none_or(|(last, _)| last != *request);
+        let open = open.filter(is_open).map(|request| ("sent", request.as_bytes()));
+        let lines = last.chain(open).chain(printed.map(|line| ("received", line)));
+        let lines =
+            String::from_iter(lines.map(|(label, line)| format!("\n  {label:<8}  {}", shorten(line))));
+        format!("`{}` {what}.\nThe last exchange:{lines}", shell_words::join(&self.target.command))
+    }
+}
+
+fn shorten(line: &[u8]) -> String {
+    let text = String::from_utf8_lossy(line);
+    match text.char_indices().nth(SHOWN_CHARS) {
+        Some((end, _)) => format!("{}… ({} bytes)", printable(&text[..end]), line.len()),
+        None => printable(&text),
+    }
+}
+
+#[allow(clippy::disallowed_methods)] // Only timeouts read the clock; the schedules use virtual time.
+fn now() -> Instant {
+    Instant::now()
+}

@@ -1,0 +1,114 @@
+//! [`Description`]: what a process says about its type.
+
+use serde::Deserialize;
+
+use super::json::printable;
+
+const ALWAYS: &[&str] = &["create", "command", "view"];
+const STATES: &[&str] = &["edit", "merge"];
+const DELTAS: &[&str] = &["version", "delta_since", "apply_delta"];
+const OPS: &[&str] = &["prepare", "effect"];
+const CODEC: &[&str] = &["encode", "decode"];
+const OPTIONAL: &[&str] = &["invariant", "reborn", "spec"];
+
+/// The result of `describe`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Description {
+    #[serde(default)]
+    name: String,
+    functions: Vec<String>,
+    #[serde(default)]
+    situations: Vec<String>,
+    #[serde(default)]
+    options: Options,
+}
+
+/// The settings of the kit.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Options {
+    pub(super) replicas: Option<(u8, u8)>,
+    pub(super) steps: Option<u16>,
+    pub(super) true_clocks: bool,
+    pub(super) causal: bool,
+    pub(super) once: bool,
+    pub(super) canonical: bool,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Options {
+            replicas: None,
+            steps: None,
+            true_clocks: false,
+            causal: true,
+            once: false,
+            canonical: true,
+        }
+    }
+}
+
+impl Description {
+    pub(super) fn parse(json: &str) -> Result<Self, String> {
+        let description: Self = serde_json::from_str(json)
+            .map_err(|error| format!("its description is invalid: {}", printable(&error.to_string())))?;
+        description.check_functions()?;
+        description.check_options()?;
+        Ok(description)
+    }
+
+    fn check_functions(&self) -> Result<(), String> {
+        let known = [ALWAYS, STATES, DELTAS, OPS, CODEC, OPTIONAL].concat();
+        if let Some(unknown) = self.functions.iter().find(|function| !known.contains(&function.as_str())) {
+            return Err(format!("the function {unknown:?} is not one of {}", known.join(", ")));
+        }
+        let uses = |group: &[&str]| group.iter().any(|function| self.has(function));
+        let needs_states = !uses(OPS) || uses(DELTAS) || uses(CODEC) || self.has("spec");
+        for group in [ALWAYS, STATES, DELTAS, OPS, CODEC] {
+            let is_needed = uses(group) || group == ALWAYS || group == STATES && needs_states;
+            if let Some(missing) = group.iter().find(|function| is_needed && !self.has(function)) {
+                return Err(format!(
+                    "its type has no function `{missing}`; it needs all of {}",
+                    group.join(", ")
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_options(&self) -> Result<(), String> {
+        let Options { replicas, steps, causal, .. } = self.options;
+        let error = if replicas.is_some_and(|(least, most)| least < 2 || most > 8 || least > most) {
+            "the option `replicas` must be the least and the greatest number of replicas, from 2 to 8"
+        } else if steps.is_some_and(|steps| !(1..=256).contains(&steps)) {
+            "the option `steps` must be between 1 and 256"
+        } else if !causal && !self.has("merge") {
+            "operations can only be delivered out of causal order if the type also has `edit` and `merge`"
+        } else if self.situations.iter().any(|name| name.contains(char::is_control)) {
+            "the name of a situation has a control character"
+        } else {
+            return Ok(());
+        };
+        Err(error.to_owned())
+    }
+
+    /// A name that is safe as an argument, in a file name and on a terminal.
+    pub(super) fn name(&self) -> String {
+        let name =
+            String::from_iter(self.name.chars().take(64).map(|c| if c.is_alphanumeric() { c } else { '_' }));
+        if ["", "all", "gallery"].contains(&name.as_str()) { "external".to_owned() } else { name }
+    }
+
+    pub(super) fn has(&self, function: &str) -> bool {
+        self.functions.iter().any(|offered| offered == function)
+    }
+
+    pub(super) fn situations(&self) -> &[String] {
+        &self.situations
+    }
+
+    pub(super) fn options(&self) -> Options {
+        self.options
+    }
+}

@@ -1,0 +1,206 @@
+//! `crdt-fuzz external` with real processes. `.ci/adapters` runs the examples of the adapters with pytest and Node.
+#![cfg(unix)]
+#![allow(clippy::unwrap_used)] // a test may
+
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_crdt-fuzz");
+const ADAPTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/adapters/python/crdt_fuzz.py");
+const TYPES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/counters.py");
+
+/// A folder in which the program runs.
+struct User(TempDir);
+
+impl User {
+    fn new() -> Self {
+        User(tempfile::tempdir().unwrap())
+    }
+
+    fn command(&self, program: &str) -> Command {
+        let mut command = Command::new(program);
+        command.current_dir(&self.0).env("PIDS", "pids").env("PYTHONDONTWRITEBYTECODE", "1");
+        command
+    }
+
+    fn external(&self, options: &str, target: &[&str]) -> Command {
+        let mut command = self.command(PROGRAM);
+        command.arg("external").args(options.split_whitespace()).arg("--").args(target);
+        command
+    }
+
+    fn python(&self, options: &str, class: &str) -> (i32, String, String) {
+        run(&mut self.external(options, &["python3", ADAPTER, TYPES, class]))
+    }
+
+    fn pids(&self) -> Vec<String> {
+        let pids = std::fs::read_to_string(self.0.path().join("pids")).unwrap_or_default();
+        pids.lines().map(str::to_owned).collect()
+    }
+
+    fn assert_nothing_runs(&self) {
+        assert!(!self.pids().is_empty());
+        for pid in self.pids() {
+            let has_ended = || {
+                let (_, state, _) = run(Command::new("ps").args(["-o", "stat=", "-p", &pid]));
+                state.trim().is_empty() || state.trim().starts_with('Z')
+            };
+            assert!(eventually(has_ended), "process {pid} is still running");
+        }
+    }
+}
+
+fn run(command: &mut Command) -> (i32, String, String) {
+    let output = command.output().unwrap();
+    let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+    (output.status.code().unwrap(), out, err)
+}
+
+fn eventually(condition: impl Fn() -> bool) -> bool {
+    (0..3_000).any(|_| {
+        std::thread::sleep(Duration::from_millis(10));
+        condition()
+    })
+}
+
+#[test]
+fn right_types_pass_the_laws_of_their_functions() {
+    let counter =
+        ["commutative", "associative", "delta-is-state", "op-is-state", "specification", "invariant"];
+    for (class, laws) in
+        [("Counter", &counter[..]), ("Encoded", &["round-trip", "equal-bytes"]), ("Sum", &["op-is-state"])]
+    {
+        let (status, out, err) = User::new().python("--schedules 100 --json", class);
+        assert_eq!(status, 0, "{out}{err}");
+        let report: Value = serde_json::from_str(&out).unwrap();
+        assert_eq!((&report["name"], &report["schedules"]), (&class.into(), &100.into()));
+        assert!(laws.iter().all(|law| report["laws"][law].as_u64() > Some(0)), "{report}");
+    }
+}
+
+#[test]
+fn wrong_types_are_found_shrunk_and_replayed() {
+    for (class, law) in [
+        ("DeltaOfOwnCountOnly", "delta-is-state"),
+        ("OpsInAnyOrder", "op-is-state"),
+        ("KeepsItsIdAfterARestore", "specification"),
+        ("CountsOne", "specification"),
+        ("StaysBelowFive", "invariant"),
+        ("Raises", "no-panic"),
+        ("EncodedInOrderOfArrival", "equal-bytes"),
+        ("Assignment", "commutative"),
+    ] {
+        let user = User::new();
+        let (status, out, err) = user.python("--threads 1", class);
+        assert!(status == 1 && out.contains(&format!("law broken: {law}")), "{out}{err}");
+        assert!(!out.contains('\x1b') && !out.contains(".rs") && !out.contains("$label"), "{out}");
+        let picture = user.0.path().join(format!("target/crdt-fuzz/{class}-{law}.svg"));
+        assert!(std::fs::read_to_string(picture).unwrap().starts_with("<svg "));
+
+        let again = out.lines().find_map(|line| line.strip_prefix("again:")).unwrap();
+        let (status, replayed, _) = run(user.command("sh").args(["-c", again]));
+        let replay = out.lines().find(|line| line.starts_with("replay: ")).unwrap();
+        assert!(status == 1 && replayed.contains(replay), "{replayed}");
+        assert!(replay.split(' ').count() <= 3 + 6, "it has more than six steps: {out}");
+    }
+}
+
+#[test]
+fn an_exception_is_reported_with_its_place() {
+    let (_, out, _) = User::new().python("exhaust", "Raises");
+    assert!(out.contains(r"ValueError: two writers\n\u{1b}[2J (counters.py:"), "{out}");
+}
+
+#[test]
+fn a_situation_that_is_never_reached_fails_the_run() {
+    let (status, out, err) = User::new().python("--schedules 100", "Unreached");
+    assert!(status == 1 && out.contains("NEVER REACHED  a negative count"), "{out}");
+    assert!(err.contains("a message for debugging"));
+
+    let (status, out, _) = User::new().python("--schedules 100 --json --allow-unreached", "Unreached");
+    let report: Value = serde_json::from_str(&out).unwrap();
+    assert_eq!((status, &report["outcome"]), (0, &"unreached".into()));
+    assert!(report["situations"][r#"a "large" count"#].as_u64() > Some(10), "{report}");
+}
+
+#[test]
+fn a_crash_or_a_hang_names_the_request_and_leaves_nothing_running() {
+    for (class, error) in
+        [("Crashes", "ended before it replied (exit status: 7)"), ("Hangs", "did not reply within 3s")]
+    {
+        let user = User::new();
+        let (status, _, err) = user.python("--timeout 3", class);
+        assert!(status == 2 && err.contains(error), "{err}");
+        let request = err.lines().last().unwrap();
+        assert!(request.starts_with(r#"  sent      {"call":"edit","#) && request.ends_with(":3}]}"), "{err}");
+        user.assert_nothing_runs();
+    }
+}
+
+#[test]
+fn a_signal_ends_the_processes_too() {
+    for signal in ["-INT", "-TERM"] {
+        let user = User::new();
+        let mut fuzz = user.external("--timeout 600", &["python3", ADAPTER, TYPES, "Hangs"]).spawn().unwrap();
+        assert!(eventually(|| !user.pids().is_empty()));
+        run(Command::new("sh").args(["-c", &format!("kill {signal} {}", fuzz.id())]));
+        assert_eq!(fuzz.wait().unwrap().code(), Some(130));
+        user.assert_nothing_runs();
+    }
+}
+
+#[test]
+fn other_output_is_a_clear_error() {
+    for (script, error) in [
+        (r"printf 'Hello \033[2J\n'; cat", r"received  Hello \u{1b}[2J"),
+        ("cat", r#"it has neither "result" nor "error""#),
+        (r#"echo '{"result":'; cat"#, "EOF while parsing"),
+        (r#"printf '{"result":1}\n{"result":2}\n'; cat"#, "every request was answered already"),
+        (r#"printf '{"res'"#, r#"received  {"res"#),
+        ("exec >&-; sleep 600", "closed its standard output"),
+        ("yes ''", "did not reply within 2s"),
+        (r#"echo '{"error":"not today"}'"#, "cannot describe its type: not today"),
+        (
+            r#"printf '\357\273\277 {"result":{"functions":["mrege"]}}\r\n'"#,
+            r#"the function "mrege" is not one of"#,
+        ),
+    ] {
+        let (status, _, err) = run(&mut User::new().external("--timeout 2", &["sh", "-c", script]));
+        assert!(status == 2 && err.contains(error), "{script}: {err}");
+    }
+}
+
+#[test]
+fn mistakes_in_the_setup_are_named() {
+    let user = User::new();
+    for ((status, _, err), error) in [
+        (user.python("", "Incomplete"), "has no function `effect`"),
+        (user.python("", "Misspelled"), "unknown field `step`"),
+        (user.python("", "Missing"), "counters has no class Missing"),
+        (user.python("fuss", "Counter"), "unknown action fuss"),
+        (user.python("--timeout soon", "Counter"), "--timeout must be a number of seconds"),
+        (run(&mut user.external("", &[])), "needs a command after --"),
+        (run(&mut user.external("", &["./missing"])), "cannot start ./missing"),
+    ] {
+        assert!(status == 2 && err.contains(error), "{err}");
+    }
+}
+
+#[test]
+fn the_programs_end_quietly_on_a_closed_pipe() {
+    let simulator = env!("CARGO_BIN_EXE_crdt-sim");
+    for (program, args, status) in [
+        (PROGRAM, "list", 0),
+        (PROGRAM, "adapter python", 0),
+        (PROGRAM, "fuzz g-counter doc --schedules 10", 141),
+        (simulator, "--nodes 3", 141),
+    ] {
+        let (user, (reader, writer)) = (User::new(), std::io::pipe().unwrap());
+        drop(reader);
+        let (code, _, err) = run(user.command(program).args(args.split(' ')).stdout(Stdio::from(writer)));
+        assert_eq!((code, err.as_str()), (status, ""), "{args}");
+    }
+}
