@@ -16,14 +16,17 @@ BEGIN
     IF NOT is_unfinished AND EXISTS (SELECT FROM sync_documents) THEN
         RAISE EXCEPTION 'it already has documents; create an empty database, and restore into that';
     END IF;
-    -- A daemon queries its database at least once a second.
-    IF EXISTS (
-        SELECT FROM pg_stat_activity
-        WHERE datname = current_database() AND pid <> pg_backend_pid() AND query_start > now() - interval '3 seconds'
-            AND query ~ 'sync_(horizon|now|swap|commit)\('
-    ) THEN
-        RAISE EXCEPTION 'a daemon is using it; stop all daemons of this database first';
-    END IF;
+    -- A daemon calls these functions at least once a second. Only a session's last query shows, so look for longer than that.
+    FOR sample IN 1..60 LOOP
+        IF EXISTS (
+            SELECT FROM pg_stat_activity
+            WHERE datname = current_database() AND pid <> pg_backend_pid() AND query_start > now() - interval '3 seconds'
+                AND query ~ 'sync_(horizon|now|swap|commit)\('
+        ) THEN
+            RAISE EXCEPTION 'a daemon is using it; stop all daemons of this database first';
+        END IF;
+        PERFORM pg_sleep(0.025), pg_stat_clear_snapshot();
+    END LOOP;
     -- That check cannot see the sessions of other users. So wait for running commits; later ones see the mark.
     LOCK TABLE sync_writers IN EXCLUSIVE MODE;
     IF is_unfinished THEN
