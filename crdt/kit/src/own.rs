@@ -10,6 +10,7 @@ mod logs;
 mod moves;
 mod redone;
 mod rich_text;
+mod shared_doc;
 mod situations;
 mod twins;
 mod typed;
@@ -37,7 +38,7 @@ use situations::Situated;
 /// ```
 pub fn types() -> Vec<Subject> {
     fn kit<T: Edited + Situated>() -> Kit<Replica<T>> {
-        Kit::new().deltas().ops().codec().rollback().situations([situations::GAP]).situations(T::situations())
+        Kit::new().deltas().ops().codec().rollback().situations(T::situations())
     }
     fn own<T: Edited + Situated>(name: &'static str, about: &'static str) -> Subject {
         Subject::new(name, about, kit::<T>())
@@ -170,12 +171,17 @@ pub fn scenarios() -> Vec<Subject> {
             "undoing and redoing every step of one user, in documents with rich text",
             Kit::<undo::Undo>::new().rollback().steps(12),
         ),
+        Subject::new("damaged", "slightly corrupt deltas and snapshots", Kit::<damaged::Damaged>::new()),
         Subject::new(
             "rich-text",
             "typing, marks, undo and redo by several users in one text",
             Kit::<rich_text::RichText>::new().deltas().steps(60),
         ),
-        Subject::new("damaged", "slightly corrupt deltas and snapshots", Kit::<damaged::Damaged>::new()),
+        Subject::new(
+            "shared-doc",
+            "concurrent edits of content that all replicas start with",
+            Kit::<shared_doc::SharedDoc>::new().deltas(),
+        ),
     ]
 }
 

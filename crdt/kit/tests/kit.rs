@@ -33,15 +33,18 @@ fn own_types_hold_every_law() {
             "op-logs" => &[DeltaIsState, RoundTrip, EqualBytes, Spec],
             "forgetting" => &[EqualBytes],
             "redone" | "undo" | "damaged" => &[DeltaIsState, OpIsState, RoundTrip, EqualBytes, Spec],
-            "forgetful-doc" | "watched" | "rich-text" => &[OpIsState, RoundTrip, EqualBytes, Spec],
+            "forgetful-doc" | "watched" | "rich-text" | "shared-doc" => {
+                &[OpIsState, RoundTrip, EqualBytes, Spec]
+            }
             "conflicts" | "stamps" => &[DeltaIsState, OpIsState, RoundTrip, EqualBytes],
             _ => &[],
         };
         assert_eq!(idle, [unclaimed, &[NoPanic]].concat(), "{}", subject.name());
         let unused: Vec<Kind> = report.steps().filter(|(_, n)| *n == 0).map(|(kind, _)| kind).collect();
         // Where members wait for each other to forget, none comes back as another; nor where a screen is kept.
-        let stay = ["op-logs", "forgetting", "forgetful-doc", "watched", "rich-text", "damaged"]
-            .contains(&subject.name());
+        let stay =
+            ["op-logs", "forgetting", "forgetful-doc", "watched", "rich-text", "shared-doc", "damaged"]
+                .contains(&subject.name());
         let backups: &[Kind] = if stay { &[Kind::Save, Kind::Rollback] } else { &[] };
         assert_eq!(unused, [backups, &[Kind::Copy]].concat(), "{}", subject.name());
     }

@@ -83,6 +83,9 @@ impl Model for Moves {
 
     fn command(&self, pick: &mut Pick<'_>) -> Vec<Edit> {
         let ([what, a, b, c, d], nodes) = ([(); 5].map(|()| pick.byte()), self.nodes());
+        if c >= 128 && self.has_cycle() {
+            return vec![Edit::Undo];
+        }
         let edit = |what: u8, a: u8, b: u8| {
             let node = nodes.get(usize::from(a) % nodes.len().max(1)).copied();
             let (parent, at) = (nodes.get(usize::from(b) % (nodes.len() + 1)).copied(), usize::from(b / 64));

@@ -11,8 +11,8 @@ use crdt::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
 use crdt::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 use crdt::tree::Tree;
 
-/// Of every type.
-pub(super) const GAP: &str = "an edit was made while an earlier operation was missing";
+/// Of collections. In a counter or a register, an operation implies the earlier ones of its author.
+const GAP: &str = "an edit was made while an earlier operation was missing";
 /// Of every type with a specification.
 pub(super) const CLEARED: &str = "an edit was concurrent with a removal of the whole value";
 pub(super) const CYCLE: &str = "two moves made a cycle";
@@ -21,11 +21,11 @@ const FLAG: &str = "the flag was enabled and disabled concurrently";
 const TIE: &str = "concurrent writes had the same timestamp";
 const AHEAD: &str = "a replica wrote after seeing a timestamp ahead of its clock";
 
-pub(super) const DOC: [&str; 7] = [
-    "one key was written concurrently",
-    TIE,
+pub(super) const DOC: [&str; 3] =
+    ["one key was written concurrently", TIE, "a removal overrode a concurrent edit"];
+/// These are rare in a document that starts empty.
+pub(super) const SHARED_DOC: [&str; 4] = [
     "a write survived a concurrent removal",
-    "a removal overrode a concurrent edit",
     "concurrent marks overlapped",
     "one node or element was moved concurrently",
     CYCLE,
@@ -47,14 +47,16 @@ macro_rules! situations {
 }
 
 situations! {
-    GCounter, PnCounter, MaxRegister<u8>, MinRegister<u8>, GSet<u8>, Log<u8>, GMap<u8, PnCounter> => [];
+    GCounter, PnCounter, MaxRegister<u8>, MinRegister<u8> => [];
+    GSet<u8>, Log<u8>, GMap<u8, PnCounter> => [GAP];
     BoundedCounter<-3> => ["a replica had too few rights", "a replica spent rights after a transfer to it"];
     EwFlag, DwFlag => [FLAG];
     LwwRegister<u8> => [TIE, AHEAD];
     MvRegister<u8> => ["three writes were concurrent"];
-    AwSet<u8>, RwSet<u8>, TwoPhaseSet<u8> => [ELEMENT];
-    LwwSet<u8>, LwwMap<u8, u8> => [ELEMENT, TIE, AHEAD];
+    AwSet<u8>, RwSet<u8>, TwoPhaseSet<u8> => [GAP, ELEMENT];
+    LwwSet<u8>, LwwMap<u8, u8> => [GAP, ELEMENT, TIE, AHEAD];
     Tree<LwwRegister<u8>> => [
+        GAP,
         "one node was moved concurrently",
         CYCLE,
         "a node was moved after a cycle above it",
