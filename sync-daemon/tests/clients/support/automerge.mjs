@@ -5,7 +5,7 @@ import { defer } from './cleanup.mjs'
 import { until, when } from './wait.mjs'
 
 /** The stock adapter, except that it survives a reset connection as it does in a browser; in Node it throws. */
-class Adapter extends WebSocketClientAdapter {
+export class Adapter extends WebSocketClientAdapter {
   /** How often the connection was lost. */
   drops = 0
   #closed = false

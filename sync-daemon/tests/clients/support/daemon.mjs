@@ -27,6 +27,8 @@ for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exi
 export class Daemon {
   /** The program that `start` and `command` run. */
   binary = BINARY
+  /** The environment of the process that `start` runs. */
+  env = env
   /** The port of the running process. It changes with every start; `url` does not. */
   port
   /** Everything that the daemon has printed. */
@@ -67,7 +69,7 @@ export class Daemon {
   async start(args = this.#args) {
     this.#args = args
     const store = args.includes('--store') ? [] : ['--data-dir', this.#dataDir]
-    const child = spawn(this.binary, ['run', '--listen', '127.0.0.1:0', ...store, ...args], { env })
+    const child = spawn(this.binary, ['run', '--listen', '127.0.0.1:0', ...store, ...args], { env: this.env })
     await once(child, 'spawn')
     this.#child = child
     running.add(child)
@@ -89,6 +91,11 @@ export class Daemon {
     this.port = undefined
     this.#child?.kill(signal)
     await until('the daemon has exited', () => !running.has(this.#child))
+  }
+
+  /** Sends a signal that does not end the process. */
+  signal(name) {
+    this.#child.kill(name)
   }
 
   /** Replaces some text in the database of a stopped daemon, as a faulty disk would. */

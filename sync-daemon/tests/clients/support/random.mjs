@@ -6,17 +6,15 @@ export class Random {
   #seed
   #draws = 0
 
-  /** Takes the seed from the environment variable SEED, or picks one, and prints it. */
-  constructor(t) {
-    this.#seed = process.env.SEED ?? randomInt(2 ** 32)
+  /** Prints the seed, which by default comes from the environment variable SEED or is picked at random. */
+  constructor(t, seed = process.env.SEED ?? randomInt(2 ** 32)) {
+    this.#seed = seed
     t.diagnostic(`to repeat this schedule: SEED=${this.#seed}`)
   }
 
   /** A generator whose draws do not affect those of this one. */
   fork() {
-    const fork = new Random({ diagnostic() {} })
-    fork.#seed = this.text(16)
-    return fork
+    return new Random({ diagnostic() {} }, this.text(16))
   }
 
   bytes(length) {
@@ -26,6 +24,10 @@ export class Random {
   /** An integer from 0 to `bound - 1`. */
   below(bound) {
     return this.bytes(6).readUIntBE(0, 6) % bound
+  }
+
+  oneIn(count) {
+    return this.below(count) === 0
   }
 
   pick(choices) {

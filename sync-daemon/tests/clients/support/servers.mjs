@@ -97,13 +97,14 @@ export class Postgres {
     await this.start()
   }
 
-  /** Replaces the data by a copy of `primary`, whose commits then wait for this server. Returns the link between the two. */
-  async startAsStandby(t, primary) {
+  /** Replaces the data by a copy of `primary`, whose commits wait for this server if it is synchronous. Returns the link between the two. */
+  async startAsStandby(t, primary, { isSynchronous = true } = {}) {
     const link = await Relay.start(t, primary)
     rmSync(this.#data, { recursive: true, force: true })
     await this.#run('pg_basebackup', '--write-recovery-conf', '--checkpoint=fast', '--no-sync', '-D', this.#data, '-d', url(link))
     appendFileSync(join(this.#data, 'postgresql.auto.conf'), "synchronous_standby_names = ''\nwal_retrieve_retry_interval = 100\n")
     await this.start()
+    if (!isSynchronous) return link
     await primary.sql("ALTER SYSTEM SET synchronous_standby_names = '*'")
     await primary.sql('SELECT pg_reload_conf()')
     await until('the standby is synchronous', () => primary.sql("SELECT 1 FROM pg_stat_replication WHERE sync_state = 'sync'"))
@@ -126,6 +127,14 @@ export class Postgres {
 
   sql(statement) {
     return this.#run('psql', '-XAtq', '-d', url(this), '-c', statement)
+  }
+
+  async dump(file) {
+    await promisify(execFile)(program('pg_dump'), ['--no-sync', '-f', file, '-d', url(this)])
+  }
+
+  async load(file) {
+    await promisify(execFile)(program('psql'), ['-Xq', '-v', 'ON_ERROR_STOP=1', '-f', file, '-d', url(this)])
   }
 
   get #options() {

@@ -1,0 +1,29 @@
+// The kinds of clients. Each class is constructed with `{ line, doc, folder, clock, isNew, onRefusal, onFault }`, and has these methods:
+//
+// - `connect(token)` and `disconnect()`, between which it reconnects by itself. It keeps its copy of the document.
+// - `edit(id, memo)` makes one transaction.
+// - `isSaved()` is what an app would show: whether the daemon has all of this client's edits on disk.
+// - `read()` returns its copy of the document, if it has one.
+import { generateAutomergeUrl } from '@automerge/automerge-repo'
+import { AutomergeClient } from './clients/automerge.mjs'
+import { HttpClient } from './clients/http.mjs'
+import { PackageClient } from './clients/package.mjs'
+import { PeerClient } from './clients/peer.mjs'
+import { HocuspocusClient, YWebsocketClient } from './clients/yjs.mjs'
+
+/** For each kind of document, a function that makes a name. */
+export const DOCUMENTS = {
+  yjs: name => `yjs/${name}`,
+  automerge: () => generateAutomergeUrl(),
+  native: name => `native/${name}`,
+}
+
+/** Each kind of client, with the kinds of documents that it can edit. */
+export const CLIENTS = {
+  'y-websocket': { Client: YWebsocketClient, documents: ['yjs'] },
+  hocuspocus: { Client: HocuspocusClient, documents: ['yjs'] },
+  automerge: { Client: AutomergeClient, documents: ['automerge'] },
+  npm: { Client: PackageClient, documents: ['native'] },
+  peer: { Client: PeerClient, documents: ['native'] },
+  http: { Client: HttpClient, documents: ['yjs', 'automerge', 'native'] },
+}

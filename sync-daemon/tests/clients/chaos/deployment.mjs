@@ -1,0 +1,133 @@
+// The five forms of deployment.
+import { setTimeout as sleep } from 'node:timers/promises'
+import { LossyProxy } from '../support/bus.mjs'
+import { defer } from '../support/cleanup.mjs'
+import { Redis, url } from '../support/servers.mjs'
+import { Database } from './database.mjs'
+import { Line } from './line.mjs'
+import { Site } from './site.mjs'
+
+/** Sends a request to a daemon or a line. Returns undefined if there is no answer in time. */
+export async function request({ port }, path, { token, headers, patienceMs = 4000, ...options } = {}) {
+  try {
+    const authorization = token && { authorization: `Bearer ${token}` }
+    const signal = AbortSignal.timeout(patienceMs)
+    // A connection that was kept open would bypass a line that has been redirected since.
+    const response = await fetch(`http://127.0.0.1:${port}${path}`, { ...options, signal, headers: { connection: 'close', ...authorization, ...headers } })
+    return { status: response.status, text: await response.text() }
+  } catch {
+    return undefined
+  }
+}
+
+export const isReady = async server => (await request(server, '/readyz', { patienceMs: 1000 }))?.status === 200
+
+/** A load balancer with health checks, which sends each connection to the next member that is ready. */
+function balancer(t, members) {
+  let [ready, turn, isRunning] = [[], 0, true]
+  defer(t, () => { isRunning = false })
+  ;(async () => {
+    for (; isRunning; await sleep(300)) {
+      const answers = await Promise.all(members.map(isReady))
+      ready = members.filter((_, index) => answers[index])
+    }
+  })()
+  return { name: 'the balancer', store: members[0].store, get port() { return ready[turn++ % ready.length]?.port } }
+}
+
+export class Deployment {
+  sites = []
+  /** What clients connect to: sites, or a balancer. Each has a `name`, a `port` and a `store`. */
+  entrances = []
+  database
+  redis
+  bus
+  #t
+  #settings
+
+  static FORMS = {
+    async 'one daemon'(deployment) {
+      await deployment.#startMesh(1)
+    },
+
+    async 'a mesh'(deployment) {
+      await deployment.#startMesh(3)
+    },
+
+    async 'an active daemon and a standby'(deployment) {
+      deployment.entrances.push(await deployment.#startMembers(2, { hasBus: false }))
+    },
+
+    async 'a fleet'(deployment) {
+      await deployment.#startMembers(3, { hasBus: true })
+      deployment.entrances.push(...deployment.sites)
+    },
+
+    async 'a fleet with edges'(deployment) {
+      const front = await deployment.#startMembers(2, { hasBus: true })
+      await Promise.all(['edge1', 'edge2'].map(name => deployment.#startLinked(name, [front])))
+      deployment.entrances.push(...deployment.sites)
+    },
+  }
+
+  static async start(t, form, settings) {
+    const deployment = new Deployment()
+    deployment.#t = t
+    deployment.#settings = settings
+    await Deployment.FORMS[form](deployment)
+    deployment.sites.sort((a, b) => a.name.localeCompare(b.name))
+    deployment.entrances.sort((a, b) => a.name.localeCompare(b.name))
+    return deployment
+  }
+
+  get stores() {
+    return [...new Set(this.sites.map(site => site.store))]
+  }
+
+  sitesOf(store) {
+    return this.sites.filter(site => site.store === store)
+  }
+
+  async supervise() {
+    await Promise.all(this.sites.map(site => site.supervise()))
+  }
+
+  /** Returns the content of a document, `{}` if the entrance does not have it, and undefined if it cannot answer now. */
+  async read(entrance, doc, query = '') {
+    const answer = await request(entrance, `/v1/doc/${doc}${query}`, { token: this.#settings.operatorToken })
+    return { 200: () => JSON.parse(answer.text), 404: () => ({}) }[answer?.status]?.()
+  }
+
+  /** Each daemon is linked to all others. */
+  async #startMesh(size) {
+    for (let number = 1; number <= size; number++) await this.#startLinked(`daemon${number}`, [...this.sites])
+    this.entrances.push(...this.sites)
+  }
+
+  async #startLinked(name, peers) {
+    const [site, flags] = [await Site.create(this.#t, name, this.#settings), []]
+    for (const peer of peers) {
+      const line = await Line.start(this.#t, peer)
+      for (const end of [site, peer]) end.lines?.push(line)
+      flags.push('--peer', line.url)
+    }
+    this.sites.push(site)
+    await site.start(flags)
+  }
+
+  /** Returns a balancer for the members. */
+  async #startMembers(size, { hasBus }) {
+    this.database = await Database.start(this.#t)
+    if (hasBus) {
+      this.redis = await Redis.start(this.#t)
+      this.bus = await LossyProxy.start(this.#t, this.redis)
+    }
+    await Promise.all(Array.from({ length: size }, async (_, index) => {
+      const site = await Site.create(this.#t, `member${index + 1}`, this.#settings, this.database)
+      for (const server of this.database.servers) site.lines.push(await Line.start(this.#t, server))
+      this.sites.push(site)
+      await site.start(['--store', url(...site.lines), ...hasBus ? ['--bus', `redis://127.0.0.1:${this.bus.port}`] : []])
+    }))
+    return balancer(this.#t, [...this.sites])
+  }
+}

@@ -1,0 +1,76 @@
+// What must hold once all faults have ended.
+import { until } from '../support/wait.mjs'
+import { edits } from './audit.mjs'
+import { DURABLE } from './world.mjs'
+
+const POLL_MS = 250
+
+const some = ids => `${ids.slice(0, 5).join(', ')}${ids.length > 5 ? ` and ${ids.length - 5} more` : ''}`
+
+/** Waits until `complaints` finds nothing, and otherwise fails with what it has found last. */
+async function eventually(world, description, complaints) {
+  let last = []
+  await until(description, async () => {
+    await world.deployment.supervise()
+    world.throwFailure()
+    last = await complaints()
+    return last.length === 0
+  }, POLL_MS).catch(error => {
+    throw error.message.startsWith('timed out') ? new Error([error.message, ...last].join('\n  ')) : error
+  })
+}
+
+/** With strict authors, a client may keep edits that the daemons refuse, provided that it has been told. */
+const devicesOf = ({ devices, settings }, doc) => devices.filter(device => device.doc === doc && device.kind !== 'http' && !(settings.isStrict && device.refusal))
+
+/** Compares all copies of a document. Those of the daemons count only as far as they are on disk. */
+async function differences(world, doc, devices, lastMemo) {
+  const { deployment, audit } = world
+  const copies = await Promise.all([
+    ...deployment.entrances.map(async entrance => [entrance.name, await deployment.read(entrance, doc, DURABLE)]),
+    ...devices.map(async device => [`${device.name}${device.refusal ? ` (told "${device.refusal}")` : ''}`, await device.read()]),
+  ])
+  const confirmed = new Set(audit.required(doc))
+  const all = [...new Set([...confirmed, ...copies.flatMap(([, content]) => edits(content))])]
+  const memo = lastMemo ?? copies[0][1]?.notes?.memo
+  return copies.flatMap(([name, content]) => {
+    if (!content) return [`${name} does not answer for ${doc}`]
+    const missing = all.filter(id => !(id in (content.debits ?? {})))
+    const lost = missing.filter(id => confirmed.has(id))
+    if (lost.length > 0) return [`${name} lacks confirmed edits of ${doc}: ${some(lost)}`]
+    if (missing.length > 0) return [`${name} lacks edits of ${doc}: ${some(missing)}`]
+    return content.notes?.memo === memo ? [] : [`${name} has the memo "${content.notes?.memo?.slice(0, 20)}" in ${doc} instead of "${memo?.slice(0, 20)}"`]
+  })
+}
+
+export async function judge(world) {
+  const { deployment, devices, audit, settings } = world
+  const shared = Object.values(world.shared)
+  const documents = () => [...new Set([...shared, ...audit.documents])]
+  const compareAll = async compare => (await Promise.all(documents().map(compare))).flat()
+
+  await Promise.all(devices.map(device => device.stopTyping()))
+  world.tell('all faults have ended, and the users stop typing')
+  await eventually(world, 'all copies are equal', () => compareAll(doc => differences(world, doc, devicesOf(world, doc))))
+
+  // A refused edit could still arrive, and would be concurrent with this one.
+  if (!settings.isStrict) {
+    world.tell('one user of each shared document overwrites its memo')
+    for (const doc of shared) await devicesOf(world, doc).at(-1).edit('last word')
+    const compare = doc => differences(world, doc, devicesOf(world, doc), 'last word')
+    await eventually(world, 'an edit that has seen all others wins everywhere', async () => (await Promise.all(shared.map(compare))).flat())
+    await eventually(world, 'the clients report that their edits are saved', async () => {
+      const confirming = shared.flatMap(doc => devicesOf(world, doc)).filter(({ kind }) => kind !== 'y-websocket')
+      const answers = await Promise.all(confirming.map(device => device.isSaved()))
+      return confirming.filter((_, index) => !answers[index]).map(({ name }) => `${name} does not`)
+    })
+  }
+
+  world.tell('all clients leave, and all daemons are killed and started again')
+  for (const store of deployment.stores) {
+    for (const [doc, ids] of await world.survey(store)) audit.confirm(doc, ids, store.disk)
+  }
+  await Promise.all([...deployment.sites.map(site => site.stop('SIGKILL')), ...devices.map(device => device.leave())])
+  await Promise.all(deployment.sites.map(site => site.start()))
+  await eventually(world, 'the stores alone supply every confirmed edit', () => compareAll(doc => differences(world, doc, [])))
+}
