@@ -25,8 +25,8 @@
 //! of a busy link to large ones. After a reconnect, an interrupted transfer resumes where it stopped.
 //!
 //! **Received deltas are checked, stored and acknowledged.** A delta whose dependencies are missing waits in
-//! a bounded buffer, and a malformed one closes the link. Events with timestamps more than
-//! [`Config::max_drift`] in the future are requested again later. A node acknowledges events once the shell
+//! a bounded buffer, and a malformed one closes the link. If [`Config::max_drift`] is set, events with
+//! timestamps further in the future are requested again later. A node acknowledges events once the shell
 //! reports them as durable. [`Node::ask`] collects acknowledgements from peers beyond the direct neighbours.
 //!
 //! **Ephemeral data is never stored.** Presence, such as cursors and names, follows the same trees; only the
@@ -56,6 +56,7 @@
 //! | `summaries.rs`, `summaries/` | versions with many writers, sent as fingerprints and differences |
 //! | `presence.rs`, `broadcast.rs` | ephemeral data |
 //! | `authors.rs`, `authors/` | which subject wrote which events, and under which ids a client may write |
+//! | `gate.rs`, `withholding.rs` | refusing the edits of a peer, and telling it why |
 //!
 //! To add a frame:
 //!
@@ -95,12 +96,13 @@ mod presence;
 mod quota;
 mod summaries;
 mod traffic;
+mod withholding;
 
 pub use access::Access;
 pub use ack_query::QueryTarget;
 pub use anti_entropy::sketch::Fleet;
 pub use anti_entropy::{reconcile, sketch};
-pub use authors::{Attribution, Authors, Basis, Forgery, Sender};
+pub use authors::{Attribution, Authors, Basis, Forgery, IdUser, IdUsers, Sender};
 pub use broadcast::Broadcast;
 pub use config::{Config, Lane, Role};
 pub use doc_id::{BadDocId, DocId};
@@ -118,6 +120,7 @@ pub use node::Node;
 pub use outbox::Outbox;
 pub use presence::RelayedPresence;
 pub use traffic::Traffic;
+pub use withholding::Withholding;
 
 // Second names for the same types. Programs may use either.
 pub use ack_query::QueryTarget as Whom;

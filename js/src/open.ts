@@ -14,7 +14,7 @@ export type { Token } from './sync/connection.js'
 export { SyncError, type Status, type StatusError, type SyncErrorCode, type SyncState } from './sync/status.js'
 
 /** The errors that waiting does not mend. */
-const REFUSALS: readonly SyncErrorCode[] = ['unauthorized', 'forbidden', 'read-only', 'edits-refused', 'deleted', 'wrong-kind', 'no-server', 'closed']
+const REFUSALS: readonly SyncErrorCode[] = ['unauthorized', 'forbidden', 'read-only', 'edits-refused', 'clock-skew', 'deleted', 'wrong-kind', 'no-server', 'closed']
 
 export interface OpenOptions {
   /** The name of the document, on this device and on the daemon. */

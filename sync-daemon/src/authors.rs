@@ -1,8 +1,12 @@
 //! Which subject wrote under which replica id: listing the authors of a document, and reporting clients that
 //! write as another. The rules are those of [`crdt::sync::Sender`], and the records are part of each document.
 
+pub(crate) mod inquiries;
+pub(crate) mod uses;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crdt::doc::AnyDoc;
 use crdt::sync::{Attribution, Basis, DocId, Document, Interest, Sender};
@@ -10,6 +14,7 @@ use crdt::sync::{Attribution, Basis, DocId, Document, Interest, Sender};
 use crdt::yjs::YjsDoc;
 use crdt::{ReplicaId, Replicated, Span, VersionVector};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::error::PeerError;
 use crate::lane::driver::Driver;
@@ -180,20 +185,49 @@ pub(crate) fn attribute_yjs_update(
 }
 
 impl Peer {
-    /// Applies [`PeerOptions::allow_relay`](crate::PeerOptions::allow_relay) to all lanes.
-    pub(crate) async fn allow_relay(&self) {
-        let prefixes = self.options().allow_relay.clone();
-        if prefixes.is_empty() {
-            return;
+    /// Applies [`PeerOptions::strict_authors`](crate::PeerOptions::strict_authors) and
+    /// [`PeerOptions::allow_relay`](crate::PeerOptions::allow_relay) to all lanes.
+    pub(crate) async fn set_author_rules(&self) {
+        let docs = |prefixes: &[String]| Interest { prefixes: prefixes.to_vec(), names: Vec::new() };
+        let (strict, relayable) = (docs(&self.options().strict_authors), docs(&self.options().allow_relay));
+        if !relayable.prefixes.is_empty() {
+            tracing::warn!(
+                prefixes = ?relayable.prefixes,
+                "clients may write as other users in these documents; remove --allow-relay once they have caught up"
+            );
         }
-        tracing::warn!(
-            ?prefixes,
-            "clients may write as other users in these documents; remove --allow-relay once they have caught up"
-        );
-        let docs = Interest { prefixes, names: Vec::new() };
-        // This fails only for a lane that has stopped.
-        let _ = self.with_each(move |driver| driver.node.allow_relay(docs.clone())).await;
+        let set = move |driver: &mut Driver| {
+            driver.node.set_strict_authors(strict.clone());
+            driver.node.allow_relay(relayable.clone());
+        };
+        let _ = self.with_each(set).await; // fails only for a lane that has stopped
     }
+}
+
+/// How long the edits of a gateway or HTTP client have waited for the users of their ids to be found.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Patience(Instant);
+
+impl Patience {
+    /// How long edits wait before their sender is told. After a failover, most are accepted in less.
+    const GRACE: Duration = Duration::from_secs(3);
+    /// After this time the sender is told even if the refusal is not certain.
+    const MAX_WAIT: Duration = Duration::from_secs(10);
+
+    pub(crate) fn start() -> Self {
+        Patience(Instant::now())
+    }
+
+    /// Whether it is time to tell the sender, given whether the refusal [is certain](Sender::is_denied).
+    pub(crate) fn has_ended(self, is_denied: bool) -> bool {
+        self.0.elapsed() >= if is_denied { Self::GRACE } else { Self::MAX_WAIT }
+    }
+}
+
+/// What a gateway client is told when its edits include some under an id that it may not use.
+#[cfg(feature = "gateways")]
+pub(crate) fn refusal_reason(replica: ReplicaId) -> String {
+    format!("the edits are not saved: {}", crdt::sync::Withholding::foreign_author(replica).reason)
 }
 
 /// What the token of a gateway client says about the ids that it may use.

@@ -64,8 +64,8 @@ pub struct PeerConfig {
     /// in it.
     pub cache_bytes: usize,
     /// The maximum clock skew: how far ahead of this machine's clock a timestamp may be. Later edits are held
-    /// back until the clock catches up ([`Event::Early`](crate::Event::Early)). The default is one minute,
-    /// and [`Duration::MAX`] turns the check off.
+    /// back until the clock catches up ([`Event::Early`](crate::Event::Early)). Their sender is told. The default,
+    /// [`Duration::MAX`], accepts every timestamp.
     #[doc(alias = "max_clock_skew")]
     pub max_drift: Duration,
     /// The origins of the web pages that may connect, such as `https://notes.example`. Other pages are
@@ -103,7 +103,7 @@ impl PeerConfig {
             cluster_size: None,
             data_dir: None,
             cache_bytes: 256 << 20,
-            max_drift: Duration::from_secs(60),
+            max_drift: Duration::MAX,
             origins: Vec::new(),
             hosts: Vec::new(),
             max_connections: 20_000,

@@ -41,8 +41,11 @@ pub struct PeerOptions {
     pub auth: AuthOptions,
     /// Limits for the clients of a daemon. [`Peer::set_quotas`](crate::Peer::set_quotas) changes them later.
     pub quotas: Vec<Quota>,
-    /// Prefixes of the documents in which clients may deliver the edits of other subjects, and so could forge
-    /// them. This is for the time after a restore, when clients hold lost edits whose authors are away.
+    /// Prefixes of the documents in which clients may not deliver the edits of a subject that is away. In other
+    /// documents, an id is protected only while its owner is connected.
+    pub strict_authors: Vec<String>,
+    /// Prefixes of the documents in which clients may use any id, even that of a connected subject. This
+    /// overrides [`strict_authors`](Self::strict_authors), for example for the time after a restore.
     pub allow_relay: Vec<String>,
     /// Endpoints that are told about changes to documents. The peer needs a data directory.
     pub webhooks: Vec<crate::webhook::Webhook>,

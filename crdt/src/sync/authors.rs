@@ -4,12 +4,14 @@
 //! stored, compacted and relayed together with the events. This file checks what clients send over links.
 //!
 //! A client may honestly hold events of others that this node lacks, for example after a failover. That cannot
-//! be told from a forgery, so such a delta is dropped and requested again, like one that came too early. It is
-//! accepted once the missing events have arrived from their owner or from a daemon.
+//! be told from a forgery. Such events are attributed to their sender if [`Sender`] lets them in, and otherwise
+//! they wait (`authors/doubts.rs`).
 
+mod doubts;
 mod records;
 pub(crate) mod section;
 mod sender;
+mod users;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -21,12 +23,14 @@ use crate::sync::node::Node;
 use crate::sync::presence::PresenceState;
 use crate::sync::{DocId, Document, Interest, LinkId, Millis, Role};
 
+use doubts::Doubts;
 pub use records::{Attribution, Authors, Basis};
 pub use sender::Sender;
+pub use users::{IdUser, IdUsers};
 
 /// How many refusals wait for the shell; more are not reported.
 const MAX_UNREPORTED: usize = 1024;
-/// How many presences wait for their documents to be loaded; others are checked when they are renewed.
+/// How many presences wait to be checked; others are checked when they are renewed.
 const MAX_UNCHECKED: usize = 256;
 
 /// Events or presence that a client sent under a replica id that is not its own. See [`Node::poll_forgery`].
@@ -75,15 +79,25 @@ pub(crate) struct AuthorChecks {
     relayable: Interest,
     last_daemon_loss: Option<Millis>,
     unreported: VecDeque<Forgery>,
-    /// Presences whose documents are on their way into memory.
+    doubts: Doubts,
+    /// Presences that wait for their documents to be loaded, or for the earlier user of their id to be gone.
     unchecked: BTreeMap<(DocId, LinkId), (ReplicaId, PresenceState)>,
 }
 
 impl AuthorChecks {
-    pub(crate) fn handle_link_down(&mut self, now: Millis, role: Role, may_relay: bool) {
+    pub(crate) fn handle_link_down(&mut self, now: Millis, link: LinkId, role: Role, may_relay: bool) {
+        self.doubts.handle_link_down(link);
+        self.unchecked.retain(|(_, from), _| *from != link);
         self.has_lost_client |= !may_relay;
         if role == Role::Daemon {
             self.last_daemon_loss = Some(now);
+        }
+    }
+
+    fn postpone(&mut self, link: LinkId, (doc, replica): (DocId, ReplicaId), state: PresenceState) {
+        let slot = (doc, link);
+        if self.unchecked.len() < MAX_UNCHECKED || self.unchecked.contains_key(&slot) {
+            self.unchecked.insert(slot, (replica, state));
         }
     }
 
@@ -117,7 +131,7 @@ impl<D: Document> Node<D> {
     ///
     /// The events of a client are attributed to its subject, and the id in its greeting comes to belong to that
     /// subject in each document that it writes. A peer without [`Access::daemon`](crate::sync::Access::daemon)
-    /// cannot write or be present under an id that belongs to another subject.
+    /// can use an id that belongs to another subject only as far as [`Sender`] allows.
     ///
     /// ```
     /// # use crdt::{ReplicaId, doc::AnyDoc};
@@ -163,6 +177,9 @@ impl<D: Document> Node<D> {
         Sender {
             subject,
             may_relay: may_relay || self.author_checks.relayable.includes(doc),
+            is_strict: self.author_checks.doubts.is_strict(doc),
+            users: self.author_checks.doubts.users(doc),
+            ignores_guesses: false,
             daemon: self.config.id,
             has_daemons: self.links.daemons().next().is_some(),
             present: self.presences.holders(doc).cloned(),
@@ -232,6 +249,7 @@ impl<D: Document> Node<D> {
     /// not applied now. A delta for a document that is not in memory is checked when it is retried.
     pub(crate) fn check_authors(
         &mut self,
+        now: Millis,
         id: LinkId,
         doc: &DocId,
         delta: Delta,
@@ -256,16 +274,21 @@ impl<D: Document> Node<D> {
         let attributed = match sender.admit(authors, &new, |_| false) {
             Ok(attributed) => attributed,
             Err(foreign) => {
-                foreign
-                    .first()
-                    .into_iter()
-                    .for_each(|span| self.author_checks.report(doc, span.replica, &sender));
-                self.drop_delta(id, doc, &delta);
+                self.withhold(now, (id, doc), &sender, delta, foreign);
                 return Ok(None);
             }
         };
         if !sender.may_relay && !new.is_empty() {
-            match here.screen(&delta, sender.subject.as_deref()) {
+            let screened = here.screen(&delta, sender.subject.as_deref()).or_else(|error| {
+                // A copy is expensive. It is made for a snapshot, and for a delta whose events have partly
+                // arrived while it waited, because its sender may have left.
+                let is_worth_a_copy = match error {
+                    ApplyError::Missing => self.author_checks.doubts.is_holding(doc, id),
+                    _ => !sender.is_strict,
+                };
+                is_worth_a_copy.then(|| here.screen_on_copy(&delta)).flatten().map(Some).ok_or(error)
+            });
+            match screened {
                 Ok(screened) => delta = screened.unwrap_or(delta),
                 Err(ApplyError::Missing) => return Ok(None),
                 Err(error) => {
@@ -310,14 +333,18 @@ impl<D: Document> Node<D> {
         let key = (doc, replica);
         // Only the document knows whose id it is. A renewal was checked against it before.
         if !sender.may_relay && !self.presences.contains(&key) && !self.ensure(&key.0) {
-            let (unchecked, slot) = (&mut self.author_checks.unchecked, (key.0, id));
-            if unchecked.len() < MAX_UNCHECKED || unchecked.contains_key(&slot) {
-                unchecked.insert(slot, (replica, state));
-            }
-        } else if self.may_be_present(&key.0, replica, &sender) {
+            return self.author_checks.postpone(id, key, state);
+        }
+        let nobody = Authors::default();
+        let authors = self.doc(&key.0).and_then(D::authors).unwrap_or(&nobody);
+        if sender.may_use(authors, replica) || sender.may_take_over(authors, replica) {
+            self.author_checks.unchecked.remove(&(key.0.clone(), id));
             self.apply_presence(now, key, state, sender.subject, Some(id));
-        } else {
+        } else if sender.is_denied(authors, Span { replica, after: 0, to: u64::MAX }) {
             self.author_checks.report(&key.0, replica, &sender);
+        } else {
+            self.author_checks.doubts.raise(&key.0, replica);
+            self.author_checks.postpone(id, key, state);
         }
     }
 

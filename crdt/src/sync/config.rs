@@ -47,6 +47,7 @@ pub struct Config {
     pub aside_bytes: usize,
     /// The tolerated clock skew, in ms. Events from peers with timestamps further ahead of the wall clock are
     /// held back until their time has come. This takes effect once [`Node::set_clock`] has been called.
+    /// The default, `Millis::MAX`, accepts every timestamp.
     pub max_drift: Millis,
     /// This node's shard, if the documents are spread over several nodes. It rejects documents of other
     /// shards.
@@ -76,7 +77,7 @@ impl Config {
             presence_ttl: 30_000,
             cache_bytes: usize::MAX,
             aside_bytes: usize::MAX,
-            max_drift: 60_000,
+            max_drift: Millis::MAX,
             lane: None,
         }
     }

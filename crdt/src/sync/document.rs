@@ -115,7 +115,7 @@ pub trait Document: Replicated + Sized {
     }
 
     /// Which subjects the events came from; `None` if the type does not record that, in which case clients may
-    /// write under any id. A type that wraps an `AnyDoc` should forward this and the next two methods.
+    /// write under any id. A type that wraps an `AnyDoc` should forward this and the next three methods.
     fn authors(&self) -> Option<&Authors> {
         None
     }
@@ -135,6 +135,14 @@ pub trait Document: Replicated + Sized {
     fn screen(&self, delta: &Delta, subject: Option<&str>) -> Result<Option<Delta>, ApplyError> {
         let _ = (delta, subject);
         Ok(None)
+    }
+
+    /// A slower check for a delta that [`screen`](Self::screen) has not passed: applies it to a copy, and
+    /// compares the copy with this document. Returns the delta to apply in its place, if the two agree about
+    /// the events that are here already.
+    fn screen_on_copy(&self, delta: &Delta) -> Option<Delta> {
+        let _ = delta;
+        None
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::delta::Delta;
 use crate::sync::frame::{Frame, MAX_LABEL};
 use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Kind, LinkId, Output};
+use crate::sync::{DocId, Document, Kind, LinkId, Output, Withholding};
 
 /// A client is told about this many refused documents on one link, because it may never read the frames.
 const MAX_TOLD: usize = 256;
@@ -101,10 +101,9 @@ impl<D: Document> Node<D> {
 
     /// Reports that a daemon does not take this node's edits to a document.
     pub(crate) fn handle_refused(&mut self, id: LinkId, doc: DocId, reason: &str) {
-        let is_from_daemon = self.links.get(&id).is_some_and(|link| link.handshake.is_daemon());
-        if is_from_daemon && self.version(&doc).is_some() {
-            let reason = format!("the daemon does not accept the edits: {reason}");
-            self.outputs.push_back(Output::Refused { link: id, doc, reason });
+        let why = Withholding::received(false, reason);
+        if self.record_withholding(id, &doc, why.clone()) {
+            self.outputs.push_back(Output::Refused { link: id, doc, reason: why.reason });
         }
     }
 }

@@ -39,6 +39,7 @@ use crate::sync::link::transfer::Transfers;
 use crate::sync::link::wire::Wire;
 use crate::sync::presence::LinkPresence;
 use crate::sync::summaries::Summaries;
+use crate::sync::withholding::LinkWithholding;
 use crate::sync::{DocId, Gate, Interest, Kind, Millis};
 
 /// The reason why a link must be closed.
@@ -52,6 +53,7 @@ pub(crate) struct Link {
     pub(super) scope: Scope,
     pub(super) gate: Option<Arc<dyn Gate>>,
     pub(super) authors: LinkAuthors,
+    pub(super) withholding: LinkWithholding,
     pub(super) wire: Wire,
     pub(super) docs: PeerDocs,
 

@@ -37,7 +37,7 @@ use crate::sync::presence::Presences;
 use crate::sync::traffic::TrafficByRole;
 use crate::sync::{
     Config, DocId, Document, Input, Interest, Kind, LinkId, MAX_INTERESTS, MAX_LOCAL_WRITERS, Millis,
-    OpenError, Output, Role,
+    OpenError, Output, Role, withholding,
 };
 
 /// One peer of the network, without I/O: its documents, its links, and the protocol state of each.
@@ -95,6 +95,7 @@ pub struct Node<D> {
     pub(super) presences: Presences,
     pub(super) broadcasts: Broadcasts,
     pub(super) author_checks: AuthorChecks,
+    pub(super) withheld: withholding::Unreported,
     /// Whether peers with the role of a client may only read.
     pub(super) refuses_client_writes: bool,
     /// The links on which `Output::Synced` is still to be reported for a document.
@@ -133,6 +134,7 @@ impl<D: Document> Node<D> {
             presences: Presences::default(),
             broadcasts: Broadcasts::default(),
             author_checks: AuthorChecks::default(),
+            withheld: VecDeque::new(),
             refuses_client_writes: false,
             unsynced: DocLinks::default(),
             links_dirty: false,
@@ -429,7 +431,7 @@ impl<D: Document> Node<D> {
         self.unsynced.forget(id, link.docs.keys());
         self.queries.handle_link_down(now, id, self.config.id);
         let Some(peer) = link.handshake.peer() else { return };
-        self.author_checks.handle_link_down(now, peer.role, link.scope.may_relay());
+        self.author_checks.handle_link_down(now, id, peer.role, link.scope.may_relay());
         self.unfinished.handle_link_down(now, peer.id, link.transfers);
         self.closed_traffic.add(peer.role, *link.wire.traffic());
         self.repair_trees(now, id);

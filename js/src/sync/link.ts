@@ -1,6 +1,6 @@
 import { Permission, type RawSession } from '../generated/bindings.js'
 import { platform, type Timer } from './platform.js'
-import type { Replica, SessionEvent } from './replica.js'
+import type { Replica, SessionEvent, Withholding } from './replica.js'
 import type { StatusError } from './status.js'
 
 const HANDSHAKE_TIMEOUT_MS = 20_000
@@ -85,7 +85,9 @@ export class Link {
     if (this.#isOpen && this.#session.permission() === Permission.Read && this.#replica.unsynced > 0) {
       return { code: 'read-only', message: 'the daemon allows this client to read the document, but not to write it' }
     }
-    return this.#error
+    const withholding = this.#isOpen ? (this.#session.withholding() as Withholding | undefined) : undefined
+    if (withholding === undefined) return this.#error
+    return { code: withholding.isClockSkew ? 'clock-skew' : 'edits-refused', message: withholding.reason }
   }
 
   get #isOpen(): boolean {
@@ -143,7 +145,6 @@ export class Link {
   #handle(event: SessionEvent): void {
     switch (event.type) {
       case 'changed':
-        if (this.#error?.code === 'clock-skew') this.#error = undefined
         break
       case 'presence':
         this.#events.onPresence(event.from, event.value)
@@ -151,11 +152,6 @@ export class Link {
       case 'refused':
         this.#error = { code: 'edits-refused', message: event.reason }
         break
-      case 'clockSkew': {
-        const seconds = String(Math.round(event.aheadMs / 1000))
-        this.#error = { code: 'clock-skew', message: `some edits are held back, because they are ${seconds} seconds ahead of this device's clock` }
-        break
-      }
       case 'otherKind':
         this.close({ code: 'wrong-kind', message: event.reason })
         break

@@ -79,4 +79,9 @@ export type SessionEvent =
   | { type: 'changed' | 'deleted' }
   | { type: 'presence'; from: string; value: Uint8Array | undefined }
   | { type: 'refused' | 'otherKind' | 'close'; reason: string }
-  | { type: 'clockSkew'; aheadMs: number }
+
+/** Why a daemon does not accept edits. */
+export interface Withholding {
+  isClockSkew: boolean
+  reason: string
+}

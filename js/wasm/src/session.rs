@@ -8,7 +8,7 @@ use js_sys::Uint8Array;
 use wasm_bindgen::prelude::*;
 
 use crate::convert::{array, object};
-use crate::doc::{self, RawDoc};
+use crate::doc::RawDoc;
 use crate::error::{Result, type_error};
 use crate::hosted::Hosted;
 use crate::outbox::RawOutbox;
@@ -53,7 +53,6 @@ impl RawSession {
     fn prepare(&mut self, now: f64) -> u64 {
         let (now, name) = (now as u64, self.name.clone());
         let node = self.node();
-        node.set_clock(now, doc::now());
         if node.doc(&name).is_some_and(Hosted::is_stale) {
             // It fails only for a deleted document, which is not stale, or one with millions of writers.
             let _ = node.edit(now, &name, Kind::DOC, Hosted::catch_up);
@@ -143,6 +142,13 @@ impl RawSession {
         }
     }
 
+    /// Why the daemon does not accept the edits, for as long as that lasts.
+    pub fn withholding(&self) -> JsValue {
+        self.mux.node(&self.name).withholding(self.link, &self.name).map_or(JsValue::UNDEFINED, |why| {
+            object([("isClockSkew", why.is_clock_skew.into()), ("reason", why.reason.as_str().into())])
+        })
+    }
+
     /// Returns what has happened since the last call, and records in the outbox what the daemon is known to have.
     pub fn events(&mut self, now: f64, outbox: &mut RawOutbox) -> JsValue {
         self.prepare(now);
@@ -168,7 +174,6 @@ impl RawSession {
                     push("presence", vec![("from", from.to_string().into()), ("value", value)]);
                 }
                 Output::Refused { reason, .. } => push(refusal, vec![("reason", reason.into())]),
-                Output::Early { ahead, .. } => push("clockSkew", vec![("aheadMs", (ahead as f64).into())]),
                 Output::Close { reason, .. } => push("close", vec![("reason", reason.into())]),
                 _ => {}
             }

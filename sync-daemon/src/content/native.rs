@@ -20,6 +20,7 @@ use crdt::sync::{DocId, Document, Kind};
 use crdt::{ApplyError, ReplicaId, Replicated, VersionVector};
 
 use crate::status::kind_name;
+pub(crate) use rules::Doubts;
 pub use rules::Rules;
 
 /// The refusal of an update that has other edits than the document under the same event ids.

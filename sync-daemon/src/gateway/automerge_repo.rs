@@ -6,10 +6,11 @@
 
 mod guard;
 mod inbox;
+mod notices;
 mod peer_ids;
 mod rooms;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +31,8 @@ use tokio_tungstenite::WebSocketStream;
 
 use super::fanout::EncodedUpdate;
 use super::{AT_ONCE, SEARCH, when_saved};
-use crate::authors::Identity;
+use crate::authors::uses::OwnIds;
+use crate::authors::{Identity, refusal_reason, report_refusal};
 use crate::lane::OFFLOAD_BYTES;
 use crate::lane::driver::Driver;
 use crate::net::budget::{Budget, Permit};
@@ -42,6 +44,7 @@ use crate::quota::{Allowance, Exceeded};
 use crate::throttle::warn_throttled;
 use guard::Guard;
 use inbox::Inbox;
+use notices::{Notices, is_notice};
 pub(crate) use rooms::Rooms;
 use rooms::{Change, SHOWN, Saved};
 
@@ -49,6 +52,8 @@ use rooms::{Change, SHOWN, Saved};
 static WAITING: Budget = Budget::new(4 * MAX_TRANSFER);
 /// For how many authors per connection messages are also passed on as presence, for older daemons.
 const MAX_SPEAKERS: usize = 16;
+/// How often changes are checked again while they wait for the users of their actors to be found, or to leave.
+const RECHECK_EVERY: Duration = Duration::from_millis(500);
 
 const OTHER: ApplyError = ApplyError::Refused("it is not an automerge document here, or it was deleted");
 const CLOSED: ApplyError = ApplyError::Refused("the document cannot be opened");
@@ -61,6 +66,8 @@ enum Wake {
     News(DocId, broadcast::Receiver<EncodedUpdate<Change>>, Result<EncodedUpdate<Change>, RecvError>),
     /// Nobody provided the document in time.
     Missing(DocId),
+    /// It is time to check the waiting changes to a document again.
+    Recheck(DocId),
 }
 
 type Wakes = FuturesUnordered<Pin<Box<dyn Future<Output = Wake> + Send>>>;
@@ -68,14 +75,31 @@ type Wakes = FuturesUnordered<Pin<Box<dyn Future<Output = Wake> + Send>>>;
 /// Messages that wait until their heads are on disk, and messages behind them. The flag is `false` if saving has failed.
 type Waiting = FuturesOrdered<Pin<Box<dyn Future<Output = (Vec<u8>, bool)> + Send>>>;
 
-/// The result of a message exchange between a client and a document.
+/// What comes back from a message exchange between a client and a document.
 struct Talk {
     session: Session,
+    guard: Guard,
+    outcome: Outcome,
+}
+
+/// The result of such an exchange.
+struct Outcome {
     /// Whether everything in the document is on disk.
     is_saved: bool,
     reply: Result<Option<Vec<u8>>, ApplyError>,
     /// The quota that has made the document read-only for this client.
     exceeded: Option<Exceeded>,
+}
+
+/// A document that the client has open.
+#[derive(Default)]
+struct Open {
+    guard: Guard,
+    own_ids: OwnIds,
+    /// Whether a [`Wake::Recheck`] is on its way.
+    is_recheck_due: bool,
+    /// The actor because of which the client was told that its changes are refused.
+    told: Option<ReplicaId>,
 }
 
 /// Serves a connection until either side ends it.
@@ -99,7 +123,8 @@ pub(crate) async fn serve<R>(
         wakes: Wakes::new(),
         unsent: Waiting::new(),
         unsent_bytes: 0,
-        open: BTreeSet::new(),
+        open: BTreeMap::new(),
+        notices: Notices::default(),
         joined_as: None,
         waiting: WAITING.permit(),
         authors: BTreeMap::new(),
@@ -109,10 +134,10 @@ pub(crate) async fn serve<R>(
         Some(refusal) => Err(refusal),
         None => client.talk(&mut incoming).await,
     };
-    client.rooms.leave(client.open.iter(), &client.inbox);
+    client.rooms.leave(client.open.keys(), &client.inbox);
     client.set_peer_id(None);
     if let Err(refusal) = &end {
-        let _ = client.wire.send_whole(&repo::error(refusal.reason())).await;
+        client.wire.send_whole(&repo::error(refusal.reason())).await;
     }
     super::close(incoming, "automerge-repo", end).await;
 }
@@ -128,7 +153,8 @@ struct Client {
     unsent: Waiting,
     unsent_bytes: usize,
     /// The client's open documents.
-    open: BTreeSet<DocId>,
+    open: BTreeMap<DocId, Open>,
+    notices: Notices,
     /// Its peer id, once it has identified itself.
     joined_as: Option<String>,
     /// The permit for the memory that the client's sync state and pending changes use.
@@ -151,10 +177,10 @@ impl Client {
                 Some((message, is_saved)) = self.unsent.next() => {
                     if !is_saved && let Some(withdrawal) = session.withdraw_storage_id() {
                         warn_throttled!("a document cannot be saved: an automerge-repo client gets no more remote heads");
-                        self.wire.send_whole(&withdrawal).await?;
+                        self.wire.send_whole(&withdrawal).await;
                     }
                     self.unsent_bytes -= message.len();
-                    self.wire.send_whole(&message).await?;
+                    self.wire.send_whole(&message).await;
                 }
                 first = incoming.next(), if has_room => {
                     let (due, end) = self.hear_all(&mut session, first, incoming).await;
@@ -163,13 +189,15 @@ impl Client {
                     if has_asked {
                         self.wire.release_admission();
                     }
-                    if let Some(end) = end {
-                        return end;
+                    match end {
+                        Some(Ok(reason)) => return self.finish(session).await.map(|()| reason),
+                        Some(end) => return end,
+                        None => {}
                     }
                 }
                 messages = self.inbox.take() => {
                     let messages: Vec<Vec<u8>> = messages.iter().filter_map(|message| session.pass_on(message)).collect();
-                    self.wire.send_each(&[], &messages).await?;
+                    self.wire.send_each(&[], &messages).await;
                 }
                 Some(wake) = self.wakes.next(), if has_room => match wake {
                     Wake::News(doc, more, news) => {
@@ -182,15 +210,37 @@ impl Client {
                         match told {
                             Ok((Some(message), change)) if self.has_store => {
                                 let saved = change.saved(&self.peer, &doc).await?;
-                                self.tell(message, Some(saved)).await?;
+                                self.tell(message, Some(saved)).await;
                             }
-                            Ok((Some(message), _)) => self.tell(message, None).await?,
+                            Ok((Some(message), _)) => self.tell(message, None).await,
                             Ok((None, _)) => {}
                             Err(Behind) => session = self.sync(session, [(doc, false)].into(), None).await?,
                         }
                     }
-                    Wake::Missing(doc) => self.miss(&mut session, &doc).await?,
+                    Wake::Missing(doc) => self.miss(&mut session, &doc).await,
+                    Wake::Recheck(doc) => {
+                        self.open.entry(doc.clone()).and_modify(|open| open.is_recheck_due = false);
+                        session = self.sync(session, [(doc, false)].into(), None).await?;
+                    }
                 },
+            }
+        }
+    }
+
+    /// Waits until the waiting changes of a client that has left are applied or refused.
+    async fn finish(&mut self, mut session: Session) -> Result<(), Refusal> {
+        self.open.values_mut().for_each(|open| open.own_ids = OwnIds::default());
+        let mut ticks = tokio::time::interval(RECHECK_EVERY);
+        loop {
+            let is_undecided = |open: &Open| open.guard.is_waiting() && open.guard.refusal().is_none();
+            let due = self.open.iter().filter(|(_, open)| is_undecided(open));
+            let due = Vec::from_iter(due.map(|(doc, _)| doc.clone()));
+            if due.is_empty() {
+                return Ok(());
+            }
+            ticks.tick().await;
+            for doc in due {
+                session = self.exchange(session, &doc, false).await?.0;
             }
         }
     }
@@ -251,7 +301,8 @@ impl Client {
         } else if self.peer.upgrade().is_none_or(|peer| peer.is_stopped()) {
             return Err(Refusal::stopping());
         }
-        Ok(self.wire.drain().await?)
+        self.wire.drain().await;
+        Ok(())
     }
 
     /// Handles messages that are not about the content of a document.
@@ -259,11 +310,11 @@ impl Client {
         match event {
             Event::Joined { peer, reply } => {
                 self.set_peer_id(Some(peer));
-                self.wire.send_whole(&reply).await?;
+                self.wire.send_whole(&reply).await;
             }
             // The client may not read it: answer as if it were not here, and keep nothing more that is said about it.
             Event::Sync { doc } => {
-                self.miss(session, &doc).await?;
+                self.miss(session, &doc).await;
                 session.give_up(&doc);
             }
             Event::Ephemeral(message) if self.wire.access().reads(&message.doc) => {
@@ -272,7 +323,7 @@ impl Client {
             Event::OverLimit { reason, reply } => {
                 warn_throttled!(reason, "dropped a message of an automerge-repo client that exceeds a limit");
                 if let Some(reply) = reply {
-                    self.wire.send_whole(&reply).await?;
+                    self.wire.send_whole(&reply).await;
                 }
             }
             _ => {}
@@ -282,7 +333,7 @@ impl Client {
 
     /// Passes an ephemeral message on, unless it is an echo: clients send back what they receive.
     async fn publish(&mut self, message: Ephemeral) -> Result<(), Refusal> {
-        if self.rooms.has_seen(&message) {
+        if is_notice(&message) || self.rooms.has_seen(&message) {
             return Ok(());
         }
         let peer = self.peer.upgrade().ok_or_else(Refusal::stopping)?;
@@ -310,10 +361,9 @@ impl Client {
     }
 
     /// Tells the client that a document is not here, if it waits for that.
-    async fn miss(&mut self, session: &mut Session, doc: &DocId) -> Result<(), Refusal> {
-        match session.unavailable(doc) {
-            Some(message) => Ok(self.wire.send_whole(&message).await?),
-            None => Ok(()),
+    async fn miss(&mut self, session: &mut Session, doc: &DocId) {
+        if let Some(message) = session.unavailable(doc) {
+            self.wire.send_whole(&message).await;
         }
     }
 
@@ -326,9 +376,9 @@ impl Client {
     }
 
     /// Sends a message about a document, after the previous ones, and only once `saved` has fired.
-    async fn tell(&mut self, message: Vec<u8>, saved: Option<Saved>) -> Result<(), Refusal> {
+    async fn tell(&mut self, message: Vec<u8>, saved: Option<Saved>) {
         if saved.is_none() && self.unsent.is_empty() {
-            return Ok(self.wire.send_whole(&message).await?);
+            return self.wire.send_whole(&message).await;
         }
         self.unsent_bytes += message.len();
         self.unsent.push_back(Box::pin(async move {
@@ -337,7 +387,32 @@ impl Client {
                 None => (message, true),
             }
         }));
-        Ok(())
+    }
+
+    /// Tells the client why its changes to a document are refused, or that they no longer are.
+    async fn tell_refusal(&mut self, session: &Session, doc: &DocId, reason: Option<&str>) {
+        if let Some(reason) = reason {
+            self.tell(repo::error(&format!("{doc}: {reason}")), None).await;
+        }
+        let notice = self.peer.upgrade().map(|peer| self.notices.next(peer.id(), doc, reason));
+        if let Some(message) = notice.and_then(|notice| session.pass_on(&notice)) {
+            self.tell(message, None).await;
+        }
+    }
+
+    /// After an exchange: protects the client's actor, and sees to the changes that wait.
+    async fn follow_up(&mut self, session: &Session, doc: &DocId) {
+        let Some(open) = self.open.get_mut(doc) else { return };
+        let own = Vec::from_iter(open.guard.own_id(self.wire.subject()));
+        open.own_ids.set(&self.peer, doc, &self.wire, own).await;
+        if open.guard.is_waiting() && !std::mem::replace(&mut open.is_recheck_due, true) {
+            let doc = doc.clone();
+            self.wakes.push(Box::pin(tokio::time::sleep(RECHECK_EVERY).map(|()| Wake::Recheck(doc))));
+        }
+        let refusal = open.guard.refusal();
+        if std::mem::replace(&mut open.told, refusal) != refusal {
+            self.tell_refusal(session, doc, refusal.map(refusal_reason).as_deref()).await;
+        }
     }
 
     /// Exchanges messages between the client and these documents; the flag says whether a document got a long message. What the
@@ -351,37 +426,54 @@ impl Client {
     ) -> Result<Session, Refusal> {
         let mut told = Ok(());
         for (doc, long) in due {
-            let talk = self.exchange(session, &doc, long).await?;
-            session = talk.session;
+            let outcome;
+            (session, outcome) = self.exchange(session, &doc, long).await?;
             permit = permit.filter(|_| !long);
-            if let Some(exceeded) = talk.exceeded.filter(|_| told.is_ok()) {
-                told = self.tell(repo::error(&format!("{doc}: {exceeded}")), None).await;
-            }
             if told.is_ok() {
-                told = self.answer(&mut session, doc, talk.is_saved, talk.reply).await;
+                told = self.answer(&mut session, doc.clone(), outcome.is_saved, outcome.reply).await;
             }
+            if let Some(exceeded) = outcome.exceeded {
+                self.tell_refusal(&session, &doc, Some(&exceeded.to_string())).await;
+            }
+            self.follow_up(&session, &doc).await;
         }
         told.map(|()| session)
     }
 
     /// Exchanges messages between the client and a document. A `long` exchange does not block other documents.
-    async fn exchange(&mut self, session: Session, doc: &DocId, long: bool) -> Result<Talk, Refusal> {
+    async fn exchange(
+        &mut self,
+        session: Session,
+        doc: &DocId,
+        long: bool,
+    ) -> Result<(Session, Outcome), Refusal> {
         let Some(peer) = self.peer.upgrade() else { return Err(Refusal::stopping()) };
         let allowance = self.wire.allowance(peer.quotas());
         allowance.enter(self.wire.subject(), Some(doc.as_str()))?;
         if peer.options().read_only && self.open.is_empty() {
-            self.tell(repo::error(READ_ONLY), None).await?;
+            self.tell(repo::error(READ_ONLY), None).await;
         }
-        if self.open.insert(doc.clone()) {
+        if !self.open.contains_key(doc) {
+            self.open.insert(doc.clone(), Open { guard: Guard::new(!session.asks(doc)), ..Open::default() });
             let news = self.rooms.enter(&self.peer, doc, &self.inbox);
             self.listen(doc.clone(), news);
         }
         let (answer, talk) = oneshot::channel();
         let (id, writer) =
             (doc.clone(), self.wire.access().writes(doc).then(|| (allowance, self.identity())));
-        let talks = move |driver: &mut Driver, now| talk_in(driver, now, session, id, writer, long, answer);
+        let open = self.open.entry(doc.clone()).or_default();
+        let state = (session, std::mem::take(&mut open.guard));
+        let talks = move |driver: &mut Driver, now| talk_in(driver, now, state, id, writer, long, answer);
         peer.with_doc(doc, talks).await?;
-        talk.await.map_err(|_| Refusal::stopping())
+        let Talk { session, guard, outcome } = talk.await.map_err(|_| Refusal::stopping())?;
+        open.guard = guard;
+        for actor in open.guard.finish() {
+            report_refusal(peer.metrics(), doc, actor, self.wire.subject().map(|subject| &**subject));
+        }
+        if outcome.reply.is_err() {
+            open.guard.give_up();
+        }
+        Ok((session, outcome))
     }
 
     /// Sends the result of an exchange.
@@ -418,7 +510,8 @@ impl Client {
             }));
         }
         let Some(reply) = reply else { return Ok(()) };
-        self.tell(reply, saved).await
+        self.tell(reply, saved).await;
+        Ok(())
     }
 }
 
@@ -459,7 +552,7 @@ async fn new_session(peer: Peer) -> Result<Session, Refusal> {
 fn talk_in(
     driver: &mut Driver,
     now: Millis,
-    mut session: Session,
+    (mut session, mut guard): (Session, Guard),
     id: DocId,
     writer: Option<(Arc<Allowance>, Identity)>,
     long: bool,
@@ -467,7 +560,7 @@ fn talk_in(
 ) {
     let (mut news, mut exceeded, may_write) = (None, None, writer.is_some());
     let (writer, identity) = writer.unzip();
-    let guard = Guard::new(driver, now, &id, &session, identity.as_ref());
+    guard.prepare(driver, now, &id, &session, identity.as_ref());
     if !may_write {
         session.only_tell(&id);
     }
@@ -491,7 +584,8 @@ fn talk_in(
         });
         if made != Ok(true) {
             let reply = made.and_then(|_| session.reply(&id, &mut nothing));
-            let _ = answer.send(Talk { session, is_saved: true, reply, exceeded });
+            let _ =
+                answer.send(Talk { session, guard, outcome: Outcome { is_saved: true, reply, exceeded } });
             return;
         }
     }
@@ -516,7 +610,7 @@ fn talk_in(
                 session.reply(&name, doc)
             })
         });
-        Talk { session, is_saved: was_saved && !wrote, reply, exceeded }
+        Talk { session, guard, outcome: Outcome { is_saved: was_saved && !wrote, reply, exceeded } }
     };
     driver.work_in(now, &id, long, talk, answer);
 }

@@ -37,6 +37,7 @@ const ASK: &[u8] = &[0, 0];
 /// Answers to a token.
 const DENIED: u8 = 1;
 const ADMITTED: u8 = 2;
+const READ_WRITE: &str = "read-write";
 
 /// How often the token of a silent client is checked for expiry.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -215,7 +216,7 @@ impl Client {
                     match end {
                         // The provider then reconnects.
                         Err(why) if ends_all => return Err(why),
-                        Err(why) => self.deny(&name, &why).await?,
+                        Err(why) => self.deny(&name, &why).await,
                         Ok(_) => {}
                     }
                 }
@@ -231,9 +232,9 @@ impl Client {
     }
 
     /// Refuses one document. The provider reports that as `authenticationFailed`, and its other documents continue.
-    async fn deny(&self, name: &[u8], refusal: &Refusal) -> Result<(), Refusal> {
+    async fn deny(&self, name: &[u8], refusal: &Refusal) {
         log_refusal(CLIENT, refusal);
-        Ok(self.way_to(name).send(&says(DENIED, refusal.reason())).await?)
+        self.way_to(name).send(&says(DENIED, refusal.reason())).await;
     }
 
     async fn hear(&mut self, frame: &Bytes, permit: Permit) -> Result<(), Refusal> {
@@ -273,14 +274,17 @@ impl Client {
         let (doc, granted) = match self.check(&name, token).await {
             Ok(admitted) => admitted,
             Err(refusal) if matches!(refusal.code(), Code::Stopping | Code::Retry) => return Err(refusal),
-            Err(refusal) => return self.deny(&name, &refusal).await,
+            Err(refusal) => {
+                self.deny(&name, &refusal).await;
+                return Ok(());
+            }
         };
         self.way.wire.meter().set_subject(granted.subject());
         if self.way.wire.mark_identified() {
             self.way.wire.wait_for_admission(&self.admission).await;
         }
-        let may = if granted.access.writes(&doc) { "read-write" } else { "readonly" };
-        way.send(&says(ADMITTED, may)).await?;
+        let may = if granted.access.writes(&doc) { READ_WRITE } else { "readonly" };
+        way.send(&says(ADMITTED, may)).await;
         if let Some(open) = self.open.get(&name).filter(|open| !open.messages.is_closed()) {
             open.granted.send_replace(granted);
             return Ok(());
@@ -318,6 +322,11 @@ impl Client {
         }
         Ok((doc, admit::permissions(&peer, granted)))
     }
+}
+
+/// The message that the edits to an open document are refused for a reason, or that they are accepted again.
+pub(super) fn write_permission(refusal: Option<&str>) -> Vec<u8> {
+    refusal.map_or_else(|| says(ADMITTED, READ_WRITE), |reason| says(DENIED, reason))
 }
 
 /// An answer to a token, or the reason why a document was closed.

@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use crdt::codec::{DecodeError, Writer};
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Document, Kind, Lent, Millis};
+use crdt::sync::{DocId, Document, IdUser, Kind, Lent, Millis};
 use crdt::yjs::{Message, YjsDoc};
 use crdt::{ApplyError, ReplicaId, Replicated, VersionVector};
 use futures_util::future::OptionFuture;
@@ -27,8 +27,9 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tokio_tungstenite::WebSocketStream;
 
 use super::fanout::{EncodedUpdate, FOR_ALL};
-use super::{AT_ONCE, when_saved};
-use crate::authors::{Identity, report_refusal};
+use super::{AT_ONCE, hocuspocus, when_saved};
+use crate::authors::uses::OwnIds;
+use crate::authors::{Identity, refusal_reason, report_refusal};
 use crate::lane::OFFLOAD_BYTES;
 use crate::lane::driver::Driver;
 use crate::net::conn::{Code, End, Incoming, Pipe, Refusal, Wire};
@@ -139,18 +140,28 @@ pub(super) struct Way {
 }
 
 impl Way {
-    pub(super) async fn send(&self, message: &[u8]) -> Result<(), String> {
-        self.send_each(&[message]).await
+    pub(super) async fn send(&self, message: &[u8]) {
+        self.send_each(&[message]).await;
     }
 
-    async fn send_each(&self, messages: &[impl AsRef<[u8]>]) -> Result<(), String> {
+    async fn send_each(&self, messages: &[impl AsRef<[u8]>]) {
         let _turn = self.turn.lock().await;
-        self.wire.send_each(&self.name, messages).await
+        self.wire.send_each(&self.name, messages).await;
     }
 
-    async fn drain(&self) -> Result<(), String> {
+    async fn drain(&self) {
         let _turn = self.turn.lock().await;
-        self.wire.drain().await
+        self.wire.drain().await;
+    }
+
+    /// Tells the client that its edits are refused because of an id, or that they no longer are. It stays
+    /// connected, so that it can deliver them later.
+    async fn tell_refusal(&self, replica: Option<ReplicaId>) {
+        match (replica.map(refusal_reason), self.name.is_empty()) {
+            (Some(reason), true) => self.send(&permission_denied(&reason)).await,
+            (None, true) => {} // y-websocket has no message for that
+            (reason, false) => self.send(&hocuspocus::write_permission(reason.as_deref())).await,
+        }
     }
 }
 
@@ -199,28 +210,38 @@ impl Client<'_> {
         let mut loaded =
             std::pin::pin!(OptionFuture::from(loading.map(|it| it.wait(self.peer, self.doc, Kind::YJS))));
         let (mut alive, mut ticks) = (every(ALIVE), every(TICK));
-        let (mut saving, mut ended) = (Saving::new(), None);
+        let (mut saving, mut ended) = (Saving::new(), None::<End>);
         // The acknowledgements that a failed store has held up. A full disk may get room again.
         let (mut unsaved, mut retries) = (Vec::new(), every(TICK));
         // A Hocuspocus client learns that it may only read when it opens the document.
         let mut must_explain =
             self.way.name.is_empty() && self.peer.upgrade().is_some_and(|peer| peer.options().read_only);
+        let (mut own_ids, mut told) = (OwnIds::default(), None);
         loop {
             session.set_may_write(source.may_write(&self.way.wire, self.doc));
             session.guard().set_has_shown_id(seat.has_shown_id());
             let identity = source.identity(&self.way.wire);
             if ended.is_some() {
-                inputs.push(Input::End);
+                inputs.push(if self.way.wire.was_interrupted() { Input::End } else { Input::Goodbye });
             }
+            let doubts = session.guard().doubts();
             let reply;
-            (session, reply) = self.exchange(session, std::mem::take(&mut inputs), Some(identity)).await?;
+            (session, reply) =
+                self.exchange(session, std::mem::take(&mut inputs), Some(identity.clone())).await?;
             source.mark_processed(); // does not wait for the client to read the answer
             if let Some(end) = ended {
-                return end;
+                drop(own_ids);
+                seat.leave(self.peer, self.doc).await;
+                return if end.is_ok() { self.finish(session, identity).await.and(end) } else { end };
             }
+            self.declare(&mut own_ids, &mut session, seat, &identity).await;
             session = self.reply(session, reply).await?;
+            let refusal = session.guard().refusal();
+            if std::mem::replace(&mut told, refusal) != refusal {
+                self.way.tell_refusal(refusal).await;
+            }
             if session.has_refused_edits() && std::mem::take(&mut must_explain) {
-                self.way.send(&permission_denied(READ_ONLY)).await?;
+                self.way.send(&permission_denied(READ_ONLY)).await;
             }
             if session.is_synced() {
                 self.way.wire.release_admission();
@@ -230,24 +251,23 @@ impl Client<'_> {
                 let saved = when_saved(self.peer, self.doc).await?;
                 saving.push_back(Box::pin(async move { (acks, saved.await) }));
             }
+            if doubts.is_empty() && !session.guard().doubts().is_empty() {
+                continue; // the inquiry may have its result at once
+            }
             while inputs.is_empty() && ended.is_none() {
                 tokio::select! {
                     frame = source.next() => match frame {
                         Ok(Some(frame)) => {
                             ended = hear_all(&frame, source, seat, &mut inputs)?;
-                            let late = seat.pass_on(self.peer, self.doc, source.identity(&self.way.wire)).await;
-                            // What the client wrote is applied even if it has disconnected.
-                            if !late.is_empty()
-                                && let Err(fault) = self.way.send(&Message::Awareness(late).to_bytes()).await
-                            {
-                                ended.get_or_insert(Err(fault.into()));
-                            }
+                            let identity = source.identity(&self.way.wire);
+                            self.declare(&mut own_ids, &mut session, seat, &identity).await;
+                            self.pass_on(seat, identity).await;
                         }
-                        Ok(None) => self.way.drain().await?,
-                        Err(end) if session.is_holding() => ended = Some(end),
+                        Ok(None) => self.way.drain().await,
+                        Err(end) if session.is_holding() || session.has_undecided_updates() => ended = Some(end),
                         Err(end) => return end,
                     },
-                    message = seat.next() => self.way.send(&message).await?,
+                    message = seat.next() => self.way.send(&message).await,
                     _ = retries.tick(), if !unsaved.is_empty() => {
                         let (acks, saved) = (std::mem::take(&mut unsaved), when_saved(self.peer, self.doc).await?);
                         saving.push_back(Box::pin(async move { (acks, saved.await) }));
@@ -258,11 +278,11 @@ impl Client<'_> {
                             continue;
                         }
                         let acks: Vec<[u8; 2]> = acks.into_iter().map(|ack| [SYNC_STATUS, ack.into()]).collect();
-                        self.way.send_each(&acks).await?;
+                        self.way.send_each(&acks).await;
                     }
                     news = news.recv() => match news {
                         Ok(Some(news)) => match session.follow(&news.since, &news.until) {
-                            Ok(true) => self.way.send(&news.message).await?,
+                            Ok(true) => self.way.send(&news.message).await,
                             Ok(false) => {}
                             Err(Behind) => break,
                         },
@@ -273,11 +293,44 @@ impl Client<'_> {
                         session.set_loading(false);
                         break;
                     }
-                    _ = ticks.tick(), if session.needs_ticks() => inputs.push(Input::Tick),
-                    _ = alive.tick() => self.way.send(&Message::Update(NOTHING.into()).to_bytes()).await?,
+                    _ = ticks.tick(), if session.needs_ticks() || seat.has_postponed() => {
+                        self.pass_on(seat, source.identity(&self.way.wire)).await;
+                        inputs.push(Input::Tick);
+                    }
+                    _ = alive.tick() => self.way.send(&Message::Update(NOTHING.into()).to_bytes()).await,
                 }
             }
         }
+    }
+
+    /// Passes the client's awareness on, and tells it of the states that others consider gone.
+    async fn pass_on(&self, seat: &mut Seat, identity: Identity) {
+        let late = seat.pass_on(self.peer, self.doc, identity).await;
+        if !late.is_empty() {
+            self.way.send(&Message::Awareness(late).to_bytes()).await;
+        }
+    }
+
+    /// Tells the document's lane which ids the client uses, so that they are protected.
+    async fn declare(&self, own_ids: &mut OwnIds, session: &mut Session, seat: &Seat, identity: &Identity) {
+        let ids = [seat.introduced(), session.guard().edited_as()].into_iter().flatten();
+        let used = ids.filter_map(|replica| {
+            let mut user = IdUser::new(Some(identity.subject.clone()?));
+            user.claimed = session.claimed(replica);
+            Some((replica, user))
+        });
+        let used = used.collect();
+        own_ids.set(self.peer, self.doc, &self.way.wire, used).await;
+    }
+
+    /// Waits until the withheld updates of a client that has left are applied or refused.
+    async fn finish(&self, mut session: Session, identity: Identity) -> Result<(), Refusal> {
+        let mut ticks = tokio::time::interval(TICK / 4);
+        while session.has_undecided_updates() {
+            ticks.tick().await;
+            (session, _) = self.exchange(session, Vec::new(), Some(identity.clone())).await?;
+        }
+        Ok(())
     }
 
     /// Sends a reply. A large update stays in memory until the client has read it, so it needs room among those of all clients;
@@ -286,7 +339,7 @@ impl Client<'_> {
         let mut room = None;
         loop {
             if let Some(question) = &reply.question {
-                self.way.send(question).await?;
+                self.way.send(question).await;
             }
             let Some(difference) = reply.difference else { return Ok(session) };
             let size = difference.message.as_ref().map_or(0, Vec::len);
@@ -301,7 +354,7 @@ impl Client<'_> {
                 }
             }
             if let Some(message) = &difference.message {
-                self.way.send(message).await?;
+                self.way.send(message).await;
             }
             session.sent(difference);
             return Ok(session);
@@ -320,6 +373,7 @@ impl Client<'_> {
         let ((answer, handled), id, payer) = (oneshot::channel(), self.doc.clone(), self.payer.clone());
         let subject = identity.as_ref().and_then(|identity| identity.subject.clone());
         let handle = move |driver: &mut Driver, now| {
+            driver.inquire(now, &id, session.guard().doubts());
             session.guard().set_sender(identity.and_then(|identity| identity.sender(driver, &id)));
             exchange_in(driver, now, &id, &payer, session, inputs, answer)
         };

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 use super::waiters::{Condition, Waiters};
-use crate::authors;
+use crate::authors::{self, inquiries::Inquiries, uses::IdUses};
 use crate::event::Event;
 use crate::metrics::Metrics;
 use crate::net::conn::Wire;
@@ -30,6 +30,8 @@ use crate::storage::shared::SharedStore;
 use crate::store::{Read, Record, Store};
 use crate::throttle::warn_throttled;
 
+mod departures;
+mod id_users;
 mod lag;
 mod membership;
 mod offload;
@@ -137,6 +139,8 @@ pub(crate) struct Driver {
     connections: BTreeMap<LinkId, Connection>,
     /// Connections that this lane has not started to use.
     unopened: BTreeSet<LinkId>,
+    /// Links whose connections have ended, and until when they are kept at most.
+    departed: BTreeMap<LinkId, Millis>,
     /// Links that have something to send.
     ready: BTreeSet<LinkId>,
     /// The deltas of the current burst of commands, which go to the store when it ends.
@@ -149,6 +153,8 @@ pub(crate) struct Driver {
     events: broadcast::Sender<Event>,
     /// Receives the broadcasts of other daemons. Unlike a listener to events, it cannot fall behind.
     pub(crate) on_broadcast: Option<Box<dyn Fn(Broadcast) + Send>>,
+    inquiries: Inquiries,
+    id_uses: IdUses,
     waiters: Waiters,
     slow_docs: SlowDocs,
     write_ahead: WriteAhead,
@@ -181,6 +187,7 @@ impl Driver {
             outbox,
             connections: BTreeMap::new(),
             unopened: BTreeSet::new(),
+            departed: BTreeMap::new(),
             ready: BTreeSet::new(),
             to_store: BTreeMap::new(),
             inflight_permit: None,
@@ -188,6 +195,8 @@ impl Driver {
             started: Instant::now(),
             events,
             on_broadcast: None,
+            inquiries: Inquiries::default(),
+            id_uses: IdUses::default(),
             waiters: Waiters::default(),
             slow_docs: SlowDocs::default(),
             write_ahead: WriteAhead::default(),
@@ -227,7 +236,8 @@ impl Driver {
             let follower = self.follower.as_ref().map(|follower| follower.deadline());
             let deadline =
                 [self.node.next_deadline(), self.outbox.flush_at(), self.followers.deadline(), follower];
-            let deadline = deadline.into_iter().flatten().min();
+            let deadline = deadline.into_iter().chain([self.inquiries.deadline()]).flatten();
+            let deadline = deadline.chain(self.departed.values().copied()).min();
             let sleep = deadline.map(|at| at.saturating_sub(self.now()).min(3_600_000));
             let committed = async {
                 match (&store, &mailbox) {
@@ -265,6 +275,8 @@ impl Driver {
             if self.node.next_deadline().is_some_and(|at| at <= now) {
                 self.node.handle(now, Input::Wake);
             }
+            self.advance_inquiries(now);
+            self.finish_departures(now);
             self.open_links_if_needed(now);
             self.flush().await;
             if began.elapsed() >= BURST_TIME {
@@ -288,10 +300,7 @@ impl Driver {
                     self.open_link(now, link);
                 }
             }
-            Command::LinkDown { link } => {
-                self.node.handle(now, Input::LinkDown { link });
-                self.remove_link(link);
-            }
+            Command::LinkDown { link } => self.handle_departure(now, link),
             Command::Message { link, bytes, inflight, queued } => {
                 self.open_link(now, link);
                 let Some(bytes) = self.admit_message(link, bytes, queued) else { return };
@@ -474,12 +483,15 @@ impl Driver {
                 (self.node.config().id, self.store.as_ref().map(|store| store.state.copies()));
             let is_beacon = copies.is_some_and(|copies| copies.receive(Instant::now(), own, &broadcast));
             self.relay_broadcast(&broadcast);
-            if let Some(deliver) = self.on_broadcast.as_ref().filter(|_| !is_beacon) {
-                deliver(broadcast);
+            if !is_beacon {
+                self.deliver_broadcast(broadcast);
             }
         }
         while let Some(forgery) = self.node.poll_forgery() {
             authors::report_refusal(&self.metrics, &forgery.doc, forgery.replica, forgery.subject.as_deref());
+        }
+        while let Some((link, doc, why)) = self.node.poll_withholding() {
+            self.report_refusal(link, doc, why.reason);
         }
         while let Some(output) = self.node.poll_output() {
             match output {
@@ -500,12 +512,7 @@ impl Driver {
                     tracing::warn!(link = link.0, %reason, "closing a link");
                     self.close(link, CloseCode::Policy, reason);
                 }
-                Output::Refused { link, doc, reason } => {
-                    warn_throttled!(link = link.0, %doc, %reason, "cannot sync a document on this link; the document is unchanged");
-                    self.waiters.mark_changed(doc.clone());
-                    // An error only means that there is no subscriber.
-                    let _ = self.events.send(Event::Refused { link, doc, reason });
-                }
+                Output::Refused { link, doc, reason } => self.report_refusal(link, doc, reason),
                 Output::Early { link, doc, author, ahead } => {
                     let ahead = Duration::from_millis(ahead);
                     tracing::warn!(link = link.0, %doc, author = %author.short(), ?ahead,
@@ -515,6 +522,13 @@ impl Driver {
                 output => self.publish(output),
             }
         }
+    }
+
+    fn report_refusal(&mut self, link: LinkId, doc: DocId, reason: String) {
+        warn_throttled!(link = link.0, %doc, %reason, "cannot sync a document on this link; the document is unchanged");
+        self.waiters.mark_changed(doc.clone());
+        // An error only means that there is no subscriber.
+        let _ = self.events.send(Event::Refused { link, doc, reason });
     }
 
     /// Asks the store to read a document.
@@ -572,6 +586,7 @@ impl Driver {
         }
         let event = match output {
             Output::Changed { doc, novel, from } => {
+                self.prolong_inquiries(&doc, &novel);
                 if from.is_some() {
                     // The sender has everything that these authors wrote before.
                     self.mark_replicated(&doc, novel.iter().map(|span| (span.replica, span.to)));
@@ -582,6 +597,7 @@ impl Driver {
             }
             Output::Deleted { doc } => Event::Deleted { doc },
             Output::Hello { link, peer } => {
+                self.protect_id(peer.id);
                 self.connections
                     .entry(link)
                     .and_modify(|connection| connection.name = Some(peer.name.clone()));

@@ -7,6 +7,7 @@
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -28,10 +29,12 @@ use crate::net::admission::Ticket;
 use crate::net::budget::{Budget, Permit};
 
 mod frame_tracker;
+mod liveness;
 mod refusal;
 mod sender;
 
 use frame_tracker::Frames;
+pub(crate) use liveness::Liveness;
 pub(crate) use refusal::{Code, Refusal};
 pub(crate) use sender::{Wire, Writer};
 
@@ -159,6 +162,7 @@ impl<R: AsyncRead + Unpin> AsyncRead for Pipe<R> {
         let new = buf.filled().get(before..).unwrap_or_default();
         frames.iter_mut().for_each(|frames| frames.read(new));
         self.read += new.len() as u64;
+        self.wire.read.store(self.read, Ordering::Relaxed);
         let too_long = self.part() > MAX_UNAUTHENTICATED_MESSAGE && self.wire.is_unauthenticated();
         let beyond = self.beyond();
         if too_long || !self.long.grow(beyond, cx.waker()) {
@@ -179,8 +183,9 @@ impl<R: Unpin> AsyncWrite for Pipe<R> {
         Poll::Ready(Ok(bytes.len()))
     }
 
+    /// Never fails, or else a pong that cannot be sent would hide the messages that follow its ping.
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
-        self.wire.out().flush(cx)
+        self.wire.out().flush(cx).map(|_| Ok(()))
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
@@ -220,6 +225,9 @@ where
             // Closing a socket with unread input resets it, which would lose what is still on its way.
             if wire.is_leaving() {
                 let _ = tokio::time::timeout(LEAVE_WITHIN, &mut reading).await;
+            } else if wire.has_failed() && !wire.is_closed() {
+                // The peer has left, and its last edits may still be unread.
+                let _ = (&mut reading).await;
             }
             reason
         }
@@ -331,6 +339,14 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
 
     /// The next message, or `None` after some seconds without one. Cancel safe.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, End> {
+        let next = self.receive().await;
+        if next.is_err() && !self.wire.is_closed() {
+            self.wire.mark_cut();
+        }
+        next
+    }
+
+    async fn receive(&mut self) -> Result<Option<Bytes>, End> {
         self.ws.get_mut().hold(); // releases the share of the last message
         loop {
             let pause = self.wire.paused_until();
@@ -353,12 +369,13 @@ impl<R: AsyncRead + Unpin> Incoming<R> {
                 self.heard = Instant::now();
             }
             let message = match next {
-                None if self.wire.has_room_again() => {
+                // During a pause, messages may be waiting unread, and would be lost with the connection.
+                None if pause.is_none() && self.wire.has_room_again() => {
                     return Err(Err(
                         Code::Retry.because("the quota has room again; reconnect to send the edits")
                     ));
                 }
-                None if self.wire.is_stuck() => {
+                None if pause.is_none() && (self.wire.is_stuck() || self.wire.has_failed()) => {
                     return Err(Ok("the peer stopped reading".to_owned()));
                 }
                 None if self.heard.elapsed() > DEAD_AFTER => {

@@ -127,7 +127,7 @@ impl Peer {
             events,
             listening: Mutex::new(None),
         }));
-        peer.allow_relay().await;
+        peer.set_author_rules().await;
         peer.start_quotas(config.data_dir.as_deref()).await;
         peer.spawn_copy_check();
         peer.spawn_standby_watch();

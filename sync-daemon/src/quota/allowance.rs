@@ -121,6 +121,12 @@ impl Allowance {
         self.state().paused_until.filter(|until| *until > Instant::now())
     }
 
+    /// Whether the connection was ever paused.
+    #[cfg(feature = "gateways")]
+    pub(crate) fn was_paused(&self) -> bool {
+        self.state().paused_until.is_some()
+    }
+
     /// Whether a write that was refused would fit now. Clients send it again when they reconnect.
     pub(crate) fn has_room_again(&self) -> bool {
         if self.state().refused.is_empty() {

@@ -1,89 +1,19 @@
-// With tokens, a client cannot write as another, and clients that re-send the edits of others lose nothing.
+// With --strict-authors, a client cannot write as another, and clients that re-send the edits of others lose nothing.
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { describe, test } from 'node:test'
 import * as Automerge from '@automerge/automerge'
-import jwt from 'jsonwebtoken'
 import { Awareness, applyAwarenessUpdate, encodeAwarenessUpdate } from 'y-protocols/awareness'
 import * as Y from 'yjs'
-import { connectRepo, sameHeads } from './support/automerge.mjs'
-import { Daemon } from './support/daemon.mjs'
-import { Relay } from './support/relay.mjs'
+import {
+  address, append, authors, keys, lagBehind, open, PROVIDERS, refusals, refused, repoOf, roles, ROOM, shows, sign, startWith, takeTurns, text, value,
+} from './support/authors.mjs'
+import { sameHeads } from './support/automerge.mjs'
 import { until } from './support/wait.mjs'
-import { hocuspocus, sameState, saved, synced, watch, yWebsocket } from './support/yjs.mjs'
+import { sameState, saved, synced, watch } from './support/yjs.mjs'
 
-const KEY = 'the-signing-key-of-the-tests-of-authors'
-const scratch = mkdtempSync(join(tmpdir(), 'sync-daemon-authors-'))
-const keys = join(scratch, 'keys')
-writeFileSync(keys, KEY, { mode: 0o600 })
-process.on('exit', () => rmSync(scratch, { recursive: true, force: true }))
-
-const sign = (sub, claims) => jwt.sign({ sub, write: ['*'], ...claims }, KEY)
-
-function start(t, peer) {
-  const link = peer ? ['--peer', peer.url, '--access-token', sign('daemon', { daemon: true })] : []
-  return Daemon.start(t, '--keys', keys, ...link)
-}
-
-async function get(daemon, path) {
-  const response = await fetch(`http://127.0.0.1:${daemon.port}${path}`, { headers: { authorization: `Bearer ${sign('operator')}` } })
-  const body = await response.text()
-  return response.ok ? body : undefined
-}
-
-const value = async (daemon, name) => JSON.parse(await get(daemon, `/v1/doc/${name}`) ?? '{}')
-const authors = async (daemon, name) => JSON.parse(await get(daemon, `/v1/authors/${name}`) ?? '{"authors":[]}').authors
-const roles = async (daemon, name) => (await authors(daemon, name)).map(({ subject, role }) => `${subject} ${role}`).sort()
-const refusals = async daemon => Number(/refusals\w*\{[^}]*"author"\} (\d+)/.exec(await get(daemon, '/metrics'))?.[1] ?? 0)
-
-/** Runs `attempt`, and waits until the daemon has counted a refusal. */
-async function refused(daemon, attempt) {
-  const before = await refusals(daemon)
-  await attempt()
-  await until('the daemon counts a refusal', async () => await refusals(daemon) > before)
-}
-
-/** An address that leads to one daemon, and after `moveTo` to another. */
-async function address(t, daemon) {
-  const relay = await Relay.start(t, { get port() { return daemon.port } })
-  return {
-    url: relay.url,
-    moveTo(other) {
-      daemon = other
-      relay.cut()
-    },
-  }
-}
-
-/** A daemon that has these roles of `live` and then loses touch with it, like one that was restored from a backup. */
-async function copyOf(t, live, name, expected) {
-  const link = await Relay.start(t, live)
-  const copy = await start(t, link)
-  await until('the copy has the document', async () => `${await roles(copy, name)}` === `${expected}`)
-  link.close()
-  return copy
-}
-
-const PROVIDERS = Object.entries({
-  'y-websocket': (t, server, sub, options) => yWebsocket(t, server, 'room', { params: { access_token: sign(sub) }, ...options }),
-  Hocuspocus: (t, server, sub, options) => hocuspocus(t, server, 'room', { token: sign(sub), ...options }),
-})
-const ROOM = 'yjs/room'
-const text = ({ doc }) => doc.getText('t')
-const append = (client, string) => text(client).insert(text(client).length, string)
-const shows = (daemon, expected) => until(`the daemon has ${expected}`, async () => (await value(daemon, ROOM)).t === expected)
-
-/** Two clients type in turns, each after the other's character, and delete some of them. */
-async function takeTurns(ada, bob, rounds) {
-  for (let turn = 0; turn < 2 * rounds; turn++) {
-    const writer = [ada, bob][turn % 2]
-    append(writer, 'ab'[turn % 2])
-    if (turn % 3 === 2) text(writer).delete(text(writer).length - 2, 1)
-    await until('both have the edit', () => sameState(ada.doc, bob.doc))
-  }
-}
+const STRICT = ['--strict-authors', '*']
+const start = startWith(...STRICT)
+const copyOf = lagBehind(start)
 
 describe('authors', { concurrency: 4 }, () => {
   for (const [provider, connect] of PROVIDERS) {
@@ -179,7 +109,7 @@ describe('authors', { concurrency: 4 }, () => {
       assert.match(await restored.command('status', '--access-token', sign('operator')), /refused in yjs\/room.*--allow-relay/)
 
       await restored.stop('SIGTERM')
-      await restored.start(['--keys', keys, '--allow-relay', 'yjs/*'])
+      await restored.start(['--keys', keys, ...STRICT, '--allow-relay', 'yjs/*'])
       await shows(restored, 'old lost new')
     })
 
@@ -203,12 +133,6 @@ describe('authors', { concurrency: 4 }, () => {
     })
   }
 
-  /** The query goes after the path that `connectRepo` appends. */
-  async function repoOf(t, server, sub, options) {
-    const { repo, adapter } = await connectRepo(t, { url: `${server.url}/automerge-repo?access_token=${sign(sub)}&path=` }, options)
-    return Object.assign(repo, { adapter })
-  }
-
   test('automerge-repo: --allow-relay lets in the lost changes of an author who is away', async t => {
     const live = await start(t)
     const front = await address(t, live)
@@ -221,13 +145,9 @@ describe('authors', { concurrency: 4 }, () => {
     await refused(restored, () => front.moveTo(restored))
 
     await restored.stop('SIGTERM')
-    await restored.start(['--keys', keys, '--allow-relay', '*'])
+    await restored.start(['--keys', keys, ...STRICT, '--allow-relay', '*'])
     await until('the daemon has the changes', async () => (await value(restored, ada.url)).last)
   })
-
-  async function open(t, server, sub, url, options) {
-    return (await repoOf(t, server, sub, options)).find(url)
-  }
 
   test('automerge-repo: changes and messages as another subject are refused on every daemon', async t => {
     const first = await start(t)

@@ -1,13 +1,16 @@
-//! With tokens, an app cannot write under the replica id of another subject, and daemons know who wrote what.
+//! With strict authors, an app cannot write under the replica id of another subject, and daemons know who wrote what.
 //! `tests/clients/authors.test.mjs` tests the same with Yjs and automerge-repo clients.
 
+mod relaying;
+
 use std::process::Command;
+use std::time::Duration;
 
 use crdt::doc::AnyDoc;
 use crdt::sync::{Attribution, Basis, Document, Kind};
 use crdt::{Delta, Doc, ReplicaId, Replicated, VersionVector};
 use hyper::{Method, StatusCode};
-use sync_daemon::{AuthorRole, Credentials, Grant, Keys, Peer, PeerConfig, Rights, http};
+use sync_daemon::{AuthorRole, Credentials, Grant, Keys, Peer, PeerConfig, PeerOptions, Rights, http};
 
 use crate::common::{PATIENCE, client, daemon, has, note, pause, put, url, within};
 
@@ -22,6 +25,12 @@ fn token(subject: Option<&str>, daemon: bool) -> Credentials {
 
 fn with_keys(peers: &[String]) -> PeerConfig {
     PeerConfig { keys: Some(keys()), credentials: token(Some("daemon"), true), ..daemon("daemon", peers) }
+}
+
+async fn strict(config: PeerConfig) -> Peer {
+    let mut options = PeerOptions::default();
+    options.strict_authors.push(String::new());
+    Peer::start_with(config, options).await.unwrap()
 }
 
 async fn app(daemon: &Peer, credentials: Credentials) -> Peer {
@@ -83,14 +92,14 @@ async fn written_as(daemon: &Peer, replica: ReplicaId) -> Vec<(String, AuthorRol
 
 #[tokio::test]
 async fn an_id_stays_with_its_subject_on_other_daemons_and_after_a_restart() {
-    let (first, dir) = (Peer::start(with_keys(&[])).await.unwrap(), tempfile::tempdir().unwrap());
+    let (first, dir) = (strict(with_keys(&[])).await, tempfile::tempdir().unwrap());
     // With so small a cache, the document is evicted whenever it can be.
     let stored = |peers: &[String]| PeerConfig {
         data_dir: Some(dir.path().into()),
         cache_bytes: 1,
         ..with_keys(peers)
     };
-    let second = Peer::start(stored(&[url(&first)])).await.unwrap();
+    let second = strict(stored(&[url(&first)])).await;
     let ada = user(&first, "ada").await;
     for n in 0..2 {
         let version = put(&ada, "x", n).await;
@@ -101,7 +110,7 @@ async fn an_id_stays_with_its_subject_on_other_daemons_and_after_a_restart() {
         assert_forgery_fails(daemon, token(Some("eve"), false), ada.id()).await;
     }
     second.shutdown().await;
-    let restarted = Peer::start(stored(&[])).await.unwrap();
+    let restarted = strict(stored(&[])).await;
     for eve in [token(Some("eve"), false), token(None, false)] {
         assert_forgery_fails(&restarted, eve, ada.id()).await;
     }
@@ -114,7 +123,7 @@ async fn an_id_stays_with_its_subject_on_other_daemons_and_after_a_restart() {
 async fn an_id_stays_with_its_subject_in_a_backup() {
     let dir = tempfile::tempdir().unwrap();
     let stored = |name: &str| PeerConfig { data_dir: Some(dir.path().join(name)), ..with_keys(&[]) };
-    let live = Peer::start(stored("live")).await.unwrap();
+    let live = strict(stored("live")).await;
     let ada = user(&live, "ada").await;
     // Long enough to be written as a snapshot.
     let written = ada.transact(&note(), |tx| tx.text("body").insert(0, &"a".repeat(300))).await.unwrap();
@@ -125,15 +134,15 @@ async fn an_id_stays_with_its_subject_in_a_backup() {
         let output = command.current_dir(&dir).env("SYNC_ACCESS_TOKEN", &admin).args(args).output().unwrap();
         assert!(output.status.success(), "{output:?}");
     }
-    let restored = Peer::start(stored("restored")).await.unwrap();
+    let restored = strict(stored("restored")).await;
     assert_eq!(restored.authors(&note()).await.unwrap(), live.authors(&note()).await.unwrap());
     assert_forgery_fails(&restored, token(Some("eve"), false), ada.id()).await;
 }
 
 #[tokio::test]
 async fn the_ids_of_connected_apps_and_daemons_are_safe_before_they_have_written() {
-    let first = Peer::start(with_keys(&[])).await.unwrap();
-    let second = Peer::start(with_keys(&[url(&first)])).await.unwrap();
+    let first = strict(with_keys(&[])).await;
+    let second = strict(with_keys(&[url(&first)])).await;
     let (ada, bob) = (user(&first, "ada").await, user(&second, "bob").await);
     has(&first, &put(&bob, "x", 1).await).await;
     for victim in [ada.id(), first.id(), second.id()] {
@@ -143,7 +152,7 @@ async fn the_ids_of_connected_apps_and_daemons_are_safe_before_they_have_written
 
 /// A daemon that has lost touch with `live` at this version, or was restored from a backup of that time.
 async fn copy_at(live: &Peer, version: &VersionVector) -> Peer {
-    let copy = Peer::start(with_keys(&[url(live)])).await.unwrap();
+    let copy = strict(with_keys(&[url(live)])).await;
     has(&copy, version).await;
     copy.remove_peer(&url(live)).await.unwrap();
     within("the end of the link", async {
@@ -157,7 +166,7 @@ async fn copy_at(live: &Peer, version: &VersionVector) -> Peer {
 
 #[tokio::test]
 async fn edits_that_depend_on_each_other_reach_a_daemon_that_lags() {
-    let live = Peer::start(with_keys(&[])).await.unwrap();
+    let live = strict(with_keys(&[])).await;
     let (ada, bob) = (user(&live, "ada").await, user(&live, "bob").await);
     let take_turns = async |rounds| {
         for n in 0..rounds {
@@ -180,8 +189,7 @@ async fn edits_that_depend_on_each_other_reach_a_daemon_that_lags() {
 
 #[tokio::test]
 async fn passing_on_the_first_events_of_an_id_does_not_lock_out_their_author() {
-    let [live, empty] =
-        [Peer::start(with_keys(&[])).await.unwrap(), Peer::start(with_keys(&[])).await.unwrap()];
+    let [live, empty] = [strict(with_keys(&[])).await, strict(with_keys(&[])).await];
     let (ada, bob) = (user(&live, "ada").await, user(&live, "bob").await);
     let version = put(&ada, "x", 1).await;
     has(&bob, &version).await;
@@ -198,7 +206,7 @@ async fn passing_on_the_first_events_of_an_id_does_not_lock_out_their_author() {
 
 #[tokio::test]
 async fn a_daemon_token_brings_back_the_edits_of_an_author_who_is_gone() {
-    let live = Peer::start(with_keys(&[])).await.unwrap();
+    let live = strict(with_keys(&[])).await;
     let (ada, bob) = (user(&live, "ada").await, user(&live, "bob").await);
     let restored = copy_at(&live, &put(&ada, "x", 1).await).await;
     has(&bob, &put(&ada, "x", 2).await).await;
@@ -213,7 +221,7 @@ async fn a_daemon_token_brings_back_the_edits_of_an_author_who_is_gone() {
 
 #[tokio::test]
 async fn an_id_from_a_token_without_a_subject_goes_to_the_subject_that_continues() {
-    let daemon = Peer::start(with_keys(&[])).await.unwrap();
+    let daemon = strict(with_keys(&[])).await;
     let ada = app(&daemon, token(None, false)).await;
     has(&daemon, &put(&ada, "x", 1).await).await;
     ada.set_access_token(token(Some("ada"), false).access_token);
@@ -231,8 +239,8 @@ async fn an_id_from_a_token_without_a_subject_goes_to_the_subject_that_continues
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_are_attributed_to_their_callers() {
-    let first = Peer::start(with_keys(&[])).await.unwrap();
-    let second = Peer::start(with_keys(&[url(&first)])).await.unwrap();
+    let first = strict(with_keys(&[])).await;
+    let second = strict(with_keys(&[url(&first)])).await;
     let run = |daemon: &Peer, subject: &str, args: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
         command.env("SYNC_ACCESS_TOKEN", token(Some(subject), false).access_token.unwrap().to_string());
@@ -286,7 +294,7 @@ fn written_by(author: ReplicaId, at_ms: u64) -> Doc {
 
 #[tokio::test]
 async fn a_posted_doc_follows_the_rules_of_a_socket() {
-    let daemon = Peer::start(with_keys(&[])).await.unwrap();
+    let daemon = strict(PeerConfig { max_drift: Duration::from_secs(60), ..with_keys(&[]) }).await;
     let (ada, foreign) = (user(&daemon, "ada").await, Some("foreign_author".to_owned()));
     for reserved in [ada.id(), daemon.id()] {
         assert_eq!(post(&daemon, "eve", written_by(reserved, 0).save()).await, foreign);
@@ -304,7 +312,7 @@ async fn a_posted_doc_follows_the_rules_of_a_socket() {
 
 #[tokio::test]
 async fn a_posted_delta_is_attributed_to_its_sender_whatever_it_claims() {
-    let (daemon, id) = (Peer::start(with_keys(&[])).await.unwrap(), ReplicaId::from_u128(7));
+    let (daemon, id) = (strict(with_keys(&[])).await, ReplicaId::from_u128(7));
     let mut doc = AnyDoc::Doc(written_by(id, 0));
     let events = crdt::Span { replica: id, after: 0, to: 1 };
     doc.authors_mut().unwrap().attribute(events, &Attribution::new("ada".into(), Basis::Owner));

@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Attribution, Authors, Basis};
+use super::{Attribution, Authors, Basis, IdUser, IdUsers};
 use crate::clock::id::{ReplicaId, Span};
 use crate::sync::presence::Holders;
 
 /// A client that sends events for one document, and what its node knew about other writers at that moment.
 ///
-/// A client without a subject cannot use the ids of others either, but its own ids stay unprotected.
+/// A client may deliver events under the id of another subject if that subject claims them. Unless the document is
+/// [strict](crate::sync::Node::set_strict_authors), it may also do so if the id is not in use. A client without
+/// a subject follows the same rules, but its own ids stay unprotected.
 ///
 /// ```
 /// use crdt::sync::{Authors, Config, Node, Role};
@@ -23,12 +25,21 @@ use crate::sync::presence::Holders;
 /// assert_eq!(ada.subject(), Some(&"ada".into()));
 /// assert!(!ada.may_relay());
 /// assert!(ada.may_use(&authors, id) && !eve.may_use(&authors, id));
+///
+/// let (next, eve) = (Span { replica: id, after: 3, to: 4 }, eve.ignoring_guesses());
+/// assert!(eve.is_strict() && eve.is_denied(&authors, next));
+/// assert!(!eve.may_deliver(&authors, next) && !eve.may_take_over(&authors, id));
 /// # Ok::<(), crdt::sync::BadDocId>(())
 /// ```
 #[derive(Clone, Debug)]
 pub struct Sender {
     pub(super) subject: Option<Arc<str>>,
     pub(super) may_relay: bool,
+    /// Whether the ids of others are protected even while they are not in use.
+    pub(super) is_strict: bool,
+    /// Who uses the ids that the shell has looked into.
+    pub(super) users: Option<Arc<BTreeMap<ReplicaId, IdUsers>>>,
+    pub(super) ignores_guesses: bool,
     /// The id of the node itself.
     pub(super) daemon: ReplicaId,
     /// Whether the node has a link to another daemon.
@@ -58,9 +69,47 @@ impl Sender {
         self.may_relay
     }
 
+    /// Whether the ids of others are protected even while they are not in use. See [`Sender`] for an example.
+    pub fn is_strict(&self) -> bool {
+        self.is_strict
+    }
+
+    /// The same rules, except that a user who is only [a guess](IdUser::is_guess) does not protect an id. See
+    /// [`Sender`] for an example.
+    #[must_use]
+    pub fn ignoring_guesses(self) -> Self {
+        Sender { ignores_guesses: true, ..self }
+    }
+
     /// Whether the client may write or be present under an id. See [`Sender`] for an example.
     pub fn may_use(&self, authors: &Authors, replica: ReplicaId) -> bool {
-        self.may_relay || matches!(self.claim(authors, replica), Claim::Own | Claim::Nobody)
+        self.may_relay
+            || match self.claim(authors, replica) {
+                Claim::Own | Claim::Nobody => true,
+                Claim::Subject(_) => self.has_taken_over(replica),
+                Claim::Daemon => false,
+            }
+    }
+
+    /// Whether the client may show the id of another subject as its own, because nobody else uses it any more.
+    /// That happens when a guest signs in. See [`Sender`] for an example.
+    pub fn may_take_over(&self, authors: &Authors, replica: ReplicaId) -> bool {
+        matches!(self.claim(authors, replica), Claim::Subject(_)) && self.is_unused(authors, replica)
+    }
+
+    /// Whether [`admit`](Self::admit) accepts these events now. See [`Sender`] for an example.
+    pub fn may_deliver(&self, authors: &Authors, events: Span) -> bool {
+        self.may_use(authors, events.replica)
+            || authors.is_offered(events)
+            || self.protectors(authors, events.replica).any(|user| user.claimed >= events.to)
+            || self.is_unused(authors, events.replica)
+    }
+
+    /// Whether these events are refused for a reason that is certain, and not just until the users of their id
+    /// have been found or have proved to be gone. See [`Sender`] for an example.
+    pub fn is_denied(&self, authors: &Authors, events: Span) -> bool {
+        let is_in_use = || self.protectors(authors, events.replica).any(|user| user.is_responsive);
+        !self.may_deliver(authors, events) && (self.is_strict || is_in_use())
     }
 
     /// Decides on events that the document lacks, and that can only be applied together. Returns the
@@ -87,8 +136,10 @@ impl Sender {
                 }
                 Claim::Nobody if is_own(span.replica) => (self.subject.clone(), Basis::Owner),
                 Claim::Nobody => (self.subject.clone(), Basis::Sender),
-                Claim::Subject(owner) if authors.is_offered(span) => (Some(owner), Basis::Owner),
-                _ if self.may_relay => (self.subject.clone(), Basis::Sender),
+                Claim::Subject(owner) if self.is_strict && authors.is_offered(span) => {
+                    (Some(owner), Basis::Owner)
+                }
+                _ if self.may_deliver(authors, span) => (self.subject.clone(), Basis::Sender),
                 _ => {
                     foreign.push(span);
                     continue;
@@ -101,6 +152,40 @@ impl Sender {
         }
         own.into_iter().for_each(|span| authors.record_offer(span));
         Err(foreign)
+    }
+
+    /// The subject that is present under an id.
+    fn holder(&self, replica: ReplicaId) -> Option<&Arc<str>> {
+        self.present.as_ref()?.get(&replica)
+    }
+
+    fn has_taken_over(&self, replica: ReplicaId) -> bool {
+        !self.is_strict && self.subject.is_some() && self.holder(replica) == self.subject.as_ref()
+    }
+
+    /// The other users of an id that have a right to it. Anyone can connect under any id.
+    fn protectors(&self, authors: &Authors, replica: ReplicaId) -> impl Iterator<Item = &IdUser> {
+        let has_right = move |subject: &Arc<str>| {
+            let linked = self.linked.get(&replica).and_then(Option::as_ref);
+            let mut rightful = authors.owners(replica).chain(self.holder(replica)).chain(linked);
+            self.subject.as_ref() != Some(subject) && rightful.any(|other| other == subject)
+        };
+        let users = self.users_of(replica).into_iter().flat_map(|users| &users.found);
+        users.filter(move |user| {
+            !(user.is_guess && self.ignores_guesses) && user.subject.as_ref().is_none_or(has_right)
+        })
+    }
+
+    fn users_of(&self, replica: ReplicaId) -> Option<&IdUsers> {
+        self.users.as_ref()?.get(&replica)
+    }
+
+    /// Whether an id is known to have nobody who protects it.
+    fn is_unused(&self, authors: &Authors, replica: ReplicaId) -> bool {
+        !self.is_strict
+            && replica != self.daemon
+            && self.users_of(replica).is_some_and(|users| users.is_complete)
+            && self.protectors(authors, replica).next().is_none()
     }
 
     fn claim(&self, authors: &Authors, replica: ReplicaId) -> Claim {
@@ -121,7 +206,7 @@ impl Sender {
         let owner = authors.owners(replica).find(|owner| self.subject.as_ref() == Some(*owner));
         let holder = owner
             .or_else(|| authors.owners(replica).next())
-            .or_else(|| self.present.as_ref()?.get(&replica))
+            .or_else(|| self.holder(replica))
             .or_else(|| linked?.as_ref());
         holder.map_or(Claim::Nobody, of)
     }

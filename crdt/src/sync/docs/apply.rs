@@ -78,7 +78,7 @@ impl<D: Document> Node<D> {
         if !self.admit_atomic(id, doc, &delta) {
             return Ok(());
         }
-        let Some(delta) = self.check_authors(id, doc, delta)? else { return Ok(()) };
+        let Some(delta) = self.check_authors(now, id, doc, delta)? else { return Ok(()) };
         let Some(delta) = self.try_offload(now, id, doc, delta) else { return Ok(()) };
         let result = self.apply_delta(now, doc, &delta, Some(id));
         self.handle_apply_result(now, id, doc, delta, result.map(drop))
@@ -273,7 +273,7 @@ impl<D: Document> Node<D> {
     }
 
     /// After a delta: schedules a request for what is still missing, and acknowledges what is durable.
-    pub(super) fn request_and_ack(&mut self, now: Millis, id: LinkId, doc: &DocId) {
+    pub(crate) fn request_and_ack(&mut self, now: Millis, id: LinkId, doc: &DocId) {
         self.share_versions(id, doc);
         let (Some(link), Some(slot)) = (self.links.get_mut(&id), self.docs.get(doc)) else { return };
         let Some(state) = link.docs.get(doc) else { return };

@@ -1,8 +1,8 @@
 //! Clock skew: events with timestamps in the future.
 //!
-//! The latest timestamp wins a conflict, so one clock that runs years ahead would affect everyone's
-//! documents. Such events are held back: they stay with the peer that has them, and are requested once their
-//! time has come. Other events of the same document are requested without them.
+//! If `Config::max_drift` is set, events with timestamps further ahead are held back: they stay with the peer that
+//! has them, which is told, and are requested once their time has come. Other events of the same document are
+//! requested without them.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::clock::id::{ReplicaId, Span};
 use crate::delta::Delta;
 use crate::sync::gossip::requests::MAX_REQUESTS_AT_ONCE;
 use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, Millis, Output};
+use crate::sync::{DocId, Document, LinkId, Millis, Output, Withholding};
 
 /// The maximum number of pairs of a document and an author for which held-back events are tracked.
 const MAX_HELD_BACK: usize = 65_536;
@@ -156,6 +156,7 @@ impl<D: Document> Node<D> {
         }
         // Other authors' events that depend on these are held back with them.
         let last = stamps.values().max().copied().unwrap_or_default();
+        self.tell_withheld(id, doc, Withholding::clock_skew(last.millis().saturating_sub(wall)));
         for span in &delta.spans {
             if self.docs.version(doc).get(span.replica) < span.to {
                 self.clock_skew.note(doc, span.replica, last);
@@ -198,6 +199,7 @@ mod tests {
     #[test]
     fn what_was_held_back_is_asked_for_a_few_documents_at_a_time() {
         let (mut node, stamp) = (met(0), Hlc::new(120_000, 0));
+        node.config.max_drift = 60_000;
         node.set_clock(0, 0);
         for n in 0..1_000 {
             node.clock_skew.note(&n.to_string().parse().unwrap(), ReplicaId::from_u128(7), stamp);

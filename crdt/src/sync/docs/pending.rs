@@ -6,7 +6,7 @@ use crate::delta::Delta;
 use crate::sync::docs::slot::DocSlot;
 use crate::sync::link::handshake::Capabilities;
 use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, MAX_TRANSFER};
+use crate::sync::{DocId, Document, LinkId, MAX_TRANSFER, Millis};
 
 /// The maximum number of waiting deltas per document.
 const MAX_DELTAS: usize = 256;
@@ -28,6 +28,10 @@ pub(crate) struct Pending {
 impl Pending {
     pub(super) fn is_empty(&self) -> bool {
         self.deltas.is_empty()
+    }
+
+    pub(super) fn has_any_from(&self, link: LinkId) -> bool {
+        self.deltas.iter().any(|(from, _)| *from == link)
     }
 
     /// Whether a waiting delta contains the last of these events.
@@ -119,6 +123,23 @@ impl<D: Document> Node<D> {
         {
             state.record_dropped(&delta);
         }
+    }
+
+    /// Buffers a delta for the few seconds in which its authors are checked, unless it was sent before.
+    pub(crate) fn hold_delta(&mut self, id: LinkId, doc: &DocId, delta: Delta) {
+        let Some(pending) = self.docs.get_mut(doc).and_then(DocSlot::pending) else { return };
+        if !pending.deltas.iter().any(|(from, held)| *from == id && held.spans == delta.spans) {
+            // It may be a long upload, for which the limit of one document is too low.
+            let has_room = self.pending.bytes() + delta.size() <= MAX_TOTAL_BYTES / 2;
+            self.pending.push(pending, id, delta, has_room);
+        }
+    }
+
+    /// Tries again to apply the deltas that wait in a document in memory.
+    pub(crate) fn retry_buffered(&mut self, now: Millis, doc: &DocId) {
+        let slot = self.docs.get_mut(doc).filter(|slot| !slot.is_in_transit());
+        let deltas = slot.and_then(DocSlot::pending).map(|pending| self.pending.drain(pending));
+        self.retry_deltas(now, doc, deltas.unwrap_or_default());
     }
 
     /// Drops the deltas from a closed link that wait for their dependencies, which might never arrive.

@@ -377,6 +377,15 @@ impl<D: Document> DocSlot<D> {
         matches!(&self.state, State::Resident(resident) if resident.pending.contains(events))
     }
 
+    /// Whether a delta from this link waits.
+    pub(crate) fn has_pending_from(&self, link: LinkId) -> bool {
+        match &self.state {
+            State::Resident(resident) => resident.pending.has_any_from(link),
+            State::InTransit(transit) => transit.pending.has_any_from(link),
+            State::Evicted(_) => false,
+        }
+    }
+
     /// A peer's snapshot that could not be merged.
     pub(crate) fn refused_snapshot(&self) -> Option<&Delta> {
         match &self.state {

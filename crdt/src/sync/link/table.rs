@@ -124,7 +124,12 @@ impl Links {
 
     /// The links to a peer. There may be several, if it reconnected before the old one was seen to break.
     pub(crate) fn to(&self, peer: ReplicaId) -> impl Iterator<Item = &Link> {
-        self.by_peer.range((peer, LinkId(0))..=(peer, LinkId(u64::MAX))).filter_map(|(_, id)| self.get(id))
+        self.ids_to(peer).filter_map(|id| self.get(&id))
+    }
+
+    /// The numbers of the links to a peer.
+    pub(crate) fn ids_to(&self, peer: ReplicaId) -> impl Iterator<Item = LinkId> {
+        self.by_peer.range((peer, LinkId(0))..=(peer, LinkId(u64::MAX))).map(|(_, id)| *id)
     }
 
     /// The links to daemons.

@@ -57,6 +57,7 @@ senders! { |link|
     link.ranges.has_work() => stage_reconcile;
     link.sketch.has_work() => stage_sketch;
     link.acks.has_ack() => stage_ack;
+    link.withholding.has_work() => stage_withheld;
     link.queries.has_question() => stage_question;
     link.queries.has_answer() => stage_answer;
 

@@ -33,6 +33,8 @@ pub(super) fn apply(doc: &mut AnyDoc, update: &[u8], rules: &Rules) -> Result<()
     }
     if !rules.may_relay() {
         let screened = doc.screen(&delta, rules.subject().map(|subject| &**subject));
+        let on_copy = |error| (!rules.is_strict()).then(|| doc.screen_on_copy(&delta)).flatten().ok_or(error);
+        let screened = screened.or_else(|error| on_copy(error).map(Some));
         delta = screened.map_err(NativeError::Conflict)?.unwrap_or(delta);
     }
     doc.verify(&delta).and_then(|()| doc.apply_until(&delta, rules.latest_ms())).map_err(refused)?;

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crdt::ReplicaId;
-use crdt::sync::{DocId, MAX_PRESENCE_BYTES, PRESENCE_INTERVAL};
+use crdt::sync::{Authors, DocId, Document, MAX_PRESENCE_BYTES, Millis, PRESENCE_INTERVAL};
 use crdt::yjs::{Awareness, Message};
+use crdt::{ReplicaId, Span};
 use serde::de::IgnoredAny;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -186,6 +186,10 @@ pub(super) struct Seat {
     ends: BTreeMap<u64, Awareness>,
     /// The first of them, which is the app itself. It may only be passing on the others.
     own: Option<u64>,
+    /// The id in the first message with a single state, even if that state was not passed on.
+    introduced: Option<ReplicaId>,
+    /// The app's own state, while its id is that of another subject who may have gone.
+    postponed: Option<Awareness>,
 }
 
 impl Seat {
@@ -198,12 +202,24 @@ impl Seat {
             heard: BTreeMap::new(),
             ends: BTreeMap::new(),
             own: None,
+            introduced: None,
+            postponed: None,
         }
     }
 
     /// Whether the app has shown which client id it uses.
     pub(super) fn has_shown_id(&self) -> bool {
         self.own.is_some()
+    }
+
+    /// The id with which the app has introduced itself.
+    pub(super) fn introduced(&self) -> Option<ReplicaId> {
+        self.introduced
+    }
+
+    /// Whether [`pass_on`](Self::pass_on) should be called again after a moment.
+    pub(super) fn has_postponed(&self) -> bool {
+        self.postponed.is_some()
     }
 
     /// The next message with changes. Cancel safe.
@@ -227,6 +243,9 @@ impl Seat {
 
     /// Takes states from the connection.
     pub(super) fn hear(&mut self, all: Vec<Awareness>) {
+        if let [only @ Awareness { state: Some(_), .. }] = &*all {
+            self.introduced.get_or_insert(only.replica());
+        }
         for said in all {
             if self.heard.get(&said.client).is_none_or(|before| clock(before) < clock(&said)) {
                 self.heard.insert(said.client, said);
@@ -243,6 +262,9 @@ impl Seat {
         identity: Identity,
     ) -> Vec<Awareness> {
         let (mut all, mut room) = (std::mem::take(&mut self.heard), MAX_CLIENTS - self.ends.len());
+        if let Some(said) = self.postponed.take() {
+            all.entry(said.client).or_insert(said);
+        }
         self.board.retain_new(&mut all);
         all.retain(|client, said| {
             let bytes = said.state.as_ref().map_or(0, String::len);
@@ -261,7 +283,14 @@ impl Seat {
         let mut late = Vec::new();
         let own = self.own.or_else(|| all.keys().next().copied().filter(|_| all.len() == 1));
         for (said, known) in all.values().zip(self.show(peer, doc, &all, own, identity).await) {
-            let Some(known) = known else { continue };
+            let known = match known {
+                Showing::Known(clock) => clock,
+                Showing::Undecided => {
+                    self.postponed = Some(said.clone());
+                    continue;
+                }
+                Showing::Refused => continue,
+            };
             let end = Awareness { clock: known / 2, state: None, client: said.client };
             if known == clock(said) && said.state.is_some() {
                 self.ends.insert(said.client, end);
@@ -275,8 +304,7 @@ impl Seat {
         late
     }
 
-    /// Publishes states, and reserves the id `own` for the client's subject. Returns the latest known clock of each client, or
-    /// `None` if its id belongs to someone else.
+    /// Publishes states, and reserves the id `own` for the client's subject.
     async fn show(
         &self,
         peer: &WeakPeer,
@@ -284,26 +312,24 @@ impl Seat {
         all: &BTreeMap<u64, Awareness>,
         own: Option<u64>,
         identity: Identity,
-    ) -> Vec<Option<u64>> {
+    ) -> Vec<Showing> {
         let Some(peer) = peer.upgrade().filter(|_| !all.is_empty()) else { return Vec::new() };
         // The document says whose an id is, so it is loaded for those that this connection has not used yet.
         let needs_doc = !identity.may_relay && all.keys().any(|client| !self.ends.contains_key(client));
         let states: Vec<_> = all.values().map(|said| (shown(said), Some(said.client) == own)).collect();
         let (id, subject) = (doc.clone(), identity.subject.clone());
-        let show = move |driver: &mut Driver, now| -> Vec<Option<u64>> {
-            let show = |((replica, clock, value), is_own): (Shown, bool)| {
-                let is_allowed = identity
-                    .sender(driver, &id)
-                    .is_none_or(|it| driver.node.may_be_present(&id, replica, &it));
-                let subject = identity.subject.clone().filter(|_| is_own);
-                is_allowed.then(|| driver.node.set_presence_as(now, &id, replica, clock, value, subject))
-            };
-            states.into_iter().map(show).collect()
+        let show = move |driver: &mut Driver, now| -> Vec<Showing> {
+            states
+                .into_iter()
+                .map(|(shown, is_own)| show_in(driver, now, &id, &identity, shown, is_own))
+                .collect()
         };
         let known = if needs_doc { peer.with_doc(doc, show).await } else { peer.with(doc, show).await };
         let known = known.unwrap_or_default();
-        for (said, _) in
-            all.values().zip(&known).filter(|(said, known)| known.is_none() && self.board.is_original(said))
+        for (said, _) in all
+            .values()
+            .zip(&known)
+            .filter(|(said, known)| **known == Showing::Refused && self.board.is_original(said))
         {
             report_refusal(peer.metrics(), doc, said.replica(), subject.as_deref());
         }
@@ -311,9 +337,46 @@ impl Seat {
     }
 
     /// Ends the presence of the clients of this connection.
-    pub(super) async fn leave(self, peer: &WeakPeer, doc: &DocId) {
-        show(peer, doc, self.ends.values().map(shown).collect()).await;
+    pub(super) async fn leave(&mut self, peer: &WeakPeer, doc: &DocId) {
+        show(peer, doc, std::mem::take(&mut self.ends).values().map(shown).collect()).await;
     }
+}
+
+/// What has become of a state.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Showing {
+    /// The latest known clock of its client.
+    Known(u64),
+    /// Its id belongs to someone else, who may have gone.
+    Undecided,
+    /// Its id belongs to someone else.
+    Refused,
+}
+
+/// Publishes a state if the client may use its id. `is_own` says whether it is that of the app itself.
+fn show_in(
+    driver: &mut Driver,
+    now: Millis,
+    doc: &DocId,
+    identity: &Identity,
+    (replica, clock, value): Shown,
+    is_own: bool,
+) -> Showing {
+    let subject = identity.subject.clone().filter(|_| is_own);
+    if identity.sender(driver, doc).is_some_and(|it| !driver.node.may_be_present(doc, replica, &it)) {
+        if subject.is_none() || value.is_none() {
+            return Showing::Refused;
+        }
+        driver.inquire(now, doc, [replica]);
+        let (sender, nobody) = (driver.node.sender(doc, subject.clone(), false), Authors::default());
+        let authors = driver.node.doc(doc).and_then(Document::authors).unwrap_or(&nobody);
+        if sender.is_denied(authors, Span { replica, after: 0, to: u64::MAX }) {
+            return Showing::Refused;
+        } else if !sender.may_take_over(authors, replica) {
+            return Showing::Undecided;
+        }
+    }
+    Showing::Known(driver.node.set_presence_as(now, doc, replica, clock, value, subject))
 }
 
 /// Whether apps can read it; one that cannot ignores the rest of the message too.

@@ -1,16 +1,20 @@
-//! [`Guard`]: keeps a Yjs client from writing under the client id of another subject, and attributes its edits.
+//! [`Guard`]: keeps a Yjs client from writing under a client id that another subject protects, and attributes
+//! its edits.
 //!
-//! Clients send whatever the daemon lacks, including the edits of others. An update with such edits is not an
-//! error: it is withheld, and the client is asked again once they have arrived from their authors.
+//! Clients send whatever the daemon lacks, including the edits of others. An update with such edits is kept
+//! until it is known who uses their ids. If it is refused, the client is told, and is asked again later.
 
 use crdt::sync::Sender;
 use crdt::yjs::YjsDoc;
-use crdt::{ApplyError, ReplicaId, Replicated, Span};
+use crdt::{ApplyError, ReplicaId, Replicated, Span, VersionVector};
 
-use crate::authors::attribute_yjs_update;
+use crate::authors::{Patience, attribute_yjs_update};
+use crate::net::budget::{Budget, Permit};
 
 /// The most ticks between two requests for an update that was withheld.
 const MAX_BACKOFF: u32 = 32;
+/// How many bytes all connections together may keep of withheld updates. Clients are asked again for the others.
+static KEPT: Budget = Budget::new(4 * crdt::sync::MAX_TRANSFER);
 
 /// How an update came.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -27,13 +31,57 @@ pub(super) struct Guard {
     sender: Option<Sender>,
     /// Whether the client has shown its own id in its awareness.
     has_shown_id: bool,
-    /// The events of others for which an update was withheld, until the client is asked again.
-    awaited: Vec<Span>,
-    /// The ticks until the client is asked even if they have not arrived, and how many it was last time.
+    /// The id of the last edit that a client without awareness has made.
+    edited_as: Option<ReplicaId>,
+    withheld: Option<Withheld>,
+    /// One refused id for each refused update, to be reported.
+    refused: Vec<ReplicaId>,
+}
+
+/// Updates that could not be accepted, until the client's answer to a later request is.
+struct Withheld {
+    /// The events of others that they have.
+    foreign: Vec<Span>,
+    /// All events that they have.
+    offered: VersionVector,
+    /// The updates themselves, until they are applied or refused.
+    updates: Vec<(Vec<u8>, Origin)>,
+    room: Permit,
+    patience: Patience,
+    /// The id because of which they are refused, once that is settled.
+    refused_for: Option<ReplicaId>,
+    /// Whether the client was asked for them again.
+    is_asked: bool,
+    /// The ticks until the client is asked even if nothing has changed, and how many it was last time.
     ticks_left: u32,
     backoff: u32,
-    /// One refused id for each withheld update, to be reported.
-    refused: Vec<ReplicaId>,
+}
+
+impl Withheld {
+    fn new() -> Self {
+        Withheld {
+            foreign: Vec::new(),
+            offered: VersionVector::new(),
+            updates: Vec::new(),
+            room: KEPT.permit(),
+            patience: Patience::start(),
+            refused_for: None,
+            is_asked: true,
+            ticks_left: 0,
+            backoff: 2,
+        }
+    }
+
+    fn keep(&mut self, update: &[u8], origin: Origin) {
+        if self.refused_for.is_none() && self.room.resize(self.room.held() + update.len()) {
+            self.updates.push((update.to_vec(), origin));
+        }
+    }
+
+    fn take_updates(&mut self) -> Vec<(Vec<u8>, Origin)> {
+        self.room.resize(0);
+        std::mem::take(&mut self.updates)
+    }
 }
 
 impl Guard {
@@ -45,24 +93,81 @@ impl Guard {
         self.has_shown_id = has_shown_id;
     }
 
+    pub(super) fn edited_as(&self) -> Option<ReplicaId> {
+        self.edited_as
+    }
+
     pub(super) fn take_refused(&mut self) -> Vec<ReplicaId> {
         std::mem::take(&mut self.refused)
     }
 
-    /// Whether an update was withheld, and the client has not been asked for it again.
-    pub(super) fn is_waiting(&self) -> bool {
-        !self.awaited.is_empty()
+    /// The id because of which the client's edits are refused now.
+    pub(super) fn refusal(&self) -> Option<ReplicaId> {
+        self.withheld.as_ref()?.refused_for
     }
 
-    /// Lets a tick pass. Returns `true` if it is time to ask the client again.
-    pub(super) fn tick(&mut self, doc: &YjsDoc) -> bool {
-        self.ticks_left = self.ticks_left.saturating_sub(1);
-        let has_arrived = |span: &Span| doc.version().get(span.replica) >= span.to;
-        let is_due = self.is_waiting() && (self.ticks_left == 0 || self.awaited.iter().all(has_arrived));
-        if is_due {
-            self.awaited.clear();
+    /// The ids whose users decide about the withheld updates.
+    pub(super) fn doubts(&self) -> Vec<ReplicaId> {
+        self.withheld.iter().flat_map(|withheld| &withheld.foreign).map(|span| span.replica).collect()
+    }
+
+    /// The last event under an id in the withheld updates.
+    pub(super) fn offered(&self, replica: ReplicaId) -> u64 {
+        self.withheld.as_ref().map_or(0, |withheld| withheld.offered.get(replica))
+    }
+
+    /// The size of the updates that may still be applied without the client's help.
+    pub(super) fn kept_bytes(&self) -> usize {
+        self.withheld.as_ref().map_or(0, |withheld| withheld.room.held())
+    }
+
+    /// Whether an update was withheld, and no later answer of the client has been accepted.
+    pub(super) fn is_withholding(&self) -> bool {
+        self.withheld.is_some()
+    }
+
+    /// Whether an update was withheld, and the client has not been asked for it again.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.withheld.as_ref().is_some_and(|withheld| !withheld.is_asked)
+    }
+
+    /// Lets a tick pass.
+    pub(super) fn tick(&mut self) {
+        if let Some(withheld) = &mut self.withheld {
+            withheld.ticks_left = withheld.ticks_left.saturating_sub(1);
         }
-        is_due
+    }
+
+    /// Applies the kept updates if they are allowed now, or refuses them if the time is up. Returns `true` if
+    /// it is time to ask the client again.
+    pub(super) fn review(&mut self, doc: &mut YjsDoc) -> Result<bool, ApplyError> {
+        let (Some(sender), Some(withheld)) = (&self.sender, &mut self.withheld) else { return Ok(false) };
+        let version = doc.version().clone();
+        let authors = doc.authors_mut();
+        let is_open =
+            |span: &&Span| version.get(span.replica) < span.to && !sender.may_deliver(authors, **span);
+        let mut open = withheld.foreign.iter().filter(is_open).peekable();
+        let first = open.peek().copied().copied();
+        let denied = open.find(|span| sender.is_denied(authors, **span)).copied();
+        if let Some(first) = first {
+            if withheld.refused_for.is_none() && withheld.patience.has_ended(denied.is_some()) {
+                withheld.refused_for = Some(denied.unwrap_or(first).replica);
+                self.refused.extend(withheld.refused_for);
+                withheld.take_updates();
+            }
+            let is_due = withheld.refused_for.is_some() && withheld.ticks_left == 0;
+            return Ok(is_due && !std::mem::replace(&mut withheld.is_asked, true));
+        }
+        // The answer to this request settles the acknowledgements, and brings what was not kept.
+        let must_ask = !std::mem::replace(&mut withheld.is_asked, true);
+        withheld.foreign.clear();
+        for (update, origin) in withheld.take_updates() {
+            self.apply(doc, &update, origin, |doc| match origin {
+                Origin::Answer => doc.take(&update).map(|_| true),
+                Origin::Edit => doc.take_whole(&update),
+            })?;
+        }
+        Ok(must_ask)
     }
 
     /// Applies an update with `take` and returns its result, or `None` if the update is withheld.
@@ -73,36 +178,60 @@ impl Guard {
         origin: Origin,
         take: impl FnOnce(&mut YjsDoc) -> Result<bool, ApplyError>,
     ) -> Result<Option<bool>, ApplyError> {
+        let taken = self.apply(doc, update, origin, take)?;
+        if origin == Origin::Answer && taken.is_some() {
+            self.withheld = None;
+        }
+        Ok(taken)
+    }
+
+    fn apply(
+        &mut self,
+        doc: &mut YjsDoc,
+        update: &[u8],
+        origin: Origin,
+        take: impl FnOnce(&mut YjsDoc) -> Result<bool, ApplyError>,
+    ) -> Result<Option<bool>, ApplyError> {
         let Some(sender) = &self.sender else { return take(doc).map(Some) };
-        let (mut new, before) = (doc.new_events(update)?, doc.version().clone());
+        let (new, before) = (doc.new_events(update)?, doc.version().clone());
         // Without awareness, only an edit shows which id the client uses itself.
         let is_own = origin == Origin::Edit && !self.has_shown_id && new.len() == 1;
         let foreign = match sender.admit(doc.authors_mut(), &new, |_| is_own) {
             Ok(attributed) => {
                 let taken = take(doc)?;
                 attribute_yjs_update(doc, &before, attributed, sender.subject());
-                if origin == Origin::Answer {
-                    (self.awaited, self.backoff) = (Vec::new(), 0);
-                }
-                return Ok(Some(taken));
+                self.edited_as = new.first().filter(|_| is_own).map(|span| span.replica).or(self.edited_as);
+                // An edit that builds on kept updates is applied after them.
+                let kept = self.withheld.as_mut().filter(|it| !taken && !it.updates.is_empty());
+                return Ok(kept.map_or(Some(taken), |withheld| {
+                    withheld.keep(update, origin);
+                    None
+                }));
             }
             Err(foreign) => foreign,
         };
-        // The author of the withheld edits may never return, so the client's own do not wait unless they must.
+        // The withheld edits may never be accepted, so the client's own do not wait unless they must.
         let is_foreign = |replica| foreign.binary_search_by_key(&replica, |span| span.replica).is_ok();
-        new.retain(|span| !is_foreign(span.replica));
+        let own = Vec::from_iter(new.iter().copied().filter(|span| !is_foreign(span.replica)));
         if origin == Origin::Answer
-            && let Ok(attributed) = sender.admit(doc.authors_mut(), &new, |_| false)
+            && let Ok(attributed) = sender.admit(doc.authors_mut(), &own, |_| false)
             && doc.take_without(update, is_foreign)?
         {
             attribute_yjs_update(doc, &before, attributed, sender.subject());
         }
-        self.refused.extend(foreign.first().map(|span| span.replica));
-        if !self.is_waiting() {
-            self.backoff = (self.backoff * 2).clamp(1, MAX_BACKOFF);
-            self.ticks_left = self.backoff;
+        if self.withheld.as_ref().map_or(sender.is_strict(), |withheld| withheld.refused_for.is_some()) {
+            self.refused.extend(foreign.first().map(|span| span.replica));
         }
-        self.awaited = foreign;
+        let withheld = self.withheld.get_or_insert_with(Withheld::new);
+        if std::mem::take(&mut withheld.is_asked) {
+            withheld.backoff = (withheld.backoff * 2).min(MAX_BACKOFF);
+            withheld.ticks_left = withheld.backoff;
+        }
+        if withheld.foreign.is_empty() && withheld.refused_for.is_none() {
+            withheld.patience = Patience::start();
+        }
+        withheld.keep(update, origin);
+        (withheld.foreign, withheld.offered) = (foreign, new.iter().map(|it| (it.replica, it.to)).collect());
         Ok(None)
     }
 }

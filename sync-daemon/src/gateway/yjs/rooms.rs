@@ -67,7 +67,7 @@ impl Rooms {
         (Seat::at(&room.board), room.news.listen())
     }
 
-    pub(super) async fn leave(&self, peer: &WeakPeer, doc: &DocId, seat: Seat) {
+    pub(super) async fn leave(&self, peer: &WeakPeer, doc: &DocId, mut seat: Seat) {
         seat.leave(peer, doc).await;
         let mut rooms = self.rooms();
         if let Some(room) = rooms.get_mut(doc) {

@@ -4,7 +4,7 @@
 //! updates are applied whole and in the order in which it made them.
 
 use crdt::yjs::{Message, YjsDoc};
-use crdt::{ApplyError, Replicated, Span, VersionVector};
+use crdt::{ApplyError, ReplicaId, Replicated, Span, VersionVector};
 
 use super::guard::{Guard, Origin};
 
@@ -47,8 +47,10 @@ pub(super) enum Input {
     Update(Vec<u8>),
     /// About a second has passed while the session [needs ticks](Session::needs_ticks).
     Tick,
-    /// The connection has ended.
+    /// The connection has broken.
     End,
+    /// The client has left on purpose.
+    Goodbye,
 }
 
 /// What to send to the client, in this order.
@@ -67,7 +69,7 @@ pub(super) struct Difference {
 /// The client lacks more than a shared change.
 pub(super) struct Behind;
 
-/// Updates that wait for the client's answer, because they may follow edits that the document lacks. If the connection ends
+/// Updates that wait for the client's answer, because they may follow edits that the document lacks. If the connection breaks
 /// during the handshake, they are dropped: the client still has them, and brings them with its next answer.
 #[derive(Default)]
 struct Held {
@@ -118,8 +120,6 @@ pub(super) struct Session {
     held: Option<Held>,
     acks: Acks,
     guard: Guard,
-    /// Whether the client is to be asked again for updates that were withheld.
-    asks_again: bool,
 }
 
 impl Session {
@@ -138,6 +138,12 @@ impl Session {
 
     pub(super) fn guard(&mut self) -> &mut Guard {
         &mut self.guard
+    }
+
+    /// The last event under an id that the client holds and cannot deliver.
+    pub(super) fn claimed(&self, replica: ReplicaId) -> u64 {
+        let has = self.has.as_ref().filter(|_| !self.may_write && self.has_refused_edits);
+        has.map_or(self.guard.offered(replica), |has| has.get(replica))
     }
 
     pub(super) fn set_loading(&mut self, is_loading: bool) {
@@ -163,13 +169,18 @@ impl Session {
         self.held.as_ref().is_some_and(|held| !held.updates.is_empty())
     }
 
+    /// Whether withheld updates may still be applied, even if the client leaves.
+    pub(super) fn has_undecided_updates(&self) -> bool {
+        self.may_write && self.guard.kept_bytes() > 0
+    }
+
     /// How many bytes of updates these inputs may write.
     pub(super) fn bytes_to_write(&self, inputs: &[Input]) -> usize {
         let size = |input: &Input| match input {
             Input::Answer(update) | Input::Update(update) if update != NOTHING => update.len(),
             _ => self.held.as_ref().map_or(0, |held| held.bytes.min(MAX_HELD)),
         };
-        if self.may_write { inputs.iter().map(size).sum() } else { 0 }
+        if self.may_write { inputs.iter().map(size).sum::<usize>() + self.guard.kept_bytes() } else { 0 }
     }
 
     /// Whether the client needs a change from `since` to `until` that was encoded for all clients; it then counts as sent.
@@ -193,12 +204,13 @@ impl Session {
                 Input::Tick => self.handle_tick(doc)?,
                 Input::End if self.has.is_none() => self.release(doc)?,
                 Input::End => {}
+                Input::Goodbye => self.release(doc)?,
             }
         }
+        let asks_again = self.may_write && self.guard.review(doc)?;
         self.note_written(doc.version().since(&before));
         // A client that may not write is only asked if it wants to hear that its changes are saved.
-        let is_due = self.acks.after_answer > 0 && !self.guard.is_waiting();
-        let is_due = std::mem::take(&mut self.asks_again) || is_due;
+        let is_due = asks_again || self.acks.after_answer > 0 && !self.guard.is_waiting();
         let ask = is_due && !self.asked && (self.may_write || self.wants_acks);
         self.asked |= ask;
         let question = ask.then(|| Message::Ask(doc.version().clone()).to_bytes());
@@ -315,14 +327,14 @@ impl Session {
             Some(_) if self.is_ahead_of(doc) => HOLD_TICKS_IF_AHEAD,
             Some(_) => HOLD_TICKS,
         };
-        self.asks_again |= self.guard.tick(doc);
+        self.guard.tick();
         let was_busy = std::mem::take(&mut self.acks.is_busy);
         if let Some(held) = &mut self.held {
             held.ticks += 1;
             if held.ticks >= patience {
                 self.release(doc)?;
             }
-        } else if !was_busy && !self.asks_again && !self.guard.is_waiting() {
+        } else if !was_busy && !self.guard.is_withholding() {
             self.acks.ready.extend(std::iter::repeat_n(true, std::mem::take(&mut self.acks.uncertain)));
         }
         Ok(())

@@ -13,6 +13,7 @@ use tokio::io::AsyncWrite;
 use tokio::time::Instant;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
+use super::liveness::{Liveness, Probe};
 use super::{LOOK_EVERY, SILENT_AT_MOST};
 use crate::auth::Granted;
 use crate::lane::Lanes;
@@ -141,6 +142,11 @@ pub(crate) struct Wire {
     identified: AtomicBool,
     disconnected: AtomicBool,
     leaving: AtomicBool,
+    /// Whether the connection has ended without a close frame from the peer.
+    cut: AtomicBool,
+    /// How many bytes were read, and whether the peer is still there.
+    pub(super) read: AtomicU64,
+    probe: Mutex<Probe>,
     /// The admission slot of a gateway client.
     ticket: Mutex<Option<TimedTicket>>,
     allowance: OnceLock<Arc<Allowance>>,
@@ -192,6 +198,9 @@ impl Wire {
             identified: AtomicBool::new(false),
             disconnected: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
+            cut: AtomicBool::new(false),
+            read: AtomicU64::new(0),
+            probe: Mutex::default(),
             ticket: Mutex::default(),
             allowance: OnceLock::new(),
             meter,
@@ -232,6 +241,38 @@ impl Wire {
         self.allowance.get()?.paused_until()
     }
 
+    /// Whether the peer is still there. This pings it, so ask again after a moment.
+    pub(crate) fn liveness(&self) -> Liveness {
+        if self.is_closed() || self.has_failed() || self.cut.load(Ordering::Acquire) {
+            return Liveness::Dead;
+        } else if self.paused_until().is_some() {
+            return Liveness::Responsive; // its answer would not be read
+        }
+        let mut probe = self.probe.lock().unwrap_or_else(PoisonError::into_inner);
+        let (liveness, must_ping) = probe.check(Instant::now(), self.read.load(Ordering::Relaxed));
+        drop(probe);
+        if must_ping {
+            self.ping();
+        }
+        liveness
+    }
+
+    pub(super) fn mark_cut(&self) {
+        self.cut.store(true, Ordering::Release);
+    }
+
+    /// Whether the connection has broken, so that the peer will probably be back to finish what it began. A peer
+    /// that a quota has kept waiting has more likely given up.
+    #[cfg(feature = "gateways")]
+    pub(crate) fn was_interrupted(&self) -> bool {
+        self.cut.load(Ordering::Acquire) && !self.allowance.get().is_some_and(|it| it.was_paused())
+    }
+
+    /// Whether nothing can be sent any more. What the peer has sent can still be read.
+    pub(super) fn has_failed(&self) -> bool {
+        self.out().failed.is_some()
+    }
+
     /// Whether a write that a quota has refused would fit now.
     pub(super) fn has_room_again(&self) -> bool {
         self.allowance.get().is_some_and(|allowance| allowance.has_room_again())
@@ -263,28 +304,29 @@ impl Wire {
         }
     }
 
-    /// Sends a message that belongs to no lane, and waits until the socket has accepted it and everything before it.
-    pub(crate) async fn send_whole(&self, message: &[u8]) -> Result<(), String> {
-        self.send_each(&[], &[message]).await
+    /// Sends a message that belongs to no lane, and [waits](Self::drain) until the socket has accepted it.
+    pub(crate) async fn send_whole(&self, message: &[u8]) {
+        self.send_each(&[], &[message]).await;
     }
 
     /// The same for several messages, each prefixed with `front`.
-    pub(crate) async fn send_each(&self, front: &[u8], messages: &[impl AsRef<[u8]>]) -> Result<(), String> {
+    pub(crate) async fn send_each(&self, front: &[u8], messages: &[impl AsRef<[u8]>]) {
         messages.iter().for_each(|message| self.meter.sent(front.len(), message.as_ref()));
         let mut frames = Vec::new();
         messages.iter().for_each(|message| self.frame(BINARY, &[front, message.as_ref()], &mut frames));
         self.out().put(&frames);
         drop(frames);
-        self.drain().await
+        self.drain().await;
     }
 
-    /// Waits until the socket has accepted the backlog. For connections without lanes.
-    pub(crate) async fn drain(&self) -> Result<(), String> {
-        loop {
-            match tokio::time::timeout(LOOK_EVERY, poll_fn(|cx| self.out().flush(cx))).await {
-                Ok(sent) => return sent.map_err(|error| error.to_string()),
-                Err(_) if self.is_stuck() => return Err("the peer stopped reading".to_owned()),
-                Err(_) => {}
+    /// Waits until the socket has accepted the backlog, or never will. For connections without lanes.
+    ///
+    /// A failure is not returned, because the peer may have left with edits still unread here. The reading side
+    /// ends the connection once it has passed those on.
+    pub(crate) async fn drain(&self) {
+        while tokio::time::timeout(LOOK_EVERY, poll_fn(|cx| self.out().flush(cx))).await.is_err() {
+            if self.is_stuck() {
+                self.out().failed.get_or_insert(std::io::ErrorKind::TimedOut);
             }
         }
     }

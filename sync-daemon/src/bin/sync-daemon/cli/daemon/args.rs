@@ -148,10 +148,9 @@ pub(super) struct Settings {
     #[arg(long, value_name = "URL", env = "SYNC_DECIDER", help_heading = REPLICATION)]
     pub(super) decider: Option<String>,
     /// Maximum clock skew, in seconds. An edit stamped further in the future is delayed until the local clock
-    /// catches up
+    /// catches up, and its sender is told [default: no limit]
     #[arg(long, value_name = "SECONDS", env = "SYNC_MAX_DRIFT_S", help_heading = REPLICATION)]
-    #[arg(default_value_t = 60)]
-    pub(super) max_drift_s: u64,
+    pub(super) max_drift_s: Option<u64>,
     /// Secret shared by your daemons that lets them compare documents with an eighth of the traffic. It
     /// grants no access. Prefer the environment variable or the configuration file
     #[arg(long, value_name = "SECRET", env = "SYNC_FLEET_SECRET", hide_env_values = true)]
@@ -179,8 +178,12 @@ pub(super) struct Settings {
     /// PEM file with the private key for --tls-cert
     #[arg(long, value_name = "FILE", env = "SYNC_TLS_KEY", requires = "tls_cert", help_heading = SECURITY)]
     pub(super) tls_key: Option<PathBuf>,
-    /// Accept the edits of other users from clients in documents with this prefix, or * for all. Use it for a
-    /// while after a restore; it lets clients write as others. Can be repeated
+    /// In documents with this prefix, or * for all, refuse edits under the id of another user even while that
+    /// user is away. Edits that build on lost ones then wait for their author. Can be repeated
+    #[arg(long, value_name = "PREFIX", env = "SYNC_STRICT_AUTHORS", value_delimiter = ',', help_heading = SECURITY)]
+    pub(super) strict_authors: Vec<String>,
+    /// In documents with this prefix, or * for all, let clients write and be present under any id, even that of
+    /// a connected user. It overrides --strict-authors, for example after a restore. Can be repeated
     #[arg(long, value_name = "PREFIX", env = "SYNC_ALLOW_RELAY", value_delimiter = ',', help_heading = SECURITY)]
     pub(super) allow_relay: Vec<String>,
     /// Allow a non-loopback --listen address without authentication (anyone can read and write all documents)

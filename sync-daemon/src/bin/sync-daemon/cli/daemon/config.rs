@@ -141,7 +141,7 @@ fn peer_config(settings: &Settings, values: &Values) -> anyhow::Result<PeerConfi
         cluster_size: settings.cluster_size.map(usize::from),
         data_dir,
         cache_bytes: settings.cache_mb.saturating_mul(1 << 20),
-        max_drift: Duration::from_secs(settings.max_drift_s),
+        max_drift: settings.max_drift_s.map_or(Duration::MAX, Duration::from_secs),
         origins: settings.origins.clone(),
         hosts: settings.hosts.clone(),
         max_connections_per_address: settings.max_per_address,
@@ -160,8 +160,9 @@ fn peer_options(settings: &Settings, values: &Values) -> anyhow::Result<PeerOpti
         options.public_url = Some(url.clone());
     }
     settings.auth.apply(settings.audience.as_deref(), &mut options)?;
-    options.allow_relay =
-        settings.allow_relay.iter().map(|prefix| prefix.trim_end_matches('*').to_owned()).collect();
+    let stems = |list: &[String]| list.iter().map(|it| it.trim_end_matches('*').to_owned()).collect();
+    options.allow_relay = stems(&settings.allow_relay);
+    options.strict_authors = stems(&settings.strict_authors);
     (options.store, options.bus) = (settings.store.clone(), settings.bus.clone());
     let decider = settings.decider.as_deref().filter(|decider| !decider.trim().is_empty());
     options.decider =

@@ -1,0 +1,138 @@
+//! [`Withholding`]: a daemon tells a peer that it does not accept some of its edits for now, and why.
+//!
+//! Nothing takes the message back. It holds until the daemon has everything that the peer had when it was told.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt::Display;
+
+use crate::clock::id::ReplicaId;
+use crate::clock::version::VersionVector;
+use crate::sync::frame::Frame;
+use crate::sync::link::Fault;
+use crate::sync::link::handshake::Capabilities;
+use crate::sync::node::Node;
+use crate::sync::{DocId, Document, LinkId, Millis, Role};
+
+/// How many messages wait for one link, or for the shell.
+const MAX_WAITING: usize = 4096;
+
+/// Why a daemon does not accept the edits of a peer. See [`Node::withholding`].
+///
+/// ```
+/// let why = crdt::sync::Withholding::foreign_author(crdt::ReplicaId::from_u128(7));
+/// assert!(!why.is_clock_skew && why.reason.ends_with("belongs to someone else"));
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Withholding {
+    /// Whether the cause is that their timestamps are ahead of the daemon's clock.
+    pub is_clock_skew: bool,
+    /// The reason, in words.
+    pub reason: String,
+}
+
+impl Withholding {
+    /// The edits include some under an id that their sender may not use.
+    pub fn foreign_author(replica: ReplicaId) -> Self {
+        let reason = format!("some are under the id {replica}, which belongs to someone else");
+        Withholding { is_clock_skew: false, reason }
+    }
+
+    pub(crate) fn clock_skew(ahead: Millis) -> Self {
+        let seconds = ahead.div_ceil(1_000);
+        let reason =
+            format!("their timestamps are {seconds} seconds ahead of its clock, so they are held back");
+        Withholding { is_clock_skew: true, reason }
+    }
+
+    /// What the sender of the edits reports.
+    pub(crate) fn received(is_clock_skew: bool, reason: impl Display) -> Self {
+        Withholding { is_clock_skew, reason: format!("the daemon does not accept the edits: {reason}") }
+    }
+}
+
+/// What is withheld on one link, in either direction.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LinkWithholding {
+    to_send: BTreeMap<DocId, Withholding>,
+    /// What the peer has said, with our version at that time.
+    received: BTreeMap<DocId, (Withholding, VersionVector)>,
+}
+
+impl LinkWithholding {
+    pub(crate) fn has_work(&self) -> bool {
+        !self.to_send.is_empty()
+    }
+}
+
+/// The messages that the shell has not taken yet.
+pub(crate) type Unreported = VecDeque<(LinkId, DocId, Withholding)>;
+
+impl<D: Document> Node<D> {
+    /// Why the daemon on a link does not accept this node's edits to a document, for as long as that lasts.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, doc::AnyDoc, sync::{Config, LinkId, Node, Role}};
+    /// # let node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "app", Role::Client), 1);
+    /// if let Some(why) = node.withholding(LinkId(1), &"notes/a".parse()?) {
+    ///     eprintln!("not saved: {}", why.reason);
+    /// }
+    /// # Ok::<(), crdt::sync::BadDocId>(())
+    /// ```
+    pub fn withholding(&self, link: LinkId, doc: &DocId) -> Option<&Withholding> {
+        let (why, version) = self.links.get(&link)?.withholding.received.get(doc)?;
+        let theirs = self.links.get(&link)?.docs.get(doc).map(|state| (state.reported(), state.durable()));
+        // The state of a document is only dropped when the peer has all of it.
+        theirs.filter(|(has, durable)| !has.covers(version) && !durable.covers(version)).map(|_| why)
+    }
+
+    /// The next time that a daemon has begun to withhold this node's edits, because of their authors or their
+    /// timestamps. Unlike after [`Output::Refused`](crate::sync::Output::Refused), it keeps asking for them.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, doc::AnyDoc, sync::{Config, Node, Role}};
+    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "app", Role::Client), 1);
+    /// while let Some((_link, doc, why)) = node.poll_withholding() {
+    ///     eprintln!("{doc}: {}", why.reason);
+    /// }
+    /// ```
+    pub fn poll_withholding(&mut self) -> Option<(LinkId, DocId, Withholding)> {
+        self.withheld.pop_front()
+    }
+
+    /// Tells the peer on a link that its edits are withheld.
+    pub(crate) fn tell_withheld(&mut self, id: LinkId, doc: &DocId, why: Withholding) {
+        let link = self.links.get_mut(&id).filter(|_| self.config.role == Role::Daemon);
+        if let Some(link) = link.filter(|link| link.withholding.to_send.len() < MAX_WAITING) {
+            link.withholding.to_send.insert(doc.clone(), why);
+        }
+    }
+
+    pub(crate) fn stage_withheld(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
+        let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        let Some((name, why)) = link.withholding.to_send.pop_first() else { return Ok(()) };
+        let Withholding { is_clock_skew, reason } = why;
+        if link.handshake.supports(Capabilities::WITHHELD) {
+            link.wire.stage(&Frame::Withheld { name, is_clock_skew, reason });
+        } else if link.handshake.is_client() {
+            link.wire.stage(&Frame::Refused { name, reason });
+        }
+        Ok(())
+    }
+
+    pub(crate) fn handle_withheld(&mut self, id: LinkId, doc: DocId, why: Withholding) {
+        let is_new = self.withholding(id, &doc).is_none();
+        if self.record_withholding(id, &doc, why.clone()) && is_new && self.withheld.len() < MAX_WAITING {
+            self.withheld.push_back((id, doc, why));
+        }
+    }
+
+    /// Records what a peer has said. Returns `false` unless it is a daemon and the document exists here.
+    pub(crate) fn record_withholding(&mut self, id: LinkId, doc: &DocId, why: Withholding) -> bool {
+        let version = self.version(doc).cloned();
+        let link = self.links.get_mut(&id).filter(|link| link.handshake.is_daemon());
+        let Some((link, version)) = link.zip(version) else { return false };
+        link.withholding.received.insert(doc.clone(), (why, version));
+        true
+    }
+}

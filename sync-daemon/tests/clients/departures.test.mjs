@@ -1,0 +1,86 @@
+// What a client has sent is stored even if it leaves before the daemon has read it.
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { describe, test } from 'node:test'
+import * as Y from 'yjs'
+import { noticesFor } from './support/authors.mjs'
+import { connectRepo, openDocument } from './support/automerge.mjs'
+import { Daemon } from './support/daemon.mjs'
+import { until } from './support/wait.mjs'
+import { hocuspocus, PROVIDERS, Socket, synced, upload } from './support/yjs.mjs'
+
+/** Waits until the daemon has stopped reading from a client. */
+const paused = daemon => until('the daemon pauses a client', () => /quota exceeded/.test(daemon.log))
+
+/** Ends a connection as the exit of a program does, once everything has been handed to the kernel. */
+async function exit(socket) {
+  await new Promise(resolve => socket.ping(undefined, undefined, resolve))
+  socket.terminate()
+}
+
+describe('departures', { concurrency: 4 }, () => {
+  for (const [name, connect] of PROVIDERS) {
+    // The daemon ended the connection at its first failed write, with the edits still unread.
+    test(`${name}: edits that the quota has delayed are stored after the client has gone`, async t => {
+      const daemon = await Daemon.start(t, '--quota', '* edits=20')
+      const direct = { url: `ws://127.0.0.1:${daemon.port}` }
+      const [writer, other] = await Promise.all([connect(t, direct, 'room'), hocuspocus(t, daemon, 'room')].map(synced))
+      const type = count => Array.from({ length: count }, () => writer.doc.getText('t').insert(0, 'x'))
+      type(80)
+      await paused(daemon)
+      type(20)
+      await exit(writer.provider.ws ?? writer.provider.configuration.websocketProvider.webSocket)
+      writer.close()
+      await until('the daemon has all edits', async () => {
+        other.provider.awareness.setLocalState({ cursor: Math.random() }) // something for the daemon to send
+        return (await daemon.read('yjs/room')).t.length === 100
+      })
+    })
+  }
+
+  test('automerge-repo: changes that the quota has delayed are stored after the client has gone', async t => {
+    const daemon = await Daemon.start(t, '--quota', '* edits=1')
+    const { repo, adapter } = await connectRepo(t, { url: `ws://127.0.0.1:${daemon.port}` })
+    const handle = repo.create({ n: 0 })
+    const other = await openDocument(t, daemon, handle.url)
+    const change = async () => {
+      handle.change(doc => { doc.n++ })
+      await until('the change is sent', () => sent.includes(handle.doc().n))
+    }
+    const [sent, send] = [[], adapter.send.bind(adapter)]
+    adapter.send = message => {
+      send(message)
+      if (message.type === 'sync') sent.push(handle.doc().n)
+    }
+    while (!/quota exceeded/.test(daemon.log)) await change()
+    await change()
+    await exit(adapter.socket)
+    adapter.close()
+    await until('the daemon has all changes', async () => {
+      other.broadcast('something for the daemon to send')
+      return (await daemon.read(handle.url)).n === handle.doc().n
+    })
+  })
+
+  // Edits waited for the client's answer to the daemon's state vector, and were dropped if it never came.
+  test('a Yjs client that edits and closes during the handshake loses nothing', async t => {
+    const [daemon, doc] = [await Daemon.start(t), new Y.Doc()]
+    doc.getText('t').insert(0, 'a')
+    await upload(t, daemon, 'room', doc)
+    const known = Y.encodeStateVector(doc)
+    doc.getText('t').insert(1, 'b')
+    const update = Y.encodeStateAsUpdate(doc, known)
+    const socket = new Socket(`${daemon.url}/yjs/room`)
+    await once(socket, 'open')
+    socket.send(Uint8Array.of(0, 0, known.length, ...known))
+    socket.send(Uint8Array.of(0, 2, update.length, ...update))
+    socket.close()
+    await until('the daemon has the edit', async () => (await daemon.read('yjs/room')).t === 'ab')
+  })
+
+  test('an automerge-repo app is told of a full quota through its handle', async t => {
+    const daemon = await Daemon.start(t, '--quota', '* documents=0')
+    const notices = noticesFor((await connectRepo(t, daemon)).repo.create({ n: 1 }))
+    assert.match((await until('the app is told', () => notices[0])).reason, /quota exceeded/)
+  })
+})
