@@ -157,6 +157,13 @@ pub enum PeerError {
     /// [`Event::Refused`](crate::Event::Refused) names. The local document and its edits stay here.
     #[error("the daemon has a document of this name with another type; the local edits stay on this peer")]
     Incompatible,
+    /// The linked daemons do not accept this app's edits, because of a quota, their authors or their timestamps.
+    /// The edits stay here, and are sent again when a daemon can take them.
+    #[error("{reason}")]
+    Refused {
+        /// What a daemon has said.
+        reason: String,
+    },
     /// The database cannot be reached. The peer recovers by itself when it is back.
     #[error("the database is unavailable: {0}")]
     Unavailable(String),

@@ -377,4 +377,11 @@ impl Document for AnyDoc {
         // The other kinds skip the events that they have.
         self.as_doc().map_or(Ok(None), |doc| doc.screen(delta, subject))
     }
+
+    fn screen_on_copy(&self, delta: &Delta) -> Option<Delta> {
+        let here = self.as_doc()?;
+        let mut copy = here.fork(ReplicaId::MIN);
+        copy.verify(delta).and_then(|()| copy.apply(delta)).ok()?;
+        (!here.contradicts(&copy)).then(|| copy.delta_since(here.version()))
+    }
 }

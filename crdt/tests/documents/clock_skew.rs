@@ -36,7 +36,8 @@ struct Net {
 
 impl Net {
     fn new(clocks: &[Option<i64>], edges: &[(usize, usize)]) -> Net {
-        let node = |n| Node::new(Config::new(id(n + 1), "n", Role::Daemon), n as u64);
+        let config = |n| Config { max_drift: 60_000, ..Config::new(id(n + 1), "n", Role::Daemon) };
+        let node = |n| Node::new(config(n), n as u64);
         let mut net = Net {
             now: 5_000,
             nodes: (0..clocks.len() as u128).map(node).collect(),

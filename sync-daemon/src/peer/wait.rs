@@ -90,7 +90,7 @@ impl Peer {
     ) -> Result<(), PeerError> {
         loop {
             let (id, met) = (doc.clone(), condition.clone());
-            self.when(doc, move |driver| met(driver) || driver.is_stranded(&id, written)).await?;
+            self.when(doc, move |driver| met(driver) || driver.stranded(&id, written).is_some()).await?;
             let (id, met) = (doc.clone(), condition.clone());
             let end = move |driver: &mut Driver, _| {
                 if met(driver) { Some(Ok(())) } else { driver.stranded(&id, written).map(Err) }
@@ -123,7 +123,8 @@ impl Peer {
     /// # Errors
     /// [`PeerError::Stopped`]; [`PeerError::Store`] when a daemon's store has failed or cannot read the document;
     /// [`PeerError::NoStore`] for a daemon without a store; the errors of [`wait_synced`](Self::wait_synced);
-    /// [`PeerError::ReadOnly`] when an app may only read the document.
+    /// [`PeerError::ReadOnly`] when an app may only read the document; [`PeerError::Refused`] when its daemons
+    /// do not accept its edits.
     pub async fn wait_durable(&self, doc: &DocId, version: &VersionVector) -> Result<(), PeerError> {
         let own = self.0.config.role == Role::Daemon;
         if own && !self.has_store() {
@@ -205,8 +206,8 @@ impl Peer {
     ///
     /// # Errors
     /// [`PeerError::Stopped`]. If the concern is not met and waiting cannot help: the errors of
-    /// [`wait_synced`](Self::wait_synced); [`PeerError::ReadOnly`] if only this peer has the edits and
-    /// no daemon accepts them; [`PeerError::Store`] if [`WriteConcern::Local`] asks for this peer's own disk
+    /// [`wait_synced`](Self::wait_synced); [`PeerError::ReadOnly`] or [`PeerError::Refused`] if only this peer
+    /// has the edits and no daemon accepts them; [`PeerError::Store`] if [`WriteConcern::Local`] asks for this peer's own disk
     /// and its store has failed.
     pub async fn wait_for(
         &self,

@@ -111,7 +111,7 @@ describe('native updates', { concurrency: 4 }, () => {
     assert.deepEqual(Automerge.getHeads(Automerge.load(await backend.download(url))), Automerge.getHeads(handle.doc()))
   })
 
-  test('a Yjs client keeps its id when a backend imports its document, and nobody else may post under it', async t => {
+  test('a Yjs client keeps its id when a backend imports its document, and nobody else may post under it while it is connected', async t => {
     const { daemon, sign } = await daemonWithKeys(t)
     const token = (sub, claims) => sign({ sub, write: ['*'], ...claims })
     const [importer, trusted] = [token('importer'), token('importer', { daemon: true })].map(it => new Backend(daemon, it))
@@ -121,12 +121,14 @@ describe('native updates', { concurrency: 4 }, () => {
     text(doc).insert(3, ' offline')
     const ada = hocuspocus(t, daemon, 'room', { doc, token: token('ada') })
     await saved(ada)
-    ada.close()
     const { authors } = await importer.json(`authors/${ROOM}`)
     assert.deepEqual(authors.map(({ subject, role, ranges }) => `${subject} ${role} ${ranges}`), ['ada owner 4,11', 'importer sender 1,3'])
 
     await importer.post(ROOM, exported)
-    const later = ['!', '?'].map(mark => edit(doc, text => text.insert(text.length, mark)))
+    const copy = new Y.Doc()
+    Y.applyUpdate(copy, Y.encodeStateAsUpdate(doc))
+    copy.clientID = doc.clientID
+    const later = ['!', '?'].map(mark => edit(copy, text => text.insert(text.length, mark)))
     assert.equal(refusal(await importer.tryPost(ROOM, later[0])), '403 foreign_author')
     assert.deepEqual(await importer.json(`doc/${ROOM}`), { t: 'old offline' })
     await new Backend(daemon, token('ada')).post(ROOM, later[0])

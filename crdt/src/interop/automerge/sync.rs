@@ -241,8 +241,11 @@ impl Exchange {
         doc: &AutomergeDoc,
         is_allowed: &mut dyn FnMut(ReplicaId) -> bool,
     ) -> Result<Option<Delta>, ApplyError> {
-        let free: Vec<ChangeHash> =
-            self.waiting.keys().filter(|hash| doc.by_hash.contains_key(*hash)).copied().collect();
+        // A change that was not allowed waits under its own hash, and may be allowed now.
+        let is_free = |(hash, changes): &(&ChangeHash, &Vec<Change>)| {
+            doc.by_hash.contains_key(*hash) || changes.iter().any(|change| change.hash() == **hash)
+        };
+        let free: Vec<ChangeHash> = self.waiting.iter().filter(is_free).map(|(hash, _)| *hash).collect();
         let freed = free.iter().filter_map(|hash| self.waiting.remove(hash)).flatten();
         let mut incoming: VecDeque<Change> = freed.chain(std::mem::take(&mut self.incoming)).collect();
         let (mut taken, mut version) = (BTreeSet::new(), doc.version.clone());

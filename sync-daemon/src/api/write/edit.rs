@@ -159,7 +159,9 @@ impl Edit {
             Change::Restore(pending) => pending.try_apply(doc, now)?,
             Change::Native(update) => {
                 let applied = native::apply(doc, update, rules);
-                if let Err(NativeError::ForeignAuthor(replica)) = applied {
+                if let Err(NativeError::ForeignAuthor(replica)) = applied
+                    && !rules.has_doubts()
+                {
                     authors::report_refusal(&author.metrics, name, replica, subject.map(|it| &**it));
                 }
                 // The events are not the daemon's own, and `apply` has attributed them.

@@ -19,7 +19,7 @@ use crate::api::docs;
 use crate::api::etag::Preconditions;
 use crate::api::problem::Problem;
 use crate::api::response::Response;
-use crate::content::native::{Rules, kind_for};
+use crate::content::native::{Doubts, Rules, kind_for};
 use crate::error::PeerError;
 use crate::lane::driver::{Driver, Publish};
 use crate::peer::Peer;
@@ -47,6 +47,7 @@ pub(super) struct Job {
     /// Stores the receipt, if the request has an idempotency key.
     recorder: Option<Recorder>,
     has_caught_up: bool,
+    doubts: Doubts,
     /// A new document with the edit in it.
     built: Option<AnyDoc>,
 }
@@ -104,6 +105,7 @@ impl Job {
             guard: None,
             recorder,
             has_caught_up: false,
+            doubts: Doubts::default(),
             built,
         })
     }
@@ -145,9 +147,11 @@ impl Job {
                     offload_if(job.edit.is_slow(), move || job.build(empty, &rules)).await?
                 }
             };
-            match attempt {
-                Some(attempt) => return Ok((job, attempt, basis)),
-                None => self = job,
+            self = job;
+            if self.doubts.settle(peer, &doc, &self.author.identity).await {
+                self.reservation.clear();
+            } else if let Some(attempt) = attempt {
+                return Ok((self, attempt, basis));
             }
         }
     }
@@ -185,7 +189,7 @@ impl Job {
         let kind = kind.ok_or_else(docs::not_found)?;
         self.preconditions.check_write(version)?;
         let rules = if self.edit.update().is_some() {
-            Rules::of(driver, &self.doc, kind, &self.author.identity)
+            Rules::of(driver, &self.doc, kind, &self.author.identity, &self.doubts)
         } else {
             Rules::trusted()
         };

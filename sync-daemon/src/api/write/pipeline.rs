@@ -131,11 +131,15 @@ impl Write {
             return Err(Box::new(response::unauthorized(Denied::Expired)));
         }
         let (peer, doc, concern) = (self.peer.clone(), self.doc.clone(), self.concern);
+        let is_update = edit.update().is_some();
         let task = self.into_task(edit);
         let (receipt, is_replay) = if task.needs_store() {
             // A task of its own finishes even if the client disconnects.
             let ended = peer.await_decision(concern.patience(), tokio::spawn(task.run())).await;
             ended.ok_or_else(|| undecided(&peer))?.map_err(|_| Problem::from(PeerError::Stopped))??
+        } else if is_update {
+            // So does an update, which may have to wait for the users of its ids to be found.
+            tokio::spawn(task.run()).await.map_err(|_| Problem::from(PeerError::Stopped))??
         } else {
             task.run().await?
         };

@@ -125,7 +125,19 @@ impl Driver {
             }
             return Some(PeerError::NotCarried { carried: words(false) });
         }
-        (written && self.is_stranded(doc, true)).then(|| PeerError::ReadOnly { writable: words(true) })
+        if written && self.is_stranded(doc, true) {
+            return Some(PeerError::ReadOnly { writable: words(true) });
+        }
+        written.then(|| self.refusal(doc)).flatten().map(|reason| PeerError::Refused { reason })
+    }
+
+    /// Why an app's edits to a document are not accepted, if all linked daemons that could take them have said so.
+    fn refusal(&self, doc: &DocId) -> Option<String> {
+        let takes = |link: &LinkId| self.node.peer_takes(*link).is_some_and(|taken| taken.includes(doc));
+        let daemons = self.node.links().filter(|(_, peer, _)| peer.role == Role::Daemon);
+        let said = daemons.map(|(link, ..)| link).filter(takes).map(|link| self.node.withholding(link, doc));
+        let said = (self.node.config().role == Role::Client).then(|| said.collect::<Option<Vec<_>>>())??;
+        said.first().map(|why| why.reason.clone())
     }
 
     pub(crate) fn progress(&mut self) -> LaneProgress {

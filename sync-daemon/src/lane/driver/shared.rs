@@ -125,10 +125,8 @@ impl Driver {
                 self.node.apply_relayed_presence(now, presence)
             }
             Signal::Broadcast(broadcast) if hears(&broadcast.doc) => {
-                if self.node.broadcast(&broadcast)
-                    && let Some(deliver) = &self.on_broadcast
-                {
-                    deliver(broadcast);
+                if self.node.broadcast(&broadcast) {
+                    self.deliver_broadcast(broadcast);
                 }
             }
             Signal::Joined(_, Topic::Doc(doc)) => self.node.relay_presence_again(&Interest::one(doc)),

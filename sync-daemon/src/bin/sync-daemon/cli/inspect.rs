@@ -115,7 +115,7 @@ pub(crate) async fn status(args: StatusArgs) -> anyhow::Result<u8> {
     }
     if !status.withheld.is_empty() {
         outln!(
-            "warning: in the last ten minutes, edits under the ids of other users were refused in {}. After a restore, run with --allow-relay",
+            "warning: in the last ten minutes, edits under the ids of other users were refused in {}. After a restore with --strict-authors, run with --allow-relay",
             status.withheld.join(", ")
         )?;
     }

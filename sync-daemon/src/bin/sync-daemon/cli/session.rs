@@ -113,6 +113,9 @@ impl Session {
             reason = self.refusal() => bail!("cannot write to {} at {}: {}", self.doc, self.client.host(), escape(&reason)),
             reason = self.storage_unavailable(), if disks == 1 => return Ok(CommandReply::in_memory(events, reason)),
         };
+        if let Err(PeerError::Refused { reason }) = &waited {
+            bail!("cannot write to {} at {}: {}", self.doc, self.client.host(), escape(reason));
+        }
         if let Err(PeerError::ReadOnly { .. }) = waited {
             // On a link, a read-only daemon looks like a token that may only read.
             let readiness = self.client.request(Method::GET, "/readyz", self.client.timeout()).await;

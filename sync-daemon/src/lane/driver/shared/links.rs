@@ -97,6 +97,11 @@ impl Driver {
         None
     }
 
+    /// Whether messages of a link wait for the node to know their documents.
+    pub(in crate::lane::driver) fn has_waiting_messages(&self, link: LinkId) -> bool {
+        self.follower.as_ref().is_some_and(|follower| follower.links.waiting.contains_key(&link))
+    }
+
     /// Passes the node the waiting messages that it can take now.
     pub(super) fn resume_links(&mut self, now: Millis) {
         let Some(follower) = &mut self.follower else { return };
