@@ -163,7 +163,7 @@ impl<D: Document> Node<D> {
         Sender {
             subject,
             may_relay: may_relay || self.author_checks.relayable.includes(doc),
-            daemon: self.config.id,
+            daemon: self.author,
             has_daemons: self.links.daemons().next().is_some(),
             present: self.presences.holders(doc).cloned(),
             linked: BTreeMap::new(),

@@ -74,6 +74,8 @@ use crate::sync::{
 #[derive(Clone, Debug)]
 pub struct Node<D> {
     pub(super) config: Config,
+    /// The id under which local edits are made.
+    pub(super) author: crate::ReplicaId,
     pub(super) rng: Jitter,
     pub(super) outputs: VecDeque<Output>,
 
@@ -116,6 +118,7 @@ impl<D: Document> Node<D> {
     /// outputs.
     pub fn new(config: Config, seed: u64) -> Self {
         Node {
+            author: config.id,
             rng: Jitter::new(seed),
             outputs: VecDeque::new(),
             docs: Docs::default(),
@@ -227,7 +230,7 @@ impl<D: Document> Node<D> {
         if self.cache.is_lost(id) {
             return Err(OpenError::Lost);
         }
-        let author = self.config.id;
+        let author = self.author;
         let resident = self.open_slot(id, kind)?.touch().ok_or(OpenError::Parked)?;
         if resident.doc.version().get(author) == 0 && resident.doc.version().len() >= MAX_LOCAL_WRITERS {
             return Err(OpenError::TooManyWriters);

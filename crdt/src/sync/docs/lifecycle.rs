@@ -16,7 +16,7 @@ impl<D: Document> Node<D> {
                 return Err(OpenError::TooMany);
             }
             // The nil id never writes.
-            let author = if self.cache.is_lost(id) { ReplicaId::MIN } else { self.config.id };
+            let author = if self.cache.is_lost(id) { ReplicaId::MIN } else { self.author };
             let doc = D::create(kind, author).ok_or(OpenError::UnknownKind(kind))?;
             self.insert_doc(id.clone(), DocSlot::new(doc, 0));
         }

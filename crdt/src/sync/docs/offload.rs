@@ -333,7 +333,7 @@ impl<D: Document> Node<D> {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn lend(&mut self, id: &DocId) -> Option<Offloaded<D>> {
-        let (ticket, author) = (self.offload.next_ticket(), self.config.id);
+        let (ticket, author) = (self.offload.next_ticket(), self.author);
         let resident = self.docs.get_mut(id)?.offload(ticket)?;
         Some(Offloaded {
             doc: id.clone(),

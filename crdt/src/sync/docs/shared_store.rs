@@ -4,7 +4,7 @@
 //! A peer must never be told that a stored document is missing. So the shell holds back each message until the
 //! node knows all stored documents that the message [mentions](Node::mentions).
 
-use crate::clock::id::Span;
+use crate::clock::id::{ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::Reader;
 use crate::delta::Delta;
@@ -91,6 +91,56 @@ impl<D: Document> Node<D> {
         }
         self.mark_links_dirty();
         novel
+    }
+
+    /// Records that the store has gone back, and has at most these events of a document that is in memory. The document
+    /// then stays in memory until the rest is reported as durable again.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, Node, Role};
+    /// # use crdt::ReplicaId;
+    /// let mut node = Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(1), "n", Role::Daemon), 1);
+    /// # let note: crdt::sync::DocId = "notes/a".parse()?;
+    /// # use crdt::sync::{Input, Kind};
+    /// node.edit(0, &note, Kind::DOC, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)))?;
+    /// node.handle(0, Input::Durable { doc: note.clone(), version: node.version(&note).unwrap().clone() });
+    /// node.lower_durable(&note, &crdt::VersionVector::new());
+    /// assert!(node.durable(&note).unwrap().is_empty());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn lower_durable(&mut self, id: &DocId, stored: &VersionVector) {
+        if let Some(slot) = self.docs.get_mut(id) {
+            slot.lower_durable(stored);
+        }
+    }
+
+    /// The id under which this node edits the documents that it creates. The shell gives it to those that it loads.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, Node, Role};
+    /// # use crdt::ReplicaId;
+    /// let mut node = Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(1), "n", Role::Daemon), 1);
+    /// assert_eq!(node.author(), node.config().id);
+    /// ```
+    pub fn author(&self) -> ReplicaId {
+        self.author
+    }
+
+    /// Replaces the [author](Self::author) by an id that was never used. A node needs that if the store may have lost
+    /// events of its own in documents that are not in memory, because it would use their numbers again.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::sync::{Config, Node, Role};
+    /// # use crdt::ReplicaId;
+    /// let mut node = Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(1), "n", Role::Daemon), 1);
+    /// node.set_author(ReplicaId::from_u128(2));
+    /// assert_ne!(node.author(), node.config().id);
+    /// ```
+    pub fn set_author(&mut self, author: ReplicaId) {
+        self.author = author;
     }
 
     /// Replaces a document by an evicted one of another kind. Peers that have synced the old one must start again.

@@ -181,6 +181,13 @@ impl<D: Document> DocSlot<D> {
         }
     }
 
+    /// Records that at most this much of a resident document is on disk.
+    pub(super) fn lower_durable(&mut self, stored: &VersionVector) {
+        if let Some(resident) = self.resident() {
+            resident.durable = resident.durable.meet(stored);
+        }
+    }
+
     /// Its item in the index of documents, if it has any content.
     pub(crate) fn item(&self, id: &DocId) -> Option<Item> {
         (!self.version().is_empty()).then(|| Item::new(id, self.kind, self.hash))
