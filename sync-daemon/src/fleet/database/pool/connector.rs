@@ -29,6 +29,14 @@ impl Connector {
                     && notice.severity() == "WARNING"
                 {
                     tracing::debug!(warning = notice.message(), "the database has sent a warning");
+                    // The server reports success although its synchronous standby may lack the transaction. Closing the
+                    // connection before that report is passed on makes the outcome unknown, which it is.
+                    if notice.routine() == Some("SyncRepWaitForLSN") {
+                        tracing::warn!(
+                            "the wait for the synchronous standby was cancelled; the write is not confirmed"
+                        );
+                        break;
+                    }
                 }
             }
         });
