@@ -314,7 +314,7 @@ impl Driver {
     }
 
     fn finish_load(&mut self, now: Millis, doc: DocId, read: Read) {
-        let author = self.node.config().id;
+        let author = self.node.author();
         let read = read.map(|(mut read, bytes)| {
             read.set_author(author);
             (*read, bytes)
@@ -433,11 +433,11 @@ impl Driver {
         self.handle_outputs();
         self.send_probes();
         let to_store = std::mem::take(&mut self.to_store);
-        if let Some(storage) = &self.storage {
+        if let Some(storage) = self.storage.clone() {
             for (doc, (kind, deltas)) in to_store {
                 for delta in self.coalesce(&doc, deltas) {
                     // Only a guard can make this fail.
-                    let _ = storage.append(Record { doc: doc.clone(), kind, delta }, None).await;
+                    let _ = self.append(&*storage, Record { doc: doc.clone(), kind, delta }, None).await;
                 }
             }
         }
@@ -656,6 +656,7 @@ impl Driver {
 
     async fn stop(mut self) {
         self.flush().await;
+        self.finish_storing().await;
         self.flush_outbox().await;
         let links: Vec<LinkId> = self.connections.keys().copied().collect();
         for link in links {

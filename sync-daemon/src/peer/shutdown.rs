@@ -67,9 +67,9 @@ impl Sockets {
     }
 
     /// Closes the connections that are open now. Their clients may come back.
-    pub(super) fn send_away(&self) {
+    pub(super) fn send_away(&self, reason: &str) {
         for wire in Vec::from_iter(self.0.borrow().wires.values().cloned()) {
-            wire.leave(CloseCode::Again, "this daemon has become a standby");
+            wire.leave(CloseCode::Again, reason);
         }
     }
 

@@ -1,7 +1,7 @@
 //! `DELETE /v1/doc/NAME`.
 
 use crdt::VersionVector;
-use crdt::sync::{DocId, Kind, Millis};
+use crdt::sync::{DocId, Kind, Millis, OpenError};
 use hyper::StatusCode;
 use tokio::sync::oneshot;
 
@@ -99,6 +99,8 @@ fn begin(
 ) -> Result<oneshot::Receiver<Result<(), PeerError>>, Box<Response>> {
     if driver.node.kind(doc) == Some(Kind::DELETED) {
         return Err(Box::new(gone()));
+    } else if driver.is_lost(doc) && driver.node.version(doc).is_none_or(VersionVector::is_empty) {
+        return Err(Problem::from(PeerError::Open(OpenError::Lost)).into());
     }
     let version = driver.node.version(doc);
     version.map_or(Ok(()), |version| preconditions.check_write(version))?;

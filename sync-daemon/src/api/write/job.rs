@@ -71,7 +71,7 @@ enum Step {
 /// Where a job is after a turn in the lane.
 enum Turn {
     CatchUp(Box<Job>, Loading),
-    Build(Box<Job>, Kind, Rules),
+    Build(Box<Job>, Kind, Rules, ReplicaId),
     Refused(Box<Job>, Box<Response>),
     Editing(Editing),
 }
@@ -136,11 +136,11 @@ impl Job {
                     job.has_caught_up = true;
                     (job, None)
                 }
-                Turn::Build(job, kind, rules) => {
+                Turn::Build(job, kind, rules, author) => {
                     // A copy of another document may have this daemon's events, which a `Doc` accepts only
                     // while it has another author. The lane makes the daemon its author again.
                     let is_copy = job.edit.update().is_some() && kind != Kind::YJS;
-                    let empty = AnyDoc::create(kind, if is_copy { ReplicaId::MIN } else { peer.id() });
+                    let empty = AnyDoc::create(kind, if is_copy { ReplicaId::MIN } else { author });
                     let empty = empty.ok_or(PeerError::Open(OpenError::UnknownKind(kind)))?;
                     offload_if(job.edit.is_slow(), move || job.build(empty, &rules)).await?
                 }
@@ -160,7 +160,7 @@ impl Job {
     fn turn(mut self: Box<Self>, driver: &mut Driver, now: Millis) -> Result<Turn, OpenError> {
         Ok(match self.next_step(driver, now) {
             Ok(Step::CatchUp(loading)) => Turn::CatchUp(self, loading),
-            Ok(Step::Build(kind, rules)) => Turn::Build(self, kind, rules),
+            Ok(Step::Build(kind, rules)) => Turn::Build(self, kind, rules, driver.node.author()),
             Ok(Step::Edit(kind, rules)) => Turn::Editing(self.begin(driver, now, kind, rules)?),
             Err(refusal) => Turn::Refused(self, refusal),
         })
@@ -233,8 +233,7 @@ impl Job {
         let built = self.built.take().filter(|_| driver.node.kind(&id).is_none());
         let is_new = built.is_some();
         // After the daemon's first edit of a document, the lane knows how long one takes.
-        let is_first =
-            driver.node.version(&id).is_none_or(|version| version.get(driver.node.config().id) == 0);
+        let is_first = driver.node.version(&id).is_none_or(|version| version.get(driver.node.author()) == 0);
         if self.edit.is_slow() || is_first && docs::is_large(driver, &id) {
             driver.expect_slow(&id);
         }

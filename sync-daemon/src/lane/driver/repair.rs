@@ -39,7 +39,8 @@ impl Driver {
         let nothing = VersionVector::new();
         let version = self.node.version(doc).unwrap_or(&nothing);
         self.node.kind(doc) != Some(Kind::DELETED)
-            && self.store.as_ref().is_some_and(|store| store.state.health().is_lost(doc, version))
+            && (self.store.as_ref().is_some_and(|store| store.state.health().is_lost(doc, version))
+                || self.is_wholly_damaged(doc))
     }
 
     /// Records that a document could not be read, before the node drops it.
@@ -50,13 +51,13 @@ impl Driver {
     }
 
     fn own_events(&self, doc: &DocId) -> u64 {
-        self.node.version(doc).map_or(0, |version| version.get(self.node.config().id))
+        self.node.version(doc).map_or(0, |version| version.get(self.node.author()))
     }
 
     /// Ends the quarantine of a document once everything that it lost is durable again, and allows edits to it as soon as that
     /// is safe.
     pub(super) fn check_restored(&mut self, doc: &DocId) {
-        let author = self.node.config().id;
+        let author = self.node.author();
         if self.repair.own_events.get(doc).is_some_and(|had| self.own_events(doc) >= *had)
             && self.node.allow_edits(doc)
         {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use crdt::doc::{AnyDoc, TentativeEdit};
 use crdt::sync::{DocId, Kind, Lent, Millis};
-use crdt::{Delta, Span, VersionVector};
+use crdt::{Delta, Replicated, Span, VersionVector};
 
 use super::Driver;
 use crate::error::PeerError;
@@ -47,6 +47,10 @@ struct Waiting {
     kind: Kind,
     deltas: Vec<Arc<Delta>>,
     reply: Reply,
+    /// Whether a shared store has returned it undecided, because it may have gone back in time.
+    is_outdated: bool,
+    /// What the store gets instead of `deltas` after that: the edit together with all else that it lacks.
+    with_predecessors: Option<Arc<Delta>>,
 }
 
 /// The lent documents whose changes wait for the store.
@@ -55,6 +59,13 @@ pub(super) struct WriteAhead {
     waiting: BTreeMap<DocId, Waiting>,
     /// Those with guards that the store does not have yet. They go there after all other deltas of the burst.
     unsent: Vec<DocId>,
+}
+
+impl WriteAhead {
+    /// Whether the store has got other events together with the waiting edit of a document.
+    pub(super) fn carries_lost_commits(&self, doc: &DocId) -> bool {
+        self.waiting.get(doc).is_some_and(|waiting| waiting.with_predecessors.is_some())
+    }
 }
 
 impl Driver {
@@ -79,7 +90,8 @@ impl Driver {
             Change::Deletion(_) => (Kind::DELETED, vec![self.tombstone(&doc)]),
             _ => (self.node.kind(&doc).unwrap_or(Kind::DELETED), lent.edits().cloned().collect()),
         };
-        let waiting = Waiting { lent, change, kind, deltas, reply };
+        let waiting =
+            Waiting { lent, change, kind, deltas, reply, is_outdated: false, with_predecessors: None };
         match waiting.change {
             // It was deleted during the edit.
             Change::Edit if kind == Kind::DELETED => return self.release(now, waiting, Ok(())),
@@ -108,15 +120,17 @@ impl Driver {
     pub(super) async fn append_guarded(&mut self) {
         let Some(storage) = self.storage.clone() else { return };
         for doc in std::mem::take(&mut self.write_ahead.unsent) {
-            let Some(Waiting { change, kind, deltas, .. }) = self.write_ahead.waiting.get(&doc) else {
+            let Some(Waiting { change, kind, deltas, with_predecessors, .. }) =
+                self.write_ahead.waiting.get(&doc)
+            else {
                 continue;
             };
             let (Change::Guarded(guard, _) | Change::Deletion(guard)) = change else { continue };
             let guard = Box::new(Guard { seen: self.last_commit(&doc), ..Guard::clone(guard) });
-            let appended = match deltas.first() {
+            let appended = match with_predecessors.as_ref().or(deltas.first()) {
                 Some(delta) if self.node.kind(&doc) != Some(Kind::DELETED) => {
                     let record = Record { doc: doc.clone(), kind: *kind, delta: Arc::clone(delta) };
-                    storage.append(record, Some(guard)).await
+                    self.append(&*storage, record, Some(guard)).await
                 }
                 _ => Err(Violation::Conflict),
             };
@@ -151,6 +165,49 @@ impl Driver {
     /// Whether an edit without a guard waits for the store.
     pub(super) fn has_unguarded_write_ahead(&self, doc: &DocId) -> bool {
         self.write_ahead.waiting.get(doc).is_some_and(|waiting| matches!(waiting.change, Change::Edit))
+    }
+
+    /// Whether a change with a guard waits for the store.
+    pub(super) fn has_guarded_write_ahead(&self, doc: &DocId) -> bool {
+        self.write_ahead.waiting.contains_key(doc) && !self.has_unguarded_write_ahead(doc)
+    }
+
+    pub(super) fn mark_write_ahead_outdated(&mut self, doc: &DocId) {
+        self.write_ahead.waiting.entry(doc.clone()).and_modify(|waiting| waiting.is_outdated = true);
+    }
+
+    /// Passes a waiting edit to a shared store again, together with all else that the document has beyond the stored
+    /// version. `stored` is `None` if another document has taken its name. Returns `false` if nothing was passed on;
+    /// the document then comes back to the lane by itself.
+    pub(super) fn resend_write_ahead(
+        &mut self,
+        now: Millis,
+        doc: &DocId,
+        stored: Option<&VersionVector>,
+    ) -> bool {
+        let Some(waiting) = self.write_ahead.waiting.get_mut(doc) else { return false };
+        let has_seen = |stored| self.node.version(doc).is_some_and(|here| here.covers(stored));
+        match (&waiting.change, stored) {
+            (Change::Edit, Some(stored)) if waiting.deltas.iter().all(|delta| delta.is_known_to(stored)) => {
+                self.finish_write_ahead(now, doc, stored);
+            }
+            (Change::Edit, Some(stored)) => {
+                let delta = Arc::new(waiting.lent.edit(|content| content.delta_since(stored)));
+                self.to_store.insert(doc.clone(), (waiting.kind, vec![delta]));
+                return true;
+            }
+            (Change::Guarded(..) | Change::Deletion(_), _) if !waiting.is_outdated => {}
+            // Taking the edit back would need the stored document, which may lack its predecessors.
+            (Change::Guarded(guard, _), Some(stored)) if !guard.if_unchanged || has_seen(stored) => {
+                waiting.with_predecessors =
+                    Some(Arc::new(waiting.lent.edit(|content| content.delta_since(stored))));
+                waiting.is_outdated = false;
+                self.write_ahead.unsent.push(doc.clone());
+                return true;
+            }
+            _ => self.refuse_write_ahead(now, doc, Violation::Conflict),
+        }
+        false
     }
 
     /// If the store has failed, publishes the waiting edits and reports the failure. They cannot be rolled back,
