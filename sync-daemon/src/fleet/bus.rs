@@ -66,6 +66,19 @@ impl Bus {
         }
     }
 
+    /// Sets the text that goes before the name of each subscribed channel, also of those that are subscribed already.
+    /// Returns when the servers that can be reached have confirmed that.
+    pub(super) async fn set_namespace(&self, namespace: String) {
+        let confirmations = {
+            let mut router = self.shared.router();
+            router.rename(namespace);
+            Vec::from_iter(router.links().values().map(|link| link.confirmation()))
+        };
+        for confirmation in confirmations {
+            confirmation.wait().await;
+        }
+    }
+
     /// A channel is heard, once, while any of its subscriptions exists. The future is ready when the server has
     /// confirmed the subscription, or when the bus is down, in which case [`Listener::reconnected`] follows.
     pub(super) fn subscribe(&self, channel: String) -> (Subscription, BoxFuture<'static, ()>) {

@@ -6,21 +6,27 @@
 mod commit;
 mod documents;
 mod encoding;
+mod epoch;
 mod export;
 mod feed;
 #[cfg(feature = "cli")]
 mod import;
+mod mend;
 mod pool;
 mod records;
 mod schema;
+mod standbys;
 mod url;
 mod usage;
 
 use std::path::Path;
+use std::sync::atomic::AtomicBool;
 
 pub(super) use commit::{Batch, Entry, Outcome};
 pub(super) use documents::{Built, Rows};
 pub(super) use encoding::{decode_deltas, decode_version, encode_deltas, encode_version};
+pub(super) use epoch::Epoch;
+use epoch::History;
 #[cfg(feature = "cli")]
 pub(crate) use import::Importer;
 use pool::Pool;
@@ -30,26 +36,26 @@ pub use url::StoreUrl;
 #[derive(Debug)]
 pub(super) struct Database {
     pool: Pool,
-    /// The permanent number of the store.
-    id: u64,
-    /// Identifies the history to which the positions in the change feed belong.
-    timeline: u64,
+    history: History,
+    /// Whether commits waited for synchronous standbys at the last poll.
+    has_standbys: AtomicBool,
 }
 
 impl Database {
-    /// Connects, and creates or migrates the tables. `authority` has certificates to trust.
-    pub(super) async fn open(url: &StoreUrl, authority: Option<&Path>) -> Result<Self, QueryError> {
+    /// Connects, and creates or migrates the tables. `authority` has certificates to trust. `writer` is this daemon's id.
+    pub(super) async fn open(
+        url: &StoreUrl,
+        authority: Option<&Path>,
+        writer: u64,
+    ) -> Result<Self, QueryError> {
         let pool = Pool::new(url, authority)?;
-        let (id, timeline) = schema::prepare(&pool).await?;
-        Ok(Database { pool, id, timeline })
+        let history = History::open(&pool, writer).await?;
+        Ok(Database { pool, history, has_standbys: AtomicBool::new(true) })
     }
 
+    /// The permanent number of the store.
     pub(super) fn id(&self) -> u64 {
-        self.id
-    }
-
-    pub(super) fn timeline(&self) -> u64 {
-        self.timeline
+        self.history.store()
     }
 
     pub(super) fn close(&self) {

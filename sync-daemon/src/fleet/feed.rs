@@ -7,9 +7,10 @@ use futures_util::future::BoxFuture;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
+use super::database::Epoch;
 use super::health::Check;
 use super::member::Parts;
-use crate::feed::FeedError;
+use crate::feed::{Cursor, FeedError};
 
 /// The pause between polls while readers wait and documents change, while readers wait, and otherwise.
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
@@ -22,38 +23,42 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(super) struct FeedEnd {
-    /// The highest position seen; `None` once the store is closed.
-    position: watch::Sender<Option<u64>>,
+    /// The latest generation of epochs, and the highest position seen in it; `None` once the store is closed.
+    position: watch::Sender<Option<(u64, u64)>>,
     /// Ends an idle pause when the first reader starts to wait.
     wanted: Notify,
 }
 
 impl FeedEnd {
-    pub(super) fn new(position: u64) -> Self {
-        FeedEnd { position: watch::Sender::new(Some(position)), wanted: Notify::new() }
+    pub(super) fn new(epoch: &Epoch) -> Self {
+        let position = watch::Sender::new(Some((epoch.generation(), epoch.first_end())));
+        FeedEnd { position, wanted: Notify::new() }
     }
 
-    pub(super) fn position(&self) -> u64 {
-        self.position.borrow().unwrap_or_default()
+    pub(super) fn position(&self, epoch: &Epoch) -> u64 {
+        let end = self.position.borrow().filter(|(generation, _)| *generation == epoch.generation());
+        end.map_or(epoch.first_end(), |(_, position)| position)
     }
 
     /// Records that the feed has reached a position. Returns whether that is news.
-    pub(super) fn advance(&self, position: u64) -> bool {
+    pub(super) fn advance(&self, epoch: &Epoch, position: u64) -> bool {
+        let reached = (epoch.generation(), position.max(epoch.first_end()));
         self.position.send_if_modified(|end| {
-            end.as_mut().is_some_and(|end| std::mem::replace(end, position.max(*end)) < position)
+            end.as_mut().is_some_and(|end| std::mem::replace(end, reached.max(*end)) < reached)
         })
     }
 
-    /// Forgets the positions after this one, which a database may have lost while it was away.
-    fn rewind(&self, position: u64) {
-        self.position.send_modify(|end| *end = end.map(|end| end.min(position)));
-    }
-
-    pub(super) fn grown_past(&self, position: u64) -> BoxFuture<'static, Result<(), FeedError>> {
+    /// The reader of an earlier epoch does not wait, because its next read tells it whether its cursor still holds.
+    pub(super) fn grown_past(
+        &self,
+        epoch: &Epoch,
+        cursor: &Cursor,
+    ) -> BoxFuture<'static, Result<(), FeedError>> {
+        let passed = if epoch.has_made(cursor) { (epoch.generation(), cursor.position()) } else { (0, 0) };
         let mut end = self.position.subscribe();
         self.wanted.notify_one();
         Box::pin(async move {
-            let end = end.wait_for(|end| end.is_none_or(|end| end > position)).await;
+            let end = end.wait_for(|end| end.is_none_or(|end| end > passed)).await;
             if end.is_ok_and(|end| end.is_some()) { Ok(()) } else { Err(FeedError::Stopped) }
         })
     }
@@ -75,12 +80,11 @@ pub(super) async fn poll(parts: Arc<Parts>) {
             }
         };
         match end {
-            Ok(end) => {
-                if feed.advance(end) {
+            Ok((epoch, end)) => {
+                if feed.advance(&epoch, end) {
                     grown_at = Instant::now();
                 }
                 if parts.health.pass(Check::Queries) {
-                    feed.rewind(end);
                     parts.relay.mailboxes().report_reconnection();
                 }
             }
@@ -90,5 +94,15 @@ pub(super) async fn poll(parts: Arc<Parts>) {
         if feed.position.receiver_count() == 0 {
             let _ = timeout(IDLE_PAUSE, feed.wanted.notified()).await;
         }
+    }
+}
+
+/// Keeps checking that the synchronous standbys have the whole feed, so that few reads have to wait for them.
+pub(super) async fn keep_awaiting_standbys(parts: Arc<Parts>) {
+    loop {
+        tokio::time::sleep(IDLE_PAUSE).await;
+        let epoch = parts.database.epoch();
+        // A read that needs the result tries again, and reports the error.
+        let _ = parts.database.await_standbys(&epoch, parts.feed.position(&epoch)).await;
     }
 }

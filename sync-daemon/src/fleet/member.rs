@@ -1,7 +1,8 @@
 //! [`Member`]: one daemon's part in a fleet, from joining it to leaving it.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crdt::sync::{DocId, Role};
@@ -9,7 +10,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
 use super::compactor::{self, Compactor};
-use super::database::Database;
+use super::database::{Database, Epoch};
 use super::feed::{self, FeedEnd};
 use super::health::Health;
 use super::relay::Relay;
@@ -22,6 +23,7 @@ use crate::metrics::Metrics;
 use crate::options::PeerOptions;
 use crate::platform;
 use crate::storage::Guard;
+use crate::storage::shared::Predecessor;
 use crate::store::Record;
 
 /// How many bytes of deltas may wait for the database in each lane. Beyond that, the lane stops taking edits.
@@ -55,6 +57,10 @@ pub(crate) struct Member {
     /// For each lane, how many more bytes may wait.
     room: [Arc<Semaphore>; LANES],
     is_closing: watch::Sender<bool>,
+    /// Changes when clients should connect again.
+    reconnect: watch::Sender<()>,
+    /// The documents that the lanes keep failing to read, with the reasons.
+    read_failures: Mutex<BTreeMap<DocId, String>>,
     /// The writer, and the tasks that end when the member closes or is dropped.
     tasks: Mutex<Option<(JoinHandle<()>, JoinSet<()>)>>,
 }
@@ -71,13 +77,13 @@ impl Member {
         let Some(url) = &options.store else { return Ok(None) };
         let unusable = |error: &dyn std::fmt::Display| refuse(format!("cannot use the database: {error}"));
         let (own, authority) = (platform::new_number(), config.credentials.authority.as_deref());
-        let database = Database::open(url, authority).await.map_err(|error| unusable(&error))?;
-        let relay = Relay::start(options.bus.as_ref(), authority, database.id(), own).await;
+        let database = Database::open(url, authority, own).await.map_err(|error| unusable(&error))?;
+        let relay = Relay::start(options.bus.as_ref(), authority, database.epochs(), own).await;
         let member = Member::start(Parts {
             own,
             relay: relay.map_err(|error| refuse(format!("cannot use the bus: {error}")))?,
             health: Health::default(),
-            feed: FeedEnd::new(database.feed_end().await.map_err(|error| unusable(&error))?),
+            feed: FeedEnd::new(&database.epoch()),
             compactor: Compactor::default(),
             leadership: options.bus.is_none().then(|| Leadership::new(&config.name, own)),
             metrics: metrics.clone(),
@@ -97,13 +103,17 @@ impl Member {
         let room = std::array::from_fn(|_| Arc::new(Semaphore::new(QUEUE_BYTES)));
         let writer =
             tokio::spawn(write_until_closed(Arc::clone(&parts), tasks, room.clone(), is_closing.subscribe()));
+        let epochs = parts.database.epochs();
         Arc::new_cyclic(|member| {
             let mut others = JoinSet::new();
             others.spawn(feed::poll(Arc::clone(&parts)));
+            others.spawn(feed::keep_awaiting_standbys(Arc::clone(&parts)));
+            others.spawn(follow_epochs(Arc::clone(&parts), epochs));
             others.spawn(compactor::run(Arc::clone(&parts)));
             others.spawn(standby::keep_contending(member.clone()));
             others.spawn(standby::keep_announcing_bus(member.clone()));
-            Member { parts, queue, room, is_closing, tasks: Mutex::new(Some((writer, others))) }
+            let (reconnect, tasks) = (watch::Sender::new(()), Mutex::new(Some((writer, others))));
+            Member { parts, queue, room, is_closing, reconnect, read_failures: Mutex::default(), tasks }
         })
     }
 
@@ -115,12 +125,20 @@ impl Member {
         &self.parts
     }
 
+    pub(super) fn reconnect(&self) -> &watch::Sender<()> {
+        &self.reconnect
+    }
+
+    pub(super) fn read_failures(&self) -> MutexGuard<'_, BTreeMap<DocId, String>> {
+        self.read_failures.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Queues a delta. Waits while the queue of its lane is full.
-    pub(super) async fn queue_delta(&self, record: Record, guard: Option<Box<Guard>>) {
+    pub(super) async fn queue_delta(&self, record: Record, guard: Option<Box<Guard>>, after: Predecessor) {
         let bytes = (record.delta.body.len() + RECORD_OVERHEAD).min(QUEUE_BYTES) as u32;
         if let Ok(permit) = self.room_for(&record.doc).acquire_many_owned(bytes).await {
             // The writer ends only when the peer stops, and then nothing more is acknowledged.
-            let _ = self.queue(Task::Append(record, guard, permit));
+            let _ = self.queue(Task::Append(record, guard, after, permit));
         }
     }
 
@@ -170,6 +188,15 @@ fn check_settings(config: &PeerConfig, options: &PeerOptions) -> Result<(), &'st
     }
 }
 
+/// Takes the feed and the bus to each new epoch.
+async fn follow_epochs(parts: Arc<Parts>, mut epochs: watch::Receiver<Arc<Epoch>>) {
+    while epochs.changed().await.is_ok() {
+        let epoch = Arc::clone(&epochs.borrow_and_update());
+        parts.feed.advance(&epoch, epoch.first_end());
+        parts.relay.move_to(&epoch).await;
+    }
+}
+
 /// Runs the writer. A stopping daemon gives up on edits that it cannot commit, none of which it has acknowledged.
 async fn write_until_closed(
     parts: Arc<Parts>,
@@ -192,7 +219,7 @@ async fn write_until_closed(
         () = writer::run(Arc::clone(&parts), tasks) => {}
         has_edits = give_up => {
             tracing::warn!(has_edits, "stopping without the database");
-            parts.has_dropped_edits.store(has_edits, Ordering::Relaxed);
+            parts.has_dropped_edits.fetch_or(has_edits, Ordering::Relaxed);
         }
     }
 }

@@ -1,9 +1,11 @@
-//! The messages on the bus: the id of the sender and a list of items, in the postcard format.
+//! The messages on the bus: the id of the sender and a list of items, in the postcard format, and then their HMAC.
 //!
-//! A daemon ignores a message that it cannot read. A change of the format needs new channel names.
+//! The key is in the database, and is new in each epoch. So a message proves that its commits are in this database.
+//! A daemon ignores a message that it cannot verify or read.
 
 use crdt::ReplicaId;
 use crdt::sync::{Broadcast, Kind, RelayedPresence};
+use ring::hmac;
 use serde::{Deserialize, Serialize};
 
 use super::database::{decode_deltas, decode_version};
@@ -117,12 +119,16 @@ impl<'a> Item<'a> {
     }
 }
 
-pub(super) fn encode(sender: u64, items: &[&Item<'_>]) -> Vec<u8> {
-    postcard::to_allocvec(&(sender, items)).unwrap_or_default()
+pub(super) fn encode(key: &hmac::Key, sender: u64, items: &[&Item<'_>]) -> Vec<u8> {
+    let mut message = postcard::to_allocvec(&(sender, items)).unwrap_or_default();
+    let tag = hmac::sign(key, &message);
+    message.extend_from_slice(tag.as_ref());
+    message
 }
 
-/// The items of a message, unless it is from `receiver` itself or cannot be read.
-pub(super) fn decode(receiver: u64, message: &[u8]) -> Option<Vec<Item<'_>>> {
-    let (sender, items) = postcard::take_from_bytes::<u64>(message).ok()?;
-    (sender != receiver).then(|| postcard::from_bytes(items).ok())?
+/// The items of a message, unless it is from `receiver` itself, has another key, or cannot be read.
+pub(super) fn decode<'a>(key: &hmac::Key, receiver: u64, message: &'a [u8]) -> Option<Vec<Item<'a>>> {
+    let (body, tag) = message.split_last_chunk::<{ ring::digest::SHA256_OUTPUT_LEN }>()?;
+    let (sender, items) = postcard::take_from_bytes::<u64>(body).ok()?;
+    (sender != receiver && hmac::verify(key, body, tag).is_ok()).then(|| postcard::from_bytes(items).ok())?
 }

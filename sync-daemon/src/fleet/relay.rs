@@ -2,14 +2,17 @@
 //!
 //! Each document has a channel. A daemon that follows a prefix must also hear of documents that it does not know yet,
 //! so every signal also goes to the channels of the document's outer two folders, and to one for all documents.
+//! The names of the channels have the id of the database's epoch, which no copy of the database shares.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use tokio::sync::watch;
 
 use super::bus::{Bus, BusUrl, Listener};
+use super::database::Epoch;
 use super::message::{self, Item};
 use crate::lane::{LANES, lane};
 use crate::storage::shared::{Mailbox, Report, Signal, Subscription, Topic};
@@ -22,6 +25,7 @@ const FOLDER_DEPTH: usize = 2;
 pub(super) struct Mailboxes {
     /// The id of this daemon on the bus.
     own: u64,
+    epoch: watch::Receiver<Arc<Epoch>>,
     lanes: [Arc<Mailbox>; LANES],
 }
 
@@ -31,13 +35,21 @@ impl Mailboxes {
     }
 
     pub(super) fn report_reconnection(&self) {
-        self.lanes.iter().for_each(|mailbox| mailbox.post(Report::Reconnected));
+        self.post_to_all(|| Report::Reconnected);
+    }
+
+    fn post_to_all(&self, report: fn() -> Report) {
+        let generation = self.epoch.borrow().generation();
+        for mailbox in &self.lanes {
+            mailbox.post(generation, report());
+        }
     }
 }
 
 impl Listener for Mailboxes {
     fn message(&self, bytes: &[u8]) {
-        for item in message::decode(self.own, bytes).into_iter().flatten() {
+        let epoch = Arc::clone(&self.epoch.borrow());
+        for item in message::decode(epoch.bus_key(), self.own, bytes).into_iter().flatten() {
             let bytes = item.bytes();
             let Some(signal) = item.into_signal() else { continue };
             let number = match &signal {
@@ -46,7 +58,7 @@ impl Listener for Mailboxes {
                 Signal::Broadcast(broadcast) => lane(&broadcast.doc).into(),
                 Signal::Joined(number, _) => *number,
             };
-            self.of(number).post_signal(signal, bytes);
+            self.of(number).post_signal(epoch.generation(), signal, bytes);
         }
     }
 
@@ -58,8 +70,6 @@ impl Listener for Mailboxes {
 #[derive(Debug)]
 pub(super) struct Relay {
     bus: Option<Bus>,
-    /// The start of all channel names. It has the id of the store, so that fleets can share a bus.
-    namespace: String,
     mailboxes: Arc<Mailboxes>,
 }
 
@@ -67,15 +77,28 @@ impl Relay {
     pub(super) async fn start(
         url: Option<&BusUrl>,
         authority: Option<&Path>,
-        store: u64,
+        epoch: watch::Receiver<Arc<Epoch>>,
         own: u64,
     ) -> Result<Self, String> {
-        let mailboxes = Arc::new(Mailboxes { own, lanes: Default::default() });
+        let first = Arc::clone(&epoch.borrow());
+        let mailboxes = Arc::new(Mailboxes { own, epoch, lanes: Default::default() });
         let bus = match url {
             Some(url) => Some(Bus::start(url, authority, Arc::clone(&mailboxes) as _).await?),
             None => None,
         };
-        Ok(Relay { bus, namespace: format!("sync1:{store:016x}"), mailboxes })
+        if let Some(bus) = &bus {
+            bus.set_namespace(namespace(&first)).await;
+        }
+        Ok(Relay { bus, mailboxes })
+    }
+
+    /// Moves to the channels of a new epoch, and tells the lanes.
+    pub(super) async fn move_to(&self, epoch: &Epoch) {
+        self.mailboxes.report_reconnection();
+        if let Some(bus) = &self.bus {
+            bus.set_namespace(namespace(epoch)).await;
+            self.mailboxes.post_to_all(|| Report::Resubscribed);
+        }
     }
 
     pub(super) fn bus(&self) -> Option<&Bus> {
@@ -89,13 +112,13 @@ impl Relay {
     pub(super) fn subscribe(&self, topic: &Topic) -> (Subscription, BoxFuture<'static, ()>) {
         let Some(bus) = &self.bus else { return (Box::new(()), Box::pin(async {})) };
         bus.subscribe(match topic {
-            Topic::Doc(doc) => self.channel(doc.as_str(), false),
-            Topic::Prefix(prefix) => self.channel(folders(prefix).last().unwrap_or_default(), true),
+            Topic::Doc(doc) => channel(doc.as_str(), false),
+            Topic::Prefix(prefix) => channel(folders(prefix).last().unwrap_or_default(), true),
         })
     }
 
     /// Sends one message on each channel that any of the items belongs to.
-    pub(super) fn publish(&self, items: &[Item<'_>]) {
+    pub(super) fn publish(&self, epoch: &Epoch, items: &[Item<'_>]) {
         let Some(bus) = &self.bus else { return };
         let mut by_channel: BTreeMap<(bool, &str), Vec<&Item<'_>>> = BTreeMap::new();
         for item in items {
@@ -105,14 +128,21 @@ impl Relay {
                 by_channel.entry(channel).or_default().push(item);
             }
         }
+        let namespace = namespace(epoch);
         for ((is_folder, name), items) in by_channel {
-            bus.publish(self.channel(name, is_folder), message::encode(self.mailboxes.own, &items));
+            let message = message::encode(epoch.bus_key(), self.mailboxes.own, &items);
+            bus.publish(format!("{namespace}{}", channel(name, is_folder)), message);
         }
     }
+}
 
-    fn channel(&self, name: &str, is_folder: bool) -> String {
-        format!("{}:{}:{name}", self.namespace, if is_folder { "folder" } else { "doc" })
-    }
+/// The start of all channel names.
+fn namespace(epoch: &Epoch) -> String {
+    format!("sync1:{:016x}:", epoch.id())
+}
+
+fn channel(name: &str, is_folder: bool) -> String {
+    format!("{}:{name}", if is_folder { "folder" } else { "doc" })
 }
 
 /// The folders with channels that a name is in, from the outermost, which is empty.

@@ -15,7 +15,8 @@ use crate::store::SideWrite;
 impl Services for Member {
     fn read_feed_end(&self) -> Pending<'_, Cursor> {
         Box::pin(async move {
-            self.parts().feed.advance(self.parts().database.feed_end().await?);
+            let (epoch, end) = self.parts().database.feed_end().await?;
+            self.parts().feed.advance(&epoch, end);
             Ok(self.feed_end())
         })
     }

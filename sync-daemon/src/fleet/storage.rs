@@ -1,6 +1,7 @@
 //! A fleet's [`Member`] as the [`Storage`] of a peer, and as the [`SharedStore`] of its lanes.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crdt::Replicated;
@@ -14,32 +15,23 @@ use super::Member;
 use super::bus::Bus;
 use super::database::{Built, Rows};
 use super::message::Item;
-use super::writer::Task;
+use super::writer::{self, Task};
 use crate::error::PeerError;
 use crate::feed::{ChangePage, Cursor, FeedError};
 use crate::lane::OFFLOAD_BYTES;
 use crate::platform;
 use crate::storage::shared::{
-    BusStatus, Exported, Mailbox, Page, SharedStore, Signal, Subscription, Topic, Update, Want,
+    BusStatus, Exported, Loaded, Mailbox, Page, Predecessor, SharedStore, Signal, Subscription, Topic,
+    Update, Want,
 };
 use crate::storage::{Guard, Pending, SideScan, Storage, Swap, Violation};
-use crate::store::{Read, Record, Selection, SideRecord, SideWrite, Space, Stored};
+use crate::store::{Record, Selection, SideRecord, SideWrite, Space, Stored};
 
 /// How often the lanes look for commits that they have not heard of, while the bus works and while it is down.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL_WITHOUT_BUS: Duration = Duration::from_millis(250);
 /// How long a caller waits for the commit of side records.
 const WRITE_WITHIN: Duration = Duration::from_secs(10);
-
-impl Member {
-    fn check_cursor(&self, cursor: &Cursor) -> Result<(), FeedError> {
-        (cursor.timeline() == self.parts().database.timeline()).then_some(()).ok_or(FeedError::UnknownCursor)
-    }
-
-    fn cursor_at(&self, position: u64) -> Cursor {
-        Cursor::at_end(self.parts().database.timeline(), position)
-    }
-}
 
 /// Builds a document, on another thread unless it is tiny.
 async fn build(rows: Rows) -> Option<Built> {
@@ -60,13 +52,19 @@ impl Storage for Member {
     }
 
     fn append(&self, record: Record, guard: Option<Box<Guard>>) -> BoxFuture<'_, Result<(), Violation>> {
-        self.queue_delta(record, guard).map(Ok).boxed()
+        self.append_after(record, guard, Predecessor::new(self.generation(), 0)).map(Ok).boxed()
     }
 
     fn load<'a>(&'a self, doc: &'a DocId) -> Pending<'a, Option<AnyDoc>> {
         Box::pin(async move {
             let Some(rows) = self.parts().database.rows(doc).await? else { return Ok(None) };
+            let gap = rows.gap();
             match build(rows).await {
+                Some(Built { content, damage: None, .. })
+                    if gap.is_some() && content.version().is_empty() =>
+                {
+                    Err(PeerError::Store(format!("{doc} is damaged: {}", gap.unwrap_or_default())))
+                }
                 Some(Built { content, damage: None, .. }) => Ok(Some(content)),
                 Some(Built { damage: Some(damage), .. }) => {
                     Err(PeerError::Store(format!("{doc} is damaged: {damage}")))
@@ -87,33 +85,44 @@ impl Storage for Member {
         limit: usize,
     ) -> BoxFuture<'_, Result<ChangePage, FeedError>> {
         Box::pin(async move {
-            self.check_cursor(&cursor)?;
-            let page =
-                self.parts().database.changes(&cursor, self.parts().feed.position(), scope, limit).await;
-            let page = page.map_err(|error| FeedError::Store(PeerError::from(error).to_string()))?;
-            let page = page.ok_or(FeedError::UnknownCursor)?;
-            // The end of the feed must not lie before a change that this daemon has reported.
-            self.parts().feed.advance(page.changes.last().map_or(0, |last| last.cursor.position()));
-            Ok(page)
+            let (database, feed) = (&self.parts().database, &self.parts().feed);
+            loop {
+                let epoch = database.epoch();
+                match database.changes(&epoch, &cursor, feed.position(&epoch), scope.clone(), limit).await {
+                    Ok(Some(page)) => {
+                        // The end of the feed must not lie before a change that this daemon has reported.
+                        feed.advance(&epoch, page.changes.last().map_or(0, |last| last.cursor.position()));
+                        return Ok(page);
+                    }
+                    Ok(None) => return Err(FeedError::UnknownCursor),
+                    Err(_) if self.generation() != epoch.generation() => {}
+                    Err(error) => return Err(FeedError::Store(PeerError::from(error).to_string())),
+                }
+            }
         })
     }
 
     fn feed_start(&self) -> Cursor {
-        self.cursor_at(0)
+        self.parts().database.epoch().cursor_at(0)
     }
 
     fn feed_end(&self) -> Cursor {
-        self.cursor_at(self.parts().feed.position())
+        let epoch = self.parts().database.epoch();
+        epoch.cursor_at(self.parts().feed.position(&epoch))
     }
 
     fn feed_backlog(&self, cursor: &Cursor) -> Result<u64, FeedError> {
-        self.check_cursor(cursor)?;
-        Ok(self.parts().feed.position().saturating_sub(cursor.position()))
+        let epoch = self.parts().database.epoch();
+        let backlog = self.parts().feed.position(&epoch).saturating_sub(cursor.position());
+        epoch.continues(cursor).then_some(backlog).ok_or(FeedError::UnknownCursor)
     }
 
     fn feed_grown_past(&self, cursor: &Cursor) -> BoxFuture<'static, Result<(), FeedError>> {
-        let (checked, grown) = (self.check_cursor(cursor), self.parts().feed.grown_past(cursor.position()));
-        Box::pin(async move { checked.and(Ok(grown))?.await })
+        let epoch = self.parts().database.epoch();
+        if !epoch.continues(cursor) {
+            return Box::pin(async { Err(FeedError::UnknownCursor) });
+        }
+        self.parts().feed.grown_past(&epoch, cursor)
     }
 
     fn side_get<'a>(&'a self, space: Space, key: &'a [u8]) -> Pending<'a, Option<Vec<u8>>> {
@@ -160,12 +169,61 @@ impl SharedStore for Member {
         Arc::clone(self.parts().relay.mailboxes().of(lane))
     }
 
+    fn generation(&self) -> u64 {
+        self.parts().database.epoch().generation()
+    }
+
+    fn append_after(
+        &self,
+        record: Record,
+        guard: Option<Box<Guard>>,
+        after: Predecessor,
+    ) -> BoxFuture<'_, ()> {
+        self.queue_delta(record, guard, after).boxed()
+    }
+
+    fn rescue<'a>(&'a self, generation: u64, records: &'a [Record]) -> Pending<'a, ()> {
+        // With a bus, nothing keeps the queue from committing them.
+        let records = if self.parts().leadership.is_some() { records } else { &[] };
+        writer::commit_lost(self.parts(), generation, records).err_into().boxed()
+    }
+
+    fn report_lost_commit(&self, generation: u64) -> Pending<'_, ()> {
+        Box::pin(async move {
+            let epoch = self.parts().database.epoch();
+            if epoch.generation() == generation {
+                self.parts().database.rejoin(&epoch, true).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn reconnect_clients(&self) {
+        self.reconnect().send_replace(());
+    }
+
+    fn reconnections(&self) -> watch::Receiver<()> {
+        self.reconnect().subscribe()
+    }
+
+    fn set_read_failure(&self, doc: &DocId, reason: Option<String>) {
+        match reason {
+            Some(reason) => self.read_failures().insert(doc.clone(), reason),
+            None => self.read_failures().remove(doc),
+        };
+    }
+
+    fn read_failure(&self, doc: &DocId) -> Option<String> {
+        self.read_failures().get(doc).cloned()
+    }
+
     fn subscribe(&self, topic: &Topic) -> (Subscription, BoxFuture<'static, ()>) {
         self.parts().relay.subscribe(topic)
     }
 
     fn publish(&self, signals: Vec<Signal>) {
-        self.parts().relay.publish(&Vec::from_iter(signals.iter().filter_map(Item::of)));
+        let items = Vec::from_iter(signals.iter().filter_map(Item::of));
+        self.parts().relay.publish(&self.parts().database.epoch(), &items);
     }
 
     fn fetch<'a>(&'a self, wants: &'a [Want]) -> Pending<'a, Vec<(DocId, Update)>> {
@@ -186,20 +244,24 @@ impl SharedStore for Member {
     }
 
     /// A damaged document is served as far as it can be read, and peers that have the rest send it again.
-    fn read<'a>(&'a self, doc: &'a DocId) -> Pending<'a, (Read, u64)> {
+    fn read<'a>(&'a self, doc: &'a DocId) -> Pending<'a, Loaded> {
         Box::pin(async move {
-            let Some(rows) = self.parts().database.rows(doc).await? else { return Ok((None, 0)) };
-            let (seq, stored) = (rows.head().0, rows.head().1.clone());
-            let Some(Built { content, weight, damage }) = build(rows).await else { return Ok((None, seq)) };
-            if let Some(damage) = damage {
-                tracing::error!(%doc, damage, "a document in the database is damaged; peers that have its edits send them again");
-                // A member that has lost its own events must not use their numbers again.
-                let is_of_member = |replica| platform::store_of(replica) == self.store_id();
-                if stored.since(content.version()).any(|span| is_of_member(span.replica)) {
-                    return Ok((None, seq));
+            let Some(rows) = self.parts().database.rows(doc).await? else { return Ok(Loaded::default()) };
+            let (seq, stored, gap) = (rows.head().0, rows.head().1.clone(), rows.gap());
+            let (read, damage) = match build(rows).await {
+                Some(Built { content, weight, damage }) => {
+                    let lacks = stored.since(content.version()).map(|span| span.to - span.after).sum::<u64>();
+                    let damage =
+                        damage.map(|damage| format!("{damage}, so {lacks} of its events cannot be read"));
+                    (Some((Box::new(content), weight)), damage)
                 }
+                None => (None, Some("this daemon cannot read a document of its kind".to_owned())),
+            };
+            let damage = [gap, damage].into_iter().flatten().reduce(|gap, damage| format!("{gap}; {damage}"));
+            if let Some(damage) = &damage {
+                tracing::error!(%doc, damage, "a document in the database is damaged; peers that have its edits send them again");
             }
-            Ok((Some((Box::new(content), weight)), seq))
+            Ok(Loaded { read, seq, damage })
         })
     }
 
@@ -244,7 +306,11 @@ impl SharedStore for Member {
     }
 
     fn has_dropped_edits(&self) -> bool {
-        self.parts().has_dropped_edits.load(std::sync::atomic::Ordering::Relaxed)
+        self.parts().has_dropped_edits.load(Ordering::Relaxed)
+    }
+
+    fn mark_dropped_edits(&self) {
+        self.parts().has_dropped_edits.store(true, Ordering::Relaxed);
     }
 
     fn begin_closing(&self) {

@@ -1,23 +1,26 @@
 //! The writer: commits what all lanes have queued in one transaction, and then announces it on the bus.
 //!
-//! A batch is sent again until the database answers. Nothing in it is reported as durable before that.
+//! A batch is sent again until the database answers. Nothing in it is reported as durable before that. Deltas
+//! from an epoch that has ended are dropped: their lanes compare the documents with the database, and store what it lacks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crdt::sync::DocId;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::database::{Batch, Entry, Outcome, encode_deltas, encode_version};
+use super::database::{Batch, Entry, Epoch, Outcome, QueryError, encode_deltas, encode_version};
 use super::health::Check;
 use super::member::Parts;
 use super::message::Item;
 use super::standby::Leadership;
 use crate::lane::lane;
+use crate::platform;
 use crate::storage::Guard;
-use crate::storage::shared::{Report, Update};
+use crate::storage::shared::{Predecessor, Report, Update};
 use crate::store::{Record, SideWrite};
 
 /// A batch ends once it has this many documents or bytes. The change feed has room for 65,535 documents.
@@ -37,7 +40,7 @@ const PASSING_ERRORS: [&str; 3] = ["40P01", "40001", "SY001"];
 #[derive(Debug)]
 pub(super) enum Task {
     /// The permit limits how much waits.
-    Append(Record, Option<Box<Guard>>, OwnedSemaphorePermit),
+    Append(Record, Option<Box<Guard>>, Predecessor, OwnedSemaphorePermit),
     Write(Vec<SideWrite>, Option<oneshot::Sender<()>>),
     Stop,
 }
@@ -60,22 +63,26 @@ impl Collected {
             return Some(task);
         }
         match task {
-            Task::Append(record, guard, permit) => {
+            Task::Append(record, guard, after, permit) => {
                 let (version, entries) = (record.version(), &mut self.batch.entries);
                 let entry = self.places.get(&record.doc).and_then(|place| entries.get_mut(*place));
                 if entry.as_ref().is_some_and(|entry| {
-                    guard.is_some() || entry.guard.is_some() || entry.kind != record.kind
+                    guard.is_some()
+                        || entry.guard.is_some()
+                        || entry.kind != record.kind
+                        || !entry.after.is_of_same_epoch(after)
                 }) {
-                    return Some(Task::Append(record, guard, permit));
+                    return Some(Task::Append(record, guard, after, permit));
                 }
                 let deltas = encode_deltas(&[record.delta]);
                 self.bytes += deltas.len();
                 if let Some(entry) = entry {
                     entry.version.merge(&version);
                     entry.deltas.extend(deltas);
+                    entry.after = after;
                 } else {
                     self.places.insert(record.doc.clone(), entries.len());
-                    entries.push(Entry { doc: record.doc, kind: record.kind, version, deltas, guard });
+                    entries.push(Entry { doc: record.doc, kind: record.kind, version, deltas, guard, after });
                 }
                 self.permits.push(permit);
             }
@@ -116,25 +123,50 @@ pub(super) async fn run(parts: Arc<Parts>, mut tasks: mpsc::UnboundedReceiver<Ta
             next = if left_over.is_none() { tasks.try_recv().ok() } else { None };
         }
         let (started, is_busy) = (Instant::now(), collected.permits.len() > 2);
-        let outcomes = commit(&parts, &collected.batch).await;
+        let (epoch, outcomes) = commit(&parts, &collected.batch).await;
         parts.metrics.committed(started.elapsed());
-        announce(&parts, &collected.batch.entries, &outcomes);
-        report(&parts, collected, &outcomes);
+        announce(&parts, &epoch, &collected.batch.entries, &outcomes);
+        report(&parts, &epoch, collected, &outcomes);
         if is_busy && left_over.is_none() && started.elapsed() < MIN_INTERVAL {
             sleep_until(started + MIN_INTERVAL).await;
         }
     }
 }
 
-/// Sends a batch until the database has answered.
-async fn commit(parts: &Parts, batch: &Batch) -> Vec<Outcome> {
+/// Commits deltas that the database has lost, apart from the queue and without being the active daemon. Does nothing
+/// once that `generation` of epochs is over.
+pub(super) async fn commit_lost(
+    parts: &Parts,
+    generation: u64,
+    records: &[Record],
+) -> Result<(), QueryError> {
+    let epoch = parts.database.epoch();
+    for record in records.iter().filter(|_| epoch.generation() == generation) {
+        let entry = Entry {
+            doc: record.doc.clone(),
+            kind: record.kind,
+            version: record.version(),
+            deltas: encode_deltas(std::slice::from_ref(&record.delta)),
+            guard: None,
+            after: Predecessor::new(generation, 0),
+        };
+        let batch =
+            Batch { writer: platform::new_number(), number: 1, entries: vec![entry], ..Batch::default() };
+        parts.database.commit(&epoch, &batch, None).await?;
+    }
+    Ok(())
+}
+
+/// Sends a batch until the database has answered. Returns the epoch in which it did.
+async fn commit(parts: &Parts, batch: &Batch) -> (Arc<Epoch>, Vec<Outcome>) {
     let (leader_key, mut pause) = (Leadership::key(), FIRST_RETRY);
     loop {
         let leader = match &parts.leadership {
             Some(leadership) => Some((leader_key.as_slice(), leadership.fence().await)),
             None => None,
         };
-        let mut attempt = std::pin::pin!(parts.database.commit(batch, leader));
+        let epoch = parts.database.epoch();
+        let mut attempt = std::pin::pin!(parts.database.commit(&epoch, batch, leader));
         let result = match timeout(COMMIT_WITHIN, &mut attempt).await {
             Ok(result) => result,
             Err(_) => {
@@ -150,8 +182,9 @@ async fn commit(parts: &Parts, batch: &Batch) -> Vec<Outcome> {
             Ok((outcomes, due)) => {
                 parts.health.pass(Check::Commits);
                 parts.compactor.add(due);
-                return outcomes;
+                return (Arc::clone(&epoch), outcomes);
             }
+            Err(_) if parts.database.epoch().generation() != epoch.generation() => continue,
             Err(error) if error.code().is_some_and(|code| PASSING_ERRORS.contains(&code)) => {
                 parts.health.pass(Check::Commits);
             }
@@ -163,7 +196,7 @@ async fn commit(parts: &Parts, batch: &Batch) -> Vec<Outcome> {
 }
 
 /// Publishes the committed entries on the bus.
-fn announce(parts: &Parts, entries: &[Entry], outcomes: &[Outcome]) {
+fn announce(parts: &Parts, epoch: &Epoch, entries: &[Entry], outcomes: &[Outcome]) {
     if parts.relay.bus().is_none() {
         return;
     }
@@ -173,21 +206,25 @@ fn announce(parts: &Parts, entries: &[Entry], outcomes: &[Outcome]) {
         let deltas = (entry.deltas.len() <= MAX_PUBLISHED_BYTES).then_some(entry.deltas.as_slice());
         Some(Item::Committed { doc: entry.doc.as_str(), seq, kind: entry.kind.0, version, deltas })
     });
-    parts.relay.publish(&Vec::from_iter(items));
+    parts.relay.publish(epoch, &Vec::from_iter(items));
 }
 
 /// Tells the lanes and the other callers.
-fn report(parts: &Parts, collected: Collected, outcomes: &[Outcome]) {
+fn report(parts: &Parts, epoch: &Epoch, collected: Collected, outcomes: &[Outcome]) {
     for (Entry { doc, kind, version, guard, .. }, outcome) in
         collected.batch.entries.into_iter().zip(outcomes)
     {
         let mailbox = parts.relay.mailboxes().of(lane(&doc).into());
-        mailbox.post(match *outcome {
+        let report = match *outcome {
             Outcome::Committed(seq) => {
                 Report::Durable(doc, Update { after: seq - 1, seq, kind, version, deltas: Some(Vec::new()) })
             }
             Outcome::Refused(violation) => Report::Refused(doc, guard.map(|_| violation)),
-        });
+            Outcome::Outdated => Report::Outdated(doc, guard.is_some()),
+        };
+        if !mailbox.post(epoch.generation(), report) && matches!(outcome, Outcome::Outdated) {
+            parts.has_dropped_edits.store(true, Ordering::Relaxed);
+        }
     }
     for reply in collected.replies {
         let _ = reply.send(());

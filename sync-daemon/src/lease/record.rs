@@ -10,7 +10,7 @@ use crate::error::PeerError;
 use crate::storage::{Storage, Swap};
 use crate::store::Space;
 
-/// The key of the [floor](super::floor): an ended lease from which names without a record continue. No name is empty.
+/// The key of the [floor](super::floor): an ended lease above whose number all grants continue. No name is empty.
 pub(super) const FLOOR: &[u8] = b"";
 
 #[derive(Clone, Default)]
@@ -109,15 +109,21 @@ impl<'a> LeaseKey<'a> {
     ) -> Result<(bool, Option<Lease>), PeerError> {
         loop {
             let (old, now) = self.storage.side_get_timed(self.space, self.name.as_bytes()).await?;
-            let floor = if old.is_none() { self.storage.side_get(self.space, FLOOR).await? } else { None };
-            let record = old.as_deref().or(floor.as_deref()).map_or(Some(Record::default()), Record::decode);
-            let record = record.ok_or_else(|| self.damaged())?;
+            let mut record = self.decode(old.as_deref())?;
+            if record.expires_at <= now {
+                let floor = self.storage.side_get(self.space, FLOOR).await?;
+                record.fence = record.fence.max(self.decode(floor.as_deref())?.fence);
+            }
             let Some(new) = decide(&record, now) else { return Ok((false, self.lease(record, now))) };
             let swap = Swap { space: self.space, key: self.name.into(), old, new: new.encode() };
             if self.storage.side_swap(swap).await? {
                 return Ok((true, self.lease(new, now)));
             }
         }
+    }
+
+    fn decode(self, stored: Option<&[u8]>) -> Result<Record, PeerError> {
+        stored.map_or(Some(Record::default()), Record::decode).ok_or_else(|| self.damaged())
     }
 
     fn lease(self, Record { fence, expires_at, holder }: Record, now: u64) -> Option<Lease> {

@@ -2,6 +2,9 @@
 //!
 //! The store numbers the commits to each document 1, 2, 3 and so on. A lane hears of a commit from the bus, which
 //! may lose or reorder anything, and fetches from the store whatever the numbers show to be missing.
+//!
+//! A store that goes back in time uses numbers again. So they hold only within one *generation*, which ends whenever that
+//! may have happened. A lane then compares the versions of its documents with the store, and stores what that lacks.
 
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,15 +16,43 @@ use futures_util::future::BoxFuture;
 use tokio::sync::{Notify, watch};
 
 use super::services::Services;
-use super::{Pending, Storage, Violation};
+use super::{Guard, Pending, Storage, Violation};
 use crate::backup::record::Snapshot;
-use crate::store::{Read, SideRecord, Space};
+use crate::store::{Read, Record, SideRecord, Space};
 
 /// How many bytes from the bus may wait for one lane. Further messages are dropped.
 const MAX_UNREAD_BYTES: usize = 16 << 20;
 
 pub(crate) trait SharedStore: Storage + Services {
     fn mailbox(&self, lane: usize) -> Arc<Mailbox>;
+
+    /// The number of the present generation, from 1.
+    fn generation(&self) -> u64;
+
+    /// Like [`Storage::append`], but the delta is committed only if the store has its predecessor.
+    fn append_after(
+        &self,
+        record: Record,
+        guard: Option<Box<Guard>>,
+        after: Predecessor,
+    ) -> BoxFuture<'_, ()>;
+
+    /// Stores deltas that the store has lost, even if this daemon has become a standby. The lane appends them as well.
+    fn rescue<'a>(&'a self, generation: u64, records: &'a [Record]) -> Pending<'a, ()>;
+
+    /// Ends a generation, because the store lacks a commit that it had in it.
+    fn report_lost_commit(&self, generation: u64) -> Pending<'_, ()>;
+
+    /// Asks all clients and linked daemons to connect again, which makes them send what this daemon has lost.
+    fn reconnect_clients(&self);
+
+    /// Reports the calls of [`reconnect_clients`](Self::reconnect_clients).
+    fn reconnections(&self) -> watch::Receiver<()>;
+
+    /// Records why the reads of a document keep failing, or that they no longer do.
+    fn set_read_failure(&self, doc: &DocId, reason: Option<String>);
+
+    fn read_failure(&self, doc: &DocId) -> Option<String>;
 
     /// Starts to deliver the signals about a topic to the mailboxes. The future is ready once no later signal will
     /// be missed, or it is clear that the bus is down.
@@ -42,8 +73,8 @@ pub(crate) trait SharedStore: Storage + Services {
     fn changed_since<'a>(&'a self, lane: usize, prefixes: &'a [String], since: u64)
     -> Pending<'a, Page<u64>>;
 
-    /// A whole document with its encoded size, and the number of its last commit.
-    fn read<'a>(&'a self, doc: &'a DocId) -> Pending<'a, (Read, u64)>;
+    /// A whole document.
+    fn read<'a>(&'a self, doc: &'a DocId) -> Pending<'a, Loaded>;
 
     /// The documents that follow a name, in order, without loading them into a lane. There are none after the last one.
     fn export<'a>(&'a self, after: &'a str) -> Pending<'a, Vec<Exported>>;
@@ -69,11 +100,56 @@ pub(crate) trait SharedStore: Storage + Services {
     /// Limits how much longer queued writes wait for a store that is away, because the peer is stopping.
     fn begin_closing(&self);
 
+    /// Records that a lane has stopped with deltas that the store lacks.
+    fn mark_dropped_edits(&self);
+
     /// Whether it has closed with deltas that it could not commit.
     fn has_dropped_edits(&self) -> bool;
 
     /// Commits what is queued, and ends all tasks.
     fn close(&self) -> BoxFuture<'_, ()>;
+}
+
+/// The last commit to a document that a lane had applied when it queued a delta. The default is of no generation, and the
+/// store refuses it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Predecessor {
+    generation: u64,
+    seq: u64,
+}
+
+impl Predecessor {
+    pub(crate) fn new(generation: u64, seq: u64) -> Self {
+        Predecessor { generation, seq }
+    }
+
+    /// Its number, unless it is of another generation.
+    pub(crate) fn seq_in(self, generation: u64) -> Option<u64> {
+        (self.generation == generation).then_some(self.seq)
+    }
+
+    pub(crate) fn is_of_same_epoch(self, other: Predecessor) -> bool {
+        self.generation == other.generation
+    }
+}
+
+/// A document as the store has it.
+#[derive(Debug, Default)]
+pub(crate) struct Loaded {
+    /// As much of it as can be read, with its encoded size.
+    pub(crate) read: Read,
+    /// The number of its last commit.
+    pub(crate) seq: u64,
+    /// Why that is not all of it. The text changes only with the damage.
+    pub(crate) damage: Option<String>,
+}
+
+/// A read that has failed although the store answers others.
+#[derive(Debug)]
+pub(crate) struct Failure {
+    pub(crate) reason: String,
+    /// Whether it took so long that no request should wait for another attempt.
+    pub(crate) was_slow: bool,
 }
 
 /// The state of the bus, and this daemon's traffic on it since the start.
@@ -181,18 +257,24 @@ pub(crate) enum Report {
     Durable(DocId, Update),
     /// The store has refused deltas. `None` if they had no guard, which means that the document has another kind there.
     Refused(DocId, Option<Violation>),
+    /// The store has refused deltas of another generation. The flag says whether they had a guard.
+    Outdated(DocId, bool),
+    /// The subscriptions have moved to the channels of a new generation.
+    Resubscribed,
     /// The bus or the store is back, and commits may have been missed.
     Reconnected,
-    /// The answer to [`SharedStore::fetch`].
-    Fetched(Vec<Want>, Vec<(DocId, Update)>),
+    /// The answer to [`SharedStore::fetch`], and the documents for which there is none.
+    Fetched(Vec<Want>, Vec<(DocId, Update)>, Vec<(DocId, Failure)>),
     /// A page of [`SharedStore::heads`].
     Heads(Vec<(DocId, Update)>),
     /// All pages of a prefix have been reported. The first had this horizon.
     Listed(String, u64),
+    /// A page of a prefix keeps failing, for this reason.
+    Unlisted(String, String),
     /// The answer to [`SharedStore::changed_since`].
     Changed(Vec<String>, Page<u64>),
     /// The answer to [`SharedStore::read`].
-    Loaded(DocId, Read, u64),
+    Loaded(DocId, Result<Loaded, Failure>),
 }
 
 /// The reports for one lane. Posting never waits, so the store and the lanes cannot deadlock.
@@ -204,30 +286,44 @@ pub(crate) struct Mailbox {
 
 #[derive(Debug, Default)]
 struct Unread {
-    reports: Vec<Report>,
+    /// Each with the generation that it is about.
+    reports: Vec<(u64, Report)>,
     /// The size of the signals among them.
     bytes: usize,
+    /// Whether the lane has stopped.
+    is_closed: bool,
 }
 
 impl Mailbox {
-    pub(crate) fn post(&self, report: Report) {
-        self.unread().reports.push(report);
+    /// Returns `false` if the lane has stopped.
+    pub(crate) fn post(&self, generation: u64, report: Report) -> bool {
+        let mut unread = self.unread();
+        unread.reports.push((generation, report));
         self.arrived.notify_one();
+        !unread.is_closed
     }
 
     /// Posts a signal of this size, unless the lane is far behind.
-    pub(crate) fn post_signal(&self, signal: Signal, bytes: usize) {
+    pub(crate) fn post_signal(&self, generation: u64, signal: Signal, bytes: usize) {
         let mut unread = self.unread();
         if unread.bytes < MAX_UNREAD_BYTES {
             unread.bytes += bytes + size_of::<Report>();
-            unread.reports.push(Report::Heard(signal));
+            unread.reports.push((generation, Report::Heard(signal)));
         }
         drop(unread);
         self.arrived.notify_one();
     }
 
-    pub(crate) fn take(&self) -> Vec<Report> {
-        std::mem::take(&mut *self.unread()).reports
+    pub(crate) fn take(&self) -> Vec<(u64, Report)> {
+        let mut unread = self.unread();
+        unread.bytes = 0;
+        std::mem::take(&mut unread.reports)
+    }
+
+    /// Records that the lane stops, and returns the reports that it has not taken.
+    pub(crate) fn close(&self) -> Vec<(u64, Report)> {
+        self.unread().is_closed = true;
+        self.take()
     }
 
     /// Waits until there may be something to take.

@@ -11,6 +11,8 @@ use super::url::Address;
 pub(super) struct Router {
     layout: Layout,
     links: BTreeMap<Address, Arc<Link>>,
+    /// What the names of all channels start with on the servers. The keys of `channels` lack it.
+    namespace: String,
     channels: HashMap<Arc<str>, Channel>,
     outage: Option<String>,
 }
@@ -41,10 +43,11 @@ impl Router {
 
     /// Returns what to wait for, unless the channel's server is away.
     pub(super) fn subscribe(&mut self, name: &Arc<str>) -> Option<Confirmation> {
-        let link = self.link_of(name).cloned();
+        let full_name = format!("{}{name}", self.namespace);
+        let link = self.link_of(&full_name).cloned();
         let channel = self.channels.entry(Arc::clone(name)).or_default();
         channel.subscriptions += 1;
-        channel.move_to(name, &link?);
+        channel.move_to(&full_name, &link?);
         channel.confirmation.clone()
     }
 
@@ -54,16 +57,29 @@ impl Router {
         if channel.subscriptions == 0
             && let Some(link) = self.channels.remove(name).and_then(|channel| channel.link.upgrade())
         {
-            link.unsubscribe(name);
+            link.unsubscribe(&format!("{}{name}", self.namespace));
         }
+    }
+
+    /// Moves all subscriptions to another namespace.
+    pub(super) fn rename(&mut self, namespace: String) {
+        let old = std::mem::replace(&mut self.namespace, namespace);
+        for (name, channel) in &mut self.channels {
+            if let Some(link) = std::mem::take(&mut channel.link).upgrade() {
+                link.unsubscribe(&format!("{old}{name}"));
+            }
+        }
+        let (layout, links) = (std::mem::take(&mut self.layout), std::mem::take(&mut self.links));
+        self.rearrange(layout, links);
     }
 
     /// Adopts a layout and its links, and subscribes to each channel where it now belongs. Returns whether any has moved.
     pub(super) fn rearrange(&mut self, layout: Layout, links: BTreeMap<Address, Arc<Link>>) -> bool {
         let mut has_moved = false;
         for (name, channel) in &mut self.channels {
-            if let Some(link) = layout.server_of(name).and_then(|server| links.get(server)) {
-                has_moved |= channel.move_to(name, link);
+            let name = format!("{}{name}", self.namespace);
+            if let Some(link) = layout.server_of(&name).and_then(|server| links.get(server)) {
+                has_moved |= channel.move_to(&name, link);
             }
         }
         (self.layout, self.links) = (layout, links);

@@ -6,8 +6,11 @@ use crdt::VersionVector;
 use crdt::sync::{DocId, Kind};
 use tokio_postgres::types::Type;
 
-use super::{Database, QueryError, encode_version};
+use super::documents::number;
+use super::epoch::only;
+use super::{Database, Epoch, QueryError, encode_version};
 use crate::lane::lane;
+use crate::storage::shared::Predecessor;
 use crate::storage::{Guard, Violation};
 use crate::store::Space;
 
@@ -20,6 +23,7 @@ pub(in crate::fleet) struct Entry {
     /// [Encoded](super::encode_deltas) deltas.
     pub(in crate::fleet) deltas: Vec<u8>,
     pub(in crate::fleet) guard: Option<Box<Guard>>,
+    pub(in crate::fleet) after: Predecessor,
 }
 
 /// The content of one transaction. It can be sent again after an error, and is then committed only once.
@@ -40,6 +44,8 @@ pub(in crate::fleet) enum Outcome {
     /// It is the document's commit with this number.
     Committed(u64),
     Refused(Violation),
+    /// It builds on another epoch, and was not committed.
+    Outdated,
 }
 
 impl Database {
@@ -47,6 +53,7 @@ impl Database {
     /// fencing number of a lease, the commit fails unless that is the latest grant.
     pub(in crate::fleet) async fn commit(
         &self,
+        epoch: &Epoch,
         batch: &Batch,
         leader: Option<(&[u8], u64)>,
     ) -> Result<(Vec<Outcome>, Vec<DocId>), QueryError> {
@@ -58,10 +65,12 @@ impl Database {
             .map(|guard| guard.filter(|guard| guard.if_unchanged).map(|guard| guard.seen.cast_signed()));
         let lease_keys =
             fences.clone().map(|fence| fence.map(|(name, _)| Space::Leases.key(name.as_bytes())));
-        let row = self
-            .pool
-            .query_one(
-                "SELECT * FROM sync_commit($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17)",
+        let known = entries.clone().map(|entry| entry.after.seq_in(epoch.generation()).map(u64::cast_signed));
+        let rows = self
+            .run_in(
+                epoch,
+                "SELECT *, sync_horizon() FROM sync_commit(
+                    $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19, $20)",
                 &[
                     (&batch.writer.cast_signed(), Type::INT8),
                     (&batch.number.cast_signed(), Type::INT8),
@@ -80,12 +89,19 @@ impl Database {
                     (&Vec::from_iter(swaps.map(|swap| Some(&swap?.new))), Type::BYTEA_ARRAY),
                     (&Vec::from_iter(batch.records.keys()), Type::BYTEA_ARRAY),
                     (&Vec::from_iter(batch.records.values()), Type::BYTEA_ARRAY),
+                    (&epoch.id(), Type::INT8),
+                    (&self.history.confirmed_batch(batch.writer), Type::INT8),
+                    (&Vec::from_iter(known), Type::INT8_ARRAY),
                 ],
             )
             .await?;
+        let row = only(rows)?;
+        self.history.confirm_batch(batch.writer, batch.number);
+        epoch.mark_replicated(number(&row, 2)?);
         let outcomes = row.try_get::<_, Vec<i64>>(0)?.into_iter().map(|outcome| match outcome {
             1.. => Outcome::Committed(outcome.cast_unsigned()),
             -3 => Outcome::Refused(Violation::Fenced),
+            -4 => Outcome::Outdated,
             _ => Outcome::Refused(Violation::Conflict),
         });
         let due = row.try_get::<_, Vec<&str>>(1)?.into_iter().filter_map(|name| name.parse().ok());

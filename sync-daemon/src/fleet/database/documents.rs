@@ -8,7 +8,8 @@ use crdt::{Delta, ReplicaId, Replicated, VersionVector};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
-use super::{Database, QueryError, decode_deltas, decode_version, encode_deltas, encode_version};
+use super::epoch::only;
+use super::{Database, Epoch, QueryError, decode_deltas, decode_version, encode_deltas, encode_version};
 use crate::storage::shared::{Page, Update, Want, apply_all};
 use crate::store::{Selection, Stored};
 
@@ -20,12 +21,17 @@ const MAX_LOOKED_AT: usize = 20_000;
 /// The columns that [`head`] reads.
 pub(super) const HEAD: &str = "h.name, h.kind, h.seq, h.version";
 
+/// The head of the document `w.name`. `commits.sql` explains the order.
+const HEAD_OF_NAME: &str =
+    "LEFT JOIN LATERAL (SELECT * FROM sync_heads WHERE name = w.name ORDER BY seq DESC LIMIT 1) h ON true";
+
 /// The columns that [`Rows::read`] reads after those.
-pub(super) const ALL_ROWS: &str = "h.base_seq, ARRAY(SELECT deltas FROM sync_deltas x WHERE x.name = h.name AND x.seq >= h.base_seq ORDER BY x.seq)";
+pub(super) const ALL_ROWS: &str = "h.base_seq, ARRAY(SELECT deltas FROM sync_deltas x WHERE x.name = h.name AND x.seq >= h.base_seq ORDER BY x.seq), h.changed";
 
 /// The rows of one document.
 #[derive(Debug)]
 pub(in crate::fleet) struct Rows {
+    epoch: Arc<Epoch>,
     doc: DocId,
     head: Update,
     base_seq: u64,
@@ -44,6 +50,7 @@ pub(in crate::fleet) struct Built {
 
 /// A snapshot that is ready to replace the rows from which it was made.
 pub(in crate::fleet) struct Snapshot {
+    epoch: Arc<Epoch>,
     doc: DocId,
     base_seq: u64,
     seq: u64,
@@ -52,9 +59,9 @@ pub(in crate::fleet) struct Snapshot {
 }
 
 impl Rows {
-    pub(super) fn read(row: &Row) -> Result<Self, QueryError> {
+    pub(super) fn read(epoch: &Arc<Epoch>, row: &Row) -> Result<Self, QueryError> {
         let (doc, head) = head(row)?;
-        Ok(Rows { doc, head, base_seq: number(row, 4)?, rows: row.try_get(5)? })
+        Ok(Rows { epoch: Arc::clone(epoch), doc, head, base_seq: number(row, 4)?, rows: row.try_get(5)? })
     }
 
     pub(super) fn doc(&self) -> &DocId {
@@ -64,6 +71,14 @@ impl Rows {
     /// The number of the last commit, and the version that the rows should add up to.
     pub(in crate::fleet) fn head(&self) -> (u64, &VersionVector) {
         (self.head.seq, &self.head.version)
+    }
+
+    /// Says how many rows are missing, if any. The versions of missing rows are unknown, so building may not show it.
+    pub(in crate::fleet) fn gap(&self) -> Option<String> {
+        let has_snapshot = self.base_seq > 0 && self.head.kind != Kind::DELETED;
+        let expected = self.head.seq.saturating_sub(self.base_seq) + u64::from(has_snapshot);
+        let missing = expected.saturating_sub(self.rows.len() as u64);
+        (missing > 0).then(|| format!("sync_deltas lacks {missing} of its rows"))
     }
 
     pub(in crate::fleet) fn bytes(&self) -> usize {
@@ -108,6 +123,7 @@ impl Rows {
             return Err("the snapshot does not load back to the same version".to_owned());
         }
         Ok(Snapshot {
+            epoch: self.epoch,
             doc: self.doc,
             base_seq: self.base_seq,
             seq: self.head.seq,
@@ -120,12 +136,15 @@ impl Rows {
 impl Database {
     /// See [`SharedStore::fetch`](crate::storage::shared::SharedStore::fetch).
     pub(in crate::fleet) async fn fetch(&self, wants: &[Want]) -> Result<Vec<(DocId, Update)>, QueryError> {
-        let statement = "
-            SELECT w.name, coalesce(h.kind, 0::smallint), coalesce(h.seq, 0), coalesce(h.version, ''), w.known,
+        let statement = format!(
+            "SELECT w.name, coalesce(h.kind, 0::smallint), coalesce(h.seq, 0), coalesce(h.version, ''), w.known,
                 CASE WHEN w.with_deltas THEN
-                    ARRAY(SELECT deltas FROM sync_deltas x WHERE x.name = h.name AND x.seq > w.known ORDER BY x.seq) END
-            FROM unnest($1, $2, $3) w (name, known, with_deltas) LEFT JOIN sync_heads h ON h.name = w.name
-            WHERE coalesce(h.seq, 0) <> w.known";
+                    ARRAY(SELECT deltas FROM sync_deltas x WHERE x.name = h.name AND x.seq > w.known ORDER BY x.seq) END,
+                coalesce(h.changed, 0),
+                CASE WHEN w.known = 0 OR coalesce(h.seq, 0) < w.known THEN sync_is_damaged(w.name) END
+            FROM unnest($1, $2, $3) w (name, known, with_deltas) {HEAD_OF_NAME}
+            WHERE coalesce(h.seq, 0) <> w.known OR CASE WHEN coalesce(h.seq, 0) = 0 THEN sync_is_damaged(w.name) END"
+        );
         let names = Vec::from_iter(wants.iter().map(|want| want.doc.as_str()));
         let known = Vec::from_iter(wants.iter().map(|want| want.known.cast_signed()));
         let with_deltas = Vec::from_iter(wants.iter().map(|want| want.with_deltas));
@@ -147,7 +166,12 @@ impl Database {
             let deltas = rows.into_iter().filter_map(decode).flatten().collect();
             Ok((doc, Update { after: number(row, 4)?, deltas: Some(deltas), ..head }))
         };
-        self.pool.query(statement, &parameters).await?.iter().map(update).collect()
+        let (mut epoch, mut rows) = self.query(&statement, &parameters).await?;
+        if self.mend(&rows).await? {
+            (epoch, rows) = self.query(&statement, &parameters).await?;
+        }
+        self.await_standbys(&epoch, newest(&rows, 6)).await?;
+        rows.iter().map(update).collect()
     }
 
     /// See [`SharedStore::heads`](crate::storage::shared::SharedStore::heads).
@@ -158,7 +182,7 @@ impl Database {
         after: &str,
     ) -> Result<Page<Update>, QueryError> {
         let statement = format!(
-            "SELECT {HEAD}, horizon FROM sync_horizon() horizon LEFT JOIN (
+            "SELECT {HEAD}, h.changed, horizon FROM sync_horizon() horizon LEFT JOIN (
                 SELECT * FROM sync_heads WHERE name BETWEEN $1 AND $2 AND name > $3 AND lane = $4 ORDER BY name LIMIT $5
             ) h ON true ORDER BY h.name"
         );
@@ -170,7 +194,9 @@ impl Database {
             (&lane as _, Type::INT2),
             (&HEADS_PER_PAGE as _, Type::INT8),
         ];
-        page(&self.pool.query(&statement, &parameters).await?, head)
+        let (epoch, rows) = self.query(&statement, &parameters).await?;
+        self.await_standbys(&epoch, newest(&rows, 4)).await?;
+        page(&rows, head)
     }
 
     /// See [`SharedStore::changed_since`](crate::storage::shared::SharedStore::changed_since).
@@ -194,18 +220,29 @@ impl Database {
             (&since as _, Type::INT8),
             (&lane as _, Type::INT2),
         ];
-        page(&self.pool.query(statement, &parameters).await?, |row| Ok((name(row)?, number(row, 1)?)))
+        page(&self.query(statement, &parameters).await?.1, |row| Ok((name(row)?, number(row, 1)?)))
     }
 
     /// All rows of a document, as they were at one moment.
     pub(in crate::fleet) async fn rows(&self, doc: &DocId) -> Result<Option<Rows>, QueryError> {
-        let statement = format!("SELECT {HEAD}, {ALL_ROWS} FROM sync_heads h WHERE h.name = $1");
-        self.pool.query(&statement, &[(&doc.as_str(), Type::TEXT)]).await?.first().map(Rows::read).transpose()
+        let statement = format!(
+            "SELECT w.name, h.kind, h.seq, h.version, {ALL_ROWS}, sync_is_damaged(w.name)
+            FROM (SELECT $1) w (name) {HEAD_OF_NAME}"
+        );
+        let name = doc.as_str();
+        let parameters = [(&name as _, Type::TEXT)];
+        let (mut epoch, mut rows) = self.query(&statement, &parameters).await?;
+        if self.mend(&rows).await? {
+            (epoch, rows) = self.query(&statement, &parameters).await?;
+        }
+        self.await_standbys(&epoch, newest(&rows, 6)).await?;
+        let row = only(rows)?;
+        row.try_get::<_, Option<i64>>(2)?.map(|_| Rows::read(&epoch, &row)).transpose()
     }
 
     /// Returns `false` if another daemon has compacted or deleted the document since its rows were read.
     pub(in crate::fleet) async fn install(&self, snapshot: &Snapshot) -> Result<bool, QueryError> {
-        let Snapshot { doc, base_seq, seq, version, encoded } = snapshot;
+        let Snapshot { epoch, doc, base_seq, seq, version, encoded } = snapshot;
         let (doc, base_seq, seq, version) =
             (doc.as_str(), base_seq.cast_signed(), seq.cast_signed(), encode_version(version));
         let parameters = [
@@ -215,7 +252,8 @@ impl Database {
             (&version as _, Type::BYTEA),
             (encoded as _, Type::BYTEA),
         ];
-        Ok(self.pool.query_one("SELECT sync_compact($1, $2, $3, $4, $5)", &parameters).await?.try_get(0)?)
+        Ok(only(self.query_in(epoch, "SELECT sync_compact($1, $2, $3, $4, $5)", &parameters).await?)?
+            .try_get(0)?)
     }
 
     /// See [`Storage::list`](crate::storage::Storage::list).
@@ -240,7 +278,7 @@ impl Database {
                 (&after as _, Type::TEXT),
                 (&(page as i64) as _, Type::INT8),
             ];
-            let rows = self.pool.query(&statement, &parameters).await?;
+            let (_, rows) = self.query(&statement, &parameters).await?;
             for row in &rows {
                 let (doc, Update { kind, version, .. }) = head(row)?;
                 (after, looked_at) = (doc.to_string(), looked_at + 1);
@@ -282,6 +320,11 @@ pub(super) fn last_with_prefix(prefix: &str) -> String {
 fn page<T>(rows: &[Row], read: fn(&Row) -> Result<(DocId, T), QueryError>) -> Result<Page<T>, QueryError> {
     let horizon = rows.first().map_or(Ok(0), |row| number(row, row.len() - 1))?;
     Ok(Page { docs: rows.iter().filter(|row| has_name(row)).map(read).collect::<Result<_, _>>()?, horizon })
+}
+
+/// The highest of the feed positions in a column, which may have nulls.
+pub(super) fn newest(rows: &[Row], column: usize) -> u64 {
+    rows.iter().filter_map(|row| number(row, column).ok()).max().unwrap_or_default()
 }
 
 pub(super) fn has_name(row: &Row) -> bool {

@@ -18,12 +18,14 @@ impl Database {
             "SELECT {HEAD}, {ALL_ROWS} FROM (
                 SELECT name, sum(bytes) OVER (ORDER BY name) - bytes AS bytes_before
                 FROM (SELECT name, bytes FROM sync_documents WHERE name > $1 ORDER BY name LIMIT $2) first
-            ) page, LATERAL (SELECT * FROM sync_heads WHERE name = page.name LIMIT 1) h
+            ) page, LATERAL (SELECT * FROM sync_heads WHERE name = page.name ORDER BY seq DESC LIMIT 1) h
             WHERE bytes_before < $3 ORDER BY h.name"
         );
         let parameters =
             [(&after as _, Type::TEXT), (&PAGE_DOCUMENTS as _, Type::INT8), (&PAGE_BYTES as _, Type::INT8)];
-        self.pool.query(&statement, &parameters).await?.iter().map(Rows::read).collect()
+        self.mend_missing(after, PAGE_DOCUMENTS).await?;
+        let (epoch, rows) = self.query(&statement, &parameters).await?;
+        rows.iter().map(|row| Rows::read(&epoch, row)).collect()
     }
 
     /// Counts a small table, and takes the planner's estimate for a large one.
@@ -42,7 +44,11 @@ impl Rows {
         match self.build() {
             Some(Built { content, damage, .. }) => {
                 let snapshot = Some(Snapshot::of(doc.clone(), &content));
-                Exported { doc, snapshot: snapshot.filter(|it| !it.delta.spans.is_empty()), damage }
+                Exported {
+                    doc,
+                    snapshot: snapshot.filter(|it| !it.delta.spans.is_empty()),
+                    damage: damage.or(self.gap()),
+                }
             }
             None => {
                 Exported { doc, snapshot: None, damage: Some("the daemon does not know its kind".to_owned()) }

@@ -3,12 +3,16 @@
 //! The position of a change starts with the id of its transaction. Transactions do not commit in that order, so the
 //! feed shows only the changes before the *horizon*: the oldest transaction that is still running.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
 use crdt::sync::{Interest, Kind};
 use tokio_postgres::Row;
 use tokio_postgres::types::Type;
 
 use super::documents::{HEAD, has_name, head, number, ranges};
-use super::{Database, QueryError};
+use super::standbys::HAS_STANDBYS;
+use super::{Database, Epoch, QueryError};
 use crate::VersionToken;
 use crate::feed::{Change, ChangeKind, ChangePage, Cursor};
 use crate::status::kind_name;
@@ -19,23 +23,26 @@ const END: &str =
 
 impl Database {
     /// The position of the last change that the feed shows. It can go back when that document changes again.
-    pub(in crate::fleet) async fn feed_end(&self) -> Result<u64, QueryError> {
-        number(&self.pool.query_one(END, &[]).await?, 0)
+    pub(in crate::fleet) async fn feed_end(&self) -> Result<(Arc<Epoch>, u64), QueryError> {
+        let (epoch, row) = self.query_one(&format!("SELECT ({END}), {HAS_STANDBYS}"), &[]).await?;
+        self.has_standbys.store(row.try_get(1)?, Ordering::Relaxed);
+        Ok((epoch, number(&row, 0)?))
     }
 
     /// How many documents have changed after a position, up to `limit`, whether or not the feed shows them yet.
     pub(in crate::fleet) async fn count_changes(&self, position: u64, limit: u32) -> Result<u64, QueryError> {
         let statement = "SELECT count(*) FROM (SELECT FROM sync_documents WHERE changed > $1 ORDER BY changed LIMIT $2) d";
         let parameters = [(&signed(position) as _, Type::INT8), (&i64::from(limit) as _, Type::INT8)];
-        number(&self.pool.query_one(statement, &parameters).await?, 0)
+        number(&self.query_one(statement, &parameters).await?.1, 0)
     }
 
-    /// Up to `limit` changes after a cursor. Returns `None` if the cursor is from transactions that this database has
-    /// not had, as after a restore to an earlier time.
+    /// Up to `limit` changes after a cursor. Returns `None` if the cursor is from another store, or from
+    /// transactions that this database has lost. Fails if `epoch` has ended.
     ///
     /// The last page reaches `known_end` even if the end has gone back, or its reader would be woken again at once.
     pub(in crate::fleet) async fn changes(
         &self,
+        epoch: &Epoch,
         cursor: &Cursor,
         known_end: u64,
         scope: Interest,
@@ -44,7 +51,8 @@ impl Database {
         // The outer range lets the planner use the index of names for a small folder.
         let statement = format!(
             "SELECT {HEAD}, h.created, h.changed, greatest(f.last, least($7, sync_horizon() - 1)),
-                sync_position(pg_snapshot_xmax(pg_current_snapshot()))
+                (SELECT coalesce(last_position, sync_position(pg_snapshot_xmax(pg_current_snapshot())))
+                    FROM sync_epochs WHERE timeline = $8)
             FROM ({END}) f (last) LEFT JOIN (
                 SELECT * FROM sync_heads
                 WHERE changed > $1 AND changed < (SELECT sync_horizon()) AND name BETWEEN $2 AND $3
@@ -55,6 +63,7 @@ impl Database {
         let (firsts, lasts) = ranges(&Selection::new(scope, "", ""));
         let (position, known_end, one_more) =
             (signed(cursor.position()), signed(known_end), limit as i64 + 1);
+        let timeline = cursor.timeline().cast_signed();
         let parameters = [
             (&position as _, Type::INT8),
             (&firsts.first() as _, Type::TEXT),
@@ -63,14 +72,16 @@ impl Database {
             (&lasts as _, Type::TEXT_ARRAY),
             (&one_more as _, Type::INT8),
             (&known_end as _, Type::INT8),
+            (&timeline as _, Type::INT8),
         ];
-        let rows = self.pool.query(&statement, &parameters).await?;
-        let (last, next) =
-            rows.first().map_or(Ok((0, 0)), |row| Ok::<_, QueryError>((number(row, 6)?, number(row, 7)?)))?;
-        if cursor.horizon() > next {
+        let rows = self.query_in(epoch, &statement, &parameters).await?;
+        let Some(first) = rows.first() else { return Ok(None) };
+        if first.try_get::<_, Option<i64>>(7)?.is_none_or(|highest| signed(cursor.horizon()) > highest) {
             return Ok(None);
         }
-        let end = Cursor::at_end(self.timeline, last.max(cursor.horizon()));
+        let last = number(first, 6)?;
+        self.await_standbys(epoch, last).await?;
+        let end = epoch.cursor_at(last.max(cursor.horizon()));
         let changes =
             rows.iter().filter(|row| has_name(row)).take(limit).map(|row| change(row, cursor, &end));
         let (mut changes, more) = (changes.collect::<Result<Vec<_>, _>>()?, rows.len() > limit);

@@ -52,7 +52,7 @@ impl Importer {
         let Snapshot { doc, kind, delta, .. } = snapshot;
         let version = delta.spans.iter().map(|span| (span.replica, span.to)).collect();
         let deltas = if kind == Kind::DELETED { Vec::new() } else { encode_deltas(&[Arc::new(delta)]) };
-        self.entries.push(Entry { doc, kind, version, deltas, guard: None });
+        self.entries.push(Entry { doc, kind, version, deltas, guard: None, after: Default::default() });
         self.write_if_full().await
     }
 
@@ -85,7 +85,7 @@ impl Importer {
     pub(crate) async fn finish(&mut self, fence_floor: u64) -> Result<(), RestoreError> {
         self.write_batch().await?;
         // Without statistics the first queries may be slow, but they work.
-        let _ = self.pool.script("ANALYZE sync_documents, sync_deltas, sync_records").await;
+        let _ = self.pool.script("ANALYZE sync_names, sync_documents, sync_deltas, sync_records").await;
         self.end(Some(fence_floor.cast_signed())).await
     }
 

@@ -9,6 +9,9 @@ use super::{Database, QueryError};
 use crate::storage::{SideScan, Swap};
 use crate::store::{SideRecord, SideWrite, Space};
 
+/// The SQLSTATE for a lease whose fencing number is not above the floor.
+const BELOW_FLOOR: &str = "SY004";
+
 impl Database {
     /// The value of a record, and the time on the database's clock.
     pub(in crate::fleet) async fn record(
@@ -16,8 +19,17 @@ impl Database {
         space: Space,
         key: &[u8],
     ) -> Result<(Option<Vec<u8>>, u64), QueryError> {
-        let statement = "SELECT (SELECT value FROM sync_records WHERE key = $1), sync_now()";
-        let row = self.pool.query_one(statement, &[(&space.key(key), Type::BYTEA)]).await?;
+        // `xmin` has the lower half of the id of the transaction that has written the row.
+        let statement = "
+            SELECT r.value, sync_now(), s.next_position - (((s.next_xid - r.xmin::text::bigint) & 4294967295) << 16)
+            FROM (SELECT next::text::bigint, sync_position(next) FROM pg_snapshot_xmax(pg_current_snapshot()) next)
+                s (next_xid, next_position)
+            LEFT JOIN sync_records r ON r.key = $1";
+        let (epoch, row) = self.query_one(statement, &[(&space.key(key), Type::BYTEA)]).await?;
+        // Daemons confirm nothing to their clients on the strength of their own leases and reports.
+        if !matches!(space, Space::Roles | Space::Quotas) {
+            self.await_standbys(&epoch, number(&row, 2).unwrap_or_default()).await?;
+        }
         Ok((row.try_get(0)?, number(&row, 1)?))
     }
 
@@ -36,7 +48,7 @@ impl Database {
             (&scan.with_values as _, Type::BOOL),
         ];
         let record = |row: &Row| Ok((row.try_get(0)?, row.try_get(1)?));
-        self.pool.query(statement, &parameters).await?.iter().map(record).collect()
+        self.query(statement, &parameters).await?.1.iter().map(record).collect()
     }
 
     pub(in crate::fleet) async fn remove_unchanged(
@@ -60,7 +72,19 @@ impl Database {
     ) -> Result<bool, QueryError> {
         let key = space.key(&key);
         let parameters = [(&key as _, Type::BYTEA), (&old as _, Type::BYTEA), (&new as _, Type::BYTEA)];
-        Ok(self.pool.query_one("SELECT sync_swap($1, $2, $3)", &parameters).await?.try_get(0)?)
+        let (epoch, row) =
+            match self.query_one("SELECT sync_swap($1, $2, $3), sync_horizon()", &parameters).await {
+                Err(error) if error.code() == Some(BELOW_FLOOR) => return Ok(false),
+                answer => answer?,
+            };
+        let is_swapped = row.try_get(0)?;
+        if is_swapped {
+            epoch.mark_replicated(number(&row, 1)?);
+            if space == Space::Leases {
+                self.history.confirm_lease(key, &new);
+            }
+        }
+        Ok(is_swapped)
     }
 
     /// See [`Services::side_write_if`](crate::storage::services::Services::side_write_if).
@@ -84,11 +108,8 @@ impl Database {
             (&keys as _, Type::BYTEA_ARRAY),
             (&values as _, Type::BYTEA_ARRAY),
         ];
-        Ok(self
-            .pool
-            .query_one("SELECT sync_write_if($1, $2, $3, $4, $5, $6)", &parameters)
-            .await?
-            .try_get(0)?)
+        let (_, row) = self.query_one("SELECT sync_write_if($1, $2, $3, $4, $5, $6)", &parameters).await?;
+        Ok(row.try_get(0)?)
     }
 }
 

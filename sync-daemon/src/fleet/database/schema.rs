@@ -1,22 +1,42 @@
 //! Creates and migrates the tables.
 
-use tokio_postgres::types::Type;
-
 use super::pool::{Pool, QueryError};
-use crate::platform;
 
 /// The script at index N leads from format N to format N + 1. A released script never changes.
-const MIGRATIONS: [&str; 1] =
-    [concat!(include_str!("schema.sql"), include_str!("restore.sql"), include_str!("services.sql"))];
+const MIGRATIONS: [&str; 2] = [
+    concat!(include_str!("schema.sql"), include_str!("restore.sql"), include_str!("services.sql")),
+    concat!(include_str!("epochs.sql"), include_str!("commits.sql")),
+];
 /// PostgreSQL 13 has the 64-bit transaction ids on which the change feed rests.
 const OLDEST_SERVER: i32 = 130_000;
 /// The advisory lock under which daemons that start together take turns.
 const LOCK: i64 = 0x7379_6e63_5f64_626d;
 
-/// Brings the tables to the latest format.
-pub(super) async fn migrate(pool: &Pool) -> Result<(), QueryError> {
+/// Creates the tables, or brings them to the latest format. Returns the name of their schema.
+pub(super) async fn migrate(pool: &Pool) -> Result<String, QueryError> {
     check_server(pool).await?;
-    let found = format(pool).await?;
+    let (schema, found) = (first_schema(pool).await?, format(pool).await?);
+    if found == 0 && pool.query_one("SELECT to_regclass('sync_store') IS NOT NULL", &[]).await?.try_get(0)? {
+        tracing::warn!(
+            schema,
+            "creating a new store in the first schema of the search path; a later schema has another"
+        );
+    }
+    migrate_from(pool, found).await?;
+    Ok(schema)
+}
+
+/// Migrates the tables that a running daemon uses, which may have been replaced by older ones. It creates none, because
+/// a dump may be about to be loaded.
+pub(super) async fn migrate_existing(pool: &Pool, schema: &str) -> Result<(), QueryError> {
+    let is_first = first_schema(pool).await? == schema;
+    match format(pool).await? {
+        found if found > 0 && is_first => migrate_from(pool, found).await,
+        _ => Err(QueryError::new(format!("the schema {schema} no longer has the tables of the store"))),
+    }
+}
+
+async fn migrate_from(pool: &Pool, found: usize) -> Result<(), QueryError> {
     if found > MIGRATIONS.len() {
         let known = MIGRATIONS.len();
         return Err(QueryError::new(format!(
@@ -35,24 +55,27 @@ pub(super) async fn migrate(pool: &Pool) -> Result<(), QueryError> {
 
 /// Says what a role needs to create the tables.
 fn with_advice(error: QueryError) -> QueryError {
-    let advice = match error.code() {
-        Some("42501") => "make the role the owner of the database, or grant it CREATE on the schema",
-        Some("3F000") => {
-            "create the schema that the URL or the role's search path names, and let the role own it"
-        }
-        _ => return error,
-    };
-    QueryError::new(format!("{error}; {advice}"))
+    match error.code() {
+        Some("42501") => QueryError::new(format!(
+            "{error}; make the role the owner of the database, or grant it CREATE on the schema"
+        )),
+        _ => error,
+    }
 }
 
-/// Makes the tables ready for a daemon. Returns the id of the store and the timeline of its feed.
-pub(super) async fn prepare(pool: &Pool) -> Result<(u64, u64), QueryError> {
-    migrate(pool).await?;
-    let random = || platform::new_number().cast_signed();
-    let row = pool
-        .query_one("SELECT * FROM sync_open($1, $2)", &[(&random(), Type::INT8), (&random(), Type::INT8)])
-        .await?;
-    Ok((row.try_get::<_, i64>(0)?.cast_unsigned(), row.try_get::<_, i64>(1)?.cast_unsigned()))
+/// The schema in which the tables belong. The server skips a schema that does not exist or that the role may not use,
+/// which would make this daemon join the fleet of the next one.
+async fn first_schema(pool: &Pool) -> Result<String, QueryError> {
+    let row = pool.query_one("SELECT current_schema()::text, current_setting('search_path')", &[]).await?;
+    let (schema, path): (Option<String>, &str) = (row.try_get(0)?, row.try_get(1)?);
+    let named = path.split(',').next().unwrap_or_default().trim().trim_matches('"');
+    let is_named = |schema: &String| named == "$user" || named.eq_ignore_ascii_case(schema);
+    schema.filter(is_named).ok_or_else(|| {
+        QueryError::new(format!(
+            "the first schema of the search path {path} does not exist, or the role may not use it; create the schema that \
+             the URL or the role's search path names, and let the role own it"
+        ))
+    })
 }
 
 async fn check_server(pool: &Pool) -> Result<(), QueryError> {
@@ -71,9 +94,10 @@ async fn check_server(pool: &Pool) -> Result<(), QueryError> {
     }
 }
 
-/// The format of the tables; 0 if there are none.
+/// The format of the tables in the first schema; 0 if it has none.
 async fn format(pool: &Pool) -> Result<usize, QueryError> {
-    if !pool.query_one("SELECT to_regclass('sync_store') IS NOT NULL", &[]).await?.try_get::<_, bool>(0)? {
+    let exists = "SELECT to_regclass(quote_ident(current_schema()) || '.sync_store') IS NOT NULL";
+    if !pool.query_one(exists, &[]).await?.try_get::<_, bool>(0)? {
         return Ok(0);
     }
     let format: i32 = pool.query_one("SELECT format FROM sync_store", &[]).await?.try_get(0)?;

@@ -5,9 +5,10 @@
 
 mod follower;
 mod links;
+mod queries;
+mod retries;
+mod rewind;
 mod working_set;
-
-use std::sync::Arc;
 
 use crdt::doc::AnyDoc;
 use crdt::sync::{Broadcast, DocId, Document, Interest, Kind, Lent, Millis, Output};
@@ -16,10 +17,11 @@ use tokio::sync::oneshot;
 
 use super::{Command, Driver};
 use crate::lane::OFFLOAD_BYTES;
-use crate::storage::Violation;
-use crate::storage::shared::{Report, Signal, Topic, Update, Want, apply_all};
-use crate::store::Read;
+use crate::storage::shared::{Failure, Loaded, Report, Signal, Topic, Update, Want, apply_all};
+use crate::storage::{Guard, Storage, Violation};
+use crate::store::Record;
 pub(super) use follower::Follower;
+use follower::Unneeded;
 
 impl Driver {
     /// Handles a command now if its document is followed, and otherwise once it is.
@@ -52,6 +54,28 @@ impl Driver {
         }
     }
 
+    /// Passes a delta to the store. See [`Storage::append`].
+    pub(super) async fn append(
+        &mut self,
+        storage: &dyn Storage,
+        record: Record,
+        guard: Option<Box<Guard>>,
+    ) -> Result<(), Violation> {
+        let Some(follower) = &mut self.follower else { return storage.append(record, guard).await };
+        follower.append(record, guard).await;
+        Ok(())
+    }
+
+    /// Whether the shared store has commits to a document, none of which can be read.
+    pub(super) fn is_wholly_damaged(&self, doc: &DocId) -> bool {
+        let Some(follower) = &self.follower else { return false };
+        // Before it is loaded, a document without any rows has commits but no events.
+        let lacks_rows =
+            || follower.set().seq(doc) > 0 && self.node.kind(doc).is_some() && !self.node.is_in_use(doc);
+        self.node.version(doc).is_none_or(VersionVector::is_empty)
+            && (follower.is_damaged(doc) || lacks_rows())
+    }
+
     /// The number of the last commit to a document that the node has applied.
     pub(super) fn last_commit(&self, doc: &DocId) -> u64 {
         self.follower.as_ref().map_or(0, |follower| follower.set().seq(doc))
@@ -65,12 +89,28 @@ impl Driver {
     /// Handles what the store and the bus have reported, and the follower's timers.
     pub(super) fn handle_reports(&mut self, now: Millis) {
         let Some(follower) = &mut self.follower else { return };
-        for report in follower.mailbox().take() {
-            self.handle_report(now, report);
+        // In this order, no report is of a later generation than the lane.
+        let reports = follower.mailbox().take();
+        let is_new = follower.follow_generation(now, &|doc| self.node.is_in_use(doc));
+        let present = follower.generation();
+        if is_new {
+            self.renew_author();
+        }
+        for (generation, report) in reports {
+            if generation == present {
+                self.handle_report(now, report);
+            } else {
+                self.handle_earlier_report(now, report);
+            }
         }
         let Some(follower) = &mut self.follower else { return };
-        let waiters = &self.waiters;
-        let idle = follower.handle_timeout(now, &|doc| waiters.has_any(doc));
+        let (waiters, waiting_for_load) = (&self.waiters, &self.waiting_for_load);
+        let Unneeded { mut idle, unloaded } =
+            follower.handle_timeout(now, &|doc| waiters.has_any(doc) || waiting_for_load.contains_key(doc));
+        for doc in unloaded {
+            self.node.loaded(now, &doc, None);
+            idle.push(doc);
+        }
         let released = self.node.release_idle(idle);
         self.quotas.forget(&released);
         follower.forget(released);
@@ -86,24 +126,51 @@ impl Driver {
         follower.flush(&|doc| self.node.is_in_use(doc));
     }
 
+    /// Handles a report of a generation that has ended. Its numbers mean nothing now, and its commits may be lost.
+    fn handle_earlier_report(&mut self, now: Millis, report: Report) {
+        match report {
+            // The comparison with the store has to wait until such a change is decided, and then stores it again.
+            Report::Durable(doc, update) if self.has_guarded_write_ahead(&doc) => {
+                self.finish_commit(now, &doc, update.version);
+            }
+            Report::Refused(..) | Report::Outdated(..) => self.handle_report(now, report),
+            Report::Heard(signal) if !matches!(signal, Signal::Committed(..)) => {
+                self.handle_signal(now, signal)
+            }
+            _ => {}
+        }
+    }
+
     fn handle_report(&mut self, now: Millis, report: Report) {
         let Some(follower) = &mut self.follower else { return };
         match report {
             Report::Heard(signal) => self.handle_signal(now, signal),
             Report::Durable(doc, update) => {
                 let version = update.version.clone();
+                follower.set_mut().mark_stored(&doc, &version);
                 follower.set_mut().receive(&doc, update);
                 self.finish_commit(now, &doc, version);
                 self.apply_updates(now, &doc);
             }
             Report::Refused(doc, violation) => {
                 follower.want(&doc);
+                if self.write_ahead.carries_lost_commits(&doc) {
+                    follower.doubt(now, &doc);
+                }
                 if violation.is_some() || self.has_unguarded_write_ahead(&doc) {
                     self.refuse_write_ahead(now, &doc, violation.unwrap_or(Violation::Conflict));
                 }
             }
+            Report::Outdated(doc, true) => self.handle_outdated_guard(now, &doc),
+            Report::Outdated(_, false) => {}
             Report::Reconnected => follower.check_now(),
-            Report::Fetched(wants, found) => self.handle_fetched(now, &wants, found),
+            Report::Resubscribed => {
+                follower.check_now();
+                follower.join_again();
+                self.node.relay_presence_again(&Interest::everything());
+            }
+            Report::Fetched(wants, found, failed) => self.handle_fetched(now, &wants, found, failed),
+            Report::Unlisted(prefix, reason) => self.refuse_links_of_prefix(&prefix, &reason),
             Report::Heads(heads) => {
                 heads.into_iter().for_each(|(doc, head)| self.receive_update(now, &doc, head))
             }
@@ -112,7 +179,14 @@ impl Driver {
                 self.resume_links(now);
             }
             Report::Changed(prefixes, page) => follower.finish_check(&prefixes, page),
-            Report::Loaded(doc, read, seq) => self.handle_loaded(now, doc, read, seq),
+            Report::Loaded(doc, Ok(loaded)) => self.handle_loaded(now, doc, loaded),
+            Report::Loaded(doc, Err(failure)) => {
+                if let Some(unreadable) = follower.fail_load(now, &doc, failure) {
+                    // Dropping the work tells its callers.
+                    self.waiting_for_load.remove(&doc);
+                    self.refuse_links_of(&doc, unreadable);
+                }
+            }
         }
     }
 
@@ -139,12 +213,21 @@ impl Driver {
         }
     }
 
-    fn handle_fetched(&mut self, now: Millis, wants: &[Want], found: Vec<(DocId, Update)>) {
-        let Some(follower) = &mut self.follower else { return };
-        let (rewound, commands) = follower.finish_fetch(wants, found);
-        for (doc, stored) in rewound {
-            self.store_again(doc, &stored);
+    fn handle_fetched(
+        &mut self,
+        now: Millis,
+        wants: &[Want],
+        found: Vec<(DocId, Update)>,
+        failed: Vec<(DocId, Failure)>,
+    ) {
+        for (doc, failure) in failed {
+            if let Some(unreadable) = self.follower.as_mut().and_then(|it| it.fail_fetch(now, &doc, failure))
+            {
+                self.refuse_links_of(&doc, unreadable);
+            }
         }
+        let Some(follower) = &mut self.follower else { return };
+        let commands = follower.finish_fetch(now, wants, found);
         for want in wants {
             self.apply_updates(now, &want.doc);
         }
@@ -152,22 +235,24 @@ impl Driver {
         self.resume_links(now);
     }
 
-    /// Stores what the database has lost of a document, as after a failover to an asynchronous standby.
-    fn store_again(&mut self, doc: DocId, stored: &VersionVector) {
-        tracing::error!(%doc, "the database has lost commits; what this daemon has in memory is stored again");
-        if let Some(content) = self.node.doc(&doc).filter(|content| !stored.covers(content.version())) {
-            let (kind, delta) = (content.kind(), Arc::new(content.delta_since(stored)));
-            self.to_store.insert(doc, (kind, vec![delta]));
+    fn handle_loaded(&mut self, now: Millis, doc: DocId, Loaded { read, seq, damage }: Loaded) {
+        let Some(follower) = &mut self.follower else { return };
+        let nothing = VersionVector::new();
+        let version = read.as_ref().map_or(&nothing, |(content, _)| content.version());
+        let is_same_kind =
+            read.as_ref().is_none_or(|(content, _)| self.node.kind(&doc) == Some(content.kind()));
+        if damage.is_none() && is_same_kind && self.node.version(&doc).is_some_and(|had| !version.covers(had))
+        {
+            // Those who have the lost events assume that they are here.
+            follower.store().reconnect_clients();
         }
-    }
-
-    fn handle_loaded(&mut self, now: Millis, doc: DocId, read: Read, seq: u64) {
+        follower.set_mut().mark_stored(&doc, version);
+        if follower.finish_load(&doc, seq, damage) {
+            self.renew_author();
+        }
         if let Some((content, _)) = &read {
             // The document may have grown since the node asked for it.
             self.learn(now, &doc, content.kind(), content.version());
-        }
-        if let Some(follower) = &mut self.follower {
-            follower.set_mut().advance(&doc, seq);
         }
         self.finish_load(now, doc, read);
     }
@@ -181,6 +266,9 @@ impl Driver {
 
     /// Applies the updates of a document that are next in order. While it is lent or being loaded, they wait.
     pub(super) fn apply_updates(&mut self, now: Millis, doc: &DocId) {
+        if !self.settle_doubt(now, doc) {
+            return;
+        }
         while let Some(follower) = &mut self.follower {
             let is_resident = self.node.doc(doc).is_some();
             if !is_resident && self.node.is_in_use(doc) {

@@ -9,6 +9,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 use super::Follower;
+use super::follower::Unreadable;
 use crate::lane::driver::Driver;
 
 /// How many names and prefixes one link may use in one lane. A link that needs more starts again.
@@ -82,12 +83,7 @@ impl Driver {
         }
         needs.names.retain(|doc| access.reads(doc) && config.carries(doc));
         if !follower.hold(link, &needs) {
-            self.node.handle(self.now(), Input::LinkDown { link });
-            self.close(
-                link,
-                CloseCode::Again,
-                "the link has used too many documents; connect again".to_owned(),
-            );
+            self.send_away(link, "the link has used too many documents; connect again".to_owned());
             return None;
         }
         if !follower.links.waiting.contains_key(&link) && follower.knows(&needs) {
@@ -95,6 +91,34 @@ impl Driver {
         }
         follower.links.waiting.entry(link).or_default().push_back((needs, message, permit));
         None
+    }
+
+    /// Closes the links that use a document which cannot be read. A link that only has its prefix may not need it, and is
+    /// closed only once.
+    pub(super) fn refuse_links_of(&mut self, doc: &DocId, Unreadable { reason, is_news }: Unreadable) {
+        let has_prefix = |held: &Held| held.prefixes.iter().any(|prefix| doc.as_str().starts_with(prefix));
+        self.refuse_links(&reason, |held| held.names.contains(doc) || is_news && has_prefix(held));
+    }
+
+    /// Closes the links that wait for a prefix which cannot be listed.
+    pub(super) fn refuse_links_of_prefix(&mut self, prefix: &str, reason: &str) {
+        self.refuse_links(reason, |held| held.prefixes.contains(prefix));
+    }
+
+    /// During an outage, links stay open for their other documents.
+    fn refuse_links(&mut self, reason: &str, is_affected: impl Fn(&Held) -> bool) {
+        let Some(follower) = self.follower.as_ref().filter(|it| it.store().outage().is_none()) else {
+            return;
+        };
+        let affected = follower.links.held.iter().filter(|(_, held)| is_affected(held));
+        for link in Vec::from_iter(affected.map(|(link, _)| *link)) {
+            self.send_away(link, format!("the database has failed: {reason}"));
+        }
+    }
+
+    fn send_away(&mut self, link: LinkId, reason: String) {
+        self.node.handle(self.now(), Input::LinkDown { link });
+        self.close(link, CloseCode::Again, reason);
     }
 
     /// Passes the node the waiting messages that it can take now.

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crdt::sync::{DocId, Millis};
+use crdt::VersionVector;
+use crdt::sync::{DocId, Kind, Millis};
 use tokio::sync::oneshot;
 
 use crate::storage::shared::{Subscription, Update};
@@ -42,6 +43,26 @@ struct Tracked {
     is_current: bool,
     /// Those who wait until `seq` has reached a number.
     refreshes: Vec<(u64, oneshot::Sender<()>)>,
+    /// Whether this lane has queued deltas of it.
+    is_written: bool,
+    /// Present until the node's copy has been compared with the store.
+    doubt: Option<Box<Doubt>>,
+}
+
+#[derive(Debug, Default)]
+struct Doubt {
+    /// Whether the store has answered.
+    is_fetched: bool,
+    stored: Stored,
+}
+
+/// What the store has of a doubted document.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Stored {
+    /// `None` if it has nothing.
+    pub(super) kind: Option<Kind>,
+    pub(super) seq: u64,
+    pub(super) version: VersionVector,
 }
 
 #[derive(Debug)]
@@ -146,6 +167,20 @@ impl WorkingSet {
         self.docs.iter().filter(|(_, tracked)| tracked.is_current).map(|(doc, _)| doc.clone()).collect()
     }
 
+    pub(super) fn all_docs(&self) -> Vec<DocId> {
+        self.docs.keys().cloned().collect()
+    }
+
+    pub(super) fn all_prefixes(&self) -> Vec<String> {
+        self.prefixes.keys().cloned().collect()
+    }
+
+    /// Whether a link or a recent request needs a document.
+    pub(super) fn is_needed(&self, now: Millis, doc: &DocId) -> bool {
+        self.docs.get(doc).is_some_and(|tracked| tracked.demand.is_active(now))
+            || self.prefixes_of(doc).next().is_some()
+    }
+
     /// The listed prefixes, and the earliest of their horizons.
     pub(super) fn listed(&self) -> Option<(Vec<String>, u64)> {
         let listed = self.prefixes.iter().filter_map(|(name, prefix)| Some((name.clone(), prefix.horizon?)));
@@ -186,9 +221,9 @@ impl WorkingSet {
         next
     }
 
-    /// Whether updates wait for an earlier one.
+    /// Whether updates wait for an earlier one, or the document is doubted.
     pub(super) fn has_gap(&self, doc: &DocId) -> bool {
-        self.docs.get(doc).is_some_and(|tracked| !tracked.inbox.is_empty())
+        self.docs.get(doc).is_some_and(|tracked| !tracked.inbox.is_empty() || tracked.doubt.is_some())
     }
 
     /// Records that the node has all commits up to this one.
@@ -200,10 +235,60 @@ impl WorkingSet {
         }
     }
 
-    /// Starts again from the first commit, because the store has gone back.
-    pub(super) fn rewind(&mut self, doc: &DocId) {
+    /// Forgets the commit numbers of a document, because the store may have gone back. Returns those who waited for one.
+    pub(super) fn doubt(&mut self, doc: &DocId) -> Vec<oneshot::Sender<()>> {
         let tracked = self.entry(doc);
-        (tracked.seq, tracked.inbox) = (0, Vec::new());
+        (tracked.seq, tracked.inbox, tracked.doubt) = (0, Vec::new(), Some(Box::default()));
+        tracked.refreshes.drain(..).map(|(_, reply)| reply).collect()
+    }
+
+    fn doubt_of(&self, doc: &DocId) -> Option<&Doubt> {
+        self.docs.get(doc)?.doubt.as_deref()
+    }
+
+    pub(super) fn is_doubted(&self, doc: &DocId) -> bool {
+        self.doubt_of(doc).is_some()
+    }
+
+    /// Whether a document is doubted, and the store has yet to say what it has.
+    pub(super) fn awaits_head(&self, doc: &DocId) -> bool {
+        self.doubt_of(doc).is_some_and(|doubt| !doubt.is_fetched)
+    }
+
+    /// Takes the store's answer about all commits to a doubted document.
+    pub(super) fn set_head(&mut self, doc: &DocId, head: Option<&Update>) {
+        let Some(doubt) = &mut self.entry(doc).doubt else { return };
+        doubt.is_fetched = true;
+        if let Some(head) = head {
+            (doubt.stored.kind, doubt.stored.seq) = (Some(head.kind), head.seq);
+            doubt.stored.version.merge(&head.version);
+        }
+    }
+
+    /// Records that the store has these events now, which its answer about a doubted document may not show.
+    pub(super) fn mark_stored(&mut self, doc: &DocId, version: &VersionVector) {
+        if let Some(doubt) = &mut self.entry(doc).doubt {
+            doubt.stored.version.merge(version);
+        }
+    }
+
+    pub(super) fn stored(&self, doc: &DocId) -> Option<Stored> {
+        self.doubt_of(doc).filter(|doubt| doubt.is_fetched).map(|doubt| doubt.stored.clone())
+    }
+
+    pub(super) fn settle(&mut self, doc: &DocId) {
+        self.entry(doc).doubt = None;
+    }
+
+    pub(super) fn mark_written(&mut self, doc: &DocId) {
+        self.entry(doc).is_written = true;
+    }
+
+    pub(super) fn written_or_doubted(&self) -> impl Iterator<Item = &DocId> {
+        self.docs
+            .iter()
+            .filter(|(_, tracked)| tracked.is_written || tracked.doubt.is_some())
+            .map(|(doc, _)| doc)
     }
 
     /// Replies once the node has all commits up to this one.
@@ -218,7 +303,7 @@ impl WorkingSet {
         let mut sweep = Sweep::default();
         for (doc, tracked) in self.docs.iter().filter(|(doc, _)| self.prefixes_of(doc).next().is_none()) {
             let is_joining = tracked.subscription.is_some() && !tracked.is_current;
-            if !(is_joining || tracked.demand.is_active(now) || is_awaited(doc)) {
+            if !(is_joining || tracked.doubt.is_some() || tracked.demand.is_active(now) || is_awaited(doc)) {
                 sweep.idle.push(doc.clone());
             } else if tracked.subscription.is_none() {
                 sweep.uncovered.push(doc.clone());
@@ -227,7 +312,11 @@ impl WorkingSet {
         // A name that was only asked for must not stay for as long as its prefix does.
         self.docs.retain(|doc, tracked| {
             let is_blank = tracked.seq == 0 && tracked.subscription.is_none() && tracked.inbox.is_empty();
-            !is_blank || tracked.demand.is_active(now) || is_awaited(doc)
+            !is_blank
+                || tracked.is_written
+                || tracked.doubt.is_some()
+                || tracked.demand.is_active(now)
+                || is_awaited(doc)
         });
         sweep
     }
@@ -239,8 +328,7 @@ impl WorkingSet {
 
 #[cfg(test)]
 mod tests {
-    use crdt::sync::Kind;
-    use crdt::{Delta, VersionVector};
+    use crdt::Delta;
 
     use super::*;
 
