@@ -180,7 +180,7 @@ impl<D: Document> Node<D> {
             is_strict: self.author_checks.doubts.is_strict(doc),
             users: self.author_checks.doubts.users(doc),
             ignores_guesses: false,
-            daemon: self.config.id,
+            daemon: self.author,
             has_daemons: self.links.daemons().next().is_some(),
             present: self.presences.holders(doc).cloned(),
             linked: BTreeMap::new(),
