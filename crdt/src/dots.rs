@@ -214,6 +214,9 @@ pub struct Cx {
     first: u64,
     last: u64,
     stamp: Hlc,
+    /// Whether the replica has seen a timestamp far ahead of `stamp`. Writes then follow no earlier one, which is also
+    /// what the operation-based types do.
+    is_far_behind: bool,
     changes: Changes,
     /// Whether the author may spend the rights that other ids of its site have to bounded counters.
     shares_rights: bool,
@@ -224,7 +227,30 @@ impl Cx {
     /// For edits by `author`, whose last event so far is `last`, at time `stamp`.
     pub fn new(author: ReplicaId, last: u64, stamp: Hlc) -> Self {
         let changes = Changes::default();
-        Cx { author, first: last, last, stamp, changes, shares_rights: false, has_spent_rights: false }
+        Cx {
+            author,
+            first: last,
+            last,
+            stamp,
+            is_far_behind: false,
+            changes,
+            shares_rights: false,
+            has_spent_rights: false,
+        }
+    }
+
+    /// For edits at `now_ms` by a replica whose `clock` has observed all timestamps in its value.
+    pub(crate) fn with_clock(author: ReplicaId, last: u64, clock: Hlc, now_ms: u64) -> Self {
+        let now = Hlc::new(now_ms, 0);
+        Cx { is_far_behind: now.is_far_behind(clock), ..Cx::new(author, last, now.following(clock)) }
+    }
+
+    /// The timestamp for a write that removes values with these timestamps.
+    pub(crate) fn stamp_replacing(&self, replaced: impl Iterator<Item = Hlc>) -> Hlc {
+        if self.is_far_behind {
+            return self.stamp;
+        }
+        replaced.map(|seen| self.stamp.following(seen)).max().unwrap_or(self.stamp)
     }
 
     #[cfg(feature = "sync")]

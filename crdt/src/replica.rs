@@ -48,6 +48,7 @@ use crate::traits::{DeltaCrdt, OpCrdt, StateCrdt};
 #[derive(Clone, Debug)]
 pub struct Replica<T> {
     author: ReplicaId,
+    /// The latest time of any edit that was seen. Edits ignore it while it is far ahead of the wall clock.
     clock: Hlc,
     seen: CausalContext,
     value: T,
@@ -184,7 +185,8 @@ impl<T: DotStore> Replica<T> {
     /// Runs an edit. Returns its result and the events it created.
     fn write<R>(&mut self, now_ms: u64, edit: impl FnOnce(&mut T, &mut Cx) -> R) -> (R, Option<Span>) {
         let last = self.seen.version().get(self.author);
-        let cx = Cx::new(self.author, last, self.clock.tick(now_ms));
+        let cx = Cx::with_clock(self.author, last, self.clock, now_ms);
+        self.clock.observe(cx.stamp());
         let mut writing = Writing { replica: self, cx, ended: false };
         let result = edit(&mut writing.replica.value, &mut writing.cx);
         writing.ended = true;

@@ -1,11 +1,13 @@
 //! [`Hlc`], a 64-bit hybrid logical clock. It follows wall-clock time and also serves as the Lamport clock.
 
+mod stamping;
+
 use core::fmt;
 
 /// A hybrid logical clock timestamp, which never contradicts causality. It has 48 bits for milliseconds since
 /// the Unix epoch and a 16-bit counter (Kulkarni and others, 2014).
 ///
-/// If event `e` was seen before `f` was written, then `stamp(e) < stamp(f)`, regardless of the wall clocks.
+/// If the clock has observed event `e` before it stamps `f`, then `stamp(e) < stamp(f)`, whatever the wall clocks say.
 /// Different replicas may produce equal timestamps, so break ties by [`ReplicaId`](crate::ReplicaId).
 ///
 /// Common mistakes:
@@ -13,11 +15,11 @@ use core::fmt;
 ///   `f`. Use a [`VersionVector`](crate::VersionVector) for that.
 /// - *[Observe](Self::observe) incoming timestamps before the next [tick](Self::tick).* Otherwise, a reply
 ///   may get an earlier timestamp than the message that it answers.
-/// - *One clock that runs years ahead affects every replica.* Later writes must exceed its timestamps, so all
-///   clocks follow it. Hold such events back until their time has come, using
-///   [`is_ahead_of`](Self::is_ahead_of) with a drift of one minute. Do not reject them permanently or alter
-///   them, or replicas will diverge. A `sync::Node` holds them back if it is given the current time. For
-///   documents without a node, use [`Replicated::apply_until`](crate::Replicated::apply_until).
+/// - *A clock that observes a timestamp from next year stays there for a year.* The types of this crate
+///   therefore do not follow a timestamp that [is ahead of](Self::is_ahead_of) the writer's clock by more than
+///   a minute: they know from event ids what an edit replaces. Only an edit that has to sort after such a
+///   timestamp, like the next entry of a log, gets a later one. Never reject or alter a received timestamp, or
+///   replicas will diverge. [`Replicated::apply_until`](crate::Replicated::apply_until) can hold it back.
 /// - *The clock is part of the state.* A process must restore it after a restart, in case the wall clock was
 ///   set back.
 ///

@@ -378,7 +378,13 @@ impl Place<'_> {
             };
             Some(Inverse::Put { path: place.path.clone(), value: before })
         });
+        let now = self.stamp;
+        // The zero timestamp marks a write that is not meant to win any conflict.
+        if let Some(key) = self.path.keys().last().filter(|_| now != Hlc::ZERO) {
+            self.stamp = key.name.generation().time_of_edit(now);
+        }
         self.put_unrecorded(value);
+        self.stamp = now;
     }
 
     /// Writes a register that keeps concurrent values.

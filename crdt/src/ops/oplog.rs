@@ -96,6 +96,13 @@ pub trait PureOp: Clone + PartialEq + Debug {
         false
     }
 
+    /// Returns `false` if [`eval`](Self::eval) gives the same value whether this operation comes before or after
+    /// the earlier ones that it does not override. It then keeps its author's time even if one of them is
+    /// stamped far in the future. Returning `true` is always correct.
+    fn needs_order(&self) -> bool {
+        true
+    }
+
     /// Computes the value from the operations that are not redundant. They are given in order of timestamp,
     /// then of event id.
     fn eval<'a>(ops: impl Iterator<Item = &'a Self>) -> Self::Value
@@ -302,6 +309,11 @@ impl<O: PureOp> PoLog<O> {
         copy
     }
 
+    fn stamp_for(&self, op: &O, now_ms: u64) -> Hlc {
+        let now = Hlc::new(now_ms, 0);
+        if op.needs_order() { now.with_room().after(self.clock) } else { now.following(self.clock) }
+    }
+
     fn deliver(&mut self, op: Tagged<O>) {
         self.clock.observe(op.stamp);
         if !op.op.overrides_nothing() {
@@ -322,7 +334,7 @@ impl<O: PureOp> OpCrdt for PoLog<O> {
     fn prepare(&self, now_ms: u64, command: O) -> Tagged<O> {
         let past = self.version().clone();
         let dot = Dot::new(self.author, past.get(self.author) + 1);
-        Tagged { dot, past, stamp: self.clock.clone().tick(now_ms), op: command }
+        Tagged { dot, past, stamp: self.stamp_for(&command, now_ms), op: command }
     }
 
     fn effect(&mut self, op: &Tagged<O>) -> Result<(), ReceiveError> {
@@ -349,6 +361,10 @@ pub struct Add(pub i64);
 
 impl PureOp for Add {
     type Value = i64;
+
+    fn needs_order(&self) -> bool {
+        false
+    }
 
     fn is_overridden_by(&self, _: &Self) -> bool {
         false
@@ -406,6 +422,10 @@ pub enum AwSetOp<E> {
 
 impl<E: Ord + Clone + Debug> PureOp for AwSetOp<E> {
     type Value = BTreeSet<E>;
+
+    fn needs_order(&self) -> bool {
+        false
+    }
 
     fn is_overridden_by(&self, newer: &Self) -> bool {
         match (self, newer) {
@@ -482,6 +502,10 @@ fn inserted_without_removed<'a, E: Ord + Clone + 'a>(
 impl<E: Ord + Clone + Debug> PureOp for RwSetOp<E> {
     type Value = BTreeSet<E>;
 
+    fn needs_order(&self) -> bool {
+        false
+    }
+
     fn is_overridden_by(&self, newer: &Self) -> bool {
         self.member() == newer.member()
     }
@@ -530,6 +554,10 @@ pub enum EwFlagOp {
 impl PureOp for EwFlagOp {
     type Value = bool;
 
+    fn needs_order(&self) -> bool {
+        false
+    }
+
     fn is_overridden_by(&self, _: &Self) -> bool {
         true
     }
@@ -572,6 +600,10 @@ pub enum DwFlagOp {
 impl PureOp for DwFlagOp {
     type Value = bool;
 
+    fn needs_order(&self) -> bool {
+        false
+    }
+
     fn is_overridden_by(&self, _: &Self) -> bool {
         true
     }
@@ -613,6 +645,10 @@ pub struct LwwWrite<T>(pub T);
 impl<T: Clone + PartialEq + Debug> PureOp for LwwWrite<T> {
     type Value = Option<T>;
 
+    fn needs_order(&self) -> bool {
+        false
+    }
+
     fn is_overridden_by(&self, _: &Self) -> bool {
         true
     }
@@ -646,6 +682,10 @@ pub struct MvWrite<T>(pub T);
 
 impl<T: Clone + PartialEq + Debug> PureOp for MvWrite<T> {
     type Value = Vec<T>;
+
+    fn needs_order(&self) -> bool {
+        false
+    }
 
     fn is_overridden_by(&self, _: &Self) -> bool {
         true

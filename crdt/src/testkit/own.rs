@@ -162,14 +162,10 @@ fn cleared(store: &mut impl DotStore, cx: &mut Cx) {
     );
 }
 
-/// Writes a register, which then has the time of the edit, unless it had a later one.
+/// Writes a register, which then has the time of the edit.
 fn written(register: &mut LwwRegister<u8>, n: u8, cx: &mut Cx) {
-    let (before, now) = (register.stamp(), Some(cx.stamp()));
     register.set(n, cx);
-    assert!(
-        register.stamp() > before && (register.stamp() == now || before >= now),
-        "a write has the wrong timestamp"
-    );
+    assert_eq!(register.stamp(), Some(cx.stamp()), "a write has the wrong timestamp");
 }
 
 edited! {

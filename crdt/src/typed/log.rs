@@ -94,7 +94,12 @@ impl OpaqueLog {
             Form::Edit => self.heads.iter().map(|(replica, seq)| (*replica, *seq)).filter(is_other).collect(),
             Form::Snapshot => self.version.iter().filter(is_other).collect(),
         };
-        let entry = Entry { form, stamp: self.clock.tick(now_ms), dependencies, payload: payload.into() };
+        let stamp = match form {
+            Form::Edit => Hlc::new(now_ms, 0).following(self.clock),
+            // A replica that holds back an entry from the future must also hold back a snapshot that includes it.
+            Form::Snapshot => self.clock.tick(now_ms),
+        };
+        let entry = Entry { form, stamp, dependencies, payload: payload.into() };
         self.type_name.get_or_insert_with(|| type_name.to_owned());
         self.deliver(Dot::new(author, self.version.get(author) + 1), entry);
     }

@@ -49,7 +49,8 @@ impl<T> Default for Log<T> {
 }
 
 impl<T> Log<T> {
-    /// Appends an entry after all entries that this replica has.
+    /// Appends an entry after all entries that this replica has. If the last one is stamped in the future, so
+    /// is the new one.
     ///
     /// ```
     /// # use crdt::{ReplicaId, log::Log, replica::Replica};
@@ -59,11 +60,8 @@ impl<T> Log<T> {
     /// assert_eq!(a.value().iter().collect::<Vec<_>>(), [&"hello", &"again"]);
     /// ```
     pub fn append(&mut self, entry: T, cx: &mut Cx) {
-        let mut stamp = cx.stamp();
-        if let Some((last, _)) = self.order.iter().next_back().filter(|(last, _)| *last >= stamp) {
-            stamp.observe(*last);
-            stamp.tick(0);
-        }
+        let now = cx.stamp().with_room();
+        let stamp = self.order.iter().next_back().map_or(now, |(last, _)| now.after(*last));
         self.put(cx.add(), stamp, entry);
     }
 

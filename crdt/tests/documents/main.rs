@@ -28,3 +28,4 @@ mod transactions;
 mod trees;
 mod utf16;
 mod values;
+mod wrong_clocks;

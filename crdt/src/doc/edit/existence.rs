@@ -131,11 +131,10 @@ impl Place<'_> {
 
     /// The generation for a replacement of the value of a key of this map.
     fn replacing(&self, key: &str) -> Generation {
-        let mut stamp = self.stamp;
-        if let Some(mut seen) = self.plain_value(key).and_then(LwwRegister::stamp) {
-            stamp.observe(seen.tick(0));
-        }
-        Generation::greatest(self.doc.children(&self.path), key).replaced(stamp, self.doc.author)
+        let greatest = Generation::greatest(self.doc.children(&self.path), key);
+        let now = greatest.time_of_edit(self.stamp.with_room());
+        let plain = self.plain_value(key).and_then(LwwRegister::stamp);
+        greatest.replaced(plain.map_or(now, |seen| now.following(seen)), self.doc.author)
     }
 
     fn plain_value(&self, key: &str) -> Option<&LwwRegister<Scalar>> {

@@ -213,10 +213,15 @@ impl TextMut<'_> {
         }
         let within = met.iter().filter(|placed| placed.is_within(&from, &to, self.text));
         let ended: Vec<MarkEntry> = within.map(|placed| (placed.dot, Arc::clone(placed.mark))).collect();
+        // The new mark has to outrank the marks that stay. Those that it ends are ignored if they are far ahead.
+        let now = self.edit.stamp.with_room();
+        let rivals = met.iter().filter(|placed| {
+            !now.is_far_behind(placed.mark.stamp) || !placed.is_within(&from, &to, self.text)
+        });
+        let mut seen = rivals.map(|placed| placed.mark.stamp).max().unwrap_or(Hlc::ZERO);
         let stamp = match priority {
-            Priority::Now if index.last() < self.edit.stamp => self.edit.stamp,
-            Priority::Now => index.last().tick(0),
-            Priority::Lowest => met.iter().map(|placed| placed.mark.stamp).max().unwrap_or(Hlc::ZERO).tick(0),
+            Priority::Now => now.after(seen).max(now.following(index.last())),
+            Priority::Lowest => seen.tick(0),
         };
         let mark = Arc::new(Mark { key, value, start, end, stamp });
         let mut made = None;

@@ -12,10 +12,10 @@ use crate::doc::Doc;
 use crate::doc::events::observers::Observers;
 use crate::doc::state::container::{Children, Container};
 
-/// An overwrite is stamped at least one tick after the value that it replaces, so a delta may run ahead of
-/// the document by one tick for each of its events. This caps that allowance, because a delta can claim any
-/// number of events.
-const MAX_TICKS: u64 = 1 << 16;
+/// An edit that has to sort after one from the future is stamped up to [`Hlc::MAX_STEP`] after it, so a delta
+/// may run ahead of the document by that much for each of its events. This caps the number of such steps,
+/// because a delta can claim any number of events.
+const MAX_STEPS: u64 = 16;
 
 /// How often the acceptable part of a delta is shrunk in search of a consistent state before giving up.
 const MAX_ROUNDS: usize = 64;
@@ -50,7 +50,8 @@ impl Doc {
         if !future.is_empty() {
             let mut here = Hlc::ZERO;
             each_stamp(&self.root, &mut |_, stamp| here.observe(stamp));
-            let follows = Hlc::from_bits(here.to_bits().saturating_add(events.min(MAX_TICKS)));
+            let follows =
+                Hlc::from_bits(here.to_bits().saturating_add(events.min(MAX_STEPS) * Hlc::MAX_STEP));
             future.retain(|(_, stamp)| here.millis() <= latest_ms || *stamp > follows);
         }
         future

@@ -58,12 +58,20 @@ impl Generation {
     }
 
     /// The generation that a replacement starts. It follows this one even if the author's clock is behind.
-    pub(in crate::doc) fn replaced(self, mut stamp: Hlc, author: ReplicaId) -> Generation {
-        if let Some((mut seen, _)) = self.id.replacement {
-            stamp.observe(seen.tick(0));
-        }
+    pub(in crate::doc) fn replaced(self, now: Hlc, author: ReplicaId) -> Generation {
+        let stamp = self.id.replacement.map_or(now, |(seen, _)| now.after(seen));
         // The greatest timestamp has no successor.
         Generation::new(Id { replacement: Some((stamp, author)), deletions: 0 }).max(self.deleted())
+    }
+
+    /// The time at which an edit at `now` competes with the other writes and replacements of the key. If the last
+    /// replacement is stamped far ahead, all further ones have to follow it. Plain values then do so too, or they
+    /// would lose to every concurrent replacement.
+    pub(in crate::doc) fn time_of_edit(self, now: Hlc) -> Hlc {
+        self.id
+            .replacement
+            .filter(|(seen, _)| now.is_far_behind(*seen))
+            .map_or(now, |(seen, _)| now.after(seen))
     }
 
     /// This generation, as the one that takes the restored value of `restored`.

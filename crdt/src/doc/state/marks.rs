@@ -3,9 +3,9 @@
 //! A mark sets or removes an attribute (a key with a value) between two anchors. An anchor is one side of a
 //! character, which may be deleted, or an end of the text. A mark therefore covers the same characters on
 //! every replica, whatever is inserted or deleted later. Where marks of one key overlap, the greatest
-//! timestamp wins, and then the greatest event id. A new mark is stamped later than all marks that its author
-//! has seen on the text. A mark that an undo or an insertion writes is only stamped later than those that it
-//! overlaps, so that it loses to concurrent formatting.
+//! timestamp wins, and then the greatest event id. A new mark is stamped with the current time, or later than
+//! the marks of its key that it overlaps. A mark that an undo or an insertion writes is stamped just after
+//! those, so that it loses to concurrent formatting.
 //!
 //! A mark that lies entirely within a newer mark of its key can never win again, so the newer one removes it.
 //! A mark that is only hidden by several others together is kept. So is one whose characters are all deleted,

@@ -170,7 +170,8 @@ impl Reformat {
         }
         let is_new = |placed: &&Placed<'_>| {
             !ids.is_own(placed.dot)
-                && Some(placed.priority()) > run.priority
+                // A mark that replaces one from the future has a lower priority than that had.
+                && (Some(placed.priority()) > run.priority || text.graph().saw(placed.dot, self.event))
                 && (placed.mark.stamp > self.seen || !text.graph().saw(self.event, placed.dot))
         };
         // A mark that only repeats a part of the undone one was written when its author undid an edit there.

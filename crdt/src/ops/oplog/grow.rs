@@ -23,6 +23,10 @@ pub struct Insert<E>(pub E);
 impl<E: Ord + Clone + Debug> PureOp for Insert<E> {
     type Value = BTreeSet<E>;
 
+    fn needs_order(&self) -> bool {
+        false
+    }
+
     fn is_overridden_by(&self, newer: &Self) -> bool {
         self.0 == newer.0
     }
@@ -61,6 +65,10 @@ pub enum TwoPhaseOp<E> {
 
 impl<E: Ord + Clone + Debug> PureOp for TwoPhaseOp<E> {
     type Value = BTreeSet<E>;
+
+    fn needs_order(&self) -> bool {
+        false
+    }
 
     fn is_overridden_by(&self, newer: &Self) -> bool {
         match (self, newer) {
@@ -109,6 +117,10 @@ pub struct MaxWrite<T>(pub T);
 impl<T: Ord + Clone + Debug> PureOp for MaxWrite<T> {
     type Value = Option<T>;
 
+    fn needs_order(&self) -> bool {
+        false
+    }
+
     fn is_overridden_by(&self, newer: &Self) -> bool {
         newer.0 >= self.0
     }
@@ -141,6 +153,10 @@ pub struct MinWrite<T>(pub T);
 
 impl<T: Ord + Clone + Debug> PureOp for MinWrite<T> {
     type Value = Option<T>;
+
+    fn needs_order(&self) -> bool {
+        false
+    }
 
     fn is_overridden_by(&self, newer: &Self) -> bool {
         newer.0 <= self.0

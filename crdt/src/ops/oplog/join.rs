@@ -27,7 +27,7 @@ impl<O: PureOp> PoLog<O> {
         }
         past.advance(self.author, previous);
         let dot = Dot::new(self.author, previous + 1);
-        let tagged = Tagged { dot, past, stamp: self.clock.clone().tick(now_ms), op };
+        let tagged = Tagged { dot, past, stamp: self.stamp_for(&op, now_ms), op };
         let delivered = self.effect(&tagged);
         debug_assert!(delivered.is_ok(), "a local operation has no missing dependencies");
         tagged

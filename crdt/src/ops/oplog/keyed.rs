@@ -38,6 +38,10 @@ impl<E> LwwSetOp<E> {
 impl<E: Ord + Clone + Debug> PureOp for LwwSetOp<E> {
     type Value = BTreeSet<E>;
 
+    fn needs_order(&self) -> bool {
+        false
+    }
+
     fn is_overridden_by(&self, newer: &Self) -> bool {
         self.member().0 == newer.member().0
     }
@@ -88,6 +92,10 @@ impl<K, T> LwwMapOp<K, T> {
 impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> PureOp for LwwMapOp<K, T> {
     type Value = BTreeMap<K, T>;
 
+    fn needs_order(&self) -> bool {
+        false
+    }
+
     fn is_overridden_by(&self, newer: &Self) -> bool {
         self.entry().0 == newer.entry().0
     }
@@ -131,6 +139,10 @@ pub enum MapOp<K, O> {
 
 impl<K: Ord + Clone + Debug, O: PureOp> PureOp for MapOp<K, O> {
     type Value = BTreeMap<K, O::Value>;
+
+    fn needs_order(&self) -> bool {
+        matches!(self, MapOp::Update(_, op) if op.needs_order())
+    }
 
     fn is_overridden_by(&self, newer: &Self) -> bool {
         match (self, newer) {

@@ -233,8 +233,8 @@ impl Specified for MinRegister<u8> {
     }
 }
 
-/// When each edit was made, by clocks that never show less than what they have seen: a time, and how many edits came
-/// before at that time.
+/// When each edit was made: a time, and how many edits came before at that time. A clock follows the latest edit that it has
+/// seen, unless that is more than a minute ahead.
 struct Stamps(BTreeMap<usize, (u64, u64)>);
 
 impl Stamps {
@@ -245,7 +245,8 @@ impl Stamps {
             let seen = stamps.iter().filter(|(other, _)| event.saw(other)).map(|(_, stamp)| *stamp);
             let (time, before) = seen.max().unwrap_or_default();
             reach_if(time > event.now, "a replica wrote after seeing a timestamp ahead of its clock");
-            stamps.push((event, (time, before + 1).max((event.now, 0))));
+            let own = (event.now, 0);
+            stamps.push((event, if time > event.now + 60_000 { own } else { own.max((time, before + 1)) }));
         }
         Stamps(stamps.into_iter().map(|(event, stamp)| (event.id, stamp)).collect())
     }

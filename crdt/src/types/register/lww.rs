@@ -51,7 +51,8 @@ impl<T: Clone + PartialEq + Debug> Default for LwwRegister<T> {
 }
 
 impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
-    /// Writes a value, with a timestamp later than that of every value in the register.
+    /// Writes a value in place of all values in the register. Its timestamp does not follow one that is more
+    /// than a minute ahead, so a wrong clock decides no conflict once its write has been replaced.
     ///
     /// ```
     /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica};
@@ -61,11 +62,7 @@ impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
     /// assert_eq!(a.value().get(), Some(&"y"));
     /// ```
     pub fn set(&mut self, value: T, cx: &mut Cx) {
-        let mut stamp = cx.stamp();
-        if let Some(seen) = self.0.iter().map(|(_, (stamp, _))| *stamp).max().filter(|seen| *seen >= stamp) {
-            stamp.observe(seen);
-            stamp.tick(0);
-        }
+        let stamp = cx.stamp_replacing(self.0.iter().map(|(_, (stamp, _))| *stamp));
         self.0.set((stamp, value), cx);
     }
 
