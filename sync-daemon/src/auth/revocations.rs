@@ -68,8 +68,8 @@ pub(super) struct Holder {
 
 impl Holder {
     pub(super) fn is_revoked(&self) -> bool {
-        let list = self.revocations.0.list.borrow();
-        self.targets.iter().flatten().any(|target| list.is_revoked(target))
+        let (list, now_ms) = (self.revocations.0.list.borrow(), platform::wall_clock_ms());
+        self.targets.iter().flatten().any(|target| list.is_revoked(target, now_ms))
     }
 }
 
@@ -126,7 +126,8 @@ impl Revocations {
 
     /// The revocations that are in force.
     pub(crate) fn in_force(&self) -> Vec<Entry> {
-        self.list().entries().filter(|entry| entry.revoked).cloned().collect()
+        let now_ms = platform::wall_clock_ms();
+        self.list().entries().filter(|entry| entry.is_in_force(now_ms)).cloned().collect()
     }
 
     /// Revokes a user, or a token that expires at this time, in seconds since 1970. The caller then [saves](Self::save).
@@ -139,7 +140,7 @@ impl Revocations {
         self.change(|list, now| list.undo(target, now))
     }
 
-    /// Merges the entries of another daemon, and drops those of expired tokens.
+    /// Merges the entries of another daemon.
     fn merge(&self, entries: Vec<Entry>) {
         let merged = self.change(|list, now| list.merge(entries, now));
         if merged.changed > 0 {

@@ -2,7 +2,7 @@
 //!
 //! A [`Poll`] carries the dialing daemon's list if the other may lack some of it. The [`Reply`] comes as soon as the other's list
 //! differs from what the dialing daemon last saw. So changes travel both ways at once, and lists that stay different, as they do
-//! when clocks disagree about an expired token, cause no traffic.
+//! when a daemon of an earlier release drops an expired token, cause no traffic.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,8 +31,6 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(500);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 /// How often the links, the file, and the token of a waiting poll are checked.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
-/// How often the entries of expired tokens are dropped.
-const PRUNE_EVERY: Duration = Duration::from_secs(600);
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Poll {
@@ -76,10 +74,10 @@ pub(crate) async fn answer(
     None
 }
 
-/// Polls every linked peer, saves what arrives, and drops obsolete entries, until the peer stops.
+/// Polls every linked peer and saves what arrives, until the peer stops.
 pub(in crate::auth) async fn run(revocations: Revocations, peer: WeakPeer) {
     let (mut tasks, mut polled) = (JoinSet::new(), BTreeMap::<String, AbortHandle>::new());
-    let (mut changes, mut pruned) = (revocations.0.list.subscribe(), Instant::now());
+    let mut changes = revocations.0.list.subscribe();
     while let Some(peer) = peer.upgrade().filter(|peer| !peer.is_stopped()) {
         let mut unlinked = std::mem::take(&mut polled);
         for target in partners(&peer) {
@@ -91,10 +89,6 @@ pub(in crate::auth) async fn run(revocations: Revocations, peer: WeakPeer) {
         drop(peer);
         unlinked.values().for_each(AbortHandle::abort);
         while tasks.try_join_next().is_some() {}
-        if pruned.elapsed() > PRUNE_EVERY {
-            pruned = Instant::now();
-            revocations.merge(Vec::new());
-        }
         if let Err(error) = revocations.save().await {
             warn_throttled!(%error, "cannot save the revocations; they are in force, and saving will be retried");
         }

@@ -1,7 +1,8 @@
 //! [`List`]: revocations as a last-writer-wins map, which daemons merge in any order.
 //!
 //! Unlike the maps of `crdt`, it records no causal context. Its size therefore depends only on its entries, and each daemon can
-//! drop the entry of an expired token without agreeing on that with the others.
+//! drop the entry of an expired token without agreeing on that with the others. It does so only for lack of room, because
+//! a clock that is ahead makes every token look expired.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -15,10 +16,13 @@ use crate::auth::options::MAX_LEEWAY;
 
 /// How many revocations may be in force before a daemon refuses to add one.
 const MAX_IN_FORCE: usize = 10_000;
-/// The maximum number of entries. There is room for undone revocations, and for those that were added during a partition.
+/// The maximum number of entries. There is room for undone and lapsed revocations, and for those that were added during a partition.
 const MAX_ENTRIES: usize = 2 * MAX_IN_FORCE;
-/// How long the entry of an expired token stays, in seconds. Another daemon may have the longest leeway and a slow clock.
+/// How long the revocation of an expired token stays in force, in seconds. Another daemon may have the longest leeway
+/// and a slow clock.
 const KEEP_EXPIRED: u64 = 2 * MAX_LEEWAY.as_secs();
+/// How far the clocks of two daemons may differ without one of them being wrong, in milliseconds.
+const MAX_SKEW_MS: u64 = 60_000;
 
 /// The latest decision about a user or a token.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -27,7 +31,7 @@ pub(crate) struct Entry {
     pub(crate) target: Target,
     /// `false` if the revocation was undone.
     pub(crate) revoked: bool,
-    /// When this was decided, in milliseconds since 1970.
+    /// When this was decided, in milliseconds since 1970. An undo is dated just after the revocation that it ends.
     pub(crate) at_ms: u64,
     /// When the token expires, in seconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -42,6 +46,23 @@ impl Entry {
 
     fn is_obsolete(&self, now_ms: u64) -> bool {
         self.exp.is_some_and(|exp| exp.max(self.at_ms / 1_000).saturating_add(KEEP_EXPIRED) < now_ms / 1_000)
+    }
+
+    pub(super) fn is_in_force(&self, now_ms: u64) -> bool {
+        self.revoked && !self.is_obsolete(now_ms)
+    }
+
+    /// Whether this is an undo that was not meant for the revocation `own`, and outranks it only by a date in the future.
+    fn undoes_by_wrong_clock(&self, own: &Entry, now_ms: u64) -> bool {
+        let is_future = self.at_ms > now_ms.saturating_add(MAX_SKEW_MS);
+        !self.revoked && own.is_in_force(now_ms) && is_future && self.at_ms > own.at_ms.saturating_add(1)
+    }
+
+    /// Which entries stay if there are too many: the greater. Expired tokens go first, and of those the earliest, which is
+    /// the right order whatever the clock says. Undone revocations are next: at worst, a daemon that has been away brings
+    /// one back into force.
+    fn importance(&self, now_ms: u64) -> (bool, bool, u64, u64) {
+        (!self.is_obsolete(now_ms), self.is_in_force(now_ms), self.exp.unwrap_or(u64::MAX), self.at_ms)
     }
 }
 
@@ -79,8 +100,8 @@ impl List {
         &self.digest
     }
 
-    pub(super) fn is_revoked(&self, target: &Target) -> bool {
-        self.entries.get(target).is_some_and(|entry| entry.revoked)
+    pub(super) fn is_revoked(&self, target: &Target, now_ms: u64) -> bool {
+        self.entries.get(target).is_some_and(|entry| entry.is_in_force(now_ms))
     }
 
     pub(super) fn revoke(
@@ -89,46 +110,48 @@ impl List {
         exp: Option<u64>,
         now_ms: u64,
     ) -> Result<Entry, Rejected> {
-        let in_force = self.entries().filter(|entry| entry.revoked && !entry.is_obsolete(now_ms)).count();
-        if in_force >= MAX_IN_FORCE && !self.is_revoked(&target) {
+        let in_force = self.entries().filter(|entry| entry.is_in_force(now_ms)).count();
+        if in_force >= MAX_IN_FORCE && !self.is_revoked(&target, now_ms) {
             return Err(Rejected::Full);
         }
-        Ok(self.decide(Entry { target, revoked: true, at_ms: now_ms, exp }))
+        Ok(self.decide(Entry { target, revoked: true, at_ms: now_ms, exp }, now_ms))
     }
 
+    /// Ends the revocation that this list has. A later one, which has not arrived yet, stays in force.
     pub(super) fn undo(&mut self, target: &Target, now_ms: u64) -> Result<Entry, Rejected> {
         let entry = self.entries.get(target).filter(|entry| entry.revoked).ok_or(Rejected::NotRevoked)?;
-        Ok(self.decide(Entry { revoked: false, at_ms: now_ms, ..entry.clone() }))
+        Ok(self.decide(Entry { revoked: false, ..entry.clone() }, now_ms))
     }
 
     /// Records a decision. It overrides the previous one, even if that came from a clock that is ahead.
-    fn decide(&mut self, mut entry: Entry) -> Entry {
-        let now_ms = entry.at_ms;
+    fn decide(&mut self, mut entry: Entry, now_ms: u64) -> Entry {
         if let Some(previous) = self.entries.get(&entry.target) {
-            entry.at_ms = now_ms.max(previous.at_ms.saturating_add(1));
+            entry.at_ms = entry.at_ms.max(previous.at_ms.saturating_add(1));
         }
         self.merge(vec![entry.clone()], now_ms);
         entry
     }
 
-    /// Takes the entries that win over those here, and drops what is obsolete or exceeds the limit.
+    /// Takes the entries that win over those here, and drops what exceeds the limit.
     pub(super) fn merge(&mut self, entries: Vec<Entry>, now_ms: u64) -> Merged {
         let mut merged = Merged::default();
-        for entry in entries.into_iter().filter(|entry| entry.target.is_valid() && !entry.is_obsolete(now_ms))
-        {
-            if self.entries.get(&entry.target).is_none_or(|own| own.rank() < entry.rank()) {
-                self.entries.insert(entry.target.clone(), entry);
-                merged.changed += 1;
-            }
+        for entry in entries.into_iter().filter(|entry| entry.target.is_valid()) {
+            let winner = match self.entries.get(&entry.target) {
+                Some(own) if own.rank() >= entry.rank() => continue,
+                Some(own) if entry.undoes_by_wrong_clock(own, now_ms) => {
+                    Entry { at_ms: entry.at_ms.saturating_add(1), ..own.clone() }
+                }
+                _ => entry,
+            };
+            self.entries.insert(winner.target.clone(), winner);
+            merged.changed += 1;
         }
-        self.entries.retain(|_, entry| !entry.is_obsolete(now_ms));
         if self.entries.len() > MAX_ENTRIES {
-            // Undone revocations go first: at worst, a daemon that has been away brings one back into force.
             let mut by_importance = Vec::from_iter(self.entries().cloned());
-            by_importance.sort_by_key(|entry| Reverse((entry.revoked, entry.at_ms)));
+            by_importance.sort_by_key(|entry| Reverse(entry.importance(now_ms)));
             for entry in by_importance.iter().skip(MAX_ENTRIES) {
                 self.entries.remove(&entry.target);
-                merged.lost += usize::from(entry.revoked);
+                merged.lost += usize::from(entry.is_in_force(now_ms));
             }
         }
         let json = serde_json::to_string(&Vec::from_iter(self.entries())).unwrap_or_default();
@@ -157,7 +180,7 @@ mod tests {
         behind.undo(&ada, NOW).unwrap();
         assert_eq!(behind.merge(entries(&ahead), NOW).changed, 0);
         ahead.merge(entries(&behind), NOW);
-        assert!(!ahead.is_revoked(&ada));
+        assert!(!ahead.is_revoked(&ada, NOW));
         assert_eq!(ahead.digest(), behind.digest());
     }
 
@@ -172,13 +195,35 @@ mod tests {
     }
 
     #[test]
-    fn the_entry_of_an_expired_token_goes_and_does_not_come_back() {
+    fn a_revocation_lapses_after_its_token_and_is_dropped_only_for_room() {
         let (token, mut list) = (Target::token_id("1"), List::default());
-        let entry = list.revoke(token.clone(), Some(NOW / 1_000 + 60), NOW).unwrap();
-        list.merge(Vec::new(), NOW + 60_000 + MAX_LEEWAY.as_secs() * 1_000);
-        assert!(list.is_revoked(&token));
-        list.merge(vec![entry], NOW + 61_000 + KEEP_EXPIRED * 1_000);
-        assert_eq!((entries(&list), list.digest()), (Vec::new(), ""));
+        list.revoke(token.clone(), Some(NOW / 1_000 + 60), NOW).unwrap();
+        assert!(list.is_revoked(&token, NOW + 60_000 + MAX_LEEWAY.as_secs() * 1_000));
+        let later = NOW + 61_000 + KEEP_EXPIRED * 1_000;
+        list.merge(Vec::new(), later);
+        assert_eq!([later, NOW].map(|now| list.is_revoked(&token, now)), [false, true]);
+        let undone =
+            |n: usize| Entry { target: Target::user(&n.to_string()), revoked: false, at_ms: 0, exp: None };
+        assert_eq!(list.merge((0..MAX_ENTRIES).map(undone).collect(), later).lost, 0);
+        assert!(!list.is_revoked(&token, NOW));
+    }
+
+    #[test]
+    fn an_undo_under_a_wrong_clock_does_not_end_a_later_revocation() {
+        let (ada, next_year) = (Target::user("ada"), NOW + 365 * 86_400_000);
+        for revoked_at in [NOW - 1_000, next_year] {
+            let (mut wrong, mut right) = (List::default(), List::default());
+            wrong.revoke(ada.clone(), None, revoked_at).unwrap();
+            wrong.undo(&ada, next_year).unwrap();
+            right.revoke(ada.clone(), None, NOW).unwrap();
+            right.merge(entries(&wrong), NOW);
+            wrong.merge(entries(&right), next_year);
+            assert!(right.is_revoked(&ada, NOW) && wrong.digest() == right.digest());
+            // An undo that has seen the revocation still ends it.
+            wrong.undo(&ada, next_year).unwrap();
+            right.merge(entries(&wrong), NOW);
+            assert!(!right.is_revoked(&ada, NOW));
+        }
     }
 
     #[test]
@@ -192,7 +237,7 @@ mod tests {
         let mut list = List::default();
         assert_eq!(list.merge((0..MAX_ENTRIES + 5).map(entry).collect(), NOW).lost, 0);
         assert_eq!(list.entries().count(), MAX_ENTRIES);
-        assert!(list.is_revoked(&entry(0).target));
+        assert!(list.is_revoked(&entry(0).target, NOW));
         assert_eq!(list.revoke(Target::user("ada"), None, NOW), Err(Rejected::Full));
     }
 }

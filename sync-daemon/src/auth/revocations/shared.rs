@@ -34,7 +34,7 @@ pub(super) struct SharedList {
 #[derive(Debug, Default)]
 struct Seen {
     record: Option<Vec<u8>>,
-    /// The digest of its list without the entries that are obsolete by this daemon's clock.
+    /// The digest of its list.
     digest: String,
 }
 
