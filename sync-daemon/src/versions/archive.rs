@@ -126,7 +126,9 @@ impl Export {
         if peer.has_expired(doc, entry) || is_deleted(peer, doc).await? {
             return Ok(None);
         }
-        let mut archived = Archived { doc: doc.clone(), entry: entry.to_json(), snapshot: Vec::new() };
+        // The uptime of this store means nothing in the one that is restored.
+        let description = Entry { uptime_ms: None, ..entry.clone() }.to_json();
+        let mut archived = Archived { doc: doc.clone(), entry: description, snapshot: Vec::new() };
         let states = self.shared.states_of(doc);
         if !states.contains(&entry.state) {
             archived.snapshot = match records::snapshot(peer, doc, entry).await {

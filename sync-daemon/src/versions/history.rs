@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{MAX_NAME_BYTES, MAX_NAMED, Reason, VersionError, VersionInfo, VersionPage, VersionQuery};
+use crate::uptime::Uptime;
 
 /// A version as it is stored, apart from its snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +16,9 @@ pub(super) struct Entry {
     /// The [digest](super::snapshot::digest) of the document's state, which names its snapshot.
     pub(super) state: String,
     pub(super) info: VersionInfo,
+    /// The store's uptime when the version was saved. Backups and earlier releases leave it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) uptime_ms: Option<u64>,
 }
 
 impl Entry {
@@ -28,11 +32,12 @@ impl Entry {
 
     /// Whether the retention period of the document has ended for this version. As retention leaves automerge
     /// documents alone, it also leaves their versions.
-    pub(super) fn has_expired(&self, period: Option<Duration>, now_ms: u64) -> bool {
-        let age = Duration::from_millis(now_ms.saturating_sub(self.info.created_ms));
+    pub(super) fn has_expired(&self, period: Option<Duration>, uptime: &Uptime) -> bool {
         self.info.reason != Reason::Named
             && self.info.kind != "automerge"
-            && period.is_some_and(|period| age >= period)
+            && period.is_some_and(|period| {
+                uptime.has_passed(period, self.uptime_ms.unwrap_or(0), self.info.created_ms)
+            })
     }
 }
 
@@ -105,8 +110,15 @@ impl History {
         };
         let number = self.0.first().map_or(1, |newest| newest.number.saturating_add(1));
         let info = VersionInfo { id, ..info };
-        self.0.insert(0, Entry { number, state, info: info.clone() });
+        self.0.insert(0, Entry { number, state, info: info.clone(), uptime_ms: None });
         info
+    }
+
+    /// Records the uptime of the versions that were added since `stored`.
+    pub(super) fn date_added(&mut self, stored: &History, uptime: &Uptime) {
+        for entry in self.0.iter_mut().filter(|entry| entry.uptime_ms.is_none() && !stored.contains(entry)) {
+            entry.uptime_ms = Some(uptime.now_ms());
+        }
     }
 
     /// Gives the version with the id of `info` another state.
@@ -185,6 +197,7 @@ mod tests {
             number: n as u64,
             state: (n % 2).to_string(),
             info: info(Reason::Named, Some(&format!("v{n}"))),
+            uptime_ms: None,
         };
         let mut history = History::new((0..MAX_NAMED).map(entry).collect());
         assert_eq!(history.named_bytes(), 20);
@@ -199,7 +212,8 @@ mod tests {
     fn a_stored_entry_is_read() {
         let stored = r#"{"number":3,"state":"ab","info":{"id":"","name":null,"reason":"before_restore",
             "created_ms":0,"subject":null,"kind":"doc","version":"","bytes":10}}"#;
-        let expected = Entry { number: 3, state: "ab".into(), info: info(Reason::BeforeRestore, None) };
+        let expected =
+            Entry { number: 3, state: "ab".into(), info: info(Reason::BeforeRestore, None), uptime_ms: None };
         assert_eq!(Entry::from_json(stored.as_bytes()), Some(expected));
     }
 }

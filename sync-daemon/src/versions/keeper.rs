@@ -82,7 +82,7 @@ impl Peer {
 
     pub(super) fn has_expired(&self, doc: &DocId, entry: &Entry) -> bool {
         let period = rule_for(&self.options().retention, doc.as_str()).map(|(_, period)| period);
-        entry.has_expired(period, platform::wall_clock_ms())
+        entry.has_expired(period, self.uptime())
     }
 }
 
@@ -133,7 +133,8 @@ impl<'a> Update<'a> {
 
     /// Saves the whole change or nothing. Returns `false` if another daemon has changed the versions in the meantime.
     async fn commit(self, snapshot: Option<&Snapshot>) -> Result<bool, VersionError> {
-        let Update { peer, doc, revision, stored, history } = self;
+        let Update { peer, doc, revision, stored, mut history } = self;
+        history.date_added(&stored, peer.uptime());
         let mut writes = records::changes(doc, &stored, &history);
         if writes.is_empty() {
             return Ok(true);

@@ -25,6 +25,7 @@ use crate::peer::{Peer, WeakPeer};
 use crate::platform::wall_clock_ms;
 use crate::storage::Swap;
 use crate::store::{SideRecord, SideWrite, Space};
+use crate::uptime::Uptime;
 
 const HEADER: &str = "idempotency-key";
 const MAX_KEY_BYTES: usize = 255;
@@ -55,6 +56,9 @@ pub(super) fn digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> Digest {
 struct Record {
     /// Milliseconds since 1970.
     expires_at: u64,
+    /// The store's uptime when the record was made.
+    #[serde(default)]
+    uptime_ms: u64,
     /// The digest of the request, in hexadecimal.
     request: String,
     #[serde(flatten)]
@@ -63,13 +67,16 @@ struct Record {
 
 impl Record {
     /// `None` if the record has expired or cannot be read.
-    fn decode(bytes: &[u8], now_ms: u64) -> Option<Self> {
-        serde_json::from_slice(bytes).ok().filter(|record: &Record| record.expires_at > now_ms)
+    fn decode(bytes: &[u8], uptime: &Uptime) -> Option<Self> {
+        serde_json::from_slice(bytes).ok().filter(|record: &Record| {
+            let made_at = record.expires_at.saturating_sub(LIFETIME_MS);
+            !uptime.has_passed(Duration::from_millis(LIFETIME_MS), record.uptime_ms, made_at)
+        })
     }
 
-    fn encode(request: &str, receipt: &Receipt) -> Vec<u8> {
-        let expires_at = wall_clock_ms().saturating_add(LIFETIME_MS);
-        let record = Record { expires_at, request: request.to_owned(), receipt: receipt.clone() };
+    fn encode(request: &str, receipt: &Receipt, uptime: &Uptime) -> Vec<u8> {
+        let (expires_at, uptime_ms) = (wall_clock_ms().saturating_add(LIFETIME_MS), uptime.now_ms());
+        let record = Record { expires_at, uptime_ms, request: request.to_owned(), receipt: receipt.clone() };
         serde_json::to_vec(&record).unwrap_or_default()
     }
 }
@@ -134,6 +141,7 @@ impl IdempotencyKeys {
 #[derive(Clone)]
 pub(super) struct KeyedRequest {
     keys: Arc<IdempotencyKeys>,
+    uptime: Arc<Uptime>,
     doc: DocId,
     /// The digest of the subject, the document and the key.
     key: Digest,
@@ -165,6 +173,7 @@ impl KeyedRequest {
         ];
         Ok(Some(KeyedRequest {
             keys: Arc::clone(request.idempotency_keys()),
+            uptime: Arc::clone(request.peer().uptime()),
             doc: doc.clone(),
             key: digest([subject.as_bytes(), doc.as_str().as_bytes(), key]),
             head: digest(head.into_iter().chain(parameters.iter().map(String::as_bytes))),
@@ -174,7 +183,8 @@ impl KeyedRequest {
     /// Completes the request with the digest of its body.
     pub(super) fn with_body(self, body: Digest) -> KeyUse {
         let request = data_encoding::HEXLOWER.encode(&digest([&self.head[..], &body[..]]));
-        KeyUse { keys: self.keys, doc: self.doc, recorder: Recorder { key: self.key, request, old: None } }
+        let recorder = Recorder { key: self.key, request, old: None, uptime: self.uptime };
+        KeyUse { keys: self.keys, doc: self.doc, recorder }
     }
 }
 
@@ -210,7 +220,7 @@ impl KeyUse {
             bytes = peer.side_get(Space::Idempotency, &key).await?;
             self.recorder.old.clone_from(&bytes);
         }
-        let Some(record) = bytes.and_then(|bytes| Record::decode(&bytes, wall_clock_ms())) else {
+        let Some(record) = bytes.and_then(|bytes| Record::decode(&bytes, peer.uptime())) else {
             return Ok(None);
         };
         if peer.shared_store().is_some() {
@@ -252,11 +262,12 @@ pub(super) struct Recorder {
     request: String,
     /// What the store had under the key when it was looked up.
     old: Option<Vec<u8>>,
+    uptime: Arc<Uptime>,
 }
 
 impl Recorder {
     pub(super) fn swap(&self, receipt: &Receipt) -> Swap {
-        let new = Record::encode(&self.request, receipt);
+        let new = Record::encode(&self.request, receipt, &self.uptime);
         Swap { space: Space::Idempotency, key: self.key.into(), old: self.old.clone(), new }
     }
 }
@@ -265,20 +276,20 @@ impl Recorder {
 pub(crate) async fn expire_keys(peer: &WeakPeer, keys: &Arc<IdempotencyKeys>) {
     tokio::time::sleep(FIRST_SWEEP).await;
     loop {
-        if let Err(error @ PeerError::Store(_)) = sweep(peer, keys, wall_clock_ms()).await {
+        if let Err(error @ PeerError::Store(_)) = sweep(peer, keys).await {
             tracing::warn!(%error, "cannot remove expired idempotency keys");
         }
         tokio::time::sleep(SWEEP_INTERVAL).await;
     }
 }
 
-async fn sweep(peer: &WeakPeer, keys: &Arc<IdempotencyKeys>, now_ms: u64) -> Result<(), PeerError> {
+async fn sweep(peer: &WeakPeer, keys: &Arc<IdempotencyKeys>) -> Result<(), PeerError> {
     let mut after = None;
     loop {
         let peer = peer.upgrade().ok_or(PeerError::Stopped)?;
         let mut page = peer.side_scan(Space::Idempotency, &[], after.as_deref(), SWEEP_PAGE).await?;
         after = page.get(SWEEP_PAGE - 1).map(|(key, _)| key.clone());
-        page.retain(|(_, record)| Record::decode(record, now_ms).is_none());
+        page.retain(|(_, record)| Record::decode(record, peer.uptime()).is_none());
         if !page.is_empty() {
             remove_unchanged(&peer, keys, page).await?;
         }
@@ -327,13 +338,21 @@ mod tests {
     async fn records_are_removed_after_a_day() {
         let (dir, keys) = (tempfile::tempdir().unwrap(), Arc::default());
         let (peer, count) = (start(&dir).await, SWEEP_PAGE + 10);
-        let record = Record::encode("", &Receipt::nothing());
+        // By the wall clock, the records have expired already.
+        let record = Record {
+            expires_at: LIFETIME_MS,
+            uptime_ms: 0,
+            request: String::new(),
+            receipt: Receipt::nothing(),
+        };
+        let record = serde_json::to_vec(&record).unwrap();
         let put = |n: usize| {
             SideWrite::Put(Space::Idempotency, digest([&n.to_be_bytes()[..]]).into(), record.clone())
         };
         peer.side_write((0..count).map(put).collect()).await.unwrap();
         for (later, left) in [(LIFETIME_MS / 2, count), (LIFETIME_MS, 0)] {
-            sweep(&peer.downgrade(), &keys, wall_clock_ms() + later).await.unwrap();
+            peer.uptime().advance_to(later);
+            sweep(&peer.downgrade(), &keys).await.unwrap();
             assert_eq!(peer.side_scan(Space::Idempotency, &[], None, 2 * count).await.unwrap().len(), left);
         }
     }
@@ -342,7 +361,13 @@ mod tests {
     async fn a_record_counts_only_if_its_document_has_the_edit() {
         let dir = tempfile::tempdir().unwrap();
         let (peer, doc) = (start(&dir).await, "notes/a".parse::<DocId>().unwrap());
-        let request = KeyedRequest { keys: Arc::default(), doc: doc.clone(), key: [1; 16], head: [2; 16] };
+        let request = KeyedRequest {
+            keys: Arc::default(),
+            uptime: Arc::default(),
+            doc: doc.clone(),
+            key: [1; 16],
+            head: [2; 16],
+        };
         let mut request = request.with_body([3; 16]);
         let mut edited = Doc::new(ReplicaId::from_u128(7));
         edited.transact(0, |tx| tx.put("x", 1));
