@@ -101,6 +101,7 @@ mod store;
 mod supervisor;
 mod throttle;
 mod topology;
+mod uptime;
 pub mod versions;
 pub mod webhook;
 

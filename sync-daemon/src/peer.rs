@@ -31,6 +31,7 @@ use crate::storage::shared::SharedStore;
 use crate::store::StoreState;
 use crate::supervisor::Supervisor;
 use crate::topology::Topology;
+use crate::uptime::Uptime;
 use crate::versions;
 use version_token::Token;
 
@@ -75,6 +76,7 @@ struct Inner {
     quotas: Quotas,
     topology: Arc<Topology>,
     versions: versions::Keeper,
+    uptime: Arc<Uptime>,
     jobs: Jobs,
     site: ReplicaId,
     address: Option<SocketAddr>,

@@ -1,13 +1,21 @@
 //! The methods of [`Peer`] for side records: durable key-value pairs in its store, which are not sent to linked peers.
 //!
-//! All methods fail with [`PeerError::NoStore`] on a peer without a store.
+//! All reads and writes fail with [`PeerError::NoStore`] on a peer without a store.
+
+use std::sync::Arc;
 
 use super::Peer;
 use crate::error::PeerError;
 use crate::storage::SideScan;
 use crate::store::{SideRecord, SideWrite, Space};
+use crate::uptime::Uptime;
 
 impl Peer {
+    /// The clock by which side records age.
+    pub(crate) fn uptime(&self) -> &Arc<Uptime> {
+        &self.0.uptime
+    }
+
     /// Makes all of these writes or none, and returns once they and all earlier ones are durable.
     ///
     /// This fails at once on a full disk. If the disk fills up or the database goes away during the call, it fails

@@ -67,6 +67,10 @@ impl Peer {
         let (store, shared) = (backend.embedded().map(|store| Arc::clone(&store.state)), backend.shared());
         let site = platform::site(backend.id().unwrap_or_else(platform::new_number));
         let storage = backend.storage();
+        let uptime = store.as_ref().map(|store| Arc::clone(store.uptime())).unwrap_or_default();
+        if let Some(storage) = &storage {
+            uptime.resume(&**storage).await;
+        }
         if let Some(store) = &store {
             let metrics = metrics.clone();
             store.observe_commits(move |took| metrics.committed(took));
@@ -108,6 +112,7 @@ impl Peer {
             quotas,
             topology: Arc::default(),
             versions: Default::default(),
+            uptime: Arc::clone(&uptime),
             jobs: Default::default(),
             address,
             server: listener.as_ref().map(Listener::server),
@@ -133,6 +138,7 @@ impl Peer {
         peer.spawn_standby_watch();
         webhooks.start(&peer).await;
         peer.start_versions();
+        tokio::spawn(uptime.keep_saved(peer.downgrade()));
         if let Some(listener) = listener {
             let task = peer.supervisor().watch("the accept loop".to_owned(), listener.run(peer.downgrade()));
             *peer.listening() = Some(tokio::spawn(task));

@@ -26,7 +26,9 @@ impl Storage for Store {
             let Guard { fence, swap, .. } = guard.map(|guard| *guard).unwrap_or_default();
             if let Some((name, fence)) = fence {
                 let found = self.side_get(Space::Leases, name.as_bytes()).await.ok().flatten();
-                if !found.is_some_and(|found| lease::is_held(&found, fence, platform::wall_clock_ms())) {
+                if !found
+                    .is_some_and(|found| lease::is_held(&found, fence, self.state.uptime().lease_time_ms()))
+                {
                     return Err(Violation::Fenced);
                 }
             }
@@ -106,7 +108,7 @@ impl Storage for Store {
             // A swap can be read before it is durable, but holds this lock until then.
             let _turn = self.state.swap_lock(key).lock().await;
             self.failure().map_or(Ok(()), |reason| Err(PeerError::Store(reason)))?;
-            Ok((self.side_get(space, key).await?, platform::wall_clock_ms()))
+            Ok((self.side_get(space, key).await?, self.state.uptime().lease_time_ms()))
         })
     }
 
@@ -118,7 +120,10 @@ impl Storage for Store {
             if store.side_get(swap.space, &swap.key).await? != swap.old {
                 return Ok(false);
             }
-            state.side_write(vec![swap.into_write()]).await.map(|()| true)
+            // A lease is dated by the uptime, so the next run must continue from this moment.
+            let uptime =
+                matches!(swap.space, Space::Leases | Space::Roles).then(|| state.uptime().to_write());
+            state.side_write(uptime.into_iter().chain([swap.into_write()]).collect()).await.map(|()| true)
         });
         Box::pin(async move { task.await.map_err(|_| PeerError::Stopped)? })
     }

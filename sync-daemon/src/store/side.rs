@@ -41,6 +41,8 @@ pub(crate) enum Space {
     Auth = 5,
     /// What the daemons on a shared store tell each other for quotas.
     Quotas = 6,
+    /// The [uptime](crate::uptime) of the store.
+    Clock = 8,
 }
 
 impl Space {

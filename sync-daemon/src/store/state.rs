@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use crdt::VersionVector;
@@ -30,6 +30,7 @@ use super::usage::DiskUsage;
 use super::{Error, Record, Task};
 use crate::lane::{LANES, lane};
 use crate::supervisor::Supervisor;
+use crate::uptime::Uptime;
 
 #[derive(Debug, Default)]
 pub(crate) struct StoreState {
@@ -44,6 +45,7 @@ pub(crate) struct StoreState {
     mailboxes: [Mailbox; LANES],
     compaction: Mutex<Compaction>,
     retention: Retention,
+    uptime: Arc<Uptime>,
     copies: Copies,
     ticker: Ticker,
     /// The writer's queue and the tables, once the threads run.
@@ -92,6 +94,10 @@ impl StoreState {
 
     pub(crate) fn retention(&self) -> &Retention {
         &self.retention
+    }
+
+    pub(crate) fn uptime(&self) -> &Arc<Uptime> {
+        &self.uptime
     }
 
     pub(crate) fn health(&self) -> &Health {
