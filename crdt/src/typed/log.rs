@@ -26,6 +26,8 @@ pub(super) enum Form {
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) form: Form,
+    /// Later than that of every entry that it follows. It decides no conflict, as a payload has its own timestamps.
+    /// It only tells a replica that limits clock drift how long the entry has to wait.
     stamp: Hlc,
     /// The entries of other authors that this one follows: the latest ones for an edit, and all for a
     /// snapshot. It also follows its author's previous entry.
@@ -94,12 +96,7 @@ impl OpaqueLog {
             Form::Edit => self.heads.iter().map(|(replica, seq)| (*replica, *seq)).filter(is_other).collect(),
             Form::Snapshot => self.version.iter().filter(is_other).collect(),
         };
-        let stamp = match form {
-            Form::Edit => Hlc::new(now_ms, 0).following(self.clock),
-            // A replica that holds back an entry from the future must also hold back a snapshot that includes it.
-            Form::Snapshot => self.clock.tick(now_ms),
-        };
-        let entry = Entry { form, stamp, dependencies, payload: payload.into() };
+        let entry = Entry { form, stamp: self.clock.tick(now_ms), dependencies, payload: payload.into() };
         self.type_name.get_or_insert_with(|| type_name.to_owned());
         self.deliver(Dot::new(author, self.version.get(author) + 1), entry);
     }

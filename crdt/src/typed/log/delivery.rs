@@ -33,7 +33,7 @@ impl OpaqueLog {
         entries.retain(|(dot, _)| !self.version.contains(*dot));
         self.check_snapshots(delta, &entries)?;
 
-        // An entry can be later than those that it follows, so it may be as late as the ones that are here.
+        // An entry must be later than those that it follows, so it may be as late as the ones that are here.
         let latest_ms = latest_ms.max(self.clock.millis());
         let (early, entries): (Vec<_>, Vec<_>) =
             entries.into_iter().partition(|(_, entry)| entry.stamp.millis() > latest_ms);
