@@ -1,5 +1,7 @@
 //! TLS: the certificate of a daemon, and the authorities that a peer trusts.
 
+#[cfg(feature = "fleet")]
+pub(crate) mod client_certificate;
 mod verifier;
 
 use std::path::{Path, PathBuf};
@@ -11,7 +13,9 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::pki_types::pem::{self, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig};
+use tokio_rustls::rustls::{
+    ClientConfig, DEFAULT_VERSIONS, RootCertStore, ServerConfig, SupportedProtocolVersion,
+};
 use x509_cert::der::Decode;
 
 use crate::error::StartError;
@@ -113,12 +117,16 @@ fn changed(files: &Certificate) -> [Option<SystemTime>; 2] {
     [&files.chain, &files.key].map(|path| std::fs::metadata(path).and_then(|about| about.modified()).ok())
 }
 
-fn acceptor(files: &Certificate, chain: Vec<CertificateDer<'static>>) -> Result<TlsAcceptor, StartError> {
-    let key = PrivateKeyDer::from_pem_slice(read_pem(&files.key)?.as_bytes()).map_err(|why| match why {
-        pem::Error::NoItemsFound => unusable(&files.key, "the file contains no unencrypted private key"),
+fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, StartError> {
+    PrivateKeyDer::from_pem_slice(read_pem(path)?.as_bytes()).map_err(|why| match why {
+        pem::Error::NoItemsFound => unusable(path, "the file contains no unencrypted private key"),
         // The details may quote the key.
-        _ => unusable(&files.key, "the file is not valid PEM"),
-    })?;
+        _ => unusable(path, "the file is not valid PEM"),
+    })
+}
+
+fn acceptor(files: &Certificate, chain: Vec<CertificateDer<'static>>) -> Result<TlsAcceptor, StartError> {
+    let key = private_key(&files.key)?;
     let config = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .and_then(|config| config.with_no_client_auth().with_single_cert(chain, key));
@@ -156,7 +164,8 @@ fn unusable(path: &Path, why: impl ToString) -> StartError {
 /// The settings for outgoing connections. They trust the authorities that this machine trusts, and the
 /// certificates in the given file, each as an authority or as a server's own certificate.
 pub(crate) fn client_config(authority: Option<&Path>) -> Result<ClientConfig, StartError> {
-    Trust { file: authority, has_system_roots: true, check: Check::IssuerAndName }.client_config()
+    Trust { file: authority, has_system_roots: true, check: Check::IssuerAndName }
+        .client_config(DEFAULT_VERSIONS)
 }
 
 /// Which servers an outgoing connection accepts.
@@ -170,7 +179,10 @@ pub(crate) struct Trust<'a> {
 }
 
 impl Trust<'_> {
-    pub(crate) fn client_config(&self) -> Result<ClientConfig, StartError> {
+    pub(crate) fn client_config(
+        &self,
+        versions: &[&'static SupportedProtocolVersion],
+    ) -> Result<ClientConfig, StartError> {
         let path = self.file.unwrap_or(Path::new(""));
         let given = self.file.map(certificates).transpose()?.unwrap_or_default();
         let mut roots = RootCertStore::empty();
@@ -181,7 +193,7 @@ impl Trust<'_> {
             roots.add(certificate.clone()).map_err(|why| unusable(path, why))?;
         }
         let verifier = Verifier::new(roots, given, self.check, provider().signature_verification_algorithms);
-        let config = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
+        let config = ClientConfig::builder_with_provider(provider()).with_protocol_versions(versions);
         let config = config.map_err(|why| unusable(path, why))?;
         Ok(config.dangerous().with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth())
     }

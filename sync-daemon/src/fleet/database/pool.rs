@@ -1,28 +1,24 @@
 //! [`Pool`]: the connections to the database, which follow its primary from one host to another.
 
+mod cancel;
+mod connection;
 mod connector;
 mod host;
 
 use std::error::Error;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
 
-use deadpool_postgres::Object;
-use tokio::time::{sleep, timeout};
 use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::StoreUrl;
 use crate::error::PeerError;
 use connector::Connector;
-use host::Host;
-
-/// While a statement runs, its server is probed at this interval.
-const PROBE_EVERY: Duration = Duration::from_secs(2);
-/// How long a statement may take on a working server before its connection is given up.
-const ANSWER_WITHIN: Duration = Duration::from_secs(30);
+use host::{Checkout, Host};
 
 /// The parameters of a statement, with their types, so that it needs no round trip to be prepared.
 pub(super) type Parameters<'a> = &'a [(&'a (dyn ToSql + Sync), Type)];
@@ -48,6 +44,20 @@ impl QueryError {
     fn at(self, host: &str) -> Self {
         QueryError { message: format!("{host}: {}", self.message), ..self }
     }
+
+    /// Whether the server or a pooler has refused a connection because it has too many. Poolers have no code for that.
+    fn is_connection_limit(&self) -> bool {
+        let message = self.message.to_ascii_lowercase();
+        self.code == Some(SqlState::TOO_MANY_CONNECTIONS)
+            || ["no more connections allowed", "max client connections"]
+                .iter()
+                .any(|words| message.contains(words))
+    }
+
+    /// Whether the server has not answered, or no longer accepts writes.
+    fn is_fault_of_host(&self) -> bool {
+        self.code.as_ref().is_none_or(|code| *code == SqlState::READ_ONLY_SQL_TRANSACTION)
+    }
 }
 
 impl From<tokio_postgres::Error> for QueryError {
@@ -58,8 +68,10 @@ impl From<tokio_postgres::Error> for QueryError {
         let causes = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
         let message = Vec::from_iter(causes.map(ToString::to_string)).join(": ");
         let advice = "it has X.509 version 1; issue it again with a subject alternative name";
-        let message = message
-            .replace("password missing", "the server wants a password; put it into the URL or PGPASSWORD");
+        let message = message.replace(
+            "password missing",
+            "the server wants a password; put it into the URL, PGPASSWORD or ~/.pgpass",
+        );
         QueryError::new(message.replace("Other(OtherError(UnsupportedCertVersion))", advice))
     }
 }
@@ -72,7 +84,7 @@ impl From<QueryError> for PeerError {
 
 #[derive(Debug)]
 pub(super) struct Pool {
-    hosts: Vec<Host>,
+    hosts: Vec<Arc<Host>>,
     /// The index of the host to try first.
     preferred: AtomicUsize,
 }
@@ -80,20 +92,20 @@ pub(super) struct Pool {
 impl Pool {
     pub(super) fn new(url: &StoreUrl, authority: Option<&Path>) -> Result<Self, QueryError> {
         let settings = url.settings().map_err(QueryError::new)?;
-        let tls = settings.tls_config(authority).map_err(QueryError::new)?;
-        let connector = Connector::new(tls, settings.is_tls_optional());
-        let hosts = settings.hosts.iter().map(|host| Host::new(host.clone(), &settings, connector.clone()));
-        Ok(Pool { hosts: hosts.collect::<Result<_, _>>()?, preferred: AtomicUsize::new(0) })
+        let tls = MakeRustlsConnect::new(settings.tls_config(authority).map_err(QueryError::new)?);
+        let connectors =
+            settings.hosts.iter().map(|host| Connector::new(host.clone(), &settings, tls.clone()));
+        let hosts = connectors.map(|connector| Host::new(connector, settings.pool_size)).collect();
+        Ok(Pool { hosts, preferred: AtomicUsize::new(0) })
     }
 
+    /// Runs a statement in a transaction of its own. Dropping the future cancels the statement.
     pub(super) async fn query(
         &self,
         statement: &str,
         parameters: Parameters<'_>,
     ) -> Result<Vec<Row>, QueryError> {
-        let (index, connection) = self.connection().await?;
-        let rows = self.watch(index, connection.query_typed(statement, parameters)).await;
-        self.release(index, connection, rows)
+        self.run(statement, Some(parameters)).await
     }
 
     /// Runs a statement that returns exactly one row.
@@ -110,16 +122,24 @@ impl Pool {
 
     /// Runs several statements in one transaction.
     pub(super) async fn script(&self, statements: &str) -> Result<(), QueryError> {
+        self.run(statements, None).await.map(drop)
+    }
+
+    async fn run(&self, sql: &str, parameters: Option<Parameters<'_>>) -> Result<Vec<Row>, QueryError> {
         let (index, connection) = self.connection().await?;
-        let done = self.watch(index, connection.batch_execute(statements)).await;
-        self.release(index, connection, done)
+        let answer = connection.run(sql, parameters).await;
+        if answer.as_ref().is_err_and(QueryError::is_fault_of_host) {
+            let next = (index + 1) % self.hosts.len();
+            let _ = self.preferred.compare_exchange(index, next, Ordering::Relaxed, Ordering::Relaxed);
+        }
+        answer
     }
 
     /// Returns a connection to a host that accepts writes, and the index of that host.
-    async fn connection(&self) -> Result<(usize, Object), QueryError> {
+    async fn connection(&self) -> Result<(usize, Checkout), QueryError> {
         let (first, mut reasons) = (self.preferred.load(Ordering::Relaxed), Vec::new());
         for index in (first..self.hosts.len()).chain(0..first) {
-            match self.hosts[index].connection().await {
+            match self.hosts[index].check_out().await {
                 Ok(connection) => {
                     self.preferred.store(index, Ordering::Relaxed);
                     return Ok((index, connection));
@@ -131,52 +151,7 @@ impl Pool {
         Err(QueryError::new(reasons.join("; ")))
     }
 
-    /// Waits for a statement for as long as its server is a working primary.
-    async fn watch<T>(
-        &self,
-        index: usize,
-        statement: impl Future<Output = Result<T, tokio_postgres::Error>>,
-    ) -> Result<T, QueryError> {
-        tokio::select! {
-            biased;
-            answer = statement => Ok(answer?),
-            error = self.give_up(index) => Err(error),
-        }
-    }
-
-    /// Returns once a statement on this host should be given up.
-    async fn give_up(&self, index: usize) -> QueryError {
-        let probes = async {
-            loop {
-                sleep(PROBE_EVERY).await;
-                if let Err(error) = Box::pin(self.hosts[index].probe()).await {
-                    return error;
-                }
-            }
-        };
-        let late = |_| QueryError::new(format!("no answer within {} s", ANSWER_WITHIN.as_secs()));
-        timeout(ANSWER_WITHIN, probes).await.unwrap_or_else(late)
-    }
-
-    /// Returns a connection to the pool, unless the outcome of its statement shows that its server is of no more use.
-    fn release<T>(
-        &self,
-        index: usize,
-        connection: Object,
-        outcome: Result<T, QueryError>,
-    ) -> Result<T, QueryError> {
-        if let Err(error) = &outcome
-            && error.code.as_ref().is_none_or(|code| *code == SqlState::READ_ONLY_SQL_TRANSACTION)
-        {
-            drop(Object::take(connection));
-            self.hosts[index].drop_idle_connections();
-            let next = (index + 1) % self.hosts.len();
-            let _ = self.preferred.compare_exchange(index, next, Ordering::Relaxed, Ordering::Relaxed);
-        }
-        outcome
-    }
-
     pub(super) fn close(&self) {
-        self.hosts.iter().for_each(Host::close);
+        self.hosts.iter().for_each(|host| host.close());
     }
 }

@@ -1,5 +1,8 @@
 //! [`StoreUrl`]: where the database is, and how to log in. Its parameters mean what they mean in libpq.
 
+mod endpoint;
+mod parameters;
+mod passfile;
 mod settings;
 mod tls;
 
@@ -10,6 +13,7 @@ use std::str::FromStr;
 use crate::error::StartError;
 use crate::fleet::BadUrl;
 use crate::fleet::url::Url;
+pub(super) use endpoint::Endpoint;
 pub(super) use settings::Settings;
 
 const SCHEMES: [&str; 2] = ["postgres", "postgresql"];
@@ -17,8 +21,8 @@ const EXAMPLE: &str = "postgres://USER:PASSWORD@HOST:PORT/DATABASE";
 
 /// The address of a PostgreSQL database, as a connection URL of libpq. It prints without its password.
 ///
-/// With several hosts, the one that accepts writes is used. The variables `PGUSER`, `PGPASSWORD`, `PGSSLMODE` and
-/// `PGSSLROOTCERT` supply what the URL leaves out.
+/// With several hosts, the one that accepts writes is used. The `PG*` variables, `~/.pgpass` and the
+/// certificates in `~/.postgresql` supply what the URL leaves out.
 ///
 /// ```
 /// let url: sync_daemon::fleet::StoreUrl = "postgres://sync:secret@one,two/notes?sslmode=require".parse()?;
@@ -41,8 +45,13 @@ impl StoreUrl {
             .map_err(|reason| StartError::Fleet { reason: format!("cannot use the database: {reason}") })
     }
 
+    /// How many sockets a daemon may have open to the database: its pool, a cancellation for each, and a probe.
+    pub(crate) fn max_sockets(&self) -> usize {
+        self.settings().map_or(0, |settings| 2 * settings.pool_size + 1)
+    }
+
     pub(super) fn settings(&self) -> Result<Settings, String> {
-        Settings::new(&self.0, &|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
+        Settings::new(&self.0, &|name| Some(std::env::var_os(name)?.to_string_lossy().into_owned()))
     }
 }
 

@@ -1,58 +1,67 @@
-//! [`Connector`]: opens one connection to the database.
+//! [`Connector`]: opens connections to one of the servers that a URL names.
 
-use futures_util::future::BoxFuture;
-use tokio::task::JoinHandle;
+use std::sync::Arc;
+use std::time::Duration;
+
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{AsyncMessage, Client, Config, Error};
+use tokio_postgres::{Config, Error};
 use tokio_postgres_rustls::MakeRustlsConnect;
-use tokio_rustls::rustls::ClientConfig;
 
-#[derive(Clone)]
+use super::QueryError;
+use super::connection::Connection;
+use crate::fleet::database::url::{Endpoint, Settings};
+
 pub(super) struct Connector {
+    endpoint: Endpoint,
     tls: MakeRustlsConnect,
     is_tls_optional: bool,
+    connect_within: Duration,
+    /// Each connection holds a clone, from the first attempt to open it until it is closed.
+    census: Arc<()>,
 }
 
 impl Connector {
-    pub(super) fn new(tls: ClientConfig, is_tls_optional: bool) -> Self {
-        Connector { tls: MakeRustlsConnect::new(tls), is_tls_optional }
+    pub(super) fn new(endpoint: Endpoint, settings: &Settings, tls: MakeRustlsConnect) -> Self {
+        let (is_tls_optional, connect_within) = (settings.is_tls_optional(), settings.connect_within);
+        Connector { endpoint, tls, is_tls_optional, connect_within, census: Arc::default() }
     }
 
-    /// Returns a client, and the task that does its I/O.
-    async fn open(&self, config: &Config) -> Result<(Client, JoinHandle<()>), Error> {
-        let (client, mut connection) = config.connect(self.tls.clone()).await?;
-        // An error reaches the caller of the next statement. The library itself would log it, and each notice too.
-        let task = tokio::spawn(async move {
-            while let Some(Ok(message)) = std::future::poll_fn(|cx| connection.poll_message(cx)).await {
-                if let AsyncMessage::Notice(notice) = message
-                    && notice.severity() == "WARNING"
-                {
-                    tracing::debug!(warning = notice.message(), "the database has sent a warning");
-                }
-            }
-        });
-        Ok((client, task))
+    /// The name of the host for messages.
+    pub(super) fn name(&self) -> &str {
+        self.endpoint.name()
     }
-}
 
-impl deadpool_postgres::Connect for Connector {
-    fn connect(&self, config: &Config) -> BoxFuture<'_, Result<(Client, JoinHandle<()>), Error>> {
-        let mut config = config.clone();
-        Box::pin(async move {
-            match self.open(&config).await {
-                Err(error) if self.is_tls_optional && may_be_due_to_tls(&error) => {
-                    self.open(config.ssl_mode(SslMode::Disable)).await.or(Err(error))
-                }
-                opened => opened,
+    /// Whether any connection is open, or is being opened.
+    pub(super) fn has_connections(&self) -> bool {
+        Arc::strong_count(&self.census) > 1
+    }
+
+    pub(super) async fn connect(&self) -> Result<Connection, QueryError> {
+        let seconds = self.connect_within.as_secs();
+        match tokio::time::timeout(self.connect_within, Box::pin(self.open(self.endpoint.config()))).await {
+            Ok(opened) => opened.map_err(QueryError::from),
+            Err(_) => Err(QueryError::new(format!("no answer to a new connection within {seconds} s"))),
+        }
+        .map_err(|error| error.at(self.name()))
+    }
+
+    async fn open(&self, mut config: Config) -> Result<Connection, Error> {
+        match Connection::open(&config, &self.tls, Arc::clone(&self.census)).await {
+            Err(error) if self.is_tls_optional && may_be_due_to_tls(&error) => {
+                let plain =
+                    Connection::open(config.ssl_mode(SslMode::Disable), &self.tls, Arc::clone(&self.census));
+                let is_full = |error: &Error| error.code() == Some(&SqlState::TOO_MANY_CONNECTIONS);
+                plain.await.map_err(|second| if is_full(&second) { second } else { error })
             }
-        })
+            opened => opened,
+        }
     }
 }
 
 impl std::fmt::Debug for Connector {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Connector").finish_non_exhaustive()
+        f.debug_tuple("Connector").field(&self.name()).finish()
     }
 }
 
