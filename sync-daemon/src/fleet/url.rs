@@ -57,7 +57,7 @@ impl Url {
             match name.to_ascii_lowercase().as_str() {
                 "user" | "username" => url.user = Some(decode(value)),
                 "password" => url.password = Some(percent_decode_str(value).collect()),
-                _ if value.contains('@') => {
+                name if value.contains('@') && !is_secret(name) => {
                     return Err(BadUrl("write ? in a password as %3F, and @ in a parameter as %40".into()));
                 }
                 name => url.parameters.push((name.to_owned(), decode(value))),
@@ -77,6 +77,10 @@ fn split_query(text: &str) -> (&str, &str) {
 
 fn is_name(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte))
+}
+
+fn is_secret(parameter: &str) -> bool {
+    parameter.ends_with("password")
 }
 
 fn decode(text: &str) -> String {
@@ -116,7 +120,8 @@ impl fmt::Display for Url {
             write!(f, "/{}", escape(&self.path))?;
         }
         for (index, (name, value)) in self.parameters.iter().enumerate() {
-            write!(f, "{}{name}={}", if index == 0 { '?' } else { '&' }, escape(value))?;
+            let value = if is_secret(name) { HIDDEN.to_owned() } else { escape(value) };
+            write!(f, "{}{name}={value}", if index == 0 { '?' } else { '&' })?;
         }
         Ok(())
     }

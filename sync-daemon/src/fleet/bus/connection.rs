@@ -1,5 +1,8 @@
 //! [`Dialer`]: opens connections to the servers of the bus, and logs in.
 
+mod role;
+mod sentinel;
+
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
@@ -13,8 +16,8 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use super::url::{Address, BusUrl};
-use crate::net::tls;
+use super::url::{Address, BusUrl, Login};
+pub(super) use role::refuse_replica;
 
 /// How long a server has to accept a connection, or to answer a command while the connection is set up.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
@@ -60,7 +63,11 @@ impl From<RedisError> for Fault {
     fn from(error: RedisError) -> Self {
         // With TLS 1.3, this alert comes after the handshake.
         if error.to_string().contains("CertificateRequired") {
-            Fault::permanent("the server requires a client certificate; set `tls-auth-clients no` there")
+            Fault::permanent(
+                "the server requires a client certificate; add ssl_certfile and ssl_keyfile to the URL",
+            )
+        } else if let Some((_, alert)) = error.to_string().split_once("received fatal alert: ") {
+            Fault::permanent(format!("the server has refused the client certificate: {alert}"))
         } else if error.is_connection_dropped() {
             Fault::temporary("the server has closed the connection")
         } else if error.is_io_error() {
@@ -77,6 +84,9 @@ impl From<ServerError> for Fault {
         match error.code() {
             "NOAUTH" => Fault::permanent("the server requires a password"),
             "NOPERM" | "DENIED" => Fault::permanent(reason),
+            _ if reason.contains("accepted by Sentinel") => {
+                Fault::permanent("the server is a sentinel; write redis+sentinel://HOST:PORT/NAME")
+            }
             _ => Fault::temporary(reason),
         }
     }
@@ -89,8 +99,7 @@ pub(super) struct Dialer {
 
 impl Dialer {
     pub(super) fn new(url: &BusUrl, authority: Option<&Path>) -> Result<Self, String> {
-        let config = url.uses_tls().then(|| tls::client_config(authority)).transpose();
-        let tls = config.map_err(|error| error.to_string())?.map(|config| Arc::new(config).into());
+        let tls = url.tls_config(authority)?.map(|config| Arc::new(config).into());
         Ok(Dialer { url: url.clone(), tls })
     }
 
@@ -98,7 +107,16 @@ impl Dialer {
         self.url.seeds()
     }
 
+    /// Connects to a server that carries messages, and logs in.
     pub(super) async fn connect(&self, address: &Address) -> Result<Connection, Fault> {
+        let mut connection = self.reach(address).await?;
+        if let Some(login) = self.url.login() {
+            connection.log_in(login).await?;
+        }
+        Ok(connection)
+    }
+
+    async fn reach(&self, address: &Address) -> Result<Connection, Fault> {
         let mut opened = in_time(self.open(address, &address.host)).await;
         // The nodes of a hosted cluster may announce IP addresses, but have a certificate for the cluster's name.
         if let Some(seed) = self.seeds().first().filter(|seed| seed.host != address.host)
@@ -106,12 +124,7 @@ impl Dialer {
         {
             opened = in_time(self.open(address, &seed.host)).await.or(opened);
         }
-        let mut connection = opened?;
-        let Some((user, password)) = self.url.login() else { return Ok(connection) };
-        match connection.ask(redis::cmd("AUTH").arg(user).arg(password)).await? {
-            Value::ServerError(error) => Err(refused_login(&error)),
-            _ => Ok(connection),
-        }
+        opened
     }
 
     /// `name` is the name that the server's certificate must have.
@@ -149,6 +162,8 @@ async fn in_time<T>(step: impl Future<Output = Result<T, Fault>>) -> Result<T, F
 pub(super) struct Connection {
     pub(super) replies: Replies,
     pub(super) commands: Commands,
+    /// The command that tests the server while the connection is in use.
+    heartbeat: Cmd,
 }
 
 impl Connection {
@@ -160,7 +175,22 @@ impl Connection {
                 Some((value, (decoder, reader)))
             },
         );
-        Connection { replies: Replies(values.boxed()), commands: Commands(writer) }
+        Connection {
+            replies: Replies(values.boxed()),
+            commands: Commands(writer),
+            heartbeat: redis::cmd("PING"),
+        }
+    }
+
+    async fn log_in(&mut self, (user, password): Login<'_>) -> Result<(), Fault> {
+        match self.ask(redis::cmd("AUTH").arg(user).arg(password)).await? {
+            Value::ServerError(error) => Err(refused_login(&error)),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn heartbeat(&self) -> Cmd {
+        self.heartbeat.clone()
     }
 
     /// Sends a command and returns its reply, which may be an error of the server.
@@ -170,6 +200,19 @@ impl Connection {
             self.replies.next().await
         })
         .await
+    }
+}
+
+/// The value of a field in a reply that lists names and values in turn.
+fn field(reply: &Value, name: &str) -> Option<String> {
+    let mut pairs = reply.as_sequence()?.chunks_exact(2);
+    pairs.find_map(|pair| text(pair.first()?).filter(|key| key == name).and(text(pair.last()?)))
+}
+
+fn text(value: &Value) -> Option<String> {
+    match value {
+        Value::BulkString(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
+        _ => None,
     }
 }
 

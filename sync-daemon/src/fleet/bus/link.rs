@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use redis::Value;
+use redis::{Cmd, Value};
 use tokio::sync::{Notify, watch};
 
 use super::Listener;
-use super::connection::{Commands, Connection, Fault, Replies};
+use super::connection::{Commands, Connection, Fault, Replies, refuse_replica};
 use super::layout::Verbs;
 use super::traffic::{Amount, Traffic};
 
@@ -142,12 +142,13 @@ impl Link {
     /// Carries messages until something goes wrong.
     pub(super) async fn run(&self, connections: [Connection; 2], listener: &dyn Listener) -> Fault {
         let [mut publisher, mut subscriber] = connections;
+        let heartbeat = publisher.heartbeat();
         let Err(fault) = tokio::select! {
             ended = self.send_messages(&mut publisher.commands) => ended,
             ended = self.read_receipts(&mut publisher.replies) => ended,
             ended = self.send_requests(&mut subscriber.commands) => ended,
             ended = self.read_messages(&mut subscriber.replies, listener) => ended,
-            ended = self.keep_pinging() => ended,
+            ended = self.keep_pinging(&heartbeat) => ended,
         };
         fault
     }
@@ -163,7 +164,7 @@ impl Link {
 
     async fn read_receipts(&self, replies: &mut Replies) -> Result<Infallible, Fault> {
         loop {
-            self.publisher.next_reply(replies).await?;
+            refuse_replica(&self.publisher.next_reply(replies).await?)?;
         }
     }
 
@@ -205,7 +206,7 @@ impl Link {
     }
 
     /// Counts pings and not seconds, so that a pause of this process does not look like a silent server.
-    async fn keep_pinging(&self) -> Result<Infallible, Fault> {
+    async fn keep_pinging(&self, heartbeat: &Cmd) -> Result<Infallible, Fault> {
         loop {
             tokio::time::sleep(PING_EVERY).await;
             for unanswered in [&self.publisher.unanswered_pings, &self.subscriber.unanswered_pings] {
@@ -213,7 +214,7 @@ impl Link {
                     return Err(Fault::temporary("the server does not answer pings"));
                 }
             }
-            self.publisher.change(|queue| redis::cmd("PING").write_packed_command(&mut queue.packed));
+            self.publisher.change(|queue| heartbeat.write_packed_command(&mut queue.packed));
             self.confirmation();
         }
     }

@@ -18,6 +18,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// How often a cluster is asked for its layout. A primary that is cut off from its cluster does not report a failover.
 const REVIEW_EVERY: Duration = Duration::from_secs(30);
+/// How often sentinels are asked for the primary, for the same reason.
+const ASK_SENTINELS_EVERY: Duration = Duration::from_secs(2);
 
 pub(super) struct Supervisor {
     shared: Arc<Shared>,
@@ -50,8 +52,19 @@ impl Supervisor {
 
     async fn wait_for_change(&mut self) {
         let is_cluster = self.shared.router().layout().is_cluster();
+        let (dialer, servers) = (&self.dialer, self.shared.router().layout().servers().to_vec());
+        let failover = async {
+            loop {
+                tokio::time::sleep(ASK_SENTINELS_EVERY).await;
+                // A link that works stays in use while the sentinels are away.
+                if dialer.ask_sentinels().await.is_ok_and(|primary| !servers.contains(&primary)) {
+                    return;
+                }
+            }
+        };
         tokio::select! {
             _ = self.tasks.join_next() => {}
+            () = failover, if dialer.has_sentinels() => {}
             () = tokio::time::sleep(REVIEW_EVERY), if is_cluster => {}
         }
     }
@@ -87,8 +100,20 @@ impl Supervisor {
         Ok(())
     }
 
-    /// Asks for the layout: first the servers that have links, then those of the URL, then all that are known.
+    async fn layout_at(&self, server: &Address) -> Result<Layout, Fault> {
+        let layout = async { Layout::ask(self.dialer.connect(server).await?, server).await };
+        layout.await.map_err(|fault| fault.at(server))
+    }
+
+    /// Asks for the layout. Without sentinels, it asks first the servers that have links, then those of the URL, then all
+    /// that are known.
     async fn discover(&self) -> Result<Layout, Fault> {
+        if self.dialer.has_sentinels() {
+            let last = self.shared.router().layout().servers().first().cloned();
+            // Without any sentinel, the last primary will do for as long as it says that it is one.
+            let primary = self.dialer.ask_sentinels().await.or_else(|fault| last.ok_or(fault))?;
+            return self.layout_at(&primary).await;
+        }
         let seeds = self.dialer.seeds();
         let candidates = {
             let router = self.shared.router();
@@ -99,7 +124,7 @@ impl Supervisor {
             if candidates[..index].contains(server) {
                 continue;
             }
-            match async { Layout::ask(self.dialer.connect(server).await?, server).await }.await {
+            match self.layout_at(server).await {
                 // Daemons that chose different servers would not hear each other.
                 Ok(layout) if !layout.is_cluster() && seeds.len() > 1 => {
                     let reason = "the URL has several hosts, but this server is not part of a cluster";
@@ -107,14 +132,15 @@ impl Supervisor {
                 }
                 Ok(layout) => return Ok(layout),
                 Err(_) if fault.is_permanent() => {}
-                Err(error) => fault = error.at(server),
+                Err(error) => fault = error,
             }
         }
         Err(fault)
     }
 
     async fn connect(&self, server: &Address) -> Result<(Address, [Connection; 2]), Fault> {
-        let connections = try_join(self.dialer.connect(server), self.dialer.connect(server)).await;
+        let connect = || async { self.dialer.connect(server).await?.require_primary().await };
+        let connections = try_join(connect(), connect()).await;
         Ok((server.clone(), connections.map_err(|fault| fault.at(server))?.into()))
     }
 

@@ -1,4 +1,4 @@
-//! [`Redis`]: a Redis or Valkey server that stores nothing, alone or as a node of a cluster.
+//! [`Redis`]: a Redis or Valkey server that stores nothing, alone, as a node of a cluster or as a sentinel.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -12,6 +12,7 @@ use tempfile::TempDir;
 use super::{START_WITHIN, missing, on_path, spawn};
 
 const SLOTS: usize = 16_384;
+const CONFIG_FILE: &str = "redis.conf";
 
 pub(super) fn program() -> Option<PathBuf> {
     on_path("redis-server").or_else(|| on_path("valkey-server"))
@@ -34,10 +35,19 @@ impl Redis {
     /// Starts a server with further command-line options.
     pub fn with(options: &[&str]) -> anyhow::Result<Self> {
         let dir = tempfile::Builder::new().prefix("sync-redis-").tempdir()?;
+        // A sentinel keeps its state there.
+        std::fs::write(dir.path().join(CONFIG_FILE), "")?;
         let options = options.iter().map(ToString::to_string).collect();
         let mut redis = Redis { dir, port: crate::free_address()?.port(), options, server: None };
         redis.start()?;
         Ok(redis)
+    }
+
+    /// Starts a sentinel that watches this server under a name, and decides on failovers alone.
+    pub fn sentinel(&self, name: &str) -> anyhow::Result<Self> {
+        let sentinel = Redis::with(&["--sentinel"])?;
+        sentinel.demand(&format!("SENTINEL MONITOR {name} 127.0.0.1 {} 1", self.port))?;
+        Ok(sentinel)
     }
 
     /// Starts a cluster of primaries that share the slots evenly. A node keeps its slots when it is started again.
@@ -90,7 +100,14 @@ impl Redis {
     pub fn start(&mut self) -> anyhow::Result<()> {
         if self.server.is_none() {
             let mut command = Command::new(program().with_context(|| missing().unwrap_or_default())?);
-            command.current_dir(self.dir.path()).args(["--bind", "127.0.0.1", "--save", "", "--port"]);
+            command.current_dir(self.dir.path()).args([
+                CONFIG_FILE,
+                "--bind",
+                "127.0.0.1",
+                "--save",
+                "",
+                "--port",
+            ]);
             command.arg(self.port.to_string()).args(&self.options);
             self.server =
                 Some(spawn(&mut command, &self.dir.path().join("log"), &|| self.command("PING").is_ok())?);
@@ -109,9 +126,10 @@ impl Redis {
     /// Sends a command as a line of words, and returns the raw reply.
     pub fn command(&self, line: &str) -> anyhow::Result<String> {
         let (mut stream, mut reply) = (TcpStream::connect(("127.0.0.1", self.port))?, String::new());
-        write!(stream, "{line}\r\nQUIT\r\n")?;
+        // A sentinel has no `QUIT`, but every server hangs up after it has answered a malformed command.
+        write!(stream, "{line}\r\n*end\r\n")?;
         stream.read_to_string(&mut reply)?;
-        Ok(reply.strip_suffix("+OK\r\n").unwrap_or(&reply).trim_end().to_owned())
+        Ok(reply.rsplit_once("-ERR Protocol error").map_or(&*reply, |(reply, _)| reply).trim_end().to_owned())
     }
 
     /// Sends a command that must succeed.
