@@ -1,11 +1,16 @@
 //! How a member reaches its database and its bus, and how it sets up its tables.
 
+#[cfg(unix)]
+mod environment;
+mod pool;
 pub(crate) mod process;
 #[cfg(unix)]
 mod security;
+mod switchover;
 mod urls;
 
 use std::io::Write;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Stdio;
 
@@ -101,32 +106,49 @@ fn pgbouncer() -> Option<PathBuf> {
     dirs.map(|dir| dir.join("pgbouncer")).find(|program| program.is_file())
 }
 
+/// PgBouncer in transaction mode, until this is dropped.
+struct Pooler {
+    address: SocketAddr,
+    _process: tokio::process::Child,
+}
+
+impl Pooler {
+    /// `None` if it is not installed. It has this many connections to the server.
+    async fn start(fleet: &Fleet, size: usize) -> Option<Pooler> {
+        let Some(program) = pgbouncer() else {
+            // The test harness would hide the output of `eprintln!`.
+            let message =
+                b"left out a test with PgBouncer: cannot find it on PATH; run `apt install pgbouncer`\n";
+            std::io::stderr().write_all(message).unwrap();
+            return None;
+        };
+        let (address, config) = (free_address().unwrap(), fleet.postgres.data_dir().join("pgbouncer.ini"));
+        // The reset after each transaction exposes any reliance on the state of a session.
+        let settings = format!(
+            "[databases]\npostgres = host=127.0.0.1 port={} user=sync\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
+             listen_port = {}\nunix_socket_dir =\nauth_type = any\npool_mode = transaction\ndefault_pool_size = {size}\n\
+             server_reset_query_always = 1\nadmin_users = sync\n",
+            fleet.postgres.port(),
+            address.port()
+        );
+        std::fs::write(&config, settings).unwrap();
+        let mut command =
+            tokio::process::Command::from(fleet.postgres.command(program.to_str().unwrap()).unwrap());
+        let process = command.arg(config).stderr(Stdio::null()).kill_on_drop(true).spawn().unwrap();
+        eventually("PgBouncer listens", async || std::net::TcpStream::connect(address).is_ok()).await;
+        Some(Pooler { address, _process: process })
+    }
+
+    fn url(&self) -> String {
+        format!("postgres://sync@{}/postgres?pgbouncer=true", self.address)
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn members_work_through_pgbouncer_in_transaction_mode() {
-    let Some(program) = pgbouncer() else {
-        // The test harness would hide the output of `eprintln!`.
-        let message =
-            b"left out the test with PgBouncer: cannot find it on PATH; run `apt install pgbouncer`\n";
-        return std::io::stderr().write_all(message).unwrap();
-    };
     let Some(fleet) = Fleet::start() else { return };
-    let (pooler, config) = (free_address().unwrap(), fleet.postgres.data_dir().join("pgbouncer.ini"));
-    // The reset after each transaction exposes any reliance on the state of a session.
-    let settings = format!(
-        "[databases]\npostgres = host=127.0.0.1 port={} user=sync\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
-         listen_port = {}\nunix_socket_dir =\nauth_type = any\npool_mode = transaction\ndefault_pool_size = 2\n\
-         server_reset_query_always = 1\n",
-        fleet.postgres.port(),
-        pooler.port()
-    );
-    std::fs::write(&config, settings).unwrap();
-    let mut command =
-        tokio::process::Command::from(fleet.postgres.command(program.to_str().unwrap()).unwrap());
-    let _pooler = command.arg(config).stderr(Stdio::null()).kill_on_drop(true).spawn().unwrap();
-    eventually("PgBouncer listens", async || std::net::TcpStream::connect(pooler).is_ok()).await;
-
-    let members =
-        start_and_count(&fleet, &format!("postgres://sync@{pooler}/postgres?pgbouncer=true"), 3).await;
+    let Some(pooler) = Pooler::start(&fleet, 2).await else { return };
+    let members = start_and_count(&fleet, &pooler.url(), 3).await;
     assert_eq!(merge(address(&members[0]), "notes/a", json!({"n": 1})).await, "201 durable");
     shows(address(&members[1]), "notes/a", json!({"n": 1})).await;
 }

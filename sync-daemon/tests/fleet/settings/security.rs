@@ -11,10 +11,11 @@ use super::process::Logged;
 use crate::bus::Pair;
 use crate::support::{address, daemon, get, has_servers, merge, send};
 
-const PASSWORD: &str = "hunter2/@:%?=é";
+pub(super) const PASSWORD: &str = "hunter2/@:%?=é";
 const ENCODED: &str = "hunter2%2F%40%3A%25%3F%3D%C3%A9";
 
-/// Writes `ca.pem`, a certificate for 127.0.0.1 that it has signed, and an unrelated authority, `other.pem`.
+/// Writes `ca.pem`, certificates that it has signed for 127.0.0.1 and for the user `certified`, and an unrelated
+/// authority, `other.pem`, which has signed `stranger.crt`.
 fn certify(dir: &Path) {
     let write = |name: &str, pem: String| {
         let (path, owner) = (dir.join(name), dir.metadata().unwrap());
@@ -29,17 +30,24 @@ fn certify(dir: &Path) {
         write(name, fields.self_signed(&key).unwrap().pem());
         rcgen::Issuer::new(fields, key)
     };
-    authority("other.pem");
-    let (server, key) =
-        (rcgen::CertificateParams::new(["127.0.0.1".to_owned()]), rcgen::KeyPair::generate().unwrap());
-    write("server.crt", server.unwrap().signed_by(&key, &authority("ca.pem")).unwrap().pem());
-    write("server.key", key.serialize_pem());
+    let (trusted, other) = (authority("ca.pem"), authority("other.pem"));
+    for (file, issuer) in [("server", &trusted), ("client", &trusted), ("stranger", &other)] {
+        let mut fields = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+        fields.distinguished_name.push(rcgen::DnType::CommonName, "certified");
+        // With TLS 1.2, PostgreSQL accepts no other curve.
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+        write(&format!("{file}.crt"), fields.signed_by(&key, issuer).unwrap().pem());
+        write(&format!("{file}.key"), key.serialize_pem());
+    }
 }
 
-/// A database whose user `app` needs TLS and a password, and whose user `plain` must not use TLS.
-fn secure_postgres() -> Postgres {
+/// A database whose user `app` needs TLS and a password, whose user `plain` must not use TLS, and whose user
+/// `certified` needs a certificate.
+pub(super) fn secure_postgres() -> Postgres {
     let mut postgres = Postgres::new().unwrap();
-    let users = format!("CREATE USER app PASSWORD '{PASSWORD}'; CREATE USER plain IN ROLE app");
+    let users = format!(
+        "CREATE USER app PASSWORD '{PASSWORD}'; CREATE USER plain IN ROLE app; CREATE USER certified IN ROLE app"
+    );
     postgres
         .sql(&format!(
             "SET password_encryption = 'scram-sha-256'; {users}; GRANT ALL ON SCHEMA public TO app"
@@ -47,9 +55,10 @@ fn secure_postgres() -> Postgres {
         .unwrap();
     postgres.crash().unwrap();
     certify(&postgres.data_dir());
-    let rules = "host all sync all trust\nhostssl all app all scram-sha-256\nhostnossl all plain all trust\n";
+    let rules = "host all sync all trust\nhostssl all app all scram-sha-256\nhostnossl all plain all trust\n\
+                 hostssl all certified all cert\n";
     std::fs::write(postgres.data_dir().join("pg_hba.conf"), rules).unwrap();
-    postgres.configure("ssl = on").unwrap();
+    postgres.configure("ssl = on\nssl_ca_file = 'ca.pem'").unwrap();
     postgres.start().unwrap();
     postgres
 }
@@ -168,4 +177,46 @@ async fn passwords_and_certificates_are_checked_and_no_password_is_shown() {
     for form in ["hunter", "104, 117, 110, 116, 101, 114", "68756e746572"] {
         assert!(!shown.contains(form), "{:?}", shown.lines().find(|line| line.contains(form)));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_logs_in_with_certificates_and_picks_up_renewed_ones() {
+    let Some(postgres) = has_servers().then(secure_postgres) else { return };
+    let (data_dir, tls_port) = (postgres.data_dir(), free_address().unwrap().port());
+    let dir = data_dir.display();
+    let options = format!(
+        "--tls-port {tls_port} --tls-cert-file {dir}/server.crt --tls-key-file {dir}/server.key --tls-ca-cert-file {dir}/ca.pem"
+    );
+    let redis = Redis::with(&Vec::from_iter(options.split(' '))).unwrap();
+    let anonymous_store =
+        format!("postgres://certified@127.0.0.1:{}/postgres?sslmode=require", postgres.port());
+    let anonymous_bus = format!("rediss://127.0.0.1:{tls_port}?ssl_ca_certs={dir}/ca.pem");
+    let store_as = |name: &str| format!("{anonymous_store}&sslcert={dir}/{name}.crt&sslkey={dir}/{name}.key");
+    let bus_as =
+        |name: &str| format!("{anonymous_bus}&ssl_certfile={dir}/{name}.crt&ssl_keyfile={dir}/{name}.key");
+    let (store, bus) = (store_as("client"), bus_as("client"));
+    for (store, cause) in [
+        (format!("{store}&ssl_max_protocol_version=TLSv1.2"), ""),
+        (anonymous_store.clone(), "requires a valid client certificate"),
+        (format!("{store}&sslcertmode=disable"), "requires a valid client certificate"),
+        (store_as("stranger"), "cannot use the database"),
+        (store_as("missing"), "missing.crt"),
+        (store.replace("client.key", "server.key"), "not the key of"),
+    ] {
+        check(&store, &bus, None, cause).await;
+    }
+    check(&store, &bus_as("missing"), None, "missing.crt").await;
+
+    let (a, b) = (start(&store, &bus, None).await.unwrap(), start(&store, &bus, None).await.unwrap());
+    let docs = ["notes/a".to_owned()];
+    let pair = Pair::new([address(&a), address(&b)], &docs).await;
+    pair.hears(&docs).await;
+
+    // From now on, the bus accepts only certificates of the other authority.
+    redis.demand(&format!("CONFIG SET tls-ca-cert-file {dir}/other.pem")).unwrap();
+    for end in ["crt", "key"] {
+        std::fs::copy(format!("{dir}/stranger.{end}"), format!("{dir}/client.{end}")).unwrap();
+    }
+    assert_ne!(redis.command("CLIENT KILL TYPE pubsub").unwrap(), ":0");
+    pair.hears(&docs).await;
 }
