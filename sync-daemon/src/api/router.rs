@@ -35,6 +35,10 @@ const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(600);
 /// The response headers that the scripts of allowed origins may read, besides those that CORS always exposes.
 const EXPOSED_HEADERS: [&str; 7] =
     ["retry-after", "www-authenticate", "etag", "location", "allow", "accept-patch", "idempotent-replayed"];
+/// The paths that a daemon serves even when it has no room for more clients.
+const MONITORING: [&str; 3] = ["/healthz", "/readyz", "/metrics"];
+/// When the other requests are told to come back.
+const FULL_RETRY_SECONDS: u64 = 5;
 
 static ROUTER: LazyLock<Router> = LazyLock::new(router);
 static CORS_ROUTER: LazyLock<Cors<Router>> = LazyLock::new(|| cors().layer(ROUTER.clone()));
@@ -192,6 +196,12 @@ fn filter(method: Method) -> MethodFilter {
 async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response {
     let Some(context) = http.extensions_mut().remove::<Context>() else { return response::stopping() };
     let (path, page) = (http.uri().path(), context.page);
+    if context.slot.is_spare() && !MONITORING.contains(&path) {
+        return response::retry_after(
+            FULL_RETRY_SECONDS,
+            "the daemon has too many connections; try again later\n",
+        );
+    }
     let (auth, tail) = match matched {
         Match::Route(Route { auth, path: Path::Prefix(prefix), .. }) => (*auth, path.strip_prefix(prefix)),
         Match::Route(route) | Match::PathOnly(route) => (route.auth, None),

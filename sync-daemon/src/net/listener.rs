@@ -2,12 +2,13 @@
 //!
 //! The [`api`](crate::api) module answers the requests, including those that upgrade to WebSocket.
 
-use std::collections::BTreeMap;
+mod limits;
+
 use std::convert::Infallible;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -28,12 +29,14 @@ use crate::api::{Api, router};
 use crate::auth::{Authenticator, MAX_TOKEN};
 use crate::config::PeerConfig;
 use crate::error::StartError;
-use crate::metrics::Metrics;
 use crate::net::address::{Target, join_port};
 use crate::net::tls::Identity;
 use crate::options::PeerOptions;
 use crate::peer::WeakPeer;
 use crate::platform::{self, TcpListener, TcpStream};
+use crate::throttle::warn_throttled;
+use limits::ConnectionLimits;
+pub(crate) use limits::ConnectionSlot;
 
 /// How long a client may take for the TLS handshake, and to send the headers of a request.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -47,8 +50,6 @@ const HTTP_TIMEOUT: Duration = Duration::from_secs(150);
 const ENDLESS_GRACE: Duration = Duration::from_millis(250);
 /// The pause after `accept` has failed.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
-/// The minimum time between two warnings about refused connections.
-const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Marks a response that streams until the daemon stops, so a client that does not read it is not waited for.
 #[derive(Clone, Copy)]
@@ -116,11 +117,7 @@ impl Listener {
         }
         let socket =
             platform::listen(address).await.map_err(|source| StartError::Listen { address, source })?;
-        let limits = Arc::new(ConnectionLimits {
-            max_total: config.max_connections,
-            max_per_address: config.max_connections_per_address,
-            open: Mutex::default(),
-        });
+        let limits = ConnectionLimits::new(config, options);
         let api = Arc::new(Api::new(config, Policy::new(config, public_url.clone())));
         let server = Server { api, tls, draining: watch::Sender::new(false) };
         Ok(Some(Listener { socket, limits, server, public_url }))
@@ -157,14 +154,15 @@ impl Listener {
         loop {
             match self.socket.accept().await {
                 Ok((stream, address)) => {
-                    let Some(running) = peer.upgrade().filter(|peer| !peer.is_stopped()) else { return };
-                    let Some(slot) = self.limits.acquire(address.ip(), running.metrics()) else { continue };
+                    let running = peer.upgrade().filter(|peer| !peer.is_stopped());
+                    let Some(metrics) = running.map(|peer| peer.metrics().clone()) else { return };
+                    let Some(slot) = self.limits.acquire(address.ip(), &metrics).await else { continue };
                     let (server, draining) = (self.server(), self.server.draining.subscribe());
                     tokio::spawn(serve_connection(stream, address, server, draining, slot, peer.clone()));
                 }
                 Err(error) => {
-                    // The process has most likely run out of file descriptors. Open connections continue.
-                    tracing::warn!(%error, "cannot accept a connection");
+                    // Something else has most likely used up the file descriptors. Open connections continue.
+                    warn_throttled!(%error, "cannot accept a connection");
                     tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             }
@@ -196,19 +194,34 @@ async fn serve_connection(
     peer: WeakPeer,
 ) {
     let _ = stream.set_nodelay(true);
-    let slot = Arc::new(slot);
-    let handle =
-        |request| router::handle(Arc::clone(&api), request, address, Arc::clone(&slot), peer.clone());
-    let served = match tls {
-        None => serve_http(stream, draining, handle).await,
-        Some(tls) => match tokio::time::timeout(HEADER_TIMEOUT, tls.acceptor().accept(stream)).await {
-            Ok(Ok(stream)) => serve_http(stream, draining, handle).await,
-            Ok(Err(error)) => return tracing::debug!(%address, %error, "TLS handshake failed"),
-            Err(_) => return,
-        },
+    let (is_spare, slot, has_asked) = (slot.is_spare(), Arc::new(slot), AtomicBool::new(false));
+    let handle = |request| {
+        has_asked.store(true, Ordering::Relaxed);
+        let response = router::handle(Arc::clone(&api), request, address, Arc::clone(&slot), peer.clone());
+        response.map(move |mut response| {
+            if is_spare {
+                response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+            }
+            response
+        })
     };
-    if let Err(error) = served {
-        tracing::debug!(%address, %error, "an HTTP connection failed");
+    let serve = async {
+        let served = match tls {
+            None => serve_http(stream, draining, handle).await,
+            Some(tls) => match tokio::time::timeout(HEADER_TIMEOUT, tls.acceptor().accept(stream)).await {
+                Ok(Ok(stream)) => serve_http(stream, draining, handle).await,
+                Ok(Err(error)) => return tracing::debug!(%address, %error, "TLS handshake failed"),
+                Err(_) => return,
+            },
+        };
+        if let Err(error) = served {
+            tracing::debug!(%address, %error, "an HTTP connection failed");
+        }
+    };
+    tokio::select! {
+        biased;
+        () = serve => {}
+        () = slot.expired(|| has_asked.load(Ordering::Relaxed)), if is_spare => {}
     }
 }
 
@@ -303,78 +316,6 @@ impl Progress {
     }
 }
 
-/// Limits the number of open connections, in total and for each client address.
-struct ConnectionLimits {
-    max_total: usize,
-    max_per_address: usize,
-    open: Mutex<OpenConnections>,
-}
-
-#[derive(Default)]
-struct OpenConnections {
-    total: usize,
-    by_address: BTreeMap<IpAddr, usize>,
-    last_warning: Option<Instant>,
-}
-
-/// Counts one connection towards the limits until it is dropped.
-pub(crate) struct ConnectionSlot {
-    limits: Arc<ConnectionLimits>,
-    address: IpAddr,
-}
-
-impl ConnectionLimits {
-    fn open(&self) -> MutexGuard<'_, OpenConnections> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns `None` if a connection from this address would exceed a limit.
-    fn acquire(self: &Arc<Self>, address: IpAddr, metrics: &Metrics) -> Option<ConnectionSlot> {
-        let (is_local, address) = (address.to_canonical().is_loopback(), counted_as(address));
-        let mut open = self.open();
-        let from_address = open.by_address.get(&address).copied().unwrap_or(0);
-        // Local addresses are exempt, because all connections through a local proxy have the same one.
-        if open.total >= self.max_total || from_address >= self.max_per_address && !is_local {
-            metrics.limit_hit(if open.total >= self.max_total {
-                "connections"
-            } else {
-                "connections_per_address"
-            });
-            let now = Instant::now();
-            if open.last_warning.is_none_or(|at| now >= at + WARNING_INTERVAL) {
-                open.last_warning = Some(now);
-                tracing::warn!(%address, here = from_address, all = open.total, "too many connections: refusing new ones");
-            }
-            return None;
-        }
-        open.total += 1;
-        open.by_address.insert(address, from_address + 1);
-        Some(ConnectionSlot { limits: Arc::clone(self), address })
-    }
-}
-
-impl Drop for ConnectionSlot {
-    fn drop(&mut self) {
-        let mut open = self.limits.open();
-        open.total -= 1;
-        if let Some(count) = open.by_address.get_mut(&self.address) {
-            *count -= 1;
-            if *count == 0 {
-                open.by_address.remove(&self.address);
-            }
-        }
-    }
-}
-
-/// The address under which a connection is counted. An IPv6 client usually controls a whole /64, so that
-/// counts as one address. An IPv4-mapped address counts as IPv4.
-fn counted_as(address: IpAddr) -> IpAddr {
-    match address.to_canonical() {
-        IpAddr::V6(v6) => Ipv6Addr::from_bits(v6.to_bits() & (u128::MAX << 64)).into(),
-        v4 => v4,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use hyper::{Request, StatusCode};
@@ -382,15 +323,6 @@ mod tests {
 
     use super::*;
     use crate::api::response;
-
-    #[test]
-    fn ipv6_addresses_are_counted_by_prefix() {
-        let counted = |address: &str| counted_as(address.parse().unwrap()).to_string();
-        assert_eq!(counted("2001:db8:1:2:3:4:5:6"), counted("2001:db8:1:2:ffff::1"));
-        assert_ne!(counted("2001:db8:1:2::1"), counted("2001:db8:1:3::1"));
-        assert_eq!(counted("::ffff:192.0.2.7"), "192.0.2.7");
-        assert_ne!(counted("192.0.2.7"), counted("192.0.2.8"));
-    }
 
     /// Peers were given the listen address, even if it was 0.0.0.0.
     #[test]

@@ -279,7 +279,7 @@ async fn connections_are_counted() {
     let config = PeerConfig { max_connections: 3, ..daemon("n1", &[]) };
     let daemon = Peer::start(config).await.unwrap();
     let address = daemon.local_addr().unwrap();
-    let ask = b"GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
+    let ask = b"GET /v1/docs HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
     let held: Vec<TcpStream> = {
         let mut held = Vec::new();
         for _ in 0..3 {
@@ -287,7 +287,8 @@ async fn connections_are_counted() {
         }
         held
     };
-    assert!(talk(address, ask).await.is_empty(), "the fourth is not let in");
+    assert!(talk(address, ask).await.starts_with(b"HTTP/1.1 503"), "the fourth is not let in");
+    assert!(talk(address, b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n").await.starts_with(b"HTTP/1.1 200"));
     drop(held);
     let freed = async {
         while !talk(address, ask).await.starts_with(b"HTTP/1.1 200") {
