@@ -5,6 +5,8 @@ mod auth_args;
 mod config;
 mod defaults;
 mod file;
+#[cfg(unix)]
+mod open_files;
 mod quota_args;
 mod reload;
 mod schema;
@@ -46,6 +48,9 @@ pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
         if let Some(store) = &config.options.store {
             store.check(config.peer.credentials.authority.as_deref())?;
         }
+        if let Some(bus) = &config.options.bus {
+            bus.check(config.peer.credentials.authority.as_deref())?;
+        }
     }
     if args.prints_config() {
         show::print(&config.values, &config.options)?;
@@ -60,6 +65,8 @@ pub(crate) async fn run(args: RunArgs) -> anyhow::Result<u8> {
     for variable in config.values.empty_variables() {
         tracing::info!("ignoring {variable}, which is empty");
     }
+    #[cfg(unix)]
+    open_files::raise_limit();
     let result = serve(args, config, level, hangup).await.inspect_err(|error| log.fatal(error));
     Ok(if result.is_ok() { SUCCESS } else { FAILED })
 }
