@@ -6,8 +6,8 @@
 //! 1. Write a handler, `async fn(Request) -> Response`, in a file under `api/`. [`Request`] gives it the
 //!    peer, the query parameters and the client's permissions, and [`response`] has the usual responses.
 //!    `api/health.rs` is a short example with tests.
-//! 2. Add a line to a `ROUTES` table with the method, the path and the [`Auth`] that it requires. Put routes
-//!    that return data under `/v1/`, where the `Host` header is checked.
+//! 2. Add a line to a `ROUTES` table with the method, the path, the [`Auth`] that it requires and the query
+//!    parameters that it takes. Put routes that return data under `/v1/`, where the `Host` header is checked.
 //! 3. Add the route to `docs/http.md`, to `api/openapi/operations.json` and to `tests/daemon/permissions.rs`.
 //!
 //! A client sends its access token as `Authorization: Bearer TOKEN` or, if it cannot set that header, as
@@ -94,16 +94,24 @@ fn routes() -> impl Iterator<Item = &'static Route> {
 const ROUTES: &[Route] = &[
     route(Get, Exact("/healthz"), Public, |r| health::live(r).boxed()),
     route(Get, Exact("/readyz"), Optional, |r| health::ready(r).boxed()),
-    route(Get, Exact("/metrics"), Metrics, |r| metrics::get(r).boxed()),
-    route(Get, Exact("/v1/status"), ReadAll, |r| status::get(r).boxed()),
+    route(Get, Exact("/metrics"), Metrics, |r| metrics::get(r).boxed()).taking(&["within"]),
+    route(Get, Exact("/v1/status"), ReadAll, |r| status::get(r).boxed()).taking(&["within", "list"]),
     route(Get, Exact("/v1/cluster"), Token, |r| cluster::get(r).boxed()),
-    route(Get, Prefix(docs::ROUTE), Token, |r| docs::get(r).map(write::either).boxed()),
-    route(Post, Prefix(crate::command::ROUTE), Token, |r| command::post(r).boxed()),
+    route(Get, Prefix(docs::ROUTE), Token, |r| docs::get(r).map(write::either).boxed()).taking(&[
+        "covers",
+        "consistency",
+        "durable",
+        "format",
+        "wait",
+    ]),
+    route(Post, Prefix(crate::command::ROUTE), Token, |r| command::post(r).boxed())
+        .taking(&["lease", "fence"]),
     // WebSocket endpoints. Hocuspocus clients send their tokens after the upgrade.
-    route(Get, Endpoint("/sync"), Token, |r| sync::connect(r).boxed()),
-    route(Get, Endpoint("/automerge-repo"), Gateway, |r| gateway::connect_automerge_repo(r).boxed()),
-    route(Get, Endpoint("/hocuspocus"), Public, |r| gateway::connect_hocuspocus(r).boxed()),
-    route(Get, Prefix("/yjs/"), Gateway, |r| gateway::connect_y_websocket(r).boxed()),
+    route(Get, Endpoint("/sync"), Token, |r| sync::connect(r).boxed()).taking_any(),
+    route(Get, Endpoint("/automerge-repo"), Gateway, |r| gateway::connect_automerge_repo(r).boxed())
+        .taking_any(),
+    route(Get, Endpoint("/hocuspocus"), Public, |r| gateway::connect_hocuspocus(r).boxed()).taking_any(),
+    route(Get, Prefix("/yjs/"), Gateway, |r| gateway::connect_y_websocket(r).boxed()).taking_any(),
 ];
 
 struct Route {
@@ -111,20 +119,32 @@ struct Route {
     path: Path,
     auth: Auth,
     handler: Handler,
-    /// The query parameters that the route knows, if it refuses others.
+    /// The query parameters that the route knows. It refuses all others, unless this is `None`.
     parameters: Option<&'static [&'static str]>,
+    /// What a client that sends an unknown parameter may have meant.
+    advice: Option<&'static str>,
 }
 
 type Handler = fn(Request) -> BoxFuture<'static, Response>;
 
 const fn route(method: Method, path: Path, auth: Auth, handler: Handler) -> Route {
-    Route { method, path, auth, handler, parameters: None }
+    Route { method, path, auth, handler, parameters: Some(&[]), advice: None }
 }
 
 impl Route {
-    /// Refuses other query parameters than these, so that a misspelled one is not silently ignored.
+    /// Accepts these query parameters.
     const fn taking(self, parameters: &'static [&'static str]) -> Route {
         Route { parameters: Some(parameters), ..self }
+    }
+
+    /// Accepts any query. This is for the URLs of sync clients and peers, to which apps add values of their own, such as
+    /// the `params` of y-websocket or a key for a proxy. Many of these clients could not show a refusal.
+    const fn taking_any(self) -> Route {
+        Route { parameters: None, ..self }
+    }
+
+    const fn advising(self, advice: &'static str) -> Route {
+        Route { advice: Some(advice), ..self }
     }
 }
 

@@ -18,7 +18,7 @@ const MAX_LIMIT: usize = 100_000;
 static BUDGET: Budget = response::json_budget();
 
 pub(super) const ROUTES: &[Route] =
-    &[route(Method::Get, Path::Prefix("/v1/authors/"), Auth::Token, |r| get(r).boxed())];
+    &[route(Method::Get, Path::Prefix("/v1/authors/"), Auth::Token, |r| get(r).boxed()).taking(&["limit"])];
 
 /// Lists the first `?limit=` authors: 404 if the document does not exist here, and 410 if it was deleted.
 async fn get(request: Request) -> Response {

@@ -7,7 +7,8 @@ use super::response::{self, Response};
 use super::{Auth, Method::Get, Path::Exact, Request, Route, route};
 use crate::net::budget::Budget;
 
-pub(super) const ROUTES: &[Route] = &[route(Get, Exact("/v1/clients"), Auth::ReadAll, |r| list(r).boxed())];
+pub(super) const ROUTES: &[Route] =
+    &[route(Get, Exact("/v1/clients"), Auth::ReadAll, |r| list(r).boxed()).taking(&["after", "limit"])];
 
 /// How many clients a page has by default, and at most.
 const DEFAULT_PAGE: u64 = 100;

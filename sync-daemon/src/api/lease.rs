@@ -22,7 +22,7 @@ use crate::lease::remote::{LeaseJson, ROUTE};
 use crate::lease::{DEFAULT_TTL, Lease, LeaseError, random_holder};
 
 pub(super) const ROUTES: &[Route] = &[
-    route(Get, Prefix(ROUTE), Token, |r| get(r).map(either).boxed()).taking(&[]),
+    route(Get, Prefix(ROUTE), Token, |r| get(r).map(either).boxed()),
     route(Post, Prefix(ROUTE), Token, |r| acquire(r).map(either).boxed()).taking(&["holder", "ttl", "wait"]),
     route(Put, Prefix(ROUTE), Token, |r| renew(r).map(either).boxed()).taking(&["fence", "ttl"]),
     route(Delete, Prefix(ROUTE), Token, |r| release(r).map(either).boxed()).taking(&["fence"]),

@@ -16,7 +16,7 @@ use crate::topology::{MAX_MESSAGE_BYTES, Message};
 
 pub(super) const ROUTES: &[Route] = &[
     route(Get, Exact("/v1/network"), Metrics, |r| get(r).boxed()),
-    route(Post, Exact(ROUTE), Token, |r| exchange(r).boxed()),
+    route(Post, Exact(ROUTE), Token, |r| exchange(r).boxed()).taking_any(),
 ];
 
 static REQUESTS: Budget = Budget::new(16 * MAX_MESSAGE_BYTES);

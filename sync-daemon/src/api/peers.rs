@@ -21,7 +21,7 @@ use crate::status::PeerStatus;
 pub(super) const ROUTES: &[Route] = &[
     route(Get, Exact("/v1/peers"), Admin, |r| list(r).boxed()),
     route(Post, Exact("/v1/peers"), Admin, |r| add(r).boxed()),
-    route(Delete, Exact("/v1/peers"), Admin, |r| remove(r).boxed()),
+    route(Delete, Exact("/v1/peers"), Admin, |r| remove(r).boxed()).taking(&["url"]),
     route(Post, Exact("/v1/reload"), Admin, |r| reload(r).boxed()),
 ];
 

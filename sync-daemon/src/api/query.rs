@@ -10,25 +10,31 @@ use super::problem::Problem;
 /// The parameters in which `+` is not a space. Tokens contain none, and older clients rely on this for `within`.
 const KEEP_PLUS: [&str; 3] = ["access_token", "covers", "within"];
 
+/// The names and values in a query. A name without `=` has an empty value.
+fn pairs(query: &str) -> impl Iterator<Item = (&str, &str)> {
+    query.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")))
+}
+
 /// The decoded values of a parameter. `+` is a space, as `URLSearchParams` and most HTTP libraries write it.
 pub(super) fn values(query: &str, name: &str) -> impl Iterator<Item = String> {
     let plus = if KEEP_PLUS.contains(&name) { "+" } else { " " };
-    let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
-    pairs
+    pairs(query)
         .filter(move |(key, _)| *key == name)
         .map(move |(_, value)| decode_percent(&value.replace('+', plus)))
 }
 
 /// Checks that a query has only `known` parameters, an access token, and names that start with `_`, which clients
 /// add to bypass caches.
-pub(super) fn check_names(query: &str, known: &[&str]) -> Result<(), Problem> {
+pub(super) fn check_names(query: &str, known: &[&str], advice: Option<&str>) -> Result<(), Problem> {
     let is_known = |name: &&str| {
         name.is_empty() || name.starts_with('_') || *name == "access_token" || known.contains(name)
     };
-    let mut names = query.split('&').map(|pair| pair.split_once('=').map_or(pair, |(name, _)| name));
-    let Some(unknown) = names.find(|name| !is_known(name)) else { return Ok(()) };
+    let Some(unknown) = pairs(query).map(|(name, _)| name).find(|name| !is_known(name)) else {
+        return Ok(());
+    };
     let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-    let detail = format!("unknown parameter `{unknown}`; this request takes {known}");
+    let advice = advice.map(|advice| format!("; {advice}")).unwrap_or_default();
+    let detail = format!("unknown parameter `{unknown}`; this request takes {known}{advice}");
     Err(Problem::new(StatusCode::BAD_REQUEST, "invalid_parameter", detail))
 }
 

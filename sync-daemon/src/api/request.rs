@@ -15,7 +15,7 @@ use super::query::{self, decode_percent};
 use super::response::{self, Response, text};
 use super::router::Context;
 use super::write::idempotency::IdempotencyKeys;
-use super::{Api, Auth, Caller};
+use super::{Api, Auth, Caller, Route};
 use crate::auth::{Denied, Granted};
 use crate::gateway::Gateways;
 use crate::metrics::clients::Protocol;
@@ -78,9 +78,10 @@ impl Request {
         query::values(self.http.uri().query().unwrap_or_default(), name)
     }
 
-    /// Refuses a request with other query parameters than these.
-    pub(super) fn check_parameters(&self, known: &[&str]) -> Result<(), Problem> {
-        query::check_names(self.http.uri().query().unwrap_or_default(), known)
+    /// Refuses a request with a query parameter that its route does not know.
+    pub(super) fn check_parameters(&self, route: &Route) -> Result<(), Problem> {
+        let query = self.http.uri().query().unwrap_or_default();
+        route.parameters.map_or(Ok(()), |known| query::check_names(query, known, route.advice))
     }
 
     /// The `Content-Type` in lower case, without its parameters. It is empty if there is none.

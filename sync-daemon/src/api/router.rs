@@ -248,9 +248,9 @@ async fn dispatch(matched: Match, mut http: axum::extract::Request) -> Response 
         }
         Match::Route(route) => match missing_permission(auth, &request, page) {
             Some(reason) => request.forbid(StatusCode::FORBIDDEN, reason),
-            None => match route.parameters.map(|known| request.check_parameters(known)) {
-                Some(Err(problem)) => problem.into(),
-                _ => forward::handle(route, request).await,
+            None => match request.check_parameters(route) {
+                Err(problem) => problem.into(),
+                Ok(()) => forward::handle(route, request).await,
             },
         },
         Match::PathOnly(route) if request.method() == hyper::Method::OPTIONS => match route.path {

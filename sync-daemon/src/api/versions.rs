@@ -24,7 +24,7 @@ use crate::{PeerError, platform};
 
 pub(super) const ROUTES: &[Route] = &[
     route(Get, Prefix("/v1/versions/"), Token, |r| list(r).map(either).boxed()).taking(&["after", "limit"]),
-    route(Post, Prefix("/v1/versions/"), Token, |r| create(r).map(either).boxed()).taking(&[]),
+    route(Post, Prefix("/v1/versions/"), Token, |r| create(r).map(either).boxed()),
     route(Get, Prefix("/v1/version/"), Token, |r| read(r).map(either).boxed())
         .taking(&["id", "format", "view"]),
     route(Delete, Prefix("/v1/version/"), Token, |r| delete(r).map(either).boxed()).taking(&["id"]),

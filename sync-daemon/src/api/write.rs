@@ -47,7 +47,9 @@ pub(super) const ROUTES: &[Route] = &[
         .taking(&["text", "counter", "disks", "wait", "lease", "fence"]),
     route(Post, Prefix(docs::ROUTE), Token, |r| post(r).map(either).boxed())
         .taking(&["kind", "disks", "wait", "lease", "fence"]),
-    route(Delete, Prefix(docs::ROUTE), Token, |r| delete::delete(r).map(either).boxed()),
+    route(Delete, Prefix(docs::ROUTE), Token, |r| delete::delete(r).map(either).boxed())
+        .taking(&["disks", "wait", "lease", "fence"])
+        .advising("it deletes the whole document; to delete a version, use DELETE /v1/version/NAME?id=ID"),
 ];
 
 const MERGE_PATCH: &str = "application/merge-patch+json";

@@ -26,11 +26,6 @@ pub(super) async fn delete(request: Request) -> Handled {
     if !request.access().writes(&doc) {
         return Ok(request.forbid(StatusCode::FORBIDDEN, "you may read it but not delete it"));
     }
-    if request.query("id").is_some() {
-        let detail = "this route deletes the whole document and takes no `id`; \
-                      to delete a version, use DELETE /v1/version/NAME?id=ID";
-        return Err(Problem::new(StatusCode::BAD_REQUEST, "invalid_parameter", detail).into());
-    }
     let concern = request.query("disks").map(|_| Concern::parse(&request)).transpose()?;
     let conditions = Conditions::parse(&request)?;
     let wait = wait_time(request.query("wait").and_then(|wait| wait.trim().parse().ok()));
