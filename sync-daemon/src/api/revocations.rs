@@ -18,7 +18,7 @@ pub(super) const ROUTES: &[Route] = &[
     route(Get, Exact("/v1/revocations"), Auth::Admin, |r| list(r).boxed()),
     route(Post, Exact("/v1/revocations"), Auth::Admin, |r| change(r, Action::Revoke).boxed()),
     route(Post, Exact("/v1/revocations/undo"), Auth::Admin, |r| change(r, Action::Undo).boxed()),
-    route(Post, Exact(exchange::ROUTE), Auth::Token, |r| answer_poll(r).boxed()),
+    route(Post, Exact(exchange::ROUTE), Auth::Token, |r| answer_poll(r).boxed()).taking_any(),
 ];
 
 static REQUESTS: Budget = Budget::new(4 * revocations::MAX_BYTES);
