@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crdt::Replicated;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Interest};
+use crdt::{Replicated, VersionVector};
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryFutureExt};
 use tokio::sync::{oneshot, watch};
@@ -262,6 +262,15 @@ impl SharedStore for Member {
                 tracing::error!(%doc, damage, "a document in the database is damaged; peers that have its edits send them again");
             }
             Ok(Loaded { read, seq, damage })
+        })
+    }
+
+    fn find_damage<'a>(&'a self, docs: &'a [DocId]) -> Pending<'a, Vec<(DocId, VersionVector)>> {
+        Box::pin(async move {
+            let all = self.parts().database.rows_of(docs).await?;
+            let damaged =
+                platform::offload(move || all.iter().filter_map(Rows::readable_part).collect()).await;
+            Ok(damaged.unwrap_or_default())
         })
     }
 

@@ -76,6 +76,9 @@ pub(crate) trait SharedStore: Storage + Services {
     /// A whole document.
     fn read<'a>(&'a self, doc: &'a DocId) -> Pending<'a, Loaded>;
 
+    /// Those of these documents that have damaged or missing rows, each with the version that can be read.
+    fn find_damage<'a>(&'a self, docs: &'a [DocId]) -> Pending<'a, Vec<(DocId, VersionVector)>>;
+
     /// The documents that follow a name, in order, without loading them into a lane. There are none after the last one.
     fn export<'a>(&'a self, after: &'a str) -> Pending<'a, Vec<Exported>>;
 
@@ -269,6 +272,8 @@ pub(crate) enum Report {
     Heads(Vec<(DocId, Update)>),
     /// All pages of a prefix have been reported. The first had this horizon.
     Listed(String, u64),
+    /// The answer to [`SharedStore::find_damage`].
+    ReadBack(Vec<DocId>, Vec<(DocId, VersionVector)>),
     /// A page of a prefix keeps failing, for this reason.
     Unlisted(String, String),
     /// The answer to [`SharedStore::changed_since`].

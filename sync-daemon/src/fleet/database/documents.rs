@@ -81,6 +81,13 @@ impl Rows {
         (missing > 0).then(|| format!("sync_deltas lacks {missing} of its rows"))
     }
 
+    /// If a row is missing or fails its checksum, the document and the version that the others add up to.
+    pub(in crate::fleet) fn readable_part(&self) -> Option<(DocId, VersionVector)> {
+        let is_damaged = self.gap().is_some() || self.rows.iter().any(|row| decode_deltas(row).is_none());
+        let built = is_damaged.then(|| self.build())??;
+        Some((self.doc.clone(), built.content.version().clone()))
+    }
+
     pub(in crate::fleet) fn bytes(&self) -> usize {
         self.rows.iter().map(Vec::len).sum()
     }
@@ -225,19 +232,24 @@ impl Database {
 
     /// All rows of a document, as they were at one moment.
     pub(in crate::fleet) async fn rows(&self, doc: &DocId) -> Result<Option<Rows>, QueryError> {
+        Ok(self.rows_of(std::slice::from_ref(doc)).await?.pop())
+    }
+
+    /// The rows of those of these documents that exist.
+    pub(in crate::fleet) async fn rows_of(&self, docs: &[DocId]) -> Result<Vec<Rows>, QueryError> {
         let statement = format!(
             "SELECT w.name, h.kind, h.seq, h.version, {ALL_ROWS}, sync_is_damaged(w.name)
-            FROM (SELECT $1) w (name) {HEAD_OF_NAME}"
+            FROM unnest($1) w (name) {HEAD_OF_NAME}"
         );
-        let name = doc.as_str();
-        let parameters = [(&name as _, Type::TEXT)];
+        let names = Vec::from_iter(docs.iter().map(DocId::as_str));
+        let parameters = [(&names as _, Type::TEXT_ARRAY)];
         let (mut epoch, mut rows) = self.query(&statement, &parameters).await?;
         if self.mend(&rows).await? {
             (epoch, rows) = self.query(&statement, &parameters).await?;
         }
         self.await_standbys(&epoch, newest(&rows, 6)).await?;
-        let row = only(rows)?;
-        row.try_get::<_, Option<i64>>(2)?.map(|_| Rows::read(&epoch, &row)).transpose()
+        let exists = |row: &&Row| !matches!(row.try_get::<_, Option<i64>>(2), Ok(None));
+        rows.iter().filter(exists).map(|row| Rows::read(&epoch, row)).collect()
     }
 
     /// Returns `false` if another daemon has compacted or deleted the document since its rows were read.

@@ -44,7 +44,11 @@ async fn migrate_from(pool: &Pool, found: usize) -> Result<(), QueryError> {
         )));
     }
     for (from, script) in MIGRATIONS.iter().enumerate().skip(found) {
-        let done = pool.script(&format!("SELECT pg_advisory_xact_lock({LOCK}); {script}")).await;
+        let done = pool
+            .script(&format!(
+                "SET LOCAL statement_timeout = 0; SELECT pg_advisory_xact_lock({LOCK}); {script}"
+            ))
+            .await;
         // Another daemon may have been first, which makes the script fail as a whole.
         if done.is_err() && format(pool).await? <= from {
             done.map_err(with_advice)?;

@@ -6,6 +6,7 @@
 mod follower;
 mod links;
 mod queries;
+mod read_back;
 mod retries;
 mod rewind;
 mod working_set;
@@ -105,15 +106,19 @@ impl Driver {
         }
         let Some(follower) = &mut self.follower else { return };
         let (waiters, waiting_for_load) = (&self.waiters, &self.waiting_for_load);
-        let Unneeded { mut idle, unloaded } =
+        let Unneeded { idle, unloaded } =
             follower.handle_timeout(now, &|doc| waiters.has_any(doc) || waiting_for_load.contains_key(doc));
+        let (kept, mut idle): (Vec<_>, Vec<_>) = idle.into_iter().partition(|doc| self.awaits_read_back(doc));
+        self.read_back(kept);
         for doc in unloaded {
             self.node.loaded(now, &doc, None);
             idle.push(doc);
         }
         let released = self.node.release_idle(idle);
         self.quotas.forget(&released);
-        follower.forget(released);
+        if let Some(follower) = &mut self.follower {
+            follower.forget(released);
+        }
     }
 
     /// Publishes this turn's presence and broadcasts, and starts the queries that have become necessary.
@@ -170,6 +175,7 @@ impl Driver {
                 self.node.relay_presence_again(&Interest::everything());
             }
             Report::Fetched(wants, found, failed) => self.handle_fetched(now, &wants, found, failed),
+            Report::ReadBack(docs, damaged) => self.finish_read_back(&docs, damaged),
             Report::Unlisted(prefix, reason) => self.refuse_links_of_prefix(&prefix, &reason),
             Report::Heads(heads) => {
                 heads.into_iter().for_each(|(doc, head)| self.receive_update(now, &doc, head))
@@ -241,14 +247,17 @@ impl Driver {
         let version = read.as_ref().map_or(&nothing, |(content, _)| content.version());
         let is_same_kind =
             read.as_ref().is_none_or(|(content, _)| self.node.kind(&doc) == Some(content.kind()));
-        if damage.is_none() && is_same_kind && self.node.version(&doc).is_some_and(|had| !version.covers(had))
-        {
-            // Those who have the lost events assume that they are here.
+        let has_lost = is_same_kind && self.node.version(&doc).is_some_and(|had| !version.covers(had));
+        if has_lost && damage.is_none() {
+            // The clients that have the lost events assume that they are here.
             follower.store().reconnect_clients();
         }
         follower.set_mut().mark_stored(&doc, version);
         if follower.finish_load(&doc, seq, damage) {
             self.renew_author();
+        }
+        if has_lost {
+            self.restart_links_of(&doc);
         }
         if let Some((content, _)) = &read {
             // The document may have grown since the node asked for it.

@@ -10,11 +10,12 @@ use tokio::sync::oneshot;
 use super::links::LinkHolds;
 use super::queries::Queries;
 use super::retries::Retries;
-use super::working_set::WorkingSet;
+use super::working_set::{ReadBack, WorkingSet};
 use crate::lane::driver::Command;
 use crate::storage::Guard;
 use crate::storage::shared::{Failure, Mailbox, Page, Predecessor, SharedStore, Signal, Topic, Update, Want};
 use crate::store::{Read, Record};
+use crate::throttle::warn_throttled;
 
 /// The most documents in one query.
 const MAX_WANTS: usize = 2048;
@@ -198,6 +199,19 @@ impl Follower {
         self.lost.push(record);
     }
 
+    pub(super) fn read_back(&mut self, mut docs: Vec<DocId>) {
+        docs.retain(|doc| self.set.step_read_back(doc, ReadBack::Due, ReadBack::Running));
+        if !docs.is_empty() {
+            self.queries.read_back(docs);
+        }
+    }
+
+    pub(super) fn finish_read_back(&mut self, docs: &[DocId]) {
+        for doc in docs {
+            self.set.step_read_back(doc, ReadBack::Running, ReadBack::Done);
+        }
+    }
+
     /// Asks the other daemons for the presence in all that this lane follows.
     pub(super) fn join_again(&mut self) {
         let (docs, prefixes) = (self.set.named().into_iter(), self.set.all_prefixes().into_iter());
@@ -325,6 +339,9 @@ impl Follower {
         let Failure { reason, was_slow } = failure;
         let is_outage = self.store.outage().is_some();
         if !was_slow && failing_for < if is_outage { REQUEST_PATIENCE } else { FAILURE_PATIENCE } {
+            if !is_outage {
+                warn_throttled!(%doc, reason, "cannot read a document; trying again");
+            }
             return None;
         } else if !is_outage {
             tracing::error!(%doc, reason, "cannot read a document; its requests fail until a later attempt succeeds");

@@ -29,6 +29,12 @@ struct Held {
     prefixes: BTreeSet<String>,
 }
 
+impl Held {
+    fn has_prefix_of(&self, doc: &DocId) -> bool {
+        self.prefixes.iter().any(|prefix| doc.as_str().starts_with(prefix))
+    }
+}
+
 impl Follower {
     /// Follows these documents for as long as the link lasts. Returns `false` if the link uses too many.
     fn hold(&mut self, link: LinkId, needs: &Interest) -> bool {
@@ -39,8 +45,7 @@ impl Follower {
             }
         }
         for doc in &needs.names {
-            let is_covered = held.prefixes.iter().any(|prefix| doc.as_str().starts_with(prefix));
-            if !is_covered && held.names.insert(doc.clone()) {
+            if !held.has_prefix_of(doc) && held.names.insert(doc.clone()) {
                 self.set_mut().hold(doc);
                 self.follow(doc);
             }
@@ -96,8 +101,7 @@ impl Driver {
     /// Closes the links that use a document which cannot be read. A link that only has its prefix may not need it, and is
     /// closed only once.
     pub(super) fn refuse_links_of(&mut self, doc: &DocId, Unreadable { reason, is_news }: Unreadable) {
-        let has_prefix = |held: &Held| held.prefixes.iter().any(|prefix| doc.as_str().starts_with(prefix));
-        self.refuse_links(&reason, |held| held.names.contains(doc) || is_news && has_prefix(held));
+        self.refuse_links(&reason, |held| held.names.contains(doc) || is_news && held.has_prefix_of(doc));
     }
 
     /// Closes the links that wait for a prefix which cannot be listed.
@@ -107,12 +111,21 @@ impl Driver {
 
     /// During an outage, links stay open for their other documents.
     fn refuse_links(&mut self, reason: &str, is_affected: impl Fn(&Held) -> bool) {
-        let Some(follower) = self.follower.as_ref().filter(|it| it.store().outage().is_none()) else {
-            return;
-        };
-        let affected = follower.links.held.iter().filter(|(_, held)| is_affected(held));
-        for link in Vec::from_iter(affected.map(|(link, _)| *link)) {
-            self.send_away(link, format!("the database has failed: {reason}"));
+        if self.follower.as_ref().is_some_and(|follower| follower.store().outage().is_none()) {
+            self.close_links(&format!("the database has failed: {reason}"), is_affected);
+        }
+    }
+
+    /// Closes the links that may have been told of events which a document is about to lose. No frame takes that back.
+    pub(super) fn restart_links_of(&mut self, doc: &DocId) {
+        let reason = format!("the database has lost edits of {doc}; connect again to send them");
+        self.close_links(&reason, |held| held.names.contains(doc) || held.has_prefix_of(doc));
+    }
+
+    fn close_links(&mut self, reason: &str, is_affected: impl Fn(&Held) -> bool) {
+        let held = self.follower.iter().flat_map(|follower| &follower.links.held);
+        for link in Vec::from_iter(held.filter(|(_, held)| is_affected(held)).map(|(link, _)| *link)) {
+            self.send_away(link, reason.to_owned());
         }
     }
 

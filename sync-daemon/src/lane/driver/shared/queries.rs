@@ -18,6 +18,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 /// A query counts as failing once its pause has grown to this, by when an outage would have been noticed.
 const FAILING_PAUSE: Duration = Duration::from_secs(2);
+/// How many documents are read back in one query.
+const READ_BACK_AT_ONCE: usize = 32;
 /// A failure that takes this long is reported at once.
 const SLOW: Duration = Duration::from_secs(2);
 
@@ -142,6 +144,16 @@ impl Queries {
             let _ = reply.send(persist(&*store, || store.read(&doc), &complain).await.read);
         });
         read
+    }
+
+    /// See [`SharedStore::find_damage`]. Documents that cannot be read now count as intact.
+    pub(super) fn read_back(&mut self, docs: Vec<DocId>) {
+        let (store, post) = self.handles();
+        self.tasks.spawn(async move {
+            for docs in docs.chunks(READ_BACK_AT_ONCE) {
+                post(Report::ReadBack(docs.to_vec(), store.find_damage(docs).await.unwrap_or_default()));
+            }
+        });
     }
 
     /// See [`SharedStore::rescue`].

@@ -86,7 +86,7 @@ impl Driver {
     }
 
     /// Queues all that a document in memory has beyond `base`.
-    fn store_again(&mut self, doc: &DocId, base: &VersionVector, has_lost: bool) {
+    pub(super) fn store_again(&mut self, doc: &DocId, base: &VersionVector, has_lost: bool) {
         self.node.lower_durable(doc, base);
         let (Some(content), Some(kind)) = (self.node.doc(doc), self.node.kind(doc)) else { return };
         if base.covers(content.version()) {
@@ -114,30 +114,36 @@ impl Driver {
         let Some(mailbox) = self.follower.as_ref().map(|follower| follower.mailbox()) else { return };
         let deadline = Instant::now() + STOP_WITHIN;
         let is_awaited = |driver: &Driver, doc: &DocId| {
-            driver.is_unsaved(doc) || driver.is_doubted(doc) && driver.node.is_in_use(doc)
+            driver.is_unsaved(doc)
+                || driver.awaits_read_back(doc)
+                || driver.is_doubted(doc) && driver.node.is_in_use(doc)
         };
-        while self.any_unsettled(is_awaited) && Instant::now() < deadline {
+        while Instant::now() < deadline {
+            let awaited = self.unsettled(is_awaited);
+            if awaited.is_empty() {
+                break;
+            }
+            self.read_back(awaited);
             let _ = timeout(STOP_TICK, mailbox.arrived()).await;
             self.handle_reports(self.now());
             self.flush().await;
         }
         let is_outdated = mailbox.close().iter().any(|(_, report)| matches!(report, Report::Outdated(..)));
         // The store itself reports the deltas that are still in its queue.
-        if self.any_unsettled(|driver, doc| driver.is_unsaved(doc) && (is_outdated || driver.is_doubted(doc)))
-            && let Some(follower) = &self.follower
-        {
+        let is_dropped =
+            |driver: &Driver, doc: &DocId| driver.is_unsaved(doc) && (is_outdated || driver.is_doubted(doc));
+        if let Some(follower) = self.follower.as_ref().filter(|_| !self.unsettled(is_dropped).is_empty()) {
             follower.store().mark_dropped_edits();
         }
     }
 
-    fn is_unsaved(&self, doc: &DocId) -> bool {
+    pub(super) fn is_unsaved(&self, doc: &DocId) -> bool {
         self.node.version(doc).is_some_and(|version| !self.is_saved(doc, version))
     }
 
-    /// Whether a condition holds for any document that is doubted or that this lane has written.
-    fn any_unsettled(&self, holds: impl Fn(&Driver, &DocId) -> bool) -> bool {
-        self.follower
-            .as_ref()
-            .is_some_and(|follower| follower.set().written_or_doubted().any(|doc| holds(self, doc)))
+    /// Those of the doubted and the written documents for which a condition holds.
+    fn unsettled(&self, holds: impl Fn(&Driver, &DocId) -> bool) -> Vec<DocId> {
+        let docs = self.follower.iter().flat_map(|follower| follower.set().written_or_doubted());
+        docs.filter(|doc| holds(self, doc)).cloned().collect()
     }
 }

@@ -45,8 +45,18 @@ struct Tracked {
     refreshes: Vec<(u64, oneshot::Sender<()>)>,
     /// Whether this lane has queued deltas of it.
     is_written: bool,
+    read_back: ReadBack,
     /// Present until the node's copy has been compared with the store.
     doubt: Option<Box<Doubt>>,
+}
+
+/// Whether the stored rows of a document were checked since this lane last added to them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum ReadBack {
+    #[default]
+    Done,
+    Due,
+    Running,
 }
 
 #[derive(Debug, Default)]
@@ -237,6 +247,7 @@ impl WorkingSet {
 
     /// Forgets the commit numbers of a document, because the store may have gone back. Returns those who waited for one.
     pub(super) fn doubt(&mut self, doc: &DocId) -> Vec<oneshot::Sender<()>> {
+        self.step_read_back(doc, ReadBack::Running, ReadBack::Due);
         let tracked = self.entry(doc);
         (tracked.seq, tracked.inbox, tracked.doubt) = (0, Vec::new(), Some(Box::default()));
         tracked.refreshes.drain(..).map(|(_, reply)| reply).collect()
@@ -281,7 +292,21 @@ impl WorkingSet {
     }
 
     pub(super) fn mark_written(&mut self, doc: &DocId) {
-        self.entry(doc).is_written = true;
+        let tracked = self.entry(doc);
+        tracked.is_written = true;
+        if tracked.seq > 0 {
+            tracked.read_back = ReadBack::Due;
+        }
+    }
+
+    pub(super) fn read_back(&self, doc: &DocId) -> ReadBack {
+        self.docs.get(doc).map(|tracked| tracked.read_back).unwrap_or_default()
+    }
+
+    /// Moves a document from one step of reading back to another. Returns `false` if it is not at the first.
+    pub(super) fn step_read_back(&mut self, doc: &DocId, from: ReadBack, to: ReadBack) -> bool {
+        let tracked = self.docs.get_mut(doc).filter(|tracked| tracked.read_back == from);
+        tracked.map(|tracked| tracked.read_back = to).is_some()
     }
 
     pub(super) fn written_or_doubted(&self) -> impl Iterator<Item = &DocId> {
