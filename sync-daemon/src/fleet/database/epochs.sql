@@ -140,7 +140,10 @@ BEGIN
         OR lease_key IS NOT NULL
             AND NOT EXISTS (SELECT FROM sync_records WHERE key = lease_key AND substr(value, 1, 8) >= lease_fence);
     SELECT * INTO present FROM sync_epoch;
-    IF NOT FOUND OR NOT present.is_running OR has_gone_back AND present.id = known_epoch THEN
+    IF NOT FOUND OR NOT present.is_running OR has_gone_back AND present.id = known_epoch
+        -- A dump of format 1 has no epoch, but may have positions that this server has not reached.
+        OR (SELECT max(changed) FROM sync_documents) >= sync_position(pg_snapshot_xmax(pg_current_snapshot()))
+    THEN
         PERFORM sync_begin_epoch(0);
     END IF;
     IF has_gone_back OR present.id IS NULL THEN

@@ -1,5 +1,7 @@
 //! What the strong operations on one document and one lease must appear to do, and the check of a history against that.
 
+use std::collections::BTreeSet;
+
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester, SequentialSpec};
 
 /// Every write has a value of its own, so a value also stands for its `ETag`.
@@ -42,7 +44,8 @@ pub(super) struct Grant {
 struct Model {
     value: Option<u64>,
     lease: Option<Grant>,
-    grants: u64,
+    /// The fencing numbers that clients have seen and that are not granted yet. They grow, but jump after a failover.
+    fences: BTreeSet<u64>,
 }
 
 impl SequentialSpec for Model {
@@ -58,8 +61,8 @@ impl SequentialSpec for Model {
                 Answer::Done
             }
             Op::Acquire { holder } if held.is_none() => {
-                self.grants += 1;
-                self.lease = Some(Grant { holder, fence: self.grants });
+                // A grant that nobody has seen is never released, so it is the last.
+                self.lease = Some(Grant { holder, fence: self.fences.pop_first().unwrap_or(u64::MAX) });
                 Answer::Lease(self.lease)
             }
             Op::Acquire { .. } | Op::ReadLease => Answer::Lease(self.lease),
@@ -98,8 +101,12 @@ impl History {
     }
 
     pub(super) fn is_linearizable(&self) -> bool {
-        let (mut tester, mut is_called) =
-            (LinearizabilityTester::new(Model::default()), vec![false; self.calls.len()]);
+        let fences = self.calls.iter().filter_map(|(_, answer)| match answer {
+            Some(Answer::Lease(Some(grant))) => Some(grant.fence),
+            _ => None,
+        });
+        let model = Model { fences: fences.collect(), ..Model::default() };
+        let (mut tester, mut is_called) = (LinearizabilityTester::new(model), vec![false; self.calls.len()]);
         for &call in &self.events {
             let (op, answer) = self.calls[call];
             // Each call is a thread of its own. The search tries those with answers first.
@@ -146,5 +153,6 @@ fn the_checker_rejects_planted_violations() {
     assert!(!check(&[create, write(Some(1), 2, None), write(Some(1), 3, None)]), "a lost update");
     assert!(!check(&[acquire(7, 1), acquire(8, 2)]), "two holders");
     assert!(!check(&[acquire(7, 1), release, acquire(8, 1)]), "a repeated fencing number");
+    assert!(!check(&[acquire(7, 1), release, acquire(8, 0)]), "a lower fencing number");
     assert!(!check(&[acquire(7, 1), release, write(None, 1, Some(1))]), "a write of a former holder");
 }
