@@ -86,6 +86,7 @@ DECLARE
     lacks_predecessors CONSTANT bigint := -5;
     first_position CONSTANT bigint := sync_position(pg_current_xact_id());
     last_batch bigint;
+    has_mended boolean := false;
 BEGIN
     PERFORM sync_commit_durably(), pg_advisory_xact_lock(writer_id);
     -- The row lock is a write, so a repeated batch waits until the first attempt has reached the standbys.
@@ -114,51 +115,57 @@ BEGIN
         RETURNING name, lane, kind
     )
     INSERT INTO sync_documents (name, lane, kind)
-    SELECT * FROM added a WHERE NOT EXISTS (SELECT FROM sync_documents d WHERE d.name = a.name);
-    PERFORM sync_mend(e.name) FROM unnest(names, known_seqs) e (name, known)
-    WHERE known IS NOT NULL
-        AND coalesce((SELECT seq FROM sync_documents d WHERE d.name = e.name ORDER BY seq DESC LIMIT 1), -1)
-            < coalesce((SELECT seq FROM sync_deltas x WHERE x.name = e.name ORDER BY seq DESC LIMIT 1), 0);
+    SELECT * FROM added a WHERE NOT EXISTS (SELECT FROM sync_documents d WHERE d.name = a.name)
+        AND NOT EXISTS (SELECT FROM sync_deltas x WHERE x.name = a.name);
     IF array_remove(lease_keys, NULL) <> '{}' THEN
         PERFORM FROM sync_records WHERE key = ANY (lease_keys) ORDER BY key FOR SHARE;
     END IF;
 
-    WITH entry AS MATERIALIZED (
-        SELECT e.*, CASE
-            WHEN e.known IS NULL THEN -4
-            WHEN d.seq < e.known THEN lacks_predecessors
-            WHEN d.kind <> e.kind AND e.kind <> deleted THEN -1
-            WHEN e.lease_key IS NOT NULL AND NOT coalesce((
-                SELECT substr(r.value, 1, 8) = int8send(e.fence) AND substr(r.value, 9, 8) > int8send(sync_now())
-                FROM sync_records r WHERE r.key = e.lease_key), false) THEN -3
-            WHEN e.seen IS NOT NULL AND (d.base_seq > e.seen OR (
-                SELECT count(*) FROM sync_deltas x
-                WHERE x.name = e.name AND x.seq > e.seen AND x.writer <> writer_id) > 0) THEN -2
-            WHEN e.swap_key IS NOT NULL
-                AND (SELECT r.value FROM sync_records r WHERE r.key = e.swap_key) IS DISTINCT FROM e.swap_old THEN -2
-            ELSE d.seq + 1 END AS outcome
-        FROM unnest(names, kinds, versions, bodies, known_seqs, seen_seqs, lease_keys, fences, swap_keys, swap_olds, swap_news)
-            WITH ORDINALITY e (name, kind, version, body, known, seen, lease_key, fence, swap_key, swap_old, swap_new, n)
-        LEFT JOIN LATERAL (SELECT * FROM sync_documents WHERE name = e.name ORDER BY seq DESC LIMIT 1) d ON true
-    ), appended AS (
-        INSERT INTO sync_deltas SELECT name, outcome, writer_id, version, body FROM entry WHERE outcome > 0
-    ), swapped AS (
-        INSERT INTO sync_records SELECT swap_key, swap_new FROM entry WHERE outcome > 0 AND swap_key IS NOT NULL
-        ON CONFLICT (key) DO UPDATE SET value = excluded.value
-    ), advanced AS (
-        UPDATE sync_documents d
-        SET seq = e.outcome, kind = e.kind, bytes = d.bytes + length(e.body), changed = first_position + e.n,
-            created = CASE WHEN d.seq = 0 THEN first_position + e.n ELSE d.created END
-        FROM entry e WHERE d.name = e.name AND d.seq = e.outcome - 1 AND e.outcome > 0
-        -- Compaction costs as much as the whole document, so a large one waits for more rows.
-        RETURNING d.name, d.seq - d.base_seq >= least(512 + d.base_bytes / 512, 8192)
-            OR d.seq - d.base_seq > 1 AND d.bytes > 2 * d.base_bytes + 262144 AS is_due
-    )
-    SELECT ARRAY(SELECT outcome FROM entry ORDER BY n), ARRAY(SELECT name FROM advanced WHERE is_due) INTO results, due;
+    LOOP
+        WITH entry AS MATERIALIZED (
+            SELECT e.*, CASE
+                WHEN e.known IS NULL THEN -4
+                WHEN coalesce(d.seq, -1) < e.known THEN lacks_predecessors
+                WHEN d.kind <> e.kind AND e.kind <> deleted THEN -1
+                WHEN e.lease_key IS NOT NULL AND NOT coalesce((
+                    SELECT substr(r.value, 1, 8) = int8send(e.fence) AND substr(r.value, 9, 8) > int8send(sync_now())
+                    FROM sync_records r WHERE r.key = e.lease_key), false) THEN -3
+                WHEN e.seen IS NOT NULL AND (d.base_seq > e.seen OR (
+                    SELECT count(*) FROM sync_deltas x
+                    WHERE x.name = e.name AND x.seq > e.seen AND x.writer <> writer_id) > 0) THEN -2
+                WHEN e.swap_key IS NOT NULL
+                    AND (SELECT r.value FROM sync_records r WHERE r.key = e.swap_key) IS DISTINCT FROM e.swap_old THEN -2
+                ELSE d.seq + 1 END AS outcome
+            FROM unnest(names, kinds, versions, bodies, known_seqs, seen_seqs, lease_keys, fences, swap_keys, swap_olds, swap_news)
+                WITH ORDINALITY e (name, kind, version, body, known, seen, lease_key, fence, swap_key, swap_old, swap_new, n)
+            LEFT JOIN LATERAL (SELECT * FROM sync_documents WHERE name = e.name ORDER BY seq DESC LIMIT 1) d ON true
+        ), accepted AS MATERIALIZED (
+            SELECT * FROM entry WHERE outcome > 0 AND NOT EXISTS (SELECT FROM entry WHERE outcome = lacks_predecessors)
+        ), appended AS (
+            INSERT INTO sync_deltas SELECT name, outcome, writer_id, version, body FROM accepted
+        ), swapped AS (
+            INSERT INTO sync_records SELECT swap_key, swap_new FROM accepted WHERE swap_key IS NOT NULL
+            ON CONFLICT (key) DO UPDATE SET value = excluded.value
+        ), advanced AS (
+            UPDATE sync_documents d
+            SET seq = e.outcome, kind = e.kind, bytes = d.bytes + length(e.body), changed = first_position + e.n,
+                created = CASE WHEN d.seq = 0 THEN first_position + e.n ELSE d.created END
+            FROM accepted e WHERE d.name = e.name AND d.seq = e.outcome - 1
+            -- Compaction costs as much as the whole document, so a large one waits for more rows.
+            RETURNING d.name, d.seq - d.base_seq >= least(512 + d.base_bytes / 512, 8192)
+                OR d.seq - d.base_seq > 1 AND d.bytes > 2 * d.base_bytes + 262144 AS is_due
+        )
+        SELECT ARRAY(SELECT outcome FROM entry ORDER BY n), ARRAY(SELECT name FROM advanced WHERE is_due) INTO results, due;
+        EXIT WHEN lacks_predecessors <> ALL (results);
+        -- Nothing was written. Perhaps only the row of a document is damaged.
+        IF has_mended THEN
+            RAISE EXCEPTION 'it has lost commits' USING ERRCODE = 'SY003';
+        END IF;
+        PERFORM sync_mend(name) FROM unnest(names, results) e (name, outcome) WHERE outcome = lacks_predecessors;
+        has_mended := true;
+    END LOOP;
 
-    IF lacks_predecessors = ANY (results) THEN
-        RAISE EXCEPTION 'it has lost commits' USING ERRCODE = 'SY003';
-    ELSIF 0 > ANY (results) THEN
+    IF 0 > ANY (results) THEN
         WITH unused AS (
             DELETE FROM sync_documents d USING unnest(names, known_seqs) e (name, known)
             WHERE d.name = e.name AND d.seq = 0 AND known IS NOT NULL RETURNING d.name
