@@ -313,6 +313,12 @@ impl Follower {
         self.damaged.insert(doc.clone(), (damage.clone(), seq)).is_none_or(|(known, _)| known != damage)
     }
 
+    /// Fetches a document anew that the node has dropped. Until then it counts as damaged, and not as absent.
+    pub(super) fn mark_dropped(&mut self, now: Millis, doc: &DocId) {
+        self.damaged.insert(doc.clone(), (String::new(), u64::MAX));
+        self.doubt(now, doc);
+    }
+
     pub(super) fn is_damaged(&self, doc: &DocId) -> bool {
         self.damaged.contains_key(doc)
     }

@@ -39,6 +39,17 @@ impl Driver {
         }
     }
 
+    /// Starts again with a document that the node has dropped, because it could not take back a refused edit without
+    /// commits that a shared store has lost. Its clients may still have those.
+    pub(in crate::lane::driver) fn follow_again(&mut self, now: Millis, doc: &DocId) {
+        let Some(follower) = &mut self.follower else { return };
+        follower.mark_dropped(now, doc);
+        follower.store().reconnect_clients();
+        self.restart_links_of(doc);
+        self.renew_author();
+        self.node.allow_edits(doc);
+    }
+
     fn is_doubted(&self, doc: &DocId) -> bool {
         self.follower.as_ref().is_some_and(|follower| follower.set().is_doubted(doc))
     }
