@@ -264,7 +264,11 @@ impl Driver {
             Some(After::Call(after)) => Some(after),
             None => None,
         };
+        let had_events = self.node.version(&id).is_some_and(|version| !version.is_empty());
         self.node.give_back(now, lent);
+        if had_events && self.node.kind(&id).is_none() {
+            self.follow_again(now, &id);
+        }
         if let Some(after) = after {
             after();
         }
