@@ -109,6 +109,24 @@ test('a conditional write that was waiting is committed together with the lost e
   await shows(await database.member(), 'note', { kept: 1, lost: 1, waiting: 1 })
 })
 
+test('a fenced write that was waiting is refused, and its document stays in use', { skip }, async t => {
+  const database = await Database.start(t)
+  const member = await database.member()
+  const edge = await Daemon.start(t, '--peer', member.url)
+  await write(member, 'note', { kept: 1 })
+  const goBack = await database['a promoted standby']()
+  const { fence } = (await acquire(member, 'ada')).body
+  await write(member, 'note', { lost: 1 })
+  await shows(edge, 'note', { kept: 1, lost: 1 })
+  await database.hold('BEGIN; LOCK sync_writers')
+  const answer = call(member, 'PATCH', `doc/note?wait=60&lease=job&fence=${fence}`, { refused: 1 })
+  await until('the commit waits', () => database.sql('SELECT 1 FROM pg_locks WHERE NOT granted'))
+  await goBack()
+  assert.ok((await answer).status >= 400)
+  await write(member, 'note', { later: 1 })
+  for (const daemon of [edge, await database.member()]) await shows(daemon, 'note', { kept: 1, lost: 1, later: 1 })
+})
+
 test('a daemon without a bus stores what it holds even if another one has become active', { skip }, async t => {
   const database = await Database.start(t)
   const first = await database.member({ hasBus: false })
