@@ -101,12 +101,10 @@ pub(crate) enum Frame {
     LongInterest(Interest),
     /// A Summary, Expand or Page frame, for a version with many writers.
     Version(VersionFrame),
-    /// Says why the sender takes no more deltas for a document on this link.
+    /// Says why the sender takes no more deltas for a document on this link, or [not yet](super::withholding).
     Refused { name: DocId, reason: String },
     /// Names the subject of the Presence frame that follows.
     Holder(String),
-    /// Says why the sender does not accept some edits of a document yet. It keeps requesting them.
-    Withheld { name: DocId, is_clock_skew: bool, reason: String },
 }
 
 /// A summary of all documents that both sides want.
@@ -322,12 +320,6 @@ impl Frame {
                 w.str(subject);
                 32
             }
-            Frame::Withheld { name, is_clock_skew, reason } => {
-                w.str(name.as_str());
-                w.u8(u8::from(*is_clock_skew));
-                w.str(reason);
-                33
-            }
         }
     }
 
@@ -367,20 +359,11 @@ impl Frame {
             28..=30 => Frame::Version(VersionFrame::read(kind, r)?),
             31 => Frame::Refused { name: read_doc_id(r)?, reason: read_label(r)? },
             32 => Frame::Holder(r.str()?.to_owned()),
-            33 => read_withheld(r)?,
             _ => return Ok(None),
         };
         body.end()?;
         Ok(Some(frame))
     }
-}
-
-fn read_withheld(r: &mut Reader<'_>) -> Result<Frame, DecodeError> {
-    let (name, cause, reason) = (read_doc_id(r)?, r.u8()?, read_label(r)?);
-    if cause > 1 {
-        return Err(r.invalid("unknown cause for withholding edits"));
-    }
-    Ok(Frame::Withheld { name, is_clock_skew: cause == 1, reason })
 }
 
 fn read_offer(r: &mut Reader<'_>) -> Result<Offer, DecodeError> {
@@ -640,8 +623,6 @@ mod tests {
         assert_eq!(hex(&Frame::Prune(3)), "0a0103");
         assert_eq!(hex(&Frame::Holder("ada".into())), "200403616461");
         assert_eq!(hex(&Frame::Refused { name: "a".parse().unwrap(), reason: "b".into() }), "1f0401610162");
-        let early = Frame::Withheld { name: "a".parse().unwrap(), is_clock_skew: true, reason: "b".into() };
-        assert_eq!(hex(&early), "21050161010162");
         let taken = Interest { prefixes: vec!["a/".into()], names: vec!["b".parse().unwrap()] };
         assert_eq!(hex(&Frame::Writable(taken)), "17070102612f010162");
         let (wanted, peer) = (vec![(3, 300)], Some(5));

@@ -4,11 +4,14 @@ use std::fmt::{Debug, Display};
 use std::sync::Arc;
 
 use crate::delta::Delta;
-use crate::sync::frame::{Frame, MAX_LABEL};
+#[cfg(doc)]
+use crate::sync::Output;
 use crate::sync::node::Node;
-use crate::sync::{DocId, Document, Kind, LinkId, Output, Withholding};
+use crate::sync::withholding::refused_frame;
+use crate::sync::{DocId, Document, Kind, LinkId, Withholding};
 
-/// A client is told about this many refused documents on one link, because it may never read the frames.
+/// This many refusals are staged at once on one link. Later ones wait in a bounded table, because the client may
+/// never read the frames.
 const MAX_TOLD: usize = 256;
 
 /// Decides whether a client may add to a document, for example within a quota. See [`Node::set_gate`].
@@ -89,21 +92,14 @@ impl<D: Document> Node<D> {
     /// Like [`refuse`](Self::refuse), and sends the reason to the peer.
     pub(crate) fn refuse_and_tell(&mut self, id: LinkId, doc: &DocId, reason: &dyn Display) {
         let Some(link) = self.links.get_mut(&id) else { return };
-        if link.docs.refused() < MAX_TOLD && !link.docs.get(doc).is_some_and(|state| state.is_refused()) {
-            let mut reason = reason.to_string();
-            while reason.len() > MAX_LABEL {
-                reason.pop();
+        if !link.docs.get(doc).is_some_and(|state| state.is_refused()) {
+            let reason = reason.to_string();
+            if link.docs.refused() < MAX_TOLD {
+                link.wire.stage(&refused_frame(doc.clone(), reason));
+            } else {
+                self.tell_withheld(id, doc, Withholding { is_clock_skew: false, reason });
             }
-            link.wire.stage(&Frame::Refused { name: doc.clone(), reason });
         }
         self.refuse(id, doc, reason);
-    }
-
-    /// Reports that a daemon does not take this node's edits to a document.
-    pub(crate) fn handle_refused(&mut self, id: LinkId, doc: DocId, reason: &str) {
-        let why = Withholding::received(false, reason);
-        if self.record_withholding(id, &doc, why.clone()) {
-            self.outputs.push_back(Output::Refused { link: id, doc, reason: why.reason });
-        }
     }
 }

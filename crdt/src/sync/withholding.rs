@@ -1,20 +1,22 @@
 //! [`Withholding`]: a daemon tells a peer that it does not accept some of its edits for now, and why.
 //!
-//! Nothing takes the message back. It holds until the daemon has everything that the peer had when it was told.
+//! The message is a Refused frame whose reason has one of two prefixes, so that older peers report it too.
+//! Nothing takes it back. It holds until the daemon has everything that the peer had when it was told.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt::Display;
 
 use crate::clock::id::ReplicaId;
 use crate::clock::version::VersionVector;
-use crate::sync::frame::Frame;
+use crate::sync::frame::{Frame, MAX_LABEL};
 use crate::sync::link::Fault;
-use crate::sync::link::handshake::Capabilities;
 use crate::sync::node::Node;
-use crate::sync::{DocId, Document, LinkId, Millis, Role};
+use crate::sync::{DocId, Document, LinkId, Millis, Output, Role};
 
 /// How many messages wait for one link, or for the shell.
 const MAX_WAITING: usize = 4096;
+/// The start of the reason in a Refused frame, if the edits are withheld because of their timestamps or otherwise.
+const CLOCK_SKEW: &str = "clock skew: ";
+const WITHHELD: &str = "withheld: ";
 
 /// Why a daemon does not accept the edits of a peer. See [`Node::withholding`].
 ///
@@ -44,11 +46,14 @@ impl Withholding {
             format!("their timestamps are {seconds} seconds ahead of its clock, so they are held back");
         Withholding { is_clock_skew: true, reason }
     }
+}
 
-    /// What the sender of the edits reports.
-    pub(crate) fn received(is_clock_skew: bool, reason: impl Display) -> Self {
-        Withholding { is_clock_skew, reason: format!("the daemon does not accept the edits: {reason}") }
+/// A Refused frame, with as much of the reason as fits.
+pub(crate) fn refused_frame(name: DocId, mut reason: String) -> Frame {
+    while reason.len() > MAX_LABEL {
+        reason.pop();
     }
+    Frame::Refused { name, reason }
 }
 
 /// What is withheld on one link, in either direction.
@@ -87,7 +92,7 @@ impl<D: Document> Node<D> {
     }
 
     /// The next time that a daemon has begun to withhold this node's edits, because of their authors or their
-    /// timestamps. Unlike after [`Output::Refused`](crate::sync::Output::Refused), it keeps asking for them.
+    /// timestamps. Unlike after [`Output::Refused`], it keeps asking for them.
     ///
     /// ```
     /// # use crdt::{ReplicaId, doc::AnyDoc, sync::{Config, Node, Role}};
@@ -111,28 +116,26 @@ impl<D: Document> Node<D> {
     pub(crate) fn stage_withheld(&mut self, _: Millis, id: LinkId) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let Some((name, why)) = link.withholding.to_send.pop_first() else { return Ok(()) };
-        let Withholding { is_clock_skew, reason } = why;
-        if link.handshake.supports(Capabilities::WITHHELD) {
-            link.wire.stage(&Frame::Withheld { name, is_clock_skew, reason });
-        } else if link.handshake.is_client() {
-            link.wire.stage(&Frame::Refused { name, reason });
-        }
+        let prefix = if why.is_clock_skew { CLOCK_SKEW } else { WITHHELD };
+        link.wire.stage(&refused_frame(name, format!("{prefix}{}", why.reason)));
         Ok(())
     }
 
-    pub(crate) fn handle_withheld(&mut self, id: LinkId, doc: DocId, why: Withholding) {
-        let is_new = self.withholding(id, &doc).is_none();
-        if self.record_withholding(id, &doc, why.clone()) && is_new && self.withheld.len() < MAX_WAITING {
+    /// Records and reports that a daemon does not take this node's edits to a document.
+    pub(crate) fn handle_refused(&mut self, id: LinkId, doc: DocId, reason: &str) {
+        let (is_new, version) = (self.withholding(id, &doc).is_none(), self.version(&doc).cloned());
+        let link = self.links.get_mut(&id).filter(|link| link.handshake.is_daemon());
+        let Some((link, version)) = link.zip(version) else { return };
+        let withheld = reason.strip_prefix(CLOCK_SKEW).or_else(|| reason.strip_prefix(WITHHELD));
+        let why = Withholding {
+            is_clock_skew: reason.starts_with(CLOCK_SKEW),
+            reason: format!("the daemon does not accept the edits: {}", withheld.unwrap_or(reason)),
+        };
+        link.withholding.received.insert(doc.clone(), (why.clone(), version));
+        if withheld.is_none() {
+            self.outputs.push_back(Output::Refused { link: id, doc, reason: why.reason });
+        } else if is_new && self.withheld.len() < MAX_WAITING {
             self.withheld.push_back((id, doc, why));
         }
-    }
-
-    /// Records what a peer has said. Returns `false` unless it is a daemon and the document exists here.
-    pub(crate) fn record_withholding(&mut self, id: LinkId, doc: &DocId, why: Withholding) -> bool {
-        let version = self.version(doc).cloned();
-        let link = self.links.get_mut(&id).filter(|link| link.handshake.is_daemon());
-        let Some((link, version)) = link.zip(version) else { return false };
-        link.withholding.received.insert(doc.clone(), (why, version));
-        true
     }
 }

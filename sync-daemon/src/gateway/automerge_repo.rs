@@ -11,6 +11,7 @@ mod peer_ids;
 mod rooms;
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -389,11 +390,14 @@ impl Client {
         }));
     }
 
-    /// Tells the client why its changes to a document are refused, or that they no longer are.
-    async fn tell_refusal(&mut self, session: &Session, doc: &DocId, reason: Option<&str>) {
-        if let Some(reason) = reason {
-            self.tell(repo::error(&format!("{doc}: {reason}")), None).await;
-        }
+    /// Tells the client that its changes to a document are refused: its adapter with an `error`, and its app with a notice.
+    async fn tell_refusal(&mut self, session: &Session, doc: &DocId, error: impl Display, reason: &str) {
+        self.tell(repo::error(&format!("{doc}: {error}")), None).await;
+        self.notify(session, doc, Some(reason)).await;
+    }
+
+    /// Tells the app why its changes to a document are refused, or that they no longer are.
+    async fn notify(&mut self, session: &Session, doc: &DocId, reason: Option<&str>) {
         let notice = self.peer.upgrade().map(|peer| self.notices.next(peer.id(), doc, reason));
         if let Some(message) = notice.and_then(|notice| session.pass_on(&notice)) {
             self.tell(message, None).await;
@@ -411,7 +415,10 @@ impl Client {
         }
         let refusal = open.guard.refusal();
         if std::mem::replace(&mut open.told, refusal) != refusal {
-            self.tell_refusal(session, doc, refusal.map(refusal_reason).as_deref()).await;
+            match refusal.map(refusal_reason) {
+                Some(reason) => self.tell_refusal(session, doc, &reason, &reason).await,
+                None => self.notify(session, doc, None).await,
+            }
         }
     }
 
@@ -433,7 +440,8 @@ impl Client {
                 told = self.answer(&mut session, doc.clone(), outcome.is_saved, outcome.reply).await;
             }
             if let Some(exceeded) = outcome.exceeded {
-                self.tell_refusal(&session, &doc, Some(&exceeded.to_string())).await;
+                let reason = format!("the edits are not saved: a quota allows {}", exceeded.allowed());
+                self.tell_refusal(&session, &doc, exceeded, &reason).await;
             }
             self.follow_up(&session, &doc).await;
         }
@@ -491,6 +499,7 @@ impl Client {
             Err(error) => {
                 if error != OTHER {
                     warn_throttled!(%doc, %error, "rejected changes from an automerge-repo client");
+                    self.notify(session, &doc, Some(&format!("the edits are not saved: {error}"))).await;
                 }
                 let missing = session.unavailable(&doc);
                 session.give_up(&doc);

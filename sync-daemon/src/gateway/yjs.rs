@@ -54,6 +54,7 @@ static SENDING: Semaphore = Semaphore::const_new(MAX_SENDING);
 const SYNC_STATUS: u8 = 8;
 /// The start of the y-websocket message that denies a permission. The provider logs its reason, and stays connected.
 const PERMISSION_DENIED: [u8; 2] = [2, 0];
+const MAY_ONLY_READ: &str = "the edits are not saved: the access token only allows reading";
 
 /// Serves a y-websocket connection until either side ends it.
 pub(crate) async fn serve<R>(
@@ -214,8 +215,7 @@ impl Client<'_> {
         // The acknowledgements that a failed store has held up. A full disk may get room again.
         let (mut unsaved, mut retries) = (Vec::new(), every(TICK));
         // A Hocuspocus client learns that it may only read when it opens the document.
-        let mut must_explain =
-            self.way.name.is_empty() && self.peer.upgrade().is_some_and(|peer| peer.options().read_only);
+        let mut must_explain = self.way.name.is_empty();
         let (mut own_ids, mut told) = (OwnIds::default(), None);
         loop {
             session.set_may_write(source.may_write(&self.way.wire, self.doc));
@@ -241,7 +241,8 @@ impl Client<'_> {
                 self.way.tell_refusal(refusal).await;
             }
             if session.has_refused_edits() && std::mem::take(&mut must_explain) {
-                self.way.send(&permission_denied(READ_ONLY)).await;
+                let is_follower = self.peer.upgrade().is_some_and(|peer| peer.options().read_only);
+                self.way.send(&permission_denied(if is_follower { READ_ONLY } else { MAY_ONLY_READ })).await;
             }
             if session.is_synced() {
                 self.way.wire.release_admission();

@@ -45,11 +45,18 @@ impl Limit {
 
 /// A quota that does not allow something. The account comes last, because a close frame cuts the text short.
 #[derive(Clone, Debug, Error)]
-#[error("quota exceeded: at most {most} {} for {account}", limit.unit())]
+#[error("quota exceeded: {}", self.allowed())]
 pub(crate) struct Exceeded {
     pub(crate) limit: Limit,
     most: u64,
     account: Account,
+}
+
+impl Exceeded {
+    /// What the quota allows, in words.
+    pub(crate) fn allowed(&self) -> String {
+        format!("at most {} {} for {}", self.most, self.limit.unit(), self.account)
+    }
 }
 
 /// An account that is above its rate of edits, and until when.

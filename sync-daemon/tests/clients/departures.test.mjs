@@ -1,13 +1,13 @@
-// What a client has sent is stored even if it leaves before the daemon has read it.
+// What a client has sent is stored even if it leaves before the daemon has read it, or else the client is told.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { describe, test } from 'node:test'
 import * as Y from 'yjs'
-import { noticesFor } from './support/authors.mjs'
+import { noticesFor, reasonsFor } from './support/authors.mjs'
 import { connectRepo, openDocument } from './support/automerge.mjs'
-import { Daemon } from './support/daemon.mjs'
+import { Daemon, daemonWithKeys } from './support/daemon.mjs'
 import { until } from './support/wait.mjs'
-import { hocuspocus, PROVIDERS, Socket, synced, upload } from './support/yjs.mjs'
+import { hocuspocus, PROVIDERS, Socket, synced, upload, yWebsocket } from './support/yjs.mjs'
 
 /** Waits until the daemon has stopped reading from a client. */
 const paused = daemon => until('the daemon pauses a client', () => /quota exceeded/.test(daemon.log))
@@ -78,9 +78,17 @@ describe('departures', { concurrency: 4 }, () => {
     await until('the daemon has the edit', async () => (await daemon.read('yjs/room')).t === 'ab')
   })
 
+  test('a y-websocket app is told that its token only allows reading', async t => {
+    const { daemon, sign } = await daemonWithKeys(t)
+    const reader = await synced(yWebsocket(t, daemon, 'room', { params: { access_token: sign({ read: ['*'] }) } }))
+    const reasons = reasonsFor(reader)
+    reader.doc.getText('t').insert(0, 'x')
+    assert.match(await until('the app is told', () => reasons[0]), /only allows reading/)
+  })
+
   test('an automerge-repo app is told of a full quota through its handle', async t => {
     const daemon = await Daemon.start(t, '--quota', '* documents=0')
     const notices = noticesFor((await connectRepo(t, daemon)).repo.create({ n: 1 }))
-    assert.match((await until('the app is told', () => notices[0])).reason, /quota exceeded/)
+    assert.match((await until('the app is told', () => notices[0])).reason, /a quota allows at most 0 documents/)
   })
 })

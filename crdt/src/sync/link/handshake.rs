@@ -35,8 +35,6 @@ impl Capabilities {
     pub(crate) const HISTORY: Self = Self(512);
     /// Deltas that [attribute](crate::sync::authors) their events, and the Holder frame. Only daemons want these.
     pub(crate) const AUTHORS: Self = Self(1024);
-    /// The Withheld frame.
-    pub(crate) const WITHHELD: Self = Self(2048);
 
     /// The capabilities of this program.
     fn ours(has_sketch: bool, role: Role) -> Self {
@@ -48,8 +46,7 @@ impl Capabilities {
             | Self::HISTORY.0
             | Self::BROADCASTS.0
             | Self::ATOMIC.0
-            | Self::SUMMARIES.0
-            | Self::WITHHELD.0;
+            | Self::SUMMARIES.0;
         let authors = if role == Role::Daemon { Self::AUTHORS.0 } else { 0 };
         Self(always | authors | if has_sketch { Self::SKETCHES.0 } else { 0 })
     }

@@ -6,7 +6,7 @@ use crate::sync::frame::{BATCH_BYTES, Frame};
 use crate::sync::link::Fault;
 use crate::sync::link::scope::Forbidden;
 use crate::sync::node::Node;
-use crate::sync::{Document, LinkId, MAX_MESSAGE, Millis, Role, Withholding};
+use crate::sync::{Document, LinkId, MAX_MESSAGE, Millis, Role};
 
 /// How many Interest and Digest frames a message may contain. Each may cost a scan of very many documents.
 const MAX_SCANS: usize = 2;
@@ -72,11 +72,8 @@ impl<D: Document> Node<D> {
             Frame::Interest(interest) => self.handle_interest(now, id, &interest),
             Frame::Writable(writable) => link.scope.handle_writable(writable),
 
-            // gate.rs, withholding.rs
+            // withholding.rs
             Frame::Refused { name, reason } => self.handle_refused(id, name, &reason),
-            Frame::Withheld { name, is_clock_skew, reason } => {
-                self.handle_withheld(id, name, Withholding::received(is_clock_skew, reason))
-            }
 
             // link/wire.rs
             Frame::DefineDoc { kind, name } => link.wire.handle_define_doc(name, kind, self.config.lane)?,

@@ -203,8 +203,9 @@ impl Session {
                 Input::Update(update) => self.handle_update(doc, update)?,
                 Input::Tick => self.handle_tick(doc)?,
                 Input::End if self.has.is_none() => self.release(doc)?,
-                Input::End => {}
-                Input::Goodbye => self.release(doc)?,
+                // The updates of a client that is ahead follow edits that it has not sent.
+                Input::Goodbye if !self.is_ahead_of(doc) => self.release(doc)?,
+                Input::End | Input::Goodbye => {}
             }
         }
         let asks_again = self.may_write && self.guard.review(doc)?;

@@ -3,6 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import jwt from 'jsonwebtoken'
+import { readAuthMessage } from 'y-protocols/auth'
+import { messageAuth } from 'y-websocket'
 import { connectRepo } from './automerge.mjs'
 import { Daemon } from './daemon.mjs'
 import { Relay } from './relay.mjs'
@@ -94,7 +96,8 @@ export async function open(t, server, sub, url, options) {
 /** Collects the refusals that the app of a Yjs client is told of. */
 export function reasonsFor({ provider }) {
   const reasons = []
-  if (provider.messageHandlers) provider.messageHandlers[2] = (_, { arr }) => reasons.push(new TextDecoder().decode(arr))
+  const collect = (_, decoder) => readAuthMessage(decoder, provider.doc, (_, reason) => reasons.push(reason))
+  if (provider.messageHandlers) provider.messageHandlers[messageAuth] = collect
   else provider.on('authenticationFailed', ({ reason }) => reasons.push(reason))
   return reasons
 }
