@@ -11,17 +11,18 @@
 //! Beside the documents, the store keeps the change [`feed`] and the [`side`] records of the daemon.
 //!
 //! After a disk error the store saves and acknowledges nothing, and the peer keeps running in memory. If a write
-//! only found no room, the store catches up once there is some ([`journal`]). Any other error is final.
+//! only found no room, the store catches up once there is some ([`journal`]). Any other error is final,
+//! and so is the removal or replacement of a file ([`data_dir`]).
 //!
 //! Every row and record has a checksum. A document that cannot be read is quarantined and treated as absent,
 //! so that peers send it again. If the tables themselves are damaged, the next start rebuilds them
 //! ([`recovery`]).
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 #[cfg(not(feature = "simulation"))]
 use std::sync::Mutex;
 use std::sync::{Arc, mpsc as threads};
+#[cfg(feature = "simulation")]
 use std::time::Duration;
 
 use crdt::doc::AnyDoc;
@@ -36,11 +37,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use crate::error::StartError;
 use crate::lane::{LANES, lane};
 use checkpoint::{Checkpointer, Job};
+use data_dir::DataDir;
 use files::{Directory, Options};
 use reader::{Reader, Request};
 use reclaim::Reclaimer;
 use recovery::quarantine::Report;
-use retention::Retention;
+use retention::{Policy, Retention};
 use tables::panic_guard::guarded;
 use tables::redb_file::reading;
 use tables::shared::SharedDatabase;
@@ -52,6 +54,7 @@ mod catalogue;
 mod checkpoint;
 mod compact;
 pub(crate) mod copies;
+mod data_dir;
 pub(crate) mod export;
 mod feed;
 mod files;
@@ -68,13 +71,14 @@ mod outbox;
 mod reader;
 mod reclaim;
 mod recovery;
-mod retention;
+pub(crate) mod retention;
 mod side;
 mod state;
 mod tables;
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) mod testing;
 mod ticker;
+mod unsaved;
 mod usage;
 #[cfg(feature = "cli")]
 pub(crate) mod verify;
@@ -104,8 +108,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const READERS: usize = 2;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
-/// Retention periods, by prefix.
-type Periods = BTreeMap<String, Duration>;
 
 /// A delta of a document, to be stored.
 #[derive(Clone, Debug)]
@@ -226,10 +228,9 @@ impl Store {
     pub(crate) async fn open_async(
         dir: PathBuf,
         cache_bytes: usize,
-        periods: &Periods,
+        policy: Policy,
     ) -> Result<Opened, StartError> {
-        let periods = periods.clone();
-        let open = move || Self::open_for(&dir, cache_bytes, &periods);
+        let open = move || Self::open_for(&dir, cache_bytes, &policy);
         // A simulated machine has only one thread.
         let opened = if cfg!(feature = "simulation") {
             open()?
@@ -245,10 +246,10 @@ impl Store {
 
     #[cfg(test)]
     pub(crate) fn open(dir: &Path) -> Result<Opened, StartError> {
-        Self::open_for(dir, 0, &Periods::new())
+        Self::open_for(dir, 0, &Policy::default())
     }
 
-    fn open_for(dir: &Path, cache_bytes: usize, periods: &Periods) -> Result<Opened, StartError> {
+    fn open_for(dir: &Path, cache_bytes: usize, policy: &Policy) -> Result<Opened, StartError> {
         let (least, most) = PAGES;
         let options = Options { pages: (cache_bytes / 4).clamp(least, most), ..Options::default() };
         #[cfg(feature = "simulation")]
@@ -257,22 +258,26 @@ impl Store {
                 crate::platform::simulation::disk(dir),
                 dir,
                 options,
-                StoreState::new(None, Retention::new(periods)),
+                StoreState::new(None, Retention::new(policy.clone())),
             );
         }
         files::create_directory(dir)
             .map_err(|source| StartError::DataDir { path: dir.to_owned(), source })?;
-        Self::open_on_disk(dir, options, periods)
+        Self::open_on_disk(dir, options, policy)
     }
 
     #[cfg(test)]
     fn open_with(dir: &Path, options: Options) -> Result<Opened, StartError> {
-        Self::open_on_disk(dir, options, &Periods::new())
+        Self::open_on_disk(dir, options, &Policy::default())
     }
 
-    fn open_on_disk(dir: &Path, options: Options, periods: &Periods) -> Result<Opened, StartError> {
-        let state = || StoreState::new(Some(dir.to_owned()), Retention::new(periods));
-        let open = || Self::open_in(dir.to_owned(), dir, options, state());
+    fn open_on_disk(dir: &Path, options: Options, policy: &Policy) -> Result<Opened, StartError> {
+        let open = || {
+            let files =
+                DataDir::new(dir).map_err(|source| StartError::DataDir { path: dir.to_owned(), source })?;
+            let state = StoreState::new(Some(dir.to_owned()), Retention::new(policy.clone()));
+            Self::open_in(files.clone(), dir, options, state.watching(files))
+        };
         let was_requested = dir.has(files::REBUILD);
         // A database that is too large to be verified as a whole may turn out to be damaged while the log is moved into it.
         open().or_else(|error| if !was_requested && dir.has(files::REBUILD) { open() } else { Err(error) })
@@ -362,6 +367,9 @@ impl Store {
     /// Queues a record for the write-ahead log. Waits only if the disk is hundreds of records, or 8 MiB,
     /// behind this lane.
     pub(crate) async fn append(&self, record: Record) {
+        if record.is_content() {
+            self.state.unsaved().record_taken();
+        }
         // Small records count as more, so that each lane has room in the queue.
         let bytes = record.delta.body.len().clamp(QUEUE_BYTES / QUEUE, QUEUE_BYTES / LANES) as u32;
         let Some(room) = self.room.get(usize::from(lane(&record.doc))) else { return };
@@ -382,6 +390,7 @@ impl Store {
         let report = Report::new(why, whole.version());
         let reset = report.to_record(whole.doc.clone());
         self.state.health().report(whole.doc.to_string(), report);
+        self.state.unsaved().record_taken();
         let _ = self.tasks.send(Task::Rewrite([reset, whole])).await;
     }
 
@@ -462,6 +471,7 @@ impl Threads {
     pub(crate) async fn ended(self) {
         let Threads { running: threads, db, state } = self;
         let close = move || {
+            state.account_for_edits();
             state.feed().close();
             if state.health().has_failed() {
                 tables::panic_guard::abandon(db)

@@ -18,6 +18,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long daemons have to request the edits that were only announced to them.
 const REQUEST_WITHIN: Duration = Duration::from_millis(500);
 
+/// A peer has stopped with edits that its store lacks. The message names the cause.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("stopped with edits {0}")]
+#[non_exhaustive]
+pub struct DroppedEdits(String);
+
 /// The open WebSocket connections of a peer, of every protocol. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sockets(watch::Sender<Open>);
@@ -108,7 +114,7 @@ impl Peer {
     /// the connections of clients, and hands all edits to the linked daemons.
     ///
     /// These steps take at most `limit` together. Saving the edits to disk is never cut short, but a peer
-    /// [gives up](Self::has_dropped_edits) on a database that is away.
+    /// [gives up](Self::try_shutdown) on a full disk or a database that is away.
     ///
     /// ```
     /// # use std::time::Duration;
@@ -152,9 +158,40 @@ impl Peer {
         self.shutdown().await;
     }
 
-    /// Whether the peer has stopped with edits that its PostgreSQL store could not take. None of them was acknowledged.
+    /// Like [`shutdown`](Self::shutdown), but says whether all edits were saved. On a peer that has stopped already, it
+    /// only returns that result.
+    ///
+    /// # Errors
+    /// [`DroppedEdits`] if the disk was full or has failed, if the data directory was removed or replaced, or if the
+    /// database could not be reached.
+    ///
+    /// ```
+    /// # use sync_daemon::{Peer, PeerConfig};
+    /// # tokio::runtime::Runtime::new()?.block_on(async {
+    /// # let dir = tempfile::tempdir()?;
+    /// let peer = Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..PeerConfig::new("app") }).await?;
+    /// peer.transact(&"notes/a".parse()?, |tx| tx.put("title", "hello")).await?;
+    /// peer.try_shutdown().await?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// # })?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub async fn try_shutdown(&self) -> Result<(), DroppedEdits> {
+        self.shutdown().await;
+        self.dropped_edits().map_or(Ok(()), Err)
+    }
+
+    /// Whether the peer has stopped with edits that its store lacks. [`try_shutdown`](Self::try_shutdown) tells why.
     pub fn has_dropped_edits(&self) -> bool {
-        self.shared_store().is_some_and(|store| store.has_dropped_edits())
+        self.dropped_edits().is_some()
+    }
+
+    fn dropped_edits(&self) -> Option<DroppedEdits> {
+        if self.shared_store().is_some_and(|store| store.has_dropped_edits()) {
+            return Some(DroppedEdits("that the database has not committed".to_owned()));
+        }
+        let reason = self.0.store.as_ref()?.loss()?;
+        Some(DroppedEdits(format!("that are not saved in the data directory ({reason})")))
     }
 
     /// Waits until everything that the linked daemons want has been sent to them.
@@ -171,6 +208,34 @@ impl Peer {
                 return;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+#[cfg(all(test, not(feature = "simulation")))]
+mod tests {
+    use crate::{Peer, PeerConfig};
+
+    /// A peer whose store had failed stopped as if it had saved everything.
+    #[tokio::test]
+    async fn a_failed_store_is_reported_only_if_it_lacks_edits() {
+        for edits_afterwards in [false, true] {
+            let (dir, note) = (tempfile::tempdir().unwrap(), "notes/a".parse().unwrap());
+            let config = PeerConfig { data_dir: Some(dir.path().into()), ..PeerConfig::new("daemon") };
+            let peer = Peer::start(config).await.unwrap();
+            let saved = peer.transact(&note, |tx| tx.put("x", 1)).await.unwrap();
+            peer.wait_durable(&note, &saved.version).await.unwrap();
+            peer.with(&note, |driver, _| driver.fail_store()).await.unwrap();
+            if edits_afterwards {
+                peer.transact(&note, |tx| tx.put("x", 2)).await.unwrap();
+            }
+            peer.shutdown().await;
+            assert_eq!(peer.has_dropped_edits(), edits_afterwards);
+            let error = peer.try_shutdown().await.err();
+            assert_eq!(
+                error.is_some_and(|it| it.to_string().contains("injected by a test")),
+                edits_afterwards
+            );
         }
     }
 }

@@ -2,7 +2,7 @@
 //! at any moment leaves a whole store or none.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use redb::backends::FileBackend;
@@ -375,9 +375,7 @@ impl Directory for Path {
     }
 
     fn file(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
-        let mut options = std::fs::File::options();
-        let file = options.read(true).write(true).create(true).truncate(false).open(self.join(name))?;
-        Ok(Box::new(FileBackend::new(file).map_err(io::Error::other)?))
+        Ok(Box::new(FileBackend::new(open_or_create(&self.join(name))?).map_err(io::Error::other)?))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -395,30 +393,8 @@ impl Directory for Path {
     }
 }
 
-impl Directory for PathBuf {
-    fn lock(&self) -> Option<std::fs::File> {
-        self.as_path().lock()
-    }
-
-    fn has(&self, name: &str) -> bool {
-        self.as_path().has(name)
-    }
-
-    fn file(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
-        self.as_path().file(name)
-    }
-
-    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.as_path().rename(from, to)
-    }
-
-    fn remove(&self, name: &str) -> io::Result<()> {
-        self.as_path().remove(name)
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        self.as_path().sync()
-    }
+pub(super) fn open_or_create(path: &Path) -> io::Result<std::fs::File> {
+    std::fs::File::options().read(true).write(true).create(true).truncate(false).open(path)
 }
 
 /// Gives a file the owner and the permissions of the one that it will replace, as far as this user may. Otherwise

@@ -250,7 +250,7 @@ pub async fn compact_store(dir: &Path) -> Result<Reclaimed, StartError> {
     let failed = |reason: String| StartError::Store { path: dir.join(TABLES), reason };
     files::check_exists(dir)?;
     let bytes_before = DiskUsage::of(dir).store_bytes;
-    let opened = Store::open_async(dir.to_owned(), 0, &Default::default()).await?;
+    let opened = Store::open_async(dir.to_owned(), 0, Default::default()).await?;
     let copied = opened.store.state.reclaim().await;
     opened.close().await;
     match copied {

@@ -3,10 +3,10 @@
 //! It consists of the store's [`Health`], its [`Memtable`], and a mailbox for each lane, in which the threads
 //! report what has become durable. Each lane has its own locks, so lanes do not wait for each other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use crdt::VersionVector;
@@ -16,6 +16,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use super::access::{Access, Entrance};
 use super::compact::Compaction;
 use super::copies::Copies;
+use super::data_dir::DataDir;
 use super::feed::Feed;
 use super::files::{self, Directory};
 use super::health::Health;
@@ -26,14 +27,19 @@ use super::recovery::quarantine::Report;
 use super::retention::{Retention, Trim};
 use super::side::{Lookups, Overlay};
 use super::ticker::Ticker;
+use super::unsaved::Unsaved;
 use super::usage::DiskUsage;
 use super::{Error, Record, Task};
 use crate::lane::{LANES, lane};
 use crate::supervisor::Supervisor;
 
+/// How long a health check waits for the file system to say whether the store's files are in place.
+const LOOK_WITHIN: Duration = Duration::from_secs(1);
+
 #[derive(Debug, Default)]
 pub(crate) struct StoreState {
     health: Health,
+    unsaved: Unsaved,
     journal: Journal,
     memtable: Memtable,
     feed: Feed,
@@ -43,6 +49,8 @@ pub(crate) struct StoreState {
     swap_locks: [tokio::sync::Mutex<()>; 32],
     mailboxes: [Mailbox; LANES],
     compaction: Mutex<Compaction>,
+    /// The documents that the lanes want compacted, until the writer has sent their records to a checkpoint.
+    to_compact: Mutex<BTreeSet<DocId>>,
     retention: Retention,
     copies: Copies,
     ticker: Ticker,
@@ -51,6 +59,9 @@ pub(crate) struct StoreState {
     supervisor: Supervisor,
     /// The data directory, unless the disk is simulated.
     dir: Option<PathBuf>,
+    /// The open files in it, and a lock that lets one health check at a time look for them.
+    files: Option<DataDir>,
+    looking: Arc<tokio::sync::Mutex<()>>,
     commit_observer: OnceLock<CommitObserver>,
 }
 
@@ -88,6 +99,47 @@ impl StoreState {
     /// The state of a store in this directory, or on a simulated disk.
     pub(super) fn new(dir: Option<PathBuf>, retention: Retention) -> Self {
         StoreState { dir, retention, ..StoreState::default() }
+    }
+
+    pub(super) fn watching(self, files: DataDir) -> Self {
+        StoreState { files: Some(files), ..self }
+    }
+
+    /// Why the store has failed, if it has. This first looks whether its files are in place, which an idle store would
+    /// otherwise notice only at its next commit.
+    pub(crate) async fn current_failure(self: &Arc<Self>) -> Option<String> {
+        if self.files.is_some()
+            && let Ok(turn) = Arc::clone(&self.looking).try_lock_owned()
+        {
+            let state = Arc::clone(self);
+            let look = tokio::task::spawn_blocking(move || (state.check_files(), turn));
+            let _ = tokio::time::timeout(LOOK_WITHIN, look).await;
+        }
+        self.health.failure()
+    }
+
+    /// Fails the store if its files were removed or replaced, and returns that error.
+    fn check_files(&self) -> Option<io::Error> {
+        self.files.as_ref()?.check().err().inspect(|error| self.fail_on_disk(error))
+    }
+
+    pub(super) fn unsaved(&self) -> &Unsaved {
+        &self.unsaved
+    }
+
+    /// Determines whether the data directory lacks any edits. To be called once the threads have ended.
+    pub(super) fn account_for_edits(&self) {
+        if let Some(error) = self.check_files() {
+            self.unsaved.report_loss(error.to_string());
+        } else if self.unsaved.has_any() {
+            self.unsaved
+                .report_loss(self.health.failure().unwrap_or_else(|| "its writer has ended".to_owned()));
+        }
+    }
+
+    /// Why the store has closed with edits that are not in its directory, if it has.
+    pub(crate) fn loss(&self) -> Option<&str> {
+        self.unsaved.loss()
     }
 
     pub(crate) fn retention(&self) -> &Retention {
@@ -173,6 +225,16 @@ impl StoreState {
 
     pub(super) fn compaction_mut(&self) -> MutexGuard<'_, Compaction> {
         lock(&self.compaction)
+    }
+
+    /// Has a document compacted soon, because its durable deltas have much deleted content.
+    pub(crate) fn request_compaction(&self, doc: DocId) {
+        lock(&self.to_compact).insert(doc);
+        self.ticker.request();
+    }
+
+    pub(super) fn take_compaction_requests(&self) -> BTreeSet<DocId> {
+        std::mem::take(&mut lock(&self.to_compact))
     }
 
     /// The store's size and the disk's free space, at the cost of four system calls.
@@ -315,7 +377,7 @@ impl StoreState {
 
     /// Asks the next start to rebuild the tables. Returns the message for the operator.
     fn request_rebuild(&self, error: &Error) -> String {
-        let requested = self.dir.as_ref().is_some_and(|dir| dir.file(files::REBUILD).is_ok());
+        let requested = self.dir.as_deref().is_some_and(|dir| dir.file(files::REBUILD).is_ok());
         let first_step = if requested {
             String::new()
         } else {

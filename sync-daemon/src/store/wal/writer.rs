@@ -37,6 +37,8 @@ pub(in crate::store) struct Writer {
     jobs: threads::Sender<Job>,
     /// The versions in the log that are not known to be durable, because the disk is behind.
     unreported: BTreeMap<DocId, VersionVector>,
+    /// How many deltas those are.
+    unreported_deltas: u64,
     /// The records among them that the change feed gets.
     unpublished: Vec<Record>,
     backlog: Backlog,
@@ -61,6 +63,7 @@ impl Writer {
             emptied,
             jobs,
             unreported,
+            unreported_deltas: 0,
             unpublished,
             backlog,
             state,
@@ -118,11 +121,6 @@ impl Writer {
         }
         if self.state.health().is_full() {
             self.write(vec![Task::Tick]);
-        }
-        if self.state.health().is_full() && (self.backlog.len() > 0 || !self.unreported.is_empty()) {
-            tracing::error!(
-                "stopping on a full disk; the edits since it filled up are lost unless peers have them"
-            );
         }
         self.state.ticker().request();
         if !self.logged.is_empty() && !self.state.health().has_failed() {
@@ -207,18 +205,22 @@ impl Writer {
         Ok(())
     }
 
-    /// Requests a checkpoint if the log has deletions. Only that frees their space, and a quiet log would not have
-    /// one for long.
+    /// Requests a checkpoint if the log has deletions, of documents or of much of their content. Only that frees their
+    /// space, and a quiet log would not have one for long.
     fn checkpoint_deletions(&mut self) -> Result<(), Error> {
-        if !has_deletion(&self.logged) {
-            return Ok(());
-        }
         self.other = self.other.take().or_else(|| self.emptied.try_recv().ok());
         if self.other.is_none() {
             self.state.ticker().request();
             return Ok(());
         }
-        self.switch()
+        let to_compact = self.state.take_compaction_requests();
+        if has_deletion(&self.logged) || self.logged.iter().any(|record| to_compact.contains(&record.doc)) {
+            self.switch()?;
+        }
+        for doc in to_compact {
+            let _ = self.jobs.send(Job::Compact(doc));
+        }
+        Ok(())
     }
 
     /// Requests a sweep. Events get their time marks in a checkpoint, and a quiet log would not have one for long.
@@ -236,6 +238,7 @@ impl Writer {
         let began = std::time::Instant::now();
         for record in batch.iter().filter(|record| record.is_content()) {
             self.unreported.entry(record.doc.clone()).or_default().merge(&record.version());
+            self.unreported_deltas += 1;
         }
         if !self.has_room(|| batch.iter()) {
             self.switch()?;
@@ -264,6 +267,7 @@ impl Writer {
     /// Reports everything in the log as durable. The feed is first, so it has every edit that was acknowledged.
     fn report_durable(&mut self) {
         self.state.feed().publish(&std::mem::take(&mut self.unpublished));
+        self.state.unsaved().record_saved(std::mem::take(&mut self.unreported_deltas));
         self.state.mark_durable(std::mem::take(&mut self.unreported));
     }
 

@@ -98,12 +98,12 @@ async fn serve(args: RunArgs, mut config: Config, level: LogLevel, hangup: Hangu
         () = stop(&peer, reloader.settings()) => {}
         never = reloader.watch_keys() => match never {},
     }
-    anyhow::ensure!(
-        !peer.has_dropped_edits(),
-        "stopped with edits that the database has not committed; sync clients send theirs again, but HTTP writes \
-         that were answered with 202 are lost unless they are repeated"
-    );
-    Ok(())
+    peer.try_shutdown().await.map_err(|dropped| {
+        anyhow::anyhow!(
+            "{dropped}; sync clients send theirs again, but HTTP writes that were answered with 202 are lost unless \
+             they are repeated"
+        )
+    })
 }
 
 async fn stop(peer: &Peer, settings: &args::Settings) {
