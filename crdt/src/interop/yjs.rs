@@ -65,7 +65,8 @@ const FORMAT: u8 = 1;
 /// | delete a key or an element | edit inside it | it is deleted |
 ///
 /// Applying an update takes `O(log n)` time for each item in it. The cost of a delta is proportional to its
-/// content, plus a search in the items of each client that has new events. Deleted content is kept.
+/// content, plus a search in the items of each client that has new events. Deleted content is kept until it is
+/// [erased](Self::erase_deleted).
 ///
 /// Source: the merge rules are those of Yjs 13 (Nicolaescu, Jahns, Derntl, Klamma, "Near Real-Time
 /// Peer-to-Peer Shared Editing on Extensible Data Types", 2016).
@@ -87,6 +88,7 @@ pub struct YjsDoc {
     /// What was deleted, by who heard of it first: one event each.
     heard: BTreeMap<ReplicaId, Vec<Span>>,
     deleted: DotRanges,
+    weight: redact::Weight,
     pub(crate) lineage: Lineage,
     pub(crate) authors: Authors,
 }
@@ -101,6 +103,7 @@ impl YjsDoc {
             written: BTreeMap::new(),
             heard: BTreeMap::new(),
             deleted: DotRanges::new(),
+            weight: redact::Weight::default(),
             lineage: Lineage::default(),
             authors: Authors::default(),
         }
@@ -441,6 +444,7 @@ impl YjsDoc {
         if block.to > has {
             let new = if block.after == has { block } else { block.part(client, has, block.to).into_owned() };
             self.version.advance(client, new.to);
+            self.weight.add(&new);
             Block::push(self.written.entry(client).or_default(), client, new);
         }
         true
@@ -454,6 +458,7 @@ impl YjsDoc {
             span
         };
         let deleted: DotRanges = news.map(note).collect();
+        self.weigh_deletions(&deleted);
         self.deleted.extend(&deleted);
     }
 }

@@ -8,7 +8,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, mpsc as threads};
 
-use crdt::sync::DocId;
+use crdt::sync::{DocId, Kind};
 use redb::Database;
 
 use super::compact::install::{self, Replacement, STEP_BYTES};
@@ -30,6 +30,8 @@ const MAX_WAITING: usize = 32;
 pub(super) enum Job {
     /// Move half of the log into the tables.
     Checkpoint(WalFile, Vec<Record>),
+    /// Compact a Yjs document, however few deltas it has.
+    Compact(DocId),
     /// Replace a document's deltas with a snapshot. `None` if compaction failed.
     Replace(Option<compact::Snapshot>),
     /// Remove the report about a loss in unknown documents.
@@ -63,6 +65,8 @@ pub(super) struct Checkpointer {
     pub(super) compacts: Option<threads::Receiver<DocId>>,
     /// Documents that are being compacted.
     compacting: BTreeSet<DocId>,
+    /// Those of them for which a [`Job::Compact`] has come too late.
+    compact_again: BTreeSet<DocId>,
     /// Snapshots to install. The first one is in progress.
     replacing: VecDeque<Replacement>,
     /// How many bytes of them to write in one transaction.
@@ -119,6 +123,7 @@ impl Checkpointer {
             to_compact,
             compacts: Some(compacts),
             compacting: BTreeSet::new(),
+            compact_again: BTreeSet::new(),
             replacing,
             step_bytes: STEP_BYTES,
             sweeper,
@@ -179,7 +184,7 @@ impl Checkpointer {
 
     fn work(&mut self, job: Option<Job>) -> Result<(), Error> {
         // Most of these find nothing to do, and then write nothing.
-        let may_write = !matches!(job, Some(Job::Sweep | Job::Started));
+        let may_write = !matches!(job, Some(Job::Sweep | Job::Started | Job::Compact(_)));
         match job {
             Some(job) => self.carry_out(job)?,
             None if self.replacing.is_empty() && self.has_sweep_backlog() => self.sweep()?,
@@ -241,6 +246,16 @@ impl Checkpointer {
         match job {
             Job::Checkpoint(half, records) => self.checkpoint(half, records),
             Job::Sweep => self.sweep(),
+            Job::Compact(doc) if self.compacting.contains(&doc) => {
+                self.compact_again.insert(doc);
+                Ok(())
+            }
+            Job::Compact(doc) => {
+                if tables::find(&self.db, &doc)?.is_some_and(|(_, row)| row.kind == Kind::YJS) {
+                    self.compact(doc);
+                }
+                Ok(())
+            }
             Job::Replace(Some(snapshot)) if snapshot.is_needless() => {
                 self.finish(snapshot);
                 Ok(())
@@ -318,7 +333,13 @@ impl Checkpointer {
         if first.step(&self.db, self.step_bytes)?
             && let Some(snapshot) = self.replacing.pop_front().and_then(Replacement::done)
         {
+            let doc = snapshot.doc.clone();
             self.finish(snapshot);
+            // The deltas that arrived meanwhile could not ask for a compaction of their own.
+            let is_requested = self.compact_again.remove(&doc);
+            if tables::find(&self.db, &doc)?.is_some_and(|(_, row)| is_requested || row.is_long()) {
+                self.compact(doc);
+            }
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 //! The snapshot is loaded back and its version compared before anything is replaced. The checkpointer then
 //! [installs](install) it in short transactions. Deltas that arrive in the meantime stay, and follow the
 //! snapshot. If some of the document's history is past its [retention period](super::retention), the snapshot
-//! leaves it out.
+//! leaves it out, and so it does with deleted Yjs content that nothing keeps.
 
 pub(super) mod install;
 
@@ -105,8 +105,12 @@ impl Compactor {
     fn snapshot(&self, doc: DocId) -> Option<Snapshot> {
         let read = reading(|| read(&self.db.get(), &doc, self.state.retention()))
             .inspect_err(|error| self.state.mark_suspect(&doc, error));
-        let snapshot =
-            read.and_then(|(row, parts, trim)| reading(|| encode_snapshot(doc.clone(), &row, parts, trim)));
+        let snapshot = read.and_then(|(row, mut parts, trim)| {
+            reading(|| {
+                self.state.retention().policy().collect_garbage(&doc, &mut parts.doc);
+                encode_snapshot(doc.clone(), &row, parts, trim)
+            })
+        });
         snapshot
             .inspect_err(
                 |error| tracing::error!(%doc, %error, "cannot compact a document; its deltas stay separate"),

@@ -60,6 +60,8 @@ pub(super) const FREE: &str = "free";
 const LOOKED_AT_ONCE: usize = if cfg!(test) { 32 } else { 2048 };
 /// A document with more deltas than this is compacted, once they are larger than its snapshot.
 const COMPACT_AFTER: u64 = 512;
+/// One that can drop overwritten values is compacted with fewer deltas too, once they are this many bytes larger.
+const COMPACT_AFTER_BYTES: u64 = 256 << 10;
 
 const UNKNOWN_KIND: &str = "unknown kind of document";
 /// `index` and `places` list the same documents, so each reveals a row that the other has lost.
@@ -146,7 +148,9 @@ impl Row {
 
     /// Whether the document should be compacted.
     pub(super) fn is_long(&self) -> bool {
-        self.deltas > COMPACT_AFTER && self.tail_bytes > self.first_bytes
+        let excess = self.tail_bytes.saturating_sub(self.first_bytes);
+        let can_shrink = matches!(self.kind, Kind::DOC | Kind::YJS);
+        excess > 0 && self.deltas > COMPACT_AFTER || can_shrink && excess > COMPACT_AFTER_BYTES
     }
 }
 

@@ -4,8 +4,9 @@ import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { connectRepo, openDocument } from './support/automerge.mjs'
 import { Daemon } from './support/daemon.mjs'
+import { overwrite, typeAndDelete } from './support/erasure.mjs'
 import { until } from './support/wait.mjs'
-import { synced, yWebsocket } from './support/yjs.mjs'
+import { hocuspocus, sameState, synced, yWebsocket } from './support/yjs.mjs'
 
 const RELEASED = process.env.RELEASED_DAEMON
 assert.ok(RELEASED, 'set RELEASED_DAEMON to the path of a released daemon')
@@ -51,6 +52,21 @@ for (const [who, listen, dial] of [['current', startReleased, Daemon.start], ['r
     for (const name of ['notes/a', 'notes/text']) await shows(both, name, undefined)
   })
 }
+
+test('a released daemon converges with one that has dropped deleted Yjs content', async t => {
+  const [current, released] = [await Daemon.start(t), await startReleased(t)]
+  const writer = hocuspocus(t, current, 'room')
+  const { doc } = hocuspocus(t, released, 'room', { doc: await typeAndDelete(writer) })
+  doc.getText('text').insert(5, 'inside')
+  await overwrite(writer, 20)
+  await current.restart('SIGTERM')
+  await released.stop('SIGTERM')
+  await released.start(['--peer', current.url])
+  const newcomer = yWebsocket(t, released, 'room')
+  await until('all have converged', () => sameState(doc, writer.doc) && sameState(newcomer.doc, writer.doc))
+  assert.equal(newcomer.doc.getText('text').toString(), '<inside>')
+  assert.deepEqual(await released.read('yjs/room'), await current.read('yjs/room'))
+})
 
 test('the current daemon opens the data directory of the released one', async t => {
   const daemon = await Daemon.create(t)

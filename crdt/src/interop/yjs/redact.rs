@@ -11,7 +11,69 @@ use crate::clock::context::DotRanges;
 use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 
+/// How many bytes of deleted content make erasing worth its time.
+const MIN_GARBAGE: u64 = 256 << 10;
+
+/// About how many bytes a document takes, and how many of them erasing would free.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Weight {
+    total: u64,
+    garbage: u64,
+}
+
+impl Weight {
+    pub(super) fn add(&mut self, block: &Block) {
+        // A block takes a few bytes in an update even without content.
+        self.total = self.total.saturating_add(block.cost()).saturating_add(8);
+    }
+}
+
 impl YjsDoc {
+    /// Whether deleted content makes up over half of the document, and over 256 KiB. To [erase](Self::erase_deleted)
+    /// it whenever this holds takes amortized constant time for each byte.
+    ///
+    /// ```
+    /// # use crdt::yjs::YjsDoc;
+    /// # use crdt::{ReplicaId, Replicated};
+    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
+    /// // Client 7 pastes 512 KiB of text, and deletes it.
+    /// doc.take(&[&b"\x01\x01\x07\x00\x04\x01\x01t\x80\x80\x20"[..], &vec![b'x'; 1 << 19], &[0]].concat())?;
+    /// doc.take(b"\x00\x01\x07\x01\x00\x80\x80\x20")?;
+    /// assert!(doc.is_worth_erasing());
+    /// doc.erase_deleted(&doc.version().clone());
+    /// assert!(!doc.is_worth_erasing());
+    /// # Ok::<(), crdt::ApplyError>(())
+    /// ```
+    pub fn is_worth_erasing(&self) -> bool {
+        self.weight.garbage > MIN_GARBAGE.max(self.weight.total / 2)
+    }
+
+    /// Counts the content in these ranges as garbage, as far as it is not deleted already.
+    pub(super) fn weigh_deletions(&mut self, ranges: &DotRanges) {
+        let mut bytes = 0;
+        for span in ranges.iter_ranges() {
+            let mut after = span.after;
+            for known in self.deleted.parts(span) {
+                bytes += self.content_bytes(Span { after, to: known.after, ..span });
+                after = known.to;
+            }
+            bytes += self.content_bytes(Span { after, ..span });
+        }
+        self.weight.garbage += bytes;
+    }
+
+    /// About how many bytes the content of these events takes. The events of one block count as equally large.
+    fn content_bytes(&self, span: Span) -> u64 {
+        let all = self.written.get(&span.replica).map_or(&[][..], Vec::as_slice);
+        let from = all.partition_point(|block| block.to <= span.after);
+        let within = all[from..].iter().take_while(|block| block.after < span.to);
+        let share = |block: &Block| {
+            let events = block.to.min(span.to).saturating_sub(block.after.max(span.after));
+            block.cost().saturating_mul(events) / (block.to - block.after).max(1)
+        };
+        within.filter(|block| has_content(block)).map(share).sum()
+    }
+
     /// Erases the content that events in `before` deleted, and everything inside the types that they deleted.
     /// Returns the length of what was newly erased, in Yjs clock ticks.
     ///
@@ -57,6 +119,9 @@ impl YjsDoc {
                 }
             }
         }
+        let garbage = self.deleted.iter_ranges().map(|span| self.content_bytes(span)).sum();
+        self.weight = Weight { total: 0, garbage };
+        self.written.values().flatten().for_each(|block| self.weight.add(block));
         had - self.content_len()
     }
 

@@ -21,7 +21,7 @@ pub(in crate::store) const MARKS: Definition<&str, &[u8]> = Definition::new("mar
 pub(in crate::store) const DUE: Definition<(u64, &str), ()> = Definition::new("due.checked");
 
 /// For each author of some new events, the last event that the document had before them.
-pub(in crate::store) type Authors = BTreeMap<ReplicaId, u64>;
+pub(crate) type Authors = BTreeMap<ReplicaId, u64>;
 
 /// The events that arrived between two times.
 #[derive(Debug, PartialEq, Eq)]
@@ -33,11 +33,11 @@ pub(in crate::store) struct Mark {
 
 /// The marks of one document, oldest first.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(in crate::store) struct Marks(pub(in crate::store) Vec<Mark>);
+pub(crate) struct Marks(pub(in crate::store) Vec<Mark>);
 
 impl Marks {
     /// Records that events arrived at `now`.
-    pub(super) fn add(&mut self, now: u64, period: u64, authors: Authors) {
+    pub(crate) fn add(&mut self, now: u64, period: u64, authors: Authors) {
         match self.0.last_mut().filter(|mark| now.saturating_sub(mark.first) < period / INTERVALS) {
             Some(mark) => {
                 mark.last = mark.last.max(now);
@@ -48,18 +48,18 @@ impl Marks {
     }
 
     /// When the oldest mark is a period old; `None` if there are no marks.
-    pub(super) fn due(&self, period: u64) -> Option<u64> {
+    pub(crate) fn due(&self, period: u64) -> Option<u64> {
         self.0.first().map(|mark| mark.last.saturating_add(period))
     }
 
     /// Drops the marks up to a time, after their events were trimmed.
-    pub(super) fn drop_until(&mut self, until: u64) {
+    pub(crate) fn drop_until(&mut self, until: u64) {
         let done = self.0.iter().take_while(|mark| mark.last <= until).count();
         self.0.drain(..done);
     }
 
     /// What is to be trimmed of a document that is at `version` now; `None` if no mark is due.
-    fn trim(&self, version: &VersionVector, now: u64, period: u64) -> Option<Trim> {
+    pub(crate) fn trim(&self, version: &VersionVector, now: u64, period: u64) -> Option<Trim> {
         let due = self.0.iter().take_while(|mark| mark.last.saturating_add(period) <= now).count();
         let (old, recent) = self.0.split_at(due);
         let until = old.last()?.last;
@@ -71,7 +71,7 @@ impl Marks {
         Some(Trim { before: then.filter(|(_, seq)| *seq > 0).collect(), erased: 0, until })
     }
 
-    pub(in crate::store) fn to_bytes(&self) -> Vec<u8> {
+    pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let (mut w, none) = (Writer::new(), Authors::new());
         for (n, mark) in self.0.iter().enumerate() {
             let authors = if n == 0 { &none } else { &mark.authors };
@@ -86,7 +86,7 @@ impl Marks {
         w.into_body()
     }
 
-    pub(in crate::store) fn from_bytes(bytes: &[u8]) -> Result<Self, Error> {
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Result<Self, Error> {
         let (mut r, mut marks) = (Reader::new(bytes, &[]), Vec::new());
         while r.remaining() > 0 {
             let mut mark = Mark { first: r.u64()?, last: r.u64()?, authors: Authors::new() };

@@ -4,7 +4,7 @@ use crdt::sync::{DocId, Kind};
 use redb::{Database, ReadableDatabase};
 
 use super::marks::{Authors, DUE, Marks, Tables};
-use super::{INTERVALS, Retention};
+use super::{Policy, Retention};
 use crate::store::Error;
 use crate::store::tables::{self, ByName, INDEX, Index, META};
 
@@ -12,9 +12,6 @@ use crate::store::tables::{self, ByName, INDEX, Index, META};
 const PERIODS: &str = "periods";
 /// How many names of the index, and how many rows of [`DUE`], one sweep looks at.
 const ROWS_AT_ONCE: usize = 1024;
-/// A document that is due is looked at again after at most this many milliseconds, in case its trimming fails
-/// or is interrupted.
-const RETRY_AFTER: u64 = 600_000;
 /// How often the clock is stored while nothing else is, in milliseconds.
 const SAVE_CLOCK_EVERY: u64 = 60_000;
 
@@ -33,7 +30,7 @@ impl Sweeper {
     /// If the periods differ from those of the last run, plans a scan of the names that they cover.
     pub(in crate::store) fn open(db: &Database, retention: &Retention) -> Result<Self, Error> {
         let stored = META.read(&db.begin_read()?)?.get(PERIODS)?.map(|sum| sum.value());
-        if stored == Some(checksum(retention)) {
+        if stored == Some(retention.policy.checksum()) {
             return Ok(Sweeper::default());
         }
         if stored.is_some() {
@@ -41,7 +38,7 @@ impl Sweeper {
             META.write(&tx)?.remove(PERIODS)?;
             tx.commit()?;
         }
-        let unscanned = retention.periods.keys().map(|prefix| (prefix.clone(), prefix.clone())).collect();
+        let unscanned = retention.policy.prefixes().map(|prefix| (prefix.clone(), prefix.clone())).collect();
         Ok(Sweeper { unscanned, ..Sweeper::default() })
     }
 
@@ -83,7 +80,7 @@ impl Sweeper {
         if !self.unscanned.is_empty() {
             self.scan(&index, &mut tables, retention)?;
             if self.unscanned.is_empty() {
-                meta.insert(PERIODS, checksum(retention))?;
+                meta.insert(PERIODS, retention.policy.checksum())?;
             }
         }
         let due = self.take_due(&index, &mut tables, retention, room)?;
@@ -144,8 +141,7 @@ impl Sweeper {
             };
             let marks = tables.get(&name)?;
             if marks.due(period).is_some_and(|due| due <= now) {
-                let retry = (period / INTERVALS).clamp(1_000, RETRY_AFTER);
-                tables.due.insert((now.saturating_add(retry), &name), ())?;
+                tables.due.insert((Policy::retry_at(now, period), &name), ())?;
                 docs.push(name.parse()?);
             } else {
                 tables.schedule(&name, &marks, period)?;
@@ -157,14 +153,4 @@ impl Sweeper {
 
 fn period_of(index: &Index<impl ByName>, retention: &Retention, name: &str) -> Result<Option<u64>, Error> {
     Ok(index.get(name)?.and_then(|row| retention.period(name, Kind(row.value().1))))
-}
-
-fn checksum(retention: &Retention) -> u64 {
-    let mut sum = crc32fast::Hasher::new();
-    for (prefix, period) in &retention.periods {
-        for part in [prefix.as_bytes(), &[0], &period.to_le_bytes()] {
-            sum.update(part);
-        }
-    }
-    sum.finalize().into()
 }
