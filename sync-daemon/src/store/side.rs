@@ -41,6 +41,8 @@ pub(crate) enum Space {
     Auth = 5,
     /// What the daemons on a shared store tell each other for quotas.
     Quotas = 6,
+    /// The clock, the time marks and the notices of [retention](crate::retention), in a shared store.
+    Retention = 7,
 }
 
 impl Space {
