@@ -69,7 +69,7 @@ pub enum StartError {
         address: String,
     },
     /// A retention period is set, but there is no store to trim.
-    #[error("a retention period needs a data directory")]
+    #[error("a retention period needs a data directory or a database")]
     RetentionWithoutStore,
     /// A setting for authentication, a key set, or the list of revocations cannot be used.
     #[error("{reason}")]

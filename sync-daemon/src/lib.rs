@@ -95,6 +95,7 @@ mod peer;
 #[cfg(feature = "simulation")]
 pub use platform::simulation;
 mod quota;
+mod retention;
 mod status;
 mod storage;
 mod store;
@@ -119,6 +120,7 @@ pub use options::PeerOptions;
 pub use peer::conditional::Condition;
 pub use peer::listing::{DocInfo, DocPage, DocQuery};
 pub use peer::reconfigure::{ReconfigureError, ReloadReport, ReloadRequest};
+pub use peer::shutdown::DroppedEdits;
 pub use peer::typed::Observer;
 pub use peer::version_token::{BadToken, BadToken as BadVersionToken, Token, Token as VersionToken};
 pub use peer::write_concern::{Outcome, WriteConcern};

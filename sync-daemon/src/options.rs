@@ -7,6 +7,7 @@ use crdt::sync::DocId;
 
 use crate::auth::AuthOptions;
 use crate::quota::Quota;
+use crate::store::retention::Policy;
 use crate::versions::VersionOptions;
 
 /// What a client is told when a [read-only](PeerOptions::read_only) daemon refuses its write.
@@ -24,13 +25,14 @@ pub(crate) const READ_ONLY: &str = "this daemon is read-only; send writes to ano
 #[non_exhaustive]
 pub struct PeerOptions {
     /// Prefixes of the names of Yjs documents whose clients are also sent deleted content, such as `yjs/history/`. Apps that show
-    /// snapshots (`gc: false`) need this. Clients of all other documents get only the length of what was deleted.
+    /// snapshots (`gc: false`) need this. Clients of all other documents get only the length of what was deleted, and
+    /// compaction drops it unless the document has a [retention period](Self::retention).
     pub yjs_keep_deleted: Vec<String>,
     /// Retention periods, by prefix of document names. The history and the deleted content of a `Doc` or a Yjs
     /// document are trimmed once they have been in this peer's store for the period of the longest matching
     /// prefix. The empty prefix matches all documents, and [`Duration::MAX`] exempts a prefix.
     ///
-    /// Clients that were away for longer still merge their edits. The peer needs a data directory.
+    /// Clients that were away for longer still merge their edits. The peer needs a data directory or a database.
     pub retention: BTreeMap<String, Duration>,
     /// Which documents get periodic [versions](crate::versions), and how many of those are kept.
     pub versions: VersionOptions,
@@ -71,6 +73,10 @@ impl PeerOptions {
         return self.store.is_some();
         #[cfg(not(feature = "fleet"))]
         false
+    }
+
+    pub(crate) fn retention_policy(&self) -> Policy {
+        Policy::new(&self.retention, &self.yjs_keep_deleted)
     }
 
     pub(crate) fn keeps_deleted_in(&self, doc: &DocId) -> bool {

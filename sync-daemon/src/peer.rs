@@ -218,6 +218,15 @@ impl Peer {
         self.run_on(doc, work, Command::Run).await
     }
 
+    /// Like [`with`](Self::with), but the lane does not start to follow the document in a shared store.
+    pub(crate) async fn with_lane_of<R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        work: impl FnOnce(&mut Driver, Millis) -> R + Send + 'static,
+    ) -> Result<R, PeerError> {
+        run(self.0.lanes.of(doc), work, Command::Run).await
+    }
+
     /// Runs `work` in the driver of each lane in turn.
     pub(crate) async fn with_each<R: Send + 'static>(
         &self,
@@ -446,11 +455,10 @@ impl Peer {
     /// # Errors
     /// [`PeerError::Stopped`].
     pub async fn store_failure(&self) -> Result<Option<String>, PeerError> {
-        let stopped = self.is_stopped();
-        if stopped {
-            Err(PeerError::Stopped)
-        } else {
-            Ok(self.0.store.as_ref().and_then(|store| store.health().failure()))
+        match &self.0.store {
+            _ if self.is_stopped() => Err(PeerError::Stopped),
+            Some(store) => Ok(store.current_failure().await),
+            None => Ok(None),
         }
     }
 
@@ -493,8 +501,7 @@ impl Peer {
         });
         let whole = whole.ok_or(PeerError::Stopped)?;
         let store = self.0.store.as_deref();
-        let failed =
-            store.and_then(|store| store.health().failure()).map(|reason| format!("failed: {reason}"));
+        let failed = self.store_failure().await?.map(|reason| format!("failed: {reason}"));
         let failed = failed.or_else(|| self.store_outage().map(|reason| format!("unavailable: {reason}")));
         let fine = if self.has_store() { "ok" } else { "memory" };
         Ok(Status {
@@ -514,6 +521,9 @@ impl Peer {
 
     /// Stops the peer: it stops accepting connections, saves all edits, and closes its links. When this
     /// returns, the address and the data directory are free for reuse.
+    ///
+    /// If some edits cannot be saved, it logs that, and [`has_dropped_edits`](Self::has_dropped_edits) is true
+    /// afterwards. [`try_shutdown`](Self::try_shutdown) returns the error.
     pub async fn shutdown(&self) {
         self.0.begin_stopping();
         let listening = self.listening().take();

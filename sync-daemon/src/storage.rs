@@ -3,6 +3,7 @@
 
 pub(crate) mod services;
 pub(crate) mod shared;
+pub(crate) mod trimming;
 
 use std::fmt::Debug;
 

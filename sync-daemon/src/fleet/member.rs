@@ -78,7 +78,7 @@ impl Member {
             relay: relay.map_err(|error| refuse(format!("cannot use the bus: {error}")))?,
             health: Health::default(),
             feed: FeedEnd::new(database.feed_end().await.map_err(|error| unusable(&error))?),
-            compactor: Compactor::default(),
+            compactor: Compactor::new(options),
             leadership: options.bus.is_none().then(|| Leadership::new(&config.name, own)),
             metrics: metrics.clone(),
             has_dropped_edits: AtomicBool::new(false),
@@ -165,7 +165,6 @@ fn check_settings(config: &PeerConfig, options: &PeerOptions) -> Result<(), &'st
             Err("only a daemon can use a PostgreSQL store; an app connects to a daemon")
         }
         _ if config.data_dir.is_some() => Err("a daemon has either a data directory or a PostgreSQL store"),
-        _ if !options.retention.is_empty() => Err("a PostgreSQL store does not support retention periods"),
         _ => Ok(()),
     }
 }

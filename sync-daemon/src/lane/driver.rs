@@ -153,6 +153,7 @@ pub(crate) struct Driver {
     slow_docs: SlowDocs,
     write_ahead: WriteAhead,
     repair: Repair,
+    garbage: trim::Garbage,
     quotas: Quotas,
     followers: lag::Followers,
     pub(crate) metrics: Metrics,
@@ -192,6 +193,7 @@ impl Driver {
             slow_docs: SlowDocs::default(),
             write_ahead: WriteAhead::default(),
             repair: Repair::new(),
+            garbage: trim::Garbage::default(),
             quotas: Quotas::default(),
             followers: lag::Followers::default(),
             metrics: Metrics::default(),
@@ -572,6 +574,7 @@ impl Driver {
         }
         let event = match output {
             Output::Changed { doc, novel, from } => {
+                self.note_garbage(&doc);
                 if from.is_some() {
                     // The sender has everything that these authors wrote before.
                     self.mark_replicated(&doc, novel.iter().map(|span| (span.replica, span.to)));

@@ -31,9 +31,9 @@ impl Backend {
             return Ok(Backend::Shared { id: member.store_id(), store: member });
         }
         match config.data_dir.clone() {
-            Some(dir) => {
-                Store::open_async(dir, config.cache_bytes, &options.retention).await.map(Backend::Embedded)
-            }
+            Some(dir) => Store::open_async(dir, config.cache_bytes, options.retention_policy())
+                .await
+                .map(Backend::Embedded),
             None if !options.versions.intervals.is_empty() => Err(StartError::VersionsWithoutStore),
             None if options.retention.is_empty() => Ok(Backend::Memory),
             None => Err(StartError::RetentionWithoutStore),

@@ -84,6 +84,7 @@ impl Peer {
                 .with_quotas(quotas.clone())
                 .with_daemon_flag(decider.daemon_flag())
                 .with_metrics(metrics.clone())
+                .with_retention(options.retention_policy(), shared.clone())
         };
         let (lanes, drivers) = spawn_lanes(&node_config, backend.embedded(), &supervisor, &new_driver)?;
         let (storage, running) =
@@ -133,6 +134,7 @@ impl Peer {
         peer.spawn_standby_watch();
         webhooks.start(&peer).await;
         peer.start_versions();
+        crate::retention::spawn(&peer);
         if let Some(listener) = listener {
             let task = peer.supervisor().watch("the accept loop".to_owned(), listener.run(peer.downgrade()));
             *peer.listening() = Some(tokio::spawn(task));
@@ -145,7 +147,9 @@ impl Peer {
 
     /// What [retention](PeerOptions::retention) has trimmed since this peer started.
     pub fn trimmed(&self) -> Trimmed {
-        self.0.store.as_ref().map(|store| store.retention().trimmed()).unwrap_or_default()
+        let embedded = self.0.store.as_ref().map(|store| store.retention());
+        let retention = embedded.or_else(|| Some(self.shared_store()?.retention()));
+        retention.map(|retention| retention.trimmed()).unwrap_or_default()
     }
 }
 

@@ -20,7 +20,7 @@ use crate::store::{Read, SideRecord, Space};
 /// How many bytes from the bus may wait for one lane. Further messages are dropped.
 const MAX_UNREAD_BYTES: usize = 16 << 20;
 
-pub(crate) trait SharedStore: Storage + Services {
+pub(crate) trait SharedStore: Storage + Services + super::trimming::Trimming {
     fn mailbox(&self, lane: usize) -> Arc<Mailbox>;
 
     /// Starts to deliver the signals about a topic to the mailboxes. The future is ready once no later signal will

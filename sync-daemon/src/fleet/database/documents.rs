@@ -51,6 +51,12 @@ pub(in crate::fleet) struct Snapshot {
     encoded: Vec<u8>,
 }
 
+impl Snapshot {
+    pub(in crate::fleet) fn bytes(&self) -> usize {
+        self.encoded.len()
+    }
+}
+
 impl Rows {
     pub(super) fn read(row: &Row) -> Result<Self, QueryError> {
         let (doc, head) = head(row)?;
@@ -93,10 +99,11 @@ impl Rows {
         Some(Built { content, weight, damage })
     }
 
-    /// Makes a snapshot, and checks that it loads back to the same version.
-    pub(in crate::fleet) fn snapshot(self) -> Result<Snapshot, String> {
-        let Built { content, damage, .. } = self.build().ok_or("unknown kind of document")?;
+    /// Makes a snapshot without what `trim` drops, and checks that it loads back to the same version.
+    pub(in crate::fleet) fn snapshot(self, trim: impl FnOnce(&mut AnyDoc)) -> Result<Snapshot, String> {
+        let Built { mut content, damage, .. } = self.build().ok_or("unknown kind of document")?;
         damage.map_or(Ok(()), Err)?;
+        trim(&mut content);
         let encoded = encode_deltas(&[Arc::new(content.delta_since(&VersionVector::new()))]);
         let mut copy = AnyDoc::create(self.head.kind, ReplicaId::MIN).ok_or("unknown kind of document")?;
         for delta in decode_deltas(&encoded).unwrap_or_default() {

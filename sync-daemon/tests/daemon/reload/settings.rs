@@ -269,7 +269,6 @@ fn a_store_excludes_the_settings_of_the_embedded_one() {
     for (flags, cause) in [
         (&[store, "--data-dir=data"][..], "--store cannot be used with --data-dir"),
         (&[store, "--in-memory"], "--store cannot be used with --in-memory"),
-        (&[store, "--retention=*=1d"], "--store cannot be used with --retention"),
         (&["--bus=redis://127.0.0.1:1"], "--bus needs --store"),
         (&["--store="], "--store: the value is empty"),
         (&[store, "--bus= "], "--bus: the value is empty"),

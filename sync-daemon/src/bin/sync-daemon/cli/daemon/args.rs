@@ -119,7 +119,7 @@ pub(super) struct Settings {
     pub(super) in_memory: bool,
     /// Drop the history and deleted content of documents with this prefix after a period, such as notes/=30d.
     /// The longest matching prefix wins; * matches all documents, and `forever` exempts a prefix. Clients that
-    /// were away for longer keep their edits. Can be repeated [default: keep everything]
+    /// were away for longer keep their edits. Can be repeated [default: keep everything but deleted Yjs content]
     #[arg(long, value_name = "PREFIX=PERIOD", env = "SYNC_RETENTION", value_delimiter = ',')]
     #[arg(value_parser = retention, help_heading = STORAGE)]
     pub(super) retention: Vec<(String, Duration)>,
@@ -197,7 +197,7 @@ pub(super) struct Settings {
     #[command(flatten, next_help_heading = "Versions")]
     pub(super) versions: VersionArgs,
 
-    /// Send deleted content to Yjs clients of documents with this prefix, such as yjs/history/. Needed by
+    /// Keep the deleted content of Yjs documents with this prefix, such as yjs/history/, and send it to clients. Needed by
     /// apps that show snapshots (gc: false). With --retention, only within the period. Can be repeated
     #[arg(long, value_name = "PREFIX", env = "SYNC_YJS_KEEP_DELETED", value_delimiter = ',')]
     #[arg(help_heading = YJS)]

@@ -98,10 +98,6 @@ fn check_storage(settings: &Settings, values: &Values) -> anyhow::Result<()> {
         !settings.in_memory,
         "--store cannot be used with --in-memory: documents are kept in one of the two{hint}"
     );
-    ensure!(
-        settings.retention.is_empty(),
-        "--store cannot be used with --retention: a PostgreSQL store keeps all history{hint}"
-    );
     Ok(())
 }
 
