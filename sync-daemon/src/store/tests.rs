@@ -11,7 +11,6 @@ mod kinds;
 mod maintenance;
 mod side;
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crdt::{ReplicaId, Replicated};

@@ -1,5 +1,7 @@
 //! The change feed on a simulated disk. `tests/daemon/feed.rs` tests it through a peer.
 
+use std::collections::BTreeMap;
+
 use crdt::sync::Interest;
 
 use super::maintenance::Stepped;

@@ -1,5 +1,7 @@
 //! Full disks, reclaiming space and new ids, on a simulated disk with a power cut at each operation.
 
+use std::collections::BTreeMap;
+
 use super::noise;
 use crate::store::journal::Fault;
 use crate::store::reclaim::{ReclaimError, Reclaimed};

@@ -1,5 +1,7 @@
 //! Side records, on real files and on a simulated disk.
 
+use std::collections::BTreeMap;
+
 use redb::ReadableDatabase;
 
 use super::damage::replace_in;
