@@ -399,8 +399,11 @@ async fn damage_that_compaction_finds_is_repaired_from_memory() {
     put("first", "kept".into()).await;
     let store = peer.with(&name, |driver, _| driver.store().cloned().unwrap()).await.unwrap();
     let large = || String::from_iter(std::iter::repeat_with(fastrand::alphanumeric).take(600_000));
+    // Another document fills the log, so that this one is not compacted before it is damaged.
     while tables::row(&store.db.get(), "d").unwrap().is_none() {
-        put("large", large()).await;
+        let (filler, value) = ("filler".parse().unwrap(), large());
+        let written = peer.transact(&filler, move |tx| tx.put("large", &*value)).await.unwrap();
+        peer.wait_durable(&filler, &written.version).await.unwrap();
     }
     let (row, tx) =
         (tables::row(&store.db.get(), "d").unwrap().unwrap(), tables::begin(&store.db.get()).unwrap());
