@@ -23,7 +23,7 @@ use crate::store::{Read, Record, SideRecord, Space};
 /// How many bytes from the bus may wait for one lane. Further messages are dropped.
 const MAX_UNREAD_BYTES: usize = 16 << 20;
 
-pub(crate) trait SharedStore: Storage + Services {
+pub(crate) trait SharedStore: Storage + Services + super::trimming::Trimming {
     fn mailbox(&self, lane: usize) -> Arc<Mailbox>;
 
     /// The number of the present generation, from 1.

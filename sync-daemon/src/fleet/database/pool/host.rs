@@ -195,11 +195,13 @@ impl Checkout {
         parameters: Option<Parameters<'_>>,
     ) -> Result<Vec<Row>, QueryError> {
         let Some((connection, _)) = &self.held else { return Err(QueryError::new("the connection is gone")) };
+        // A script is a migration or the like, whose time grows with the store.
+        let limit = if parameters.is_some() { ANSWER_WITHIN } else { Duration::MAX };
         let late = |_| QueryError::new(format!("no answer within {} s", ANSWER_WITHIN.as_secs()));
         let (answer, has_ended) = tokio::select! {
             biased;
             answer = self.host.run(connection, sql, parameters) => (answer.map_err(QueryError::from), true),
-            lost = timeout(ANSWER_WITHIN, self.host.lost(connection)) => (Err(lost.unwrap_or_else(late)), false),
+            lost = timeout(limit, self.host.lost(connection)) => (Err(lost.unwrap_or_else(late)), false),
         };
         let ended = self.held.take_if(|_| has_ended);
         if answer.as_ref().is_err_and(QueryError::is_fault_of_host) {
