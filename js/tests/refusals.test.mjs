@@ -1,9 +1,11 @@
 // Edits reach the daemon whoever wrote them and whatever the clocks say, or else the app is told why not.
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { promisify } from 'node:util'
 import { open } from '@sync-daemon/crdt'
 import { Daemon, daemonWithKeys, defer, until } from './support/index.mjs'
 
@@ -75,4 +77,26 @@ test('with --max-drift-s, its sender is told until the time has come', async t =
   putAhead(t, doc, 4000)
   await assert.rejects(doc.whenSynced(), { code: 'clock-skew' })
   await until('the edit is synced', () => doc.status.state === 'synced' && doc.status.error === undefined)
+})
+
+// The daemon ended the connection at its first failed write, with the edits still unread.
+test('edits that a quota has delayed are stored after their program has ended', async t => {
+  const daemon = await Daemon.start(t, '--quota', '* edits=1')
+  const options = { name: 'notes', server: `ws://127.0.0.1:${daemon.port}`, directory: newDirectory(t) }
+  const other = await openDoc(t, { server: daemon.url })
+  const source = `
+    import { setTimeout as sleep } from 'node:timers/promises'
+    import { open } from '@sync-daemon/crdt'
+    const doc = await open(${JSON.stringify(options)})
+    await doc.whenSynced()
+    for (let n = 1; n <= 6; n++) {
+      doc.put('n', n)
+      await sleep(0) // each edit is a message of its own
+    }
+    process.exit()`
+  await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', source], { cwd: new URL('.', import.meta.url) })
+  await until('the last edit has arrived', () => {
+    other.presence.update({ cursor: Math.random() }) // something for the daemon to send
+    return other.toJSON().n === 6
+  })
 })
