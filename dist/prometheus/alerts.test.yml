@@ -325,4 +325,4 @@ tests:
           - exp_labels: { severity: warning, instance: a, cause: author }
             exp_annotations:
               summary: a keeps refusing edits under the ids of other users
-              description: The status names the documents. After a restore, run the daemon with --allow-relay.
+              description: The status names the documents. After a restore with --strict-authors, run the daemon with --allow-relay.

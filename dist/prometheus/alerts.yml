@@ -171,7 +171,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} keeps refusing edits under the ids of other users"
-          description: The status names the documents. After a restore, run the daemon with --allow-relay.
+          description: The status names the documents. After a restore with --strict-authors, run the daemon with --allow-relay.
 
       - alert: SyncDaemonManyRefusals
         expr: rate(sync_daemon_refusals_total[5m]) > 1

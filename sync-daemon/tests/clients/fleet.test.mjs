@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { generateAutomergeUrl } from '@automerge/automerge-repo'
 import { connectRepo, sameHeads, savedOnServer } from './support/automerge.mjs'
-import { Fleet } from './support/fleet.mjs'
+import { Database } from './support/database.mjs'
+import { Relay } from './support/relay.mjs'
 import { skip } from './support/servers.mjs'
 import { until, when } from './support/wait.mjs'
 import { hocuspocus, PROVIDERS, saved, synced, yWebsocket } from './support/yjs.mjs'
@@ -18,8 +19,11 @@ async function workingSet({ port }) {
 }
 
 test('a fleet', { skip, concurrency: true }, async t => {
-  const fleet = await Fleet.start(t, 3)
-  const { balancer, members: [a, b, c] } = fleet
+  const database = await Database.start(t)
+  const members = await Promise.all([1, 2, 3].map(() => database.member()))
+  const [a, b, c] = members
+  let turn = 0
+  const balancer = await Relay.start(t, { get port() { return members[turn++ % members.length].port } })
 
   const shareEdits = t.test('y-websocket and Hocuspocus share edits through a balancer', async t => {
     const clients = []

@@ -1,8 +1,8 @@
 // The five forms of deployment.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { LossyProxy } from '../support/bus.mjs'
 import { defer } from '../support/cleanup.mjs'
 import { Redis, url } from '../support/servers.mjs'
+import { LossyProxy } from './bus.mjs'
 import { Database } from './database.mjs'
 import { Line } from './line.mjs'
 import { Site } from './site.mjs'

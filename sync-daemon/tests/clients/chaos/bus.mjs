@@ -1,7 +1,7 @@
 // A Redis server whose messages can get lost.
 import { once } from 'node:events'
 import net from 'node:net'
-import { defer } from './cleanup.mjs'
+import { defer } from '../support/cleanup.mjs'
 
 /** Where the value of Redis's protocol that starts at `start` ends, or undefined if it is incomplete. */
 function endOfValue(text, start) {
