@@ -179,6 +179,11 @@ impl Granted {
         self.subject.as_ref()
     }
 
+    /// When the token expires, in milliseconds since 1970.
+    pub(crate) fn expires_at(&self) -> Option<u64> {
+        self.expires_at
+    }
+
     /// Whether the holder may operate the daemon: take backups, change peers and revoke tokens.
     pub(crate) fn is_admin(&self) -> bool {
         self.rights.admin

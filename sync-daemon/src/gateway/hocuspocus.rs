@@ -280,6 +280,7 @@ impl Client {
             }
         };
         self.way.wire.meter().set_subject(granted.subject());
+        self.way.wire.add_token(&granted);
         if self.way.wire.mark_identified() {
             self.way.wire.wait_for_admission(&self.admission).await;
         }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { describe, test } from 'node:test'
 import * as Y from 'yjs'
-import { noticesFor, reasonsFor } from './support/authors.mjs'
+import { keys, noticesFor, reasonsFor, sign, value } from './support/authors.mjs'
 import { connectRepo, openDocument } from './support/automerge.mjs'
 import { Daemon, daemonWithKeys } from './support/daemon.mjs'
 import { until } from './support/wait.mjs'
@@ -35,6 +35,47 @@ describe('departures', { concurrency: 4 }, () => {
         other.provider.awareness.setLocalState({ cursor: Math.random() }) // something for the daemon to send
         return (await daemon.read('yjs/room')).t.length === 100
       })
+    })
+
+    // What did not fit into the daemon's socket stayed in that of the client, and was lost with it.
+    test(`${name}: large edits are received while the quota delays them`, async t => {
+      const daemon = await Daemon.start(t, '--quota', '* edits=1', '--shutdown-timeout', '40s')
+      const writer = await synced(connect(t, { url: `ws://127.0.0.1:${daemon.port}` }, 'room'))
+      const add = key => writer.doc.getMap('m').set(`${key}`, 'x'.repeat(key < 100 ? 1 : 500_000))
+      for (let key = 0; key < 100; key++) add(key)
+      await paused(daemon)
+      for (let key = 100; key < 125; key++) add(key)
+      const socket = writer.provider.ws ?? writer.provider.configuration.websocketProvider.webSocket
+      await until('the client has sent everything', () => socket.bufferedAmount === 0)
+      writer.close()
+      await daemon.restart('SIGTERM')
+      assert.equal(Object.keys((await daemon.read('yjs/room')).m).length, 125)
+    })
+
+    /** Sends more edits than a quota of one per second admits in a minute, and leaves. */
+    async function flood(t, daemon, token) {
+      const writer = await synced(connect(t, { url: `ws://127.0.0.1:${daemon.port}` }, 'room', { token, params: { access_token: token } }))
+      const type = count => Array.from({ length: count }, () => writer.doc.getText('t').insert(0, 'x'))
+      type(100)
+      await paused(daemon)
+      type(100)
+      const socket = writer.provider.ws ?? writer.provider.configuration.websocketProvider.webSocket
+      await new Promise(resolve => socket.ping(undefined, undefined, resolve))
+      writer.close()
+    }
+
+    // The connection was closed with the edits still unread.
+    test(`${name}: edits that the quota has delayed are stored when the daemon stops`, async t => {
+      const daemon = await Daemon.start(t, '--keys', keys, '--quota', '* edits=1', '--shutdown-timeout', '40s')
+      await flood(t, daemon, sign('ada'))
+      await daemon.restart('SIGTERM')
+      assert.equal((await value(daemon, 'yjs/room')).t.length, 200)
+    })
+
+    test(`${name}: edits that the quota has delayed are stored before their token expires`, async t => {
+      const daemon = await Daemon.start(t, '--keys', keys, '--quota', '* edits=1')
+      await flood(t, daemon, sign('ada', { exp: Math.ceil(Date.now() / 1000) + 8 }))
+      await until('the daemon has all edits', async () => (await value(daemon, 'yjs/room')).t.length === 200, 100)
     })
   }
 

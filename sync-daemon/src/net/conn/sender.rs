@@ -21,7 +21,11 @@ use crate::lane::driver::Command;
 use crate::metrics::Metrics;
 use crate::metrics::meter::Meter;
 use crate::net::admission::{Admission, TimedTicket};
+use crate::platform::wall_clock_ms;
 use crate::quota::{Allowance, Quotas};
+
+/// How long before its token expires a paused connection is read again, in milliseconds.
+const READ_BEFORE_EXPIRY_MS: u64 = 3_000;
 
 /// A peer that reads less than [`LEAST_TAKEN`] bytes of its backlog in this time is dead, or makes others pay for the memory.
 const STUCK_AFTER: Duration = Duration::from_secs(45);
@@ -150,6 +154,8 @@ pub(crate) struct Wire {
     /// The admission slot of a gateway client.
     ticket: Mutex<Option<TimedTicket>>,
     allowance: OnceLock<Arc<Allowance>>,
+    /// When the next of the connection's tokens expires, in milliseconds since 1970.
+    next_expiry: Mutex<Option<u64>>,
     meter: Meter,
     /// Where a client's messages that exceed a limit are counted.
     pub(crate) metrics: OnceLock<Metrics>,
@@ -194,6 +200,7 @@ impl Wire {
         Arc::new(Wire {
             out: Mutex::new(out),
             masks,
+            next_expiry: Mutex::new(granted.expires_at()),
             granted,
             identified: AtomicBool::new(false),
             disconnected: AtomicBool::new(false),
@@ -236,9 +243,23 @@ impl Wire {
         )
     }
 
+    /// Notes a token that the client has shown in a message, because its expiry ends the connection too.
+    #[cfg(feature = "gateways")]
+    pub(crate) fn add_token(&self, granted: &Granted) {
+        let mut next = self.next_expiry.lock().unwrap_or_else(PoisonError::into_inner);
+        *next = next.filter(|at| *at > wall_clock_ms()).into_iter().chain(granted.expires_at()).min();
+    }
+
     /// Until when a quota keeps the connection from being read.
+    ///
+    /// No pause holds when the connection is about to end, because its client may have left and cannot send the
+    /// unread edits again. They still count against the quota.
     pub(super) fn paused_until(&self) -> Option<Instant> {
-        self.allowance.get()?.paused_until()
+        let until = self.allowance.get()?.paused_until()?;
+        let expiry = *self.next_expiry.lock().unwrap_or_else(PoisonError::into_inner);
+        let left_ms = expiry.and_then(|at| at.checked_sub(wall_clock_ms()));
+        let is_ending = self.is_leaving() || left_ms.is_some_and(|left| left < READ_BEFORE_EXPIRY_MS);
+        (!is_ending).then_some(until)
     }
 
     /// Whether the peer is still there. This pings it, so ask again after a moment.
