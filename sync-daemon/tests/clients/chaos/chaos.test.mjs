@@ -21,6 +21,7 @@ const DECK = [...FAULTS, ...ACTIONS].flatMap(step => Array(step.weight).fill(ste
 async function play(world, random) {
   let ongoing = []
   for (let step = 0; step < STEPS || ongoing.length > 0; step++) {
+    for (const device of world.devices) device.beginStep()
     for (const { end } of ongoing.filter(({ until }) => until === step)) await end()
     ongoing = ongoing.filter(({ until }) => until > step)
     await world.deployment.supervise()

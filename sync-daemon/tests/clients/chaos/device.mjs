@@ -8,6 +8,8 @@ import { Line } from './line.mjs'
 
 /** An edit of this size stays off a fleet's bus. */
 const LARGE = 200_000
+/** How many edits a user makes in one step at most, so that a slow machine does not get more load. */
+const EDITS_PER_STEP = 4
 
 export class Device {
   name
@@ -26,6 +28,7 @@ export class Device {
   #unconfirmed = []
   #queue = Promise.resolve()
   #typing
+  #editsLeft = EDITS_PER_STEP
 
   /** `isNew` says that no other device has the document. */
   static async start(t, world, { name, kind, doc, entrance, isNew = false }) {
@@ -112,12 +115,17 @@ export class Device {
     const typing = this.#typing = { isOn: true }
     typing.done = (async () => {
       while (typing.isOn) {
-        await this.edit(random.text(random.oneIn(150) ? LARGE : 8))
+        const isEditing = this.#editsLeft-- > 0
+        if (isEditing) await this.edit(random.text(random.oneIn(150) ? LARGE : 8))
         await sleep(random.below(500))
-        await this.isSaved()
-        edits(await this.read())
+        if (this.#unconfirmed.length > 0) await this.isSaved()
+        if (isEditing) edits(await this.read())
       }
     })().catch(error => this.#world.fail(error))
+  }
+
+  beginStep() {
+    this.#editsLeft = EDITS_PER_STEP
   }
 
   async stopTyping() {
