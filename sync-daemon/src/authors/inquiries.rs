@@ -4,11 +4,13 @@
 //! which that id is in use answers. The others stay silent, so an id that nobody names for some rounds is unused.
 //! Nothing is sent while clients deliver only their own events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crdt::ReplicaId;
 use crdt::sync::{Broadcast, DocId, IdUser, IdUsers, Millis};
 use serde::{Deserialize, Serialize};
+
+use super::uses::ALL_EVENTS;
 
 /// The time between two rounds.
 const ROUND: Millis = 500;
@@ -154,7 +156,11 @@ impl Inquiries {
     ) -> IdUsers {
         let inquiry = self.open.get(doc).and_then(|of_doc| of_doc.get(&replica));
         let answers = inquiry.into_iter().flat_map(|inquiry| inquiry.answers.values());
-        let found = here.into_iter().chain(answers.flat_map(|(_, users)| users).cloned()).collect();
+        let mut found = Vec::from_iter(here.into_iter().chain(answers.flat_map(|(_, users)| users).cloned()));
+        // A subject keeps its id protected if any of its connections under that id can deliver events.
+        let writers = found.iter().filter(|user| user.claimed != ALL_EVENTS);
+        let writers = BTreeSet::from_iter(writers.map(|user| user.subject.clone()));
+        found.retain(|user| user.claimed != ALL_EVENTS || !writers.contains(&user.subject));
         IdUsers::new(found, is_alone || inquiry.is_some_and(|it| self.round - it.began >= ANSWER_ROUNDS))
     }
 

@@ -12,12 +12,17 @@ use crate::peer::WeakPeer;
 
 /// Ended uses are swept out once there are at least this many ids.
 const MIN_SWEEP: usize = 1024;
+/// What a user [claims](IdUser::claimed) that can deliver none of its events, so that others may deliver any. Presence
+/// is checked like the event after this one, and so stays protected.
+pub(crate) const ALL_EVENTS: u64 = u64::MAX - 1;
 
 /// A connection uses an id, until this is dropped.
 #[derive(Debug)]
 pub(crate) struct IdUse {
-    wire: Arc<Wire>,
-    user: IdUser,
+    pub(crate) wire: Arc<Wire>,
+    pub(crate) user: IdUser,
+    /// Whether its token for the document allows writing.
+    pub(crate) may_write: bool,
 }
 
 /// The ids that one connection uses in one document.
@@ -31,15 +36,16 @@ impl OwnIds {
         peer: &WeakPeer,
         doc: &DocId,
         wire: &Arc<Wire>,
+        may_write: bool,
         ids: Vec<(ReplicaId, IdUser)>,
     ) {
         self.0.retain(|replica, _| ids.iter().any(|(id, _)| id == replica));
         for (replica, user) in ids {
-            if self.0.get(&replica).is_some_and(|known| known.user == user) {
+            if self.0.get(&replica).is_some_and(|known| known.user == user && known.may_write == may_write) {
                 continue;
             }
             let Some(peer) = peer.upgrade() else { return };
-            let used = Arc::new(IdUse { wire: Arc::clone(wire), user });
+            let used = Arc::new(IdUse { wire: Arc::clone(wire), user, may_write });
             let (id, weak) = (doc.clone(), Arc::downgrade(&used));
             // This fails only if the peer has stopped.
             let _ = peer.with(doc, move |driver, now| driver.add_id_use(now, &id, replica, weak)).await;
@@ -68,9 +74,7 @@ impl IdUses {
         uses.push(used);
     }
 
-    /// The users of an id, with their connections.
-    pub(crate) fn of(&self, doc: &DocId, replica: ReplicaId) -> impl Iterator<Item = (Arc<Wire>, IdUser)> {
-        let uses = self.all.get(&(doc.clone(), replica)).into_iter().flatten().filter_map(Weak::upgrade);
-        uses.map(|used| (Arc::clone(&used.wire), used.user.clone()))
+    pub(crate) fn of(&self, doc: &DocId, replica: ReplicaId) -> impl Iterator<Item = Arc<IdUse>> {
+        self.all.get(&(doc.clone(), replica)).into_iter().flatten().filter_map(Weak::upgrade)
     }
 }

@@ -408,7 +408,7 @@ impl Client {
     async fn follow_up(&mut self, session: &Session, doc: &DocId) {
         let Some(open) = self.open.get_mut(doc) else { return };
         let own = Vec::from_iter(open.guard.own_id(self.wire.subject()));
-        open.own_ids.set(&self.peer, doc, &self.wire, own).await;
+        open.own_ids.set(&self.peer, doc, &self.wire, self.wire.access().writes(doc), own).await;
         if open.guard.is_waiting() && !std::mem::replace(&mut open.is_recheck_due, true) {
             let doc = doc.clone();
             self.wakes.push(Box::pin(tokio::time::sleep(RECHECK_EVERY).map(|()| Wake::Recheck(doc))));

@@ -321,7 +321,7 @@ impl Client<'_> {
             Some((replica, user))
         });
         let used = used.collect();
-        own_ids.set(self.peer, self.doc, &self.way.wire, used).await;
+        own_ids.set(self.peer, self.doc, &self.way.wire, session.may_write(), used).await;
     }
 
     /// Waits until the withheld updates of a client that has left are applied or refused.

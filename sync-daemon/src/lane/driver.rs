@@ -161,6 +161,8 @@ pub(crate) struct Driver {
     repair: Repair,
     garbage: trim::Garbage,
     quotas: Quotas,
+    /// Whether no client may write here.
+    is_read_only: bool,
     followers: lag::Followers,
     pub(crate) metrics: Metrics,
     commands: mpsc::WeakSender<Command>,
@@ -204,6 +206,7 @@ impl Driver {
             repair: Repair::new(),
             garbage: trim::Garbage::default(),
             quotas: Quotas::default(),
+            is_read_only: false,
             followers: lag::Followers::default(),
             metrics: Metrics::default(),
             commands,
@@ -224,6 +227,13 @@ impl Driver {
 
     pub(crate) fn with_quotas(self, quotas: Quotas) -> Self {
         Driver { quotas, ..self }
+    }
+
+    pub(crate) fn with_read_only(mut self, is_read_only: bool) -> Self {
+        if is_read_only {
+            self.node.refuse_client_writes();
+        }
+        Driver { is_read_only, ..self }
     }
 
     fn now(&self) -> Millis {

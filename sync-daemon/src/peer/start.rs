@@ -78,14 +78,16 @@ impl Peer {
         let supervisor = store.as_ref().map(|store| store.supervisor()).unwrap_or_default();
         let events = broadcast::channel(EVENT_BUFFER).0;
         let quotas = Quotas::new(&options.quotas, metrics.clone());
-        let new_driver = |number, mut node: Node<AnyDoc>, commands, outbox| {
-            if options.read_only {
-                node.refuse_client_writes();
-            }
+        if let Some(store) = &store {
+            let quotas = quotas.clone();
+            store.observe_compactions(move |doc| quotas.record_compacted(doc));
+        }
+        let new_driver = |number, node: Node<AnyDoc>, commands, outbox| {
             let store = backend.embedded().cloned();
             Driver::new(number, node, store, targets.len(), commands, events.clone(), outbox)
                 .with_storage(storage.clone(), shared.clone())
                 .with_quotas(quotas.clone())
+                .with_read_only(options.read_only)
                 .with_daemon_flag(decider.daemon_flag())
                 .with_metrics(metrics.clone())
                 .with_retention(options.retention_policy(), shared.clone())

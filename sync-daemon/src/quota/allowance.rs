@@ -12,6 +12,8 @@ use super::rules::Account;
 
 /// How many refused writes of a connection are remembered, to see when one of them would fit.
 const MAX_REFUSED: usize = 16;
+/// With this many refused documents, a connection counts as refused in all.
+const MAX_REFUSED_DOCS: usize = 1024;
 
 /// A connection's share of the quotas. It counts as a connection until this is dropped.
 ///
@@ -30,6 +32,8 @@ struct State {
     accounts: BTreeSet<Account>,
     paused_until: Option<Instant>,
     refused: Vec<RefusedWrite>,
+    /// The documents to which the last write was refused.
+    refused_docs: BTreeSet<DocId>,
 }
 
 #[derive(Debug)]
@@ -70,7 +74,9 @@ impl Allowance {
         bytes: usize,
     ) -> Result<(), Exceeded> {
         let Some(mut ledger) = self.quotas.active() else { return Ok(()) };
-        ledger.reserve(Instant::now(), subject, doc, bytes as u64).map(drop)
+        ledger.reserve(Instant::now(), subject, doc, bytes as u64)?;
+        self.state().refused_docs.remove(doc);
+        Ok(())
     }
 
     /// Reports that a write was refused, and remembers it for [`has_room_again`](Self::has_room_again).
@@ -82,10 +88,19 @@ impl Allowance {
         bytes: usize,
     ) {
         self.quotas.report(exceeded, subject);
-        let refused = &mut self.state().refused;
+        let State { refused, refused_docs, .. } = &mut *self.state();
+        if refused_docs.len() < MAX_REFUSED_DOCS {
+            refused_docs.insert(doc.clone());
+        }
         if refused.len() < MAX_REFUSED {
             refused.push(RefusedWrite { subject: subject.cloned(), doc: doc.clone(), bytes: bytes as u64 });
         }
+    }
+
+    /// Whether the connection's last write to a document was refused.
+    pub(crate) fn has_refused(&self, doc: &DocId) -> bool {
+        let docs = &self.state().refused_docs;
+        docs.len() >= MAX_REFUSED_DOCS || docs.contains(doc)
     }
 
     /// Reserves room for a write, or reports its refusal.

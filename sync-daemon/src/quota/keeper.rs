@@ -82,6 +82,26 @@ impl Quotas {
         }
     }
 
+    /// Whether a quota limits the size of a document.
+    pub(crate) fn counts(&self, doc: &DocId) -> bool {
+        self.active().is_some_and(|ledger| ledger.rules().counts(doc.as_str()))
+    }
+
+    /// Records the sizes of a document before and after a lane has erased content that the store drops too. The room is
+    /// free at once, because a fast writer would fill its quota before the store has caught up.
+    pub(crate) fn record_erased(&self, doc: &DocId, before: u64, after: u64) {
+        if let Some(mut ledger) = self.active() {
+            ledger.record_erased(doc, before, after);
+        }
+    }
+
+    /// Has a document measured again, because the embedded store has compacted it.
+    pub(crate) fn record_compacted(&self, doc: DocId) {
+        if let Some(mut ledger) = self.active() {
+            ledger.record_compacted(doc);
+        }
+    }
+
     /// Records the total size of a document's named versions.
     pub(crate) fn record_versions(&self, doc: &DocId, bytes: u64) {
         if let Some(mut ledger) = self.active() {

@@ -2,7 +2,7 @@
 
 mod fleet;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -93,6 +93,8 @@ struct Reserved {
 struct Document {
     /// `None` until a write has reached the store. In a fleet, it is then 0.
     stored: Option<u64>,
+    /// Whether content was erased since the last recount, which the store may still have.
+    was_erased: bool,
     reserved: Reserved,
     /// The size of its named versions.
     versions: u64,
@@ -114,6 +116,8 @@ pub(super) struct Ledger {
     last_batch: Batch,
     /// Owners that have not been saved yet.
     new_owners: Vec<(DocId, Arc<str>)>,
+    /// Documents that were compacted, and have not been measured since.
+    compacted: BTreeSet<DocId>,
     fleet: Option<Fleet>,
 }
 
@@ -270,7 +274,38 @@ impl Ledger {
         if bytes.is_none() {
             self.remove(doc);
         } else if self.rules.counts(doc.as_str()) {
-            self.update(doc, |document| document.stored = bytes);
+            self.update(doc, |document| {
+                let was_erased = std::mem::take(&mut document.was_erased);
+                document.stored = bytes.min(document.stored.filter(|_| was_erased).or(bytes));
+            });
+        }
+    }
+
+    /// Frees the room of content that was erased in memory.
+    pub(super) fn record_erased(&mut self, doc: &DocId, before: u64, after: u64) {
+        let Some(document) = self.documents.get(doc) else { return };
+        if self.fleet.is_some() {
+            self.free_in_totals(doc, document.owner.clone().as_ref(), before.saturating_sub(after));
+        } else {
+            self.lower_size(doc, after);
+            self.update(doc, |document| document.was_erased = true);
+        }
+    }
+
+    pub(super) fn record_compacted(&mut self, doc: DocId) {
+        if self.documents.contains_key(&doc) {
+            self.compacted.insert(doc);
+        }
+    }
+
+    pub(super) fn take_compacted(&mut self) -> Vec<DocId> {
+        Vec::from_iter(std::mem::take(&mut self.compacted))
+    }
+
+    /// Records that a stored document takes at most this many bytes.
+    pub(super) fn lower_size(&mut self, doc: &DocId, bytes: u64) {
+        if self.documents.contains_key(doc) {
+            self.update(doc, |document| document.stored = document.stored.min(Some(bytes)));
         }
     }
 

@@ -59,6 +59,14 @@ impl Peer {
         }
     }
 
+    /// Has the accounts of a document counted again, because this member has trimmed it in the database.
+    pub(crate) async fn recount_trimmed(&self, doc: &DocId) {
+        let Some(store) = self.shared_store().filter(|_| self.quotas().counts(doc)) else { return };
+        // The document need not be in use here, so the ledger may not know its owner.
+        let found = store.owners(vec![doc.clone()]).await.unwrap_or_default().pop();
+        self.quotas().ledger().free_in_totals(doc, found.and_then(|(_, owner)| owner).as_ref(), 0);
+    }
+
     /// Has this member's last writes counted, and its connections no longer.
     pub(crate) async fn leave_quotas(&self) {
         let Some(store) = self.shared_store().filter(|_| self.quotas().active().is_some()) else { return };

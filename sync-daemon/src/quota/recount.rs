@@ -1,5 +1,5 @@
-//! Keeps the ledger in step with the store. The ledger adds up the deltas that are written, while compaction
-//! and retention shrink documents without its knowledge.
+//! Keeps the ledger in step with the store. The ledger adds up the deltas that are written, so a document is
+//! measured again after its compaction, and all of them from time to time.
 
 use std::path::Path;
 use std::sync::OnceLock;
@@ -17,7 +17,7 @@ use crate::error::PeerError;
 use crate::lane::driver::Driver;
 use crate::peer::{Peer, WeakPeer};
 use crate::platform;
-use crate::store::Selection;
+use crate::store::{Selection, Store};
 use crate::throttle::warn_throttled;
 use crate::versions::VersionError;
 
@@ -104,6 +104,9 @@ async fn maintain(peer: WeakPeer) {
         let _turn = recounts.is_running.lock().await;
         peer.quotas().ledger().expire(Instant::now());
         save_owners(&peer).await;
+        if let Err(error @ PeerError::Store(_)) = measure_compacted(&peer).await {
+            warn_throttled!(%error, "cannot measure the compacted documents that quotas limit");
+        }
         if counted.elapsed() >= rest
             && (recounts.is_requested.swap(false, Ordering::Relaxed) || counted.elapsed() >= INTERVAL)
             && peer.has_store()
@@ -127,11 +130,44 @@ async fn recount(peer: &Peer) -> Result<(), PeerError> {
     let record = move |doc: &DocId, kind: Kind, bytes: u64| {
         quotas.ledger().recount(doc, (kind != Kind::DELETED).then_some(bytes));
     };
-    let Some(store) = peer.with_each(|driver| driver.store().cloned()).await?.into_iter().flatten().next()
-    else {
+    let Some(store) = embedded_store(peer).await? else {
         return peer.with_each(move |driver| measure_in_memory(driver, &prefixes, &record)).await.map(drop);
     };
-    let (scope, mut after) = (Interest { prefixes, names: Vec::new() }, Some(String::new()));
+    let scope = Interest { prefixes, names: Vec::new() };
+    measure_stored(peer, &store, &scope, record).await?;
+    for prefix in &scope.prefixes {
+        match peer.recount_versions(prefix).await {
+            Err(VersionError::Peer(error)) => return Err(error),
+            counted => counted.map_err(|error| PeerError::Store(error.to_string()))?,
+        }
+    }
+    Ok(())
+}
+
+/// Frees the room that compactions have saved.
+async fn measure_compacted(peer: &Peer) -> Result<(), PeerError> {
+    let names = peer.quotas().ledger().take_compacted();
+    if !names.is_empty()
+        && let Some(store) = embedded_store(peer).await?
+    {
+        let lower = |doc: &DocId, _, bytes| peer.quotas().ledger().lower_size(doc, bytes);
+        measure_stored(peer, &store, &Interest { prefixes: Vec::new(), names }, lower).await?;
+    }
+    Ok(())
+}
+
+async fn embedded_store(peer: &Peer) -> Result<Option<Store>, PeerError> {
+    Ok(peer.with_each(|driver| driver.store().cloned()).await?.into_iter().flatten().next())
+}
+
+/// Reads the sizes of documents from the store's index.
+async fn measure_stored(
+    peer: &Peer,
+    store: &Store,
+    scope: &Interest,
+    record: impl Fn(&DocId, Kind, u64),
+) -> Result<(), PeerError> {
+    let mut after = Some(String::new());
     while let Some(start) = after.filter(|_| !peer.is_stopped()) {
         let (store, selection) = (store.clone(), Selection::new(scope.clone(), &start, ""));
         let page =
@@ -139,12 +175,6 @@ async fn recount(peer: &Peer) -> Result<(), PeerError> {
         let docs;
         (docs, after) = page.map_err(|error| PeerError::Store(error.to_string()))?;
         docs.iter().for_each(|stored| record(&stored.doc, stored.kind, stored.bytes));
-    }
-    for prefix in &scope.prefixes {
-        match peer.recount_versions(prefix).await {
-            Err(VersionError::Peer(error)) => return Err(error),
-            counted => counted.map_err(|error| PeerError::Store(error.to_string()))?,
-        }
     }
     Ok(())
 }

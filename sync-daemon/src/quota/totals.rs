@@ -7,6 +7,9 @@ use std::collections::BTreeMap;
 
 use super::rules::Account;
 
+/// For how many recounts an account stays due after content was erased, so that one of them follows the compaction.
+const RECOUNTS_AFTER_ERASING: u8 = 10;
+
 /// A number of documents and their size.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub(crate) struct Amount {
@@ -36,6 +39,8 @@ struct Recent {
     latest: Option<Amount>,
     /// What was added before that. The last recount may have begun too early to include it.
     earlier: Amount,
+    /// For how many more recounts it stays due even without writes.
+    recounts_left: u8,
 }
 
 #[derive(Default, Debug)]
@@ -59,6 +64,15 @@ impl Totals {
         (recent.expected, recent.latest) = (expected, Some(recent.latest.unwrap_or_default().plus(amount)));
     }
 
+    /// Records that the database drops this many bytes, and makes the account [due](Self::due). The total stays at least
+    /// what was counted.
+    pub(super) fn free(&mut self, account: Account, bytes: u64) {
+        let mut expected = self.get(&account);
+        expected.bytes = expected.bytes.saturating_sub(bytes);
+        let recent = self.recent.entry(account).or_default();
+        (recent.expected, recent.recounts_left) = (expected, RECOUNTS_AFTER_ERASING);
+    }
+
     /// The accounts that this member has to recount.
     pub(super) fn due(&self) -> Vec<Account> {
         self.recent.keys().cloned().collect()
@@ -70,7 +84,12 @@ impl Totals {
 
     /// Records that the due accounts were recounted, and that the results have been [set](Self::set_counted).
     pub(super) fn finish_recount(&mut self) {
-        self.recent.retain(|_, recent| recent.latest.take().map(|latest| recent.earlier = latest).is_some());
+        self.recent.retain(|_, recent| {
+            let latest = recent.latest.take();
+            recent.earlier = latest.unwrap_or_default();
+            recent.recounts_left = recent.recounts_left.saturating_sub(1);
+            latest.is_some() || recent.recounts_left > 0
+        });
     }
 }
 

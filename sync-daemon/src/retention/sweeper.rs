@@ -43,7 +43,7 @@ enum Interruption {
 pub(super) async fn run(peer: WeakPeer, store: Arc<dyn SharedStore>, interval: Duration, pause: Duration) {
     let is_running = || peer.upgrade().is_some_and(|peer| !peer.is_stopped());
     let sweep = async || {
-        let (mut sweeper, mut next) = (Sweeper::load(&*store).await?, Instant::now());
+        let (mut sweeper, mut next) = (Sweeper::load(&peer, &*store).await?, Instant::now());
         while is_running() {
             if Instant::now() < next {
                 sweeper.save(Vec::new()).await?;
@@ -67,6 +67,7 @@ pub(super) async fn run(peer: WeakPeer, store: Arc<dyn SharedStore>, interval: D
 }
 
 struct Sweeper<'a> {
+    peer: &'a WeakPeer,
     store: &'a dyn SharedStore,
     policy: &'a Policy,
     state: State,
@@ -78,13 +79,13 @@ struct Sweeper<'a> {
 
 impl<'a> Sweeper<'a> {
     /// A damaged state starts the clock and the feed again, which only delays trimming.
-    async fn load(store: &'a dyn SharedStore) -> Result<Self, Interruption> {
+    async fn load(peer: &'a WeakPeer, store: &'a dyn SharedStore) -> Result<Self, Interruption> {
         let (stored, policy) = (store.side_get(Space::Retention, STATE).await?, store.retention().policy());
         let mut state = stored.as_deref().and_then(State::from_bytes).unwrap_or_default();
         if state.periods != policy.checksum() {
             (state.periods, state.cursor) = (policy.checksum(), None);
         }
-        Ok(Sweeper { store, policy, loaded: (state.time, Instant::now()), state, stored })
+        Ok(Sweeper { peer, store, policy, loaded: (state.time, Instant::now()), state, stored })
     }
 
     fn now(&self) -> u64 {
@@ -181,6 +182,9 @@ impl<'a> Sweeper<'a> {
                 Rewrite::Done { erased, before, after } => {
                     let erased = (erased > 0 || before != after).then_some(erased);
                     erased.inspect(|erased| self.store.retention().report(&doc, *erased, before, after));
+                    if let Some(peer) = self.peer.upgrade().filter(|_| after < before) {
+                        peer.recount_trimmed(&doc).await;
+                    }
                     tracked.marks.drop_until(trim.until);
                     self.state.notices += 1;
                     let notice = Notice { doc: doc.clone(), before: trim.before, erased };

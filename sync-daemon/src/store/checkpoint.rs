@@ -357,6 +357,9 @@ impl Checkpointer {
             compaction.bytes_after += bytes.len() as u64;
         }
         drop(compaction);
+        if is_installed {
+            self.state.record_compacted(&doc);
+        }
         let Some(trim) = trim else { return };
         self.sweeper.mark_trimmed(doc.clone(), trim.until);
         if is_installed {

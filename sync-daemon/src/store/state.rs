@@ -64,15 +64,16 @@ pub(crate) struct StoreState {
     /// The open files in it, and a lock that lets one health check at a time look for them.
     files: Option<DataDir>,
     looking: Arc<tokio::sync::Mutex<()>>,
-    commit_observer: OnceLock<CommitObserver>,
+    commit_observer: OnceLock<Observer<Duration>>,
+    compaction_observer: OnceLock<Observer<DocId>>,
 }
 
-/// Is told how long each commit took.
-struct CommitObserver(Box<dyn Fn(Duration) + Send + Sync>);
+/// A function that one of the store's threads calls.
+struct Observer<T>(Box<dyn Fn(T) + Send + Sync>);
 
-impl std::fmt::Debug for CommitObserver {
+impl<T> std::fmt::Debug for Observer<T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("CommitObserver")
+        f.write_str("Observer")
     }
 }
 
@@ -251,12 +252,24 @@ impl StoreState {
     /// Has the writer thread call `observer` with the duration of each commit: any wait for a checkpoint, the
     /// write and the fsync. Only the first observer counts.
     pub(crate) fn observe_commits(&self, observer: impl Fn(Duration) + Send + Sync + 'static) {
-        let _ = self.commit_observer.set(CommitObserver(Box::new(observer)));
+        let _ = self.commit_observer.set(Observer(Box::new(observer)));
     }
 
     pub(super) fn record_commit(&self, took: Duration) {
-        if let Some(CommitObserver(observer)) = self.commit_observer.get() {
+        if let Some(Observer(observer)) = self.commit_observer.get() {
             observer(took);
+        }
+    }
+
+    /// Has the checkpointer call `observer` with each document that it has compacted or trimmed. Only the first
+    /// observer counts.
+    pub(crate) fn observe_compactions(&self, observer: impl Fn(DocId) + Send + Sync + 'static) {
+        let _ = self.compaction_observer.set(Observer(Box::new(observer)));
+    }
+
+    pub(super) fn record_compacted(&self, doc: &DocId) {
+        if let Some(Observer(observer)) = self.compaction_observer.get() {
+            observer(doc.clone());
         }
     }
 

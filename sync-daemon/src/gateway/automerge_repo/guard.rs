@@ -14,6 +14,7 @@ use crdt::automerge::repo::Session;
 use crdt::sync::{Basis, DocId, IdUser, Millis, Role, Sender};
 use crdt::{ApplyError, Delta, ReplicaId, Replicated, Span};
 
+use crate::authors::uses::ALL_EVENTS;
 use crate::authors::{Identity, Patience};
 use crate::lane::driver::Driver;
 use crate::platform;
@@ -110,7 +111,7 @@ impl Guard {
         let Some(sender) = &self.sender else { return session.news(id, doc) };
         let (mut doubts, mut denied) = (BTreeSet::new(), None);
         let news = session.news_if(id, doc, |authors, actor| {
-            let all = Span { replica: actor, after: 0, to: u64::MAX };
+            let all = Span { replica: actor, after: 0, to: ALL_EVENTS };
             let is_allowed = sender.may_deliver(authors, all);
             doubts.extend((!is_allowed).then_some(actor));
             denied = denied.or(sender.is_denied(authors, all).then_some(actor));

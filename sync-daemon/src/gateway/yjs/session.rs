@@ -132,6 +132,10 @@ impl Session {
         self.may_write = may_write;
     }
 
+    pub(super) fn may_write(&self) -> bool {
+        self.may_write
+    }
+
     pub(super) fn has_refused_edits(&self) -> bool {
         self.has_refused_edits
     }

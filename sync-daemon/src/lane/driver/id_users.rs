@@ -7,8 +7,8 @@ use crdt::{ReplicaId, Span};
 
 use super::Driver;
 use crate::authors::inquiries::{Id, Message};
-use crate::authors::uses::IdUse;
-use crate::net::conn::Liveness;
+use crate::authors::uses::{ALL_EVENTS, IdUse};
+use crate::net::conn::{Liveness, Wire};
 
 impl Driver {
     /// Finds out who uses these ids. On a daemon that is alone, the result is in the next
@@ -105,17 +105,27 @@ impl Driver {
 
     /// This daemon, if the id is its own, or else the clients that use the id and whose connections are not dead.
     fn users_here(&self, doc: &DocId, replica: ReplicaId) -> Vec<IdUser> {
-        let with = |mut user: IdUser, liveness| {
+        if replica == self.node.config().id {
+            let mut daemon = IdUser::new(None);
+            daemon.is_responsive = true;
+            return vec![daemon];
+        }
+        let with = |mut user: IdUser, wire: &Wire, may_write: bool| {
+            let can_deliver =
+                may_write && !self.is_read_only && !wire.allowance(&self.quotas).has_refused(doc);
+            if !can_deliver && !self.node.sender(doc, None, false).is_strict() {
+                user.claimed = ALL_EVENTS;
+            }
+            let liveness = wire.liveness();
             user.is_responsive = liveness == Liveness::Responsive;
             (liveness != Liveness::Dead).then_some(user)
         };
-        if replica == self.node.config().id {
-            return Vec::from_iter(with(IdUser::new(None), Liveness::Responsive));
-        }
-        let linked = self.node.linked_users(doc, replica);
-        let linked =
-            linked.filter_map(|(link, user)| with(user, self.connections.get(&link)?.wire.liveness()));
-        let others = self.id_uses.of(doc, replica).filter_map(|(wire, user)| with(user, wire.liveness()));
+        let linked = self.node.linked_users(doc, replica).filter_map(|(link, user)| {
+            let wire = &self.connections.get(&link)?.wire;
+            with(user, wire, wire.access().writes(doc))
+        });
+        let others =
+            self.id_uses.of(doc, replica).filter_map(|it| with(it.user.clone(), &it.wire, it.may_write));
         linked.chain(others).collect()
     }
 }

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crdt::VersionVector;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Kind, Lent, Millis};
+use crdt::{Replicated, VersionVector};
 use tokio::sync::oneshot;
 
 use super::Driver;
@@ -97,8 +97,17 @@ impl Driver {
         if !self.node.is_in_use(&doc) {
             return announce();
         }
+        let (quotas, id) = (self.quotas.clone(), doc.clone());
         let work = move |lent: &mut Lent<AnyDoc>| {
-            lent.rewrite(|doc| doc.trim(&before));
+            lent.rewrite(|doc| {
+                let size = |doc: &AnyDoc| doc.delta_since(&VersionVector::new()).body.len() as u64;
+                let old_size = quotas.counts(&id).then(|| size(doc));
+                let erased = doc.trim(&before);
+                if let Some(old_size) = old_size.filter(|_| erased > 0) {
+                    quotas.record_erased(&id, old_size, size(doc));
+                }
+                erased
+            });
             announce();
         };
         // A document that is being loaded may have been read before the store trimmed it, so this waits for it.

@@ -63,6 +63,16 @@ impl Ledger {
         }
     }
 
+    /// Takes bytes that the database drops out of the totals of a document's accounts, and has these counted again.
+    pub(in crate::quota) fn free_in_totals(&mut self, doc: &DocId, owner: Option<&Arc<str>>, bytes: u64) {
+        let Some(fleet) = &mut self.fleet else { return };
+        for account in self.rules.accounts(Some(doc.as_str()), owner) {
+            if self.rules.limits(&account).limits_storage() {
+                fleet.totals.free(account, bytes);
+            }
+        }
+    }
+
     /// Has the database check a refusal, which may rest on an old count or on a document that this member did not know.
     pub(super) fn doubt_refusal(&mut self, doc: &DocId, account: &Account) {
         let Some(fleet) = &mut self.fleet else { return };
