@@ -4,6 +4,8 @@ mod cancel;
 mod connection;
 mod connector;
 mod host;
+mod survey;
+mod timeline;
 
 use std::error::Error;
 use std::path::Path;
@@ -19,6 +21,8 @@ use super::StoreUrl;
 use crate::error::PeerError;
 use connector::Connector;
 use host::{Checkout, Host};
+use survey::Survey;
+use timeline::Timelines;
 
 /// The parameters of a statement, with their types, so that it needs no round trip to be prepared.
 pub(super) type Parameters<'a> = &'a [(&'a (dyn ToSql + Sync), Type)];
@@ -87,16 +91,20 @@ pub(super) struct Pool {
     hosts: Vec<Arc<Host>>,
     /// The index of the host to try first.
     preferred: AtomicUsize,
+    survey: Survey,
 }
 
 impl Pool {
     pub(super) fn new(url: &StoreUrl, authority: Option<&Path>) -> Result<Self, QueryError> {
         let settings = url.settings().map_err(QueryError::new)?;
         let tls = MakeRustlsConnect::new(settings.tls_config(authority).map_err(QueryError::new)?);
-        let connectors =
-            settings.hosts.iter().map(|host| Connector::new(host.clone(), &settings, tls.clone()));
+        let timelines = Arc::new(Timelines::default());
+        let connectors = settings
+            .hosts
+            .iter()
+            .map(|host| Connector::new(host.clone(), &settings, tls.clone(), Arc::clone(&timelines)));
         let hosts = connectors.map(|connector| Host::new(connector, settings.pool_size)).collect();
-        Ok(Pool { hosts, preferred: AtomicUsize::new(0) })
+        Ok(Pool { hosts, preferred: AtomicUsize::new(0), survey: Survey::default() })
     }
 
     /// Runs a statement in a transaction of its own. Dropping the future cancels the statement.
@@ -139,7 +147,7 @@ impl Pool {
     async fn connection(&self) -> Result<(usize, Checkout), QueryError> {
         let (first, mut reasons) = (self.preferred.load(Ordering::Relaxed), Vec::new());
         for index in (first..self.hosts.len()).chain(0..first) {
-            match self.hosts[index].check_out().await {
+            match self.check_out(index).await {
                 Ok(connection) => {
                     self.preferred.store(index, Ordering::Relaxed);
                     return Ok((index, connection));
@@ -149,6 +157,17 @@ impl Pool {
         }
         reasons.sort();
         Err(QueryError::new(reasons.join("; ")))
+    }
+
+    /// Returns a connection to one host, unless another is on a later timeline.
+    async fn check_out(&self, index: usize) -> Result<Checkout, QueryError> {
+        let checkout = self.hosts[index].check_out().await?;
+        if self.hosts.len() > 1 {
+            let others = self.hosts[..index].iter().chain(&self.hosts[index + 1..]);
+            self.survey.before_using(checkout.connection()?.server(), others).await;
+            self.hosts[index].admit(checkout.connection()?)?;
+        }
+        Ok(checkout)
     }
 
     pub(super) fn close(&self) {

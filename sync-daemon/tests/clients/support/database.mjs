@@ -31,8 +31,8 @@ export class Database {
     return database
   }
 
-  url({ port = this.server.port, name = 'app' } = {}) {
-    return `postgres://app@127.0.0.1:${port}/${name}`
+  url({ port = this.server.port, name = 'app', role = 'app' } = {}) {
+    return `postgres://${role}@127.0.0.1:${port}/${name}`
   }
 
   /** Runs statements as the owner, each in its own transaction, and returns their output. */
@@ -42,12 +42,13 @@ export class Database {
     return (await done).stdout.trim()
   }
 
-  /** Runs statements in a session that stays open until the test ends. */
+  /** Runs statements in a session that stays open until the test ends, or the returned function is called. */
   async hold(script) {
     const session = spawn(join(this.#programs, 'psql'), ['-XAtq', '-d', this.url()])
     defer(this.#t, () => session.kill())
     session.stdin.write(`${script}; SELECT 'done';\n`)
     await once(session.stdout, 'data')
+    return () => session.kill()
   }
 
   async dump(...options) {

@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use tokio_postgres::{AsyncMessage, Client, Config, Error, Row};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
+use super::timeline::Timeline;
 use super::{Parameters, cancel};
 
 /// How long a dropped connection has to say goodbye to its server.
@@ -32,6 +33,7 @@ pub(super) struct Connection {
     config: Config,
     tls: MakeRustlsConnect,
     server: ServerId,
+    timeline: Option<Timeline>,
     is_read_committed: bool,
     /// Dropping it ends the task that does the I/O, even if the server never answers.
     _open: oneshot::Sender<Infallible>,
@@ -77,11 +79,13 @@ impl Connection {
         });
         let session = client.query_typed_one(DESCRIBE_SESSION, &[]).await?;
         let (server, is_read_committed) = (session.try_get(0)?, session.try_get(1)?);
+        let timeline = Timeline::read(&client).await?;
         Ok(Connection {
             client,
             config: config.clone(),
             tls: tls.clone(),
             server,
+            timeline,
             is_read_committed,
             _open: open,
         })
@@ -89,6 +93,10 @@ impl Connection {
 
     pub(super) fn server(&self) -> ServerId {
         self.server
+    }
+
+    pub(super) fn timeline(&self) -> Option<Timeline> {
+        self.timeline
     }
 
     /// Whether the session had the default isolation level when it began.

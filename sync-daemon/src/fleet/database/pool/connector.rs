@@ -10,6 +10,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::QueryError;
 use super::connection::Connection;
+use super::timeline::Timelines;
 use crate::fleet::database::url::{Endpoint, Settings};
 
 pub(super) struct Connector {
@@ -19,12 +20,19 @@ pub(super) struct Connector {
     connect_within: Duration,
     /// Each connection holds a clone, from the first attempt to open it until it is closed.
     census: Arc<()>,
+    /// All hosts of a URL share them.
+    timelines: Arc<Timelines>,
 }
 
 impl Connector {
-    pub(super) fn new(endpoint: Endpoint, settings: &Settings, tls: MakeRustlsConnect) -> Self {
+    pub(super) fn new(
+        endpoint: Endpoint,
+        settings: &Settings,
+        tls: MakeRustlsConnect,
+        timelines: Arc<Timelines>,
+    ) -> Self {
         let (is_tls_optional, connect_within) = (settings.is_tls_optional(), settings.connect_within);
-        Connector { endpoint, tls, is_tls_optional, connect_within, census: Arc::default() }
+        Connector { endpoint, tls, is_tls_optional, connect_within, census: Arc::default(), timelines }
     }
 
     /// The name of the host for messages.
@@ -39,11 +47,23 @@ impl Connector {
 
     pub(super) async fn connect(&self) -> Result<Connection, QueryError> {
         let seconds = self.connect_within.as_secs();
-        match tokio::time::timeout(self.connect_within, Box::pin(self.open(self.endpoint.config()))).await {
+        let connection = match tokio::time::timeout(
+            self.connect_within,
+            Box::pin(self.open(self.endpoint.config())),
+        )
+        .await
+        {
             Ok(opened) => opened.map_err(QueryError::from),
             Err(_) => Err(QueryError::new(format!("no answer to a new connection within {seconds} s"))),
         }
-        .map_err(|error| error.at(self.name()))
+        .map_err(|error| error.at(self.name()))?;
+        self.admit(&connection)?;
+        Ok(connection)
+    }
+
+    /// Fails if the server of a connection is a former primary.
+    pub(super) fn admit(&self, connection: &Connection) -> Result<(), QueryError> {
+        connection.timeline().map_or(Ok(()), |timeline| self.timelines.admit(self.name(), timeline))
     }
 
     async fn open(&self, mut config: Config) -> Result<Connection, Error> {

@@ -87,11 +87,22 @@ impl Host {
     }
 
     async fn connection(&self) -> Result<Connection, QueryError> {
-        let idle = std::iter::from_fn(|| self.idle().pop()).find(|connection| !connection.is_closed());
+        let is_usable = |connection: &Connection| !connection.is_closed() && self.admit(connection).is_ok();
+        let idle = std::iter::from_fn(|| self.idle().pop()).find(is_usable);
         match idle {
             Some(connection) => Ok(connection),
             None => self.connector.connect().await,
         }
+    }
+
+    /// Fails if the server of a connection is a former primary.
+    pub(super) fn admit(&self, connection: &Connection) -> Result<(), QueryError> {
+        self.connector.admit(connection)
+    }
+
+    /// Connects once, which notes the timeline of the server if it accepts writes.
+    pub(super) async fn note_timeline(&self) {
+        let _ = self.connector.connect().await;
     }
 
     fn check_in(&self, connection: Connection) {
@@ -187,6 +198,11 @@ pub(super) struct Checkout {
 }
 
 impl Checkout {
+    pub(super) fn connection(&self) -> Result<&Connection, QueryError> {
+        let held = self.held.as_ref().ok_or_else(|| QueryError::new("the connection is gone"))?;
+        Ok(&held.0)
+    }
+
     /// Runs a statement, and waits for it for as long as its server is a working primary. A statement that is given up
     /// has failed, whatever the server says of it later.
     pub(super) async fn run(
@@ -194,7 +210,7 @@ impl Checkout {
         sql: &str,
         parameters: Option<Parameters<'_>>,
     ) -> Result<Vec<Row>, QueryError> {
-        let Some((connection, _)) = &self.held else { return Err(QueryError::new("the connection is gone")) };
+        let connection = self.connection()?;
         // A script is a migration or the like, whose time grows with the store.
         let limit = if parameters.is_some() { ANSWER_WITHIN } else { Duration::MAX };
         let late = |_| QueryError::new(format!("no answer within {} s", ANSWER_WITHIN.as_secs()));
