@@ -161,3 +161,37 @@ test('an edge is told when its documents cannot be listed', { skip }, async t =>
   await database.sql('GRANT SELECT ON sync_heads TO app')
   await shows(edge, 'shop/till', { n: 1 })
 })
+
+test('a document of which only the deltas are left is read and backed up', { skip }, async t => {
+  const database = await Database.start(t)
+  const member = await database.member()
+  const client = await synced(hocuspocus(t, member, 'page'))
+  client.doc.getText('t').insert(0, 'text')
+  await saved(client)
+  client.close()
+  for (const name of ['a', 'b', 'c']) await write(member, name, { n: 1 })
+  await member.stop('SIGTERM')
+  await database.sql('DELETE FROM sync_documents; DELETE FROM sync_names')
+  await member.start()
+  assert.deepEqual(await member.read('b'), { n: 1 })
+  assert.match(await member.command('backup', `${member.dataDir}/backup`), /saved 4 documents/)
+  assert.deepEqual(await member.read('yjs/page'), { t: 'text' })
+})
+
+test('a lease whose record is lost does not repeat its fencing number', { skip }, async t => {
+  const database = await Database.start(t)
+  const member = await database.member()
+  const acquire = async holder => (await call(member, 'POST', `lease/job?holder=${holder}`)).body.fence
+  assert.equal(await acquire('ada'), 1)
+  await database.sql("DELETE FROM sync_records WHERE key = '\\x03'::bytea || 'job'")
+  assert.equal(await acquire('bob'), 2)
+})
+
+test('tables that were copied without their functions are refused with advice', { skip }, async t => {
+  const database = await Database.start(t)
+  await database.member()
+  await database.sql('CREATE DATABASE copy')
+  const dump = await database.dump('-t', 'sync_*')
+  await database.sql(`\\set ON_ERROR_STOP off\n${dump}`, { name: 'copy' })
+  await assert.rejects(database.member({ name: 'copy' }), /without their functions.*pg_dump without -t/)
+})

@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { Daemon } from './support/daemon.mjs'
 import { Database, call, shows, write } from './support/database.mjs'
 import { skip } from './support/servers.mjs'
+import { until } from './support/wait.mjs'
 
 const DUMP = readFileSync(new URL('../released/database-format-1/dump.sql', import.meta.url), 'utf8')
 const DOCUMENTS = {
@@ -40,4 +42,43 @@ test('a store of format 1 is migrated with its documents, versions and leases', 
   await member.restart('SIGKILL')
   await shows(member, 'notes/compacted', { ...DOCUMENTS['notes/compacted'], upgraded: true, restored: true })
   assert.doesNotMatch(member.log, /damaged/)
+})
+
+test('a migration that waits for a dump says so, and lets running members commit', { skip }, async t => {
+  const database = await Database.start(t)
+  await database.sql(DUMP)
+  const endDump = await database.hold("SET application_name = 'pg_dump'; BEGIN; LOCK sync_documents IN ACCESS SHARE MODE")
+  const member = await Daemon.create(t)
+  const started = member.start(['--store', database.url()])
+  await until('the member names the session', () => /WARN.*migration.*pg_dump \(process \d+\)/.test(member.log))
+  await until('the migration tries again', () => database.sql('SELECT 1 FROM pg_locks WHERE NOT granted'))
+  await database.sql("SET lock_timeout = '30s'; UPDATE sync_writers SET batch = batch; UPDATE sync_documents SET seq = seq")
+  endDump()
+  await started
+  await shows(member, 'notes/plain', DOCUMENTS['notes/plain'])
+})
+
+test('a dump of format 1 that is restored over the migrated tables is migrated again', { skip }, async t => {
+  const database = await Database.start(t)
+  await database.sql(DUMP)
+  const dump = await database.dump('--clean', '--if-exists')
+  const member = await database.member()
+  await write(member, 'undone', { n: 1 })
+  await call(member, 'DELETE', 'doc/notes/plain')
+  const { fence } = (await call(member, 'POST', 'lease/other?holder=ada')).body
+  const { cursor } = (await call(member, 'GET', 'changes')).body
+  await member.stop('SIGTERM')
+  await database.sql(dump)
+
+  await member.start()
+  assert.equal((await call(member, 'GET', 'doc/undone')).status, 404)
+  assert.deepEqual(await member.read('notes/plain'), DOCUMENTS['notes/plain'])
+  assert.equal((await call(member, 'GET', `changes?cursor=${cursor}`)).status, 410)
+  assert.ok((await call(member, 'POST', 'lease/other?holder=bob')).body.fence > fence)
+
+  // The migration of another schema leaves these tables alone.
+  await database.sql('CREATE SCHEMA staging')
+  const staging = await database.member({ query: '?options=-c%20search_path%3Dstaging,public' })
+  assert.match(staging.log, /WARN.*a later schema has another/)
+  await write(member, 'undone', { n: 2 })
 })

@@ -13,33 +13,41 @@ CREATE TABLE sync_names (name text COLLATE "C", lane smallint NOT NULL, kind sma
 INSERT INTO sync_names SELECT name, lane, kind FROM sync_documents;
 ALTER TABLE sync_names ADD PRIMARY KEY (name);
 
--- The row of a snapshot has its version too, so that the row of its document can be rebuilt.
-UPDATE sync_deltas x SET version = d.base_version FROM sync_documents d WHERE x.name = d.name AND x.seq = d.base_seq;
+-- The rows of a document can be rebuilt from its deltas: a snapshot has its version too, and all have the kind. Of those
+-- from format 1, only the first has it.
+ALTER TABLE sync_deltas ADD kind smallint;
+UPDATE sync_deltas x SET kind = d.kind, version = CASE WHEN x.seq = d.base_seq THEN d.base_version ELSE x.version END
+FROM sync_documents d WHERE x.name = d.name AND x.seq = greatest(d.base_seq, 1);
 
 -- Whether the row of a document is missing, or contradicts its deltas.
-CREATE FUNCTION sync_is_damaged(doc text) RETURNS boolean LANGUAGE plpgsql STABLE
+CREATE OR REPLACE FUNCTION sync_is_damaged(doc text) RETURNS boolean LANGUAGE plpgsql STABLE
 SET enable_seqscan = off SET enable_bitmapscan = off AS $$
 DECLARE
     deleted CONSTANT smallint := 3;
     d sync_documents;
 BEGIN
-    IF NOT EXISTS (SELECT FROM sync_names WHERE name = doc) THEN
-        RETURN false;
-    END IF;
     SELECT * INTO d FROM sync_documents WHERE name = doc ORDER BY seq DESC LIMIT 1;
-    RETURN NOT FOUND OR d.seq < greatest(1, d.base_seq)
+    IF NOT FOUND THEN
+        RETURN EXISTS (SELECT FROM sync_names WHERE name = doc) OR EXISTS (SELECT FROM sync_deltas WHERE name = doc);
+    END IF;
+    RETURN d.seq < greatest(1, d.base_seq)
         OR EXISTS (SELECT FROM sync_deltas WHERE name = doc AND seq > CASE WHEN d.kind = deleted THEN 0 ELSE d.seq END)
         OR EXISTS (SELECT FROM sync_deltas WHERE name = doc AND seq < d.base_seq);
 END
 $$;
 
 -- Rebuilds such a row. Without any deltas, it has one commit that is missing, so the document reads as damaged.
-CREATE FUNCTION sync_mend(doc text) RETURNS void LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION sync_mend(doc text, doc_lane smallint) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     deleted CONSTANT smallint := 3;
     now_position CONSTANT bigint := sync_position(pg_current_xact_id()) + 1;
     d sync_documents;
 BEGIN
+    INSERT INTO sync_names
+    SELECT doc, doc_lane, coalesce(
+        (SELECT max(kind) FROM sync_documents WHERE name = doc), (SELECT min(kind) FROM sync_deltas WHERE name = doc), 0)
+    WHERE NOT EXISTS (SELECT FROM sync_names WHERE name = doc) AND sync_is_damaged(doc)
+    ON CONFLICT (name) DO NOTHING;
     SELECT name, lane, kind INTO d.name, d.lane, d.kind FROM sync_names WHERE name = doc FOR UPDATE;
     IF NOT sync_is_damaged(doc) THEN
         RETURN;
@@ -53,6 +61,9 @@ BEGIN
         SELECT d.seq, 0, int8send(id) || int8send(1::bigint) || int8send(1::bigint)
         INTO d.base_seq, d.bytes, d.base_version FROM sync_store;
     ELSE
+        -- A commit of another kind may just have added the name.
+        UPDATE sync_names SET kind = coalesce((SELECT min(x.kind) FROM sync_deltas x WHERE x.name = doc), kind)
+        WHERE name = doc RETURNING kind INTO d.kind;
         SELECT seq, length(deltas), version INTO d.base_seq, d.base_bytes, d.base_version
         FROM (SELECT * FROM sync_deltas WHERE name = doc ORDER BY seq LIMIT 1) first WHERE writer = 0;
     END IF;
@@ -72,7 +83,7 @@ $$;
 -- -2 for a change that the edit has not seen, -3 for a lease that is not held, -4 for an earlier epoch. `due` has the
 -- documents to compact. The plans are made once, perhaps while the tables are still empty, so they are told to use the
 -- primary keys.
-CREATE FUNCTION sync_commit(
+CREATE OR REPLACE FUNCTION sync_commit(
     writer_id bigint, batch_number bigint, leader_key bytea, leader_fence bigint,
     names text[], lanes smallint[], kinds smallint[], versions bytea[], bodies bytea[],
     seen_seqs bigint[], lease_keys bytea[], fences bigint[], swap_keys bytea[], swap_olds bytea[], swap_news bytea[],
@@ -142,7 +153,7 @@ BEGIN
         ), accepted AS MATERIALIZED (
             SELECT * FROM entry WHERE outcome > 0 AND NOT EXISTS (SELECT FROM entry WHERE outcome = lacks_predecessors)
         ), appended AS (
-            INSERT INTO sync_deltas SELECT name, outcome, writer_id, version, body FROM accepted
+            INSERT INTO sync_deltas SELECT name, outcome, writer_id, version, body, kind FROM accepted
         ), swapped AS (
             INSERT INTO sync_records SELECT swap_key, swap_new FROM accepted WHERE swap_key IS NOT NULL
             ON CONFLICT (key) DO UPDATE SET value = excluded.value
@@ -161,7 +172,7 @@ BEGIN
         IF has_mended THEN
             RAISE EXCEPTION 'it has lost commits' USING ERRCODE = 'SY003';
         END IF;
-        PERFORM sync_mend(name) FROM unnest(names, results) e (name, outcome) WHERE outcome = lacks_predecessors;
+        PERFORM sync_mend(name, lane) FROM unnest(names, lanes, results) e (name, lane, outcome) WHERE outcome = lacks_predecessors;
         has_mended := true;
     END LOOP;
 
@@ -233,7 +244,7 @@ BEGIN
     END IF;
     WITH replaced AS (DELETE FROM sync_deltas WHERE name = doc AND seq BETWEEN old_base AND last_seq RETURNING length(deltas))
     SELECT coalesce(sum(length), 0) INTO freed FROM replaced;
-    INSERT INTO sync_deltas VALUES (doc, last_seq, 0, snapshot_version, snapshot);
+    INSERT INTO sync_deltas VALUES (doc, last_seq, 0, snapshot_version, snapshot, d.kind);
     UPDATE sync_documents
     SET base_seq = last_seq, base_version = snapshot_version, base_bytes = length(snapshot),
         bytes = bytes - freed + length(snapshot)
@@ -264,7 +275,7 @@ BEGIN
     SELECT name, lane, kind, 1, length(body), 1, length(body), version, first_position + n, first_position + n
     FROM unnest(names, lanes, kinds, versions, bodies) WITH ORDINALITY e (name, lane, kind, version, body, n);
     INSERT INTO sync_deltas
-    SELECT name, 1, 0, version, body FROM unnest(names, versions, bodies) e (name, version, body) WHERE body <> '';
+    SELECT name, 1, 0, version, body, kind FROM unnest(names, versions, bodies, kinds) e (name, version, body, kind) WHERE body <> '';
     INSERT INTO sync_records SELECT * FROM unnest(record_keys, record_values)
     ON CONFLICT (key) DO UPDATE SET value = excluded.value;
 END

@@ -161,7 +161,8 @@ async fn join(pool: &Pool, schema: &str, writer: u64, known: Known<'_>) -> Resul
 impl History {
     pub(super) async fn open(pool: &Pool, writer: u64) -> Result<Self, QueryError> {
         let schema = schema::migrate(pool).await?;
-        let Joined { store, epoch, .. } = join(pool, &schema, writer, Known::default()).await?;
+        let Joined { store, epoch, .. } =
+            join(pool, &schema, writer, Known::default()).await.map_err(schema::with_advice)?;
         let epoch = watch::Sender::new(Arc::new(epoch));
         Ok(History { schema, store, writer, epoch, confirmed: Mutex::default(), joining: Default::default() })
     }

@@ -4,8 +4,16 @@
 -- a restored snapshot, a clone or a promoted standby, so each of them starts a new epoch. Daemons name their epoch in
 -- every statement, and compare what they have with the database when it has ended.
 
+DO $$
+BEGIN
+    IF (SELECT format FROM sync_store) <> 1 THEN
+        RAISE EXCEPTION 'another daemon has migrated the tables';
+    END IF;
+END
+$$;
+
 -- A dump that is being loaded gets its primary keys after its rows.
-CREATE FUNCTION sync_check_loaded() RETURNS void LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION sync_check_loaded() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     IF 4 > (
         SELECT count(*) FROM pg_index WHERE indisprimary AND indrelid = ANY (
@@ -21,11 +29,22 @@ SELECT sync_check_loaded();
 LOCK TABLE sync_writers, sync_documents;
 UPDATE sync_store SET format = 2;
 
-CREATE FUNCTION sync_random() RETURNS bigint LANGUAGE sql AS $$
+-- A dump of format 1 that is restored over format 2 replaces only what it has. The other tables are stale then. Their
+-- names are qualified, because a later schema of the search path may have a store of its own.
+DO $$
+BEGIN
+    PERFORM set_config('sync.was_restored', (to_regclass(format('%I.sync_epochs', current_schema())) IS NOT NULL)::text, true);
+    EXECUTE format(
+        'DROP VIEW IF EXISTS %1$I.sync_epoch; DROP TABLE IF EXISTS %1$I.sync_epochs, %1$I.sync_names, %1$I.sync_fences',
+        current_schema());
+END
+$$;
+
+CREATE OR REPLACE FUNCTION sync_random() RETURNS bigint LANGUAGE sql AS $$
     SELECT ('x' || left(md5(gen_random_uuid()::text), 16))::bit(64)::bigint
 $$;
 
-CREATE FUNCTION sync_database() RETURNS oid LANGUAGE plpgsql STABLE AS $$
+CREATE OR REPLACE FUNCTION sync_database() RETURNS oid LANGUAGE plpgsql STABLE AS $$
 BEGIN
     RETURN (SELECT oid FROM pg_database WHERE datname = current_database());
 END
@@ -53,10 +72,10 @@ CREATE VIEW sync_epoch AS
 SELECT id, timeline, bus_key, server_start = pg_postmaster_start_time() AS is_running FROM sync_epochs
 WHERE last_position IS NULL AND xmin = created_by AND database = sync_database();
 
--- Fails unless this is the present epoch.
-CREATE FUNCTION sync_expect(epoch bigint) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
+-- Fails unless this is the present epoch. Its row outlasts the restore of a dump of format 1.
+CREATE OR REPLACE FUNCTION sync_expect(epoch bigint) RETURNS boolean LANGUAGE plpgsql STABLE AS $$
 BEGIN
-    IF NOT EXISTS (SELECT FROM sync_epoch WHERE id = epoch AND is_running) THEN
+    IF NOT EXISTS (SELECT FROM sync_epoch e, sync_store s WHERE e.id = epoch AND e.is_running AND s.format > 1) THEN
         RAISE EXCEPTION 'it was restarted, restored or replaced' USING ERRCODE = 'SY002';
     END IF;
     RETURN true;
@@ -66,7 +85,7 @@ $$;
 -- Starts an epoch, assuming that the end of the last one may be missing. Cursors that are beyond the last change here
 -- become unknown. Leases stay, but new fencing numbers start at the clock's microseconds, above any that were lost. The
 -- records with empty names have that floor, for the leases of users and for those of daemons.
-CREATE FUNCTION sync_begin_epoch(lowest_fence bigint) RETURNS void LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION sync_begin_epoch(lowest_fence bigint) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     epoch CONSTANT bigint := sync_random();
     last_change bigint;
@@ -93,11 +112,16 @@ BEGIN
 END
 $$;
 
+-- A second copy of the last fencing number of each lease, which keeps it from repeating if the lease's record is lost.
+CREATE TABLE sync_fences (key bytea PRIMARY KEY, last_fence bytea NOT NULL);
+INSERT INTO sync_fences SELECT key, substr(value, 1, 8) FROM sync_records WHERE key > '\x03' AND key < '\x04';
+
 -- Ends the leases and the cursors of all earlier epochs, because commits are known to be lost.
-CREATE FUNCTION sync_distrust_past() RETURNS void LANGUAGE sql AS $$
+CREATE OR REPLACE FUNCTION sync_distrust_past() RETURNS void LANGUAGE sql AS $$
     UPDATE sync_epochs SET last_position = 0 WHERE last_position > 0;
     DELETE FROM sync_records WHERE key > '\x03' AND key < '\x04'
         AND substr(value, 1, 8) <= (SELECT substr(value, 1, 8) FROM sync_records WHERE key = '\x03');
+    DELETE FROM sync_fences WHERE last_fence <= (SELECT substr(value, 1, 8) FROM sync_records WHERE key = '\x03');
 $$;
 
 -- Declares that the database has gone back in time.
@@ -106,11 +130,13 @@ CREATE OR REPLACE FUNCTION sync_rewound(lowest_fence bigint DEFAULT 0) RETURNS v
     SELECT sync_distrust_past();
 $$;
 
+SELECT sync_rewound() WHERE current_setting('sync.was_restored')::boolean;
+
 DROP FUNCTION sync_open;
 
 -- Runs when a daemon starts, and when its epoch has ended. The daemon says what it knows: the schema and the store that
 -- it uses, its epoch, whether it has missed a commit in that, its last confirmed batch, and its last granted lease.
-CREATE FUNCTION sync_join(
+CREATE OR REPLACE FUNCTION sync_join(
     home text, known_store bigint, known_epoch bigint, misses_commit boolean,
     writer_id bigint, confirmed_batch bigint, lease_key bytea, lease_fence bytea,
     OUT store_id bigint, OUT epoch_id bigint, OUT feed_timeline bigint, OUT epoch_key bytea,
@@ -171,7 +197,7 @@ END
 $$;
 
 -- Makes the present transaction wait until the synchronous standbys have all that is visible. A row lock is a write.
-CREATE FUNCTION sync_await_standbys() RETURNS void LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION sync_await_standbys() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM sync_commit_durably();
     PERFORM FROM sync_epochs WHERE last_position IS NULL FOR KEY SHARE;
@@ -192,9 +218,15 @@ BEGIN
         RAISE EXCEPTION 'the fencing number may have been used before a failover' USING ERRCODE = 'SY004';
     END IF;
     IF old_value IS NULL THEN
+        -- A lost lease comes back as one that has ended. The swap then fails, and the daemon reads it again.
+        INSERT INTO sync_records SELECT key, last_fence || int8send(0::bigint) FROM sync_fences WHERE key = record_key
+        ON CONFLICT (key) DO NOTHING;
         INSERT INTO sync_records VALUES (record_key, new_value) ON CONFLICT (key) DO NOTHING;
     ELSE
         UPDATE sync_records SET value = new_value WHERE key = record_key AND value = old_value;
+    END IF;
+    IF FOUND AND space = '\x03' AND fence IS DISTINCT FROM substr(old_value, 1, 8) THEN
+        INSERT INTO sync_fences VALUES (record_key, fence) ON CONFLICT (key) DO UPDATE SET last_fence = fence;
     END IF;
     RETURN FOUND;
 END

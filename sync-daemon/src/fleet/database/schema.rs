@@ -1,6 +1,9 @@
 //! Creates and migrates the tables.
 
+use std::time::Duration;
+
 use super::pool::{Pool, QueryError};
+use crate::throttle::warn_throttled;
 
 /// The script at index N leads from format N to format N + 1. A released script never changes.
 const MIGRATIONS: [&str; 2] = [
@@ -11,6 +14,18 @@ const MIGRATIONS: [&str; 2] = [
 const OLDEST_SERVER: i32 = 130_000;
 /// The advisory lock under which daemons that start together take turns.
 const LOCK: i64 = 0x7379_6e63_5f64_626d;
+/// How long a migration waits for a table. The commits of running daemons queue behind it meanwhile.
+const LOCK_TIMEOUT: &str = "250ms";
+/// How long it then lets them work.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// The SQLSTATEs of a lock timeout and of a deadlock.
+const LOCKED: [&str; 2] = ["55P03", "40P01"];
+/// The sessions that have been using the tables for a while. The server hides since when those of other roles have.
+const LOCK_HOLDERS: &str = "
+    SELECT coalesce(string_agg(DISTINCT trim(a.application_name || ' (process ' || pid || ')'), ', '), 'unknown')
+    FROM pg_locks l JOIN pg_stat_activity a USING (pid) JOIN pg_class c ON c.oid = l.relation
+    WHERE l.granted AND a.datname = current_database() AND starts_with(c.relname, 'sync_') AND pg_table_is_visible(c.oid)
+        AND coalesce(a.xact_start < now() - interval '250 ms', true)";
 
 /// Creates the tables, or brings them to the latest format. Returns the name of their schema.
 pub(super) async fn migrate(pool: &Pool) -> Result<String, QueryError> {
@@ -44,11 +59,7 @@ async fn migrate_from(pool: &Pool, found: usize) -> Result<(), QueryError> {
         )));
     }
     for (from, script) in MIGRATIONS.iter().enumerate().skip(found) {
-        let done = pool
-            .script(&format!(
-                "SET LOCAL statement_timeout = 0; SELECT pg_advisory_xact_lock({LOCK}); {script}"
-            ))
-            .await;
+        let done = run_when_unlocked(pool, script).await;
         // Another daemon may have been first, which makes the script fail as a whole.
         if done.is_err() && format(pool).await? <= from {
             done.map_err(with_advice)?;
@@ -57,11 +68,35 @@ async fn migrate_from(pool: &Pool, found: usize) -> Result<(), QueryError> {
     Ok(())
 }
 
-/// Says what a role needs to create the tables.
-fn with_advice(error: QueryError) -> QueryError {
+/// Runs a migration, and tries again for as long as another session, such as that of `pg_dump`, keeps its tables locked.
+async fn run_when_unlocked(pool: &Pool, script: &str) -> Result<(), QueryError> {
+    let script = format!(
+        "SET LOCAL statement_timeout = 0; SELECT pg_advisory_xact_lock({LOCK});
+        SET LOCAL lock_timeout = '{LOCK_TIMEOUT}'; {script}"
+    );
+    loop {
+        match pool.script(&script).await {
+            Err(error) if error.code().is_some_and(|code| LOCKED.contains(&code)) => {}
+            done => return done,
+        }
+        let sessions: String = pool.query_one(LOCK_HOLDERS, &[]).await?.try_get(0)?;
+        warn_throttled!(
+            sessions,
+            "the migration of the tables waits for other sessions to release their locks"
+        );
+        tokio::time::sleep(RETRY_AFTER).await;
+    }
+}
+
+/// Says what to do about a missing privilege or function.
+pub(super) fn with_advice(error: QueryError) -> QueryError {
     match error.code() {
         Some("42501") => QueryError::new(format!(
             "{error}; make the role the owner of the database, or grant it CREATE on the schema"
+        )),
+        Some("42883") => QueryError::new(format!(
+            "{error}; the tables were copied without their functions, so dump the whole database or schema \
+             (pg_dump without -t), and load that into an empty one"
         )),
         _ => error,
     }
