@@ -250,6 +250,17 @@ fn a_clock_that_is_set_right_takes_what_was_held_back() {
     assert!(net.agree("a"));
 }
 
+/// The first edit of a document was never requested again, because the node had forgotten the document's kind.
+#[test]
+fn the_first_edit_of_a_document_arrives_once_its_time_has_come() {
+    let mut net = Net::new(&[Some(2 * MINUTE as i64), Some(0)], &[(0, 1)]);
+    net.put(0, "a", "title", 1);
+    net.run(1_000);
+    assert_eq!(net.get(1, "a", "/title"), None);
+    net.run(MINUTE + 2_000);
+    assert_eq!(net.get(1, "a", "/title"), Some(1));
+}
+
 /// The bound is by the clock of who takes it: some seconds are nothing, and a bound without end is none.
 #[test]
 fn clocks_that_differ_by_less_than_the_bound_are_of_no_account() {

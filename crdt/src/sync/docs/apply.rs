@@ -40,6 +40,10 @@ impl<D: Document> Node<D> {
             return Ok(());
         }
         let result = self.receive_delta(now, id, &doc, delta);
+        // If the delta was not applied, the document is dropped, and a later request for it has to name its kind.
+        if let Some(state) = self.links.get_mut(&id).and_then(|link| link.docs.get_mut(&doc)) {
+            state.assume_kind(kind);
+        }
         self.drop_if_unused(&doc);
         result
     }

@@ -283,7 +283,7 @@ impl PeerDocState {
         Some(self.synced)
     }
 
-    /// Supplies the kind for asking about a document that neither side has mentioned.
+    /// Supplies the kind for asking about a document that the peer has not announced.
     pub(crate) fn assume_kind(&mut self, kind: Kind) {
         self.kind.get_or_insert(kind);
     }
