@@ -15,10 +15,11 @@ pub(super) struct Entry {
     pub(super) number: u64,
     /// The [digest](super::snapshot::digest) of the document's state, which names its snapshot.
     pub(super) state: String,
-    pub(super) info: VersionInfo,
     /// The store's uptime when the version was saved. Backups and earlier releases leave it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) uptime_ms: Option<u64>,
+    /// This must stay last, because the SQL function `sync_version_bytes` reads the size from the end of the JSON.
+    pub(super) info: VersionInfo,
 }
 
 impl Entry {

@@ -257,7 +257,8 @@ async fn an_empty_app_is_not_in_step_before_it_has_heard_what_there_is() {
 #[tokio::test]
 async fn an_app_that_knows_of_something_it_has_not_is_not_in_step() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let app = Peer::start(client(&[format!("ws://{}", listener.local_addr().unwrap())])).await.unwrap();
+    let config = client(&[format!("ws://{}", listener.local_addr().unwrap())]);
+    let app = Peer::start(PeerConfig { max_drift: Duration::from_secs(60), ..config }).await.unwrap();
     let mut daemon = ByHand::accept(&listener).await;
     let mut events = app.events();
     for (ahead, phase) in [(0, Phase::Synced), (3_600_000, Phase::Syncing)] {

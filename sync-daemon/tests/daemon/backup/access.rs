@@ -4,7 +4,7 @@ use std::process::Stdio;
 
 use crdt::sync::Kind;
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-use sync_daemon::{Grant, Keys, Peer, PeerConfig, Rights, http};
+use sync_daemon::{Grant, Keys, Peer, PeerConfig, PeerOptions, Rights, http};
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt;
 
@@ -77,7 +77,10 @@ async fn a_replica_id_keeps_its_owner_after_a_restore() {
     authors.succeeded("ada");
     run_as(&dir, &peer, &admin, &["backup", "backup"]).await.succeeded("saved");
     run(&dir, &["restore", "backup", "--data-dir", "n2"]).await.succeeded("restored");
-    let restored = start(&dir, "n2", &keys).await;
+    let mut options = PeerOptions::default();
+    options.strict_authors.push(String::new());
+    let config = PeerConfig { keys: Some(keys.clone()), ..stored(&dir, "n2", &[]) };
+    let restored = Peer::start_with(config, options).await.unwrap();
     run_as(&dir, &restored, &admin, &["authors", "notes/a"]).await.succeeded(&authors.text);
 
     let eve = connect(&restored, "eve").await;
