@@ -4,7 +4,9 @@
 //! A daemon with a store has a storage id, and clients take the heads in its sync messages as saved there. So each of these
 //! messages waits until the changes in it are on disk, whoever wrote them.
 
+mod cbor;
 mod guard;
+mod heads;
 mod inbox;
 mod notices;
 mod peer_ids;
@@ -16,11 +18,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use automerge::ChangeHash;
 use bytes::Bytes;
 use crdt::automerge::AutomergeDoc;
 use crdt::automerge::repo::{self, Behind, Ephemeral, Event, Session};
 use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Kind, Lent, MAX_TRANSFER, Millis, Role};
+use crdt::sync::{DocId, Kind, Lent, MAX_TRANSFER, Millis, OpenError, Role};
 use crdt::{ApplyError, ReplicaId};
 use futures_util::stream::{FuturesOrdered, FuturesUnordered};
 use futures_util::{FutureExt, StreamExt};
@@ -44,6 +47,7 @@ use crate::platform;
 use crate::quota::{Allowance, Exceeded};
 use crate::throttle::warn_throttled;
 use guard::Guard;
+use heads::{Report, Standing};
 use inbox::Inbox;
 use notices::{Notices, is_notice};
 pub(crate) use rooms::Rooms;
@@ -58,6 +62,7 @@ const RECHECK_EVERY: Duration = Duration::from_millis(500);
 
 const OTHER: ApplyError = ApplyError::Refused("it is not an automerge document here, or it was deleted");
 const CLOSED: ApplyError = ApplyError::Refused("the document cannot be opened");
+const NOT_CARRIED: ApplyError = ApplyError::Refused("this daemon does not carry the document");
 const TOO_MUCH: ApplyError =
     ApplyError::Refused("too many changes with missing dependencies, or too much sync state from clients");
 
@@ -76,10 +81,20 @@ type Wakes = FuturesUnordered<Pin<Box<dyn Future<Output = Wake> + Send>>>;
 /// Messages that wait until their heads are on disk, and messages behind them. The flag is `false` if saving has failed.
 type Waiting = FuturesOrdered<Pin<Box<dyn Future<Output = (Vec<u8>, bool)> + Send>>>;
 
+/// What a client has sent about a document since their last exchange.
+#[derive(Default)]
+struct Heard {
+    /// Whether there was a long message.
+    long: bool,
+    /// The latest heads of the client's copy, if it has reported any.
+    heads: Vec<ChangeHash>,
+}
+
 /// What comes back from a message exchange between a client and a document.
 struct Talk {
     session: Session,
     guard: Guard,
+    standing: Standing,
     outcome: Outcome,
 }
 
@@ -96,6 +111,9 @@ struct Outcome {
 #[derive(Default)]
 struct Open {
     guard: Guard,
+    standing: Standing,
+    /// Whether the client was told that its changes are refused because it may only read.
+    is_told_read_only: bool,
     own_ids: OwnIds,
     /// Whether a [`Wake::Recheck`] is on its way.
     is_recheck_due: bool,
@@ -215,13 +233,13 @@ impl Client {
                             }
                             Ok((Some(message), _)) => self.tell(message, None).await,
                             Ok((None, _)) => {}
-                            Err(Behind) => session = self.sync(session, [(doc, false)].into(), None).await?,
+                            Err(Behind) => session = self.sync(session, [(doc, Heard::default())].into(), None).await?,
                         }
                     }
                     Wake::Missing(doc) => self.miss(&mut session, &doc).await,
                     Wake::Recheck(doc) => {
                         self.open.entry(doc.clone()).and_modify(|open| open.is_recheck_due = false);
-                        session = self.sync(session, [(doc, false)].into(), None).await?;
+                        session = self.sync(session, [(doc, Heard::default())].into(), None).await?;
                     }
                 },
             }
@@ -241,23 +259,23 @@ impl Client {
             }
             ticks.tick().await;
             for doc in due {
-                session = self.exchange(session, &doc, false).await?.0;
+                session = self.exchange(session, &doc, Heard::default()).await?.0;
             }
         }
     }
 
-    /// Processes a message and those already received after it. Returns the documents they are about, whether each one got a long
-    /// message, and how the connection ended, if it did.
+    /// Processes a message and those already received after it. Returns the documents they are about, what was heard about each,
+    /// and how the connection ended, if it did.
     async fn hear_all<R>(
         &mut self,
         session: &mut Session,
         first: Result<Option<Bytes>, End>,
         incoming: &mut Incoming<R>,
-    ) -> (BTreeMap<DocId, bool>, Option<End>)
+    ) -> (BTreeMap<DocId, Heard>, Option<End>)
     where
         R: AsyncRead + Unpin,
     {
-        let (mut due, mut size, mut next) = (BTreeMap::new(), 0, Some(first));
+        let (mut due, mut size, mut next) = (BTreeMap::<DocId, Heard>::new(), 0, Some(first));
         while let Some(message) = next {
             let message = match message {
                 Ok(Some(message)) => message,
@@ -266,13 +284,16 @@ impl Client {
             };
             size += message.len();
             let long = message.len() >= OFFLOAD_BYTES;
+            let report = Report::of(&message);
             let taken = match receive(&self.wire, session, message).await {
                 Ok(Event::Sync { doc }) if self.wire.access().reads(&doc) => {
-                    *due.entry(doc).or_default() |= long;
+                    let heard = due.entry(doc).or_default();
+                    heard.long |= long;
+                    heard.heads = report.map(|report| report.heads).unwrap_or_default();
                     Ok(())
                 }
                 Ok(Event::Left) => return (due, Some(Ok("the client left".to_owned()))),
-                Ok(event) => self.take(session, event).await,
+                Ok(event) => self.take(session, event, report).await,
                 Err(fault) => Err(fault),
             };
             if let Err(fault) = taken {
@@ -307,7 +328,12 @@ impl Client {
     }
 
     /// Handles messages that are not about the content of a document.
-    async fn take(&mut self, session: &mut Session, event: Event) -> Result<(), Refusal> {
+    async fn take(
+        &mut self,
+        session: &mut Session,
+        event: Event,
+        report: Option<Report>,
+    ) -> Result<(), Refusal> {
         match event {
             Event::Joined { peer, reply } => {
                 self.set_peer_id(Some(peer));
@@ -317,6 +343,9 @@ impl Client {
             Event::Sync { doc } => {
                 self.miss(session, &doc).await;
                 session.give_up(&doc);
+                if report.is_some() {
+                    self.tell_unsaved(session, &doc, "the access token does not allow the document").await;
+                }
             }
             Event::Ephemeral(message) if self.wire.access().reads(&message.doc) => {
                 self.publish(message).await?;
@@ -325,6 +354,11 @@ impl Client {
                 warn_throttled!(reason, "dropped a message of an automerge-repo client that exceeds a limit");
                 if let Some(reply) = reply {
                     self.wire.send_whole(&reply).await;
+                }
+                match report.map(|report| report.doc) {
+                    Some(Some(doc)) => self.tell_unsaved(session, &doc, reason).await,
+                    Some(None) => self.tell(repo::error(&reason), None).await,
+                    None => {}
                 }
             }
             _ => {}
@@ -396,10 +430,18 @@ impl Client {
         self.notify(session, doc, Some(reason)).await;
     }
 
+    /// Tells the app that its changes to a document are ignored.
+    async fn tell_unsaved(&mut self, session: &Session, doc: &DocId, cause: impl Display) {
+        self.notify(session, doc, Some(&format!("the edits are not saved: {cause}"))).await;
+    }
+
     /// Tells the app why its changes to a document are refused, or that they no longer are.
     async fn notify(&mut self, session: &Session, doc: &DocId, reason: Option<&str>) {
         let notice = self.peer.upgrade().map(|peer| self.notices.next(peer.id(), doc, reason));
-        if let Some(message) = notice.and_then(|notice| session.pass_on(&notice)) {
+        // The session does not know a document beyond the limit of open ones.
+        if let Some(message) =
+            notice.map(|notice| session.pass_on(&notice).unwrap_or_else(|| notice.encode()))
+        {
             self.tell(message, None).await;
         }
     }
@@ -413,8 +455,16 @@ impl Client {
             let doc = doc.clone();
             self.wakes.push(Box::pin(tokio::time::sleep(RECHECK_EVERY).map(|()| Wake::Recheck(doc))));
         }
-        let refusal = open.guard.refusal();
-        if std::mem::replace(&mut open.told, refusal) != refusal {
+        let (refusal, has_unstored) = (open.guard.refusal(), open.standing.has_unstored());
+        if std::mem::replace(&mut open.is_told_read_only, has_unstored) != has_unstored {
+            if !has_unstored {
+                self.notify(session, doc, None).await;
+            } else if self.peer.upgrade().is_some_and(|peer| peer.options().read_only) {
+                self.tell_unsaved(session, doc, READ_ONLY).await;
+            } else {
+                self.tell_unsaved(session, doc, "the access token only allows reading the document").await;
+            }
+        } else if std::mem::replace(&mut open.told, refusal) != refusal {
             match refusal.map(refusal_reason) {
                 Some(reason) => self.tell_refusal(session, doc, &reason, &reason).await,
                 None => self.notify(session, doc, None).await,
@@ -422,19 +472,22 @@ impl Client {
         }
     }
 
-    /// Exchanges messages between the client and these documents; the flag says whether a document got a long message. What the
-    /// client wrote is applied even if it no longer reads the answers. `permit` belongs to the last message, the only one that may
-    /// be long.
+    /// Exchanges messages between the client and these documents. What the client wrote is applied even if it no longer reads
+    /// the answers. `permit` belongs to the last message, the only one that may be long.
     async fn sync(
         &mut self,
         mut session: Session,
-        due: BTreeMap<DocId, bool>,
+        due: BTreeMap<DocId, Heard>,
         mut permit: Option<Permit>,
     ) -> Result<Session, Refusal> {
         let mut told = Ok(());
-        for (doc, long) in due {
+        for (doc, heard) in due {
+            let (long, has_copy) = (heard.long, !heard.heads.is_empty());
             let outcome;
-            (session, outcome) = self.exchange(session, &doc, long).await?;
+            (session, outcome) = self.exchange(session, &doc, heard).await?;
+            if has_copy && outcome.reply == Err(OTHER) {
+                self.tell_unsaved(&session, &doc, "the document was deleted, or is of another kind").await;
+            }
             permit = permit.filter(|_| !long);
             if told.is_ok() {
                 told = self.answer(&mut session, doc.clone(), outcome.is_saved, outcome.reply).await;
@@ -448,12 +501,12 @@ impl Client {
         told.map(|()| session)
     }
 
-    /// Exchanges messages between the client and a document. A `long` exchange does not block other documents.
+    /// Exchanges messages between the client and a document. A long exchange does not block other documents.
     async fn exchange(
         &mut self,
         session: Session,
         doc: &DocId,
-        long: bool,
+        Heard { long, heads }: Heard,
     ) -> Result<(Session, Outcome), Refusal> {
         let Some(peer) = self.peer.upgrade() else { return Err(Refusal::stopping()) };
         let allowance = self.wire.allowance(peer.quotas());
@@ -470,11 +523,16 @@ impl Client {
         let (id, writer) =
             (doc.clone(), self.wire.access().writes(doc).then(|| (allowance, self.identity())));
         let open = self.open.entry(doc.clone()).or_default();
-        let state = (session, std::mem::take(&mut open.guard));
+        open.standing.report(heads);
+        let state = (session, std::mem::take(&mut open.guard), std::mem::take(&mut open.standing));
         let talks = move |driver: &mut Driver, now| talk_in(driver, now, state, id, writer, long, answer);
         peer.with_doc(doc, talks).await?;
-        let Talk { session, guard, outcome } = talk.await.map_err(|_| Refusal::stopping())?;
-        open.guard = guard;
+        let Talk { session, guard, standing, mut outcome } = talk.await.map_err(|_| Refusal::stopping())?;
+        (open.guard, open.standing) = (guard, standing);
+        let client = self.joined_as.as_deref().unwrap_or_default();
+        if let Some(heads) = open.standing.finish(doc, peer.id(), client) {
+            outcome.reply = outcome.reply.map(|_| Some(heads));
+        }
         for actor in open.guard.finish() {
             report_refusal(peer.metrics(), doc, actor, self.wire.subject().map(|subject| &**subject));
         }
@@ -499,7 +557,7 @@ impl Client {
             Err(error) => {
                 if error != OTHER {
                     warn_throttled!(%doc, %error, "rejected changes from an automerge-repo client");
-                    self.notify(session, &doc, Some(&format!("the edits are not saved: {error}"))).await;
+                    self.tell_unsaved(session, &doc, error).await;
                 }
                 let missing = session.unavailable(&doc);
                 session.give_up(&doc);
@@ -561,7 +619,7 @@ async fn new_session(peer: Peer) -> Result<Session, Refusal> {
 fn talk_in(
     driver: &mut Driver,
     now: Millis,
-    (mut session, mut guard): (Session, Guard),
+    (mut session, mut guard, mut standing): (Session, Guard, Standing),
     id: DocId,
     writer: Option<(Arc<Allowance>, Identity)>,
     long: bool,
@@ -587,14 +645,22 @@ fn talk_in(
                 return Ok(false);
             }
             if is_new {
-                driver.node.open(&id, Kind::AUTOMERGE).map_err(|_| CLOSED)?;
+                driver
+                    .node
+                    .open(&id, Kind::AUTOMERGE)
+                    .map_err(|error| if error == OpenError::NotCarried { NOT_CARRIED } else { CLOSED })?;
             }
             Ok(is_new)
         });
         if made != Ok(true) {
             let reply = made.and_then(|_| session.reply(&id, &mut nothing));
-            let _ =
-                answer.send(Talk { session, guard, outcome: Outcome { is_saved: true, reply, exceeded } });
+            standing.compare(&session, &id, &nothing, may_write, matches!(reply, Ok(Some(_))));
+            let _ = answer.send(Talk {
+                session,
+                guard,
+                standing,
+                outcome: Outcome { is_saved: true, reply, exceeded },
+            });
             return;
         }
     }
@@ -616,10 +682,12 @@ fn talk_in(
                         }
                     }
                 }
-                session.reply(&name, doc)
+                let reply = session.reply(&name, doc)?;
+                standing.compare(&session, &name, doc, may_write, reply.is_some());
+                Ok(reply)
             })
         });
-        Talk { session, guard, outcome: Outcome { is_saved: was_saved && !wrote, reply, exceeded } }
+        Talk { session, guard, standing, outcome: Outcome { is_saved: was_saved && !wrote, reply, exceeded } }
     };
     driver.work_in(now, &id, long, talk, answer);
 }

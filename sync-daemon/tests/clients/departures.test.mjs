@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { describe, test } from 'node:test'
 import * as Y from 'yjs'
-import { keys, noticesFor, reasonsFor, sign, value } from './support/authors.mjs'
+import { keys, noticesFor, open, reasonsFor, repoOf, sign, startWith, value } from './support/authors.mjs'
 import { connectRepo, openDocument } from './support/automerge.mjs'
 import { Daemon, daemonWithKeys } from './support/daemon.mjs'
 import { until } from './support/wait.mjs'
@@ -131,5 +131,40 @@ describe('departures', { concurrency: 4 }, () => {
     const daemon = await Daemon.start(t, '--quota', '* documents=0')
     const notices = noticesFor((await connectRepo(t, daemon)).repo.create({ n: 1 }))
     assert.match((await until('the app is told', () => notices[0])).reason, /a quota allows at most 0 documents/)
+  })
+
+  test('an automerge-repo app is told that its token does not allow its edits', async t => {
+    const daemon = await startWith()(t)
+    const repoWith = async claims => (await connectRepo(t, { url: `${daemon.url}/automerge-repo?access_token=${sign('bob', claims)}&path=` })).repo
+    const created = (await repoOf(t, daemon, 'ada')).create({ n: 1 })
+    await until('the daemon has the document', async () => (await value(daemon, created.url)).n)
+    const read = await (await repoWith({ write: [], read: ['*'] })).find(created.url)
+    const notices = noticesFor(read)
+    created.change(doc => { doc.n = 2 })
+    await until('the reader has the edit', () => read.doc().n === 2)
+    assert.deepEqual(notices, [])
+    read.change(doc => { doc.n = 3 })
+    assert.match((await until('the reader is told', () => notices[0])).reason, /only allows reading/)
+    ;(await open(t, daemon, 'bob', created.url)).merge(read)
+    await until('the refusal has ended', () => notices.at(-1).type === 'edits-accepted')
+
+    const hidden = noticesFor((await repoWith({ write: ['yjs/*'] })).create({ n: 1 }))
+    assert.match((await until('the stranger is told', () => hidden[0])).reason, /token does not allow the document/)
+  })
+
+  test('an automerge-repo app is told that its document was deleted', async t => {
+    const daemon = await Daemon.start(t)
+    const handle = (await connectRepo(t, daemon)).repo.create({ n: 1 })
+    const notices = noticesFor(handle)
+    await until('the daemon has the document', () => daemon.read(handle.url))
+    assert.ok((await fetch(`http://127.0.0.1:${daemon.port}/v1/doc/${handle.url}`, { method: 'DELETE' })).ok)
+    handle.change(doc => { doc.n = 2 })
+    assert.match((await until('the app is told', () => notices[0])).reason, /was deleted/)
+  })
+
+  test('an automerge-repo app is told that the daemon does not carry its document', async t => {
+    const daemon = await Daemon.start(t, '--only', 'yjs/')
+    const notices = noticesFor((await connectRepo(t, daemon)).repo.create({ n: 1 }))
+    assert.match((await until('the app is told', () => notices[0])).reason, /does not carry/)
   })
 })

@@ -1,6 +1,7 @@
 // A daemon with --read-only serves its clients and refuses their edits, which stay with them.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { noticesFor } from './support/authors.mjs'
 import { connectRepo, openDocument } from './support/automerge.mjs'
 import { Daemon, daemonWithKeys } from './support/daemon.mjs'
 import { until } from './support/wait.mjs'
@@ -42,6 +43,8 @@ test('automerge-repo: a client of a follower is told, and keeps reading', async 
   assert.match(received, /this daemon is read-only/)
   read.change(doc => { doc.refused = 1 })
   const created = repo.create({ n: 1 })
+  const notices = [read, created].map(noticesFor)
+  await until('the app is told about both', () => notices.every(([notice]) => /this daemon is read-only/.test(notice?.reason)))
   for (const n of [2, 3]) {
     written.change(doc => { doc.n = n })
     await until('the reader has the edit', () => read.doc().n === n)

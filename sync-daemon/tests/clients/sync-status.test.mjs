@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as Y from 'yjs'
-import { connectRepo } from './support/automerge.mjs'
+import { address, open, repoOf, startWith, value } from './support/authors.mjs'
+import { connectRepo, savedOnServer } from './support/automerge.mjs'
 import { Daemon } from './support/daemon.mjs'
 import { Relay } from './support/relay.mjs'
 import { until } from './support/wait.mjs'
@@ -145,4 +146,23 @@ test('the check for saved automerge edits from the manual holds after concurrent
     assert.ok(!isSaved)
     await until('both edits are saved', () => isSaved && handle.doc().theirs === round)
   }
+})
+
+test('automerge-repo reports the change of another user as saved once it has delivered it', async t => {
+  const daemon = await startWith()(t)
+  const [author, line] = [await repoOf(t, daemon, 'ada'), await address(t, daemon)]
+  const created = author.create({ a: 1 })
+  await until('the daemon has the document', async () => (await value(daemon, created.url)).a)
+  const repo = await repoOf(t, line, 'viv')
+  const handle = await repo.find(created.url)
+  author.adapter.close()
+  line.moveTo({})
+  await until('the repo is offline', () => repo.peers.length === 0)
+  created.change(doc => { doc.lost = 1 })
+  handle.merge(created)
+  ;(await open(t, daemon, 'bob', created.url)).change(doc => { doc.concurrent = 1 })
+  await until('the daemon has the concurrent change', async () => (await value(daemon, created.url)).concurrent)
+  line.moveTo(daemon)
+  await until('both have both changes', async () => handle.doc().concurrent && (await value(daemon, created.url)).lost)
+  await savedOnServer({ repo, adapter: repo.adapter }, handle)
 })

@@ -111,6 +111,8 @@ impl Client {
         assert_eq!(texts["documentId"], ID);
         if texts["type"] == "doc-unavailable" {
             return; // the other daemon may need more time
+        } else if texts["type"] == "ephemeral" {
+            return; // a notice of refused edits
         }
         let message = Sync::decode(&data).unwrap();
         self.doc.sync().receive_sync_message(&mut self.state, message).unwrap();
@@ -390,6 +392,9 @@ async fn clients_read_and_write_what_their_tokens_allow() {
     eve.doc.put(ROOT, "e", 1).unwrap();
     eve.state = State::new();
     eve.tell().await;
+    let (texts, notice) = eve.hear().await.unwrap();
+    assert_eq!(texts["type"], "ephemeral");
+    assert_eq!(fields(&notice).0["type"], "edits-refused");
     eve.say("sync", &[0xff]).await; // further messages about it are ignored
     eve.say("join", &[]).await;
     assert_eq!(eve.hear().await.unwrap().0["type"], "peer");

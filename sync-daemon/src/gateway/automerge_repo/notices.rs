@@ -7,6 +7,8 @@ use crdt::ReplicaId;
 use crdt::automerge::repo::Ephemeral;
 use crdt::sync::DocId;
 
+use super::cbor;
+
 /// The start of the session id of these messages.
 const SESSION: &str = "sync-daemon-notices-";
 
@@ -22,8 +24,8 @@ impl Notices {
     /// A message with the value `{type: "edits-refused", reason}`, or `{type: "edits-accepted"}` without a reason.
     pub(super) fn next(&mut self, daemon: ReplicaId, doc: &DocId, refusal: Option<&str>) -> Ephemeral {
         let data = match refusal {
-            Some(reason) => cbor_map(&[["type", "edits-refused"], ["reason", reason]]),
-            None => cbor_map(&[["type", "edits-accepted"]]),
+            Some(reason) => cbor::map(&[["type", "edits-refused"], ["reason", reason]], None),
+            None => cbor::map(&[["type", "edits-accepted"]], None),
         };
         let session = self.session.get_or_insert_with(|| format!("{SESSION}{:x}", fastrand::u64(..))).clone();
         self.count += 1;
@@ -34,17 +36,4 @@ impl Notices {
 /// Whether a message is a notice. Clients pass on what they receive, and must not make up any for others.
 pub(super) fn is_notice(message: &Ephemeral) -> bool {
     message.session.starts_with(SESSION)
-}
-
-/// A CBOR map of a few texts (RFC 8949, section 3.1).
-fn cbor_map(entries: &[[&str; 2]]) -> Vec<u8> {
-    const MAP: u8 = 0xa0;
-    const TEXT_WITH_32_BIT_LENGTH: u8 = 0x7a;
-    let mut bytes = vec![MAP | entries.len() as u8];
-    for text in entries.iter().flatten() {
-        bytes.push(TEXT_WITH_32_BIT_LENGTH);
-        bytes.extend((text.len() as u32).to_be_bytes());
-        bytes.extend(text.as_bytes());
-    }
-    bytes
 }
