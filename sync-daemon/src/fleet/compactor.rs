@@ -99,14 +99,17 @@ async fn rewrite(
     rows: Rows,
     erase: impl FnOnce(&mut AnyDoc) -> u64 + Send + 'static,
 ) -> Result<Rewrite, QueryError> {
-    let before = rows.bytes();
+    let (doc, before) = (rows.doc().clone(), rows.bytes());
     let made = platform::offload(move || {
         let mut erased = 0;
         rows.snapshot(|content| erased = erase(content)).map(|snapshot| (snapshot, erased))
     });
     Ok(match made.await {
         None => Rewrite::Failed("the compaction has panicked".to_owned()),
-        Some(Err(reason)) => Rewrite::Failed(reason),
+        Some(Err(reason)) => {
+            parts.database.findings().add(&doc);
+            Rewrite::Failed(reason)
+        }
         Some(Ok((snapshot, erased))) if parts.database.install(&snapshot).await? => {
             Rewrite::Done { erased, before, after: snapshot.bytes() }
         }

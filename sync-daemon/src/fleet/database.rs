@@ -4,6 +4,7 @@
 //! is paused never holds a lock.
 
 mod commit;
+mod damage;
 mod documents;
 mod encoding;
 mod epoch;
@@ -37,6 +38,7 @@ pub use url::StoreUrl;
 pub(super) struct Database {
     pool: Pool,
     history: History,
+    findings: damage::Findings,
     /// Whether commits waited for synchronous standbys at the last poll.
     has_standbys: AtomicBool,
 }
@@ -50,7 +52,12 @@ impl Database {
     ) -> Result<Self, QueryError> {
         let pool = Pool::new(url, authority)?;
         let history = History::open(&pool, writer).await?;
-        Ok(Database { pool, history, has_standbys: AtomicBool::new(true) })
+        Ok(Database {
+            pool,
+            history,
+            findings: damage::Findings::default(),
+            has_standbys: AtomicBool::new(true),
+        })
     }
 
     /// The permanent number of the store.

@@ -23,7 +23,7 @@ use crate::metrics::Metrics;
 use crate::options::PeerOptions;
 use crate::platform;
 use crate::storage::Guard;
-use crate::storage::shared::Predecessor;
+use crate::storage::shared::{Predecessor, Report};
 use crate::store::Record;
 
 /// How many bytes of deltas may wait for the database in each lane. Beyond that, the lane stops taking edits.
@@ -109,6 +109,7 @@ impl Member {
             others.spawn(feed::poll(Arc::clone(&parts)));
             others.spawn(feed::keep_awaiting_standbys(Arc::clone(&parts)));
             others.spawn(follow_epochs(Arc::clone(&parts), epochs));
+            others.spawn(watch_damage(Arc::clone(&parts)));
             others.spawn(compactor::run(Arc::clone(&parts)));
             others.spawn(standby::keep_contending(member.clone()));
             others.spawn(standby::keep_announcing_bus(member.clone()));
@@ -221,4 +222,12 @@ async fn write_until_closed(
             parts.has_dropped_edits.fetch_or(has_edits, Ordering::Relaxed);
         }
     }
+}
+
+/// Tells the lanes of the damage that any member finds.
+async fn watch_damage(parts: Arc<Parts>) {
+    let tell = |generation, doc: DocId| {
+        parts.relay.mailboxes().of(usize::from(lane(&doc))).post(generation, Report::Damaged(doc));
+    };
+    parts.database.watch_damage(tell).await;
 }

@@ -59,7 +59,11 @@ impl Storage for Member {
         Box::pin(async move {
             let Some(rows) = self.parts().database.rows(doc).await? else { return Ok(None) };
             let gap = rows.gap();
-            match build(rows).await {
+            let built = build(rows).await;
+            if gap.is_some() || built.as_ref().is_some_and(|built| built.damage.is_some()) {
+                self.parts().database.findings().add(doc);
+            }
+            match built {
                 Some(Built { content, damage: None, .. })
                     if gap.is_some() && content.version().is_empty() =>
                 {
@@ -259,6 +263,7 @@ impl SharedStore for Member {
             };
             let damage = [gap, damage].into_iter().flatten().reduce(|gap, damage| format!("{gap}; {damage}"));
             if let Some(damage) = &damage {
+                self.parts().database.findings().add(doc);
                 tracing::error!(%doc, damage, "a document in the database is damaged; peers that have its edits send them again");
             }
             Ok(Loaded { read, seq, damage })
@@ -278,7 +283,12 @@ impl SharedStore for Member {
         Box::pin(async move {
             let page = self.parts().database.rows_after(after).await?;
             let exported = platform::offload(move || page.into_iter().map(Rows::export).collect()).await;
-            exported.ok_or_else(|| PeerError::Store("reading a document has panicked".to_owned()))
+            let exported: Vec<Exported> =
+                exported.ok_or_else(|| PeerError::Store("reading a document has panicked".to_owned()))?;
+            for damaged in exported.iter().filter(|it| it.damage.is_some()) {
+                self.parts().database.findings().add(&damaged.doc);
+            }
+            Ok(exported)
         })
     }
 

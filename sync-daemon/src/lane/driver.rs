@@ -39,6 +39,7 @@ mod outbox;
 mod repair;
 mod replication_status;
 mod shared;
+mod silence;
 mod trim;
 mod write_ahead;
 
@@ -116,6 +117,8 @@ struct Connection {
     dialed: bool,
     /// The name of the other peer, once it has introduced itself in this lane.
     name: Option<String>,
+    /// How many messages it has sent in this lane.
+    messages: u8,
 }
 
 /// The owner of a lane's node.
@@ -143,6 +146,8 @@ pub(crate) struct Driver {
     departed: BTreeMap<LinkId, Millis>,
     /// Links that have something to send.
     ready: BTreeSet<LinkId>,
+    /// Links that have something to send, but must not.
+    silent: BTreeMap<LinkId, silence::Silence>,
     /// The deltas of the current burst of commands, which go to the store when it ends.
     to_store: BTreeMap<DocId, (Kind, Vec<Arc<Delta>>)>,
     /// The in-flight permits of messages whose content has not been passed to the store yet.
@@ -192,6 +197,7 @@ impl Driver {
             unopened: BTreeSet::new(),
             departed: BTreeMap::new(),
             ready: BTreeSet::new(),
+            silent: BTreeMap::new(),
             to_store: BTreeMap::new(),
             inflight_permit: None,
             scratch: Vec::new(),
@@ -306,7 +312,7 @@ impl Driver {
             Command::Loaded { doc, read } => self.finish_load(now, doc, read),
             Command::Offloaded(finished) => self.finish_work(now, *finished),
             Command::LinkUp { link, dialed, wire } => {
-                self.connections.insert(link, Connection { wire, dialed, name: None });
+                self.connections.insert(link, Connection { wire, dialed, name: None, messages: 0 });
                 self.unopened.insert(link);
                 if !dialed {
                     self.open_link(now, link);
@@ -315,6 +321,7 @@ impl Driver {
             Command::LinkDown { link } => self.handle_departure(now, link),
             Command::Message { link, bytes, inflight, queued } => {
                 self.open_link(now, link);
+                self.note_message(now, link, &bytes);
                 let Some(bytes) = self.admit_message(link, bytes, queued) else { return };
                 match &mut self.inflight_permit {
                     Some(taken) => taken.merge(inflight),
@@ -475,6 +482,7 @@ impl Driver {
     /// Sends one message on each link that has pending work and a writable socket.
     fn transmit(&mut self) {
         let now = self.now();
+        self.keep_silence();
         for link in std::mem::take(&mut self.ready) {
             let wire = self.connections.get(&link).map(|connection| &connection.wire);
             let Some(wire) = wire.filter(|wire| wire.has_room(self.lane)) else { continue };
@@ -662,6 +670,7 @@ impl Driver {
 
     fn remove_link(&mut self, link: LinkId) {
         self.ready.remove(&link);
+        self.silent.remove(&link);
         self.unopened.remove(&link);
         self.followers.remove_link(self.now(), link);
         self.release_link(link);

@@ -272,6 +272,8 @@ pub(crate) enum Report {
     Heads(Vec<(DocId, Update)>),
     /// All pages of a prefix have been reported. The first had this horizon.
     Listed(String, u64),
+    /// Some daemon has found damage in the stored rows of a document.
+    Damaged(DocId),
     /// The answer to [`SharedStore::find_damage`].
     ReadBack(Vec<DocId>, Vec<(DocId, VersionVector)>),
     /// A page of a prefix keeps failing, for this reason.

@@ -11,7 +11,13 @@ ALTER TABLE sync_writers DROP CONSTRAINT sync_writers_pkey, ADD PRIMARY KEY (id,
 -- `sync_documents` is missing.
 CREATE TABLE sync_names (name text COLLATE "C", lane smallint NOT NULL, kind smallint NOT NULL);
 INSERT INTO sync_names SELECT name, lane, kind FROM sync_documents;
-ALTER TABLE sync_names ADD PRIMARY KEY (name);
+-- `damage_found` is the position in the change feed at which a daemon last found a row of deltas damaged or missing.
+ALTER TABLE sync_names ADD PRIMARY KEY (name), ADD damage_found bigint;
+CREATE INDEX sync_names_damage_found ON sync_names (damage_found) WHERE damage_found IS NOT NULL;
+
+CREATE OR REPLACE FUNCTION sync_report_damage(doc text) RETURNS void LANGUAGE sql AS $$
+    UPDATE sync_names SET damage_found = sync_position(pg_current_xact_id()) WHERE name = doc;
+$$;
 
 -- The rows of a document can be rebuilt from its deltas: a snapshot has its version too, and all have the kind. Of those
 -- from format 1, only the first has it.

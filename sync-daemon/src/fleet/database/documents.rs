@@ -70,7 +70,7 @@ impl Rows {
         Ok(Rows { epoch: Arc::clone(epoch), doc, head, base_seq: number(row, 4)?, rows: row.try_get(5)? })
     }
 
-    pub(super) fn doc(&self) -> &DocId {
+    pub(in crate::fleet) fn doc(&self) -> &DocId {
         &self.doc
     }
 
@@ -154,7 +154,7 @@ impl Database {
             "SELECT w.name, coalesce(h.kind, 0::smallint), coalesce(h.seq, 0), coalesce(h.version, ''), w.known,
                 CASE WHEN w.with_deltas THEN
                     ARRAY(SELECT deltas FROM sync_deltas x WHERE x.name = h.name AND x.seq > w.known ORDER BY x.seq) END,
-                coalesce(h.changed, 0),
+                coalesce(h.changed, 0), coalesce(h.seq - greatest(w.known, h.base_seq - 1), 0),
                 CASE WHEN w.known = 0 OR coalesce(h.seq, 0) < w.known THEN sync_is_damaged(w.name) END
             FROM unnest($1, $2, $3) w (name, known, with_deltas) {HEAD_OF_NAME}
             WHERE coalesce(h.seq, 0) <> w.known OR CASE WHEN coalesce(h.seq, 0) = 0 THEN sync_is_damaged(w.name) END"
@@ -177,8 +177,12 @@ impl Database {
                 }
                 deltas
             };
-            let deltas = rows.into_iter().filter_map(decode).flatten().collect();
-            Ok((doc, Update { after: number(row, 4)?, deltas: Some(deltas), ..head }))
+            let (after, readable) = (number(row, 4)?, Vec::from_iter(rows.into_iter().filter_map(decode)));
+            // A lane fetches all rows again whenever a damaged document changes, which must not be another report.
+            if after > 0 && head.kind != Kind::DELETED && (readable.len() as u64) < number(row, 7)? {
+                self.findings.add(&doc);
+            }
+            Ok((doc, Update { after, deltas: Some(readable.into_iter().flatten().collect()), ..head }))
         };
         let (mut epoch, mut rows) = self.query(&statement, &parameters).await?;
         if self.mend(&rows).await? {
@@ -336,7 +340,10 @@ pub(super) fn last_with_prefix(prefix: &str) -> String {
 }
 
 /// Reads rows whose last column is the horizon. If there is no document, one row has only that.
-fn page<T>(rows: &[Row], read: fn(&Row) -> Result<(DocId, T), QueryError>) -> Result<Page<T>, QueryError> {
+pub(super) fn page<T>(
+    rows: &[Row],
+    read: fn(&Row) -> Result<(DocId, T), QueryError>,
+) -> Result<Page<T>, QueryError> {
     let horizon = rows.first().map_or(Ok(0), |row| number(row, row.len() - 1))?;
     Ok(Page { docs: rows.iter().filter(|row| has_name(row)).map(read).collect::<Result<_, _>>()?, horizon })
 }

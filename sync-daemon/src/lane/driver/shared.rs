@@ -110,6 +110,7 @@ impl Driver {
             follower.handle_timeout(now, &|doc| waiters.has_any(doc) || waiting_for_load.contains_key(doc));
         let (kept, mut idle): (Vec<_>, Vec<_>) = idle.into_iter().partition(|doc| self.awaits_read_back(doc));
         self.read_back(kept);
+        self.read_back_suspects();
         for doc in unloaded {
             self.node.loaded(now, &doc, None);
             idle.push(doc);
@@ -175,6 +176,7 @@ impl Driver {
                 self.node.relay_presence_again(&Interest::everything());
             }
             Report::Fetched(wants, found, failed) => self.handle_fetched(now, &wants, found, failed),
+            Report::Damaged(doc) => follower.suspect(doc),
             Report::ReadBack(docs, damaged) => self.finish_read_back(&docs, damaged),
             Report::Unlisted(prefix, reason) => self.refuse_links_of_prefix(&prefix, &reason),
             Report::Heads(heads) => {

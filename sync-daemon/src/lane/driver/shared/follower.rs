@@ -94,6 +94,8 @@ pub(in crate::lane::driver) struct Follower {
     failed_loads: Retries<()>,
     /// What is wrong with damaged documents, and the commit at which each was last read.
     damaged: BTreeMap<DocId, (String, u64)>,
+    /// The documents that were reported as damaged, until they are read back.
+    suspects: BTreeSet<DocId>,
     /// What the store has lost, as found in this turn.
     lost: Vec<Record>,
     queries: Queries,
@@ -125,6 +127,7 @@ impl Follower {
             failed_fetches: Retries::default(),
             failed_loads: Retries::default(),
             damaged: BTreeMap::new(),
+            suspects: BTreeSet::new(),
             lost: Vec::new(),
         }
     }
@@ -203,6 +206,24 @@ impl Follower {
         docs.retain(|doc| self.set.step_read_back(doc, ReadBack::Due, ReadBack::Running));
         if !docs.is_empty() {
             self.queries.read_back(docs);
+        }
+    }
+
+    pub(super) fn suspect(&mut self, doc: DocId) {
+        self.suspects.insert(doc);
+    }
+
+    /// Reads back the suspects that are `in_memory`. Others that are `in_use` wait for that.
+    pub(super) fn read_back_suspects(
+        &mut self,
+        in_use: &dyn Fn(&DocId) -> bool,
+        in_memory: &dyn Fn(&DocId) -> bool,
+    ) {
+        self.suspects.retain(in_use);
+        let docs =
+            Vec::from_iter(self.suspects.extract_if(.., |doc| in_memory(doc) && !self.set.is_doubted(doc)));
+        if !docs.is_empty() {
+            self.queries.read_back_suspects(docs);
         }
     }
 

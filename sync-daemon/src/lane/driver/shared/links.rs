@@ -134,7 +134,7 @@ impl Driver {
         }
     }
 
-    fn send_away(&mut self, link: LinkId, reason: String) {
+    pub(in crate::lane::driver) fn send_away(&mut self, link: LinkId, reason: String) {
         self.node.handle(self.now(), Input::LinkDown { link });
         self.close(link, CloseCode::Again, reason);
     }

@@ -156,6 +156,24 @@ impl Queries {
         });
     }
 
+    /// Like [`read_back`](Self::read_back), but documents that cannot be read now become suspects again after a pause.
+    pub(super) fn read_back_suspects(&mut self, docs: Vec<DocId>) {
+        let (store, post) = self.handles();
+        self.tasks.spawn(async move {
+            let mut failed = Vec::new();
+            for doc in docs {
+                match store.find_damage(std::slice::from_ref(&doc)).await {
+                    Ok(damaged) => post(Report::ReadBack(Vec::new(), damaged)),
+                    Err(_) => failed.push(doc),
+                }
+            }
+            if !failed.is_empty() {
+                sleep(LONGEST_PAUSE).await;
+                failed.into_iter().map(Report::Damaged).for_each(post);
+            }
+        });
+    }
+
     /// See [`SharedStore::rescue`].
     pub(super) fn rescue(&mut self, records: Vec<Record>) {
         let (store, generation) = (Arc::clone(&self.store), self.generation);

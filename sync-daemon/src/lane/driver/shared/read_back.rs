@@ -1,5 +1,6 @@
-//! Reads back a written document before the lane forgets it. If an earlier row was damaged while the document was in
-//! memory, the commits that build on that row could not be read again, and the lane has the last good copy.
+//! Reads back a written document before the lane forgets it, and any document in which a daemon has found damage. If a
+//! row was damaged while the document was in memory, the commits that build on that row could not be read again, and the
+//! lane may have the last good copy.
 
 use crdt::VersionVector;
 use crdt::sync::DocId;
@@ -24,6 +25,13 @@ impl Driver {
         }
     }
 
+    /// Starts to read back the documents in memory that were reported as damaged.
+    pub(super) fn read_back_suspects(&mut self) {
+        if let Some(follower) = &mut self.follower {
+            follower.read_back_suspects(&|doc| self.node.is_in_use(doc), &|doc| self.node.doc(doc).is_some());
+        }
+    }
+
     /// Stores again what cannot be read of the `damaged` documents, which come with their readable versions.
     pub(super) fn finish_read_back(&mut self, docs: &[DocId], damaged: Vec<(DocId, VersionVector)>) {
         if let Some(follower) = &mut self.follower {
@@ -31,7 +39,12 @@ impl Driver {
         }
         self.handle_outputs();
         for (doc, readable) in damaged {
-            if self.node.durable(&doc).is_some_and(|durable| !readable.covers(durable)) {
+            if self.node.doc(&doc).is_none() || self.is_doubted(&doc) {
+                // Nothing of it can be queued now.
+                if let Some(follower) = &mut self.follower {
+                    follower.suspect(doc);
+                }
+            } else if self.node.durable(&doc).is_some_and(|durable| !readable.covers(durable)) {
                 tracing::error!(%doc, "a document in the database is damaged; the copy in memory is stored again");
                 self.store_again(&doc, &readable, false);
             }

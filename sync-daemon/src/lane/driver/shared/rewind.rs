@@ -50,7 +50,7 @@ impl Driver {
         self.node.allow_edits(doc);
     }
 
-    fn is_doubted(&self, doc: &DocId) -> bool {
+    pub(super) fn is_doubted(&self, doc: &DocId) -> bool {
         self.follower.as_ref().is_some_and(|follower| follower.set().is_doubted(doc))
     }
 
