@@ -13,8 +13,10 @@ const FAKETIME = libraryFolders.map(folder => join(folder, 'faketime/libfaketime
 if (!FAKETIME) throw new Error('the chaos test needs libfaketime: apt install faketime')
 
 export class Clock {
+  /** How often the clock has been set back. */
+  setbacks = 0
   #file
-  #offset
+  #offset = 0
 
   constructor(owner, folder) {
     this.owner = owner
@@ -29,6 +31,7 @@ export class Clock {
 
   /** A process notices the change within a second. */
   set(offset) {
+    if (offset < this.#offset) this.setbacks++
     this.#offset = offset
     writeFileSync(`${this.#file}.new`, `${offset < 0 ? '' : '+'}${offset}\n`)
     renameSync(`${this.#file}.new`, this.#file)

@@ -220,8 +220,11 @@ impl Follower {
         in_memory: &dyn Fn(&DocId) -> bool,
     ) {
         self.suspects.retain(in_use);
-        let docs =
-            Vec::from_iter(self.suspects.extract_if(.., |doc| in_memory(doc) && !self.set.is_doubted(doc)));
+        let is_due = |doc: &&DocId| in_memory(doc) && !self.set.is_doubted(doc);
+        let docs = Vec::from_iter(self.suspects.iter().filter(is_due).cloned());
+        for doc in &docs {
+            self.suspects.remove(doc);
+        }
         if !docs.is_empty() {
             self.queries.read_back_suspects(docs);
         }
