@@ -1,5 +1,6 @@
 // The PostgreSQL servers of a fleet: a primary, and a second server that takes over from it.
 import { Postgres, url } from '../support/servers.mjs'
+import { until } from '../support/wait.mjs'
 import { Disk } from './audit.mjs'
 import { command } from './site.mjs'
 
@@ -38,6 +39,9 @@ export class Database {
 
   /** Replaces the tables by a backup of the daemon, or by the output of `pg_dump`. */
   async restore(backup) {
+    // A daemon that was killed behind a silently broken line has left its sessions open.
+    const sessions = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'sync-daemon'"
+    await until('the sessions of the daemons have ended', async () => !await this.primary.sql(sessions))
     await this.primary.sql('DROP SCHEMA public CASCADE; CREATE SCHEMA public')
     if (backup.endsWith('.sql')) await this.primary.load(backup)
     else await command(['restore', backup, '--store', url(this.primary)])
