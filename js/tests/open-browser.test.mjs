@@ -233,6 +233,8 @@ test('a worker syncs for a page without a server, which catches up after it was 
   const tab = await openTab(profile)
   await add(tab, 'page')
   await tab.evaluate(() => doc.whenStored().then(() => document.dispatchEvent(new Event('freeze'))))
+  // The event does not stop the page's timers, so its pending check of the store must run before the worker writes.
+  await tab.evaluate(() => new Promise(resolve => setTimeout(resolve, 1100)).then(() => doc.whenStored()))
   const seen = await tab.evaluate(server => new Promise((resolve, reject) => {
     const worker = Object.assign(new Worker('/app.js', { type: 'module' }), { onmessage: ({ data }) => resolve(data), onerror: reject })
     worker.postMessage({ server })
