@@ -120,9 +120,15 @@ impl Peer {
         let (id, (answer, written)) = (doc.clone(), oneshot::channel());
         let begin = move |driver: &mut Driver, now| {
             let wall = platform::wall_clock_ms();
+            let may_write = !driver.is_stranded(&id, true);
             let edit = move |doc: &mut AnyDoc| {
                 let before = doc.version().clone();
                 let value = edit(doc, wall);
+                // Only an event gets a new history stored and sent, but an app that may only read must not write
+                // one. The version includes the event, so that the caller can wait for it.
+                if let Some(doc) = doc.as_doc_mut().filter(|_| may_write) {
+                    doc.announce_history();
+                }
                 (Written { value, version: doc.version_with_heads(&before) }, Publish::AtOnce)
             };
             driver.edit(now, &id, kind, edit, answer)

@@ -37,6 +37,7 @@ async fn history_reaches_peers_that_are_offline_or_join_late_and_survives_restar
     let phone = start(dir, "phone", client(&[url(&hub)])).await;
     let mut versions = vec![put(&laptop, "n", 1).await];
     let started = laptop.edit(&note(), |doc, _| doc.keep_history()).await.unwrap();
+    assert!(!versions[0].covers(&started.version), "the version includes the start of the history");
     has(&phone, &started.version).await;
 
     // The phone never calls `keep_history`, and edits offline after a restart. The laptop is away meanwhile.

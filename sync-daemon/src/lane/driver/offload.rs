@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use crdt::doc::{AnyDoc, Rollback, TentativeEdit};
-use crdt::sync::{DocId, Document, Kind, Lent, Millis, OpenError, Role};
+use crdt::sync::{DocId, Document, Kind, Lent, Millis, OpenError};
 use crdt::{Replicated, VersionVector};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -96,15 +96,6 @@ impl Driver {
     ) -> Result<(), OpenError> {
         self.node.edit(now, id, kind, |_| ())?; // checks whether editing is allowed
         let (lent, has_store) = (self.node.lend(id).ok_or(OpenError::Parked)?, self.has_store());
-        // Only an event gets a new history stored and sent, but an app that may only read must not write one.
-        let may_write = self.node.config().role != Role::Client || !self.is_stranded(id, true);
-        let edit = move |doc: &mut AnyDoc| {
-            let result = edit(doc);
-            if let Some(doc) = doc.as_doc_mut().filter(|_| may_write) {
-                doc.announce_history();
-            }
-            result
-        };
         let work = move |lent: &mut Lent<AnyDoc>| match catch_unwind(AssertUnwindSafe(|| {
             lent.try_edit_tentatively(has_store, edit)
         })) {
