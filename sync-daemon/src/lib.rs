@@ -66,6 +66,8 @@ mod api;
 mod auth;
 mod authors;
 #[doc(hidden)] // for the program
+pub mod backoff;
+#[doc(hidden)] // for the program
 pub mod backup;
 #[doc(hidden)] // for the program
 pub mod builtin;

@@ -5,8 +5,8 @@
 
 // Each endpoint has one task (`sender`), which reads the feed into a `schedule`, saves its `progress`, and starts a
 // `delivery` for each request that is due.
-mod backoff;
 mod delivery;
+mod pause;
 mod payload;
 mod progress;
 mod schedule;

@@ -17,6 +17,7 @@ use super::health::Check;
 use super::member::Parts;
 use super::message::Item;
 use super::standby::Leadership;
+use crate::backoff::Backoff;
 use crate::lane::lane;
 use crate::platform;
 use crate::storage::Guard;
@@ -159,7 +160,8 @@ pub(super) async fn commit_lost(
 
 /// Sends a batch until the database has answered. Returns the epoch in which it did.
 async fn commit(parts: &Parts, batch: &Batch) -> (Arc<Epoch>, Vec<Outcome>) {
-    let (leader_key, mut pause) = (Leadership::key(), FIRST_RETRY);
+    let leader_key = Leadership::key();
+    let mut backoff = Backoff::new(FIRST_RETRY, LONGEST_RETRY);
     loop {
         let leader = match &parts.leadership {
             Some(leadership) => Some((leader_key.as_slice(), leadership.fence().await)),
@@ -190,8 +192,7 @@ async fn commit(parts: &Parts, batch: &Batch) -> (Arc<Epoch>, Vec<Outcome>) {
             }
             Err(error) => parts.health.fail(Check::Commits, error.to_string()),
         }
-        sleep(pause).await;
-        pause = LONGEST_RETRY.min(2 * pause);
+        sleep(backoff.advance()).await;
     }
 }
 

@@ -6,6 +6,7 @@ use crdt::sync::DocId;
 use tokio::time::Instant;
 
 use super::{Lease, LeaseError, LeaseKey, MAX_HOLDER_BYTES, MAX_TTL};
+use crate::backoff::{Backoff, jitter};
 use crate::peer::Peer;
 use crate::store::Space;
 
@@ -48,13 +49,13 @@ impl Operation<'_> {
         self.check(name)?;
         let Operation::Acquire { wait, .. } = self else { return self.attempt(peer, name).await };
         // Polling also notices a release at another member of a fleet.
-        let (started, mut pause) = (Instant::now(), FIRST_PAUSE);
+        let started = Instant::now();
+        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
         loop {
             match self.attempt(peer, name).await {
                 Err(LeaseError::Held(held)) if started.elapsed() < wait && !peer.is_leaving() => {
                     let left = wait.saturating_sub(started.elapsed()).min(held.remaining);
-                    tokio::time::sleep(pause.mul_f64(0.5 + fastrand::f64() / 2.0).min(left)).await;
-                    pause = LONGEST_PAUSE.min(2 * pause);
+                    tokio::time::sleep(jitter(backoff.advance(), 0.5..1.0).min(left)).await;
                 }
                 outcome => return outcome,
             }

@@ -23,6 +23,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
+use crate::backoff::Backoff;
 use crate::lane::driver::Command;
 use crate::lane::{LANES, Lanes};
 use crate::net::admission::Ticket;
@@ -259,10 +260,9 @@ where
 /// closes it if the peer does not identify itself in time.
 async fn watch_handshake(link: LinkId, wire: &Wire, lanes: &Lanes, ticket: Option<Ticket>) -> Infallible {
     let opened = Instant::now();
-    let mut pause = FIRST_LOOK;
-    while ticket.is_some() && opened.elapsed() + pause < HELLO_WITHIN {
-        tokio::time::sleep(pause).await;
-        pause *= 2;
+    let mut backoff = Backoff::new(FIRST_LOOK, HELLO_WITHIN);
+    while ticket.is_some() && opened.elapsed() + backoff.pause() < HELLO_WITHIN {
+        tokio::time::sleep(backoff.advance()).await;
         let arriving =
             if wire.is_identified() { owes(link, lanes).await } else { opened.elapsed() < SILENT_AT_MOST };
         if !arriving {

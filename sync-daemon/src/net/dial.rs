@@ -23,6 +23,7 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::error::ProtocolError;
 
 use crate::auth::AccessToken;
+use crate::backoff::jitter;
 use crate::error::StartError;
 pub(crate) use crate::net::address::Target;
 use crate::net::conn::{self, Pipe, Reader, Wire, Writer};
@@ -270,7 +271,7 @@ pub(super) fn describe(error: &Error) -> String {
 pub(super) fn retry_after(error: &Error) -> Option<Duration> {
     let Error::Http(reply) = error else { return None };
     let seconds = reply.headers().get("retry-after")?.to_str().ok()?.parse::<u64>().ok()?;
-    Some(Duration::from_secs(seconds.clamp(1, AGAIN_AT_MOST)).mul_f64(1.0 + fastrand::f64() / 4.0))
+    Some(jitter(Duration::from_secs(seconds.clamp(1, AGAIN_AT_MOST)), 1.0..1.25))
 }
 
 /// Why the peer refuses this one, or cannot prove its identity: waiting does not help. A proxy whose daemon is restarting answers

@@ -11,6 +11,7 @@ use crdt::sync::DocId;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Peer;
+use crate::backoff::Backoff;
 use crate::error::PeerError;
 use crate::lane::driver::Driver;
 use crate::lease::LeaseKey;
@@ -21,7 +22,8 @@ use crate::store::Space;
 pub(super) const MIN_PATIENCE: Duration = Duration::from_secs(1);
 /// How long an ordinary request waits for the commits of other daemons before it goes ahead without them.
 const REFRESH_WITHIN: Duration = Duration::from_secs(2);
-/// The longest pause between two attempts, in milliseconds.
+/// The bound of the random pause between two attempts doubles from the first value to the second.
+const FIRST_PAUSE_MS: u64 = 2;
 const MAX_PAUSE_MS: u64 = 32;
 
 /// The state of a document on which a result rests.
@@ -57,6 +59,7 @@ pub(crate) struct Decision {
     patience: Duration,
     started: Instant,
     attempts: u32,
+    backoff: Backoff<u64>,
     /// Whether the last attempt began with all that other daemons had committed.
     is_current: bool,
 }
@@ -79,6 +82,7 @@ impl Decision {
             patience: patience.max(MIN_PATIENCE),
             started: Instant::now(),
             attempts: 0,
+            backoff: Backoff::new(FIRST_PAUSE_MS, MAX_PAUSE_MS),
             is_current: false,
         }
     }
@@ -98,10 +102,7 @@ impl Decision {
             if self.started.elapsed() > self.patience / 4 * 3 {
                 return Err(PeerError::Conflict);
             }
-            sleep(Duration::from_millis(fastrand::u64(
-                ..2u64.saturating_pow(self.attempts).min(MAX_PAUSE_MS),
-            )))
-            .await;
+            sleep(Duration::from_millis(fastrand::u64(..self.backoff.advance()))).await;
         }
         self.attempts += 1;
         if self.guard.is_none() {

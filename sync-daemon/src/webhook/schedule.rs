@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crdt::sync::{DocId, Millis};
 use serde::{Deserialize, Serialize};
 
-use super::backoff::Backoff;
+use super::pause::Pause;
 use super::payload::Event;
 use crate::feed::Cursor;
 
@@ -99,18 +99,24 @@ struct Document {
     retry: Option<Retry>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Retry {
-    backoff: Backoff,
+    pause: Pause,
     /// The number of deliveries to the endpoint at the time of the last failure.
     deliveries: u64,
+}
+
+impl Retry {
+    fn new() -> Self {
+        Retry { pause: Pause::up_to(MAX_DOCUMENT_PAUSE), deliveries: 0 }
+    }
 }
 
 impl Document {
     /// When the next request may be sent, if one is waiting and none is in flight.
     fn due(&self) -> Option<Millis> {
         let batch = self.waiting.as_ref().filter(|_| self.in_flight.is_none())?;
-        Some(batch.due.max(self.retry.as_ref().map_or(0, |retry| retry.backoff.until())))
+        Some(batch.due.max(self.retry.as_ref().map_or(0, |retry| retry.pause.until())))
     }
 
     fn batches(&self) -> impl Iterator<Item = &Batch> {
@@ -123,17 +129,17 @@ struct Queue {
     due: BTreeSet<(Millis, DocId)>,
     /// How many more requests may be in flight.
     slots: usize,
-    backoff: Backoff,
+    pause: Pause,
 }
 
 impl Queue {
     fn new(slots: usize) -> Self {
-        Queue { due: BTreeSet::new(), slots, backoff: Backoff::default() }
+        Queue { due: BTreeSet::new(), slots, pause: Pause::up_to(MAX_QUEUE_PAUSE) }
     }
 
     fn deadline(&self) -> Option<Millis> {
         let (due, _) = self.due.first().filter(|_| self.slots > 0)?;
-        Some(self.backoff.until().max(*due))
+        Some(self.pause.until().max(*due))
     }
 }
 
@@ -182,7 +188,7 @@ impl Schedule {
         };
         for (doc, Failure { event, since }) in failures {
             let waiting = Some(Batch { event, since, due: 0, resume: None });
-            schedule.put(doc, Document { in_flight: None, waiting, retry: Some(Retry::default()) });
+            schedule.put(doc, Document { in_flight: None, waiting, retry: Some(Retry::new()) });
         }
         schedule
     }
@@ -249,7 +255,8 @@ impl Schedule {
 
     fn succeed(&mut self, doc: &DocId, document: &mut Document) {
         self.deliveries += 1;
-        (self.first_attempts.backoff, self.retries.backoff) = Default::default();
+        self.first_attempts.pause = Pause::up_to(MAX_QUEUE_PAUSE);
+        self.retries.pause = Pause::up_to(MAX_QUEUE_PAUSE);
         if document.retry.take().is_some() {
             self.unsaved_failures.insert(doc.clone(), None);
         }
@@ -257,19 +264,19 @@ impl Schedule {
 
     fn back_off(&mut self, now: Millis, document: &mut Document, outcome: Outcome) {
         if document.retry.is_some() {
-            self.retries.backoff.grow(now, MAX_QUEUE_PAUSE, &mut self.random);
+            self.retries.pause.grow(now, &mut self.random);
         } else if outcome != Outcome::Rejected {
-            self.first_attempts.backoff.grow(now, MAX_QUEUE_PAUSE, &mut self.random);
+            self.first_attempts.pause.grow(now, &mut self.random);
         }
         if let Outcome::Failed { retry_after: Some(pause) } = outcome {
             self.retry_after = self.retry_after.max(now + pause.min(MAX_RETRY_AFTER));
         }
         // A document's own pause grows only while others succeed, so that it is short at the end of an outage.
-        let retry = document.retry.get_or_insert_default();
+        let retry = document.retry.get_or_insert_with(Retry::new);
         if std::mem::replace(&mut retry.deliveries, self.deliveries) < self.deliveries {
-            retry.backoff.grow(now, MAX_DOCUMENT_PAUSE, &mut self.random);
+            retry.pause.grow(now, &mut self.random);
         } else {
-            retry.backoff.repeat(now, &mut self.random);
+            retry.pause.repeat(now, &mut self.random);
         }
     }
 

@@ -14,6 +14,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
 use super::{Entry, MAX_BYTES, Revocations};
+use crate::backoff::Backoff;
 use crate::net::dial::{Dialer, Target};
 use crate::peer::{Peer, WeakPeer};
 use crate::throttle::warn_throttled;
@@ -116,7 +117,8 @@ async fn follow(revocations: Revocations, dialer: Dialer, target: Target) {
     let (mut changes, peer) = (revocations.0.list.subscribe(), target.status().url);
     // The digest in the last reply, and that of the list that the peer was offered since.
     let (mut seen, mut offered) = (None::<String>, None::<String>);
-    let (mut backoff, mut logged) = (FIRST_BACKOFF, None);
+    let mut backoff = Backoff::new(FIRST_BACKOFF, MAX_BACKOFF);
+    let mut logged = None;
     loop {
         changes.mark_unchanged();
         let list = revocations.list();
@@ -143,18 +145,18 @@ async fn follow(revocations: Revocations, dialer: Dialer, target: Target) {
                 }
                 offered = (seen.as_ref() == Some(&reply.digest)).then_some(digest);
                 reply.entries.into_iter().for_each(|entries| revocations.merge(entries));
-                (seen, backoff, logged) = (Some(reply.digest), FIRST_BACKOFF, None);
+                (seen, logged) = (Some(reply.digest), None);
+                backoff.reset();
                 tokio::time::sleep(PAUSE).await;
             }
             Err(reason) => {
                 // The first failure usually means that the peer is stopping, which its link reports.
-                if backoff > 2 * FIRST_BACKOFF && logged.as_ref() != Some(&reason) {
+                if backoff.pause() > 2 * FIRST_BACKOFF && logged.as_ref() != Some(&reason) {
                     tracing::warn!(peer, reason, "cannot exchange revocations with a peer; will keep trying");
                     logged = Some(reason);
                 }
                 (seen, offered) = (None, None);
-                tokio::time::sleep(backoff).await;
-                backoff = (backoff * 2).min(MAX_BACKOFF);
+                tokio::time::sleep(backoff.advance()).await;
             }
         }
     }

@@ -12,6 +12,7 @@ use super::layout::Layout;
 use super::link::Link;
 use super::url::Address;
 use super::{Listener, Shared};
+use crate::backoff::{Backoff, jitter};
 
 /// The pause between attempts to reconnect doubles from the first value to the second.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
@@ -36,14 +37,13 @@ impl Supervisor {
     }
 
     pub(super) async fn run(mut self) {
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
         loop {
             if self.shared.router().outage().is_none() {
                 self.wait_for_change().await;
-                pause = FIRST_PAUSE;
+                backoff.reset();
             }
-            tokio::time::sleep(pause.mul_f64(0.5 + fastrand::f64() / 2.0)).await;
-            pause = (2 * pause).min(LONGEST_PAUSE);
+            tokio::time::sleep(jitter(backoff.advance(), 0.5..1.0)).await;
             if let Err(fault) = self.repair().await {
                 self.shared.report_outage(&fault);
             }

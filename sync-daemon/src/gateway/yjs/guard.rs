@@ -9,9 +9,11 @@ use crdt::yjs::YjsDoc;
 use crdt::{ApplyError, ReplicaId, Replicated, Span, VersionVector};
 
 use crate::authors::{Patience, attribute_yjs_update};
+use crate::backoff::Backoff;
 use crate::net::budget::{Budget, Permit};
 
-/// The most ticks between two requests for an update that was withheld.
+/// The ticks between two requests for an update that was withheld double from the first value to the second.
+const FIRST_BACKOFF: u32 = 4;
 const MAX_BACKOFF: u32 = 32;
 /// How many bytes all connections together may keep of withheld updates. Clients are asked again for the others.
 static KEPT: Budget = Budget::new(4 * crdt::sync::MAX_TRANSFER);
@@ -52,9 +54,9 @@ struct Withheld {
     refused_for: Option<ReplicaId>,
     /// Whether the client was asked for them again.
     is_asked: bool,
-    /// The ticks until the client is asked even if nothing has changed, and how many it was last time.
+    /// The ticks until the client is asked even if nothing has changed.
     ticks_left: u32,
-    backoff: u32,
+    backoff: Backoff<u32>,
 }
 
 impl Withheld {
@@ -68,7 +70,7 @@ impl Withheld {
             refused_for: None,
             is_asked: true,
             ticks_left: 0,
-            backoff: 2,
+            backoff: Backoff::new(FIRST_BACKOFF, MAX_BACKOFF),
         }
     }
 
@@ -224,8 +226,7 @@ impl Guard {
         }
         let withheld = self.withheld.get_or_insert_with(Withheld::new);
         if std::mem::take(&mut withheld.is_asked) {
-            withheld.backoff = (withheld.backoff * 2).min(MAX_BACKOFF);
-            withheld.ticks_left = withheld.backoff;
+            withheld.ticks_left = withheld.backoff.advance();
         }
         if withheld.foreign.is_empty() && withheld.refused_for.is_none() {
             withheld.patience = Patience::start();

@@ -1,5 +1,6 @@
 //! Keeps a link to one peer: dials it, and reconnects with exponential backoff and jitter.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
+use crate::backoff::{Backoff, jitter};
 use crate::event::Event;
 use crate::lane::{Lanes, WeakLanes};
 use crate::net::conn::{self, Pipe, Reader, Wire};
@@ -19,6 +21,7 @@ use crate::peer::shutdown::Sockets;
 use crate::status::PeerStatus;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const JITTER: Range<f64> = 0.5..1.5;
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 /// A link that lasted this long counts as stable, so that the next pause is short again.
 const STABLE_AFTER: Duration = Duration::from_secs(10);
@@ -70,61 +73,62 @@ impl Connector {
         // The tasks of the current link and of the one that it replaces. Each returns its wire.
         let mut tasks = FuturesUnordered::<BoxFuture<'_, Arc<Wire>>>::new();
         let mut current: Option<(Arc<Wire>, Instant)> = None;
-        let mut backoff = Backoff { pause: FIRST_PAUSE, longest: self.longest_pause };
+        let mut backoff = Backoff::new(FIRST_PAUSE, self.longest_pause);
         let mut next_attempt = Some(Duration::ZERO);
         // A peer that stays down is logged once, not at every attempt.
         let (mut logged, mut last_end) = (None, None);
         while self.running_lanes().is_some() {
             tokio::select! {
-                biased; // deterministic, so that simulations are reproducible
-                changed = orders.changed() => {
-                    if changed.is_err() || *orders.borrow() == Order::Leave {
-                        break;
-                    }
-                    (backoff.pause, next_attempt) = (FIRST_PAUSE, Some(Duration::ZERO));
-                }
-                Some(ended) = tasks.next() => {
-                    let Some((_, since)) = current.take_if(|(wire, _)| Arc::ptr_eq(wire, &ended)) else { continue };
-                    let (reason, was_stable) = (ended.meter().end(), since.elapsed() > STABLE_AFTER);
-                    let is_news = last_end.replace(reason.clone()).as_ref() != Some(&reason);
-                    if (is_news || was_stable) && self.running_lanes().is_some() {
-                        tracing::warn!(peer = %url, %reason, "lost the link to a peer; will keep trying");
-                    }
-                    report(Some(reason));
-                    if was_stable {
-                        backoff.pause = FIRST_PAUSE;
-                    }
-                    next_attempt = Some(backoff.next_pause());
-                }
-                Some(result) = self.connect_after(next_attempt, &target) => match result {
-                    Ok(ws) => {
-                        let Some(lanes) = self.running_lanes() else { break };
-                        let wire = Arc::clone(ws.get_ref().wire());
-                        wire.meter().set_url(url.clone());
-                        if let Some((old, _)) = current.replace((wire, Instant::now())) {
-                            tracing::info!(peer = %url, "connected to a peer with the new access token");
-                            tasks.push(retire(old).boxed());
+                            biased; // deterministic, so that simulations are reproducible
+                            changed = orders.changed() => {
+                                if changed.is_err() || *orders.borrow() == Order::Leave {
+                                    break;
+                                }
+                                backoff.reset();
+            next_attempt = Some(Duration::ZERO);
+                            }
+                            Some(ended) = tasks.next() => {
+                                let Some((_, since)) = current.take_if(|(wire, _)| Arc::ptr_eq(wire, &ended)) else { continue };
+                                let (reason, was_stable) = (ended.meter().end(), since.elapsed() > STABLE_AFTER);
+                                let is_news = last_end.replace(reason.clone()).as_ref() != Some(&reason);
+                                if (is_news || was_stable) && self.running_lanes().is_some() {
+                                    tracing::warn!(peer = %url, %reason, "lost the link to a peer; will keep trying");
+                                }
+                                report(Some(reason));
+                                if was_stable {
+                                    backoff.reset();
+                                }
+                                next_attempt = Some(jitter(backoff.advance(), JITTER));
+                            }
+                            Some(result) = self.connect_after(next_attempt, &target) => match result {
+                                Ok(ws) => {
+                                    let Some(lanes) = self.running_lanes() else { break };
+                                    let wire = Arc::clone(ws.get_ref().wire());
+                                    wire.meter().set_url(url.clone());
+                                    if let Some((old, _)) = current.replace((wire, Instant::now())) {
+                                        tracing::info!(peer = %url, "connected to a peer with the new access token");
+                                        tasks.push(retire(old).boxed());
+                                    }
+                                    tasks.push(self.serve(ws, lanes).boxed());
+                                    report(None);
+                                    (logged, next_attempt) = (None, None);
+                                }
+                                Err(_) if self.running_lanes().is_none() => break,
+                                Err(Failure { reason, retry_after }) => {
+                                    let is_news = logged.replace(reason.clone()).as_ref() != Some(&reason);
+                                    if is_news && current.is_some() {
+                                        tracing::warn!(peer = %url, %reason, "cannot connect with the new access token; keeping the old link");
+                                    } else if is_news {
+                                        tracing::warn!(peer = %url, %reason, "cannot connect to a peer; will keep trying");
+                                    }
+                                    if current.is_none() {
+                                        report(Some(reason));
+                                    }
+                                    let asked = retry_after.map(|delay| delay.min(self.longest_pause));
+                                    next_attempt = Some(asked.unwrap_or_else(|| jitter(backoff.advance(), JITTER)));
+                                }
+                            },
                         }
-                        tasks.push(self.serve(ws, lanes).boxed());
-                        report(None);
-                        (logged, next_attempt) = (None, None);
-                    }
-                    Err(_) if self.running_lanes().is_none() => break,
-                    Err(Failure { reason, retry_after }) => {
-                        let is_news = logged.replace(reason.clone()).as_ref() != Some(&reason);
-                        if is_news && current.is_some() {
-                            tracing::warn!(peer = %url, %reason, "cannot connect with the new access token; keeping the old link");
-                        } else if is_news {
-                            tracing::warn!(peer = %url, %reason, "cannot connect to a peer; will keep trying");
-                        }
-                        if current.is_none() {
-                            report(Some(reason));
-                        }
-                        let asked = retry_after.map(|delay| delay.min(self.longest_pause));
-                        next_attempt = Some(asked.unwrap_or_else(|| backoff.next_pause()));
-                    }
-                },
-            }
         }
         // If this peer is stopping instead, its lanes close the link after their last edits.
         if let Some((wire, _)) = current.filter(|_| *orders.borrow() == Order::Leave) {
@@ -181,17 +185,4 @@ async fn retire(wire: Arc<Wire>) -> Arc<Wire> {
     tokio::time::sleep(OVERLAP).await;
     wire.leave(CloseCode::Normal, "another link has replaced this one");
     wire
-}
-
-struct Backoff {
-    pause: Duration,
-    longest: Duration,
-}
-
-impl Backoff {
-    fn next_pause(&mut self) -> Duration {
-        let jittered = self.pause.mul_f64(0.5 + fastrand::f64());
-        self.pause = (self.pause * 2).min(self.longest);
-        jittered
-    }
 }

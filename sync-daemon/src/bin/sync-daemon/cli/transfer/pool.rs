@@ -8,6 +8,7 @@ use bytes::Bytes;
 use crdt::sync::DocId;
 use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use hyper::{Method, Request, StatusCode};
+use sync_daemon::backoff::{Backoff, jitter};
 use sync_daemon::http::{self, Answer, Connection};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -81,7 +82,8 @@ impl<'a> Pool<'a> {
     /// # Errors
     /// If other requests would fail too: the daemon is unreachable, refuses the token, or cannot store anything.
     pub(super) async fn send(&self, request: &Request<Bytes>) -> anyhow::Result<Reply> {
-        let (mut pause, mut failing_since) = (FIRST_PAUSE, None);
+        let mut backoff = Backoff::new(FIRST_PAUSE, MAX_PAUSE);
+        let mut failing_since = None;
         loop {
             let (reply, retry_after) = match self.attempt(request).await {
                 Ok(answered) => answered,
@@ -99,9 +101,8 @@ impl<'a> Pool<'a> {
                 }
                 _ => {}
             }
-            let wait = retry_after.unwrap_or(pause).clamp(pause, MAX_PAUSE);
-            tokio::time::sleep(wait.mul_f64(0.5 + fastrand::f64())).await;
-            pause = MAX_PAUSE.min(pause * 2);
+            let wait = retry_after.unwrap_or_default().clamp(backoff.advance(), MAX_PAUSE);
+            tokio::time::sleep(jitter(wait, 0.5..1.5)).await;
         }
     }
 
