@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use crate::backoff::Backoff;
 use crate::error::PeerError;
 use crate::storage::shared::{Failure, Mailbox, Page, Report, SharedStore, Want};
 use crate::store::{Read, Record};
@@ -213,18 +214,17 @@ async fn persist<T, F: Future<Output = Result<T, PeerError>>>(
     query: impl Fn() -> F,
     complain: &(dyn Fn(String) + Sync),
 ) -> T {
-    let mut pause = FIRST_PAUSE;
+    let mut backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
     loop {
         let Failure { reason, was_slow } = match attempt(query()).await {
             Ok(result) => return result,
             Err(failure) => failure,
         };
         if store.outage().is_some() {
-            pause = FIRST_PAUSE;
-        } else if was_slow || pause >= FAILING_PAUSE {
+            backoff.reset();
+        } else if was_slow || backoff.pause() >= FAILING_PAUSE {
             complain(reason);
         }
-        sleep(pause).await;
-        pause = LONGEST_PAUSE.min(2 * pause);
+        sleep(backoff.advance()).await;
     }
 }

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 
 use crdt::sync::{DocId, Millis};
 
+use crate::backoff::Backoff;
+
 /// The pause after a failure doubles from the first value to the second.
 const FIRST_PAUSE: Millis = 500;
 const LONGEST_PAUSE: Millis = 8_000;
 
 struct Retry<T> {
     first_failure: Millis,
-    pause: Millis,
+    backoff: Backoff<Millis>,
     /// When the next attempt is due, and what it is for; `None` while it runs.
     next: Option<(Millis, T)>,
 }
@@ -26,10 +28,10 @@ impl<T> Default for Retries<T> {
 impl<T> Retries<T> {
     /// Schedules the next attempt. Returns for how long the document has been failing.
     pub(super) fn fail(&mut self, now: Millis, doc: &DocId, purpose: T) -> Millis {
-        let first = Retry { first_failure: now, pause: FIRST_PAUSE, next: None };
+        let first =
+            Retry { first_failure: now, backoff: Backoff::new(FIRST_PAUSE, LONGEST_PAUSE), next: None };
         let retry = self.0.entry(doc.clone()).or_insert(first);
-        retry.next = Some((now + retry.pause, purpose));
-        retry.pause = LONGEST_PAUSE.min(2 * retry.pause);
+        retry.next = Some((now + retry.backoff.advance(), purpose));
         now - retry.first_failure
     }
 
