@@ -1,14 +1,16 @@
 //! The file that records which subject's quota each document is charged to.
 //!
-//! Each line is a JSON array of a document's name and its owner. The file is not synced: a document whose
+//! Each line is a JSON array of a document's name and its owner. Appended lines are not synced: a document whose
 //! line is lost is charged to the next subject that writes to it.
 
-use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, BufWriter, Write};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crdt::sync::DocId;
+
+use crate::platform;
 
 #[derive(Clone, Debug)]
 pub(super) struct OwnersFile(PathBuf);
@@ -30,23 +32,19 @@ impl OwnersFile {
             let entry = name.parse().ok().map(|doc| (doc, owner.into()));
             kept.extend(entry.filter(|(doc, owner)| restore(doc, owner)));
         }
-        let temporary = self.0.with_extension("new");
-        let file = File::create(&temporary)?;
-        write(&file, &kept)?;
-        file.sync_all()?;
-        fs::rename(temporary, &self.0)
+        platform::fs::replace(&self.0, &encode(&kept)?)
     }
 
     pub(super) fn append(&self, owners: &[(DocId, Arc<str>)]) -> io::Result<()> {
-        write(&File::options().create(true).append(true).open(&self.0)?, owners)
+        File::options().create(true).append(true).open(&self.0)?.write_all(&encode(owners)?)
     }
 }
 
-fn write(file: &File, owners: &[(DocId, Arc<str>)]) -> io::Result<()> {
-    let mut file = BufWriter::new(file);
+fn encode(owners: &[(DocId, Arc<str>)]) -> io::Result<Vec<u8>> {
+    let mut lines = Vec::new();
     for (doc, owner) in owners {
-        serde_json::to_writer(&mut file, &(doc.as_str(), &**owner))?;
-        file.write_all(b"\n")?;
+        serde_json::to_writer(&mut lines, &(doc.as_str(), &**owner))?;
+        lines.push(b'\n');
     }
-    file.flush()
+    Ok(lines)
 }

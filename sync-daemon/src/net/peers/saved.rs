@@ -1,7 +1,6 @@
 //! The file in the data directory that keeps the peers that were added at run time, one address in each line.
 
-use std::fs::OpenOptions;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use super::{Member, Source};
@@ -30,19 +29,8 @@ pub(crate) fn read(dir: &Path) -> Result<Vec<Member>, StartError> {
     lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).map(parse).collect()
 }
 
-/// Replaces the file atomically and durably.
+/// Replaces the file atomically and durably. Only its owner can read it, as an address may contain an access token.
 pub(crate) fn write(dir: &Path, addresses: &[String]) -> io::Result<()> {
-    let temporary = dir.join(FILE).with_extension("new");
-    let mut options = OpenOptions::new();
-    options.write(true).create(true).truncate(true);
-    // An address may contain an access token.
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut file = options.open(&temporary)?;
     let text = addresses.iter().fold(HEADER.to_owned(), |text, address| text + address + "\n");
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    drop(file);
-    std::fs::rename(&temporary, dir.join(FILE))?;
-    platform::fs::sync_directory(dir)
+    platform::fs::replace(&dir.join(FILE), text.as_bytes())
 }
