@@ -2,12 +2,13 @@
 
 use crdt::Doc;
 use crdt::doc::{MapMut, Ref};
+use json_patch::jsonptr::PointerBuf;
 
 use super::CommandError;
 
 /// Converts a path to a JSON Pointer.
 pub fn to_pointer(path: &str) -> String {
-    format!("/{}", path.replace('~', "~0"))
+    PointerBuf::from_tokens(path.split('/')).to_string()
 }
 
 /// Removes leading slashes, so that commands that write also accept paths in the form that `get` takes.

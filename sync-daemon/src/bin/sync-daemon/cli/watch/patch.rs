@@ -2,6 +2,7 @@
 
 use crdt::doc::{Patch, TreePatch, Value};
 use crdt::text::TextPatch;
+use json_patch::jsonptr::Token;
 use serde_json::json;
 
 /// The patches that turn one value into another, for documents that do not record their own.
@@ -12,7 +13,7 @@ pub(super) fn between(old: &Value, new: &Value) -> Vec<Patch> {
 }
 
 fn compare(path: &str, old: &Value, new: &Value, patches: &mut Vec<Patch>) {
-    let child = |key: &str| format!("{path}/{}", key.replace('~', "~0").replace('/', "~1"));
+    let child = |key: &str| format!("{path}/{}", Token::new(key).encoded());
     match (old, new) {
         _ if old == new => {}
         (Value::Map(old), Value::Map(new)) => {
@@ -118,11 +119,13 @@ pub(super) fn to_json(patch: &Patch) -> serde_json::Value {
 
 #[cfg(test)]
 mod tests {
+    use json_patch::jsonptr::Pointer;
+
     use super::*;
 
     /// Unlike `Value::apply_patch`, this keeps empty containers, as Yjs and automerge do.
     fn apply(root: &mut Value, patch: &Patch) {
-        let keys = patch.path().split('/').skip(1).map(|key| key.replace("~1", "/").replace("~0", "~"));
+        let keys = Pointer::parse(patch.path()).unwrap().tokens().map(|key| key.decoded().into_owned());
         let mut keys = Vec::from_iter(keys);
         let removed_key = matches!(patch, Patch::Value { value: None, .. }).then(|| keys.pop().unwrap());
         let target = keys.into_iter().fold(root, |value, key| match value {
