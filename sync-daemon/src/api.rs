@@ -18,9 +18,6 @@ mod backup;
 mod body;
 mod caller;
 mod changes;
-#[cfg(any(feature = "cli", test))]
-#[doc(hidden)] // for the program, tests and benchmarks
-pub mod client;
 mod clients;
 mod cluster;
 mod command;
@@ -89,6 +86,19 @@ fn routes() -> impl Iterator<Item = &'static Route> {
     ]
     .into_iter()
     .flatten()
+}
+
+/// The method and path of every route, such as `GET /v1/doc/*`.
+#[cfg(any(feature = "cli", test))]
+pub fn describe_routes() -> Vec<String> {
+    let describe = |route: &Route| {
+        let method = format!("{:?}", route.method).to_uppercase();
+        match route.path {
+            Path::Exact(path) | Path::Endpoint(path) => format!("{method} {path}"),
+            Path::Prefix(prefix) => format!("{method} {prefix}*"),
+        }
+    };
+    routes().map(describe).collect()
 }
 
 const ROUTES: &[Route] = &[

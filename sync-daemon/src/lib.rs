@@ -83,17 +83,18 @@ pub mod feed;
 pub mod fleet;
 #[cfg_attr(not(feature = "gateways"), path = "gateway/disabled.rs")]
 mod gateway;
+#[cfg(any(feature = "cli", test))]
+#[doc(hidden)] // for the program, tests and benchmarks
+pub mod http;
+mod http_client;
 mod jobs;
 mod lane;
 pub mod lease;
 mod metrics;
 mod net;
-mod platform;
-#[cfg(any(feature = "cli", test))]
-#[doc(hidden)] // for the program, tests and benchmarks
-pub use api::client as http;
 mod options;
 mod peer;
+mod platform;
 #[cfg(feature = "simulation")]
 pub use platform::simulation;
 mod quota;

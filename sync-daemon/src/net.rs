@@ -10,4 +10,3 @@ pub(crate) mod listener;
 pub(crate) mod peers;
 pub(crate) mod tls;
 pub(crate) mod upgrade;
-pub(crate) mod web;

@@ -20,7 +20,7 @@ use crdt::sync::Interest;
 use futures_util::FutureExt;
 use thiserror::Error;
 
-use crate::net::web::{WebClient, WebUrl};
+use crate::http_client::web::{WebClient, WebUrl};
 use crate::{Peer, PeerConfig, PeerOptions, StartError};
 use delivery::Endpoint;
 use progress::Progress;

@@ -67,7 +67,7 @@ mod tests {
 
     use super::*;
     use crate::PeerConfig;
-    use crate::api::client;
+    use crate::http_client::requests;
     use crate::lane::driver::Command;
 
     const PATIENCE: Duration = Duration::from_secs(30);
@@ -79,7 +79,7 @@ mod tests {
 
     async fn get(peer: &Peer, path: &str) -> (u16, String) {
         let (status, body) =
-            client::get(&peer.local_addr().unwrap().to_string(), path, PATIENCE).await.unwrap();
+            requests::get(&peer.local_addr().unwrap().to_string(), path, PATIENCE).await.unwrap();
         (status.as_u16(), body)
     }
 

@@ -23,7 +23,7 @@ use super::{
     Api, Auth, Caller, Method, Path, Request, Route, docs, forward, health, no_route, routes, write,
 };
 use crate::auth::Granted;
-use crate::net::dial::INTENDED_PATH;
+use crate::http_client::daemon::INTENDED_PATH;
 use crate::net::listener::ConnectionSlot;
 use crate::net::upgrade;
 use crate::options::READ_ONLY;

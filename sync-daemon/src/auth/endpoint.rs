@@ -10,8 +10,9 @@ use hyper::{Method, StatusCode, Uri};
 
 use super::invalid;
 use crate::error::StartError;
-pub(super) use crate::net::web::unexpected;
-use crate::net::web::{self, WebClient, WebUrl};
+use crate::http_client::read_body;
+pub(super) use crate::http_client::web::unexpected;
+use crate::http_client::web::{WebClient, WebUrl};
 
 /// A URL that answers `GET` with JSON. It is displayed without its query, which may hold a secret.
 pub(super) struct Endpoint {
@@ -47,7 +48,7 @@ impl Endpoint {
         headers.insert(header::ACCEPT, HeaderValue::from_static("application/json"));
         let exchange = async {
             let response = self.client.send(Method::GET, &self.url, headers, Bytes::new()).await?;
-            Ok((response.status(), web::read_body(response).await?))
+            Ok((response.status(), read_body(response).await?))
         };
         tokio::time::timeout(within, exchange).await.unwrap_or_else(|_| Err("no answer in time".to_owned()))
     }

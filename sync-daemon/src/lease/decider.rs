@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crdt::sync::Role;
 
-use super::remote::{IdleConnections, Remote};
+use super::remote::Remote;
 use crate::error::StartError;
+use crate::http_client::daemon::DaemonClient;
 use crate::net::dial::{Dialer, Target};
 use crate::options::PeerOptions;
 use crate::peer::Peer;
@@ -71,7 +72,7 @@ pub(crate) struct DeciderState {
     /// The address in [`Decider::Url`].
     target: Option<Target>,
     has_met_daemon: Arc<AtomicBool>,
-    idle: Arc<IdleConnections>,
+    client: DaemonClient,
 }
 
 impl DeciderState {
@@ -86,7 +87,7 @@ impl DeciderState {
             Some(Decider::ThisDaemon) | None => None,
         };
         target.iter().try_for_each(|target| dialer.prepare(target))?;
-        Ok(DeciderState { target, has_met_daemon: Arc::default(), idle: Arc::default() })
+        Ok(DeciderState { target, has_met_daemon: Arc::default(), client: DaemonClient::new(dialer.clone()) })
     }
 
     /// The flag that the lanes set when another daemon links to this one.
@@ -106,8 +107,7 @@ impl Peer {
 
     pub(crate) fn authority(&self) -> Authority {
         let state = self.decider_state();
-        let remote =
-            |target| Authority::Remote(Remote::new(self.dialer().clone(), target, Arc::clone(&state.idle)));
+        let remote = |target| Authority::Remote(Remote::new(state.client.clone(), target));
         if let Some(target) = &state.target {
             return remote(target.clone());
         }

@@ -1,6 +1,5 @@
 //! [`LeaseGuard`]: keeps a lease renewed, and tells when it is lost.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -11,6 +10,7 @@ use super::methods::{LeaseClient, RETRY_PAUSE};
 use super::operation::Operation;
 use super::remote::Remote;
 use super::{Lease, LeaseError, LeaseOptions};
+use crate::http_client::daemon::DaemonClient;
 use crate::net::dial::{Credentials, Dialer, Target};
 
 /// The part of a lease that its holder relies on. The rest allows for a store whose clock runs faster.
@@ -76,7 +76,8 @@ impl LeaseGuard {
         let invalid = |error: crate::StartError| LeaseError::Invalid(error.to_string());
         let target = Target::parse(address).map_err(invalid)?;
         let dialer = Dialer::new(credentials, std::slice::from_ref(&target)).map_err(invalid)?;
-        Self::acquire(LeaseClient::Remote(Remote::new(dialer, target, Arc::default())), name, options).await
+        Self::acquire(LeaseClient::Remote(Remote::new(DaemonClient::new(dialer), target)), name, options)
+            .await
     }
 
     /// The fencing number, to send with every write that the lease protects.

@@ -1,29 +1,25 @@
 //! [`Remote`]: HTTP requests to the daemon that decides, and the form in which leases travel.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::Incoming;
-use hyper::client::conn::http1::SendRequest;
 use hyper::{Method, Request, Response, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::operation::{Operation, Outcome};
 use super::{Lease, LeaseError};
-use crate::net::dial::{Dialer, Target};
-use crate::net::web;
+use crate::http_client::daemon::DaemonClient;
+use crate::http_client::read_body;
+use crate::net::dial::Target;
 
 /// The path of the routes, which the name of the lease follows.
 pub(crate) const ROUTE: &str = "/v1/lease/";
 /// How much longer than the wait that it asks for a request may take.
 const GRACE: Duration = Duration::from_secs(15);
-/// How many connections are kept, and for how long. A daemon closes an idle one after five seconds.
-const MAX_IDLE: usize = 32;
-const KEEP_IDLE: Duration = Duration::from_secs(3);
 
 /// A lease as JSON.
 #[derive(Debug, Serialize, Deserialize)]
@@ -46,55 +42,21 @@ impl From<LeaseJson> for Lease {
     }
 }
 
-/// Open connections, so that a request seldom needs a handshake.
-#[derive(Debug, Default)]
-pub(super) struct IdleConnections(Mutex<Vec<Idle>>);
-
-#[derive(Debug)]
-struct Idle {
-    target: Target,
-    sender: SendRequest<Full<Bytes>>,
-    since: Instant,
-}
-
-impl IdleConnections {
-    fn usable(&self) -> MutexGuard<'_, Vec<Idle>> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.retain(|idle| idle.since.elapsed() < KEEP_IDLE && !idle.sender.is_closed());
-        all
-    }
-
-    /// A connection whose last response has been read to its end.
-    fn take(&self, target: &Target) -> Option<SendRequest<Full<Bytes>>> {
-        let mut all = self.usable();
-        let index = all.iter().rposition(|idle| idle.target == *target && idle.sender.is_ready())?;
-        Some(all.remove(index).sender)
-    }
-
-    fn keep(&self, target: &Target, sender: Option<SendRequest<Full<Bytes>>>) {
-        let mut all = self.usable();
-        if let Some(sender) = sender.filter(|_| all.len() < MAX_IDLE) {
-            all.push(Idle { target: target.clone(), sender, since: Instant::now() });
-        }
-    }
-}
-
 /// A daemon that decides, or that knows which one does.
 #[derive(Clone, Debug)]
 pub(crate) struct Remote {
-    dialer: Dialer,
+    client: DaemonClient,
     target: Target,
-    idle: Arc<IdleConnections>,
 }
 
 impl Remote {
-    pub(super) fn new(dialer: Dialer, target: Target, idle: Arc<IdleConnections>) -> Self {
-        Remote { dialer, target, idle }
+    pub(super) fn new(client: DaemonClient, target: Target) -> Self {
+        Remote { client, target }
     }
 
     /// The same daemon, for requests that bring their own credentials.
     pub(crate) fn without_token(self) -> Self {
-        Remote { dialer: self.dialer.without_token(), ..self }
+        Remote { client: self.client.without_token(), ..self }
     }
 
     /// Sends a request that may take `wait` longer than others, at most once. The error is a sentence.
@@ -103,13 +65,10 @@ impl Remote {
         request: Request<Full<Bytes>>,
         wait: Duration,
     ) -> Result<Response<Incoming>, String> {
-        let (mut sender, limit) = (self.idle.take(&self.target), GRACE + wait);
-        let sent = timeout(limit, self.dialer.request_on(&mut sender, &self.target, request)).await;
+        let limit = GRACE + wait;
+        let sent = timeout(limit, self.client.send(&self.target, request)).await;
         let sent = sent.map_err(|_| self.no_answer(&format!("timed out after {} s", limit.as_secs())))?;
-        let response = sent.map_err(|error| self.no_answer(&error.to_string()))?;
-        // After an error, a new connection may reach a restarted daemon, or another one behind a load balancer.
-        self.idle.keep(&self.target, sender.filter(|_| !response.status().is_server_error()));
-        Ok(response)
+        sent.map_err(|error| self.no_answer(&error.to_string()))
     }
 
     fn no_answer(&self, cause: &str) -> String {
@@ -122,8 +81,7 @@ impl Remote {
         let request = encode(name, operation).map_err(|error| LeaseError::Invalid(error.to_string()))?;
         let response = self.send(request, wait).await.map_err(LeaseError::Unavailable)?;
         let status = response.status();
-        let body =
-            timeout(GRACE, web::read_body(response)).await.unwrap_or_else(|_| Err("timed out".to_owned()));
+        let body = timeout(GRACE, read_body(response)).await.unwrap_or_else(|_| Err("timed out".to_owned()));
         decode(operation, status, &body.map_err(|cause| LeaseError::Unavailable(self.no_answer(&cause)))?)
     }
 }

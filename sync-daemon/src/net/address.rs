@@ -2,7 +2,7 @@
 
 use std::net::Ipv6Addr;
 
-use hyper::http::uri::PathAndQuery;
+use http::uri::{PathAndQuery, Uri};
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::error::StartError;
@@ -59,7 +59,8 @@ impl Target {
             query: query.map(str::to_owned),
         };
         target.with_query(target.path.clone()).parse::<PathAndQuery>().ok()?;
-        (!is_tls || target.server_name().is_some()).then_some(target)
+        let can_match_certificate = ServerName::try_from(target.name()).is_ok();
+        (!is_tls || can_match_certificate).then_some(target)
     }
 
     pub(crate) fn is_tls(&self) -> bool {
@@ -79,13 +80,8 @@ impl Target {
         &self.path
     }
 
-    /// The name that the certificate must match, with TLS.
-    pub(super) fn server_name(&self) -> Option<ServerName<'static>> {
-        self.is_tls.then(|| ServerName::try_from(self.name.clone()).ok())?
-    }
-
     /// `host:port`.
-    pub(super) fn host_header(&self) -> String {
+    pub(crate) fn host_header(&self) -> String {
         join_port(&self.name, self.port)
     }
 
@@ -106,8 +102,14 @@ impl Target {
     }
 
     /// The path and query for a route such as `/v1/status?list=0`.
-    pub(super) fn route(&self, route: &str) -> String {
+    fn route(&self, route: &str) -> String {
         self.with_query(format!("{}{route}", self.prefix()))
+    }
+
+    /// The absolute URI of a route.
+    pub(crate) fn http_uri(&self, route: &str) -> http::Result<Uri> {
+        let scheme = if self.is_tls { "https" } else { "http" };
+        Uri::builder().scheme(scheme).authority(self.host_header()).path_and_query(self.route(route)).build()
     }
 
     fn with_query(&self, url: String) -> String {

@@ -1,4 +1,4 @@
-//! [`Dialer`]: opens a WebSocket connection to a daemon, or sends it an HTTP request.
+//! [`Dialer`]: opens TCP and TLS streams, and WebSocket connections to daemons.
 
 use std::collections::VecDeque;
 use std::io;
@@ -7,13 +7,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
-use http_body_util::Full;
-use hyper::body::Incoming;
-use hyper::client::conn::http1::SendRequest;
-use hyper::header::{self, HeaderValue};
-use hyper::{Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
+use http::StatusCode;
+use http::header::{self, HeaderValue};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{self, CertificateError, ClientConfig};
@@ -51,6 +46,13 @@ pub struct Credentials {
     pub authority: Option<PathBuf>,
 }
 
+/// An open connection.
+pub(crate) struct Stream {
+    pub(crate) address: SocketAddr,
+    pub(crate) reader: Reader,
+    pub(crate) writer: Writer,
+}
+
 /// Opens connections. Clones share their credentials.
 #[derive(Clone, Debug)]
 pub(crate) struct Dialer(Arc<Mutex<State>>);
@@ -79,7 +81,12 @@ impl Dialer {
 
     /// Loads the authorities to trust, if this target needs them.
     pub(crate) fn prepare(&self, target: &Target) -> Result<(), StartError> {
-        if target.is_tls() { self.connector().map(drop) } else { Ok(()) }
+        if target.is_tls() { self.load_authorities() } else { Ok(()) }
+    }
+
+    /// Loads the authorities to trust now, so that an unusable file is reported before the first connection.
+    pub(crate) fn load_authorities(&self) -> Result<(), StartError> {
+        self.connector().map(drop)
     }
 
     fn connector(&self) -> Result<TlsConnector, StartError> {
@@ -102,13 +109,6 @@ impl Dialer {
         self.state().credentials.access_token = token;
     }
 
-    /// A separate dialer that trusts the same authorities, and sends no token.
-    pub(crate) fn without_token(&self) -> Dialer {
-        let mut state = self.state().clone();
-        state.credentials.access_token = None;
-        Dialer(Arc::new(Mutex::new(state)))
-    }
-
     /// The `Authorization` header.
     pub(crate) fn authorization(&self) -> Option<HeaderValue> {
         let bearer = format!("Bearer {}", self.state().credentials.access_token.as_ref()?);
@@ -117,85 +117,32 @@ impl Dialer {
         Some(value)
     }
 
-    /// Connects to the address of the target that answers first. Returns that address, and the incoming and
-    /// outgoing halves of the connection.
-    async fn open(&self, target: &Target) -> io::Result<(SocketAddr, Reader, Writer)> {
-        let tls = target.server_name().map(|name| self.connector().map(|tls| (tls, name)));
-        let tls = tls.transpose().map_err(io::Error::other)?;
-        let mut addresses = happy_eyeballs::resolve(target.name(), target.port()).await?;
+    /// Connects to the address of the host that accepts first. That address is tried last from now on, until
+    /// [`note_answer`](Self::note_answer) is called for it.
+    pub(crate) async fn open(&self, host: &str, port: u16, is_tls: bool) -> io::Result<Stream> {
+        let tls = if is_tls {
+            let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+            Some((self.connector().map_err(io::Error::other)?, name))
+        } else {
+            None
+        };
+        let mut addresses = happy_eyeballs::resolve(host, port).await?;
         let suspects = self.state().suspects.clone();
         addresses.sort_by_key(|address| suspects.iter().position(|suspect| suspect == address));
-        happy_eyeballs::race(addresses, |address| open_address(address, tls.clone())).await
+        let stream = happy_eyeballs::race(addresses, |address| open_address(address, tls.clone())).await?;
+
+        let suspects = &mut self.state().suspects;
+        suspects.retain(|suspect| *suspect != stream.address);
+        suspects.push_back(stream.address);
+        if suspects.len() > MAX_SUSPECTS {
+            suspects.pop_front();
+        }
+        Ok(stream)
     }
 
-    /// Waits for a server's answer. Its address is tried last from now on, unless it answers.
-    async fn watch<T, E>(
-        &self,
-        address: SocketAddr,
-        answer: impl Future<Output = Result<T, E>>,
-    ) -> Result<T, E> {
-        {
-            let suspects = &mut self.state().suspects;
-            suspects.retain(|suspect| *suspect != address);
-            suspects.push_back(address);
-            if suspects.len() > MAX_SUSPECTS {
-                suspects.pop_front();
-            }
-        }
-        let answer = answer.await?;
+    /// Records that the server at this address has answered.
+    pub(crate) fn note_answer(&self, address: SocketAddr) {
         self.state().suspects.retain(|suspect| *suspect != address);
-        Ok(answer)
-    }
-
-    /// Sends one HTTP request with this dialer's token. Its URI is that of a route, such as `/v1/status`, to
-    /// which the target's path prefix is added. The caller sets the time limit.
-    pub(crate) async fn request(
-        &self,
-        target: &Target,
-        request: Request<Full<Bytes>>,
-    ) -> io::Result<Response<Incoming>> {
-        self.request_on(&mut None, target, request).await
-    }
-
-    /// Like [`request`](Self::request), on the connection in `kept` if that is still open. The connection that
-    /// was used is left there.
-    pub(crate) async fn request_on(
-        &self,
-        kept: &mut Option<SendRequest<Full<Bytes>>>,
-        target: &Target,
-        mut request: Request<Full<Bytes>>,
-    ) -> io::Result<Response<Incoming>> {
-        if request.uri().path().contains("%2F") {
-            let path = request.uri().path().parse().map_err(io::Error::other)?;
-            request.headers_mut().insert(INTENDED_PATH, path);
-        }
-        *request.uri_mut() = target.route(&request.uri().to_string()).parse().map_err(io::Error::other)?;
-        request.headers_mut().insert(header::HOST, target.host_header().parse().map_err(io::Error::other)?);
-        request.headers_mut().extend(self.authorization().map(|value| (header::AUTHORIZATION, value)));
-        if let Some(mut sender) = kept.take()
-            && sender.ready().await.is_ok()
-        {
-            match kept.insert(sender).try_send_request(request).await {
-                Ok(response) => return Ok(response),
-                // The request comes back only if none of it was sent.
-                Err(mut error) => {
-                    request = error.take_message().ok_or_else(|| io::Error::other(error.into_error()))?;
-                }
-            }
-        }
-        let (address, read, write) = self.open(target).await?;
-        let exchange = async {
-            let stream = TokioIo::new(tokio::io::join(read, write));
-            let (sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
-            tokio::spawn(connection); // ends once the sender and the response are dropped
-            kept.insert(sender).send_request(request).await
-        };
-        self.watch(address, exchange).await.map_err(|error| {
-            if error.is_parse() && !target.is_tls() {
-                return io::Error::other(format!("{NOT_HTTP} ({error})"));
-            }
-            io::Error::other(error)
-        })
     }
 
     /// Opens a WebSocket connection. A path such as `/crdt` may be the endpoint itself or a prefix, so it is
@@ -210,19 +157,19 @@ impl Dialer {
     }
 
     async fn connect_to(&self, target: &Target, url: String) -> Result<WebSocketStream<Pipe<Reader>>, Error> {
-        let (address, read, write) = self.open(target).await?;
+        let Stream { address, reader, writer } =
+            self.open(target.name(), target.port(), target.is_tls()).await?;
         let mut request = url.into_client_request()?;
         request.headers_mut().extend(self.authorization().map(|value| (header::AUTHORIZATION, value)));
-        let pipe = Pipe::new(read, Wire::dialed(write));
+        let pipe = Pipe::new(reader, Wire::dialed(writer));
         let handshake = tokio_tungstenite::client_async_with_config(request, pipe, Some(conn::settings()));
-        Ok(self.watch(address, handshake).await?.0)
+        let (socket, _) = handshake.await?;
+        self.note_answer(address);
+        Ok(socket)
     }
 }
 
-/// The header that repeats a route's path if a proxy might normalize it into the name of another document.
-pub(crate) const INTENDED_PATH: &str = "sync-intended-path";
-
-const NOT_HTTP: &str = "the server does not speak plain HTTP; try wss:// in place of ws://";
+pub(crate) const NOT_HTTP: &str = "the server does not speak plain HTTP; try wss:// in place of ws://";
 
 /// Whether this answer to an upgrade comes from something other than a daemon's WebSocket endpoint.
 fn is_not_an_endpoint(status: StatusCode) -> bool {
@@ -232,15 +179,23 @@ fn is_not_an_endpoint(status: StatusCode) -> bool {
 async fn open_address(
     address: SocketAddr,
     tls: Option<(TlsConnector, ServerName<'static>)>,
-) -> io::Result<(SocketAddr, Reader, Writer)> {
+) -> io::Result<Stream> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     let Some((tls, name)) = tls else {
-        let (read, write) = stream.into_split();
-        return Ok((address, Box::new(read), Box::new(write)));
+        let (reader, writer) = stream.into_split();
+        return Ok(Stream { address, reader: Box::new(reader), writer: Box::new(writer) });
     };
-    let (read, write) = tokio::io::split(tls.connect(name, stream).await.map_err(explain_tls)?);
-    Ok((address, Box::new(read), Box::new(write)))
+    let (reader, writer) = tokio::io::split(tls.connect(name, stream).await.map_err(explain_tls)?);
+    Ok(Stream { address, reader: Box::new(reader), writer: Box::new(writer) })
+}
+
+/// A failed TLS handshake, with advice for the address of a daemon.
+#[derive(Debug, thiserror::Error)]
+#[error("{cause} ({source})")]
+struct TlsError {
+    cause: &'static str,
+    source: io::Error,
 }
 
 /// Adds the likely cause to the error of a TLS handshake.
@@ -255,7 +210,7 @@ fn explain_tls(error: io::Error) -> io::Error {
         Some(rustls::Error::InvalidCertificate(_)) => "the server's certificate is not trusted",
         _ => "the TLS handshake failed",
     };
-    io::Error::new(error.kind(), format!("{cause} ({error})"))
+    io::Error::new(error.kind(), TlsError { cause, source: error })
 }
 
 /// The cause of a failed attempt, without the WebSocket library's prefix.
@@ -293,6 +248,8 @@ pub(super) fn refusal_reason(error: &Error) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use http::Response;
+
     use super::*;
 
     #[test]

@@ -11,6 +11,7 @@ use hyper::{Request, header};
 use tokio::task::JoinHandle;
 
 use super::{MAX_MESSAGE_BYTES, Message, Topology};
+use crate::http_client::daemon::send_once;
 use crate::net::dial::{Dialer, Target};
 use crate::peer::{Peer, WeakPeer};
 
@@ -93,7 +94,7 @@ async fn exchange(dialer: &Dialer, target: &Target, body: Bytes) -> Option<Messa
 /// Returns `None` if the peer refuses the request.
 async fn post(dialer: &Dialer, target: &Target, body: Bytes) -> Result<Option<Message>, Error> {
     let request = Request::post(ROUTE).header(header::CONTENT_TYPE, "application/json");
-    let response = dialer.request(target, request.body(Full::new(body))?).await?;
+    let response = send_once(dialer, target, request.body(Full::new(body))?).await?;
     match response.status() {
         status if status.is_client_error() => return Ok(None),
         status if !status.is_success() => return Err(status.to_string().into()),

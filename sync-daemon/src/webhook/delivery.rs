@@ -13,9 +13,10 @@ use tokio::time::timeout;
 use super::Webhook;
 use super::payload::{Content, Event};
 use super::schedule::Outcome;
+use crate::http_client::read_body;
+use crate::http_client::web::{self, WebClient};
 use crate::lane::driver::Driver;
 use crate::metrics::webhooks::DeliveryResult;
-use crate::net::web::{self, WebClient};
 use crate::peer::WeakPeer;
 use crate::{Peer, VersionToken, builtin, platform};
 
@@ -107,7 +108,7 @@ impl Endpoint {
         let now = UNIX_EPOCH + Duration::from_millis(platform::wall_clock_ms());
         let retry_after = response.headers().get(header::RETRY_AFTER).and_then(|value| pause(value, now));
         let status = response.status();
-        let _ = timeout(BODY_TIMEOUT, web::read_body(response)).await;
+        let _ = timeout(BODY_TIMEOUT, read_body(response)).await;
         if status.is_success() { Ok(()) } else { Err(Error::Status { status, retry_after }) }
     }
 

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::{Entry, MAX_BYTES, Revocations};
 use crate::backoff::Backoff;
+use crate::http_client::daemon::send_once;
 use crate::net::dial::{Dialer, Target};
 use crate::peer::{Peer, WeakPeer};
 use crate::throttle::warn_throttled;
@@ -165,7 +166,7 @@ async fn follow(revocations: Revocations, dialer: Dialer, target: Target) {
 async fn send(dialer: &Dialer, target: &Target, poll: &Poll) -> Result<Reply, String> {
     let body = serde_json::to_vec(poll).map_err(|error| error.to_string())?;
     let request = Request::post(ROUTE).header(header::CONTENT_TYPE, "application/json").body(body.into());
-    let response = dialer.request(target, request.map_err(|error| error.to_string())?).await;
+    let response = send_once(dialer, target, request.map_err(|error| error.to_string())?).await;
     let response = response.map_err(|error| error.to_string())?;
     match response.status() {
         StatusCode::OK => {}

@@ -1,6 +1,6 @@
 //! [`Pool`]: sends many requests to a daemon at once over keep-alive connections, and retries them.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -59,9 +59,7 @@ pub(super) enum Reply {
 
 pub(super) struct Pool<'a> {
     client: &'a Client,
-    /// The pattern for new connections.
-    first: Connection,
-    idle: RefCell<Vec<Connection>>,
+    connection: Connection,
     /// When the daemon last gave an answer other than 429.
     last_served: Cell<Instant>,
 }
@@ -73,8 +71,8 @@ impl<'a> Pool<'a> {
         if !status.is_success() {
             return Err(client.refused(status, &body));
         }
-        let first = Connection::new(&client.credentials(), client.address())?;
-        Ok(Pool { client, first, idle: RefCell::default(), last_served: Cell::new(Instant::now()) })
+        let connection = Connection::new(&client.credentials(), client.address())?;
+        Ok(Pool { client, connection, last_served: Cell::new(Instant::now()) })
     }
 
     /// Sends a request that is safe to repeat, and repeats it after transient errors.
@@ -108,16 +106,15 @@ impl<'a> Pool<'a> {
 
     /// Sends the request once. Also returns the pause that the answer asks for.
     async fn attempt(&self, request: &Request<Bytes>) -> anyhow::Result<(Reply, Option<Duration>)> {
-        let mut connection = self.idle.borrow_mut().pop().unwrap_or_else(|| self.first.another());
         let upload = Duration::from_secs(request.body().len() as u64 / BYTES_PER_SECOND);
-        let answer = connection.send(request.clone(), self.client.timeout() + DISK_WAIT + upload).await?;
+        let answer =
+            self.connection.send(request.clone(), self.client.timeout() + DISK_WAIT + upload).await?;
         let status = answer.status();
         let seconds = answer.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
         let reply = read_reply(request, answer).await?;
         if status != StatusCode::TOO_MANY_REQUESTS {
             self.last_served.set(Instant::now());
         }
-        self.idle.borrow_mut().push(connection);
         Ok((reply, seconds.map(Duration::from_secs)))
     }
 

@@ -25,7 +25,7 @@ impl Destination {
         let (client, started) = (&self.client, Instant::now());
         // Only a failure before the first attempt shows that nothing was written.
         client.request(Method::GET, "/healthz", client.timeout()).await?;
-        let mut connection = Connection::new(&client.credentials(), client.address())?;
+        let connection = Connection::new(&client.credentials(), client.address())?;
         let (key, left) =
             (uuid::Uuid::now_v7().to_string(), || client.timeout().saturating_sub(started.elapsed()));
         let (mut answer, mut failure) = (Map::new(), None);
@@ -38,7 +38,7 @@ impl Destination {
                 request = request.header(CONTENT_TYPE, content_type);
             }
             let request = request.body(body.clone().map(|(_, bytes)| bytes).unwrap_or_default())?;
-            match exchange(&mut connection, request, left() + GRACE).await {
+            match exchange(&connection, request, left() + GRACE).await {
                 Ok((status, text)) if status.is_success() => {
                     let unexpected =
                         || format!("unexpected response from {}; is it a sync-daemon?", client.host());
@@ -69,7 +69,7 @@ impl Destination {
 }
 
 async fn exchange(
-    connection: &mut Connection,
+    connection: &Connection,
     request: Request<Bytes>,
     within: Duration,
 ) -> anyhow::Result<(StatusCode, String)> {

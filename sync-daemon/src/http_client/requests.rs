@@ -1,35 +1,27 @@
 //! HTTP requests to a daemon, as the command line makes them.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
-use hyper::client::conn::http1::SendRequest;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::Path;
-pub use super::policy::{check_host, check_origin};
-use crate::config::PeerConfig;
-use crate::error::StartError;
+use super::daemon::DaemonClient;
 use crate::net::dial::{Credentials, Dialer, Target};
-use crate::net::tls;
 
 /// The maximum length of an answer that is read at once.
 const MAX_ANSWER: usize = 256 << 20;
 /// The routes that clients of earlier releases requested at the root of a host, whatever path the address had.
 const ROOT_ROUTES: [&str; 4] = ["/v1/status", "/v1/doc/", "/healthz", "/readyz"];
-/// How long an idle connection is used again. A daemon closes it after five seconds.
-const MAX_IDLE: Duration = Duration::from_secs(3);
+const PROBLEM_DETAILS: &[u8] = b"application/problem+json";
 
-/// A keep-alive connection to a daemon. It is opened by the first request, and again whenever it has closed.
+/// Keep-alive connections to a daemon. A request opens one if none is idle.
 #[derive(Debug)]
 pub struct Connection {
-    dialer: Dialer,
+    client: DaemonClient,
     target: Target,
-    sender: Option<SendRequest<Full<Bytes>>>,
-    last_used: Instant,
 }
 
 impl Connection {
@@ -40,26 +32,17 @@ impl Connection {
     pub fn new(credentials: &Credentials, address: &str) -> anyhow::Result<Self> {
         let target = Target::parse(address)?;
         let dialer = Dialer::new(credentials, std::slice::from_ref(&target))?;
-        Ok(Connection { dialer, target, sender: None, last_used: Instant::now() })
+        Ok(Connection { client: DaemonClient::new(dialer), target })
     }
 
-    /// Prepares another connection to the same daemon, without loading the certificate authorities again.
-    pub fn another(&self) -> Self {
-        let (dialer, target) = (self.dialer.clone(), self.target.clone());
-        Connection { dialer, target, sender: None, last_used: Instant::now() }
-    }
-
-    /// Sends a request, at most once. Its URI is that of a route, such as `/v1/status`. The previous answer must
-    /// have been read or dropped. The time limit applies to the headers, and then to each silence in the body.
+    /// Sends a request, at most once. Its URI is that of a route, such as `/v1/status`. The time limit applies to the
+    /// headers, and then to each silence in the body.
     ///
     /// # Errors
     /// If the daemon cannot be reached or does not answer in time. It may have received the request nevertheless.
-    pub async fn send(&mut self, request: Request<Bytes>, within: Duration) -> anyhow::Result<Answer> {
-        let mut sender = self.sender.take().filter(|_| self.last_used.elapsed() < MAX_IDLE);
-        let sent = self.dialer.request_on(&mut sender, &self.target, request.map(Full::new));
-        let response = limit(within, async { Ok(sent.await?) }).await?;
-        (self.sender, self.last_used) = (sender, Instant::now());
-        Ok(Answer { response, within })
+    pub async fn send(&self, request: Request<Bytes>, within: Duration) -> anyhow::Result<Answer> {
+        let sent = self.client.send(&self.target, request.map(Full::new));
+        Ok(Answer { response: limit(within, async { Ok(sent.await?) }).await?, within })
     }
 }
 
@@ -150,7 +133,7 @@ impl Answer {
 
     fn is_problem(&self) -> bool {
         let content_type = self.headers().get(header::CONTENT_TYPE);
-        content_type.is_some_and(|name| name.as_bytes().starts_with(super::problem::MEDIA_TYPE.as_bytes()))
+        content_type.is_some_and(|name| name.as_bytes().starts_with(PROBLEM_DETAILS))
     }
 }
 
@@ -187,13 +170,12 @@ pub async fn stream(
     path: &str,
     within: Duration,
 ) -> anyhow::Result<Answer> {
-    let target = Target::parse(address)?;
-    let dialer = Dialer::new(credentials, std::slice::from_ref(&target))?;
+    let Connection { client, target } = Connection::new(credentials, address)?;
     let send = async {
-        let response = send_empty(&dialer, &target, method.clone(), path).await?;
+        let response = send_empty(&client, &target, method.clone(), path).await?;
         let may_be_at_root = is_missing(&response) && ROOT_ROUTES.iter().any(|route| path.starts_with(route));
-        if may_be_at_root && is_only_an_endpoint(&dialer, &target).await? {
-            return send_empty(&dialer, &target.at_root(), method, path).await;
+        if may_be_at_root && is_only_an_endpoint(&client, &target).await? {
+            return send_empty(&client, &target.at_root(), method, path).await;
         }
         Ok(response)
     };
@@ -201,12 +183,12 @@ pub async fn stream(
 }
 
 async fn send_empty(
-    dialer: &Dialer,
+    client: &DaemonClient,
     target: &Target,
     method: Method,
     path: &str,
 ) -> anyhow::Result<Response<Incoming>> {
-    Ok(dialer.request(target, Request::builder().method(method).uri(path).body(Full::default())?).await?)
+    Ok(client.send(target, Request::builder().method(method).uri(path).body(Full::default())?).await?)
 }
 
 fn is_missing(response: &Response<Incoming>) -> bool {
@@ -215,11 +197,11 @@ fn is_missing(response: &Response<Incoming>) -> bool {
 }
 
 /// Whether a proxy passes only the WebSocket endpoint under the target's path, and no other routes.
-async fn is_only_an_endpoint(dialer: &Dialer, target: &Target) -> anyhow::Result<bool> {
-    if !target.has_prefix() || !is_missing(&send_empty(dialer, target, Method::GET, "/healthz").await?) {
+async fn is_only_an_endpoint(client: &DaemonClient, target: &Target) -> anyhow::Result<bool> {
+    if !target.has_prefix() || !is_missing(&send_empty(client, target, Method::GET, "/healthz").await?) {
         return Ok(false);
     }
-    let endpoint = send_empty(dialer, &target.at_root(), Method::GET, target.path()).await?;
+    let endpoint = send_empty(client, &target.at_root(), Method::GET, target.path()).await?;
     Ok(endpoint.status() == StatusCode::UPGRADE_REQUIRED)
 }
 
@@ -249,7 +231,7 @@ pub async fn send_json(
     body: Vec<u8>,
     within: Duration,
 ) -> anyhow::Result<(StatusCode, String)> {
-    let mut connection = Connection::new(credentials, address)?;
+    let connection = Connection::new(credentials, address)?;
     let request =
         Request::builder().method(method).uri(path).header(header::CONTENT_TYPE, "application/json");
     let request = request.body(body.into())?;
@@ -262,49 +244,6 @@ async fn read(answer: Answer) -> anyhow::Result<(StatusCode, String)> {
 
 async fn limit<T>(within: Duration, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     tokio::time::timeout(within, work).await.map_err(|_| anyhow::anyhow!("no answer within {within:?}"))?
-}
-
-/// The method and path of every route, such as `GET /v1/doc/*`.
-pub fn routes() -> Vec<String> {
-    let describe = |route: &super::Route| {
-        let method = format!("{:?}", route.method).to_uppercase();
-        match route.path {
-            Path::Exact(path) | Path::Endpoint(path) => format!("{method} {path}"),
-            Path::Prefix(prefix) => format!("{method} {prefix}*"),
-        }
-    };
-    super::routes().map(describe).collect()
-}
-
-/// Checks that an address has a form that peers and [`ask`] accept.
-///
-/// # Errors
-/// [`StartError::Address`] if it does not.
-pub fn check_address(address: &str) -> Result<(), StartError> {
-    Target::parse(address).map(drop)
-}
-
-/// Checks that the certificate and the certificate authorities of a configuration can be loaded.
-///
-/// # Errors
-/// The error that starting with them would have.
-pub fn check_certificates(config: &PeerConfig) -> Result<(), StartError> {
-    config.tls.clone().map(tls::Identity::load).transpose()?;
-    config
-        .credentials
-        .authority
-        .as_deref()
-        .map(|authority| tls::client_config(Some(authority)))
-        .transpose()
-        .map(drop)
-}
-
-/// A daemon's address for messages: `host:port` and the path prefix, without the query, which may hold a token.
-///
-/// # Errors
-/// As [`check_address`].
-pub fn display_address(address: &str) -> Result<String, StartError> {
-    Ok(Target::parse(address)?.display())
 }
 
 /// Percent-encodes a name for use in a path or a query. Slashes are encoded only in a name that a proxy would

@@ -1,6 +1,5 @@
-//! The HTTP client for other services: identity providers, the app's backend and webhook endpoints.
+//! [`WebClient`]: requests to other services: identity providers, the app's backend and webhook endpoints.
 
-use std::error::Error;
 use std::fmt;
 use std::net::IpAddr;
 use std::path::Path;
@@ -8,23 +7,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use data_encoding::BASE64;
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderMap, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode, Uri};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::{TokioExecutor, TokioTimer};
 use percent_encoding::percent_decode_str;
 
-use super::tls;
+use super::{HttpClient, root_cause};
 use crate::error::StartError;
+use crate::net::dial::{Credentials, Dialer};
 
-/// The maximum size of a response body.
-const MAX_BODY: usize = 1 << 20;
-/// How long an idle connection is kept. Node and gunicorn close theirs after two to five seconds, and a request that crosses
-/// the close would fail.
+/// How long an idle connection is kept. Node and gunicorn close theirs after two to five seconds.
 const KEEP_IDLE: Duration = Duration::from_millis(1_500);
 const AGENT: &str = concat!("sync-daemon/", env!("CARGO_PKG_VERSION"));
 
@@ -97,20 +90,15 @@ fn basic_authorization(credentials: &str) -> Option<HeaderValue> {
 
 /// A client with a pool of connections. It follows no redirects, and its callers set the timeouts.
 #[derive(Clone, Debug)]
-pub(crate) struct WebClient(Client<HttpsConnector<HttpConnector>, Full<Bytes>>);
+pub(crate) struct WebClient(HttpClient);
 
 impl WebClient {
     /// `authority` is a file with further certificates to trust.
     pub(crate) fn new(authority: Option<&Path>) -> Result<Self, StartError> {
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        let connector = HttpsConnectorBuilder::new().with_tls_config(tls::client_config(authority)?);
-        let client = Client::builder(TokioExecutor::new())
-            .pool_timer(TokioTimer::new())
-            .pool_idle_timeout(KEEP_IDLE)
-            .build(connector.https_or_http().enable_http1().wrap_connector(tcp));
-        Ok(WebClient(client))
+        let credentials = Credentials { access_token: None, authority: authority.map(Path::to_owned) };
+        let dialer = Dialer::new(&credentials, &[])?;
+        dialer.load_authorities()?;
+        Ok(WebClient(HttpClient::new(dialer, KEEP_IDLE)))
     }
 
     /// Sends a request, and returns once the head of the response has arrived.
@@ -126,26 +114,15 @@ impl WebClient {
         let mut request = Request::new(Full::new(body));
         (*request.method_mut(), *request.uri_mut(), *request.headers_mut()) =
             (method, url.uri.clone(), headers);
-        self.0.request(request).await.map_err(|error| root_cause(&error))
+        // The root cause leaves out the dialer's advice, which is about the addresses of daemons.
+        self.0.send(request).await.map_err(|error| root_cause(error.cause()))
     }
-}
-
-pub(crate) async fn read_body(response: Response<Incoming>) -> Result<Bytes, String> {
-    let body = Limited::new(response.into_body(), MAX_BODY).collect().await;
-    Ok(body.map_err(|error| format!("cannot read the response: {}", root_cause(&*error)))?.to_bytes())
 }
 
 /// Describes a response with a status that the caller has no use for.
 pub(crate) fn unexpected(status: StatusCode) -> String {
     let hint = if status.is_redirection() { ", and redirects are not followed" } else { "" };
     format!("the response has the status {status}{hint}")
-}
-
-fn root_cause(mut error: &dyn Error) -> String {
-    while let Some(source) = error.source() {
-        error = source;
-    }
-    error.to_string()
 }
 
 #[cfg(test)]
