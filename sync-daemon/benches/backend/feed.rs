@@ -73,7 +73,7 @@ async fn measure(program: &Path, scenario: &Scenario) -> Result<()> {
     let writers = (0..scenario.writers).map(|writer| write(address, writer, scenario.pause));
     let mut writes = try_join_all(writers).await?.concat();
     let rate = writes.len() as f64 / started.elapsed().as_secs_f64();
-    put(&mut connect(address)?, LAST).await?;
+    put(&connect(address)?, LAST).await?;
     let arrivals = reader.await??;
     ensure!(arrivals.len() == writes.len(), "{} events for {} writes", arrivals.len(), writes.len());
 
@@ -108,10 +108,10 @@ fn connect(address: &str) -> Result<http::Connection> {
 
 /// Creates documents until the time is up, and returns how long each write took.
 async fn write(address: &str, writer: usize, pause: Duration) -> Result<Vec<Duration>> {
-    let (mut connection, end, mut times) = (connect(address)?, Instant::now() + RUN_TIME, Vec::new());
+    let (connection, end, mut times) = (connect(address)?, Instant::now() + RUN_TIME, Vec::new());
     while Instant::now() < end {
         let started = Instant::now();
-        put(&mut connection, &format!("{writer}/{}", times.len())).await?;
+        put(&connection, &format!("{writer}/{}", times.len())).await?;
         times.push(started.elapsed());
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
@@ -120,7 +120,7 @@ async fn write(address: &str, writer: usize, pause: Duration) -> Result<Vec<Dura
     Ok(times)
 }
 
-async fn put(connection: &mut http::Connection, name: &str) -> Result<()> {
+async fn put(connection: &http::Connection, name: &str) -> Result<()> {
     let request = Request::put(format!("/v1/doc/{name}")).header("content-type", "application/json");
     let answer = connection.send(request.body(r#"{"title":"hello","done":false}"#.into())?, TIMEOUT).await?;
     let (status, body) = (answer.status(), answer.text().await?);

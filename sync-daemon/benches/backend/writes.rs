@@ -70,9 +70,9 @@ async fn measure(program: &Path, load: Load) -> Result<()> {
         Documents::Many => (MANY.to_string(), MANY),
         Documents::New => ("a new one each".to_owned(), 0),
     };
-    let mut connection = Connection::new(&Default::default(), daemon.address())?;
+    let connection = Connection::new(&Default::default(), daemon.address())?;
     for n in 0..existing {
-        send(&mut connection, Load { method: "PUT", has_keys: false, ..load }, n).await?;
+        send(&connection, Load { method: "PUT", has_keys: false, ..load }, n).await?;
     }
     let started = Instant::now();
     let mut writers = Vec::new();
@@ -95,21 +95,21 @@ async fn measure(program: &Path, load: Load) -> Result<()> {
 /// Sends the writes `first`, `first + CONNECTIONS` and so on, and returns how long each took.
 async fn write_until(
     end: Instant,
-    mut connection: Connection,
+    connection: Connection,
     load: Load,
     first: usize,
 ) -> Result<Vec<Duration>> {
     let mut latencies = Vec::new();
     for n in (first..).step_by(CONNECTIONS).take_while(|_| Instant::now() < end) {
         let sent = Instant::now();
-        send(&mut connection, load, n).await?;
+        send(&connection, load, n).await?;
         latencies.push(sent.elapsed());
     }
     Ok(latencies)
 }
 
 /// Sends the write with this number, and checks that it has changed its document and is durable.
-async fn send(connection: &mut Connection, load: Load, n: usize) -> Result<()> {
+async fn send(connection: &Connection, load: Load, n: usize) -> Result<()> {
     let doc = match load.documents {
         Documents::One => 0,
         Documents::Many => n % MANY,

@@ -280,7 +280,7 @@ async fn commands_are_attributed_to_their_callers() {
 async fn post(daemon: &Peer, subject: &str, update: Vec<u8>) -> Option<String> {
     let request = hyper::Request::post(format!("/v1/doc/{}", note()));
     let request = request.header("content-type", "application/octet-stream").body(update.into()).unwrap();
-    let mut connection = http::Connection::new(&token(Some(subject), false), &url(daemon)).unwrap();
+    let connection = http::Connection::new(&token(Some(subject), false), &url(daemon)).unwrap();
     let answer = connection.send(request, PATIENCE).await.unwrap();
     if answer.status().is_success() { None } else { Some(answer.problem().await.unwrap().code) }
 }

@@ -32,7 +32,7 @@ async fn write(peer: &Peer, name: &str) -> String {
 async fn get(peer: &Peer, query: &str, headers: &[(&str, &str)]) -> http::Answer {
     let request = Request::get(format!("/v1/changes?{query}"));
     let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
-    let mut connection = http::Connection::new(&Credentials::default(), &url(peer)).unwrap();
+    let connection = http::Connection::new(&Credentials::default(), &url(peer)).unwrap();
     connection.send(request.body("".into()).unwrap(), PATIENCE).await.unwrap()
 }
 

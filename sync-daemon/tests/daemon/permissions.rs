@@ -182,7 +182,7 @@ impl World {
             };
             let request =
                 hyper::Request::builder().method(method).uri(path).header("content-type", content_type);
-            let mut connection = http::Connection::new(&credentials, &address).unwrap();
+            let connection = http::Connection::new(&credentials, &address).unwrap();
             let answer = connection.send(request.body(body.into()).unwrap(), PATIENCE).await.unwrap();
             return (answer.status().as_u16(), answer.bytes().await.unwrap());
         }

@@ -36,7 +36,7 @@ impl Server {
         let request =
             request.header("content-type", content_type).body(Bytes::copy_from_slice(body)).unwrap();
         let address = self.peer.local_addr().unwrap().to_string();
-        let mut connection = http::Connection::new(&Default::default(), &address).unwrap();
+        let connection = http::Connection::new(&Default::default(), &address).unwrap();
         let answer = connection.send(request, PATIENCE).await.unwrap();
         (answer.status().as_u16(), answer.bytes().await.unwrap())
     }

@@ -35,7 +35,7 @@ async fn send(peer: &Peer, line: &str, headers: &[(&str, &str)], body: String) -
     let (method, path) = line.split_once(' ').unwrap();
     let request = Request::builder().method(method).uri(path).header("content-type", "application/json");
     let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
-    let mut connection = Connection::new(&Credentials::default(), &url(peer)).unwrap();
+    let connection = Connection::new(&Credentials::default(), &url(peer)).unwrap();
     let answer = connection.send(request.body(body.into()).unwrap(), PATIENCE).await.unwrap();
     Reply {
         status: answer.status().as_u16(),

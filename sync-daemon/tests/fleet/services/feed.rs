@@ -39,7 +39,7 @@ async fn cursors_work_at_every_member_until_a_dump_moves_to_a_younger_server() {
     let request = hyper::Request::get("/v1/changes")
         .header("accept", "text/event-stream")
         .header("last-event-id", &cursor);
-    let mut connection = http::Connection::new(&Default::default(), &b.to_string()).unwrap();
+    let connection = http::Connection::new(&Default::default(), &b.to_string()).unwrap();
     let mut stream = connection.send(request.body(Bytes::new()).unwrap(), PATIENCE).await.unwrap();
     merge(a, "old", json!({"n": 2})).await;
     let mut events = String::new();
