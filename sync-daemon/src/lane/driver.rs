@@ -705,6 +705,8 @@ impl Driver {
 
 #[cfg(test)]
 mod tests {
+    use tokio::time::timeout;
+
     use crate::{Peer, PeerConfig, lane};
 
     use super::*;
@@ -719,20 +721,24 @@ mod tests {
         let daemon = Peer::start(config).await.unwrap();
         let peers = vec![format!("ws://{}", daemon.local_addr().unwrap())];
         let other = Peer::start(PeerConfig { peers, ..PeerConfig::new("other") }).await.unwrap();
-        let (note, mut sent) = ("notes/a".parse::<DocId>().unwrap(), 0);
-        while sent <= lane::MAX_INFLIGHT_BYTES {
+        let note: DocId = "notes/a".parse().unwrap();
+        let patience = Duration::from_secs(60);
+        for _ in 0..=lane::MAX_INFLIGHT_BYTES >> 20 {
             // Random text, which does not compress.
             let text: String = std::iter::repeat_with(fastrand::alphanumeric).take(1 << 20).collect();
             let write = move |doc: &mut crdt::Doc, now| doc.transact(now, |tx| tx.put("x", &*text));
             let written = other.edit(&note, write).await.unwrap();
-            daemon.wait_durable(&note, &written.version).await.unwrap();
-            sent += 1 << 20;
+            let durable = timeout(patience, daemon.wait_durable(&note, &written.version));
+            durable.await.expect("the lane takes no more messages").unwrap();
         }
         // The last part is durable before the lane has ended its turn.
         let number = usize::from(lane(&note));
-        while daemon.lanes().unwrap().room(number) < lane::MAX_INFLIGHT_BYTES {
-            daemon.version(&note).await.unwrap();
-        }
+        let released = async {
+            while daemon.lanes().unwrap().room(number) < lane::MAX_INFLIGHT_BYTES {
+                daemon.version(&note).await.unwrap();
+            }
+        };
+        timeout(patience, released).await.expect("the lane keeps some permits");
     }
 
     /// An operation that took seconds in one document, such as a client's first upload of a large one, delayed an eighth of all
