@@ -27,6 +27,7 @@ use crate::platform;
 use crate::quota::{Exceeded, Quotas};
 use crate::storage::Storage;
 use crate::storage::shared::SharedStore;
+use crate::store::retention::Policy;
 use crate::store::{Read, Record, Store};
 use crate::throttle::warn_throttled;
 
@@ -121,6 +122,32 @@ struct Connection {
     messages: u8,
 }
 
+/// What a driver is given.
+pub(crate) struct Setup {
+    /// The number of its lane.
+    pub(crate) lane: usize,
+    pub(crate) node: Node<AnyDoc>,
+    pub(crate) outbox: Outbox,
+    /// The driver's own queue, to which its tasks send their results.
+    pub(crate) commands: mpsc::WeakSender<Command>,
+    pub(crate) events: broadcast::Sender<Event>,
+    /// The store of either kind.
+    pub(crate) storage: Option<Arc<dyn Storage>>,
+    /// The same store, if it is the embedded one.
+    pub(crate) store: Option<Store>,
+    /// The same store, if it is a shared one.
+    pub(crate) shared: Option<Arc<dyn SharedStore>>,
+    /// How many peers this one is configured to stay connected to.
+    pub(crate) configured_peers: usize,
+    /// The driver sets this flag when a daemon links to its peer.
+    pub(crate) has_met_daemon: Arc<AtomicBool>,
+    /// Whether no client may write here.
+    pub(crate) is_read_only: bool,
+    pub(crate) retention: Policy,
+    pub(crate) quotas: Quotas,
+    pub(crate) metrics: Metrics,
+}
+
 /// The owner of a lane's node.
 pub(crate) struct Driver {
     /// The number of its lane.
@@ -174,24 +201,23 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    pub(crate) fn new(
-        lane: usize,
-        node: Node<AnyDoc>,
-        store: Option<Store>,
-        configured_peers: usize,
-        commands: mpsc::WeakSender<Command>,
-        events: broadcast::Sender<Event>,
-        outbox: Outbox,
-    ) -> Self {
+    pub(crate) fn new(setup: Setup) -> Self {
+        let Setup { lane, mut node, outbox, commands, events, store, shared, configured_peers, .. } = setup;
+        if shared.is_some() {
+            node.relay_presence();
+        }
+        if setup.is_read_only {
+            node.refuse_client_writes();
+        }
         Driver {
             lane,
             node,
-            storage: None,
+            storage: setup.storage,
             store,
-            follower: None,
+            follower: shared.clone().map(|store| Box::new(Follower::new(lane, store))),
             waiting_for_load: BTreeMap::new(),
             configured_peers,
-            has_met_daemon: Arc::default(),
+            has_met_daemon: setup.has_met_daemon,
             outbox,
             connections: BTreeMap::new(),
             unopened: BTreeSet::new(),
@@ -210,36 +236,13 @@ impl Driver {
             slow_docs: SlowDocs::default(),
             write_ahead: WriteAhead::default(),
             repair: Repair::new(),
-            garbage: trim::Garbage::default(),
-            quotas: Quotas::default(),
-            is_read_only: false,
+            garbage: trim::Garbage::new(setup.retention, shared),
+            quotas: setup.quotas,
+            is_read_only: setup.is_read_only,
             followers: lag::Followers::default(),
-            metrics: Metrics::default(),
+            metrics: setup.metrics,
             commands,
         }
-    }
-
-    pub(crate) fn with_storage(
-        mut self,
-        storage: Option<Arc<dyn Storage>>,
-        shared: Option<Arc<dyn SharedStore>>,
-    ) -> Self {
-        if shared.is_some() {
-            self.node.relay_presence();
-        }
-        let follower = shared.map(|store| Box::new(Follower::new(self.lane, store)));
-        Driver { storage, follower, ..self }
-    }
-
-    pub(crate) fn with_quotas(self, quotas: Quotas) -> Self {
-        Driver { quotas, ..self }
-    }
-
-    pub(crate) fn with_read_only(mut self, is_read_only: bool) -> Self {
-        if is_read_only {
-            self.node.refuse_client_writes();
-        }
-        Driver { is_read_only, ..self }
     }
 
     fn now(&self) -> Millis {

@@ -15,7 +15,7 @@ use crate::auth::Authenticator;
 use crate::config::PeerConfig;
 use crate::error::StartError;
 use crate::event::EVENT_BUFFER;
-use crate::lane::driver::{COMMAND_QUEUE, Command, Driver, Outbox};
+use crate::lane::driver::{COMMAND_QUEUE, Command, Driver, Outbox, Setup};
 use crate::lane::{self, LANES, Lanes};
 use crate::lease::decider::DeciderState;
 use crate::metrics::Metrics;
@@ -83,14 +83,22 @@ impl Peer {
             store.observe_compactions(move |doc| quotas.record_compacted(doc));
         }
         let new_driver = |number, node: Node<AnyDoc>, commands, outbox| {
-            let store = backend.embedded().cloned();
-            Driver::new(number, node, store, targets.len(), commands, events.clone(), outbox)
-                .with_storage(storage.clone(), shared.clone())
-                .with_quotas(quotas.clone())
-                .with_read_only(options.read_only)
-                .with_daemon_flag(decider.daemon_flag())
-                .with_metrics(metrics.clone())
-                .with_retention(options.retention_policy(), shared.clone())
+            Driver::new(Setup {
+                lane: number,
+                node,
+                outbox,
+                commands,
+                events: events.clone(),
+                storage: storage.clone(),
+                store: backend.embedded().cloned(),
+                shared: shared.clone(),
+                configured_peers: targets.len(),
+                has_met_daemon: decider.daemon_flag(),
+                is_read_only: options.read_only,
+                retention: options.retention_policy(),
+                quotas: quotas.clone(),
+                metrics: metrics.clone(),
+            })
         };
         let (lanes, drivers) = spawn_lanes(&node_config, backend.embedded(), &supervisor, &new_driver)?;
         let (storage, running) =

@@ -153,11 +153,6 @@ impl Followers {
 }
 
 impl Driver {
-    /// Makes the driver report to the peer's instruments.
-    pub(crate) fn with_metrics(self, metrics: Metrics) -> Self {
-        Driver { metrics, ..self }
-    }
-
     /// Takes note of an output of the node. Apps do not measure lag, because [`Progress`](crate::Progress) tells them more.
     pub(super) fn track_lag(&mut self, output: &Output) {
         if let Output::Hello { link, peer } = output

@@ -1,7 +1,6 @@
 //! The driver's part in changing the dialed peers, and in handing edits to daemons before a shutdown.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use crdt::sync::{LinkId, Role};
 
@@ -9,11 +8,6 @@ use super::Driver;
 use crate::net::conn::Wire;
 
 impl Driver {
-    /// Makes the driver set this flag when a daemon links to its peer.
-    pub(crate) fn with_daemon_flag(self, has_met_daemon: Arc<AtomicBool>) -> Self {
-        Driver { has_met_daemon, ..self }
-    }
-
     /// Sets the number of dialed peers, on which write concerns depend.
     pub(crate) fn set_configured_peers(&mut self, count: usize) {
         self.configured_peers = count;

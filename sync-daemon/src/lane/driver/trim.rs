@@ -26,11 +26,13 @@ pub(super) struct Garbage {
     erased: BTreeMap<DocId, VersionVector>,
 }
 
-impl Driver {
-    pub(crate) fn with_retention(self, policy: Policy, shared: Option<Arc<dyn SharedStore>>) -> Self {
-        Driver { garbage: Garbage { policy, shared, ..Garbage::default() }, ..self }
+impl Garbage {
+    pub(super) fn new(policy: Policy, shared: Option<Arc<dyn SharedStore>>) -> Self {
+        Garbage { policy, shared, ..Garbage::default() }
     }
+}
 
+impl Driver {
     /// Notes a change, which may have left deleted content behind.
     pub(super) fn note_garbage(&mut self, doc: &DocId) {
         if self.node.kind(doc).is_some_and(|kind| self.garbage.policy.drops_deleted(doc, kind)) {
