@@ -1,14 +1,14 @@
-//! Measures how far other daemons are behind in a lane: it keeps a [`Backlog`] for each, and sends their probes.
+//! [`Lag`]: measures how far other daemons are behind in a lane: it keeps a [`Backlog`] for each, and sends their probes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crdt::doc::AnyDoc;
-use crdt::sync::{DocId, Interest, Kind, LinkId, Millis, Node, Output, PeerInfo, Role};
+use crdt::sync::{DocId, Interest, Kind, LinkId, Millis, Output, PeerInfo, Role};
 use crdt::{ReplicaId, Span};
 use tokio::time::Instant;
 
-use super::Driver;
+use super::connections::Connections;
+use super::{Clock, Node};
 use crate::metrics::Metrics;
 use crate::metrics::backlog::{Backlog, Batch, PROBE_EVERY};
 use crate::net::conn::Wire;
@@ -16,8 +16,9 @@ use crate::platform;
 use crate::status::{Reached, Status};
 
 /// The other daemons that a lane replicates to.
-#[derive(Default)]
-pub(super) struct Followers {
+pub(super) struct Lag {
+    clock: Clock,
+    metrics: Metrics,
     /// By the number of their store and their name, which outlast a restart. One that is down stays only if it was dialed.
     daemons: BTreeMap<(u64, String), Follower>,
     /// All edits since the start, none of which a peer that was never reached has confirmed.
@@ -77,7 +78,7 @@ impl Follower {
     }
 
     /// Sends a probe if one is due and the links have sent everything.
-    fn probe(&mut self, now: Millis, node: &Node<AnyDoc>, metrics: &Metrics) {
+    fn probe(&mut self, now: Millis, node: &Node, metrics: &Metrics) {
         self.collect_answers();
         let is_due = self.backlog.needs_probe() && self.backlog.may_probe(now, self.sample.is_some());
         if !is_due || self.links.keys().any(|link| node.owes(*link)) {
@@ -98,7 +99,18 @@ impl Follower {
     }
 }
 
-impl Followers {
+impl Lag {
+    pub(super) fn new(clock: Clock, metrics: Metrics) -> Self {
+        Lag {
+            clock,
+            metrics,
+            daemons: BTreeMap::new(),
+            all_edits: Batch::default(),
+            gateway_events: 0,
+            deadline: None,
+        }
+    }
+
     /// When probes must be looked at again.
     pub(super) fn deadline(&self) -> Option<Millis> {
         self.deadline
@@ -150,35 +162,33 @@ impl Followers {
             }
         }
     }
-}
 
-impl Driver {
     /// Takes note of an output of the node. Apps do not measure lag, because [`Progress`](crate::Progress) tells them more.
-    pub(super) fn track_lag(&mut self, output: &Output) {
+    pub(super) fn track(&mut self, node: &Node, connections: &Connections, output: &Output) {
         if let Output::Hello { link, peer } = output
-            && let Some(connection) = self.connections.get(link)
+            && let Some(wire) = connections.wire(*link)
         {
-            connection.wire.meter().identify(peer);
+            wire.meter().identify(peer);
         }
-        if self.node.config().role == Role::Client {
+        if node.config().role == Role::Client {
             return;
         }
         match output {
             Output::Changed { doc, novel, from } => {
                 let events = novel.iter().fold(0, |sum: u64, span| sum.saturating_add(span.len()));
-                self.followers.add_edit(self.now(), doc, events, novel.last(), *from);
-                if from.is_none() && matches!(self.node.kind(doc), Some(Kind::YJS | Kind::AUTOMERGE)) {
-                    self.followers.gateway_events = self.followers.gateway_events.saturating_add(events);
+                self.add_edit(self.clock.now(), doc, events, novel.last(), *from);
+                if from.is_none() && matches!(node.kind(doc), Some(Kind::YJS | Kind::AUTOMERGE)) {
+                    self.gateway_events = self.gateway_events.saturating_add(events);
                 }
             }
-            Output::Deleted { doc } => self.followers.add_edit(self.now(), doc, 1, None, None),
+            Output::Deleted { doc } => self.add_edit(self.clock.now(), doc, 1, None, None),
             Output::Hello { link, peer } if peer.role == Role::Daemon => {
-                let Some(connection) = self.connections.get(link) else { return };
-                let follower = self.followers.add_link(self.now(), *link, peer, &connection.wire);
-                follower.interest = self.node.peer_interest(*link).cloned().unwrap_or_default();
+                let Some(wire) = connections.wire(*link) else { return };
+                let follower = self.add_link(self.clock.now(), *link, peer, wire);
+                follower.interest = node.peer_interest(*link).cloned().unwrap_or_default();
             }
             Output::InStep { link } => {
-                if let Some(follower) = self.followers.of_link(*link) {
+                if let Some(follower) = self.of_link(*link) {
                     follower.backlog.mark_caught_up();
                 }
             }
@@ -187,30 +197,30 @@ impl Driver {
     }
 
     /// Sends the probes that are due. Call it after the links have transmitted.
-    pub(super) fn send_probes(&mut self) {
-        self.followers.deadline = None;
-        if self.followers.daemons.is_empty() {
+    pub(super) fn send_probes(&mut self, node: &Node) {
+        self.deadline = None;
+        if self.daemons.is_empty() {
             return;
         }
-        let now = self.now();
-        for follower in self.followers.daemons.values_mut().filter(|follower| !follower.links.is_empty()) {
-            follower.probe(now, &self.node, &self.metrics);
+        let now = self.clock.now();
+        for follower in self.daemons.values_mut().filter(|follower| !follower.links.is_empty()) {
+            follower.probe(now, node, &self.metrics);
             if follower.backlog.needs_probe() {
-                self.followers.deadline = Some(now + PROBE_EVERY);
+                self.deadline = Some(now + PROBE_EVERY);
             }
         }
     }
 
-    /// Adds what only the driver knows to the status of its lane.
-    pub(super) fn report_lag(&mut self, status: &mut Status) {
-        let now = self.now();
-        self.followers.daemons.values_mut().for_each(Follower::collect_answers);
+    /// Adds the lag, and what the node does not know of its links, to the status of a lane.
+    pub(super) fn report(&mut self, connections: &Connections, status: &mut Status) {
+        let now = self.clock.now();
+        self.daemons.values_mut().for_each(Follower::collect_answers);
         for link in &mut status.links {
-            let Some(connection) = self.connections.get(&LinkId(link.link)) else { continue };
-            (link.dialed, link.url) =
-                (connection.dialed, connection.wire.meter().url().map(ToOwned::to_owned));
+            let Some(wire) = connections.wire(LinkId(link.link)) else { continue };
+            link.dialed = connections.dialed(LinkId(link.link)) == Some(true);
+            link.url = wire.meter().url().map(ToOwned::to_owned);
         }
-        for ((_, name), follower) in &self.followers.daemons {
+        for ((_, name), follower) in &self.daemons {
             // The links are sorted by their id.
             let find = |link: &LinkId| status.links.binary_search_by_key(&link.0, |known| known.link).ok();
             let places: Vec<usize> = follower.links.keys().filter_map(find).collect();
@@ -225,8 +235,8 @@ impl Driver {
                 status.reached.insert(url.clone(), Reached { id: follower.id, name: name.clone(), lag });
             }
         }
-        status.unreached = self.followers.all_edits.lag(now);
+        status.unreached = self.all_edits.lag(now);
         let events_in = &mut status.client_traffic.events_in;
-        *events_in = events_in.saturating_add(self.followers.gateway_events);
+        *events_in = events_in.saturating_add(self.gateway_events);
     }
 }

@@ -3,26 +3,27 @@
 //! A document is *followed* while a link, a waiter or a recent request needs it. The lane subscribes to it on the bus,
 //! then reads its state from the store, and only then handles what needed it. No query runs in the lane itself.
 
+mod damage;
 mod follower;
 mod links;
 mod queries;
-mod read_back;
 mod retries;
 mod rewind;
 mod working_set;
 
 use crdt::doc::AnyDoc;
-use crdt::sync::{Broadcast, DocId, Document, Interest, Kind, Lent, Millis, Output};
+use crdt::sync::{DocId, Document, Interest, Kind, Lent, LinkId, Millis, Output};
 use crdt::{Delta, Replicated, VersionVector};
 use tokio::sync::oneshot;
 
+use super::offload::After;
 use super::{Command, Driver};
 use crate::lane::OFFLOAD_BYTES;
+use crate::storage::Violation;
 use crate::storage::shared::{Failure, Loaded, Report, Signal, Topic, Update, Want, apply_all};
-use crate::storage::{Guard, Storage, Violation};
-use crate::store::Record;
 pub(super) use follower::Follower;
-use follower::Unneeded;
+use follower::{Commits, Effect, Losses, Unreadable};
+pub(super) use links::{Admission, LinkHolds};
 
 impl Driver {
     /// Handles a command now if its document is followed, and otherwise once it is.
@@ -42,49 +43,9 @@ impl Driver {
         }
     }
 
-    /// Sends a broadcast to the linked daemons and to those that share the store.
-    pub(crate) fn broadcast(&mut self, broadcast: &Broadcast) {
-        if self.node.broadcast(broadcast) {
-            self.relay_broadcast(broadcast);
-        }
-    }
-
-    pub(super) fn relay_broadcast(&mut self, broadcast: &Broadcast) {
-        if let Some(follower) = &mut self.follower {
-            follower.signal(Signal::Broadcast(broadcast.clone()));
-        }
-    }
-
-    /// Passes a delta to the store. See [`Storage::append`].
-    pub(super) async fn append(
-        &mut self,
-        storage: &dyn Storage,
-        record: Record,
-        guard: Option<Box<Guard>>,
-    ) -> Result<(), Violation> {
-        let Some(follower) = &mut self.follower else { return storage.append(record, guard).await };
-        follower.append(record, guard).await;
-        Ok(())
-    }
-
-    /// Whether the shared store has commits to a document, none of which can be read.
-    pub(super) fn is_wholly_damaged(&self, doc: &DocId) -> bool {
-        let Some(follower) = &self.follower else { return false };
-        // Before it is loaded, a document without any rows has commits but no events.
-        let lacks_rows =
-            || follower.set().seq(doc) > 0 && self.node.kind(doc).is_some() && !self.node.is_in_use(doc);
-        self.node.version(doc).is_none_or(VersionVector::is_empty)
-            && (follower.is_damaged(doc) || lacks_rows())
-    }
-
-    /// The number of the last commit to a document that the node has applied.
-    pub(super) fn last_commit(&self, doc: &DocId) -> u64 {
-        self.follower.as_ref().map_or(0, |follower| follower.set().seq(doc))
-    }
-
     /// Whether the node knows of commits to a document that it has not applied, or has applied out of order.
     pub(crate) fn lacks_commits(&self, doc: &DocId) -> bool {
-        self.follower.as_ref().is_some_and(|follower| follower.set().has_gap(doc))
+        self.follower.as_ref().is_some_and(|follower| follower.has_gap(doc))
     }
 
     /// Handles what the store and the bus have reported, and the follower's timers.
@@ -92,7 +53,7 @@ impl Driver {
         let Some(follower) = &mut self.follower else { return };
         // In this order, no report is of a later generation than the lane.
         let reports = follower.mailbox().take();
-        let is_new = follower.follow_generation(now, &|doc| self.node.is_in_use(doc));
+        let is_new = follower.follow_generation(now, &self.node);
         let present = follower.generation();
         if is_new {
             self.renew_author();
@@ -105,38 +66,22 @@ impl Driver {
             }
         }
         let Some(follower) = &mut self.follower else { return };
-        let (waiters, waiting_for_load) = (&self.waiters, &self.waiting_for_load);
-        let Unneeded { idle, unloaded } =
-            follower.handle_timeout(now, &|doc| waiters.has_any(doc) || waiting_for_load.contains_key(doc));
-        let (kept, mut idle): (Vec<_>, Vec<_>) = idle.into_iter().partition(|doc| self.awaits_read_back(doc));
-        self.read_back(kept);
-        self.read_back_suspects();
-        for doc in unloaded {
-            self.node.loaded(now, &doc, None);
-            idle.push(doc);
-        }
-        let released = self.node.release_idle(idle);
-        self.quotas.forget(&released);
-        if let Some(follower) = &mut self.follower {
-            follower.forget(released);
-        }
+        let is_awaited = |doc: &DocId| self.waiters.has_any(doc) || self.waiting_for_load.contains_key(doc);
+        follower.handle_timeout(now, &mut self.node, &self.quotas, &is_awaited);
     }
 
     /// Publishes this turn's presence and broadcasts, and starts the queries that have become necessary.
     pub(super) fn flush_follower(&mut self) {
-        let now = self.now();
-        let Some(follower) = &mut self.follower else { return };
-        while let Some(presence) = self.node.poll_presence(now) {
-            follower.signal(Signal::Presence(presence));
+        if let Some(follower) = &mut self.follower {
+            follower.flush(self.clock.now(), &mut self.node);
         }
-        follower.flush(&|doc| self.node.is_in_use(doc));
     }
 
     /// Handles a report of a generation that has ended. Its numbers mean nothing now, and its commits may be lost.
     fn handle_earlier_report(&mut self, now: Millis, report: Report) {
         match report {
             // The comparison with the store has to wait until such a change is decided, and then stores it again.
-            Report::Durable(doc, update) if self.has_guarded_write_ahead(&doc) => {
+            Report::Durable(doc, update) if self.write_ahead.guard(&doc).is_some() => {
                 self.finish_commit(now, &doc, update.version);
             }
             Report::Refused(..) | Report::Outdated(..) => self.handle_report(now, report),
@@ -153,8 +98,7 @@ impl Driver {
             Report::Heard(signal) => self.handle_signal(now, signal),
             Report::Durable(doc, update) => {
                 let version = update.version.clone();
-                follower.set_mut().mark_stored(&doc, &version);
-                follower.set_mut().receive(&doc, update);
+                follower.receive_own(&doc, update);
                 self.finish_commit(now, &doc, version);
                 self.apply_updates(now, &doc);
             }
@@ -163,7 +107,7 @@ impl Driver {
                 if self.write_ahead.carries_lost_commits(&doc) {
                     follower.doubt(now, &doc);
                 }
-                if violation.is_some() || self.has_unguarded_write_ahead(&doc) {
+                if violation.is_some() || self.write_ahead.has_unguarded(&doc) {
                     self.refuse_write_ahead(now, &doc, violation.unwrap_or(Violation::Conflict));
                 }
             }
@@ -177,14 +121,19 @@ impl Driver {
             }
             Report::Fetched(wants, found, failed) => self.handle_fetched(now, &wants, found, failed),
             Report::Damaged(doc) => follower.suspect(doc),
-            Report::ReadBack(docs, damaged) => self.finish_read_back(&docs, damaged),
-            Report::Unlisted(prefix, reason) => self.refuse_links_of_prefix(&prefix, &reason),
+            Report::ReadBack(docs, damaged) => {
+                follower.finish_read_back(&docs);
+                self.mend(damaged);
+            }
+            Report::Unlisted(prefix, reason) => {
+                self.refuse_links(self.holds.users_of_prefix(&prefix), &reason)
+            }
             Report::Heads(heads) => {
                 heads.into_iter().for_each(|(doc, head)| self.receive_update(now, &doc, head))
             }
             Report::Listed(prefix, horizon) => {
                 follower.finish_listing(prefix, horizon);
-                self.resume_links(now);
+                self.holds.resume(now, follower, &mut self.node);
             }
             Report::Changed(prefixes, page) => follower.finish_check(&prefixes, page),
             Report::Loaded(doc, Ok(loaded)) => self.handle_loaded(now, doc, loaded),
@@ -200,7 +149,7 @@ impl Driver {
 
     fn handle_signal(&mut self, now: Millis, signal: Signal) {
         // A folder's channel also carries documents that nobody follows here.
-        let hears = |doc: &DocId| self.follower.as_ref().is_some_and(|follower| follower.set().hears(doc));
+        let hears = |doc: &DocId| self.follower.as_ref().is_some_and(|follower| follower.hears(doc));
         match signal {
             Signal::Committed(doc, update) if hears(&doc) => self.receive_update(now, &doc, update),
             Signal::Presence(presence) if hears(&presence.doc) => {
@@ -238,37 +187,44 @@ impl Driver {
             self.apply_updates(now, &want.doc);
         }
         commands.into_iter().for_each(|command| self.handle_command(command));
-        self.resume_links(now);
+        if let Some(follower) = &self.follower {
+            self.holds.resume(now, follower, &mut self.node);
+        }
     }
 
-    fn handle_loaded(&mut self, now: Millis, doc: DocId, Loaded { read, seq, damage }: Loaded) {
+    fn handle_loaded(&mut self, now: Millis, doc: DocId, loaded: Loaded) {
         let Some(follower) = &mut self.follower else { return };
-        let nothing = VersionVector::new();
-        let version = read.as_ref().map_or(&nothing, |(content, _)| content.version());
-        let is_same_kind =
-            read.as_ref().is_none_or(|(content, _)| self.node.kind(&doc) == Some(content.kind()));
-        let has_lost = is_same_kind && self.node.version(&doc).is_some_and(|had| !version.covers(had));
-        if has_lost && damage.is_none() {
-            // The clients that have the lost events assume that they are here.
-            follower.store().reconnect_clients();
-        }
-        follower.set_mut().mark_stored(&doc, version);
-        if follower.finish_load(&doc, seq, damage) {
+        let Losses { has_lost, has_new_damage } = follower.finish_load(&self.node, &doc, &loaded);
+        if has_new_damage {
             self.renew_author();
         }
         if has_lost {
             self.restart_links_of(&doc);
         }
-        if let Some((content, _)) = &read {
+        if let Some((content, _)) = &loaded.read {
             // The document may have grown since the node asked for it.
             self.learn(now, &doc, content.kind(), content.version());
         }
-        self.finish_load(now, doc, read);
+        self.finish_load(now, doc, loaded.read);
+    }
+
+    /// Closes the links that use a document which cannot be read. A link that only has its prefix may not need it, and is
+    /// closed only once.
+    fn refuse_links_of(&mut self, doc: &DocId, Unreadable { reason, is_news }: Unreadable) {
+        self.refuse_links(self.holds.users_of(doc, is_news), &reason);
+    }
+
+    /// During an outage, links stay open for their other documents.
+    fn refuse_links(&mut self, links: Vec<LinkId>, reason: &str) {
+        if self.follower.as_ref().is_some_and(|follower| !follower.has_outage()) {
+            let reason = format!("the database has failed: {reason}");
+            links.into_iter().for_each(|link| self.send_away(link, &reason));
+        }
     }
 
     fn receive_update(&mut self, now: Millis, doc: &DocId, update: Update) {
         if let Some(follower) = self.follower.as_mut().filter(|_| self.node.config().carries(doc)) {
-            follower.set_mut().receive(doc, update);
+            follower.receive(doc, update);
             self.apply_updates(now, doc);
         }
     }
@@ -278,30 +234,18 @@ impl Driver {
         if !self.settle_doubt(now, doc) {
             return;
         }
-        while let Some(follower) = &mut self.follower {
-            let is_resident = self.node.doc(doc).is_some();
-            if !is_resident && self.node.is_in_use(doc) {
-                return;
-            }
-            let Some(Update { after, seq, kind, version, deltas }) = follower.next_update(now, doc) else {
-                return;
-            };
-            let takes_deltas = is_resident && kind != Kind::DELETED && self.node.kind(doc) == Some(kind);
-            let is_known = self.node.version(doc).is_some_and(|here| here.covers(&version));
-            if takes_deltas && !is_known && deltas.is_none() {
-                follower.want(doc);
-                continue;
-            }
-            let is_news = after > 0 || follower.set().is_followed(doc);
-            follower.set_mut().advance(doc, seq);
+        while let Some(follower) = &mut self.follower
+            && let Some(Commits { kind, version, effect }) = follower.next_commits(now, &self.node, doc)
+        {
             self.quotas.record_existing(doc);
-            if !takes_deltas && is_news {
-                self.learn(now, doc, kind, &version);
-            } else if !takes_deltas {
-                self.node.learn_stored(now, doc, kind, &version);
-            } else if let Some(deltas) = deltas.filter(|_| !is_known) {
-                let is_long = deltas.iter().map(|delta| delta.body.len()).sum::<usize>() >= OFFLOAD_BYTES;
-                self.work_in(now, doc, is_long, |lent| apply_deltas(lent, deltas), oneshot::channel().0);
+            match effect {
+                Effect::Known => {}
+                Effect::Apply(deltas) => {
+                    let is_long = deltas.iter().map(|delta| delta.body.len()).sum::<usize>() >= OFFLOAD_BYTES;
+                    self.run_job(now, doc, is_long, Box::new(|lent| apply_deltas(lent, deltas)));
+                }
+                Effect::Announce => self.learn(now, doc, kind, &version),
+                Effect::Record => drop(self.node.learn_stored(now, doc, kind, &version)),
             }
             if self.node.kind(doc) == Some(kind) {
                 self.mark_durable(now, doc, version);
@@ -318,8 +262,9 @@ impl Driver {
     }
 }
 
-fn apply_deltas(lent: &mut Lent<AnyDoc>, deltas: Vec<Delta>) {
+fn apply_deltas(lent: &mut Lent<AnyDoc>, deltas: Vec<Delta>) -> After {
     if let Err(error) = apply_all(deltas, &mut |delta| lent.apply_stored(delta)) {
         tracing::error!(doc = %lent.id(), %error, "cannot apply a stored delta; peers that have its edits send them again");
     }
+    After::Nothing
 }

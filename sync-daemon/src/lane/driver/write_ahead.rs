@@ -10,13 +10,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crdt::doc::{AnyDoc, TentativeEdit};
+use crdt::doc::{AnyDoc, Rollback, TentativeEdit};
 use crdt::sync::{DocId, Kind, Lent, Millis};
 use crdt::{Delta, Replicated, Span, VersionVector};
 
-use super::Driver;
+use super::Node;
+use super::write_batch::WriteBatch;
 use crate::error::PeerError;
-use crate::storage::{Guard, Swap, Violation};
+use crate::storage::{Guard, Storage, Swap, Violation};
 use crate::store::Record;
 
 /// When an edit becomes visible to readers and to other peers.
@@ -40,7 +41,8 @@ pub(super) enum Change {
     Deletion(Box<Guard>),
 }
 
-struct Waiting {
+/// A lent document, and its change.
+pub(super) struct Waiting {
     lent: Lent<AnyDoc>,
     change: Change,
     /// What the store gets.
@@ -53,6 +55,77 @@ struct Waiting {
     with_predecessors: Option<Arc<Delta>>,
 }
 
+/// How the wait of a change ends.
+pub(super) enum Outcome {
+    /// The change becomes visible, and its caller gets this result.
+    Publish(Waiting, Result<(), PeerError>),
+    /// The store has refused an edit, so the document has to be rebuilt.
+    RollBack(Lent<AnyDoc>, Rollback, Reply, Violation),
+    /// The store has refused a deletion, so the document is unchanged.
+    GiveBack(Lent<AnyDoc>, Reply, Violation),
+}
+
+/// What [`WriteAhead::resend`] has done with a change, or found out about it.
+pub(super) enum Resend {
+    Queued,
+    /// There is no change, or the store has yet to decide on it.
+    Undecided,
+    /// The store has the change already.
+    Durable,
+    /// The change cannot be stored any more.
+    Conflict,
+}
+
+impl Waiting {
+    fn is_in(&self, version: &VersionVector) -> bool {
+        self.deltas.iter().all(|delta| delta.is_known_to(version))
+    }
+
+    /// Returns the document to the node, with the change. Returns its name, the deltas that the store has got, and the
+    /// caller's reply.
+    pub(super) fn publish(self, now: Millis, node: &mut Node) -> (DocId, Vec<Arc<Delta>>, Reply) {
+        let Waiting { mut lent, change, deltas, reply, .. } = self;
+        let doc = lent.id().clone();
+        let is_deletion = matches!(change, Change::Deletion(_));
+        if let Change::Guarded(_, edit) = change {
+            edit.confirm(&mut lent);
+        }
+        node.give_back(now, lent);
+        if is_deletion {
+            node.delete(now, &doc);
+        }
+        (doc, deltas, reply)
+    }
+
+    fn refuse(mut self, violation: Violation) -> Outcome {
+        match self.change {
+            Change::Guarded(_, edit) => {
+                let rollback = edit.revoke(&mut self.lent);
+                Outcome::RollBack(self.lent, rollback, self.reply, violation)
+            }
+            Change::Deletion(_) => Outcome::GiveBack(self.lent, self.reply, violation),
+            Change::Edit => Outcome::Publish(self, Err(violation.into())),
+        }
+    }
+
+    /// Ends the wait because the store has failed. The change is published, as it may be on disk and so cannot be rolled
+    /// back. One whose fence nobody has checked is taken back instead.
+    pub(super) fn fail(mut self, is_unsent: bool, storage: &dyn Storage, reason: &str) -> Outcome {
+        match &self.change {
+            Change::Guarded(guard, _) | Change::Deletion(guard) if is_unsent && guard.fence.is_some() => {
+                return self.refuse(Violation::Fenced);
+            }
+            // A full disk takes the edit once it has room.
+            Change::Guarded(guard, _) if is_unsent => {
+                storage.side_queue(guard.swap.clone().map(Swap::into_write).into_iter().collect());
+                self.deltas.clear();
+            }
+            _ => {}
+        }
+        Outcome::Publish(self, Err(PeerError::Store(reason.to_owned())))
+    }
+}
+
 /// The lent documents whose changes wait for the store.
 #[derive(Default)]
 pub(super) struct WriteAhead {
@@ -62,197 +135,131 @@ pub(super) struct WriteAhead {
 }
 
 impl WriteAhead {
-    /// Whether the store has got other events together with the waiting edit of a document.
-    pub(super) fn carries_lost_commits(&self, doc: &DocId) -> bool {
-        self.waiting.get(doc).is_some_and(|waiting| waiting.with_predecessors.is_some())
-    }
-}
-
-impl Driver {
-    /// Deletes a document that is in memory and not empty, if the guard holds.
-    pub(crate) fn delete_if(&mut self, now: Millis, doc: &DocId, guard: Guard, reply: Reply) {
-        if !self.has_store() {
-            self.node.delete(now, doc);
-            return reply(Ok(()));
-        }
-        match self.node.lend(doc) {
-            Some(lent) => self.write_ahead(now, lent, Change::Deletion(Box::new(guard)), reply),
-            None => reply(Err(PeerError::Conflict)),
-        }
-    }
-
-    /// Passes a change of a lent document to the store, and keeps the document until the store has decided.
-    pub(super) fn write_ahead(&mut self, now: Millis, lent: Lent<AnyDoc>, change: Change, reply: Reply) {
-        // The store must get earlier deltas first.
-        self.handle_outputs();
+    /// Queues a change for the store, and keeps its document. Returns the outcome if there is nothing to wait for.
+    pub(super) fn add(
+        &mut self,
+        node: &Node,
+        batch: &mut WriteBatch,
+        lent: Lent<AnyDoc>,
+        change: Change,
+        reply: Reply,
+    ) -> Option<Outcome> {
         let doc = lent.id().clone();
         let (kind, deltas) = match change {
-            Change::Deletion(_) => (Kind::DELETED, vec![self.tombstone(&doc)]),
-            _ => (self.node.kind(&doc).unwrap_or(Kind::DELETED), lent.edits().cloned().collect()),
+            Change::Deletion(_) => (Kind::DELETED, vec![tombstone(node, &doc)]),
+            _ => (node.kind(&doc).unwrap_or(Kind::DELETED), lent.edits().cloned().collect()),
         };
         let waiting =
             Waiting { lent, change, kind, deltas, reply, is_outdated: false, with_predecessors: None };
         match waiting.change {
             // It was deleted during the edit.
-            Change::Edit if kind == Kind::DELETED => return self.release(now, waiting, Ok(())),
-            Change::Edit => self.queue_deltas(&waiting),
-            Change::Guarded(..) | Change::Deletion(_) => self.write_ahead.unsent.push(doc.clone()),
+            Change::Edit if kind == Kind::DELETED => return Some(Outcome::Publish(waiting, Ok(()))),
+            Change::Edit => batch.extend(doc.clone(), kind, &waiting.deltas),
+            Change::Guarded(..) | Change::Deletion(_) => self.unsent.push(doc.clone()),
         }
-        self.write_ahead.waiting.insert(doc, waiting);
-        self.fail_write_ahead(now);
+        self.waiting.insert(doc, waiting);
+        None
     }
 
-    /// The delta of the tombstone that [`Node::delete`](crdt::sync::Node::delete) would make.
-    fn tombstone(&self, doc: &DocId) -> Arc<Delta> {
-        let (mut version, own) = (self.node.version(doc).cloned().unwrap_or_default(), self.node.config().id);
-        version.advance(own, version.get(own).saturating_add(1));
-        let spans: Vec<Span> = version.since(&VersionVector::new()).collect();
-        Arc::new(Delta { spans, ..Delta::default() })
+    /// Takes the documents whose changes with guards have to go to the store.
+    pub(super) fn take_unsent(&mut self) -> Vec<DocId> {
+        std::mem::take(&mut self.unsent)
     }
 
-    fn queue_deltas(&mut self, waiting: &Waiting) {
-        let (_, deltas) =
-            self.to_store.entry(waiting.lent.id().clone()).or_insert((waiting.kind, Vec::new()));
-        deltas.extend(waiting.deltas.iter().cloned());
-    }
-
-    /// Passes the changes with guards to the store.
-    pub(super) async fn append_guarded(&mut self) {
-        let Some(storage) = self.storage.clone() else { return };
-        for doc in std::mem::take(&mut self.write_ahead.unsent) {
-            let Some(Waiting { change, kind, deltas, with_predecessors, .. }) =
-                self.write_ahead.waiting.get(&doc)
-            else {
-                continue;
-            };
-            let (Change::Guarded(guard, _) | Change::Deletion(guard)) = change else { continue };
-            let guard = Box::new(Guard { seen: self.last_commit(&doc), ..Guard::clone(guard) });
-            let appended = match with_predecessors.as_ref().or(deltas.first()) {
-                Some(delta) if self.node.kind(&doc) != Some(Kind::DELETED) => {
-                    let record = Record { doc: doc.clone(), kind: *kind, delta: Arc::clone(delta) };
-                    self.append(&*storage, record, Some(guard)).await
-                }
-                _ => Err(Violation::Conflict),
-            };
-            if let Err(violation) = appended {
-                self.refuse_write_ahead(self.now(), &doc, violation);
-            }
+    /// The guard of a document's waiting change.
+    pub(super) fn guard(&self, doc: &DocId) -> Option<&Guard> {
+        match &self.waiting.get(doc)?.change {
+            Change::Guarded(guard, _) | Change::Deletion(guard) => Some(guard),
+            Change::Edit => None,
         }
     }
 
-    /// Publishes the waiting change of a document if `durable` includes it. An edit without a guard also stops waiting
-    /// if the document was deleted.
-    pub(super) fn finish_write_ahead(&mut self, now: Millis, doc: &DocId, durable: &VersionVector) {
-        let Some(waiting) = self.write_ahead.waiting.get(doc) else { return };
-        let is_over = waiting.deltas.iter().all(|delta| delta.is_known_to(durable))
-            || matches!(waiting.change, Change::Edit) && self.node.kind(doc) == Some(Kind::DELETED);
-        if is_over && let Some(waiting) = self.write_ahead.waiting.remove(doc) {
-            self.release(now, waiting, Ok(()));
-        }
-    }
-
-    /// Takes back the waiting change of a document, which the store has refused.
-    pub(super) fn refuse_write_ahead(&mut self, now: Millis, doc: &DocId, violation: Violation) {
-        let Some(waiting) = self.write_ahead.waiting.remove(doc) else { return };
-        match waiting.change {
-            Change::Guarded(_, edit) => self.revoke(waiting.lent, *edit, waiting.reply, violation.into()),
-            // This may be the end of a turn, when work that resumes would no longer reach the store.
-            Change::Deletion(_) => self.give_back_later(waiting.lent, waiting.reply, violation.into()),
-            Change::Edit => self.release(now, waiting, Err(violation.into())),
-        }
+    /// What the store gets with that guard; `None` if the document was deleted meanwhile.
+    pub(super) fn guarded_record(&self, node: &Node, doc: &DocId) -> Option<Record> {
+        let Waiting { kind, deltas, with_predecessors, .. } = self.waiting.get(doc)?;
+        let delta = with_predecessors.as_ref().or(deltas.first())?;
+        let is_deleted = node.kind(doc) == Some(Kind::DELETED);
+        (!is_deleted).then(|| Record { doc: doc.clone(), kind: *kind, delta: Arc::clone(delta) })
     }
 
     /// Whether an edit without a guard waits for the store.
-    pub(super) fn has_unguarded_write_ahead(&self, doc: &DocId) -> bool {
-        self.write_ahead.waiting.get(doc).is_some_and(|waiting| matches!(waiting.change, Change::Edit))
+    pub(super) fn has_unguarded(&self, doc: &DocId) -> bool {
+        self.waiting.get(doc).is_some_and(|waiting| matches!(waiting.change, Change::Edit))
     }
 
-    /// Whether a change with a guard waits for the store.
-    pub(super) fn has_guarded_write_ahead(&self, doc: &DocId) -> bool {
-        self.write_ahead.waiting.contains_key(doc) && !self.has_unguarded_write_ahead(doc)
+    /// Whether the store has got other events together with the waiting edit of a document.
+    pub(super) fn carries_lost_commits(&self, doc: &DocId) -> bool {
+        self.waiting.get(doc).is_some_and(|waiting| waiting.with_predecessors.is_some())
     }
 
-    pub(super) fn mark_write_ahead_outdated(&mut self, doc: &DocId) {
-        self.write_ahead.waiting.entry(doc.clone()).and_modify(|waiting| waiting.is_outdated = true);
+    /// Ends the wait of a document's change if `durable` includes it. An edit without a guard also stops waiting if the
+    /// document was deleted.
+    pub(super) fn finish(&mut self, node: &Node, doc: &DocId, durable: &VersionVector) -> Option<Outcome> {
+        let waiting = self.waiting.get(doc)?;
+        let is_over = waiting.is_in(durable)
+            || matches!(waiting.change, Change::Edit) && node.kind(doc) == Some(Kind::DELETED);
+        if !is_over {
+            return None;
+        }
+        Some(Outcome::Publish(self.waiting.remove(doc)?, Ok(())))
     }
 
-    /// Passes a waiting edit to a shared store again, together with all else that the document has beyond the stored
-    /// version. `stored` is `None` if another document has taken its name. Returns `false` if nothing was passed on;
-    /// the document then comes back to the lane by itself.
-    pub(super) fn resend_write_ahead(
+    /// Ends the wait of a document's change, which the store has refused.
+    pub(super) fn refuse(&mut self, doc: &DocId, violation: Violation) -> Option<Outcome> {
+        Some(self.waiting.remove(doc)?.refuse(violation))
+    }
+
+    /// Takes all changes, each with whether it has a guard that the store has not got.
+    pub(super) fn take_all(&mut self) -> Vec<(Waiting, bool)> {
+        let WriteAhead { waiting, unsent } = std::mem::take(self);
+        waiting.into_iter().map(|(doc, waiting)| (waiting, unsent.contains(&doc))).collect()
+    }
+
+    pub(super) fn mark_outdated(&mut self, doc: &DocId) {
+        if let Some(waiting) = self.waiting.get_mut(doc) {
+            waiting.is_outdated = true;
+        }
+    }
+
+    /// Queues a waiting edit for a shared store again, together with all else that the document has beyond the stored
+    /// version. `stored` is `None` if another document has taken its name.
+    pub(super) fn resend(
         &mut self,
-        now: Millis,
+        node: &Node,
+        batch: &mut WriteBatch,
         doc: &DocId,
         stored: Option<&VersionVector>,
-    ) -> bool {
-        let Some(waiting) = self.write_ahead.waiting.get_mut(doc) else { return false };
-        let has_seen = |stored| self.node.version(doc).is_some_and(|here| here.covers(stored));
+    ) -> Resend {
+        let Some(waiting) = self.waiting.get_mut(doc) else { return Resend::Undecided };
+        let has_seen = |stored| node.version(doc).is_some_and(|here| here.covers(stored));
         match (&waiting.change, stored) {
-            (Change::Edit, Some(stored)) if waiting.deltas.iter().all(|delta| delta.is_known_to(stored)) => {
-                self.finish_write_ahead(now, doc, stored);
-            }
+            (Change::Edit, Some(stored)) if waiting.is_in(stored) => Resend::Durable,
             (Change::Edit, Some(stored)) => {
                 let delta = Arc::new(waiting.lent.edit(|content| content.delta_since(stored)));
-                self.to_store.insert(doc.clone(), (waiting.kind, vec![delta]));
-                return true;
+                batch.replace(doc.clone(), waiting.kind, delta);
+                Resend::Queued
             }
-            (Change::Guarded(..) | Change::Deletion(_), _) if !waiting.is_outdated => {}
+            (Change::Guarded(..) | Change::Deletion(_), _) if !waiting.is_outdated => Resend::Undecided,
             // Taking the edit back would need the stored document, which may lack its predecessors.
             (Change::Guarded(guard, _), Some(stored)) if !guard.if_unchanged || has_seen(stored) => {
                 waiting.with_predecessors =
                     Some(Arc::new(waiting.lent.edit(|content| content.delta_since(stored))));
                 waiting.is_outdated = false;
-                self.write_ahead.unsent.push(doc.clone());
-                return true;
+                self.unsent.push(doc.clone());
+                Resend::Queued
             }
-            _ => self.refuse_write_ahead(now, doc, Violation::Conflict),
+            _ => Resend::Conflict,
         }
-        false
     }
+}
 
-    /// If the store has failed, publishes the waiting edits and reports the failure. They cannot be rolled back,
-    /// because they may be on disk. Changes whose fence nobody has checked are taken back instead.
-    pub(super) fn fail_write_ahead(&mut self, now: Millis) {
-        let Some(storage) = self.storage.clone() else { return };
-        let Some(reason) = storage.failure() else { return };
-        let failed = || Err(PeerError::Store(reason.clone()));
-        let unsent = std::mem::take(&mut self.write_ahead.unsent);
-        for (doc, waiting) in std::mem::take(&mut self.write_ahead.waiting) {
-            match &waiting.change {
-                Change::Guarded(guard, _) | Change::Deletion(guard)
-                    if unsent.contains(&doc) && guard.fence.is_some() =>
-                {
-                    self.write_ahead.waiting.insert(doc.clone(), waiting);
-                    self.refuse_write_ahead(now, &doc, Violation::Fenced);
-                }
-                // A full disk takes the edit once it has room.
-                Change::Guarded(guard, _) if unsent.contains(&doc) => {
-                    storage.side_queue(guard.swap.clone().map(Swap::into_write).into_iter().collect());
-                    self.release(now, Waiting { deltas: Vec::new(), ..waiting }, failed());
-                }
-                _ => self.release(now, waiting, failed()),
-            }
-        }
-    }
-
-    fn release(&mut self, now: Millis, waiting: Waiting, result: Result<(), PeerError>) {
-        let Waiting { mut lent, change, deltas: stored, reply, .. } = waiting;
-        let (doc, is_deletion) = (lent.id().clone(), matches!(change, Change::Deletion(_)));
-        if let Change::Guarded(_, edit) = change {
-            edit.confirm(&mut lent);
-        }
-        self.node.give_back(now, lent);
-        if is_deletion {
-            self.node.delete(now, &doc);
-        }
-        // The node asks for these deltas to be stored, but the store has them already.
-        self.handle_outputs();
-        if let Some((_, deltas)) = self.to_store.get_mut(&doc) {
-            deltas.retain(|delta| !stored.iter().any(|stored| Arc::ptr_eq(stored, delta)));
-        }
-        reply(result);
-        self.resume_waiting(now, doc);
-    }
+/// The delta of the tombstone that [`Node::delete`](crdt::sync::Node::delete) would make.
+fn tombstone(node: &Node, doc: &DocId) -> Arc<Delta> {
+    let own = node.config().id;
+    let mut version = node.version(doc).cloned().unwrap_or_default();
+    version.advance(own, version.get(own).saturating_add(1));
+    let spans: Vec<Span> = version.since(&VersionVector::new()).collect();
+    Arc::new(Delta { spans, ..Delta::default() })
 }
 
 #[cfg(all(test, not(feature = "simulation")))]

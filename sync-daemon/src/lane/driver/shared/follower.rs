@@ -3,17 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crdt::sync::{DocId, Millis};
+use crdt::sync::{Broadcast, DocId, Document, Interest, Kind, Millis};
+use crdt::{Delta, Replicated, VersionVector};
 use futures_util::future::BoxFuture;
 use tokio::sync::oneshot;
 
-use super::links::LinkHolds;
+use super::damage::Damage;
 use super::queries::Queries;
 use super::retries::Retries;
-use super::working_set::{ReadBack, WorkingSet};
-use crate::lane::driver::Command;
+use super::working_set::{ReadBack, Stored, WorkingSet};
+use crate::lane::driver::write_batch::WriteBatch;
+use crate::lane::driver::{Command, Node};
+use crate::quota::Quotas;
 use crate::storage::Guard;
-use crate::storage::shared::{Failure, Mailbox, Page, Predecessor, SharedStore, Signal, Topic, Update, Want};
+use crate::storage::shared::{
+    Failure, Loaded, Mailbox, Page, Predecessor, Report, SharedStore, Signal, Topic, Update, Want,
+};
 use crate::store::{Read, Record};
 use crate::throttle::warn_throttled;
 
@@ -54,12 +59,37 @@ pub(super) struct Unreadable {
     pub(super) is_news: bool,
 }
 
-/// What [`Follower::handle_timeout`] has found.
+/// The commits to a document that are next in order.
+pub(super) struct Commits {
+    pub(super) kind: Kind,
+    pub(super) version: VersionVector,
+    pub(super) effect: Effect,
+}
+
+/// What the node has to do about commits.
+pub(super) enum Effect {
+    /// Nothing, as it has their events.
+    Known,
+    Apply(Vec<Delta>),
+    /// It needs only their version, and listeners are told of the change.
+    Announce,
+    /// It needs only their version, which is the first that it hears of the document.
+    Record,
+}
+
+/// What reading a document has shown to be wrong with it.
+pub(super) struct Losses {
+    /// Whether the store lacks events that the node had.
+    pub(super) has_lost: bool,
+    pub(super) has_new_damage: bool,
+}
+
+/// What [`Follower::run_timers`] has found.
 #[derive(Default)]
-pub(super) struct Unneeded {
-    pub(super) idle: Vec<DocId>,
+struct Unneeded {
+    idle: Vec<DocId>,
     /// Documents that the node waits for, and that are no longer read.
-    pub(super) unloaded: Vec<DocId>,
+    unloaded: Vec<DocId>,
 }
 
 pub(in crate::lane::driver) struct Follower {
@@ -67,7 +97,6 @@ pub(in crate::lane::driver) struct Follower {
     store: Arc<dyn SharedStore>,
     mailbox: Arc<Mailbox>,
     set: WorkingSet,
-    pub(super) links: LinkHolds,
     /// Commands that wait until their documents are followed, and since when.
     commands: BTreeMap<DocId, Vec<(Millis, Command)>>,
     /// The documents for the next fetch, and the subscriptions that must begin before it.
@@ -92,10 +121,7 @@ pub(in crate::lane::driver) struct Follower {
     loading: BTreeSet<DocId>,
     failed_fetches: Retries<Purpose>,
     failed_loads: Retries<()>,
-    /// What is wrong with damaged documents, and the commit at which each was last read.
-    damaged: BTreeMap<DocId, (String, u64)>,
-    /// The documents that were reported as damaged, until they are read back.
-    suspects: BTreeSet<DocId>,
+    damage: Damage,
     /// What the store has lost, as found in this turn.
     lost: Vec<Record>,
     queries: Queries,
@@ -109,7 +135,6 @@ impl Follower {
             queries: Queries::new(lane, Arc::clone(&store)),
             store,
             set: WorkingSet::default(),
-            links: LinkHolds::default(),
             commands: BTreeMap::new(),
             wanted: BTreeMap::new(),
             subscribing: Vec::new(),
@@ -126,8 +151,7 @@ impl Follower {
             loading: BTreeSet::new(),
             failed_fetches: Retries::default(),
             failed_loads: Retries::default(),
-            damaged: BTreeMap::new(),
-            suspects: BTreeSet::new(),
+            damage: Damage::default(),
             lost: Vec::new(),
         }
     }
@@ -140,8 +164,8 @@ impl Follower {
         self.gaps_at.map_or(self.tick_at, |at| at.min(self.tick_at))
     }
 
-    pub(super) fn store(&self) -> &dyn SharedStore {
-        &*self.store
+    pub(super) fn has_outage(&self) -> bool {
+        self.store.outage().is_some()
     }
 
     pub(super) fn generation(&self) -> u64 {
@@ -149,7 +173,7 @@ impl Follower {
     }
 
     /// If the store has a new generation, doubts all documents and starts all queries again. Returns whether it has.
-    pub(super) fn follow_generation(&mut self, now: Millis, in_use: &dyn Fn(&DocId) -> bool) -> bool {
+    pub(super) fn follow_generation(&mut self, now: Millis, node: &Node) -> bool {
         if !self.queries.follow_generation() {
             return false;
         }
@@ -157,7 +181,8 @@ impl Follower {
             self.wanted.entry(doc).or_default().add(purpose);
         }
         // The documents in memory go first, because they may have edits that wait.
-        let (first, others): (Vec<_>, Vec<_>) = self.set.all_docs().into_iter().partition(|doc| in_use(doc));
+        let (first, others): (Vec<_>, Vec<_>) =
+            self.set.all_docs().into_iter().partition(|doc| node.is_in_use(doc));
         first.iter().for_each(|doc| self.doubt(now, doc));
         for doc in &others {
             for reply in self.set.doubt(doc) {
@@ -183,7 +208,7 @@ impl Follower {
     }
 
     /// Queues a delta. That of a doubted document is left to the comparison, and its guard is refused as outdated.
-    pub(super) async fn append(&mut self, record: Record, guard: Option<Box<Guard>>) {
+    pub(in crate::lane::driver) async fn append(&mut self, record: Record, guard: Option<Box<Guard>>) {
         let doc = &record.doc;
         self.set.mark_written(doc);
         if self.set.awaits_head(doc) {
@@ -197,42 +222,118 @@ impl Follower {
         }
     }
 
-    /// See [`SharedStore::rescue`].
-    pub(super) fn rescue(&mut self, record: Record) {
-        self.lost.push(record);
+    pub(super) fn is_doubted(&self, doc: &DocId) -> bool {
+        self.set.is_doubted(doc)
     }
 
-    pub(super) fn read_back(&mut self, mut docs: Vec<DocId>) {
-        docs.retain(|doc| self.set.step_read_back(doc, ReadBack::Due, ReadBack::Running));
+    /// What the store has of a doubted document, once it has answered.
+    pub(super) fn stored(&self, doc: &DocId) -> Option<Stored> {
+        self.set.stored(doc)
+    }
+
+    /// Ends the doubt about a document.
+    pub(super) fn settle(&mut self, doc: &DocId) {
+        self.set.settle(doc);
+    }
+
+    /// Counts the stored commits of a lent document as applied if it has all their events, so that its guard holds.
+    /// Returns whether it has.
+    pub(super) fn adopt_if_known(&mut self, node: &Node, doc: &DocId, stored: &Stored) -> bool {
+        let is_known = node.version(doc).is_some_and(|here| here.covers(&stored.version));
+        if is_known {
+            self.set.advance(doc, stored.seq);
+        }
+        is_known
+    }
+
+    /// Queues all that a document in memory has beyond `base`. If the store `has_lost` some of that, see
+    /// [`SharedStore::rescue`].
+    pub(super) fn store_again(
+        &mut self,
+        node: &mut Node,
+        batch: &mut WriteBatch,
+        doc: &DocId,
+        base: &VersionVector,
+        has_lost: bool,
+    ) {
+        node.lower_durable(doc, base);
+        let (Some(content), Some(kind)) = (node.doc(doc), node.kind(doc)) else { return };
+        if base.covers(content.version()) {
+            return;
+        }
+        let delta = Arc::new(content.delta_since(base));
+        if has_lost {
+            self.lost.push(Record { doc: doc.clone(), kind, delta: Arc::clone(&delta) });
+        }
+        batch.replace(doc.clone(), kind, delta);
+    }
+
+    /// Whether a document in memory has yet to be read back. During an outage, nothing waits for that.
+    fn awaits_read_back(&self, node: &Node, doc: &DocId) -> bool {
+        self.set.read_back(doc) != ReadBack::Done && node.doc(doc).is_some() && self.store.outage().is_none()
+    }
+
+    /// Starts to read back those of these documents for which that is due.
+    ///
+    /// A written document is read back before the lane forgets it. If a row was damaged while the document was in memory,
+    /// the commits that build on that row could not be read again, and the lane may have the last good copy.
+    pub(super) fn read_back(&mut self, node: &Node, mut docs: Vec<DocId>) {
+        docs.retain(|doc| {
+            self.awaits_read_back(node, doc)
+                && !is_unsaved(node, doc)
+                && self.set.step_read_back(doc, ReadBack::Due, ReadBack::Running)
+        });
         if !docs.is_empty() {
             self.queries.read_back(docs);
         }
     }
 
+    /// Has a document read back in which a daemon has found damage.
     pub(super) fn suspect(&mut self, doc: DocId) {
-        self.suspects.insert(doc);
-    }
-
-    /// Reads back the suspects that are `in_memory`. Others that are `in_use` wait for that.
-    pub(super) fn read_back_suspects(
-        &mut self,
-        in_use: &dyn Fn(&DocId) -> bool,
-        in_memory: &dyn Fn(&DocId) -> bool,
-    ) {
-        self.suspects.retain(in_use);
-        let is_due = |doc: &&DocId| in_memory(doc) && !self.set.is_doubted(doc);
-        let docs = Vec::from_iter(self.suspects.iter().filter(is_due).cloned());
-        for doc in &docs {
-            self.suspects.remove(doc);
-        }
-        if !docs.is_empty() {
-            self.queries.read_back_suspects(docs);
-        }
+        self.damage.suspect(doc);
     }
 
     pub(super) fn finish_read_back(&mut self, docs: &[DocId]) {
         for doc in docs {
             self.set.step_read_back(doc, ReadBack::Running, ReadBack::Done);
+        }
+    }
+
+    /// Stores again what a damaged document has beyond its `readable` version.
+    pub(super) fn mend(
+        &mut self,
+        node: &mut Node,
+        batch: &mut WriteBatch,
+        doc: DocId,
+        readable: &VersionVector,
+    ) {
+        if node.doc(&doc).is_none() || self.set.is_doubted(&doc) {
+            // Nothing of it can be queued now.
+            self.suspect(doc);
+        } else if node.durable(&doc).is_some_and(|durable| !readable.covers(durable)) {
+            tracing::error!(%doc, "a document in the database is damaged; the copy in memory is stored again");
+            self.store_again(node, batch, &doc, readable, false);
+        }
+    }
+
+    /// The documents that a stopping lane waits for.
+    pub(super) fn unsettled(&self, node: &Node) -> Vec<DocId> {
+        let is_awaited = |doc: &&DocId| {
+            is_unsaved(node, doc)
+                || self.awaits_read_back(node, doc)
+                || self.set.is_doubted(doc) && node.is_in_use(doc)
+        };
+        self.set.written_or_doubted().filter(is_awaited).cloned().collect()
+    }
+
+    /// Takes no more reports, and tells the store if edits are left that only this lane could have queued again.
+    pub(super) fn close(&self, node: &Node) {
+        let is_outdated =
+            self.mailbox.close().iter().any(|(_, report)| matches!(report, Report::Outdated(..)));
+        // The store itself reports the deltas that are still in its queue.
+        let is_dropped = |doc: &DocId| is_unsaved(node, doc) && (is_outdated || self.set.is_doubted(doc));
+        if self.set.written_or_doubted().any(is_dropped) {
+            self.store.mark_dropped_edits();
         }
     }
 
@@ -243,16 +344,29 @@ impl Follower {
         self.signals.extend(topics.map(|topic| Signal::Joined(self.lane, topic)));
     }
 
-    pub(super) fn set(&self) -> &WorkingSet {
-        &self.set
+    /// Sends a broadcast to the daemons that share the store.
+    pub(in crate::lane::driver) fn relay(&mut self, broadcast: &Broadcast) {
+        self.signals.push(Signal::Broadcast(broadcast.clone()));
     }
 
-    pub(super) fn set_mut(&mut self) -> &mut WorkingSet {
-        &mut self.set
+    /// Whether a document is followed, or is about to be.
+    pub(super) fn hears(&self, doc: &DocId) -> bool {
+        self.set.hears(doc)
     }
 
-    pub(super) fn signal(&mut self, signal: Signal) {
-        self.signals.push(signal);
+    /// Whether the node knows what the store has of all these documents.
+    pub(super) fn knows(&self, needs: &Interest) -> bool {
+        needs.prefixes.iter().all(|prefix| self.set.is_listed(prefix))
+            && needs.names.iter().all(|doc| self.set.is_followed(doc))
+    }
+
+    /// The number of the last commit to a document that the node has applied.
+    pub(in crate::lane::driver) fn last_commit(&self, doc: &DocId) -> u64 {
+        self.set.seq(doc)
+    }
+
+    pub(super) fn has_gap(&self, doc: &DocId) -> bool {
+        self.set.has_gap(doc)
     }
 
     /// Returns a command if its document is followed. Otherwise the command waits for that.
@@ -266,7 +380,7 @@ impl Follower {
     }
 
     /// Returns whether a document is followed, and otherwise starts to follow it.
-    pub(super) fn follow(&mut self, doc: &DocId) -> bool {
+    fn follow(&mut self, doc: &DocId) -> bool {
         let is_followed = self.set.is_followed(doc);
         if !is_followed && !self.set.is_subscribed(doc) {
             let (subscription, begun) = self.store.subscribe(&Topic::Doc(doc.clone()));
@@ -275,6 +389,12 @@ impl Follower {
             self.wanted.entry(doc.clone()).or_default().is_joining = true;
         }
         is_followed
+    }
+
+    /// Counts a link that needs a document, and follows the document.
+    pub(super) fn hold(&mut self, doc: &DocId) {
+        self.set.hold(doc);
+        self.follow(doc);
     }
 
     /// Counts a link that needs a prefix, and lists the prefix if it is new.
@@ -290,10 +410,16 @@ impl Follower {
         }
     }
 
+    /// Stops counting a link that has held these documents and prefixes.
+    pub(super) fn release(&mut self, now: Millis, names: &BTreeSet<DocId>, prefixes: &BTreeSet<String>) {
+        names.iter().for_each(|doc| self.set.release(now, doc));
+        prefixes.iter().for_each(|prefix| self.set.release_prefix(now, prefix));
+    }
+
     pub(super) fn finish_listing(&mut self, prefix: String, horizon: u64) {
         self.relisting.remove(&prefix);
         self.set.set_horizon(&prefix, horizon);
-        self.signal(Signal::Joined(self.lane, Topic::Prefix(prefix)));
+        self.signals.push(Signal::Joined(self.lane, Topic::Prefix(prefix)));
     }
 
     /// Asks the store for what is new in a document.
@@ -307,14 +433,44 @@ impl Follower {
         self.wanted.entry(doc.clone()).or_default().refreshes.push((now, reply));
     }
 
-    /// See [`WorkingSet::next_update`]. If an update is missing, it is fetched soon.
-    pub(super) fn next_update(&mut self, now: Millis, doc: &DocId) -> Option<Update> {
-        let next = self.set.next_update(doc);
-        if next.is_none() && self.set.has_gap(doc) {
+    /// Keeps an update until it is next in order.
+    pub(super) fn receive(&mut self, doc: &DocId, update: Update) {
+        self.set.receive(doc, update);
+    }
+
+    /// Like [`receive`](Self::receive), for a commit of this lane.
+    pub(super) fn receive_own(&mut self, doc: &DocId, update: Update) {
+        self.set.mark_stored(doc, &update.version);
+        self.set.receive(doc, update);
+    }
+
+    /// Takes the commits to a document that are next in order, and counts them as applied. While the document is lent or
+    /// being loaded, they wait. If one is missing, it is fetched soon.
+    pub(super) fn next_commits(&mut self, now: Millis, node: &Node, doc: &DocId) -> Option<Commits> {
+        let is_resident = node.doc(doc).is_some();
+        if !is_resident && node.is_in_use(doc) {
+            return None;
+        }
+        while let Some(Update { after, seq, kind, version, deltas }) = self.set.next_update(doc) {
+            let takes_deltas = is_resident && kind != Kind::DELETED && node.kind(doc) == Some(kind);
+            let effect = if !takes_deltas {
+                if after > 0 || self.set.is_followed(doc) { Effect::Announce } else { Effect::Record }
+            } else if node.version(doc).is_some_and(|here| here.covers(&version)) {
+                Effect::Known
+            } else if let Some(deltas) = deltas {
+                Effect::Apply(deltas)
+            } else {
+                self.want(doc);
+                continue;
+            };
+            self.set.advance(doc, seq);
+            return Some(Commits { kind, version, effect });
+        }
+        if self.set.has_gap(doc) {
             self.gaps.insert(doc.clone());
             self.gaps_at.get_or_insert(now + GAP_PATIENCE);
         }
-        next
+        None
     }
 
     /// Reads a document for the node, and posts it to the mailbox.
@@ -323,28 +479,38 @@ impl Follower {
         self.queries.load(doc);
     }
 
-    /// Records that a document was read at a commit, and its damage. Returns whether that damage is news.
-    pub(super) fn finish_load(&mut self, doc: &DocId, seq: u64, damage: Option<String>) -> bool {
+    /// Records that a document was read, before the node gets it.
+    pub(super) fn finish_load(&mut self, node: &Node, doc: &DocId, loaded: &Loaded) -> Losses {
+        let Loaded { read, seq, damage } = loaded;
+        let nothing = VersionVector::new();
+        let version = read.as_ref().map_or(&nothing, |(content, _)| content.version());
+        let is_same_kind = read.as_ref().is_none_or(|(content, _)| node.kind(doc) == Some(content.kind()));
+        let has_lost = is_same_kind && node.version(doc).is_some_and(|had| !version.covers(had));
+        if has_lost && damage.is_none() {
+            // The clients that have the lost events assume that they are here.
+            self.store.reconnect_clients();
+        }
+        self.set.mark_stored(doc, version);
         self.loading.remove(doc);
         if self.failed_loads.forget(doc) {
             self.store.set_read_failure(doc, None);
         }
-        self.set.advance(doc, seq);
-        let Some(damage) = damage else {
-            self.damaged.remove(doc);
-            return false;
-        };
-        self.damaged.insert(doc.clone(), (damage.clone(), seq)).is_none_or(|(known, _)| known != damage)
+        self.set.advance(doc, *seq);
+        Losses { has_lost, has_new_damage: self.damage.record(doc, *seq, damage.as_deref()) }
     }
 
     /// Fetches a document anew that the node has dropped. Until then it counts as damaged, and not as absent.
     pub(super) fn mark_dropped(&mut self, now: Millis, doc: &DocId) {
-        self.damaged.insert(doc.clone(), (String::new(), u64::MAX));
+        self.damage.record(doc, u64::MAX, Some(""));
         self.doubt(now, doc);
+        self.store.reconnect_clients();
     }
 
-    pub(super) fn is_damaged(&self, doc: &DocId) -> bool {
-        self.damaged.contains_key(doc)
+    /// Whether the store has commits to a document, none of which can be read.
+    pub(in crate::lane::driver) fn is_wholly_damaged(&self, node: &Node, doc: &DocId) -> bool {
+        // Before it is loaded, a document without any rows has commits but no events.
+        let lacks_rows = || self.set.seq(doc) > 0 && node.kind(doc).is_some() && !node.is_in_use(doc);
+        node.version(doc).is_none_or(VersionVector::is_empty) && (self.damage.contains(doc) || lacks_rows())
     }
 
     /// Schedules another attempt to load a document. Returns the reason if its requests should fail now.
@@ -386,8 +552,11 @@ impl Follower {
         self.queries.read(doc)
     }
 
-    /// Publishes the signals, and starts the next fetch unless one is running. Documents that are `in_use` need deltas.
-    pub(super) fn flush(&mut self, in_use: &dyn Fn(&DocId) -> bool) {
+    /// Publishes this turn's presence and other signals, and starts the next fetch unless one is running.
+    pub(super) fn flush(&mut self, now: Millis, node: &mut Node) {
+        while let Some(presence) = node.poll_presence(now) {
+            self.signals.push(Signal::Presence(presence));
+        }
         if !self.signals.is_empty() {
             self.store.publish(std::mem::take(&mut self.signals));
         }
@@ -416,7 +585,7 @@ impl Follower {
         // The comparison of a doubted document needs only its version.
         let want = |doc: DocId| match self.set.awaits_head(&doc) {
             true => Want { known: 0, with_deltas: false, doc },
-            false => Want { known: self.set.seq(&doc), with_deltas: in_use(&doc), doc },
+            false => Want { known: self.set.seq(&doc), with_deltas: node.is_in_use(&doc), doc },
         };
         let wants = Vec::from_iter(purposes.keys().cloned().chain(checked).map(want));
         if !wants.is_empty() {
@@ -442,7 +611,7 @@ impl Follower {
                 self.store.set_read_failure(doc, None);
             }
             if seq == 0 {
-                self.damaged.remove(doc);
+                self.damage.record(doc, seq, None);
             }
             if seq < *known {
                 has_gone_back = true;
@@ -461,7 +630,7 @@ impl Follower {
             purpose.refreshes.into_iter().for_each(|(_, reply)| self.set.reply_at(doc, seq, reply));
             if purpose.is_joining {
                 self.set.mark_current(doc);
-                self.signal(Signal::Joined(self.lane, Topic::Doc(doc.clone())));
+                self.signals.push(Signal::Joined(self.lane, Topic::Doc(doc.clone())));
                 commands.extend(self.commands.remove(doc).into_iter().flatten().map(|(_, command)| command));
             }
         }
@@ -479,13 +648,9 @@ impl Follower {
 
     /// Looks for commits that the bus has not delivered. The loss of a last message leaves no gap to notice.
     fn check(&mut self, now: Millis) {
-        // A commit may have brought what kept the other rows of a damaged document from being applied.
-        let mut changed = Vec::new();
-        for (doc, (_, seq)) in self.damaged.iter_mut().filter(|(doc, (_, seq))| *seq < self.set.seq(doc)) {
-            *seq = self.set.seq(doc);
-            changed.push(doc.clone());
+        for doc in self.damage.take_changed(&self.set) {
+            self.doubt(now, &doc);
         }
-        changed.iter().for_each(|doc| self.doubt(now, doc));
         self.unchecked = self.set.named();
         if let Some((prefixes, since)) = self.set.listed().filter(|_| self.relisting.is_empty()) {
             self.is_checking_prefixes = true;
@@ -504,8 +669,33 @@ impl Follower {
             .extend(page.docs.into_iter().filter(|(doc, seq)| self.set.seq(doc) < *seq).map(|(doc, _)| doc));
     }
 
-    /// Does what is due, and returns the documents that nobody needs any more.
-    pub(super) fn handle_timeout(&mut self, now: Millis, is_awaited: &dyn Fn(&DocId) -> bool) -> Unneeded {
+    /// Does what is due, and has the node release the documents that nobody needs any more. `is_awaited` tells of uses
+    /// other than links and requests.
+    pub(super) fn handle_timeout(
+        &mut self,
+        now: Millis,
+        node: &mut Node,
+        quotas: &Quotas,
+        is_awaited: &dyn Fn(&DocId) -> bool,
+    ) {
+        let Unneeded { idle, unloaded } = self.run_timers(now, is_awaited);
+        let (kept, mut idle): (Vec<_>, Vec<_>) =
+            idle.into_iter().partition(|doc| self.awaits_read_back(node, doc));
+        self.read_back(node, kept);
+        let suspects = self.damage.take_suspects(node, &self.set);
+        if !suspects.is_empty() {
+            self.queries.read_back_suspects(suspects);
+        }
+        for doc in unloaded {
+            node.loaded(now, &doc, None);
+            idle.push(doc);
+        }
+        let released = node.release_idle(idle);
+        quotas.forget(&released);
+        self.forget(released);
+    }
+
+    fn run_timers(&mut self, now: Millis, is_awaited: &dyn Fn(&DocId) -> bool) -> Unneeded {
         if self.gaps_at.take_if(|at| *at <= now).is_some() {
             for doc in std::mem::take(&mut self.gaps) {
                 if self.set.has_gap(&doc) {
@@ -575,7 +765,7 @@ impl Follower {
     }
 
     /// Stops following documents that the node has released.
-    pub(super) fn forget(&mut self, docs: Vec<DocId>) {
+    fn forget(&mut self, docs: Vec<DocId>) {
         for doc in &docs {
             self.set.forget(doc);
             if self.failed_fetches.forget(doc) | self.failed_loads.forget(doc) {
@@ -583,4 +773,12 @@ impl Follower {
             }
         }
     }
+}
+
+/// Whether the node has events of a document that it does not know to be durable.
+fn is_unsaved(node: &Node, doc: &DocId) -> bool {
+    let is_saved = |version: &VersionVector| {
+        node.durable(doc).map_or(version.is_empty(), |durable| durable.covers(version))
+    };
+    !node.version(doc).is_none_or(is_saved)
 }

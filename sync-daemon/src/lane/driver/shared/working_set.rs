@@ -93,7 +93,7 @@ pub(super) struct Sweep {
 }
 
 #[derive(Debug, Default)]
-pub(in crate::lane::driver) struct WorkingSet {
+pub(super) struct WorkingSet {
     docs: BTreeMap<DocId, Tracked>,
     prefixes: BTreeMap<String, Prefix>,
 }
