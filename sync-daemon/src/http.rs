@@ -1,14 +1,15 @@
 //! What the program needs to reach a daemon over HTTP, and to check its settings before it starts one.
 
-pub use crate::api::describe_routes as routes;
-pub use crate::api::policy::{check_host, check_origin};
+use sync_daemon_engine::net::address::Target;
+use sync_daemon_engine::net::tls;
+use sync_daemon_store::error::StartError;
+
 use crate::config::PeerConfig;
-use crate::error::StartError;
-pub use crate::http_client::requests::{
+pub use sync_daemon_server::describe_routes as routes;
+pub use sync_daemon_server::{check_host, check_origin};
+pub use sync_daemon_services::http_client::requests::{
     Answer, Connection, Problem, ask, encode_percent, get, post_json, send_json, stream,
 };
-use crate::net::dial::Target;
-use crate::net::tls;
 
 /// Checks that an address has a form that peers and [`ask`] accept.
 ///

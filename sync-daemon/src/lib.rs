@@ -59,81 +59,54 @@
 //! reports each one that it is offered as [`Event::Refused`]. If its data directory already contains one,
 //! [`Peer::start`] fails and leaves the directory unchanged.
 
-// Some helpers in the shared modules have callers only in the gateways or the fleet.
-#![cfg_attr(not(all(feature = "gateways", feature = "fleet")), allow(dead_code))]
-
-mod api;
-mod auth;
-mod authors;
-#[doc(hidden)] // for the program
-pub mod backoff;
-#[doc(hidden)] // for the program
-pub mod backup;
-#[doc(hidden)] // for the program
-pub mod builtin;
-#[doc(hidden)] // for the program
-pub mod command;
 mod config;
-#[doc(hidden)] // for the program
-pub mod content;
-mod error;
-mod event;
 pub mod feed;
 #[cfg(feature = "fleet")]
 pub mod fleet;
-#[cfg_attr(not(feature = "gateways"), path = "gateway/disabled.rs")]
-mod gateway;
-#[cfg(any(feature = "cli", test))]
+#[cfg(feature = "cli")]
 #[doc(hidden)] // for the program, tests and benchmarks
 pub mod http;
-mod http_client;
-mod jobs;
-mod lane;
 pub mod lease;
-mod metrics;
-mod net;
 mod options;
 mod peer;
-mod platform;
-#[cfg(feature = "simulation")]
-pub use platform::simulation;
-mod quota;
-mod retention;
-mod status;
-mod storage;
-mod store;
-mod supervisor;
-mod throttle;
-mod topology;
-mod uptime;
 pub mod versions;
 pub mod webhook;
 
-#[doc(hidden)] // for the program
-pub use auth::read_text;
-pub use auth::{AccessToken, AuthOptions, BadGrant, BadKeys, Grant, Jwks, Keys, Rights};
-pub use authors::{Author, AuthorList, AuthorRole};
 pub use config::PeerConfig;
-pub use error::{PeerError, StartError};
-pub use event::Event;
-#[doc(hidden)] // for tests and benchmarks
-pub use lane::lane;
-pub use net::dial::Credentials;
-pub use net::tls::Certificate;
 pub use options::PeerOptions;
-pub use peer::conditional::Condition;
-pub use peer::listing::{DocInfo, DocPage, DocQuery};
-pub use peer::reconfigure::{ReconfigureError, ReloadReport, ReloadRequest};
-pub use peer::shutdown::DroppedEdits;
-pub use peer::typed::Observer;
-pub use peer::version_token::{BadToken, BadToken as BadVersionToken, Token, Token as VersionToken};
-pub use peer::write_concern::{Outcome, WriteConcern};
-pub use peer::{Peer, Written};
-#[doc(hidden)] // for tests and benchmarks
-pub use platform::free_address;
-pub use platform::wall_clock_ms;
-pub use quota::{Quota, QuotaScope};
-pub use status::{BusStatus, DocStatus, FleetStatus, LinkStatus, PeerStatus, Phase, Progress, Status};
-pub use store::{Compaction, Trimmed};
-#[doc(hidden)] // for the program
-pub use store::{Reclaimed, compact_store, renew_store_id};
+pub use peer::Peer;
+pub use sync_daemon_engine::access::AccessToken;
+pub use sync_daemon_engine::authors::{Author, AuthorList, AuthorRole};
+pub use sync_daemon_engine::dial::Credentials;
+pub use sync_daemon_engine::documents::Written;
+pub use sync_daemon_engine::documents::listing::{DocInfo, DocPage, DocQuery};
+pub use sync_daemon_engine::documents::typed::Observer;
+pub use sync_daemon_engine::event::Event;
+pub use sync_daemon_engine::net::tls::Certificate;
+pub use sync_daemon_engine::peers::ReconfigureError;
+pub use sync_daemon_engine::quota::{Quota, QuotaScope};
+pub use sync_daemon_engine::status::{
+    BusStatus, DocStatus, FleetStatus, LinkStatus, PeerStatus, Phase, Progress, Status,
+};
+pub use sync_daemon_engine::store_handle::DroppedEdits;
+pub use sync_daemon_engine::write_concern::{Outcome, WriteConcern};
+pub use sync_daemon_services::auth::{AuthOptions, BadGrant, BadKeys, Grant, Jwks, Keys, Rights};
+pub use sync_daemon_services::decision::conditional::Condition;
+pub use sync_daemon_store::embedded::Compaction;
+pub use sync_daemon_store::error::{PeerError, StartError};
+pub use sync_daemon_store::platform::wall_clock_ms;
+#[cfg(feature = "simulation")]
+pub use sync_daemon_store::simulation;
+pub use sync_daemon_store::storage::trimming::Trimmed;
+pub use sync_daemon_store::version_token::{
+    BadToken, BadToken as BadVersionToken, Token, Token as VersionToken,
+};
+
+#[doc(hidden)] // for the program, tests and benchmarks
+pub use {
+    sync_daemon_server::{ReloadReport, ReloadRequest},
+    sync_daemon_services::auth::read_text,
+    sync_daemon_services::{backup, builtin, command, content},
+    sync_daemon_store::embedded::{Reclaimed, compact_store, renew_store_id},
+    sync_daemon_store::{backoff, lanes::lane, platform::free_address},
+};

@@ -3,15 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crdt::sync::DocId;
-
-use crate::auth::AuthOptions;
-use crate::quota::Quota;
-use crate::store::retention::Policy;
-use crate::versions::VersionOptions;
-
-/// What a client is told when a [read-only](PeerOptions::read_only) daemon refuses its write.
-pub(crate) const READ_ONLY: &str = "this daemon is read-only; send writes to another one";
+use sync_daemon_engine::quota::Quota;
+use sync_daemon_services::auth::AuthOptions;
+use sync_daemon_services::versions::VersionOptions;
+use sync_daemon_store::storage::policy::Policy;
 
 /// Settings of a [`Peer`](crate::Peer) besides its [`PeerConfig`](crate::PeerConfig), for
 /// [`Peer::start_with`](crate::Peer::start_with). More may be added, so start from the default.
@@ -34,7 +29,7 @@ pub struct PeerOptions {
     ///
     /// Clients that were away for longer still merge their edits. The peer needs a data directory or a database.
     pub retention: BTreeMap<String, Duration>,
-    /// Which documents get periodic [versions](crate::versions), and how many of those are kept.
+    /// Which documents get periodic [versions](sync_daemon_services::versions), and how many of those are kept.
     pub versions: VersionOptions,
     /// The URL at which others reach this daemon, such as `https://example.com/crdt` behind a proxy. The daemon
     /// announces it in place of its listen address, and accepts its host name and origin.
@@ -80,9 +75,5 @@ impl PeerOptions {
 
     pub(crate) fn retention_policy(&self) -> Policy {
         Policy::new(&self.retention, &self.yjs_keep_deleted)
-    }
-
-    pub(crate) fn keeps_deleted_in(&self, doc: &DocId) -> bool {
-        self.yjs_keep_deleted.iter().any(|prefix| doc.as_str().starts_with(prefix))
     }
 }

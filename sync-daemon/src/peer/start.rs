@@ -1,33 +1,26 @@
-//! Starting a peer: binding its port, opening its store, and spawning its lanes and dialers.
+//! Starting a peer: checking its settings, binding its port, opening its store, and connecting its parts.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use crdt::doc::AnyDoc;
-use crdt::sync::{Config, Lane, MAX_INTERESTS, Node, Role};
-use tokio::sync::{broadcast, mpsc};
-use tokio::task::JoinSet;
+use crdt::sync::{Interest, Role};
+use sync_daemon_engine::backend::Backend;
+use sync_daemon_engine::engine::{Launch, Settings};
+use sync_daemon_engine::metrics::Metrics;
+use sync_daemon_server::{KeepDeleted, Listener, Services};
+use sync_daemon_services::accounting::Accountant;
+use sync_daemon_services::auth::Authenticator;
+use sync_daemon_services::changes::Feed;
+use sync_daemon_services::jobs::Jobs;
+use sync_daemon_services::lease::Leases;
+use sync_daemon_services::lease::decider::Choice;
+use sync_daemon_services::metrics::Instruments;
+use sync_daemon_services::retention;
+use sync_daemon_services::topology::{self, Topology};
+use sync_daemon_services::versions::Versions;
+use sync_daemon_services::webhook::Webhooks;
 
-use super::backend::Backend;
-use super::reconfigure::Changes;
-use super::shutdown::Sockets;
-use super::{Inner, Peer, restore};
-use crate::auth::Authenticator;
-use crate::config::PeerConfig;
-use crate::error::StartError;
-use crate::event::EVENT_BUFFER;
-use crate::lane::driver::{COMMAND_QUEUE, Command, Driver, Outbox, Setup};
-use crate::lane::{self, LANES, Lanes};
-use crate::lease::decider::DeciderState;
-use crate::metrics::Metrics;
-use crate::net::dial::Dialer;
-use crate::net::listener::Listener;
-use crate::net::peers::{Connector, Peers};
-use crate::options::PeerOptions;
-use crate::platform;
-use crate::quota::Quotas;
-use crate::store::{Store, Trimmed};
-use crate::supervisor::Supervisor;
-use crate::webhook::Webhooks;
+use super::{Inner, Peer};
+use crate::{PeerConfig, PeerOptions, StartError};
 
 impl Peer {
     /// Starts a peer on the current Tokio runtime.
@@ -46,170 +39,153 @@ impl Peer {
     /// # Errors
     /// See [`StartError`].
     pub async fn start_with(config: PeerConfig, options: PeerOptions) -> Result<Peer, StartError> {
-        let (changes, members) = Changes::load(&config)?;
-        let targets = Vec::from_iter(members.iter().map(|member| member.target.clone()));
-        let dialer = Dialer::new(&config.credentials, &targets)?;
-        let decider = DeciderState::new(&options, &dialer)?;
-        let metrics = Metrics::default();
-        let authenticator = Authenticator::new(&config, &options.auth, &metrics)?;
-        let webhooks = Webhooks::new(&config, &options)?;
-        let listener = Listener::bind(&config, &options, &authenticator).await?;
-        let parts = (0..LANES).map(|number| lane::part(&config.interest, number));
-        if parts.map(|part| part.prefixes.len() + part.names.len()).any(|wanted| wanted > MAX_INTERESTS) {
-            return Err(StartError::TooManyInterests);
-        }
-        let backend = Backend::open(&config, &options, &metrics).await?;
+        // Whatever can be wrong with the settings is found before the store is opened.
+        let instruments = Arc::new(Instruments::default());
+        let metrics = Metrics::new(Arc::clone(&instruments) as _);
+        let authority = config.credentials.authority.as_deref();
+        let data_dir = config.data_dir.as_deref();
+        let launch = Launch::new(engine_settings(&config, &options, metrics.clone()))?;
+        let decider = Choice::new(options.decider.as_ref(), options.has_shared_store(), launch.dialer())?;
+        let authenticator =
+            Authenticator::new(config.keys.clone(), &options.auth, authority, data_dir, &instruments)?;
+        let webhooks =
+            Webhooks::new(&options.webhooks, data_dir.is_some() || options.has_shared_store(), authority)?;
+        let listener =
+            Listener::bind(server_settings(&config, &options, authenticator.is_required())).await?;
+        let backend = open_store(&launch, &config, &options, metrics).await?;
         authenticator.use_store(backend.shared()).await?;
 
-        let address = listener.as_ref().and_then(Listener::local_addr);
-        let url = listener.as_ref().and_then(|listener| listener.url(&config)).unwrap_or_default();
-        let node_config = node_config(&config, url, backend.id());
-        let (store, shared) = (backend.embedded().map(|store| Arc::clone(&store.state)), backend.shared());
-        let site = platform::site(backend.id().unwrap_or_else(platform::new_number));
-        let storage = backend.storage();
-        let uptime = store.as_ref().map(|store| Arc::clone(store.uptime())).unwrap_or_default();
-        if let Some(storage) = &storage {
-            uptime.resume(&**storage).await;
-        }
-        if let Some(store) = &store {
-            let metrics = metrics.clone();
-            store.observe_commits(move |took| metrics.committed(took));
-        }
-        let supervisor = store.as_ref().map(|store| store.supervisor()).unwrap_or_default();
-        let events = broadcast::channel(EVENT_BUFFER).0;
-        let quotas = Quotas::new(&options.quotas, metrics.clone());
-        if let Some(store) = &store {
-            let quotas = quotas.clone();
-            store.observe_compactions(move |doc| quotas.record_compacted(doc));
-        }
-        let new_driver = |number, node: Node<AnyDoc>, commands, outbox| {
-            Driver::new(Setup {
-                lane: number,
-                node,
-                outbox,
-                commands,
-                events: events.clone(),
-                storage: storage.clone(),
-                store: backend.embedded().cloned(),
-                shared: shared.clone(),
-                configured_peers: targets.len(),
-                has_met_daemon: decider.daemon_flag(),
-                is_read_only: options.read_only,
-                retention: options.retention_policy(),
-                quotas: quotas.clone(),
-                metrics: metrics.clone(),
+        let engine =
+            launch.start(backend, listener.as_ref().and_then(Listener::url).unwrap_or_default()).await?;
+        let documents = engine.documents();
+        let store = documents.store();
+        let peers = engine.peers();
+        let tasks = engine.tasks();
+
+        // An app's interest can grow, so its feed has everything that it has stored.
+        let served =
+            if config.role == Role::Daemon { config.interest.clone() } else { Interest::everything() };
+        let feed = Feed::new(store.clone(), served);
+        let jobs = Jobs::new(config.name.clone(), store.shared().cloned(), tasks.clone());
+        let leases =
+            Leases::new(decider, config.role, peers.clone(), store.clone(), engine.sockets().clone());
+        let topology = Arc::new(Topology::new(engine.monitor(), store.clone()));
+        let versions = Versions::new(documents.clone(), feed.clone(), options.versions, options.retention);
+        let accountant =
+            Accountant::start(documents.clone(), versions.clone(), tasks.clone(), data_dir, &options.quotas)
+                .await;
+        webhooks.start(documents, &feed, &jobs, &instruments).await;
+        versions.start(&jobs, tasks);
+        retention::spawn(documents, &jobs, tasks);
+        topology::exchange::spawn(&topology, documents.config(), peers, tasks);
+        authenticator.start(tasks, peers, config.role);
+
+        let server = listener.map(|listener| {
+            listener.serve(Services {
+                documents: documents.clone(),
+                monitor: engine.monitor(),
+                peers: peers.clone(),
+                sockets: engine.sockets().clone(),
+                tasks: tasks.clone(),
+                authenticator,
+                feed: feed.clone(),
+                instruments: Arc::clone(&instruments),
+                leases: leases.clone(),
+                topology,
+                versions: versions.clone(),
+                keep_deleted: KeepDeleted(options.yjs_keep_deleted),
+                reload_requests: options.reload_requests,
             })
-        };
-        let (lanes, drivers) = spawn_lanes(&node_config, backend.embedded(), &supervisor, &new_driver)?;
-        let (storage, running) =
-            (storage.map(|storage| Arc::downgrade(&storage)), backend.close_after(drivers));
-
-        let sockets = Sockets::default();
-        let connector = Connector {
-            dialer: dialer.clone(),
-            longest_pause: config.dial_backoff_max,
-            lanes: lanes.downgrade(),
-            events: events.clone(),
-            sockets: sockets.clone(),
-            standby: shared.as_ref().map(|store| store.standby()),
-        };
-        let peers = Peers::start(members, connector, supervisor.clone());
-
-        let peer = Peer(Arc::new(Inner {
-            config: node_config,
-            options,
-            authenticator,
-            metrics,
-            quotas,
-            topology: Arc::default(),
-            versions: Default::default(),
-            uptime: Arc::clone(&uptime),
-            jobs: Default::default(),
-            address,
-            server: listener.as_ref().map(Listener::server),
-            cluster_size: config.cluster_size,
-            dialer,
-            decider,
-            site,
-            peers,
-            changes,
-            sockets,
-            supervisor,
-            lanes,
-            storage,
-            shared,
-            store,
-            running,
-            events,
-            listening: Mutex::new(None),
-        }));
-        peer.set_author_rules().await;
-        peer.start_quotas(config.data_dir.as_deref()).await;
-        peer.spawn_copy_check();
-        peer.spawn_standby_watch();
-        webhooks.start(&peer).await;
-        peer.start_versions();
-        tokio::spawn(uptime.keep_saved(peer.downgrade()));
-        crate::retention::spawn(&peer);
-        if let Some(listener) = listener {
-            let task = peer.supervisor().watch("the accept loop".to_owned(), listener.run(peer.downgrade()));
-            *peer.listening() = Some(tokio::spawn(task));
-        }
-        peer.forget_configured_peers().await;
-        crate::topology::exchange::spawn(&peer);
-        peer.authenticator().start(&peer);
-        Ok(peer)
-    }
-
-    /// What [retention](PeerOptions::retention) has trimmed since this peer started.
-    pub fn trimmed(&self) -> Trimmed {
-        let embedded = self.0.store.as_ref().map(|store| store.retention());
-        let retention = embedded.or_else(|| Some(self.shared_store()?.retention()));
-        retention.map(|retention| retention.trimmed()).unwrap_or_default()
+        });
+        Ok(Peer(Arc::new(Inner { engine, server, accountant, feed, instruments, jobs, leases, versions })))
     }
 }
 
-/// The configuration that the nodes of all lanes share. `store_id` is `None` for a peer without a store.
-fn node_config(config: &PeerConfig, url: String, store_id: Option<u64>) -> Config {
-    let id = match store_id {
-        Some(store_id) if config.role == Role::Daemon => platform::new_daemon(store_id),
-        // An app's id does not name its store: no other peer counts an app's disk, and readers of a document
-        // need not learn which edits came from one device.
-        _ => platform::new_identity(),
-    };
-    Config {
-        address: url,
+fn engine_settings(config: &PeerConfig, options: &PeerOptions, metrics: Metrics) -> Settings {
+    Settings {
+        name: config.name.clone(),
+        role: config.role,
         interest: config.interest.clone(),
-        // Without a store, an evicted document would be lost.
-        cache_bytes: if store_id.is_some() { (config.cache_bytes / LANES).max(1) } else { usize::MAX },
-        aside_bytes: lane::OFFLOAD_BYTES,
-        max_drift: u64::try_from(config.max_drift.as_millis()).unwrap_or(u64::MAX),
+        peers: config.peers.clone(),
+        credentials: config.credentials.clone(),
+        dial_backoff_max: config.dial_backoff_max,
+        data_dir: config.data_dir.clone(),
+        cache_bytes: config.cache_bytes,
+        max_drift: config.max_drift,
         fleet: config.fleet,
-        ..Config::new(id, &config.name, config.role)
+        cluster_size: config.cluster_size,
+        read_only: options.read_only,
+        retention: options.retention_policy(),
+        quotas: options.quotas.clone(),
+        strict_authors: options.strict_authors.clone(),
+        allow_relay: options.allow_relay.clone(),
+        metrics,
     }
 }
 
-/// Spawns the driver of each lane.
-fn spawn_lanes(
-    config: &Config,
-    store: Option<&Store>,
-    supervisor: &Supervisor,
-    new_driver: &dyn Fn(usize, Node<AnyDoc>, mpsc::WeakSender<Command>, Outbox) -> Driver,
-) -> Result<(Lanes, JoinSet<()>), StartError> {
-    let new_node = |number| {
-        let interest = lane::part(&config.interest, number);
-        let lane = Some(Lane { number: number as u8, of: LANES as u8 });
-        Node::new(Config { interest, lane, ..config.clone() }, fastrand::u64(..))
-    };
-    let mut nodes: Vec<Node<AnyDoc>> = (0..LANES).map(new_node).collect();
-    let outboxes = store.map(|store| restore::register_documents(store, config, &mut nodes)).transpose()?;
-
-    let (mut drivers, mut senders) = (JoinSet::new(), Vec::new());
-    for (number, (node, outbox)) in nodes.into_iter().zip(outboxes.unwrap_or_default()).enumerate() {
-        let (sender, commands) = mpsc::channel(COMMAND_QUEUE);
-        let driver = new_driver(number, node, sender.downgrade(), outbox);
-        drivers.spawn(supervisor.watch(format!("lane {number}"), driver.run(commands)));
-        senders.push(sender);
+fn server_settings(
+    config: &PeerConfig,
+    options: &PeerOptions,
+    requires_tokens: bool,
+) -> sync_daemon_server::Settings {
+    sync_daemon_server::Settings {
+        address: config.listen,
+        public_url: options.public_url.clone(),
+        tls: config.tls.clone(),
+        insecure: config.insecure,
+        requires_tokens,
+        origins: config.origins.clone(),
+        hosts: config.hosts.clone(),
+        max_connections: config.max_connections,
+        max_connections_per_address: config.max_connections_per_address,
+        max_arriving: config.max_arriving,
+        max_waiting: config.max_waiting,
+        #[cfg(feature = "fleet")]
+        database_sockets: options.store.as_ref().map_or(0, crate::fleet::StoreUrl::max_sockets),
+        #[cfg(not(feature = "fleet"))]
+        database_sockets: 0,
     }
-    Ok((Lanes::new(senders), drivers))
+}
+
+#[cfg_attr(not(feature = "fleet"), allow(unused_variables))]
+async fn open_store(
+    launch: &Launch,
+    config: &PeerConfig,
+    options: &PeerOptions,
+    metrics: Metrics,
+) -> Result<Backend, StartError> {
+    #[cfg(feature = "fleet")]
+    if options.store.is_some() || options.bus.is_some() {
+        return join_fleet(config, options, metrics).await;
+    }
+    match config.data_dir {
+        None if !options.versions.intervals.is_empty() => Err(StartError::VersionsWithoutStore),
+        None if !options.retention.is_empty() => Err(StartError::RetentionWithoutStore),
+        _ => launch.open_data_dir().await,
+    }
+}
+
+#[cfg(feature = "fleet")]
+async fn join_fleet(
+    config: &PeerConfig,
+    options: &PeerOptions,
+    metrics: Metrics,
+) -> Result<Backend, StartError> {
+    let refuse = |reason: &str| Err(StartError::Fleet { reason: reason.to_owned() });
+    let Some(url) = &options.store else { return refuse("a bus needs a PostgreSQL store") };
+    if config.role != Role::Daemon {
+        return refuse("only a daemon can use a PostgreSQL store; an app connects to a daemon");
+    } else if config.data_dir.is_some() {
+        return refuse("a daemon has either a data directory or a PostgreSQL store");
+    }
+    let settings = sync_daemon_fleet::Settings {
+        name: &config.name,
+        url,
+        bus: options.bus.as_ref(),
+        authority: config.credentials.authority.as_deref(),
+        retention: options.retention_policy(),
+        metrics,
+    };
+    let member = sync_daemon_fleet::Member::join(settings).await?;
+    Ok(Backend::Shared { id: member.store_id(), store: member })
 }

@@ -112,7 +112,7 @@ impl Destination {
             }
             Err(_) => {
                 let session = self.connect(started.elapsed()).await?;
-                let events = command.run(session.peer(), &self.doc).await?;
+                let events = command.run(session.peer().documents(), &self.doc).await?;
                 let reply = session.finish_write(&events, self.disks).await?;
                 let is_unanswered = matches!((&reply.outcome, reply.disks), (CommandOutcome::Pending, 0));
                 if is_unanswered

@@ -1,0 +1,154 @@
+//! A light client for [`sync-daemon`](https://docs.rs/sync-daemon): documents that an app edits offline, saves to
+//! disk, and syncs with daemons. It has no HTTP server, identity providers or metrics, and builds half as many crates.
+//!
+//! ```
+//! use crdt::sync::{DocId, Interest};
+//! use sync_daemon_client::{Client, ClientConfig};
+//!
+//! # #[tokio::main]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let dir = tempfile::tempdir()?;
+//! let note: DocId = "notes/shopping".parse()?;
+//! let mut config = ClientConfig::new("my-app", "ws://127.0.0.1:7420", Interest::one(note.clone()));
+//! # config.daemons.clear();
+//! config.data_dir = Some(dir.path().into()); // keeps offline edits across restarts
+//!
+//! let client = Client::start(config).await?;
+//! client.transact(&note, |tx| tx.text("body").insert(0, "milk")).await?;
+//! assert_eq!(client.progress().await?.unsynced, 1);
+//! client.shutdown().await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! A [`Client`] has all methods of [`Documents`]. They are those of `sync_daemon::Peer` with the same names, whose
+//! documentation has details and examples, and both open each other's data directories. An app needs `Peer` to
+//! listen, or for leases, saved versions and the change feed.
+
+use std::ops::Deref;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crdt::sync::{DocId, Interest, Role};
+use crdt::typed::DocType;
+pub use sync_daemon_engine::access::AccessToken;
+pub use sync_daemon_engine::authors::{Author, AuthorRole};
+pub use sync_daemon_engine::dial::Credentials;
+pub use sync_daemon_engine::documents::listing::{DocInfo, DocPage, DocQuery};
+pub use sync_daemon_engine::documents::typed::Observer;
+pub use sync_daemon_engine::documents::{Documents, Written};
+use sync_daemon_engine::engine::{Engine, Settings};
+pub use sync_daemon_engine::event::Event;
+pub use sync_daemon_engine::status::{PeerStatus, Phase, Progress};
+pub use sync_daemon_engine::store_handle::DroppedEdits;
+pub use sync_daemon_engine::write_concern::{Outcome, WriteConcern};
+pub use sync_daemon_store::error::{PeerError, StartError};
+pub use sync_daemon_store::version_token::{BadToken, Token};
+
+/// The settings of a [`Client`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ClientConfig {
+    /// The name under which daemons list this client.
+    pub name: String,
+    /// The addresses of the daemons to sync with, such as `wss://sync.example`.
+    pub daemons: Vec<String>,
+    /// The documents to sync. [`Documents::subscribe`] adds more.
+    pub interest: Interest,
+    /// The access token, and further certificates to trust.
+    pub credentials: Credentials,
+    /// Where documents are saved. Without one, edits that no daemon has yet are lost when the app ends.
+    pub data_dir: Option<PathBuf>,
+    /// The memory for documents, beyond which they are read from the data directory again. The default is 256 MiB.
+    pub cache_bytes: usize,
+    /// How many daemons there are, for [`WriteConcern::Majority`] and [`WriteConcern::All`].
+    pub cluster_size: Option<usize>,
+    /// The longest pause between two attempts to reach a daemon.
+    pub dial_backoff_max: Duration,
+}
+
+impl ClientConfig {
+    /// A client that syncs these documents with one daemon, and keeps them in memory.
+    pub fn new(name: &str, daemon: &str, interest: Interest) -> Self {
+        ClientConfig {
+            name: name.to_owned(),
+            daemons: vec![daemon.to_owned()],
+            interest,
+            credentials: Credentials::default(),
+            data_dir: None,
+            cache_bytes: Settings::CACHE_BYTES,
+            cluster_size: None,
+            dial_backoff_max: Settings::DIAL_BACKOFF_MAX,
+        }
+    }
+}
+
+/// A running client. Cloning it is cheap, and it stops when the last clone is dropped. Call
+/// [`shutdown`](Self::shutdown) to also wait until all edits are on disk.
+#[derive(Clone, Debug)]
+pub struct Client(Arc<Engine>);
+
+impl Client {
+    /// Starts a client on the current Tokio runtime. It can edit before it has connected.
+    ///
+    /// # Errors
+    /// See [`StartError`].
+    pub async fn start(config: ClientConfig) -> Result<Client, StartError> {
+        let settings = Settings {
+            peers: config.daemons,
+            credentials: config.credentials,
+            data_dir: config.data_dir,
+            cache_bytes: config.cache_bytes,
+            cluster_size: config.cluster_size,
+            dial_backoff_max: config.dial_backoff_max,
+            ..Settings::new(&config.name, Role::Client, config.interest)
+        };
+        Ok(Client(Arc::new(Engine::start(settings).await?)))
+    }
+
+    /// Sets the access token for future connections. A daemon closes a connection when its token expires, and
+    /// [`Event::TurnedAway`] then tells the app to fetch a new one.
+    pub fn set_access_token(&self, token: Option<AccessToken>) {
+        self.0.peers().dialer().set_token(token);
+    }
+
+    /// The state of the connection to each daemon, with the reason if there is none.
+    pub fn peers(&self) -> Vec<PeerStatus> {
+        self.0.peers().statuses()
+    }
+
+    /// The reason why edits are not being saved to the data directory, if they are not.
+    ///
+    /// # Errors
+    /// [`PeerError::Stopped`].
+    pub async fn store_failure(&self) -> Result<Option<String>, PeerError> {
+        self.store().failure().await
+    }
+
+    /// Like [`Documents::observe`], but the observer keeps the client running.
+    pub fn observe<T: DocType, R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        read: impl Fn(&T) -> R + Send + Sync + 'static,
+    ) -> Observer<R> {
+        self.0.documents().observe(doc, read).keeping(self.clone())
+    }
+
+    /// Saves all edits and closes the connections. When this returns, the data directory is free for reuse.
+    ///
+    /// # Errors
+    /// [`DroppedEdits`] if the disk was full or has failed, or if the data directory was removed or replaced.
+    pub async fn shutdown(&self) -> Result<(), DroppedEdits> {
+        self.0.shutdown().await;
+        self.store().dropped_edits().map_or(Ok(()), Err)
+    }
+}
+
+impl Deref for Client {
+    type Target = Documents;
+
+    fn deref(&self) -> &Documents {
+        self.0.documents()
+    }
+}

@@ -1,0 +1,510 @@
+//! One WebSocket connection: reading its messages, and enforcing its timeouts and size limits.
+//!
+//! Incoming messages go to their lane. Lanes write outgoing messages into the socket themselves, so that a message costs one
+//! system call and no task switch. What the socket does not take waits here, at most one message per lane, until the connection's
+//! own task can write it.
+
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use crdt::sync::{Lane, LinkId};
+use futures_util::StreamExt;
+use sync_daemon_store::backoff::Backoff;
+use sync_daemon_store::lanes::LANES;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf, Take};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, Interval, MissedTickBehavior};
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+use tokio_tungstenite::tungstenite::{Error, Message};
+
+use crate::lane::Lanes;
+use crate::lane::driver::Command;
+use crate::net::admission::Ticket;
+use crate::net::budget::{Budget, Permit};
+use crate::wire::{Code, LOOK_EVERY, Refusal, SILENT_AT_MOST, Wire};
+use frame_tracker::Frames;
+use spool::Spool;
+
+mod frame_tracker;
+mod spool;
+#[cfg(test)]
+mod tests;
+
+/// The longest message either side may send: the protocol's limit plus room for framing.
+const MAX_MESSAGE: usize = crdt::sync::MAX_MESSAGE + (64 << 10);
+/// How often a quiet connection is pinged.
+const PING_EVERY: Duration = Duration::from_secs(15);
+/// A connection that has been silent for this long is dead.
+const DEAD_AFTER: Duration = Duration::from_secs(45);
+/// A message must be complete within this time, plus [`EACH_MEGABYTE`] per megabyte received; each megabyte must arrive within
+/// [`MESSAGE_WITHIN`].
+const MESSAGE_WITHIN: Duration = Duration::from_secs(30);
+const EACH_MEGABYTE: Duration = Duration::from_secs(4);
+/// How long a peer has to receive a close frame.
+const GOODBYE_WITHIN: Duration = Duration::from_secs(1);
+/// How long a peer has to read the rest and answer the close frame, when this side [leaves](Wire::leave).
+const LEAVE_WITHIN: Duration = Duration::from_secs(10);
+/// How often a paused connection checks whether its pause has ended early.
+const RESUME_WITHIN: Duration = Duration::from_millis(200);
+/// Bytes that may be read ahead without counting as an unfinished message.
+const READ_AHEAD: u64 = 16 << 10;
+/// The longest message from a client that has not shown an access token yet.
+const MAX_UNAUTHENTICATED_MESSAGE: u64 = 64 << 10;
+/// What all connections together may hold of messages longer than our own, while they arrive and are processed: clients of other
+/// libraries send whole documents in one message. When little is left, the message that began to arrive first is given up.
+static LARGE_MESSAGES: Budget = Budget::new(8 * crdt::sync::MAX_TRANSFER);
+/// When a new connection is first checked for having finished its initial sync. The interval then doubles.
+const FIRST_LOOK: Duration = Duration::from_millis(20);
+/// How long a new connection may take to identify itself.
+const HELLO_WITHIN: Duration = Duration::from_secs(5);
+
+/// The defaults are generous: a read buffer of 128 KiB for each idle connection, an unbounded write buffer, and 64 MiB for a
+/// message.
+pub fn settings() -> WebSocketConfig {
+    settings_for(MAX_MESSAGE)
+}
+
+/// The same, for messages of up to this many bytes.
+pub fn settings_for(max_message: usize) -> WebSocketConfig {
+    WebSocketConfig::default()
+        .read_buffer_size(2 << 10) // kept by each connection, see `Incoming::shrink`
+        .write_buffer_size(4 << 10)
+        .max_write_buffer_size(MAX_MESSAGE)
+        .max_message_size(Some(max_message))
+        .max_frame_size(Some(max_message))
+}
+
+/// The incoming half of a connection, encrypted or not.
+pub type Reader = Box<dyn AsyncRead + Send + Unpin>;
+
+/// Counts what the WebSocket layer reads. What that layer writes itself, such as pongs, goes through [`Wire`] like everything
+/// else.
+#[derive(Debug)]
+pub struct Pipe<R> {
+    /// `None` once the connection has moved to another pipe.
+    inner: Option<Take<Spool<R>>>,
+    /// Of a client; a dialed peer sends no longer messages than our own.
+    frames: Option<Frames>,
+    read: u64,
+    /// The bytes read when the last message was complete, and the permit for a large message, which is held
+    /// until the next one is requested.
+    whole: u64,
+    long: Permit,
+    wire: Arc<Wire>,
+}
+
+impl<R: AsyncRead + Unpin> Pipe<R> {
+    pub fn new(inner: R, wire: Arc<Wire>) -> Self {
+        let frames = (!wire.is_dialed()).then(Frames::default);
+        let inner = Some(Spool::new(inner).take(0));
+        Pipe { inner, frames, read: 0, whole: 0, long: LARGE_MESSAGES.permit(), wire }
+    }
+
+    /// Receives what arrives without passing it on, until that time. Cancel safe.
+    async fn spool_until(&mut self, until: Instant) {
+        if let Some(inner) = &mut self.inner {
+            let _ = tokio::time::timeout_at(until, poll_fn(|cx| inner.get_mut().poll_fill(cx))).await;
+        }
+        tokio::time::sleep_until(until).await;
+    }
+}
+
+impl<R> Pipe<R> {
+    pub(crate) fn wire(&self) -> &Arc<Wire> {
+        &self.wire
+    }
+
+    /// Records that a message is complete.
+    fn mark_complete(&mut self) {
+        self.whole = self.read;
+        self.long.mark_complete();
+    }
+
+    /// Moves the connection into a new pipe.
+    fn take_connection(&mut self) -> Self {
+        let (inner, frames) = (self.inner.take(), Some(Frames::default()));
+        let long = std::mem::replace(&mut self.long, LARGE_MESSAGES.permit());
+        Pipe { inner, frames, read: self.read, whole: self.whole, long, wire: Arc::clone(&self.wire) }
+    }
+
+    /// Accounts for the received part of a long message.
+    fn hold(&mut self) {
+        self.long.resize(self.beyond());
+    }
+
+    /// How much longer the received part of a message is than our own messages.
+    fn beyond(&self) -> usize {
+        (self.part() as usize).saturating_sub(MAX_MESSAGE)
+    }
+
+    /// Records that this many bytes belonged to a control frame.
+    fn skip(&mut self, bytes: u64) {
+        self.whole = self.read.min(self.whole + bytes);
+    }
+
+    /// The bytes of an unfinished message, or what was read ahead.
+    fn part(&self) -> u64 {
+        self.read - self.whole
+    }
+}
+
+impl<R: AsyncRead + Unpin> AsyncRead for Pipe<R> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<std::io::Result<()>> {
+        let Pipe { inner: Some(inner), frames, .. } = &mut *self else { return Poll::Ready(Ok(())) };
+        inner.set_limit(frames.as_ref().map_or(u64::MAX, Frames::room));
+        let before = buf.filled().len();
+        let result = Pin::new(inner).poll_read(cx, buf);
+        let new = buf.filled().get(before..).unwrap_or_default();
+        frames.iter_mut().for_each(|frames| frames.read(new));
+        self.read += new.len() as u64;
+        self.wire.read.store(self.read, Ordering::Relaxed);
+        let too_long = self.part() > MAX_UNAUTHENTICATED_MESSAGE && self.wire.is_unauthenticated();
+        let beyond = self.beyond();
+        if too_long || !self.long.grow(beyond, cx.waker()) {
+            return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
+        }
+        result
+    }
+}
+
+impl<R: Unpin> AsyncWrite for Pipe<R> {
+    /// Accepts everything: these are whole frames, which must not be interleaved with others.
+    fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<std::io::Result<usize>> {
+        let mut out = self.wire.out();
+        if out.waiting.len() - out.at > MAX_MESSAGE {
+            return Poll::Ready(Err(std::io::ErrorKind::OutOfMemory.into()));
+        }
+        out.put(bytes);
+        Poll::Ready(Ok(bytes.len()))
+    }
+
+    /// Never fails, or else a pong that cannot be sent would hide the messages that follow its ping.
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        self.wire.out().flush(cx).map(|_| Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
+        Pin::new(&mut self.wire.out().sink).poll_shutdown(cx)
+    }
+}
+
+/// Serves a link until either side closes it. `ticket` is its admission slot, which a dialed connection does
+/// not need.
+pub async fn serve<R>(ws: WebSocketStream<Pipe<R>>, dialed: bool, ticket: Option<Ticket>, lanes: Lanes)
+where
+    R: AsyncRead + Unpin,
+{
+    let (wire, link) = (Arc::clone(&ws.get_ref().wire), lanes.new_link());
+    if dialed {
+        for lane in lanes.all() {
+            let up = Command::LinkUp { link, dialed, wire: Arc::clone(&wire) };
+            if lane.send(up).await.is_err() {
+                return;
+            }
+        }
+    }
+    let mut flushing = std::pin::pin!(flush(&wire, link, &lanes));
+    let mut reading = std::pin::pin!(read(ws, link, dialed, &wire, &lanes));
+    let reason = tokio::select! {
+        biased; // deterministic, so that simulations are reproducible
+        end = &mut reading => {
+            if let Err(refusal) = &end {
+                wire.close(CloseCode::Policy, refusal.reason());
+            }
+            if wire.is_closed() {
+                let _ = tokio::time::timeout(GOODBYE_WITHIN, &mut flushing).await;
+            }
+            end.unwrap_or_else(|refusal| refusal.to_string())
+        }
+        reason = &mut flushing => {
+            // Closing a socket with unread input resets it, which would lose what is still on its way.
+            if wire.is_leaving() {
+                let _ = tokio::time::timeout(LEAVE_WITHIN, &mut reading).await;
+            } else if wire.has_failed() && !wire.is_closed() {
+                // The peer has left, and its last edits may still be unread.
+                let _ = (&mut reading).await;
+            }
+            reason
+        }
+        never = watch_handshake(link, &wire, &lanes, ticket) => match never {},
+    };
+    tracing::debug!(link = link.0, reason, "a connection ended");
+    wire.meter().set_end(&reason);
+    for lane in lanes.all() {
+        let _ = lane.send(Command::LinkDown { link }).await;
+    }
+}
+
+/// Writes what lanes could not write, until the connection ends; returns the reason.
+async fn flush(wire: &Wire, link: LinkId, lanes: &Lanes) -> String {
+    loop {
+        let writable = match wire.write_backlog().await {
+            Ok(writable) => writable,
+            Err(reason) => return reason,
+        };
+        for (number, lane) in lanes.all().enumerate().filter(|(number, _)| writable & (1 << number) != 0) {
+            if lane.send(Command::Writable { link }).await.is_err() {
+                return format!("lane {number} has stopped");
+            }
+        }
+    }
+}
+
+/// Watches a new connection: releases its admission slot once its initial sync is done or takes too long, and
+/// closes it if the peer does not identify itself in time.
+async fn watch_handshake(link: LinkId, wire: &Wire, lanes: &Lanes, ticket: Option<Ticket>) -> Infallible {
+    let opened = Instant::now();
+    let mut backoff = Backoff::new(FIRST_LOOK, HELLO_WITHIN);
+    while ticket.is_some() && opened.elapsed() + backoff.pause() < HELLO_WITHIN {
+        tokio::time::sleep(backoff.advance()).await;
+        let arriving =
+            if wire.is_identified() { owes(link, lanes).await } else { opened.elapsed() < SILENT_AT_MOST };
+        if !arriving {
+            break;
+        }
+    }
+    drop(ticket);
+    tokio::time::sleep_until(opened + HELLO_WITHIN).await;
+    if !wire.is_identified() {
+        wire.close(CloseCode::Policy, "the peer did not identify itself in time");
+    }
+    std::future::pending().await
+}
+
+/// Whether some lane has something to send on a link.
+async fn owes(link: LinkId, lanes: &Lanes) -> bool {
+    for lane in lanes.all() {
+        let (reply, owes) = oneshot::channel();
+        if lane.send(Command::HasPending { link, reply }).await.is_ok() && owes.await.unwrap_or(false) {
+            return true;
+        }
+    }
+    false
+}
+
+/// How a connection ended: `Ok` with the reason, or a refusal that the peer is told.
+pub type End = Result<String, Refusal>;
+
+/// The messages from a connection, and whether the peer is alive.
+pub struct Incoming<R> {
+    ws: WebSocketStream<Pipe<R>>,
+    wire: Arc<Wire>,
+    /// The bytes read at the last check, and when that number last grew.
+    read: u64,
+    heard: Instant,
+    pinged: Instant,
+    /// When the unfinished message began, and when its current megabyte did.
+    begun: Option<Instant>,
+    megabyte: (u64, Instant),
+    look: Interval,
+}
+
+impl<R: AsyncRead + Unpin> Incoming<R> {
+    pub fn new(mut ws: WebSocketStream<Pipe<R>>) -> Self {
+        ws.get_mut().mark_complete(); // the bytes so far were the handshake
+        let now = Instant::now();
+        let mut look = tokio::time::interval_at(now + LOOK_EVERY, LOOK_EVERY);
+        look.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (wire, read) = (Arc::clone(&ws.get_ref().wire), ws.get_ref().read);
+        Incoming { ws, wire, read, heard: now, pinged: now, begun: None, megabyte: (0, now), look }
+    }
+
+    /// Takes the permit of the last message. Otherwise it is released when the next message is requested.
+    pub fn take_permit(&mut self) -> Permit {
+        let pipe = self.ws.get_mut();
+        if pipe.long.is_growing() {
+            return LARGE_MESSAGES.permit(); // it is for the next message
+        }
+        let permit = std::mem::replace(&mut pipe.long, LARGE_MESSAGES.permit());
+        pipe.hold(); // part of the next message may be here
+        permit
+    }
+
+    /// After a long message, replaces the WebSocket layer: it would keep the buffer of its longest frame.
+    async fn shrink(&mut self, received: usize) -> Result<(), End> {
+        let Some(frames) = &self.ws.get_ref().frames else { return Ok(()) };
+        if frames.end_long() {
+            let (settings, pipe) = (*self.ws.get_config(), self.ws.get_mut().take_connection());
+            self.ws = WebSocketStream::from_raw_socket(pipe, Role::Server, Some(settings)).await; // never waits
+        } else if received as u64 > 2 * frame_tracker::LONG {
+            return Err(Err("messages arrived before the handshake was complete".to_owned().into()));
+        }
+        Ok(())
+    }
+
+    /// Ends the connection with a close frame, unless one was sent already. Discards what still arrives for a while: otherwise
+    /// the connection would be reset, which can lose the frame and crashes programs in Node.
+    pub async fn close(mut self, code: CloseCode, reason: &str) {
+        self.wire.close(code, reason);
+        let pipe = self.ws.get_mut();
+        let goodbye = async {
+            pipe.flush().await?;
+            pipe.shutdown().await?;
+            let Some(rest) = &mut pipe.inner else { return Ok(0) };
+            tokio::io::copy(rest.get_mut(), &mut tokio::io::sink()).await
+        };
+        let _ = tokio::time::timeout(GOODBYE_WITHIN, goodbye).await;
+    }
+
+    /// The next message, or `None` after some seconds without one. Cancel safe.
+    pub async fn next(&mut self) -> Result<Option<Bytes>, End> {
+        let next = self.receive().await;
+        if next.is_err() && !self.wire.is_closed() {
+            self.wire.mark_cut();
+        }
+        next
+    }
+
+    async fn receive(&mut self) -> Result<Option<Bytes>, End> {
+        self.ws.get_mut().hold(); // releases the share of the last message
+        loop {
+            let pause = self.wire.paused_until().map(|until| until.min(Instant::now() + RESUME_WITHIN));
+            if pause.is_some() {
+                // The peer is not to blame for what is not read.
+                (self.heard, self.begun) = (Instant::now(), None);
+            }
+            let next = match pause {
+                None => tokio::select! {
+                    biased;
+                    next = self.ws.next() => Some(next),
+                    _ = self.look.tick() => None,
+                },
+                Some(until) => tokio::select! {
+                    biased;
+                    () = self.ws.get_mut().spool_until(until) => continue,
+                    _ = self.look.tick() => None,
+                },
+            };
+            if self.wire.granted.has_expired() {
+                return Err(Err(Refusal::expired()));
+            }
+            // An incomplete message also shows that the peer is alive.
+            let read = self.ws.get_ref().read;
+            if std::mem::replace(&mut self.read, read) != read {
+                self.heard = Instant::now();
+            }
+            let message = match next {
+                // During a pause, messages may be waiting unread, and would be lost with the connection.
+                None if pause.is_none() && self.wire.has_room_again() => {
+                    return Err(Err(
+                        Code::Retry.because("the quota has room again; reconnect to send the edits")
+                    ));
+                }
+                None if pause.is_none() && (self.wire.is_stuck() || self.wire.has_failed()) => {
+                    return Err(Ok("the peer stopped reading".to_owned()));
+                }
+                None if self.heard.elapsed() > DEAD_AFTER => {
+                    return Err(Ok("the peer stopped responding".to_owned()));
+                }
+                None => {
+                    if self.pinged.elapsed() >= PING_EVERY {
+                        self.pinged = Instant::now();
+                        self.wire.ping();
+                    }
+                    None
+                }
+                Some(None) => return Err(Ok("the peer disconnected".to_owned())),
+                Some(Some(Err(Error::ConnectionClosed))) => return Err(Ok("closed".to_owned())),
+                Some(Some(Err(Error::Capacity(error)))) => {
+                    self.wire.metrics.get().inspect(|metrics| metrics.limit_hit("message_size"));
+                    return Err(Err(Code::OverLimit.because(error)));
+                }
+                Some(Some(Err(Error::Io(error)))) if error.kind() == std::io::ErrorKind::OutOfMemory => {
+                    self.wire.metrics.get().inspect(|metrics| metrics.limit_hit("message_memory"));
+                    return Err(Err(Code::NoRoom.because("the message is too large to accept right now")));
+                }
+                Some(Some(Err(error))) => return Err(Ok(error.to_string())),
+                Some(Some(Ok(message))) => Some(message),
+            };
+            match &message {
+                Some(Message::Binary(bytes)) => {
+                    self.wire.meter().received(bytes);
+                    self.begun = None;
+                    self.ws.get_mut().mark_complete();
+                    self.shrink(bytes.len()).await?;
+                }
+                Some(Message::Ping(payload) | Message::Pong(payload)) => {
+                    self.ws.get_mut().skip(self.wire.control_size(payload));
+                }
+                _ => {}
+            }
+            let part = self.ws.get_ref().part();
+            let unfinished = part > READ_AHEAD;
+            self.begun = self.begun.filter(|_| unfinished).or_else(|| unfinished.then(Instant::now));
+            if self.megabyte.0 != part >> 20 {
+                self.megabyte = (part >> 20, Instant::now());
+            }
+            let within = MESSAGE_WITHIN + EACH_MEGABYTE * (part >> 20) as u32;
+            let stalls = part >> 20 > 0 && self.megabyte.1.elapsed() > MESSAGE_WITHIN;
+            if self.begun.is_some_and(|begun| stalls || begun.elapsed() > within) {
+                return Err(Err("a message was not completed in time".to_owned().into()));
+            }
+            let Some(message) = message else { return Ok(None) };
+            match message {
+                Message::Binary(bytes) => return Ok(Some(bytes)),
+                Message::Text(_) => {
+                    return Err(Err(Code::Invalid.because("the protocol has no text messages")));
+                }
+                Message::Close(frame) => {
+                    // RFC 6455, section 5.5.1: a close frame is answered with one, usually with the same code.
+                    self.wire.close(frame.as_ref().map_or(CloseCode::Normal, |frame| frame.code), "");
+                    return Err(Ok(frame.map_or_else(String::new, |frame| frame.reason.to_string())));
+                }
+                Message::Pong(payload) => self.wire.meter().handle_pong(&payload),
+                Message::Ping(_) | Message::Frame(_) => {}
+            }
+        }
+    }
+}
+
+/// Passes incoming messages to their lanes until the connection ends.
+async fn read<R>(
+    ws: WebSocketStream<Pipe<R>>,
+    link: LinkId,
+    dialed: bool,
+    wire: &Arc<Wire>,
+    lanes: &Lanes,
+) -> End
+where
+    R: AsyncRead + Unpin,
+{
+    // A lane learns of an accepted connection when the first message for it arrives.
+    let mut open = [dialed; LANES];
+    let mut queues = [const { None }; LANES];
+    let mut incoming = Incoming::new(ws);
+    loop {
+        let mut bytes = match incoming.next().await {
+            Ok(Some(bytes)) => bytes,
+            Ok(None) => continue,
+            Err(end) => return end,
+        };
+        let number = Lane::split(&bytes).map_or(LANES, |(number, _)| number.into());
+        let (Some(lane), Some(open), Some(queue)) =
+            (lanes.get(number), open.get_mut(number), queues.get_mut(number))
+        else {
+            return Err("a message has no lane number, or an invalid one".to_owned().into());
+        };
+        bytes.truncate(bytes.len() - 1);
+        if !std::mem::replace(open, true) {
+            let up = Command::LinkUp { link, dialed, wire: Arc::clone(wire) };
+            if lane.send(up).await.is_err() {
+                return Ok("stopped".to_owned());
+            }
+        }
+        if !lanes.deliver(number, link, bytes, queue.get_or_insert_default()).await {
+            return Ok("stopped".to_owned());
+        }
+    }
+}

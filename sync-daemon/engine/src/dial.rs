@@ -1,0 +1,278 @@
+//! [`Dialer`]: opens TCP and TLS streams, and WebSocket connections to daemons.
+
+mod happy_eyeballs;
+
+use std::collections::VecDeque;
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use http::StatusCode;
+use http::header::{self, HeaderValue};
+use sync_daemon_store::backoff::jitter;
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::platform::TcpStream;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::{self, CertificateError, ClientConfig};
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::Error;
+use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+use tokio_tungstenite::tungstenite::error::ProtocolError;
+
+use crate::access::AccessToken;
+use crate::conn::{self, Pipe, Reader};
+use crate::net::address::Target;
+use crate::net::tls;
+use crate::wire::{Wire, Writer};
+
+/// The longest delay that a peer may ask for before the next attempt, in seconds.
+const AGAIN_AT_MOST: u64 = 3600;
+/// How many socket addresses that did not complete a handshake are remembered.
+const MAX_SUSPECTS: usize = 256;
+
+/// What to show to the daemons that a peer connects to, and which certificates to trust.
+///
+/// ```
+/// use sync_daemon::Credentials;
+/// let credentials = Credentials { access_token: Some("a.b.c".into()), ..Credentials::default() };
+/// # drop(credentials);
+/// ```
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Credentials {
+    /// The access token to show.
+    pub access_token: Option<AccessToken>,
+    /// A file in PEM format with a private certificate authority, or with a daemon's self-signed certificate. The
+    /// authorities that the system trusts are always trusted.
+    pub authority: Option<PathBuf>,
+}
+
+/// An open connection.
+pub struct Stream {
+    pub address: SocketAddr,
+    pub reader: Reader,
+    pub writer: Writer,
+}
+
+/// Opens connections. Clones share their credentials.
+#[derive(Clone, Debug)]
+pub struct Dialer(Arc<Mutex<State>>);
+
+#[derive(Clone, Debug)]
+struct State {
+    credentials: Credentials,
+    /// Loaded for the first target that needs it, because reading the system's authorities is slow.
+    tls: Option<Arc<ClientConfig>>,
+    /// The addresses that accepted a connection but have not answered on it, oldest first. They are tried last.
+    suspects: VecDeque<SocketAddr>,
+}
+
+impl Dialer {
+    /// A dialer for any target. It fails now if it could not be used for these.
+    pub fn new(credentials: &Credentials, targets: &[Target]) -> Result<Self, StartError> {
+        let state = State { credentials: credentials.clone(), tls: None, suspects: VecDeque::new() };
+        let dialer = Dialer(Arc::new(Mutex::new(state)));
+        targets.iter().try_for_each(|target| dialer.prepare(target))?;
+        Ok(dialer)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Loads the authorities to trust, if this target needs them.
+    pub fn prepare(&self, target: &Target) -> Result<(), StartError> {
+        if target.is_tls() { self.load_authorities() } else { Ok(()) }
+    }
+
+    /// Loads the authorities to trust now, so that an unusable file is reported before the first connection.
+    pub fn load_authorities(&self) -> Result<(), StartError> {
+        self.connector().map(drop)
+    }
+
+    fn connector(&self) -> Result<TlsConnector, StartError> {
+        let mut state = self.state();
+        let config = match state.tls.take() {
+            Some(config) => config,
+            None => Arc::new(tls::client_config(state.credentials.authority.as_deref())?),
+        };
+        Ok(Arc::clone(state.tls.insert(config)).into())
+    }
+
+    /// Uses the token and the authorities of another dialer from now on.
+    pub(crate) fn replace(&self, other: &Dialer) {
+        let state = other.state().clone();
+        *self.state() = state;
+    }
+
+    /// Uses another token from now on.
+    pub fn set_token(&self, token: Option<AccessToken>) {
+        self.state().credentials.access_token = token;
+    }
+
+    /// The `Authorization` header.
+    pub fn authorization(&self) -> Option<HeaderValue> {
+        let bearer = format!("Bearer {}", self.state().credentials.access_token.as_ref()?);
+        let mut value = HeaderValue::try_from(bearer).ok()?;
+        value.set_sensitive(true);
+        Some(value)
+    }
+
+    /// Connects to the address of the host that accepts first. That address is tried last from now on, until
+    /// [`note_answer`](Self::note_answer) is called for it.
+    pub async fn open(&self, host: &str, port: u16, is_tls: bool) -> io::Result<Stream> {
+        let tls = if is_tls {
+            let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+            Some((self.connector().map_err(io::Error::other)?, name))
+        } else {
+            None
+        };
+        let mut addresses = happy_eyeballs::resolve(host, port).await?;
+        let suspects = self.state().suspects.clone();
+        addresses.sort_by_key(|address| suspects.iter().position(|suspect| suspect == address));
+        let stream = happy_eyeballs::race(addresses, |address| open_address(address, tls.clone())).await?;
+
+        let suspects = &mut self.state().suspects;
+        suspects.retain(|suspect| *suspect != stream.address);
+        suspects.push_back(stream.address);
+        if suspects.len() > MAX_SUSPECTS {
+            suspects.pop_front();
+        }
+        Ok(stream)
+    }
+
+    /// Records that the server at this address has answered.
+    pub fn note_answer(&self, address: SocketAddr) {
+        self.state().suspects.retain(|suspect| *suspect != address);
+    }
+
+    /// Opens a WebSocket connection. A path such as `/crdt` may be the endpoint itself or a prefix, so it is
+    /// tried as both.
+    pub(super) async fn connect(&self, target: &Target) -> Result<WebSocketStream<Pipe<Reader>>, Error> {
+        match (self.connect_to(target, target.url()).await, target.url_under_prefix()) {
+            (Err(Error::Http(reply)), Some(url)) if is_not_an_endpoint(reply.status()) => {
+                self.connect_to(target, url).await
+            }
+            (result, _) => result,
+        }
+    }
+
+    async fn connect_to(&self, target: &Target, url: String) -> Result<WebSocketStream<Pipe<Reader>>, Error> {
+        let Stream { address, reader, writer } =
+            self.open(target.name(), target.port(), target.is_tls()).await?;
+        let mut request = url.into_client_request()?;
+        request.headers_mut().extend(self.authorization().map(|value| (header::AUTHORIZATION, value)));
+        let pipe = Pipe::new(reader, Wire::dialed(writer));
+        let handshake = tokio_tungstenite::client_async_with_config(request, pipe, Some(conn::settings()));
+        let (socket, _) = handshake.await?;
+        self.note_answer(address);
+        Ok(socket)
+    }
+}
+
+pub const NOT_HTTP: &str = "the server does not speak plain HTTP; try wss:// in place of ws://";
+
+/// Whether this answer to an upgrade comes from something other than a daemon's WebSocket endpoint.
+fn is_not_an_endpoint(status: StatusCode) -> bool {
+    !status.is_server_error() && ![401, 403, 429].contains(&status.as_u16())
+}
+
+async fn open_address(
+    address: SocketAddr,
+    tls: Option<(TlsConnector, ServerName<'static>)>,
+) -> io::Result<Stream> {
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    let Some((tls, name)) = tls else {
+        let (reader, writer) = stream.into_split();
+        return Ok(Stream { address, reader: Box::new(reader), writer: Box::new(writer) });
+    };
+    let (reader, writer) = tokio::io::split(tls.connect(name, stream).await.map_err(explain_tls)?);
+    Ok(Stream { address, reader: Box::new(reader), writer: Box::new(writer) })
+}
+
+/// A failed TLS handshake, with advice for the address of a daemon.
+#[derive(Debug, thiserror::Error)]
+#[error("{cause} ({source})")]
+struct TlsError {
+    cause: &'static str,
+    source: io::Error,
+}
+
+/// Adds the likely cause to the error of a TLS handshake.
+fn explain_tls(error: io::Error) -> io::Error {
+    let cause = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(rustls::Error::InvalidMessage(_)) => {
+            "the server does not speak TLS; try ws:// in place of wss://"
+        }
+        Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
+            "the server's certificate is not trusted; pass it or its authority with --ca"
+        }
+        Some(rustls::Error::InvalidCertificate(_)) => "the server's certificate is not trusted",
+        _ => "the TLS handshake failed",
+    };
+    io::Error::new(error.kind(), TlsError { cause, source: error })
+}
+
+/// The cause of a failed attempt, without the WebSocket library's prefix.
+pub(super) fn describe(error: &Error) -> String {
+    match error {
+        Error::Io(error) => error.to_string(),
+        Error::Protocol(ProtocolError::HttparseError(_)) => NOT_HTTP.to_owned(),
+        error => error.to_string(),
+    }
+}
+
+/// The delay that a busy peer asked for.
+pub(super) fn retry_after(error: &Error) -> Option<Duration> {
+    let Error::Http(reply) = error else { return None };
+    let seconds = reply.headers().get("retry-after")?.to_str().ok()?.parse::<u64>().ok()?;
+    Some(jitter(Duration::from_secs(seconds.clamp(1, AGAIN_AT_MOST)), 1.0..1.25))
+}
+
+/// Why the peer refuses this one, or cannot prove its identity: waiting does not help. A proxy whose daemon is restarting answers
+/// 502, which is not a refusal.
+pub(super) fn refusal_reason(error: &Error) -> Option<String> {
+    match error {
+        Error::Http(reply) if reply.status() == StatusCode::NOT_FOUND => {
+            Some("no daemon answers at this path (404 Not Found); check the URL".to_owned())
+        }
+        Error::Http(reply) if reply.status().is_client_error() => {
+            let said = reply.body().as_deref().and_then(|body| std::str::from_utf8(body).ok()).map(str::trim);
+            let said = said.filter(|said| !said.is_empty() && !said.contains(char::is_control));
+            Some(said.map_or_else(|| reply.status().to_string(), ToOwned::to_owned))
+        }
+        Error::Io(error) if error.kind() == io::ErrorKind::InvalidData => Some(error.to_string()),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http::Response;
+
+    use super::*;
+
+    #[test]
+    fn only_who_is_refused_is_turned_away() {
+        let said = |status, said: &str| {
+            let reply = Response::builder().status(status).body(Some(said.into())).unwrap();
+            refusal_reason(&Error::Http(Box::new(reply)))
+        };
+        assert_eq!(said(401, "the token has expired\n").as_deref(), Some("the token has expired"));
+        assert_eq!(said(403, "").as_deref(), Some("403 Forbidden"));
+        assert_eq!([500, 502, 503, 504].map(|status| said(status, "starting")), [const { None }; 4]);
+    }
+
+    /// One value ended dialing for good, another one the pause.
+    #[test]
+    fn a_peer_has_one_come_again_neither_at_once_nor_never() {
+        for (told, least, most) in [(0, 1, 2), (7, 7, 9), (u64::MAX, 3600, 4500)] {
+            let reply = Response::builder().status(503).header(header::RETRY_AFTER, told);
+            let again = retry_after(&Error::Http(Box::new(reply.body(None).unwrap()))).unwrap();
+            assert!((least..=most).contains(&again.as_secs()), "{told}: {again:?}");
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! [`Documents`]: the handle through which apps and services use the documents of a running peer.
+//!
+//! Most methods send a closure to the driver of the document's lane, and wait for its result.
+
+mod edit;
+mod lanes;
+pub mod listing;
+pub mod loading;
+pub mod typed;
+mod wait;
+
+use std::sync::Arc;
+
+use crdt::doc::{AnyDoc, Patch, Rescue};
+use crdt::sync::{Config, DocId, Interest, Kind, Millis, OpenError, Role};
+use crdt::{Doc, ReplicaId, Replicated, VersionVector};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::lanes::LANES;
+use sync_daemon_store::platform;
+use sync_daemon_store::version_token::Token;
+use tokio::sync::broadcast;
+
+use crate::authors::{self, Author};
+use crate::event::Event;
+use crate::lane::driver::Driver;
+use crate::lane::{self, Lanes};
+use crate::metrics::Metrics;
+use crate::quota::Quotas;
+use crate::status::{self, Progress};
+use crate::store_handle::StoreHandle;
+use crate::tasks::Tasks;
+
+/// The documents of a running peer. Cloning is cheap, and a clone does not keep the peer running.
+///
+/// The closures that you pass to [`transact`](Self::transact) and [`read`](Self::read) run on the peer's own
+/// tasks, so they should not block.
+#[derive(Clone, Debug)]
+pub struct Documents(Arc<Parts>);
+
+/// The lanes of a peer, and what they have in common.
+#[derive(Debug)]
+pub(crate) struct Parts {
+    pub(crate) config: Config,
+    pub(crate) site: ReplicaId,
+    pub(crate) cluster_size: Option<usize>,
+    pub(crate) is_read_only: bool,
+    pub(crate) lanes: Lanes,
+    pub(crate) store: StoreHandle,
+    pub(crate) quotas: Quotas,
+    pub(crate) metrics: Metrics,
+    pub(crate) events: broadcast::Sender<Event>,
+    pub(crate) tasks: Tasks,
+}
+
+/// The result of an edit.
+#[derive(Clone, Debug)]
+pub struct Written<R> {
+    /// The value that the edit's closure returned.
+    pub value: R,
+    /// The document's version after the edit. Any peer whose version covers this one has the edit.
+    pub version: VersionVector,
+}
+
+impl<R> Written<R> {
+    /// A [`Token`] with which a reader on another peer can wait for this edit. Its length does not depend on
+    /// the number of the document's writers.
+    pub fn token(&self) -> Token {
+        Token::from(&self.version)
+    }
+}
+
+impl Documents {
+    pub(crate) fn new(parts: Parts) -> Self {
+        Documents(Arc::new(parts))
+    }
+
+    /// The replica id under which this peer makes its edits. It is new at every start.
+    pub fn id(&self) -> ReplicaId {
+        self.0.config.id
+    }
+
+    /// The id of this peer's site: of its data directory, of its fleet's database or, without either, of this run.
+    pub fn site(&self) -> ReplicaId {
+        self.0.site
+    }
+
+    /// Calls `read` with a document, and returns its result. Returns `None` if this peer does not have the
+    /// document, or if it is not a [`Doc`].
+    ///
+    /// # Errors
+    /// [`PeerError::Stopped`].
+    pub async fn read<R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        read: impl FnOnce(&Doc) -> R + Send + 'static,
+    ) -> Result<Option<R>, PeerError> {
+        let id = doc.clone();
+        self.with_doc(doc, move |driver, _| driver.node.doc(&id).and_then(AnyDoc::as_doc).map(read)).await
+    }
+
+    /// Opens a document, which makes this peer request it from other peers. If this peer does not have the
+    /// document yet, it starts with an empty one.
+    ///
+    /// # Errors
+    /// See [`PeerError`].
+    pub async fn open(&self, doc: &DocId, kind: Kind) -> Result<(), PeerError> {
+        let id = doc.clone();
+        self.with_doc(doc, move |driver, _| driver.node.open(&id, kind).map(|_| ())).await??;
+        Ok(())
+    }
+
+    /// Prepares to rebase local edits that can no longer be merged, because the other peers have
+    /// garbage-collected the history that the edits depend on ([`Event::Refused`]).
+    ///
+    /// # Errors
+    /// [`PeerError::Stopped`]; [`PeerError::OtherKind`] if it is not a [`Doc`]; [`PeerError::Apply`] if the other peer sent
+    /// something that is not a valid document.
+    pub async fn rescue(&self, doc: &DocId) -> Result<Option<Rescue>, PeerError> {
+        let id = doc.clone();
+        let found = self.with_doc(doc, move |driver, _| {
+            let Some(theirs) = driver.node.ahead(&id) else { return Ok(None) };
+            let late = driver.node.doc(&id).and_then(AnyDoc::as_doc).ok_or(PeerError::OtherKind)?;
+            let mut onto = Doc::new(platform::new_identity());
+            onto.apply(theirs)?;
+            Ok(Some(late.rescue(onto)))
+        });
+        found.await?
+    }
+
+    /// Deletes a document of any kind. The deletion replicates to all other peers ([`Event::Deleted`]).
+    ///
+    /// # Errors
+    /// [`PeerError::Stopped`].
+    pub async fn delete(&self, doc: &DocId) -> Result<Option<VersionVector>, PeerError> {
+        let id = doc.clone();
+        let delete = move |driver: &mut Driver, now| {
+            driver.node.delete(now, &id).then(|| driver.node.version(&id).cloned().unwrap_or_default())
+        };
+        self.with(doc, delete).await
+    }
+
+    /// Returns the last local state of a deleted document, so that an app can copy unsynced edits into
+    /// another document.
+    ///
+    /// # Errors
+    /// [`PeerError::Stopped`].
+    pub async fn take_deleted(&self, doc: &DocId) -> Result<Option<AnyDoc>, PeerError> {
+        let id = doc.clone();
+        self.with(doc, move |driver, _| driver.node.take_deleted(&id)).await
+    }
+
+    #[doc(hidden)]
+    pub async fn is_deleted(&self, doc: &DocId) -> bool {
+        let id = doc.clone();
+        let kind = self.with(doc, move |driver, _| driver.node.kind(&id)).await;
+        kind.is_ok_and(|kind| kind == Some(Kind::DELETED))
+    }
+
+    /// The version of a document. It is empty if this peer does not have the document.
+    ///
+    /// # Errors
+    /// [`PeerError::Stopped`].
+    pub async fn version(&self, doc: &DocId) -> Result<VersionVector, PeerError> {
+        let id = doc.clone();
+        let version = move |driver: &mut Driver, _| driver.version_with_heads(&id);
+        Ok(self.with(doc, version).await?.unwrap_or_default())
+    }
+
+    /// Subscribes an app to more documents. A daemon's interest is fixed while it runs.
+    ///
+    /// # Errors
+    /// [`PeerError::Stopped`]; [`OpenError::NotCarried`] on a daemon that does not already carry all of these
+    /// documents; [`PeerError::TooManyInterests`] if the limit on names and prefixes was reached, in which
+    /// case only some were added.
+    pub async fn subscribe(&self, interest: Interest) -> Result<(), PeerError> {
+        if self.0.config.role == Role::Daemon {
+            let carried = self.0.config.interest.includes_all(&interest);
+            return if carried { Ok(()) } else { Err(OpenError::NotCarried.into()) };
+        }
+        let mut all = true;
+        for number in 0..LANES {
+            let part = lane::part(&interest, number);
+            if !part.prefixes.is_empty() || !part.names.is_empty() {
+                all &= self.0.lanes.run(number, move |driver, _| driver.node.subscribe(part)).await?;
+            }
+        }
+        if all { Ok(()) } else { Err(PeerError::TooManyInterests) }
+    }
+
+    /// Sets this peer's presence in a document: ephemeral data of up to 128 KiB, such as a user's name and
+    /// cursor. `None` removes it.
+    ///
+    /// # Errors
+    /// [`PeerError::Stopped`].
+    pub async fn set_presence(&self, doc: &DocId, value: Option<Vec<u8>>) -> Result<(), PeerError> {
+        let id = doc.clone();
+        self.with(doc, move |driver, now| driver.node.set_presence(now, &id, value)).await
+    }
+
+    /// The presence of every peer in a document, including this one.
+    ///
+    /// # Errors
+    /// [`PeerError::Stopped`].
+    pub async fn presence(&self, doc: &DocId) -> Result<Vec<(ReplicaId, Vec<u8>)>, PeerError> {
+        let id = doc.clone();
+        self.with(doc, move |driver, _| driver.node.presence(&id)).await
+    }
+
+    /// Subscribes to this peer's [`Event`]s, from now on.
+    pub fn events(&self) -> broadcast::Receiver<Event> {
+        self.0.events.subscribe()
+    }
+
+    /// Reports whether this peer is connected, and how many of its edits have not reached other peers yet.
+    /// The cost grows with the number of documents.
+    ///
+    /// # Errors
+    /// [`PeerError::Stopped`].
+    pub async fn progress(&self) -> Result<Progress, PeerError> {
+        Ok(status::progress(&self.lanes().with_each(|driver| driver.progress()).await?))
+    }
+
+    /// The changes that other peers have made to a document since the last call. The first call starts the
+    /// recording and returns no patches.
+    ///
+    /// # Errors
+    /// [`PeerError::Stopped`].
+    pub async fn patches(&self, doc: &DocId) -> Result<Vec<Patch>, PeerError> {
+        let id = doc.clone();
+        let take = move |driver: &mut Driver, _: Millis| {
+            let doc = driver.node.doc_mut(&id)?.as_doc_mut()?;
+            doc.record_patches();
+            Some(doc.take_patches())
+        };
+        Ok(self.with_doc(doc, take).await?.unwrap_or_default())
+    }
+
+    /// Lists who wrote a document, sorted by replica, or returns `None` if this peer does not have it.
+    ///
+    /// # Errors
+    /// See [`PeerError`].
+    pub async fn authors(&self, doc: &DocId) -> Result<Option<Vec<Author>>, PeerError> {
+        Ok(self.read_any(doc, |doc| authors::list(doc, usize::MAX)).await?.map(|list| list.authors))
+    }
+}

@@ -1,0 +1,107 @@
+//! The methods of [`Documents`] that change a document.
+
+use crdt::doc::{AnyDoc, Tx};
+use crdt::sync::{DocId, Kind, MAX_TRANSFER};
+use crdt::{Applied, Delta, Doc, Replicated};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
+use tokio::sync::oneshot;
+
+use crate::documents::{Documents, Written};
+use crate::lane::driver::{Driver, Publish};
+
+impl Documents {
+    /// Edits a document in one transaction, and creates the document if this peer does not have it.
+    ///
+    /// # Errors
+    /// [`PeerError::Edit`] if an indivisible part of the edit, such as one value, is larger than
+    /// [`MAX_TRANSFER`] bytes. See [`PeerError`] for the other errors. The document is unchanged, except that
+    /// a panic in `edit` keeps what was written before it.
+    pub async fn transact<R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        edit: impl FnOnce(&mut Tx<'_>) -> R + Send + 'static,
+    ) -> Result<Written<R>, PeerError> {
+        self.edit(doc, move |doc, now| doc.transact(now, edit)).await
+    }
+
+    /// Like [`transact`](Self::transact), but `edit` can fail. If it returns an error or panics, none of its
+    /// edits are kept, stored or sent, and no subscriber is called. [`Doc::try_transact`] describes the cost.
+    ///
+    /// # Errors
+    /// [`PeerError::Panicked`] if `edit` panics, and otherwise as for [`transact`](Self::transact). The
+    /// document is unchanged.
+    pub async fn try_transact<R: Send + 'static, E: Send + 'static>(
+        &self,
+        doc: &DocId,
+        edit: impl FnOnce(&mut Tx<'_>) -> Result<R, E> + Send + 'static,
+    ) -> Result<Result<Written<R>, E>, PeerError> {
+        let Written { value, version } = self.edit(doc, move |doc, now| doc.try_transact(now, edit)).await?;
+        Ok(value.map(|value| Written { value, version }))
+    }
+
+    /// Like [`transact`](Self::transact), for edits that need the whole document, such as
+    /// [undo](crdt::doc::UndoManager).
+    ///
+    /// # Errors
+    /// [`PeerError::Edit`] if an indivisible part of the edit is larger than [`MAX_TRANSFER`] bytes, or if
+    /// `edit` replaces the document with another one, such as a backup. See [`PeerError`] for the other
+    /// errors. The document is unchanged, except that a panic in `edit` keeps what was written before it.
+    pub async fn edit<R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        edit: impl FnOnce(&mut Doc, u64) -> R + Send + 'static,
+    ) -> Result<Written<R>, PeerError> {
+        let written =
+            self.edit_any(doc, Kind::DOC, |doc, now| doc.as_doc_mut().map(|doc| edit(doc, now))).await?;
+        let value = written.value.ok_or(PeerError::OtherKind)?;
+        Ok(Written { value, version: written.version })
+    }
+
+    /// Like [`edit`](Self::edit), for a document of any kind.
+    ///
+    /// # Errors
+    /// See [`PeerError`]. The document is unchanged, except that a panic in `edit` keeps what was written
+    /// before it.
+    pub async fn edit_any<R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        kind: Kind,
+        edit: impl FnOnce(&mut AnyDoc, u64) -> R + Send + 'static,
+    ) -> Result<Written<R>, PeerError> {
+        let (id, (answer, written)) = (doc.clone(), oneshot::channel());
+        let begin = move |driver: &mut Driver, now| {
+            let wall = platform::wall_clock_ms();
+            let may_write = !driver.is_stranded(&id, true);
+            let edit = move |doc: &mut AnyDoc| {
+                let before = doc.version().clone();
+                let value = edit(doc, wall);
+                // Only an event gets a new history stored and sent, but an app that may only read must not write
+                // one. The version includes the event, so that the caller can wait for it.
+                if let Some(doc) = doc.as_doc_mut().filter(|_| may_write) {
+                    doc.announce_history();
+                }
+                (Written { value, version: doc.version_with_heads(&before) }, Publish::AtOnce)
+            };
+            driver.edit(now, &id, kind, edit, answer)
+        };
+        self.with_doc(doc, begin).await??;
+        written.await.map_err(|_| PeerError::Stopped)?
+    }
+
+    /// Applies a delta from outside the sync protocol, such as an import. It is saved and replicated like an
+    /// edit.
+    ///
+    /// # Errors
+    /// [`PeerError::Edit`] if the new part of the delta cannot be split into steps of at most
+    /// [`MAX_TRANSFER`] bytes. See [`PeerError`] for the other errors. The document is unchanged.
+    pub async fn apply(&self, doc: &DocId, kind: Kind, delta: Delta) -> Result<Applied, PeerError> {
+        if delta.encoded_len() > MAX_TRANSFER {
+            // Whether it can be divided shows only once it is applied, so it may have to be rolled back.
+            let apply = move |doc: &mut AnyDoc, _| doc.verify(&delta).and_then(|()| doc.apply(&delta));
+            return Ok(self.edit_any(doc, kind, apply).await?.value?);
+        }
+        let id = doc.clone();
+        Ok(self.with_doc(doc, move |driver, now| driver.node.apply(now, &id, kind, &delta)).await??)
+    }
+}

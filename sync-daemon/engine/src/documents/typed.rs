@@ -1,0 +1,231 @@
+//! The methods of [`Documents`] for typed documents, which hold any built-in or derived CRDT.
+
+use std::fmt;
+
+use crdt::codec::{Decode, Encode};
+use crdt::doc::AnyDoc;
+use crdt::dots::{Cx, DotStore};
+use crdt::oplog::PureOp;
+use crdt::sync::{DocId, Document, Kind, OpenError};
+use crdt::typed::{DocType, Ops, TypedDoc};
+use crdt::{Replicated, VersionVector};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::Guard;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{broadcast, oneshot};
+
+use crate::documents::{Documents, Written};
+use crate::event::Event;
+use crate::lane::driver::{Driver, Publish};
+
+impl Documents {
+    /// Edits a typed document, and creates it if this peer does not have it. The closure's first parameter
+    /// gives the type: any built-in CRDT, or a struct that derives `Crdt`.
+    ///
+    /// # Errors
+    /// [`PeerError::Type`] if the document has another type, and [`PeerError::Store`] if the edit spends rights
+    /// and the store has failed. In a fleet, such an edit fails with [`PeerError::Conflict`] if another member has
+    /// changed the document at the same time, and can then be repeated. See [`PeerError`] for the others. The document is unchanged, also after a panic
+    /// in `edit`, unless the store fails while the edit waits for it.
+    pub async fn update<T, R>(
+        &self,
+        doc: &DocId,
+        edit: impl FnOnce(&mut T, &mut Cx) -> R + Send + 'static,
+    ) -> Result<Written<R>, PeerError>
+    where
+        T: DotStore + Encode + Decode + Send + 'static,
+        R: Send + 'static,
+    {
+        let (store, is_shared) = (self.store().storage().ok(), self.store().shared().is_some());
+        // All members of a fleet spend the same rights. Other edits go ahead during an outage.
+        let is_current = self.try_refresh(doc).await;
+        let update = move |doc: &mut TypedDoc, now| {
+            let prepared = doc.prepare(now, edit)?;
+            let Some(store) = store.filter(|_| prepared.spends_rights()) else {
+                return Ok((prepared.commit(), Publish::AtOnce));
+            };
+            match store.failure() {
+                Some(reason) => Err(PeerError::Store(reason)),
+                None if is_shared => {
+                    let guard = Box::new(Guard { if_unchanged: true, ..Guard::default() });
+                    is_current.map(|()| (prepared.commit(), Publish::If(guard)))
+                }
+                None => Ok((prepared.commit(), Publish::WhenDurable)),
+            }
+        };
+        self.edit_typed(doc, update).await
+    }
+
+    /// Like [`update`](Self::update), for an operation-based document. Its type is
+    /// [`PoLog<O>`](crdt::oplog::PoLog).
+    ///
+    /// # Errors
+    /// [`PeerError::Type`] if the document has another type. See [`PeerError`] for the others. The document is
+    /// unchanged, also after a panic in `edit`.
+    pub async fn update_ops<O, R>(
+        &self,
+        doc: &DocId,
+        edit: impl FnOnce(&mut Ops<O>) -> R + Send + 'static,
+    ) -> Result<Written<R>, PeerError>
+    where
+        O: PureOp + Encode + Decode + Send + 'static,
+        R: Send + 'static,
+    {
+        self.edit_typed(doc, |doc, now| Ok((doc.update_ops(now, edit)?, Publish::AtOnce))).await
+    }
+
+    async fn edit_typed<R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        edit: impl FnOnce(&mut TypedDoc, u64) -> Result<(R, Publish), PeerError> + Send + 'static,
+    ) -> Result<Written<R>, PeerError> {
+        let (id, site, (answer, written)) = (doc.clone(), self.site(), oneshot::channel());
+        let edit = move |doc: &mut AnyDoc| {
+            let before = doc.version().clone();
+            let edited = doc.as_typed_mut().ok_or(PeerError::OtherKind).and_then(|doc| {
+                doc.set_site(site);
+                edit(doc, platform::wall_clock_ms())
+            });
+            match edited {
+                Ok((value, publish)) => {
+                    (Ok(Written { value, version: doc.version_with_heads(&before) }), publish)
+                }
+                Err(error) => (Err(error), Publish::AtOnce),
+            }
+        };
+        self.with_doc(doc, move |driver, now| driver.edit(now, &id, Kind::TYPED, edit, answer)).await??;
+        written.await.map_err(|_| PeerError::Stopped)??
+    }
+
+    /// Calls `read` with the value of a typed document, and returns its result. Returns `None` if this peer does
+    /// not have the document, or if it was deleted. [`update`](Self::update) has an example.
+    ///
+    /// # Errors
+    /// [`PeerError::Type`] if the document has another type, [`PeerError::Open`] if it is not a typed document,
+    /// [`PeerError::Panicked`] and [`PeerError::Stopped`].
+    pub async fn view<T: DocType, R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        read: impl FnOnce(&T) -> R + Send + 'static,
+    ) -> Result<Option<R>, PeerError> {
+        let view = |doc: &AnyDoc| match doc.as_typed() {
+            _ if doc.version().is_empty() || doc.kind() == Kind::DELETED => Ok(None),
+            Some(doc) => Ok(Some(doc.view(read)?)),
+            None => Err(OpenError::OtherKind(doc.kind()).into()),
+        };
+        self.read_any(doc, view).await?.unwrap_or(Ok(None))
+    }
+
+    /// Like [`read`](Self::read), for a document of any kind.
+    ///
+    /// # Errors
+    /// [`PeerError::Panicked`] and [`PeerError::Stopped`].
+    pub async fn read_any<R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        read: impl FnOnce(&AnyDoc) -> R + Send + 'static,
+    ) -> Result<Option<R>, PeerError> {
+        let (id, (answer, result)) = (doc.clone(), oneshot::channel());
+        let begin = move |driver: &mut Driver, now| {
+            let exists = driver.node.doc(&id).is_some();
+            driver.work_in(now, &id, false, |lent| lent.edit(|doc| read(doc)), answer);
+            exists
+        };
+        if !self.with_doc(doc, begin).await? {
+            return Ok(None);
+        }
+        result
+            .await
+            .map(Some)
+            .map_err(|_| if self.is_stopped() { PeerError::Stopped } else { PeerError::Panicked })
+    }
+
+    /// Follows a typed document. The [`Observer`] yields what `read` makes of its value: first of the current
+    /// one, and then after each local or remote edit.
+    pub fn observe<T: DocType, R: Send + 'static>(
+        &self,
+        doc: &DocId,
+        read: impl Fn(&T) -> R + Send + Sync + 'static,
+    ) -> Observer<R> {
+        let read = std::sync::Arc::new(move |doc: &TypedDoc| Ok(doc.view(&read)?));
+        Observer {
+            documents: self.clone(),
+            _owner: None,
+            doc: doc.clone(),
+            events: self.events(),
+            seen: VersionVector::new(),
+            read,
+        }
+    }
+}
+
+/// Follows the value of a typed document; see [`Peer::observe`]. It keeps its peer running, like a clone of it.
+pub struct Observer<R> {
+    documents: Documents,
+    /// What keeps the peer running.
+    _owner: Option<Box<dyn Send + Sync>>,
+    doc: DocId,
+    events: broadcast::Receiver<Event>,
+    /// The version whose value was returned last.
+    seen: VersionVector,
+    read: std::sync::Arc<ReadValue<R>>,
+}
+
+type ReadValue<R> = dyn Fn(&TypedDoc) -> Result<R, PeerError> + Send + Sync;
+
+impl<R: Send + 'static> Observer<R> {
+    /// Keeps `owner` for as long as the observer exists.
+    #[doc(hidden)]
+    pub fn keeping(self, owner: impl Send + Sync + 'static) -> Self {
+        Observer { _owner: Some(Box::new(owner)), ..self }
+    }
+
+    /// Waits until the document has edits that were not reported yet, and returns its latest value. Edits that
+    /// arrive while the caller is busy are reported together. This method is cancel safe.
+    ///
+    /// # Errors
+    /// Those of [`Peer::view`], and [`OpenError::Deleted`] once the document is deleted.
+    pub async fn next(&mut self) -> Result<R, PeerError> {
+        loop {
+            // The document is read after this point, so earlier events need no attention.
+            self.events = self.events.resubscribe();
+            let (seen, read) = (self.seen.clone(), self.read.clone());
+            let read_if_new = move |doc: &AnyDoc| match doc.as_typed() {
+                _ if doc.kind() == Kind::DELETED => Err(OpenError::Deleted.into()),
+                _ if *doc.version() == seen => Ok(None),
+                Some(doc) => read(doc).map(|value| Some((doc.version().clone(), value))),
+                None => Err(OpenError::OtherKind(doc.kind()).into()),
+            };
+            if let Some((version, value)) =
+                self.documents.read_any(&self.doc, read_if_new).await?.unwrap_or(Ok(None))?
+            {
+                self.seen = version;
+                return Ok(value);
+            }
+            self.changed().await?;
+        }
+    }
+
+    /// Waits until the document may have changed.
+    async fn changed(&mut self) -> Result<(), PeerError> {
+        loop {
+            let event = tokio::select! {
+                event = self.events.recv() => event,
+                () = self.documents.0.tasks.stopped() => Err(RecvError::Closed),
+            };
+            match event {
+                Ok(Event::Changed { doc, .. } | Event::Deleted { doc }) if doc == self.doc => return Ok(()),
+                Ok(_) => {}
+                Err(RecvError::Lagged(_)) => return Ok(()),
+                Err(RecvError::Closed) => return Err(PeerError::Stopped),
+            }
+        }
+    }
+}
+
+impl<R> fmt::Debug for Observer<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Observer").field("doc", &self.doc).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,170 @@
+//! [`Engine`]: owns the lanes, the store and the dialers of a running peer, and stops them.
+
+mod copies;
+mod restore;
+mod start;
+#[cfg(all(test, not(feature = "simulation")))]
+mod store_tests;
+
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout};
+
+use crate::documents::Documents;
+use crate::lane::driver::Command;
+use crate::monitor::Monitor;
+use crate::peers::Peers;
+use crate::tasks::Tasks;
+use crate::wire::sockets::Sockets;
+pub use start::{Launch, Settings};
+
+/// How long clients have to answer the close frame. What they send until then is still handed to daemons.
+const CLIENTS_CLOSE_WITHIN: Duration = Duration::from_secs(1);
+/// How often the progress of the daemons is checked.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// How long daemons have to request the edits that were only announced to them.
+const REQUEST_WITHIN: Duration = Duration::from_millis(500);
+
+/// A running peer without its services. It stops when this is dropped; the handles that it gives out do not keep it
+/// running.
+#[derive(Debug)]
+pub struct Engine {
+    documents: Documents,
+    peers: Peers,
+    sockets: Sockets,
+    tasks: Tasks,
+}
+
+impl Engine {
+    pub fn documents(&self) -> &Documents {
+        &self.documents
+    }
+
+    pub fn peers(&self) -> &Peers {
+        &self.peers
+    }
+
+    pub fn sockets(&self) -> &Sockets {
+        &self.sockets
+    }
+
+    pub fn tasks(&self) -> &Tasks {
+        &self.tasks
+    }
+
+    pub fn monitor(&self) -> Monitor {
+        let clients = self.sockets.clients().clone();
+        Monitor::new(self.documents.clone(), self.peers.clone(), clients, self.tasks.supervisor().clone())
+    }
+
+    /// Closes the connections of clients, and hands all edits to the linked daemons. This ends once `limit` has passed
+    /// since `started`.
+    pub async fn drain(&self, started: Instant, limit: Duration) {
+        let left = || limit.saturating_sub(started.elapsed());
+        let daemons = timeout(left(), self.documents.lanes().with_each(|driver| driver.daemon_wires())).await;
+        let daemons = daemons.ok().and_then(Result::ok).unwrap_or_default().concat();
+        self.sockets.close_except(&daemons, (left() / 2).min(CLIENTS_CLOSE_WITHIN)).await;
+        if !daemons.is_empty() && timeout(left(), self.hand_over()).await.is_err() {
+            tracing::warn!(
+                "a linked daemon did not take all edits in time; it gets them after the next start"
+            );
+        }
+        drop(daemons);
+        // A daemon answers the close frame after it has read everything before it.
+        self.sockets.close_except(&[], left()).await;
+        if !limit.is_zero() && left().is_zero() {
+            tracing::warn!(
+                "the time for draining has run out; peers get what they lack after the next start"
+            );
+        }
+    }
+
+    /// Waits until everything that the linked daemons want has been sent to them.
+    async fn hand_over(&self) {
+        let (mut last_behind, mut last_progress) = (0, Instant::now());
+        while let Ok(lanes) = self.documents.lanes().with_each(|driver| driver.owed_to_daemons()).await {
+            let is_sending = lanes.iter().any(|(is_sending, _)| *is_sending);
+            let behind: u64 = lanes.iter().map(|(_, behind)| behind).sum();
+            if is_sending || behind != last_behind {
+                (last_behind, last_progress) = (behind, Instant::now());
+            }
+            // A daemon may stay behind for good, such as in a document that it has refused.
+            if !is_sending && (behind == 0 || last_progress.elapsed() > REQUEST_WITHIN) {
+                return;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// From here on a task that ends is no failure, and a shared store gives up on a database that is away.
+    pub fn begin_stopping(&self) {
+        self.tasks.supervisor().stopping();
+        self.documents.store().shared().iter().for_each(|store| store.begin_closing());
+    }
+
+    /// Tells the lanes to save their edits and to end.
+    pub async fn stop_lanes(&self) {
+        for lane in self.documents.lanes().all() {
+            let _ = lane.send(Command::Stop).await; // fails only for a lane that has stopped
+        }
+    }
+
+    /// Stops the lanes, and waits until the store is closed.
+    pub async fn shutdown(&self) {
+        self.begin_stopping();
+        self.stop_lanes().await;
+        self.tasks.stopped().await;
+    }
+}
+
+impl Drop for Engine {
+    fn drop(&mut self) {
+        self.begin_stopping();
+        // Connections and handles keep the lanes alive, and nothing else could stop them.
+        for lane in self.documents.lanes().all() {
+            if let Err(mpsc::error::TrySendError::Full(stop)) = lane.try_send(Command::Stop)
+                && let Ok(runtime) = tokio::runtime::Handle::try_current()
+            {
+                let lane = lane.clone();
+                runtime.spawn(async move { lane.send(stop).await });
+            }
+        }
+    }
+}
+
+#[cfg(all(test, not(feature = "simulation")))]
+mod tests {
+    use crate::testing::{daemon_in, start};
+
+    /// A peer whose store had failed stopped as if it had saved everything.
+    #[tokio::test]
+    async fn a_failed_store_is_reported_only_if_it_lacks_edits() {
+        for edits_afterwards in [false, true] {
+            let (dir, note) = (tempfile::tempdir().unwrap(), "notes/a".parse().unwrap());
+            let peer = start(daemon_in(dir.path())).await;
+            let saved = peer.transact(&note, |tx| tx.put("x", 1)).await.unwrap();
+            peer.wait_durable(&note, &saved.version).await.unwrap();
+            peer.with(&note, |driver, _| driver.fail_store()).await.unwrap();
+            if edits_afterwards {
+                peer.transact(&note, |tx| tx.put("x", 2)).await.unwrap();
+            }
+            peer.shutdown().await;
+            let error = peer.store().dropped_edits();
+            assert_eq!(
+                error.is_some_and(|it| it.to_string().contains("injected by a test")),
+                edits_afterwards
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn a_dead_store_thread_fails_the_store_and_the_peer() {
+        let dir = tempfile::tempdir().unwrap();
+        let peer = start(daemon_in(dir.path())).await;
+        peer.store().embedded().unwrap().supervise(|| panic!("overflow"));
+        let status = peer.status(0).await;
+        assert_eq!(status.failure.unwrap(), "a store thread has panicked: overflow");
+        assert_eq!(status.store, "failed: a store thread has panicked");
+    }
+}

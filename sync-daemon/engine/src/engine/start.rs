@@ -1,0 +1,289 @@
+//! Starting an engine: spawning its lanes and dialers on a store.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use crdt::doc::AnyDoc;
+use crdt::sync::{Config, Fleet, Interest, Lane, MAX_INTERESTS, Node, Role};
+use futures_util::FutureExt;
+use sync_daemon_store::embedded::Store;
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::lanes::LANES;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::policy::Policy;
+use sync_daemon_store::supervisor::Supervisor;
+use tokio::sync::{broadcast, mpsc};
+use tokio::task::JoinSet;
+
+use super::{Engine, copies, restore};
+use crate::backend::Backend;
+use crate::dial::{Credentials, Dialer};
+use crate::documents::{Documents, Parts};
+use crate::event::EVENT_BUFFER;
+use crate::lane::driver::{COMMAND_QUEUE, Command, Driver, Outbox, Setup};
+use crate::lane::{self, Lanes};
+use crate::metrics::Metrics;
+use crate::peers::{Connector, Initial, Peers};
+use crate::quota::{Quota, Quotas};
+use crate::store_handle::StoreHandle;
+use crate::tasks::Tasks;
+use crate::wire::sockets::Sockets;
+
+/// How long a daemon collects lost documents before it closes its connections.
+const RECONNECT_AFTER: Duration = Duration::from_millis(250);
+
+/// The settings of an engine. `PeerConfig` and `PeerOptions` of `sync-daemon` describe them.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    pub name: String,
+    pub role: Role,
+    pub interest: Interest,
+    pub peers: Vec<String>,
+    pub credentials: Credentials,
+    pub dial_backoff_max: Duration,
+    pub data_dir: Option<PathBuf>,
+    pub cache_bytes: usize,
+    pub max_drift: Duration,
+    pub fleet: Option<Fleet>,
+    pub cluster_size: Option<usize>,
+    pub read_only: bool,
+    pub retention: Policy,
+    pub quotas: Vec<Quota>,
+    pub strict_authors: Vec<String>,
+    pub allow_relay: Vec<String>,
+    pub metrics: Metrics,
+}
+
+impl Settings {
+    /// The default memory for documents.
+    pub const CACHE_BYTES: usize = 256 << 20;
+    /// The default for the longest pause between two attempts to reach a peer.
+    pub const DIAL_BACKOFF_MAX: Duration = Duration::from_secs(10);
+
+    /// The defaults: no peers, no store and no limits.
+    pub fn new(name: &str, role: Role, interest: Interest) -> Self {
+        Settings {
+            name: name.to_owned(),
+            role,
+            interest,
+            peers: Vec::new(),
+            credentials: Credentials::default(),
+            dial_backoff_max: Self::DIAL_BACKOFF_MAX,
+            data_dir: None,
+            cache_bytes: Self::CACHE_BYTES,
+            max_drift: Duration::MAX,
+            fleet: None,
+            cluster_size: None,
+            read_only: false,
+            retention: Policy::default(),
+            quotas: Vec::new(),
+            strict_authors: Vec::new(),
+            allow_relay: Vec::new(),
+            metrics: Metrics::default(),
+        }
+    }
+}
+
+/// An engine whose settings have been checked. Nothing runs yet, and nothing has been written.
+#[derive(Debug)]
+pub struct Launch {
+    settings: Settings,
+    peers: Initial,
+}
+
+impl Launch {
+    pub fn new(settings: Settings) -> Result<Self, StartError> {
+        let peers = Initial::load(&settings.peers, &settings.credentials, settings.data_dir.as_deref())?;
+        let parts = (0..LANES).map(|number| lane::part(&settings.interest, number));
+        if parts.map(|part| part.prefixes.len() + part.names.len()).any(|wanted| wanted > MAX_INTERESTS) {
+            return Err(StartError::TooManyInterests);
+        }
+        Ok(Launch { settings, peers })
+    }
+
+    pub fn dialer(&self) -> &Dialer {
+        &self.peers.dialer
+    }
+
+    /// Opens the data directory, if the settings name one.
+    pub async fn open_data_dir(&self) -> Result<Backend, StartError> {
+        let Settings { data_dir, cache_bytes, retention, .. } = &self.settings;
+        Backend::open(data_dir.as_deref(), *cache_bytes, retention.clone()).await
+    }
+
+    /// Starts the engine. It tells its peers that it can be reached at `url`, which may be empty.
+    pub async fn start(self, backend: Backend, url: String) -> Result<Engine, StartError> {
+        let Launch { settings, peers } = self;
+        let metrics = settings.metrics.clone();
+        let has_met_daemon = Arc::new(AtomicBool::new(false));
+        let node_config = node_config(&settings, url, backend.id());
+        let (store, shared) = (backend.embedded().map(|store| Arc::clone(&store.state)), backend.shared());
+        let site = platform::site(backend.id().unwrap_or_else(platform::new_number));
+        let storage = backend.storage();
+        let uptime = store.as_ref().map(|store| Arc::clone(store.uptime())).unwrap_or_default();
+        if let Some(storage) = &storage {
+            uptime.resume(&**storage).await;
+        }
+        if let Some(store) = &store {
+            let metrics = metrics.clone();
+            store.observe_commits(move |took| metrics.committed(took));
+        }
+        let supervisor = store.as_ref().map(|store| store.supervisor()).unwrap_or_default();
+        let events = broadcast::channel(EVENT_BUFFER).0;
+        let quotas = Quotas::new(&settings.quotas, metrics.clone());
+        if let Some(store) = &store {
+            let quotas = quotas.clone();
+            store.observe_compactions(move |doc| quotas.record_compacted(doc));
+        }
+        let new_driver = |number, node: Node<AnyDoc>, commands, outbox| {
+            Driver::new(Setup {
+                lane: number,
+                node,
+                outbox,
+                commands,
+                events: events.clone(),
+                storage: storage.clone(),
+                store: backend.embedded().cloned(),
+                shared: shared.clone(),
+                configured_peers: peers.members.len(),
+                has_met_daemon: Arc::clone(&has_met_daemon),
+                is_read_only: settings.read_only,
+                retention: settings.retention.clone(),
+                quotas: quotas.clone(),
+                metrics: metrics.clone(),
+            })
+        };
+        let (lanes, drivers) = spawn_lanes(&node_config, backend.embedded(), &supervisor, &new_driver)?;
+        let store = StoreHandle::new(&backend, uptime, lanes.clone());
+        let tasks = Tasks::new(supervisor.clone(), backend.close_after(drivers));
+
+        let sockets = Sockets::default();
+        let connector = Connector {
+            dialer: peers.dialer.clone(),
+            longest_pause: settings.dial_backoff_max,
+            lanes: lanes.downgrade(),
+            events: events.clone(),
+            sockets: sockets.clone(),
+            standby: shared.as_ref().map(|store| store.standby()),
+        };
+        let peers = Peers::start(peers, connector, supervisor, lanes.clone(), has_met_daemon);
+        let documents = Documents::new(Parts {
+            config: node_config,
+            site,
+            cluster_size: settings.cluster_size,
+            is_read_only: settings.read_only,
+            lanes,
+            store: store.clone(),
+            quotas,
+            metrics,
+            events,
+            tasks: tasks.clone(),
+        });
+        let engine = Engine { documents, peers, sockets, tasks };
+        engine.set_author_rules(&settings).await;
+        if let Some(state) = store.embedded().filter(|_| settings.role == Role::Daemon) {
+            engine.tasks.spawn(copies::check(engine.documents.clone(), Arc::clone(state)).map(drop));
+        }
+        engine.spawn_standby_watch();
+        engine.tasks.spawn(store.keep_uptime_saved());
+        engine.peers.forget_configured().await;
+        Ok(engine)
+    }
+}
+
+impl Engine {
+    /// Starts an engine that does not listen, on its data directory or in memory.
+    pub async fn start(settings: Settings) -> Result<Engine, StartError> {
+        let launch = Launch::new(settings)?;
+        let backend = launch.open_data_dir().await?;
+        launch.start(backend, String::new()).await
+    }
+
+    /// Applies [`PeerOptions::strict_authors`](sync_daemon::PeerOptions::strict_authors) and
+    /// [`PeerOptions::allow_relay`](sync_daemon::PeerOptions::allow_relay) to all lanes.
+    async fn set_author_rules(&self, settings: &Settings) {
+        let docs = |prefixes: &[String]| Interest { prefixes: prefixes.to_vec(), names: Vec::new() };
+        let (strict, relayable) = (docs(&settings.strict_authors), docs(&settings.allow_relay));
+        if !relayable.prefixes.is_empty() {
+            tracing::warn!(
+                prefixes = ?relayable.prefixes,
+                "clients may write as other users in these documents; remove --allow-relay once they have caught up"
+            );
+        }
+        let set = move |driver: &mut Driver| {
+            driver.node.set_strict_authors(strict.clone());
+            driver.node.allow_relay(relayable.clone());
+        };
+        let _ = self.documents.lanes().with_each(set).await; // fails only for a lane that has stopped
+    }
+
+    /// Closes all connections whenever this daemon becomes a standby, so that clients move to the active one, and
+    /// whenever it needs edits from them that the database has lost.
+    fn spawn_standby_watch(&self) {
+        let Some(store) = self.documents.store().shared() else { return };
+        let (mut standby, sockets) = (store.standby(), self.sockets.clone());
+        self.tasks.spawn(async move {
+            while standby.changed().await.is_ok() {
+                if *standby.borrow() {
+                    sockets.send_away("this daemon has become a standby");
+                }
+            }
+        });
+        let (mut reconnections, sockets) = (store.reconnections(), self.sockets.clone());
+        self.tasks.spawn(async move {
+            while reconnections.changed().await.is_ok() {
+                // One loss affects many documents.
+                tokio::time::sleep(RECONNECT_AFTER).await;
+                reconnections.mark_unchanged();
+                sockets.send_away("the database has lost commits; connect again to send them");
+            }
+        });
+    }
+}
+
+/// The configuration that the nodes of all lanes share. `store_id` is `None` for a peer without a store.
+fn node_config(config: &Settings, url: String, store_id: Option<u64>) -> Config {
+    let id = match store_id {
+        Some(store_id) if config.role == Role::Daemon => platform::new_daemon(store_id),
+        // An app's id does not name its store: no other peer counts an app's disk, and readers of a document
+        // need not learn which edits came from one device.
+        _ => platform::new_identity(),
+    };
+    Config {
+        address: url,
+        interest: config.interest.clone(),
+        // Without a store, an evicted document would be lost.
+        cache_bytes: if store_id.is_some() { (config.cache_bytes / LANES).max(1) } else { usize::MAX },
+        aside_bytes: lane::OFFLOAD_BYTES,
+        max_drift: u64::try_from(config.max_drift.as_millis()).unwrap_or(u64::MAX),
+        fleet: config.fleet,
+        ..Config::new(id, &config.name, config.role)
+    }
+}
+
+/// Spawns the driver of each lane.
+fn spawn_lanes(
+    config: &Config,
+    store: Option<&Store>,
+    supervisor: &Supervisor,
+    new_driver: &dyn Fn(usize, Node<AnyDoc>, mpsc::WeakSender<Command>, Outbox) -> Driver,
+) -> Result<(Lanes, JoinSet<()>), StartError> {
+    let new_node = |number| {
+        let interest = lane::part(&config.interest, number);
+        let lane = Some(Lane { number: number as u8, of: LANES as u8 });
+        Node::new(Config { interest, lane, ..config.clone() }, fastrand::u64(..))
+    };
+    let mut nodes: Vec<Node<AnyDoc>> = (0..LANES).map(new_node).collect();
+    let outboxes = store.map(|store| restore::register_documents(store, config, &mut nodes)).transpose()?;
+
+    let (mut drivers, mut senders) = (JoinSet::new(), Vec::new());
+    for (number, (node, outbox)) in nodes.into_iter().zip(outboxes.unwrap_or_default()).enumerate() {
+        let (sender, commands) = mpsc::channel(COMMAND_QUEUE);
+        let driver = new_driver(number, node, sender.downgrade(), outbox);
+        drivers.spawn(supervisor.watch(format!("lane {number}"), driver.run(commands)));
+        senders.push(sender);
+    }
+    Ok((Lanes::new(senders), drivers))
+}

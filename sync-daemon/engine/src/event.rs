@@ -1,0 +1,122 @@
+//! [`Event`]: the notifications that a peer sends to its app.
+
+use std::time::Duration;
+
+use crdt::sync::{DocId, LinkId, PeerInfo};
+use crdt::{ReplicaId, Span, VersionVector};
+
+/// How many events a receiver may fall behind before it misses some.
+pub(crate) const EVENT_BUFFER: usize = 4096;
+
+/// A notification from [`Peer::events`](sync_daemon::Peer::events).
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Event {
+    /// A document was changed, locally or by another peer.
+    Changed {
+        /// The document.
+        doc: DocId,
+        /// The ids of the new events.
+        novel: Vec<Span>,
+        /// The link over which they arrived, or `None` for a local edit.
+        from: Option<LinkId>,
+    },
+    /// A document was [deleted](sync_daemon::Peer::delete), locally or by another peer.
+    /// [`Peer::take_deleted`](sync_daemon::Peer::take_deleted) returns its last local state.
+    Deleted {
+        /// The document.
+        doc: DocId,
+    },
+    /// A peer has connected and completed its handshake.
+    Connected {
+        /// The link.
+        link: LinkId,
+        /// The peer.
+        peer: PeerInfo,
+    },
+    /// A link was closed.
+    Disconnected {
+        /// The link.
+        link: LinkId,
+    },
+    /// Connection rejected: a daemon denied access to this peer, its URL is wrong, or its certificate is not
+    /// trusted. This peer keeps retrying, but will usually need a new token
+    /// ([`Peer::set_access_token`](sync_daemon::Peer::set_access_token)).
+    #[doc(alias = "Rejected", alias = "Unauthorized")]
+    TurnedAway {
+        /// The daemon's address.
+        peer: String,
+        /// The reason.
+        reason: String,
+    },
+    /// The initial sync of a document is complete: this peer has everything that the other peer had when it
+    /// connected.
+    Synced {
+        /// The link.
+        link: LinkId,
+        /// The document.
+        doc: DocId,
+    },
+    /// A delta from a peer was rejected, and the document is unchanged. Other documents are not affected. If
+    /// the cause is that this peer was offline for too long, [`Peer::rescue`](sync_daemon::Peer::rescue) recovers
+    /// its edits. Reported once for each link and document.
+    ///
+    /// It is also reported when a daemon does not accept this peer's edits, because of a quota, their authors or
+    /// their timestamps. The edits stay here, and are sent again when the daemon can take them.
+    Refused {
+        /// The link.
+        link: LinkId,
+        /// The document.
+        doc: DocId,
+        /// The reason.
+        reason: String,
+    },
+    /// Clock skew: a peer sent edits whose timestamps are more than
+    /// [`PeerConfig::max_drift`](sync_daemon::PeerConfig::max_drift) ahead of this machine's clock, so one of the
+    /// two clocks is wrong. These edits, and those that depend on them, are held back until the clock catches
+    /// up. Reported once for each author and document.
+    #[doc(alias = "ClockSkew")]
+    Early {
+        /// The link.
+        link: LinkId,
+        /// The document.
+        doc: DocId,
+        /// The author of the edits.
+        author: ReplicaId,
+        /// How far the latest timestamp is ahead of the clock.
+        ahead: Duration,
+    },
+    /// A peer has acknowledged that a version is on its disk.
+    Acked {
+        /// The link.
+        link: LinkId,
+        /// The document.
+        doc: DocId,
+        /// The version that is durable on that peer.
+        version: VersionVector,
+    },
+    /// A version has reached this peer's own disk.
+    Durable {
+        /// The document.
+        doc: DocId,
+        /// The version that is now durable.
+        version: VersionVector,
+    },
+    /// A peer's presence has changed.
+    Presence {
+        /// The document.
+        doc: DocId,
+        /// The peer.
+        from: ReplicaId,
+        /// The new value, or `None` if the peer has left.
+        value: Option<Vec<u8>>,
+    },
+    /// A document's old history and deleted content were dropped from this peer, because their
+    /// [retention period](sync_daemon::PeerOptions::retention) has ended. Its content and version are unchanged.
+    Trimmed {
+        /// The document.
+        doc: DocId,
+        /// How many deleted characters and Yjs items were erased.
+        erased: u64,
+    },
+}

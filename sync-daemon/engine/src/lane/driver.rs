@@ -1,0 +1,471 @@
+//! The driver: the task that owns the documents and links of one lane. It feeds inputs to the lane's
+//! [`Node`], and carries out the node's outputs.
+//!
+//! Nothing else touches the node. Connections pass messages in through a queue that is bounded in count and
+//! in bytes, which applies backpressure to a connection that sends too much. There is no outgoing queue: when
+//! a socket is writable, the driver asks the node for the delta that the peer lacks at that moment.
+//!
+//! The lane's state is divided among parts, such as the [`Outbox`] and the [`Connections`]. Each keeps its fields
+//! to itself, and is passed the node and whatever else it needs. The [`Driver`] dispatches to the parts, and
+//! orders the steps that involve several of them:
+//!
+//! | module | the driver's steps for |
+//! |---|---|
+//! | this one | a turn: a burst of commands, the timers, and a flush |
+//! | [`links`] | connections that open, deliver messages and end |
+//! | [`work`] | closures and edits, and the documents that they wait for |
+//! | [`outputs`] | the node's outputs, and broadcasts |
+//! | [`commits`] | deltas on their way to the store, and its answers |
+//! | [`shared`] | a store that other daemons write to as well |
+//! | [`replication_status`] | queries about who has what |
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use bytes::Bytes;
+use crdt::doc::AnyDoc;
+use crdt::sync::{Broadcast, DocId, Input, LinkId, Millis};
+use sync_daemon_store::embedded::Store;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::policy::Policy;
+use sync_daemon_store::storage::shared::SharedStore;
+use sync_daemon_store::storage::{Read, Storage};
+use tokio::sync::{OwnedSemaphorePermit, broadcast, mpsc, oneshot};
+use tokio::time::Instant;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+
+use super::waiters::{Condition, Waiters};
+use crate::event::Event;
+use crate::metrics::Metrics;
+use crate::quota::Quotas;
+use crate::wire::Wire;
+use connections::Connections;
+use departures::Departures;
+use id_users::IdTracker;
+use lag::Lag;
+use membership::Membership;
+use offload::{Finished, Offloader};
+use repair::Repair;
+use shared::{Follower, LinkHolds};
+use silence::Silences;
+use trim::Trimmer;
+use write_ahead::WriteAhead;
+use write_batch::WriteBatch;
+
+// The driver's steps.
+mod commits;
+mod links;
+mod outputs;
+mod replication_status;
+mod shared;
+mod work;
+
+// Its parts.
+mod connections;
+mod departures;
+mod id_users;
+mod lag;
+mod membership;
+mod offload;
+mod outbox;
+mod repair;
+mod silence;
+mod trim;
+mod write_ahead;
+mod write_batch;
+
+pub(crate) use outbox::Outbox;
+pub use write_ahead::Publish;
+
+/// How many commands may be queued for the driver before senders have to wait.
+pub(crate) const COMMAND_QUEUE: usize = 1024;
+/// After this many inputs in a row, or this much time, outputs are carried out and other lanes get their turn.
+const BURST: usize = 64;
+const BURST_TIME: Duration = Duration::from_millis(5);
+
+/// The sync node of a lane.
+type Node = crdt::sync::Node<AnyDoc>;
+
+/// A closure that runs in the driver.
+pub(crate) type Work = Box<dyn FnOnce(&mut Driver, Millis) + Send>;
+
+/// An input for the driver.
+pub enum Command {
+    /// Run a closure.
+    Run(Work),
+    /// Run a closure once the document is in memory.
+    On {
+        doc: DocId,
+        work: Work,
+    },
+    /// Handle a command once the lane knows what the shared store has of a document.
+    Follow {
+        doc: DocId,
+        then: Box<Command>,
+    },
+    /// The store has read a document.
+    Loaded {
+        doc: DocId,
+        read: Read,
+    },
+    /// Offloaded work on a document has finished.
+    Offloaded(Box<Finished>),
+    /// A connection was opened. If this peer dialed it, the lane starts to use it only when it has something
+    /// to send.
+    LinkUp {
+        link: LinkId,
+        dialed: bool,
+        wire: Arc<Wire>,
+    },
+    LinkDown {
+        link: LinkId,
+    },
+    Message {
+        link: LinkId,
+        bytes: Bytes,
+        /// The message's part of the lane's in-flight limit.
+        inflight: OwnedSemaphorePermit,
+        /// The message's part of its connection's queue limit.
+        queued: OwnedSemaphorePermit,
+    },
+    /// The connection's socket is writable again, and the lane was waiting to send.
+    Writable {
+        link: LinkId,
+    },
+    /// Asks whether the lane has anything to send on this link.
+    HasPending {
+        link: LinkId,
+        reply: oneshot::Sender<bool>,
+    },
+    Stop,
+}
+
+/// The time since a lane has started.
+#[derive(Clone, Copy, Debug)]
+struct Clock(Instant);
+
+impl Clock {
+    fn now(self) -> Millis {
+        self.0.elapsed().as_millis() as Millis
+    }
+}
+
+/// What a driver is given.
+pub(crate) struct Setup {
+    /// The number of its lane.
+    pub(crate) lane: usize,
+    pub(crate) node: Node,
+    pub(crate) outbox: Outbox,
+    /// The driver's own queue, to which its tasks send their results.
+    pub(crate) commands: mpsc::WeakSender<Command>,
+    pub(crate) events: broadcast::Sender<Event>,
+    /// The store of either kind.
+    pub(crate) storage: Option<Arc<dyn Storage>>,
+    /// The same store, if it is the embedded one.
+    pub(crate) store: Option<Store>,
+    /// The same store, if it is a shared one.
+    pub(crate) shared: Option<Arc<dyn SharedStore>>,
+    /// How many peers this one is configured to stay connected to.
+    pub(crate) configured_peers: usize,
+    /// The driver sets this flag when a daemon links to its peer.
+    pub(crate) has_met_daemon: Arc<AtomicBool>,
+    /// Whether no client may write here.
+    pub(crate) is_read_only: bool,
+    pub(crate) retention: Policy,
+    pub(crate) quotas: Quotas,
+    pub(crate) metrics: Metrics,
+}
+
+/// The owner of a lane's node.
+pub struct Driver {
+    /// The number of its lane.
+    lane: usize,
+    pub node: Node,
+    /// The store of either kind.
+    storage: Option<Arc<dyn Storage>>,
+    /// The same store, if it is the embedded one.
+    store: Option<Store>,
+    /// The lane's view of the same store, if it is a shared one.
+    follower: Option<Box<Follower>>,
+    /// Work on documents that are lent, or being read from the store.
+    waiting_for_load: BTreeMap<DocId, Vec<Work>>,
+    waiters: Waiters,
+    connections: Connections,
+    holds: LinkHolds,
+    departures: Departures,
+    silences: Silences,
+    membership: Membership,
+    lag: Lag,
+    ids: IdTracker,
+    outbox: Outbox,
+    offloader: Offloader,
+    batch: WriteBatch,
+    write_ahead: WriteAhead,
+    repair: Repair,
+    trimmer: Trimmer,
+    clock: Clock,
+    quotas: Quotas,
+    pub metrics: Metrics,
+    events: broadcast::Sender<Event>,
+    /// Receives the broadcasts of other daemons. Unlike a listener to events, it cannot fall behind.
+    pub on_broadcast: Option<Box<dyn Fn(Broadcast) + Send>>,
+    commands: mpsc::WeakSender<Command>,
+}
+
+impl Driver {
+    pub(crate) fn new(setup: Setup) -> Self {
+        let Setup { lane, mut node, commands, events, storage, store, shared, quotas, metrics, .. } = setup;
+        if shared.is_some() {
+            node.relay_presence();
+        }
+        if setup.is_read_only {
+            node.refuse_client_writes();
+        }
+        let clock = Clock(Instant::now());
+        Driver {
+            follower: shared.clone().map(|store| Box::new(Follower::new(lane, store))),
+            waiting_for_load: BTreeMap::new(),
+            waiters: Waiters::default(),
+            connections: Connections::new(lane, quotas.clone()),
+            holds: LinkHolds::default(),
+            departures: Departures::default(),
+            silences: Silences::new(lane),
+            membership: Membership::new(setup.configured_peers, setup.has_met_daemon, storage.is_some()),
+            lag: Lag::new(clock, metrics.clone()),
+            ids: IdTracker::new(clock, quotas.clone(), setup.is_read_only),
+            outbox: setup.outbox.saved_to(store.clone()),
+            offloader: Offloader::new(commands.clone()),
+            batch: WriteBatch::default(),
+            write_ahead: WriteAhead::default(),
+            repair: Repair::new(lane, store.clone()),
+            trimmer: Trimmer::new(setup.retention, store.clone(), shared, quotas.clone(), events.clone()),
+            on_broadcast: None,
+            lane,
+            node,
+            storage,
+            store,
+            clock,
+            quotas,
+            metrics,
+            events,
+            commands,
+        }
+    }
+
+    fn now(&self) -> Millis {
+        self.clock.now()
+    }
+
+    /// Runs until it is told to stop or the last handle to the peer is dropped.
+    pub(crate) async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
+        let lane = self.lane;
+        let store = self.store.as_ref().map(|store| Arc::clone(&store.state));
+        let mailbox = self.follower.as_ref().map(|follower| follower.mailbox());
+        loop {
+            let sleep = self.deadline().map(|at| at.saturating_sub(self.now()).min(3_600_000));
+            let committed = async {
+                match (&store, &mailbox) {
+                    (Some(state), _) => state.changed(lane).await,
+                    (_, Some(mailbox)) => mailbox.arrived().await,
+                    _ => std::future::pending().await,
+                }
+            };
+            let more = self.connections.has_ready();
+            let command = tokio::select! {
+                biased;
+                command = commands.recv() => match command {
+                    Some(command) => Some(command),
+                    None => return,
+                },
+                () = tokio::task::yield_now(), if more => None,
+                () = committed => None,
+                () = tokio::time::sleep(Duration::from_millis(sleep.unwrap_or_default())), if sleep.is_some() => None,
+            };
+            self.node.set_clock(self.now(), platform::wall_clock_ms());
+            let began = Instant::now();
+            let mut next = command;
+            for left in (0..BURST).rev() {
+                match next {
+                    Some(Command::Stop) => return self.stop().await,
+                    Some(command) => self.handle_command(command),
+                    None => break,
+                }
+                let more = left > 0 && began.elapsed() < BURST_TIME;
+                next = more.then(|| commands.try_recv().ok()).flatten();
+            }
+            self.handle_durable();
+            let now = self.now();
+            self.handle_trimmed(now);
+            self.handle_reports(now);
+            if self.node.next_deadline().is_some_and(|at| at <= now) {
+                self.node.handle(now, Input::Wake);
+            }
+            let (ids, mut cx) = self.id_tracker();
+            ids.advance(now, &mut cx);
+            self.finish_departures(now);
+            self.connections.open_all_if_needed(now, &mut self.node);
+            self.flush().await;
+            if began.elapsed() >= BURST_TIME {
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+
+    /// When the next timer of any part is due.
+    fn deadline(&self) -> Option<Millis> {
+        let deadlines = [
+            self.node.next_deadline(),
+            self.outbox.flush_at(),
+            self.lag.deadline(),
+            self.follower.as_ref().map(|follower| follower.deadline()),
+            self.ids.deadline(),
+            self.departures.deadline(),
+        ];
+        deadlines.into_iter().flatten().min()
+    }
+
+    fn handle_command(&mut self, command: Command) {
+        let now = self.now();
+        match command {
+            Command::Run(work) => self.run_work(now, work),
+            Command::On { doc, work } => self.work_on(now, doc, work),
+            Command::Follow { doc, then } => self.follow_then(now, doc, *then),
+            Command::Loaded { doc, read } => self.finish_load(now, doc, read),
+            Command::Offloaded(finished) => self.finish_work(now, *finished),
+            Command::LinkUp { link, dialed, wire } => {
+                self.connections.add(now, &mut self.node, link, dialed, wire)
+            }
+            Command::LinkDown { link } => self.handle_departure(now, link),
+            Command::Message { link, bytes, inflight, queued } => {
+                self.handle_message(now, link, bytes, inflight, queued)
+            }
+            Command::Writable { link } => {
+                if self.connections.wire(link).is_some() {
+                    self.connections.mark_ready(link);
+                }
+            }
+            Command::HasPending { link, reply } => {
+                let _ = reply.send(self.connections.wire(link).is_some() && self.node.owes(link));
+            }
+            Command::Stop => {}
+        }
+    }
+
+    /// Carries out the node's outputs, transmits on writable links, passes new deltas to the store, and wakes
+    /// waiters.
+    async fn flush(&mut self) {
+        self.handle_outputs();
+        // Try each write now. If each counted as a step of this task, the runtime would put off most of them.
+        tokio::task::unconstrained(async { self.transmit() }).await;
+        self.handle_outputs();
+        self.lag.send_probes(&self.node);
+        self.append_batch().await;
+        self.append_guarded().await;
+        self.flush_follower();
+        self.repair_store().await;
+        self.batch.release_permits();
+        if self.outbox.flush_at().is_some_and(|at| at <= self.now()) {
+            self.outbox.flush().await;
+        }
+        self.wake_waiters();
+    }
+
+    /// Sends `reply` as soon as `condition` holds.
+    pub fn when(&mut self, doc: DocId, condition: Condition, reply: oneshot::Sender<()>) {
+        if condition(self) {
+            let _ = reply.send(());
+        } else {
+            self.waiters.add(doc, condition, reply);
+        }
+    }
+
+    fn wake_waiters(&mut self) {
+        // The conditions borrow the whole driver, so the waiters leave it while they are checked.
+        let mut waiters = std::mem::take(&mut self.waiters);
+        waiters.wake(self);
+        self.waiters = waiters;
+    }
+
+    async fn stop(mut self) {
+        self.flush().await;
+        self.finish_storing().await;
+        self.outbox.flush().await;
+        for link in self.connections.links() {
+            self.close(link, CloseCode::Away, "the peer is shutting down");
+        }
+    }
+}
+
+#[cfg(all(test, not(feature = "simulation")))]
+mod tests {
+    use tokio::time::timeout;
+
+    use sync_daemon_store::lanes::lane;
+
+    use crate::engine::Settings;
+    use crate::lane;
+    use crate::testing::{daemon, daemon_in, start};
+
+    use super::*;
+
+    /// A lane must release the permits of messages once their content is with the store. This test sends more
+    /// than the in-flight limit.
+    #[tokio::test]
+    async fn a_lane_releases_its_inflight_permits() {
+        let dir = tempfile::tempdir().unwrap();
+        let daemon = start(daemon_in(dir.path())).await;
+        let peers = vec![daemon.listen("127.0.0.1:0").await];
+        let other = start(Settings { peers, ..crate::testing::daemon() }).await;
+        let note: DocId = "notes/a".parse().unwrap();
+        let patience = Duration::from_secs(60);
+        for _ in 0..=lane::MAX_INFLIGHT_BYTES >> 20 {
+            // Random text, which does not compress.
+            let text: String = std::iter::repeat_with(fastrand::alphanumeric).take(1 << 20).collect();
+            let write = move |doc: &mut crdt::Doc, now| doc.transact(now, |tx| tx.put("x", &*text));
+            let written = other.edit(&note, write).await.unwrap();
+            let durable = timeout(patience, daemon.wait_durable(&note, &written.version));
+            durable.await.expect("the lane takes no more messages").unwrap();
+        }
+        // The last part is durable before the lane has ended its turn.
+        let number = usize::from(lane(&note));
+        let released = async {
+            while daemon.lanes().room(number) < lane::MAX_INFLIGHT_BYTES {
+                daemon.version(&note).await.unwrap();
+            }
+        };
+        timeout(patience, released).await.expect("the lane keeps some permits");
+    }
+
+    /// An operation that took seconds in one document, such as a client's first upload of a large one, delayed an eighth of all
+    /// documents.
+    #[tokio::test]
+    async fn offloaded_work_does_not_block_the_lane() {
+        let peer = start(daemon()).await;
+        let mut names = (0..).map(|n| format!("notes/{n}").parse::<DocId>().unwrap());
+        let large = names.next().unwrap();
+        let other = names.find(|name| lane(name) == lane(&large)).unwrap();
+        let write = |doc: &mut crdt::Doc, now| doc.transact(now, |tx| tx.put("x", 1));
+        peer.edit(&large, write).await.unwrap();
+        let (end, ended) = std::sync::mpsc::channel::<()>();
+        let id = large.clone();
+        let begin = move |driver: &mut Driver, now| {
+            let work = move |lent: &mut crdt::sync::Lent<AnyDoc>| {
+                let _ = ended.recv();
+                lent.edit(|doc| doc.as_doc_mut().map(|doc| doc.transact(0, |tx| tx.put("long", 1))));
+            };
+            driver.work_in(now, &id, true, work, oneshot::channel().0);
+        };
+        peer.with_doc(&large, begin).await.unwrap();
+        peer.edit(&other, write).await.unwrap();
+        let mut waits = std::pin::pin!(peer.edit(&large, write));
+        tokio::select! {
+            biased;
+            _ = &mut waits => panic!("it is out"),
+            written = peer.edit(&other, write) => drop(written.unwrap()),
+        }
+        drop(end);
+        assert_eq!(waits.await.unwrap().version.total(), 3);
+    }
+}

@@ -1,0 +1,175 @@
+//! The driver's steps that pass changes to the store, and that follow when it has committed or refused them, or has failed.
+
+use crdt::VersionVector;
+use crdt::doc::AnyDoc;
+use crdt::sync::{DocId, Input, Lent, Millis};
+use sync_daemon_store::embedded::Store;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::{Guard, Record, Storage, Violation};
+
+use super::Driver;
+use super::offload::After;
+use super::write_ahead::{Change, Outcome, Reply};
+use crate::event::Event;
+
+impl Driver {
+    pub fn has_store(&self) -> bool {
+        self.storage.is_some()
+    }
+
+    /// The embedded store.
+    pub fn store(&self) -> Option<&Store> {
+        self.store.as_ref()
+    }
+
+    #[cfg(any(test, feature = "test-support"))]
+    pub fn fail_store(&self) {
+        if let Some(store) = &self.store {
+            store.state.fail("injected by a test".to_owned());
+        }
+    }
+
+    /// Passes the deltas of this burst to the store.
+    pub(super) async fn append_batch(&mut self) {
+        let Some(storage) = self.storage.clone() else { return self.batch.discard() };
+        while let Some(records) = self.batch.pop(&self.node) {
+            for record in records {
+                // Only a guard can make this fail.
+                let _ = self.append(&*storage, record, None).await;
+            }
+        }
+    }
+
+    /// Passes the changes with guards to the store.
+    pub(super) async fn append_guarded(&mut self) {
+        let Some(storage) = self.storage.clone() else { return };
+        for doc in self.write_ahead.take_unsent() {
+            let Some(guard) = self.write_ahead.guard(&doc) else { continue };
+            let seen = self.follower.as_ref().map_or(0, |follower| follower.last_commit(&doc));
+            let guard = Box::new(Guard { seen, ..guard.clone() });
+            let appended = match self.write_ahead.guarded_record(&self.node, &doc) {
+                Some(record) => self.append(&*storage, record, Some(guard)).await,
+                None => Err(Violation::Conflict),
+            };
+            if let Err(violation) = appended {
+                self.refuse_write_ahead(self.now(), &doc, violation);
+            }
+        }
+    }
+
+    /// Passes a delta to the store. See [`Storage::append`].
+    async fn append(
+        &mut self,
+        storage: &dyn Storage,
+        record: Record,
+        guard: Option<Box<Guard>>,
+    ) -> Result<(), Violation> {
+        let Some(follower) = &mut self.follower else { return storage.append(record, guard).await };
+        follower.append(record, guard).await;
+        Ok(())
+    }
+
+    /// Repairs what the embedded store has found damaged. Everything that the node has output must be with the store.
+    pub(super) async fn repair_store(&mut self) {
+        // A lent document comes back by itself. An evicted one is loaded now, which quarantines it.
+        for doc in self.repair.rewrite_suspects(&self.node).await {
+            self.node.ensure(&doc);
+            self.handle_outputs();
+        }
+    }
+
+    /// Handles the commits and the failure that the embedded store has reported.
+    pub(super) fn handle_durable(&mut self) {
+        let Some(store) = &self.store else { return };
+        let now = self.now();
+        let has_just_failed = store.state.take_failure(self.lane);
+        for (doc, version) in store.state.take_durable(self.lane) {
+            self.finish_commit(now, &doc, version);
+        }
+        if has_just_failed {
+            self.waiters.mark_all_changed();
+            self.fail_write_ahead(now);
+        }
+    }
+
+    /// Reacts to the commit of this lane's deltas.
+    pub(super) fn finish_commit(&mut self, now: Millis, doc: &DocId, version: VersionVector) {
+        self.emit(Event::Durable { doc: doc.clone(), version: version.clone() });
+        self.finish_write_ahead(now, doc, &version);
+        self.mark_durable(now, doc, version);
+        self.repair.check_restored(&mut self.node, doc);
+    }
+
+    pub(super) fn mark_durable(&mut self, now: Millis, doc: &DocId, version: VersionVector) {
+        self.waiters.mark_changed(doc.clone());
+        self.node.handle(now, Input::Durable { doc: doc.clone(), version });
+    }
+
+    /// Deletes a document that is in memory and not empty, if the guard holds.
+    pub fn delete_if(&mut self, now: Millis, doc: &DocId, guard: Guard, reply: Reply) {
+        if !self.has_store() {
+            self.node.delete(now, doc);
+            return reply(Ok(()));
+        }
+        match self.node.lend(doc) {
+            Some(lent) => self.write_ahead(now, lent, Change::Deletion(Box::new(guard)), reply),
+            None => reply(Err(PeerError::Conflict)),
+        }
+    }
+
+    /// Passes a change of a lent document to the store, and keeps the document until the store has decided.
+    pub(super) fn write_ahead(&mut self, now: Millis, lent: Lent<AnyDoc>, change: Change, reply: Reply) {
+        // The store must get earlier deltas first.
+        self.handle_outputs();
+        match self.write_ahead.add(&self.node, &mut self.batch, lent, change, reply) {
+            Some(outcome) => self.end_write_ahead(now, outcome),
+            None => self.fail_write_ahead(now),
+        }
+    }
+
+    /// Publishes the waiting change of a document if `durable` includes it.
+    pub(super) fn finish_write_ahead(&mut self, now: Millis, doc: &DocId, durable: &VersionVector) {
+        if let Some(outcome) = self.write_ahead.finish(&self.node, doc, durable) {
+            self.end_write_ahead(now, outcome);
+        }
+    }
+
+    /// Takes back the waiting change of a document, which the store has refused.
+    pub(super) fn refuse_write_ahead(&mut self, now: Millis, doc: &DocId, violation: Violation) {
+        if let Some(outcome) = self.write_ahead.refuse(doc, violation) {
+            self.end_write_ahead(now, outcome);
+        }
+    }
+
+    /// Ends the wait of all changes if the store has failed.
+    fn fail_write_ahead(&mut self, now: Millis) {
+        let Some(storage) = self.storage.clone() else { return };
+        let Some(reason) = storage.failure() else { return };
+        for (waiting, is_unsent) in self.write_ahead.take_all() {
+            self.end_write_ahead(now, waiting.fail(is_unsent, &*storage, &reason));
+        }
+    }
+
+    fn end_write_ahead(&mut self, now: Millis, outcome: Outcome) {
+        let refuse =
+            |reply: Reply, violation: Violation| After::Call(Box::new(move || reply(Err(violation.into()))));
+        match outcome {
+            Outcome::Publish(waiting, result) => {
+                let (doc, stored, reply) = waiting.publish(now, &mut self.node);
+                // The node asks for these deltas to be stored, but the store has them already.
+                self.handle_outputs();
+                self.batch.remove(&doc, &stored);
+                reply(result);
+                self.resume_waiting(now, doc);
+            }
+            Outcome::RollBack(lent, rollback, reply, violation) => {
+                self.roll_back(lent, rollback, Box::new(move |_| refuse(reply, violation)));
+            }
+            // The document comes back in a later turn. This may be the end of one, when work that resumes would no
+            // longer reach the store.
+            Outcome::GiveBack(lent, reply, violation) => {
+                self.offloader.offload(lent, Box::new(move |_| refuse(reply, violation)));
+            }
+        }
+    }
+}

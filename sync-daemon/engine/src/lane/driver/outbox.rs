@@ -1,0 +1,162 @@
+//! [`Outbox`]: tracks which of an app's edits have not reached other peers yet.
+
+use std::collections::BTreeMap;
+
+use crdt::sync::{DocId, LinkId, Millis, Role};
+use crdt::{Dot, ReplicaId, Span, VersionVector};
+use sync_daemon_store::embedded::{OutboxState, Store};
+
+use super::membership::Membership;
+use super::{Clock, Node};
+use crate::status::LaneProgress;
+
+/// The delay before changes to the outbox are saved, so that one write covers all documents.
+const FLUSH_DELAY: Millis = 1_000;
+
+/// The outbox state of each document in a lane. It lets an app count its unsynced edits while it is offline,
+/// and after a restart. A daemon's outbox stays empty.
+#[derive(Debug, Default)]
+pub(crate) struct Outbox {
+    state: BTreeMap<DocId, OutboxState>,
+    /// The changes that have not been sent to the store yet, and when to send them.
+    unsaved: BTreeMap<DocId, OutboxState>,
+    flush_at: Option<Millis>,
+    store: Option<Store>,
+}
+
+impl Outbox {
+    /// Restores the saved state of a document.
+    pub(crate) fn load(&mut self, doc: &DocId, state: OutboxState) {
+        if !state.is_empty() {
+            self.state.insert(doc.clone(), state);
+        }
+    }
+
+    /// Has the changes from now on saved in the embedded store, if there is one.
+    pub(super) fn saved_to(self, store: Option<Store>) -> Self {
+        Outbox { store, ..self }
+    }
+
+    /// When the unsaved changes are due to be sent to the store.
+    pub(super) fn flush_at(&self) -> Option<Millis> {
+        self.flush_at
+    }
+
+    /// The events that came from others, or that a daemon has ever confirmed to be on its disk.
+    fn remote_version(&self, doc: &DocId) -> Option<&VersionVector> {
+        self.state.get(doc).map(OutboxState::remote_version)
+    }
+
+    /// How many edits lie between two versions of a document.
+    fn edits(&self, doc: &DocId, version: &VersionVector, since: &VersionVector) -> u64 {
+        let state = self.state.get(doc);
+        version.since(since).map(|events| state.map_or(1, |state| state.edits_in(&events))).sum()
+    }
+
+    /// Records that these events are one local edit.
+    pub(super) fn record_edit(&mut self, clock: Clock, node: &Node, doc: &DocId, novel: &[Span]) {
+        if is_app(node) {
+            self.update(clock, doc, |state| {
+                for span in novel {
+                    state.record_edit(Dot::new(span.replica, span.to));
+                }
+            });
+        }
+    }
+
+    /// Records that other peers have these events.
+    pub(super) fn mark_replicated(
+        &mut self,
+        clock: Clock,
+        node: &Node,
+        doc: &DocId,
+        theirs: impl Iterator<Item = (ReplicaId, u64)>,
+    ) {
+        // Events that are not here need no record, and a peer may invent them.
+        let Some(here) = is_app(node).then(|| node.version(doc)).flatten() else { return };
+        let known = |author| self.remote_version(doc).map_or(0, |known| known.get(author));
+        let news: VersionVector =
+            theirs.filter(|(author, seq)| here.get(*author) > 0 && *seq > known(*author)).collect();
+        if !news.is_empty() {
+            self.update(clock, doc, |state| state.mark_replicated(&news));
+        }
+    }
+
+    /// Records that a peer has acknowledged this whole version, of which usually little is new.
+    pub(super) fn mark_acked(&mut self, clock: Clock, node: &Node, doc: &DocId, version: &VersionVector) {
+        if is_app(node) {
+            let known = self.remote_version(doc).cloned().unwrap_or_default();
+            self.mark_replicated(clock, node, doc, version.since(&known).map(|span| (span.replica, span.to)));
+        }
+    }
+
+    fn update(&mut self, clock: Clock, doc: &DocId, update: impl Fn(&mut OutboxState)) {
+        update(self.state.entry(doc.clone()).or_default());
+        if self.store.is_some() {
+            update(self.unsaved.entry(doc.clone()).or_default());
+            self.flush_at.get_or_insert_with(|| clock.now() + FLUSH_DELAY);
+        }
+    }
+
+    /// Sends the unsaved changes to the store.
+    pub(super) async fn flush(&mut self) {
+        self.flush_at = None;
+        let Some(store) = &self.store else { return };
+        for (doc, state) in std::mem::take(&mut self.unsaved) {
+            store.append_outbox(doc, &state).await;
+        }
+    }
+
+    /// For a client: whether these events are on the disk of a daemon. One that has confirmed its own edits may be gone since.
+    pub(super) fn is_confirmed(&self, node: &Node, doc: &DocId, version: &VersionVector) -> bool {
+        let own = node.config().id;
+        let confirmed = self.remote_version(doc).map_or(0, |version| version.get(own));
+        let mut left = version.clone();
+        if version.get(own) <= confirmed {
+            left.lower(own, 0);
+        }
+        let covers = |safe: &VersionVector| safe.covers(&left);
+        left.is_empty() || node.links().any(|(link, ..)| node.peer_durable(link, doc).is_some_and(covers))
+    }
+
+    /// Counts the edits that other peers lack, and those that are on no disk.
+    pub(super) fn progress(
+        &self,
+        node: &Node,
+        membership: &Membership,
+        has_store: bool,
+        connected: bool,
+    ) -> LaneProgress {
+        let links: Vec<LinkId> = node.links().map(|(link, _, _)| link).collect();
+        // Before the first comparison, missing documents are not known.
+        let wanted = &node.config().interest;
+        let wants = !wanted.prefixes.is_empty() || !wanted.names.is_empty();
+        let wants = wants && is_app(node);
+        let mut all = !wants || links.iter().any(|link| node.is_in_step(*link));
+        all &= !links.iter().any(|link| node.lacks(*link));
+        let mut unsynced = 0;
+        let mut stranded = 0;
+        let mut undurable = 0;
+        for (name, _, version) in node.versions() {
+            let lacking = |have: &VersionVector| self.edits(name, version, have);
+            let known = links.iter().filter_map(|link| node.peer_version(*link, name));
+            let theirs = links.iter().filter_map(|link| node.peer_durable(*link, name));
+            let theirs = joined(theirs.chain(self.remote_version(name)));
+            let waits = lacking(&joined(known.chain([&theirs])));
+            unsynced += waits;
+            stranded += if waits > 0 && membership.is_stranded(node, name, true) { waits } else { 0 };
+            let own = node.durable(name).filter(|_| has_store);
+            undurable += lacking(&joined(own.into_iter().chain([&theirs])));
+            all &= links.iter().any(|link| node.is_synced(*link, name));
+        }
+        LaneProgress { connected, linked: !links.is_empty(), synced: all, unsynced, stranded, undurable }
+    }
+}
+
+fn is_app(node: &Node) -> bool {
+    node.config().role == Role::Client
+}
+
+fn joined<'a>(versions: impl Iterator<Item = &'a VersionVector>) -> VersionVector {
+    versions.fold(VersionVector::new(), |joined, version| joined.merged(version))
+}

@@ -1,0 +1,175 @@
+//! The driver's steps for the node's outputs, and for broadcasts, through which daemons also ask who uses an id.
+
+use std::sync::Weak;
+use std::time::Duration;
+
+use crdt::ReplicaId;
+use crdt::sync::{Broadcast, DocId, LinkId, Millis, Output, PeerInfo, Role};
+use sync_daemon_store::throttle::warn_throttled;
+use tokio::time::Instant;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+
+use super::Driver;
+use super::id_users::{Context, IdTracker};
+use crate::authors;
+use crate::authors::uses::IdUse;
+use crate::event::Event;
+
+impl Driver {
+    pub(super) fn handle_outputs(&mut self) {
+        while let Some(broadcast) = self.node.poll_broadcast() {
+            let own = self.node.config().id;
+            let copies = self.store.as_ref().map(|store| store.state.copies());
+            let is_beacon = copies.is_some_and(|copies| copies.receive(Instant::now(), own, &broadcast));
+            self.relay_broadcast(&broadcast);
+            if !is_beacon {
+                self.deliver_broadcast(broadcast);
+            }
+        }
+        while let Some(forgery) = self.node.poll_forgery() {
+            authors::report_refusal(&self.metrics, &forgery.doc, forgery.replica, forgery.subject.as_deref());
+        }
+        while let Some((link, doc, why)) = self.node.poll_withholding() {
+            self.report_refusal(link, doc, why.reason);
+        }
+        while let Some(output) = self.node.poll_output() {
+            match output {
+                Output::Ready { link } => self.connections.mark_ready(link),
+                Output::Load { doc } => self.load(doc),
+                Output::Aside { .. } => self.offload_next(),
+                Output::Store { doc, kind, delta } => {
+                    self.quotas.record_stored(&doc, kind, delta.body.len());
+                    self.batch.push(doc, kind, delta);
+                }
+                Output::Close { link, reason } => {
+                    tracing::warn!(link = link.0, %reason, "closing a link");
+                    self.close(link, CloseCode::Policy, &reason);
+                }
+                Output::Refused { link, doc, reason } => self.report_refusal(link, doc, reason),
+                Output::Early { link, doc, author, ahead } => {
+                    let ahead = Duration::from_millis(ahead);
+                    tracing::warn!(link = link.0, %doc, author = %author.short(), ?ahead,
+                        "edits with timestamps ahead of this machine's clock are held back until it catches up");
+                    self.emit(Event::Early { link, doc, author, ahead });
+                }
+                output => self.publish(output),
+            }
+        }
+    }
+
+    fn report_refusal(&mut self, link: LinkId, doc: DocId, reason: String) {
+        warn_throttled!(link = link.0, %doc, %reason, "cannot sync a document on this link; the document is unchanged");
+        self.waiters.mark_changed(doc.clone());
+        self.emit(Event::Refused { link, doc, reason });
+    }
+
+    /// Marks the waiters that an output affects, and sends the matching [`Event`] to the app.
+    pub(super) fn publish(&mut self, output: Output) {
+        self.lag.track(&self.node, &self.connections, &output);
+        match &output {
+            Output::Changed { doc, .. }
+            | Output::Deleted { doc }
+            | Output::Synced { doc, .. }
+            | Output::Acked { doc, .. }
+            | Output::Answered { doc, .. } => {
+                self.waiters.mark_changed(doc.clone());
+            }
+            Output::Hello { .. } => self.waiters.mark_all_changed(),
+            Output::InStep { .. } => {
+                self.waiters.mark_all_changed();
+                self.repair.mark_in_sync();
+            }
+            _ => {}
+        }
+        let event = match output {
+            Output::Changed { doc, novel, from } => {
+                self.ids.prolong(&self.node, &doc, &novel);
+                self.trimmer.mark_changed(&self.node, &doc);
+                if from.is_some() {
+                    // The sender has everything that these authors wrote before.
+                    let theirs = novel.iter().map(|span| (span.replica, span.to));
+                    self.outbox.mark_replicated(self.clock, &self.node, &doc, theirs);
+                } else {
+                    self.outbox.record_edit(self.clock, &self.node, &doc, &novel);
+                }
+                Event::Changed { doc, novel, from }
+            }
+            Output::Deleted { doc } => Event::Deleted { doc },
+            Output::Hello { link, peer } => return self.handle_hello(link, peer),
+            Output::Synced { link, doc } => Event::Synced { link, doc },
+            Output::Acked { link, doc, version } => {
+                self.outbox.mark_acked(self.clock, &self.node, &doc, &version);
+                Event::Acked { link, doc, version }
+            }
+            Output::Presence { doc, from, value } => Event::Presence { doc, from, value },
+            _ => return,
+        };
+        self.emit(event);
+    }
+
+    fn handle_hello(&mut self, link: LinkId, peer: PeerInfo) {
+        let (ids, mut cx) = self.id_tracker();
+        ids.protect(&mut cx, peer.id);
+        match self.connections.identify(&self.node, link, &peer) {
+            Ok(true) => {}
+            Ok(false) => return,
+            // The connection ends once the close frame is sent, and the client retries.
+            Err(exceeded) => return self.close(link, CloseCode::Again, &exceeded.to_string()),
+        }
+        tracing::info!(link = link.0, peer = %peer.name, "connected");
+        if peer.role == Role::Daemon {
+            self.membership.mark_daemon_linked();
+            if let Some(store) = &self.store {
+                store.state.copies().mark_linked();
+            }
+        }
+        self.emit(Event::Connected { link, peer });
+    }
+
+    pub(super) fn emit(&self, event: Event) {
+        // An error only means that there is no subscriber.
+        let _ = self.events.send(event);
+    }
+
+    /// Sends a broadcast to the linked daemons and to those that share the store.
+    pub fn broadcast(&mut self, broadcast: &Broadcast) {
+        if self.node.broadcast(broadcast) {
+            self.relay_broadcast(broadcast);
+        }
+    }
+
+    fn relay_broadcast(&mut self, broadcast: &Broadcast) {
+        if let Some(follower) = &mut self.follower {
+            follower.relay(broadcast);
+        }
+    }
+
+    /// Handles a broadcast of another daemon.
+    pub(super) fn deliver_broadcast(&mut self, broadcast: Broadcast) {
+        let (ids, mut cx) = self.id_tracker();
+        if !ids.receive(&mut cx, &broadcast)
+            && let Some(deliver) = &self.on_broadcast
+        {
+            deliver(broadcast);
+        }
+    }
+
+    /// Finds out who uses these ids. On a daemon that is alone, the result is in the next
+    /// [`Sender`](crdt::sync::Sender) already.
+    pub fn inquire(&mut self, now: Millis, doc: &DocId, ids: impl IntoIterator<Item = ReplicaId>) {
+        let (tracker, mut cx) = self.id_tracker();
+        tracker.inquire(now, &mut cx, doc, &mut ids.into_iter());
+    }
+
+    /// Records that a gateway client uses an id.
+    #[cfg_attr(not(feature = "gateways"), allow(dead_code))]
+    pub fn add_id_use(&mut self, now: Millis, doc: &DocId, replica: ReplicaId, used: Weak<IdUse>) {
+        let (ids, mut cx) = self.id_tracker();
+        ids.add_use(now, &mut cx, doc, replica, used);
+    }
+
+    pub(super) fn id_tracker(&mut self) -> (&mut IdTracker, Context<'_>) {
+        let Driver { ids, node, connections, membership, follower, .. } = self;
+        (ids, Context { node, connections, membership, follower: follower.as_deref_mut() })
+    }
+}

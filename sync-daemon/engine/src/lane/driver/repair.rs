@@ -1,0 +1,107 @@
+//! [`Repair`]: a lane's part in repairing a damaged store.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crdt::sync::{DocId, Kind};
+use crdt::{Replicated, VersionVector};
+use sync_daemon_store::embedded::Store;
+use sync_daemon_store::storage::Record;
+
+use super::Node;
+use super::membership::daemon_links;
+use super::shared::Follower;
+
+/// The damage that a lane is repairing.
+#[derive(Debug)]
+pub(super) struct Repair {
+    lane: usize,
+    /// The embedded store.
+    store: Option<Store>,
+    /// Documents that could not be loaded, with the number of this peer's own events in each. Local edits are
+    /// refused until those events are back, because a new event would otherwise reuse one of their ids.
+    own_events: BTreeMap<DocId, u64>,
+    /// Documents that compaction could not read, with the reasons, until they are in memory or in quarantine.
+    suspects: BTreeMap<DocId, String>,
+    /// Whether a link has come into step since the last check.
+    is_in_step: bool,
+}
+
+impl Repair {
+    pub(super) fn new(lane: usize, store: Option<Store>) -> Self {
+        // A lane that wants no documents has caught up without any link.
+        Repair { lane, store, own_events: BTreeMap::new(), suspects: BTreeMap::new(), is_in_step: true }
+    }
+
+    pub(super) fn mark_in_sync(&mut self) {
+        self.is_in_step = true;
+    }
+
+    /// Whether all of a document's earlier content is missing because its stored copy is damaged. Such a
+    /// document must not be served as if it did not exist, or as if it had only the edits made since.
+    pub(super) fn is_lost(&self, node: &Node, follower: Option<&Follower>, doc: &DocId) -> bool {
+        let nothing = VersionVector::new();
+        let version = node.version(doc).unwrap_or(&nothing);
+        node.kind(doc) != Some(Kind::DELETED)
+            && (self.store.as_ref().is_some_and(|store| store.state.health().is_lost(doc, version))
+                || follower.is_some_and(|follower| follower.is_wholly_damaged(node, doc)))
+    }
+
+    /// Records that a document could not be read, before the node drops it.
+    pub(super) fn mark_unreadable(&mut self, node: &Node, doc: &DocId) {
+        let own = own_events(node, doc);
+        let known = self.own_events.entry(doc.clone()).or_default();
+        *known = own.max(*known);
+    }
+
+    /// Ends the quarantine of a document once everything that it lost is durable again, and allows edits to it as soon as that
+    /// is safe.
+    pub(super) fn check_restored(&mut self, node: &mut Node, doc: &DocId) {
+        let author = node.author();
+        if self.own_events.get(doc).is_some_and(|had| own_events(node, doc) >= *had) && node.allow_edits(doc)
+        {
+            self.own_events.remove(doc);
+            if let Some(held) = node.doc_mut(doc) {
+                held.set_author(author);
+            }
+        }
+        if let Some(store) = self.store.as_ref().filter(|store| store.state.health().has_damage())
+            && let (Some(kind), Some(durable)) = (node.kind(doc), node.durable(doc))
+        {
+            store.state.health().release_if_restored(doc, kind, durable);
+        }
+    }
+
+    /// Stores documents again that are damaged on disk but intact in memory, and tells the store when the lane has caught up.
+    /// Returns the suspects that are not in memory.
+    pub(super) async fn rewrite_suspects(&mut self, node: &Node) -> Vec<DocId> {
+        let Some(store) = &self.store else { return Vec::new() };
+        self.suspects.extend(store.state.take_suspects(self.lane));
+        for (doc, why) in std::mem::take(&mut self.suspects) {
+            match (node.kind(&doc), node.doc(&doc)) {
+                (None | Some(Kind::DELETED), _) => {}
+                (Some(kind), Some(held)) => {
+                    let delta = Arc::new(held.delta_since(&VersionVector::new()));
+                    store.rewrite(Record { doc, kind, delta }, &why).await;
+                }
+                (Some(_), None) => drop(self.suspects.insert(doc, why)),
+            }
+        }
+        if std::mem::take(&mut self.is_in_step) && store.state.health().has_damage() && is_caught_up(node) {
+            store.mark_caught_up(self.lane).await;
+        }
+        self.suspects.keys().cloned().collect()
+    }
+}
+
+fn own_events(node: &Node, doc: &DocId) -> u64 {
+    node.version(doc).map_or(0, |version| version.get(node.author()))
+}
+
+/// Whether the lane has been in step with a daemon that carries all its documents, or wants none.
+fn is_caught_up(node: &Node) -> bool {
+    let wanted = &node.config().interest;
+    let carries_all = |link| node.peer_interest(link).is_some_and(|theirs| theirs.includes_all(wanted));
+    wanted.prefixes.is_empty() && wanted.names.is_empty()
+        || daemon_links(node).any(|link| node.is_in_step(link) && carries_all(link))
+}

@@ -1,0 +1,159 @@
+//! Stores again what the store has lost, as after a failover to a standby that was behind.
+//!
+//! When a generation of the store ends, the lane doubts all its documents, and commits to none of them. For each, it
+//! fetches the stored version, and queues one delta from there to what it has. That delta includes the edits that were
+//! waiting for the store, so no commit goes ahead of its predecessors.
+
+use std::time::Duration;
+
+use crdt::VersionVector;
+use crdt::sync::{DocId, Kind, Millis};
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::Violation;
+use tokio::time::{Instant, timeout};
+
+use super::working_set::Stored;
+use crate::lane::driver::Driver;
+use crate::lane::driver::write_ahead::Resend;
+
+/// How long a stopping lane waits for the store, and how often it looks at its timers meanwhile.
+const STOP_WITHIN: Duration = Duration::from_secs(5);
+const STOP_TICK: Duration = Duration::from_millis(50);
+
+impl Driver {
+    /// Writes under a new id from now on. The store may lack events of the old one that others still have, and their
+    /// numbers must not be used again.
+    pub(super) fn renew_author(&mut self) {
+        self.node.set_author(platform::new_daemon(platform::store_of(self.node.config().id)));
+    }
+
+    /// Handles a guarded change that the store has refused because it was of another generation.
+    pub(super) fn handle_outdated_guard(&mut self, now: Millis, doc: &DocId) {
+        if self.is_doubted(doc) && self.node.kind(doc) != Some(Kind::DELETED) {
+            self.write_ahead.mark_outdated(doc);
+            self.apply_updates(now, doc);
+        } else {
+            self.refuse_write_ahead(now, doc, Violation::Conflict);
+        }
+    }
+
+    /// Starts again with a document that the node has dropped, because it could not take back a refused edit without
+    /// commits that a shared store has lost. Its clients may still have those.
+    pub(in crate::lane::driver) fn follow_again(&mut self, now: Millis, doc: &DocId) {
+        let Some(follower) = &mut self.follower else { return };
+        follower.mark_dropped(now, doc);
+        self.restart_links_of(doc);
+        self.renew_author();
+        self.node.allow_edits(doc);
+    }
+
+    /// Closes the links that may have been told of events which a document is about to lose. No frame takes that back.
+    pub(super) fn restart_links_of(&mut self, doc: &DocId) {
+        let reason = format!("the database has lost edits of {doc}; connect again to send them");
+        for link in self.holds.users_of(doc, true) {
+            self.send_away(link, &reason);
+        }
+    }
+
+    fn is_doubted(&self, doc: &DocId) -> bool {
+        self.follower.as_ref().is_some_and(|follower| follower.is_doubted(doc))
+    }
+
+    /// Compares a doubted document with the store, if both are at hand. Returns whether it is free of doubt.
+    pub(super) fn settle_doubt(&mut self, now: Millis, doc: &DocId) -> bool {
+        if !self.is_doubted(doc) {
+            return true;
+        }
+        let Some(stored) = self.follower.as_ref().and_then(|follower| follower.stored(doc)) else {
+            return false;
+        };
+        // The version from which to store. There is none if the stored document replaces the one here.
+        let base = match (self.node.kind(doc), stored.kind) {
+            (Some(here), there) if there.is_none_or(|there| there == here) => Some(stored.version.clone()),
+            (Some(Kind::DELETED), _) => Some(VersionVector::new()),
+            _ => None,
+        };
+        let has_lost = stored.kind != Some(Kind::DELETED)
+            && self.node.durable(doc).is_some_and(|durable| !stored.version.covers(durable));
+        if self.node.kind(doc) == Some(Kind::DELETED) {
+            self.node.ensure(doc);
+        }
+        // The deltas of this turn must not be queued after the one that includes them.
+        self.handle_outputs();
+        if self.node.doc(doc).is_some() {
+            if let (Some(follower), Some(base)) = (&mut self.follower, base) {
+                follower.store_again(&mut self.node, &mut self.batch, doc, &base, has_lost);
+            }
+        } else if !self.node.is_in_use(doc) {
+            // Only its version is here. Loading it corrects that, and has the clients asked for the rest.
+            if has_lost && base.is_some() {
+                self.node.ensure(doc);
+            }
+        } else if !self.resend_write_ahead(now, doc, base.as_ref(), stored) {
+            return false;
+        }
+        if has_lost {
+            tracing::error!(%doc, "the database has lost commits; what this daemon and its clients hold is stored again");
+        }
+        if let Some(follower) = &mut self.follower {
+            follower.settle(doc);
+        }
+        true
+    }
+
+    /// Passes the waiting change of a lent document to the store again, with all that it has beyond `base`. Returns `false`
+    /// if nothing was passed on; the document then comes back to the lane by itself.
+    fn resend_write_ahead(
+        &mut self,
+        now: Millis,
+        doc: &DocId,
+        base: Option<&VersionVector>,
+        stored: Stored,
+    ) -> bool {
+        match self.write_ahead.resend(&self.node, &mut self.batch, doc, base) {
+            Resend::Queued => {
+                if let Some(follower) = &mut self.follower
+                    && follower.adopt_if_known(&self.node, doc, &stored)
+                {
+                    self.mark_durable(now, doc, stored.version);
+                }
+                return true;
+            }
+            Resend::Undecided => {}
+            Resend::Durable => base.into_iter().for_each(|base| self.finish_write_ahead(now, doc, base)),
+            Resend::Conflict => self.refuse_write_ahead(now, doc, Violation::Conflict),
+        }
+        false
+    }
+
+    /// Stores again what cannot be read of the `damaged` documents, which come with their readable versions.
+    pub(super) fn mend(&mut self, damaged: Vec<(DocId, VersionVector)>) {
+        // As above, the deltas of this turn go first.
+        self.handle_outputs();
+        let Some(follower) = &mut self.follower else { return };
+        for (doc, readable) in damaged {
+            follower.mend(&mut self.node, &mut self.batch, doc, &readable);
+        }
+    }
+
+    /// Waits briefly until the store has all edits, because only the lane can queue them again in a new generation.
+    pub(in crate::lane::driver) async fn finish_storing(&mut self) {
+        let Some(mailbox) = self.follower.as_ref().map(|follower| follower.mailbox()) else { return };
+        let deadline = Instant::now() + STOP_WITHIN;
+        while Instant::now() < deadline
+            && let Some(follower) = &mut self.follower
+        {
+            let awaited = follower.unsettled(&self.node);
+            if awaited.is_empty() {
+                break;
+            }
+            follower.read_back(&self.node, awaited);
+            let _ = timeout(STOP_TICK, mailbox.arrived()).await;
+            self.handle_reports(self.now());
+            self.flush().await;
+        }
+        if let Some(follower) = &self.follower {
+            follower.close(&self.node);
+        }
+    }
+}

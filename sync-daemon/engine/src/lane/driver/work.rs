@@ -1,0 +1,203 @@
+//! The driver's steps for work on a document: waiting until it is in memory, lending it to a job, and taking it back.
+
+use crdt::VersionVector;
+use crdt::doc::{AnyDoc, Rollback};
+use crdt::sync::{DocId, Kind, Lent, Millis, OpenError};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::Read;
+use tokio::sync::oneshot;
+
+use super::offload::{After, Edit, Finished, Job, Refuse};
+use super::{Command, Driver, Publish, Work};
+
+impl Driver {
+    /// Does work on a document, now or once it was read from the store.
+    pub(super) fn work_on(&mut self, now: Millis, doc: DocId, work: Work) {
+        if self.node.ensure(&doc) {
+            self.run_work(now, work);
+        } else {
+            self.waiting_for_load.entry(doc).or_default().push(work);
+        }
+    }
+
+    /// An app's closure may panic, which must not stop everything else.
+    pub(super) fn run_work(&mut self, now: Millis, work: Work) {
+        let run = std::panic::AssertUnwindSafe(|| work(self, now));
+        if std::panic::catch_unwind(run).is_err() {
+            tracing::error!("an app's closure panicked");
+        }
+    }
+
+    /// Asks the store to read a document.
+    pub(super) fn load(&mut self, doc: DocId) {
+        if let Some(follower) = &mut self.follower {
+            return follower.load(doc);
+        }
+        let commands = self.commands.clone();
+        let Some(store) = &self.store else { return };
+        // A deletion may have replaced the document since the node asked for it, and not be stored yet.
+        let expected = self.node.durable(&doc).filter(|_| self.node.kind(&doc) != Some(Kind::DELETED));
+        let told = store.read_at_least(doc.clone(), expected.cloned().unwrap_or_default());
+        tokio::spawn(async move {
+            // A store that is closing does not answer.
+            if let (Ok(read), Some(commands)) = (told.await, commands.upgrade()) {
+                let _ = commands.send(Command::Loaded { doc, read }).await;
+            }
+        });
+    }
+
+    pub(super) fn finish_load(&mut self, now: Millis, doc: DocId, read: Read) {
+        let author = self.node.author();
+        let read = read.map(|(mut read, bytes)| {
+            read.set_author(author);
+            (*read, bytes)
+        });
+        if read.is_none() {
+            self.repair.mark_unreadable(&self.node, &doc);
+        }
+        self.node.loaded(now, &doc, read);
+        self.resume_waiting(now, doc);
+    }
+
+    /// Does the work that waited for a document which is now in memory.
+    pub(super) fn resume_waiting(&mut self, now: Millis, doc: DocId) {
+        self.repair.check_restored(&mut self.node, &doc);
+        self.apply_updates(now, &doc);
+        for work in self.waiting_for_load.remove(&doc).unwrap_or_default() {
+            self.work_on(now, doc.clone(), work);
+        }
+        self.waiters.mark_changed(doc);
+    }
+
+    /// Edits a document as [`Lent::try_edit`] does, and answers when the edit is visible to all, or was rolled back.
+    pub fn edit<R: Send + 'static>(
+        &mut self,
+        now: Millis,
+        id: &DocId,
+        kind: Kind,
+        edit: impl FnOnce(&mut AnyDoc) -> (R, Publish) + Send + 'static,
+        answer: oneshot::Sender<Result<R, PeerError>>,
+    ) -> Result<(), OpenError> {
+        self.run_edit(now, id, kind, Edit::new(edit, answer))
+    }
+
+    fn run_edit(&mut self, now: Millis, id: &DocId, kind: Kind, edit: Edit) -> Result<(), OpenError> {
+        self.node.edit(now, id, kind, |_| ())?; // checks whether editing is allowed
+        let lent = self.node.lend(id).ok_or(OpenError::Parked)?;
+        let has_store = self.has_store();
+        self.run_lent(now, lent, false, Box::new(move |lent| edit.run(lent, has_store)));
+        Ok(())
+    }
+
+    /// Makes the next operation on a document run outside the lane.
+    pub fn expect_slow(&mut self, id: &DocId) {
+        self.offloader.expect_slow(id);
+    }
+
+    /// Runs `work` on a document in memory, and answers when the node has the document back. The work is
+    /// offloaded if it is known to take `long`, or if the last operation on the document was slow.
+    pub fn work_in<R: Send + 'static>(
+        &mut self,
+        now: Millis,
+        id: &DocId,
+        long: bool,
+        work: impl FnOnce(&mut Lent<AnyDoc>) -> R + Send + 'static,
+        answer: oneshot::Sender<R>,
+    ) {
+        self.run_job(now, id, long, Box::new(|lent| After::answer(answer, work(lent))));
+    }
+
+    /// Runs a job on a document, if that is in memory.
+    pub(super) fn run_job(&mut self, now: Millis, id: &DocId, long: bool, job: Job) {
+        if let Some(lent) = self.node.lend(id) {
+            self.run_lent(now, lent, long, job);
+        }
+    }
+
+    fn run_lent(&mut self, now: Millis, lent: Lent<AnyDoc>, long: bool, job: Job) {
+        if let Some(finished) = self.offloader.run(lent, long, job) {
+            self.finish_work(now, finished);
+        }
+    }
+
+    /// Offloads the next operation that the node has queued.
+    pub(super) fn offload_next(&mut self) {
+        let Some(lent) = self.node.next_aside() else { return };
+        let job = |lent: &mut Lent<AnyDoc>| {
+            lent.work();
+            After::Nothing
+        };
+        self.offloader.offload(lent, Box::new(job));
+    }
+
+    /// Rolls back a refused edit, with a copy from the store if that is needed.
+    pub(super) fn roll_back(&mut self, lent: Lent<AnyDoc>, rollback: Rollback, refuse: Refuse) {
+        let read = rollback.needs_stored().then(|| self.read_stored(lent.id().clone())).flatten();
+        self.offloader.roll_back(lent, rollback, read, refuse);
+    }
+
+    fn read_stored(&mut self, doc: DocId) -> Option<oneshot::Receiver<Read>> {
+        match &mut self.follower {
+            Some(follower) => Some(follower.read(doc)),
+            None => self.store.as_ref().map(|store| store.read(doc)),
+        }
+    }
+
+    pub(super) fn finish_work(&mut self, now: Millis, finished: Finished) {
+        let (lent, after) = self.offloader.finish(finished);
+        self.continue_after(now, lent, after);
+    }
+
+    /// Returns a document to the node, unless there is more to do, and resumes the work that waited for it.
+    fn continue_after(&mut self, now: Millis, lent: Lent<AnyDoc>, after: After) {
+        let id = lent.id().clone();
+        let answer = match after {
+            After::WriteAhead(change, reply) => return self.write_ahead(now, lent, change, reply),
+            After::RollBack(rollback, refuse) => return self.roll_back(lent, rollback, refuse),
+            After::Deleted(version, refuse) => {
+                // The tombstone takes the place of the lent document, which the node then drops.
+                self.learn(now, &id, Kind::DELETED, &version);
+                return self.continue_after(now, lent, refuse(OpenError::Deleted.into()));
+            }
+            After::Call(answer) => Some(answer),
+            After::Nothing => None,
+        };
+        let had_events = self.node.version(&id).is_some_and(|version| !version.is_empty());
+        self.node.give_back(now, lent);
+        if had_events && self.node.kind(&id).is_none() {
+            self.follow_again(now, &id);
+        }
+        if let Some(answer) = answer {
+            answer();
+        }
+        self.resume_waiting(now, id);
+    }
+
+    /// Erases in memory what is garbage, and what the embedded store has trimmed.
+    pub(super) fn handle_trimmed(&mut self, now: Millis) {
+        for doc in self.trimmer.take_changed() {
+            if let Some(version) = self.trimmer.find_garbage(&self.node, &doc) {
+                self.trim(now, doc, version, None);
+            }
+        }
+        self.trimmer.request_compactions(&self.node);
+        let trimmed = self.store.as_ref().map(|store| store.state.take_trimmed(self.lane));
+        for (doc, trim) in trimmed.unwrap_or_default() {
+            self.trim(now, doc, trim.before, Some(trim.erased));
+        }
+    }
+
+    /// Whether a document is in use here without some events of a version, so that trimming it would miss them.
+    pub fn is_behind(&self, doc: &DocId, version: &VersionVector) -> bool {
+        self.node.is_in_use(doc) && self.node.version(doc).is_some_and(|here| !here.covers(version))
+    }
+
+    /// Trims a document up to a version, if it is in memory. Then sends [`Trimmed`](crate::event::Event::Trimmed) if the store has `erased`
+    /// that much.
+    pub fn trim(&mut self, now: Millis, doc: DocId, before: VersionVector, erased: Option<u64>) {
+        let Some(job) = self.trimmer.trim(&self.node, &doc, before, erased) else { return };
+        // A document that is being loaded may have been read before the store trimmed it, so this waits for it.
+        let id = doc.clone();
+        self.work_on(now, doc, Box::new(move |driver, now| driver.run_job(now, &id, true, job)));
+    }
+}

@@ -1,0 +1,28 @@
+//! The engine of [`sync-daemon`](https://docs.rs/sync-daemon): the lanes that hold documents, and the connections
+//! between peers. It dials, but does not listen.
+//!
+//! Apps use `sync-daemon` or `sync-daemon-client`. Whatever these do not re-export can change in any release.
+
+#![allow(missing_docs, missing_debug_implementations)] // most items are public only for the crates above
+
+pub mod access;
+pub mod authors;
+pub mod backend;
+pub mod conn;
+pub mod dial;
+pub mod documents;
+pub mod engine;
+pub mod event;
+pub mod lane;
+pub mod metrics;
+pub mod monitor;
+pub mod net;
+pub mod peers;
+pub mod quota;
+pub mod status;
+pub mod store_handle;
+pub mod tasks;
+#[cfg(any(test, feature = "test-support"))]
+pub mod testing;
+pub mod wire;
+pub mod write_concern;

@@ -1,0 +1,71 @@
+//! [`Monitor`]: collects the [`Status`] of a peer from its parts.
+
+use std::sync::Arc;
+
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::supervisor::Supervisor;
+
+use crate::documents::Documents;
+use crate::lane::driver::Driver;
+use crate::peers::Peers;
+use crate::status::Status;
+use crate::wire::clients::Clients;
+
+#[derive(Clone, Debug)]
+pub struct Monitor {
+    documents: Documents,
+    peers: Peers,
+    clients: Clients,
+    supervisor: Supervisor,
+}
+
+impl Monitor {
+    pub(crate) fn new(documents: Documents, peers: Peers, clients: Clients, supervisor: Supervisor) -> Self {
+        Monitor { documents, peers, clients, supervisor }
+    }
+
+    /// The status for the documents whose names start with `prefix`. It lists at most `list` of them.
+    pub async fn status(&self, prefix: &str, list: usize) -> Result<Status, PeerError> {
+        let prefix: Arc<str> = prefix.into();
+        let lanes = self.of_lanes(list, move |driver| driver.status(&prefix, list)).await?;
+        let store = self.documents.store();
+        let failed = store.failure().await?.map(|reason| format!("failed: {reason}"));
+        let failed = failed.or_else(|| store.outage().map(|reason| format!("unavailable: {reason}")));
+        let fine = if store.exists() { "ok" } else { "memory" };
+        Ok(Status {
+            cluster_size: self.documents.cluster_size(),
+            store: failed.unwrap_or_else(|| fine.to_owned()),
+            fleet: store.fleet_status(),
+            failure: self.supervisor.death().map(ToString::to_string),
+            quarantined: store.quarantined(),
+            copies: store.copies(),
+            compaction: store.embedded().map(|store| store.compaction()).unwrap_or_default(),
+            ..lanes
+        })
+    }
+
+    /// The links, clients and traffic, without what is slow to collect.
+    pub async fn brief_status(&self) -> Result<Status, PeerError> {
+        self.of_lanes(0, |driver| driver.brief_status("", 0)).await
+    }
+
+    /// A summary of the task that has died, if any. It reveals no panic message.
+    pub fn death(&self) -> Option<String> {
+        self.supervisor.death().map(|death| death.summary())
+    }
+
+    async fn of_lanes(
+        &self,
+        list: usize,
+        of_lane: impl Fn(&mut Driver) -> Status + Clone + Send + 'static,
+    ) -> Result<Status, PeerError> {
+        let mut lanes = self.documents.lanes().with_each(of_lane).await?.into_iter();
+        let mut status = lanes.next().ok_or(PeerError::Stopped)?;
+        lanes.for_each(|lane| status.add(lane, list));
+        status.peers = self.peers.statuses();
+        status.read_only = self.documents.is_read_only();
+        status.withheld = self.documents.metrics().withheld().names();
+        let (clients, gateway_traffic) = self.clients.totals();
+        Ok(status.complete(clients, gateway_traffic))
+    }
+}

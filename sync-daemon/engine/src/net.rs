@@ -1,0 +1,6 @@
+//! What connections have in common: addresses, TLS, and the limits that they share.
+
+pub mod address;
+pub mod admission;
+pub mod budget;
+pub mod tls;

@@ -1,0 +1,215 @@
+//! [`Target`]: a daemon's address, parsed from the ways in which people write it.
+
+use std::net::Ipv6Addr;
+
+use http::uri::{PathAndQuery, Uri};
+use sync_daemon_store::error::StartError;
+use tokio_rustls::rustls::pki_types::ServerName;
+
+use crate::status::PeerStatus;
+
+/// The port of an address that has neither a scheme nor a port.
+const DAEMON_PORT: u16 = 7420;
+/// The path of the WebSocket endpoint, after the prefix.
+const ENDPOINT: &str = "/sync";
+
+/// A daemon's address.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Target {
+    is_tls: bool,
+    /// A host name in lower case, or an IP address without brackets.
+    name: String,
+    port: u16,
+    /// The WebSocket endpoint or, behind a proxy, possibly the prefix of all routes.
+    path: String,
+    /// It may hold an access token.
+    query: Option<String>,
+}
+
+impl Target {
+    /// Parses `[scheme://]host[:port][/path]`. The scheme is `ws`, `wss`, `http` or `https`.
+    pub fn parse(address: &str) -> Result<Target, StartError> {
+        Target::try_parse(address.trim()).ok_or_else(|| {
+            let address = address.split_once('?').map_or(address, |(address, _)| address);
+            StartError::Address { address: address.to_owned() }
+        })
+    }
+
+    fn try_parse(address: &str) -> Option<Target> {
+        let address = address.split_once('#').map_or(address, |(address, _)| address);
+        let (address, query) =
+            address.split_once('?').map_or((address, None), |(it, query)| (it, Some(query)));
+        let (scheme, rest) = address.split_once("://").map_or((None, address), |(it, rest)| (Some(it), rest));
+        let (is_tls, default_port) = match scheme.map(str::to_ascii_lowercase).as_deref() {
+            None => (false, DAEMON_PORT),
+            Some("ws" | "http") => (false, 80),
+            Some("wss" | "https") => (true, 443),
+            Some(_) => return None,
+        };
+        let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        let (name, port) = split_port(authority);
+        // A lone number is a port without its host, although resolvers take it for an IPv4 address.
+        let is_name = is_host_name(name) && !name.bytes().all(|byte| byte.is_ascii_digit());
+        let is_ipv6 = name.split('%').next().is_some_and(|address| address.parse::<Ipv6Addr>().is_ok());
+        let target = Target {
+            is_tls,
+            name: (is_name || is_ipv6).then(|| name.to_ascii_lowercase())?,
+            port: port.map_or(Some(default_port), |port| port.parse().ok())?,
+            path: if matches!(path, "" | "/") { ENDPOINT } else { path }.to_owned(),
+            query: query.map(str::to_owned),
+        };
+        target.with_query(target.path.clone()).parse::<PathAndQuery>().ok()?;
+        let can_match_certificate = ServerName::try_from(target.name()).is_ok();
+        (!is_tls || can_match_certificate).then_some(target)
+    }
+
+    pub fn is_tls(&self) -> bool {
+        self.is_tls
+    }
+
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    pub fn path(&self) -> &str {
+        &self.path
+    }
+
+    /// `host:port`.
+    pub fn host_header(&self) -> String {
+        join_port(&self.name, self.port)
+    }
+
+    /// What a proxy puts before the paths of the daemon's routes, without a trailing slash.
+    fn prefix(&self) -> &str {
+        let path = self.path.trim_end_matches('/');
+        path.strip_suffix(ENDPOINT).unwrap_or(path)
+    }
+
+    pub fn has_prefix(&self) -> bool {
+        !self.prefix().is_empty()
+    }
+
+    /// The same host, without a path prefix.
+    pub fn at_root(&self) -> Target {
+        Target { path: ENDPOINT.to_owned(), ..self.clone() }
+    }
+
+    /// The path and query for a route such as `/v1/status?list=0`.
+    fn route(&self, route: &str) -> String {
+        self.with_query(format!("{}{route}", self.prefix()))
+    }
+
+    /// The absolute URI of a route.
+    pub fn http_uri(&self, route: &str) -> http::Result<Uri> {
+        let scheme = if self.is_tls { "https" } else { "http" };
+        Uri::builder().scheme(scheme).authority(self.host_header()).path_and_query(self.route(route)).build()
+    }
+
+    fn with_query(&self, url: String) -> String {
+        match &self.query {
+            Some(query) => format!("{url}{}{query}", if url.contains('?') { '&' } else { '?' }),
+            None => url,
+        }
+    }
+
+    fn url_of(&self, path: &str) -> String {
+        format!("{}://{}{path}", if self.is_tls { "wss" } else { "ws" }, self.host_header())
+    }
+
+    /// The HTTP URL that the paths of routes follow.
+    pub fn http_base(&self) -> String {
+        self.url_of(self.prefix()).replacen("ws", "http", 1)
+    }
+
+    /// The WebSocket URL, with the path as it was given.
+    pub fn url(&self) -> String {
+        self.with_query(self.url_of(&self.path))
+    }
+
+    /// The WebSocket URL if the path is a prefix, unless the path ends in the endpoint already.
+    pub(crate) fn url_under_prefix(&self) -> Option<String> {
+        (!self.path.trim_end_matches('/').ends_with(ENDPOINT)).then(|| self.url_of(&self.route(ENDPOINT)))
+    }
+
+    /// The URL for a daemon to announce. With a prefix it names the endpoint, as earlier releases expect.
+    pub fn announced(&self) -> String {
+        self.url_of(&if self.has_prefix() { format!("{}{ENDPOINT}", self.prefix()) } else { String::new() })
+    }
+
+    /// The host, the port and the prefix, for messages.
+    pub fn display(&self) -> String {
+        format!("{}{}", self.host_header(), self.prefix())
+    }
+
+    /// The status of this target before the first attempt to connect. It omits the query.
+    pub fn status(&self) -> PeerStatus {
+        PeerStatus::new(self.url_of(&self.path))
+    }
+}
+
+/// `host:port`, with brackets around an IPv6 address.
+pub fn join_port(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
+/// Splits `host:port` or `host`, and removes the brackets of an IPv6 address.
+pub fn split_port(authority: &str) -> (&str, Option<&str>) {
+    match authority.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        Some((address, "")) => (address, None),
+        Some((address, rest)) => {
+            rest.strip_prefix(':').map_or((authority, None), |port| (address, Some(port)))
+        }
+        None if authority.parse::<Ipv6Addr>().is_ok() => (authority, None),
+        None => authority.rsplit_once(':').map_or((authority, None), |(host, port)| (host, Some(port))),
+    }
+}
+
+/// Whether this can be a DNS name or an IPv4 address.
+pub fn is_host_name(name: &str) -> bool {
+    !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_are_read_as_people_write_them() {
+        for (address, url, status_route) in [
+            ("127.0.0.1:7420", "ws://127.0.0.1:7420/sync", "/v1/status"),
+            (" WS://Sync.Example:1/ ", "ws://sync.example:1/sync", "/v1/status"),
+            ("sync.example", "ws://sync.example:7420/sync", "/v1/status"),
+            ("http://sync.example", "ws://sync.example:80/sync", "/v1/status"),
+            ("::1", "ws://[::1]:7420/sync", "/v1/status"),
+            ("wss://[::1]", "wss://[::1]:443/sync", "/v1/status"),
+            ("https://a/#token", "wss://a:443/sync", "/v1/status"),
+            ("https://a/Crdt/", "wss://a:443/Crdt/", "/Crdt/v1/status"),
+            ("ws://a:1/crdt/sync/", "ws://a:1/crdt/sync/", "/crdt/v1/status"),
+            ("ws://a:1/resync", "ws://a:1/resync", "/resync/v1/status"),
+            ("a:1?access_token=x", "ws://a:1/sync?access_token=x", "/v1/status?access_token=x"),
+        ] {
+            let target = Target::parse(address).unwrap();
+            assert_eq!((target.url(), target.route("/v1/status")), (url.to_owned(), status_route.to_owned()));
+        }
+        for bad in [
+            "",
+            "7420",
+            "ftp://a:1",
+            ":7420",
+            "wss://",
+            "a:b",
+            "a:70000",
+            "a b",
+            "u:p@a:1",
+            "a:1/b c",
+            "[::1]x",
+        ] {
+            assert!(Target::parse(bad).is_err(), "{bad}");
+        }
+    }
+}

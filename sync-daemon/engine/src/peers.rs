@@ -1,0 +1,268 @@
+//! [`Peers`]: the set of daemons that a peer dials, which can change while it runs.
+
+mod connection;
+mod dialed;
+mod saved;
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde::Serialize;
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::supervisor::Supervisor;
+use thiserror::Error;
+use tokio::sync::Mutex;
+
+use crate::dial::{Credentials, Dialer};
+use crate::lane::Lanes;
+use crate::net::address::Target;
+use crate::net::tls;
+use crate::status::PeerStatus;
+pub(crate) use connection::Connector;
+use dialed::Dialed;
+use saved::SavedPeers;
+
+/// How many peers a peer may dial before it refuses to add more.
+const MAX_PEERS: usize = 1000;
+
+/// A change to a running peer has failed. The peer continues as it was.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum ReconfigureError {
+    /// An address or a certificate is not valid.
+    #[error(transparent)]
+    Invalid(#[from] StartError),
+    /// The list of added peers cannot be written to the data directory.
+    #[error("cannot save the list of peers: {0}")]
+    Save(io::Error),
+    /// The peer already dials 1,000 others.
+    #[error("this daemon already dials {MAX_PEERS} peers")]
+    TooManyPeers,
+    /// The peer has been shut down.
+    #[error("the peer has been shut down")]
+    Stopped,
+}
+
+/// Why a peer is dialed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Source {
+    /// The configuration names it.
+    Configured,
+    /// It was added at run time.
+    Added,
+}
+
+/// A peer to dial.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Member {
+    /// The address as it was given. Its query may contain an access token.
+    pub(crate) address: String,
+    pub(crate) target: Target,
+    pub(crate) source: Source,
+}
+
+impl Member {
+    pub(crate) fn parse(address: &str, source: Source) -> Result<Member, StartError> {
+        // A fragment means nothing, and only there could a line break hide that would damage the saved list.
+        let address = address.split_once('#').map_or(address, |(address, _)| address).trim();
+        Ok(Member { address: address.to_owned(), target: Target::parse(address)?, source })
+    }
+}
+
+/// Parses the peers that a configuration names.
+fn configured(addresses: &[String]) -> Result<Vec<Member>, StartError> {
+    addresses.iter().map(|address| Member::parse(address, Source::Configured)).collect()
+}
+
+/// Joins two lists of peers. Of those with the same target, the first one stays.
+fn join(first: Vec<Member>, second: impl IntoIterator<Item = Member>) -> Vec<Member> {
+    let mut joined: Vec<Member> = Vec::new();
+    for member in first.into_iter().chain(second) {
+        if joined.iter().all(|other| other.target != member.target) {
+            joined.push(member);
+        }
+    }
+    joined
+}
+
+/// The peers to dial at the start: the configured ones, and those that were added earlier.
+#[derive(Debug)]
+pub(crate) struct Initial {
+    pub(crate) dialer: Dialer,
+    pub(crate) members: Vec<Member>,
+    saved: SavedPeers,
+}
+
+impl Initial {
+    pub(crate) fn load(
+        addresses: &[String],
+        credentials: &Credentials,
+        data_dir: Option<&Path>,
+    ) -> Result<Self, StartError> {
+        let configured = configured(addresses)?;
+        let (saved, added) = SavedPeers::load(data_dir)?;
+        let members = join(configured, added);
+        Ok(Initial { dialer: dialer_for(&members, credentials)?, members, saved })
+    }
+}
+
+fn dialer_for(members: &[Member], credentials: &Credentials) -> Result<Dialer, StartError> {
+    Dialer::new(credentials, &Vec::from_iter(members.iter().map(|member| member.target.clone())))
+}
+
+/// The daemons that a peer dials.
+#[derive(Clone, Debug)]
+pub struct Peers(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    dialer: Dialer,
+    dialed: Dialed,
+    /// Changes take turns with this lock.
+    saved: Mutex<SavedPeers>,
+    lanes: Lanes,
+    /// The lanes set this when a daemon links to this peer.
+    has_met_daemon: Arc<AtomicBool>,
+}
+
+impl Peers {
+    /// Starts to dial.
+    pub(crate) fn start(
+        initial: Initial,
+        connector: Connector,
+        supervisor: Supervisor,
+        lanes: Lanes,
+        has_met_daemon: Arc<AtomicBool>,
+    ) -> Self {
+        let Initial { dialer, members, saved } = initial;
+        let dialed = Dialed::start(members, connector, supervisor);
+        Peers(Arc::new(Inner { dialer, dialed, saved: Mutex::new(saved), lanes, has_met_daemon }))
+    }
+
+    pub fn dialer(&self) -> &Dialer {
+        &self.0.dialer
+    }
+
+    pub fn targets(&self) -> Vec<Target> {
+        self.0.dialed.targets()
+    }
+
+    /// The peers to which there is a link now.
+    pub fn connected(&self) -> Vec<Target> {
+        let statuses = self.statuses();
+        let mut targets = self.targets();
+        targets.retain(|target| {
+            statuses.iter().any(|status| status.connected && status.url == target.status().url)
+        });
+        targets
+    }
+
+    /// The state of each connection, without the figures that only the lanes know.
+    pub fn statuses(&self) -> Vec<PeerStatus> {
+        self.statuses_with_sources().into_iter().map(|(status, _)| status).collect()
+    }
+
+    pub fn statuses_with_sources(&self) -> Vec<(PeerStatus, Source)> {
+        self.0.dialed.statuses()
+    }
+
+    /// Whether this peer dials nobody, and no daemon has linked to it since it started.
+    pub fn is_alone(&self) -> bool {
+        !self.0.has_met_daemon.load(Ordering::SeqCst) && self.targets().is_empty()
+    }
+
+    /// Starts to dial another peer. Returns `false` if it is dialed already.
+    pub async fn add(&self, address: &str) -> Result<bool, ReconfigureError> {
+        let member = Member::parse(address, Source::Added)?;
+        self.dialer().prepare(&member.target)?;
+        let add = move |members: &mut Vec<Member>| {
+            let is_new = members.iter().all(|other| other.target != member.target);
+            if is_new && members.len() >= MAX_PEERS {
+                return Err(ReconfigureError::TooManyPeers);
+            }
+            members.extend(is_new.then_some(member));
+            Ok(is_new)
+        };
+        self.change(add).await
+    }
+
+    /// Stops dialing a peer, and closes the link to it. Returns `false` if it was not dialed.
+    pub async fn remove(&self, address: &str) -> Result<bool, ReconfigureError> {
+        // The address counts as it is listed, which is without its query.
+        let url = Target::parse(address.trim())?.status().url;
+        let remove = move |members: &mut Vec<Member>| {
+            let before = members.len();
+            members.retain(|member| member.target.status().url != url);
+            Ok(members.len() < before)
+        };
+        self.change(remove).await
+    }
+
+    /// Saves and applies a change in a task, so that it is complete even if the caller stops waiting.
+    async fn change(
+        &self,
+        change: impl FnOnce(&mut Vec<Member>) -> Result<bool, ReconfigureError> + Send + 'static,
+    ) -> Result<bool, ReconfigureError> {
+        let peers = self.clone();
+        let task = tokio::spawn(async move {
+            let mut saved = peers.0.saved.lock().await;
+            if peers.0.lanes.is_stopped() {
+                return Err(ReconfigureError::Stopped);
+            }
+            let mut members = peers.0.dialed.members();
+            let has_changed = change(&mut members)?;
+            saved.save(&members).await.map_err(ReconfigureError::Save)?;
+            peers.dial_only(members).await;
+            Ok(has_changed)
+        });
+        task.await.unwrap_or(Err(ReconfigureError::Stopped))
+    }
+
+    async fn dial_only(&self, members: Vec<Member>) {
+        let count = members.len();
+        self.0.dialed.replace(members);
+        // This fails only for a lane that has stopped, and needs no count.
+        let _ = self.0.lanes.with_each(move |driver| driver.set_configured_peers(count)).await;
+    }
+
+    /// Forgets the added peers that the configuration has taken over, so that deleting them there removes them.
+    pub(crate) async fn forget_configured(&self) {
+        let mut saved = self.0.saved.lock().await;
+        if let Err(error) = saved.save(&self.0.dialed.members()).await {
+            tracing::warn!(%error, "cannot save the list of added peers");
+        }
+    }
+
+    /// Replaces the configured peers and the credentials. `prepare` runs once these are known to be valid, and
+    /// nothing changes if it fails.
+    pub async fn reconfigure(
+        &self,
+        addresses: &[String],
+        credentials: &Credentials,
+        prepare: impl FnOnce() -> Result<(), StartError>,
+    ) -> Result<(), ReconfigureError> {
+        let turn = self.0.saved.lock().await;
+        if self.0.lanes.is_stopped() {
+            return Err(ReconfigureError::Stopped);
+        }
+        let added = self.0.dialed.members().into_iter().filter(|member| member.source == Source::Added);
+        let members = join(configured(addresses)?, added);
+        let dialer = dialer_for(&members, credentials)?;
+        if let Some(authority) = &credentials.authority {
+            tls::client_config(Some(authority))?;
+        }
+        prepare()?;
+        let has_new_token = dialer.authorization() != self.dialer().authorization();
+        self.dialer().replace(&dialer);
+        if has_new_token {
+            self.0.dialed.renew_links();
+        }
+        self.dial_only(members).await;
+        drop(turn);
+        self.forget_configured().await;
+        Ok(())
+    }
+}

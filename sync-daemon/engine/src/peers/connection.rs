@@ -1,0 +1,190 @@
+//! Keeps a link to one peer: dials it, and reconnects with exponential backoff and jitter.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use sync_daemon_store::backoff::{Backoff, jitter};
+use tokio::sync::{broadcast, watch};
+use tokio::time::Instant;
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
+
+use crate::conn::{self, Pipe, Reader};
+use crate::dial::{self, Dialer};
+use crate::event::Event;
+use crate::lane::{Lanes, WeakLanes};
+use crate::net::address::Target;
+use crate::status::PeerStatus;
+use crate::wire::Wire;
+use crate::wire::sockets::Sockets;
+
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const JITTER: Range<f64> = 0.5..1.5;
+const CONNECT_WITHIN: Duration = Duration::from_secs(5);
+/// A link that lasted this long counts as stable, so that the next pause is short again.
+const STABLE_AFTER: Duration = Duration::from_secs(10);
+/// How long a link stays open beside the one that replaces it, which needs that time for its handshake.
+const OVERLAP: Duration = Duration::from_secs(1);
+
+/// How often a standby checks whether it has become active.
+const STANDBY_PAUSE: Duration = Duration::from_millis(500);
+
+/// What the task of a peer is told to do.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Order {
+    /// Connect now, even if there is a link.
+    Connect,
+    /// Close the link and end.
+    Leave,
+}
+
+/// What the tasks of all dialed peers share.
+#[derive(Clone, Debug)]
+pub(crate) struct Connector {
+    pub(crate) dialer: Dialer,
+    pub(crate) longest_pause: Duration,
+    /// Weak, so that dialing does not keep a stopped peer alive.
+    pub(crate) lanes: WeakLanes,
+    pub(crate) events: broadcast::Sender<Event>,
+    pub(crate) sockets: Sockets,
+    /// Whether this daemon is a standby, which dials nobody because it could not store what it receives.
+    pub(crate) standby: Option<watch::Receiver<bool>>,
+}
+
+/// A failed attempt to connect.
+struct Failure {
+    reason: String,
+    /// The delay that a busy peer asked for.
+    retry_after: Option<Duration>,
+}
+
+impl Connector {
+    /// Keeps a link to a peer and its `status` up to date, until the peer is removed or this one stops.
+    pub(super) async fn stay_connected(
+        self,
+        target: Target,
+        status: watch::Sender<PeerStatus>,
+        mut orders: watch::Receiver<Order>,
+    ) {
+        let url = target.status().url;
+        let report = |error: Option<String>| status.send_modify(|status| status.set(error));
+        // The tasks of the current link and of the one that it replaces. Each returns its wire.
+        let mut tasks = FuturesUnordered::<BoxFuture<'_, Arc<Wire>>>::new();
+        let mut current: Option<(Arc<Wire>, Instant)> = None;
+        let mut backoff = Backoff::new(FIRST_PAUSE, self.longest_pause);
+        let mut next_attempt = Some(Duration::ZERO);
+        // A peer that stays down is logged once, not at every attempt.
+        let (mut logged, mut last_end) = (None, None);
+        while self.running_lanes().is_some() {
+            tokio::select! {
+                            biased; // deterministic, so that simulations are reproducible
+                            changed = orders.changed() => {
+                                if changed.is_err() || *orders.borrow() == Order::Leave {
+                                    break;
+                                }
+                                backoff.reset();
+            next_attempt = Some(Duration::ZERO);
+                            }
+                            Some(ended) = tasks.next() => {
+                                let Some((_, since)) = current.take_if(|(wire, _)| Arc::ptr_eq(wire, &ended)) else { continue };
+                                let (reason, was_stable) = (ended.meter().end(), since.elapsed() > STABLE_AFTER);
+                                let is_news = last_end.replace(reason.clone()).as_ref() != Some(&reason);
+                                if (is_news || was_stable) && self.running_lanes().is_some() {
+                                    tracing::warn!(peer = %url, %reason, "lost the link to a peer; will keep trying");
+                                }
+                                report(Some(reason));
+                                if was_stable {
+                                    backoff.reset();
+                                }
+                                next_attempt = Some(jitter(backoff.advance(), JITTER));
+                            }
+                            Some(result) = self.connect_after(next_attempt, &target) => match result {
+                                Ok(ws) => {
+                                    let Some(lanes) = self.running_lanes() else { break };
+                                    let wire = Arc::clone(ws.get_ref().wire());
+                                    wire.meter().set_url(url.clone());
+                                    if let Some((old, _)) = current.replace((wire, Instant::now())) {
+                                        tracing::info!(peer = %url, "connected to a peer with the new access token");
+                                        tasks.push(retire(old).boxed());
+                                    }
+                                    tasks.push(self.serve(ws, lanes).boxed());
+                                    report(None);
+                                    (logged, next_attempt) = (None, None);
+                                }
+                                Err(_) if self.running_lanes().is_none() => break,
+                                Err(Failure { reason, retry_after }) => {
+                                    let is_news = logged.replace(reason.clone()).as_ref() != Some(&reason);
+                                    if is_news && current.is_some() {
+                                        tracing::warn!(peer = %url, %reason, "cannot connect with the new access token; keeping the old link");
+                                    } else if is_news {
+                                        tracing::warn!(peer = %url, %reason, "cannot connect to a peer; will keep trying");
+                                    }
+                                    if current.is_none() {
+                                        report(Some(reason));
+                                    }
+                                    let asked = retry_after.map(|delay| delay.min(self.longest_pause));
+                                    next_attempt = Some(asked.unwrap_or_else(|| jitter(backoff.advance(), JITTER)));
+                                }
+                            },
+                        }
+        }
+        // If this peer is stopping instead, its lanes close the link after their last edits.
+        if let Some((wire, _)) = current.filter(|_| *orders.borrow() == Order::Leave) {
+            wire.leave(CloseCode::Normal, "this peer is no longer dialed");
+        }
+        while tasks.next().await.is_some() {}
+    }
+
+    fn running_lanes(&self) -> Option<Lanes> {
+        self.lanes.upgrade().filter(|lanes| !lanes.is_stopped() && !self.sockets.are_closed())
+    }
+
+    /// Makes one attempt after a pause. Returns `None` at once if there is no pause, as none is due.
+    async fn connect_after(
+        &self,
+        pause: Option<Duration>,
+        target: &Target,
+    ) -> Option<Result<WebSocketStream<Pipe<Reader>>, Failure>> {
+        if !pause?.is_zero() {
+            tokio::time::sleep(pause?).await;
+        }
+        if self.running_lanes().is_none() {
+            return Some(Err(Failure { reason: "this peer is stopping".to_owned(), retry_after: None }));
+        }
+        if self.standby.as_ref().is_some_and(|standby| *standby.borrow()) {
+            let reason = "this daemon is a standby".to_owned();
+            return Some(Err(Failure { reason, retry_after: Some(STANDBY_PAUSE) }));
+        }
+        Some(match tokio::time::timeout(CONNECT_WITHIN, self.dialer.connect(target)).await {
+            Ok(Ok(ws)) => Ok(ws),
+            Ok(Err(error)) => {
+                let (refusal, retry_after) = (dial::refusal_reason(&error), dial::retry_after(&error));
+                if let Some(reason) = refusal.clone().filter(|_| retry_after.is_none()) {
+                    let _ = self.events.send(Event::TurnedAway { peer: target.url(), reason });
+                }
+                Err(Failure { reason: refusal.unwrap_or_else(|| dial::describe(&error)), retry_after })
+            }
+            Err(_) => {
+                Err(Failure { reason: format!("no answer within {CONNECT_WITHIN:?}"), retry_after: None })
+            }
+        })
+    }
+
+    async fn serve(&self, ws: WebSocketStream<Pipe<Reader>>, lanes: Lanes) -> Arc<Wire> {
+        let wire = Arc::clone(ws.get_ref().wire());
+        let _open = self.sockets.register(&wire);
+        conn::serve(ws, true, None, lanes).await;
+        wire
+    }
+}
+
+/// Closes a link that another one has replaced.
+async fn retire(wire: Arc<Wire>) -> Arc<Wire> {
+    tokio::time::sleep(OVERLAP).await;
+    wire.leave(CloseCode::Normal, "another link has replaced this one");
+    wire
+}

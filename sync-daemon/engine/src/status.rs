@@ -1,0 +1,432 @@
+//! The status of a peer, in Rust and as JSON.
+
+mod fleet;
+mod peers;
+
+use std::collections::BTreeMap;
+
+use crdt::doc::AnyDoc;
+use crdt::sync::{Interest, Node, Role, Traffic};
+use crdt::{Replicated, VersionVector};
+use serde::{Deserialize, Serialize};
+use sync_daemon_store::embedded::Compaction;
+use sync_daemon_store::lanes::LANES;
+use sync_daemon_store::storage::kind_name;
+
+use crate::metrics::backlog::Lag;
+pub use fleet::{BusStatus, FleetStatus};
+pub use peers::PeerStatus;
+pub(crate) use peers::Reached;
+
+/// How many documents are listed by default. Their versions may have to be read from disk while others wait.
+pub const DEFAULT_LISTED: usize = 1_000;
+/// The maximum number of documents that a request can ask for.
+pub const MAX_LISTED: usize = 10_000;
+
+/// A few documents may all be in one lane, so each lane lists up to this many of them.
+const EVEN: usize = 64;
+
+/// A report on a peer, its links and its documents. `GET /v1/status` returns it as JSON.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Status {
+    /// The peer's replica id, which is new at each start.
+    pub id: String,
+    /// Its name.
+    pub name: String,
+    /// Where it can be reached; empty when nowhere.
+    pub address: String,
+    /// The program's version.
+    pub version: String,
+    /// Milliseconds since it started.
+    pub uptime_ms: u64,
+    /// `ok`, `memory`, `failed: …` or `unavailable: …`. A failed store saves nothing until its disk has room again or the peer
+    /// is restarted. While a database is unavailable, writes are pending.
+    pub store: String,
+    /// Present if the daemon keeps its documents in PostgreSQL. The counts, the fingerprint and the list of documents then
+    /// cover only the documents in use on this daemon.
+    #[serde(default)]
+    pub fleet: Option<FleetStatus>,
+    /// Whether it refuses the writes of clients.
+    #[serde(default)]
+    pub read_only: bool,
+    /// Which task or thread of the peer has died, and why. A peer in this state needs a restart.
+    #[serde(default)]
+    pub failure: Option<String>,
+    /// Documents that could not be read from the store, and why. Their data is not changed.
+    pub quarantined: Vec<String>,
+    /// A warning for each running daemon that has this one's store id, because a data directory was copied.
+    #[serde(default)]
+    pub copies: Vec<String>,
+    /// Up to 100 documents in which a client's edits were refused in the last ten minutes, because they include
+    /// some under another subject's id.
+    #[serde(default)]
+    pub withheld: Vec<String>,
+    /// Edits that are held back because their timestamps are too far ahead of this machine's clock: the document, the author, and
+    /// by how much.
+    #[serde(default)]
+    pub early: Vec<String>,
+    /// How many daemons the whole network has, if configured.
+    #[serde(default)]
+    pub cluster_size: Option<usize>,
+    /// It carries the documents whose names start with one of these; an empty prefix means all documents.
+    #[serde(default = "all")]
+    pub prefixes: Vec<String>,
+    /// It also carries these documents.
+    #[serde(default)]
+    pub names: Vec<String>,
+    /// The peers that it is configured to connect to.
+    #[serde(default)]
+    pub peers: Vec<PeerStatus>,
+    /// What the lanes know about the configured peers that have answered, by URL, and the lag of the others.
+    #[serde(skip)]
+    pub(crate) reached: BTreeMap<String, Reached>,
+    #[serde(skip)]
+    pub(crate) unreached: Lag,
+    /// Its links to daemons, and to apps that speak the native protocol.
+    pub links: Vec<LinkStatus>,
+    /// How many clients are connected, by protocol: `native`, `y-websocket`, `hocuspocus` and `automerge-repo`.
+    #[serde(default)]
+    pub clients: BTreeMap<String, usize>,
+    /// How many documents it has.
+    #[serde(default)]
+    pub documents: usize,
+    /// How many documents are in memory.
+    #[serde(default)]
+    pub in_memory: usize,
+    /// About how many bytes these take.
+    #[serde(default)]
+    pub memory_bytes: usize,
+    /// The memory limit above which documents are evicted.
+    #[serde(default)]
+    pub cache_bytes: usize,
+    /// Events that are not on this peer's disk.
+    #[serde(default)]
+    pub undurable: u64,
+    /// A hash of all documents and their versions. It is equal for peers whose documents are all equal.
+    #[serde(default)]
+    pub fingerprint: String,
+    #[serde(skip)]
+    pub(crate) hash: u64,
+    /// The progress of compaction, which replaces a document's many deltas with one snapshot.
+    #[serde(default)]
+    pub compaction: Compaction,
+    /// Its documents, sorted by name. At most 1,000 are listed, unless a request asks for more.
+    pub docs: Vec<DocStatus>,
+    /// Traffic on all links to daemons since it started.
+    pub daemon_traffic: Traffic,
+    /// Traffic with clients of all protocols since it started.
+    pub client_traffic: Traffic,
+}
+
+/// Whether a peer is in sync with others.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Phase {
+    /// There is no connection. Edits wait here.
+    Offline,
+    /// A connection is open, but the other peer has not introduced itself yet.
+    Connecting,
+    /// Something is still on its way in either direction, or cannot leave: it is [held back](crate::event::Event::Early),
+    /// [refused](crate::event::Event::Refused), or [stranded](Progress::stranded).
+    Syncing,
+    /// Everything that linked peers had is here, and one of them has confirmed that it has everything that is here. A daemon
+    /// counts as synced as soon as it has sent everything.
+    Synced,
+}
+
+/// The sync state of a peer, for an app to show to its user.
+///
+/// The numbers count edits: one for each call of [`Peer::transact`](sync_daemon::Peer::transact) or [`Peer::edit`](sync_daemon::Peer::edit),
+/// however much it wrote, unless that was nothing. An app with a store counts the same after a restart; if it was killed, its edits
+/// of a document during the last second count as one. A daemon does not know where edits end: it counts one for each document and
+/// author.
+///
+/// ```
+/// use crdt::sync::Interest;
+/// use sync_daemon::{Peer, PeerConfig, Phase};
+///
+/// # #[tokio::main]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let note: crdt::sync::DocId = "notes/a".parse()?;
+/// let app = Peer::start(PeerConfig::app("ada", "ws://127.0.0.1:1", Interest::one(note.clone()))).await?;
+/// app.transact(&note, |tx| tx.put("title", "Shopping")).await?;
+/// app.transact(&note, |tx| tx.text("body").insert(0, "milk")).await?;
+/// let progress = app.progress().await?;
+/// assert_eq!((progress.phase, progress.unsynced), (Phase::Offline, 2));
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Progress {
+    /// Whether the peer is in sync.
+    pub phase: Phase,
+    /// Edits here that no linked peer is known to have. A daemon does not count edits that it has sent. A client does not count
+    /// edits that came from others or that a daemon has ever confirmed to be on its disk; it remembers these in its store, so
+    /// the number is also right after a restart offline.
+    pub unsynced: u64,
+    /// How many of the unsynced edits cannot be sent, because no linked daemon carries their documents. They
+    /// stay on this peer until one does. The error of [`Peer::wait_synced`](sync_daemon::Peer::wait_synced) says
+    /// what the daemons carry.
+    pub stranded: u64,
+    /// Edits here that are not known to be on any disk, neither this peer's own nor that of a linked peer. A client does not
+    /// count edits that came from others.
+    pub undurable: u64,
+}
+
+/// The sync state of one lane.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LaneProgress {
+    /// Whether there is a connection.
+    pub(crate) connected: bool,
+    /// Whether a peer has introduced itself in this lane.
+    pub(crate) linked: bool,
+    /// Whether everything that linked peers had is here.
+    pub(crate) synced: bool,
+    pub(crate) unsynced: u64,
+    pub(crate) stranded: u64,
+    pub(crate) undurable: u64,
+}
+
+/// Combines the states of all lanes.
+pub(crate) fn progress(lanes: &[LaneProgress]) -> Progress {
+    let unsynced = lanes.iter().map(|lane| lane.unsynced).sum();
+    let stranded = lanes.iter().map(|lane| lane.stranded).sum();
+    let undurable = lanes.iter().map(|lane| lane.undurable).sum();
+    let connected = lanes.iter().any(|lane| lane.connected);
+    let linked = lanes.iter().any(|lane| lane.linked);
+    let phase = match (connected, linked) {
+        (false, _) => Phase::Offline,
+        (true, false) => Phase::Connecting,
+        (true, true) if unsynced == 0 && lanes.iter().all(|lane| lane.synced) => Phase::Synced,
+        (true, true) => Phase::Syncing,
+    };
+    Progress { phase, unsynced, stranded, undurable }
+}
+
+/// A link.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LinkStatus {
+    /// The peer at its other end.
+    pub id: String,
+    /// Its name.
+    pub name: String,
+    /// Where it can be reached; empty when nowhere.
+    pub address: String,
+    /// `daemon` or `client`.
+    pub role: String,
+    /// Whether this side opened the connection.
+    #[serde(default)]
+    pub dialed: bool,
+    /// If it did, the [`url`](PeerStatus::url) of the configured peer.
+    #[serde(default)]
+    pub url: Option<String>,
+    /// Between daemons, the events that the peer has not confirmed. Otherwise, those that have not been sent to it.
+    pub behind: u64,
+    /// Between daemons, the age of the oldest of these events, in milliseconds. Otherwise 0.
+    #[serde(default)]
+    pub lag_ms: u64,
+    /// Traffic on the link.
+    pub traffic: Traffic,
+    /// Identifies the link when the reports of all lanes are combined.
+    #[serde(skip)]
+    pub(crate) link: u64,
+}
+
+/// A document.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct DocStatus {
+    /// Its name.
+    pub name: String,
+    /// `doc`, `typed`, `automerge`, `yjs`, or `deleted` for a deleted document.
+    pub kind: String,
+    /// How many events it has.
+    pub events: u64,
+    /// How many of its events are on this peer's disk.
+    pub durable: u64,
+    /// A short digest of its version. It is equal on peers that have the same document.
+    pub digest: String,
+}
+
+impl Status {
+    /// Adds the report of another lane.
+    pub(crate) fn add(&mut self, other: Status, list: usize) {
+        self.names.extend(other.names);
+        self.documents += other.documents;
+        self.in_memory += other.in_memory;
+        self.memory_bytes += other.memory_bytes;
+        self.cache_bytes = self.cache_bytes.saturating_add(other.cache_bytes);
+        self.undurable += other.undurable;
+        self.hash = self.hash.wrapping_add(other.hash);
+        self.fingerprint = format!("{:016x}", self.hash);
+        self.links.extend(other.links);
+        self.links.sort_by_key(|link| link.link);
+        self.links.dedup_by(|link, known| {
+            if link.link == known.link {
+                known.behind = known.behind.saturating_add(link.behind);
+                known.lag_ms = known.lag_ms.max(link.lag_ms);
+                known.traffic += link.traffic;
+            }
+            link.link == known.link
+        });
+        // Each lane has its own handshake, so a peer may have answered in only some of them.
+        for (url, known) in &mut self.reached {
+            known.lag += other.reached.get(url).map_or(other.unreached, |reached| reached.lag);
+        }
+        for (url, mut reached) in other.reached {
+            reached.lag += self.unreached;
+            self.reached.entry(url).or_insert(reached);
+        }
+        self.unreached += other.unreached;
+        self.early.extend(other.early);
+        self.early.truncate(DEFAULT_LISTED);
+        self.docs.extend(other.docs);
+        self.docs.sort_by(|a, b| a.name.cmp(&b.name));
+        self.docs.truncate(list);
+        self.daemon_traffic += other.daemon_traffic;
+        self.client_traffic += other.client_traffic;
+    }
+
+    /// Finishes the combined report of all lanes: ties the configured peers to their daemons, and adds the clients.
+    pub(crate) fn complete(mut self, clients: BTreeMap<String, usize>, gateway_traffic: Traffic) -> Self {
+        for peer in &mut self.peers {
+            peer.complete(self.reached.get(&peer.url), self.unreached);
+        }
+        self.clients = clients;
+        self.client_traffic += gateway_traffic;
+        self
+    }
+}
+
+/// A short digest of a version, for people to read and compare.
+pub(crate) fn digest(version: &VersionVector) -> String {
+    let bytes = version
+        .iter()
+        .flat_map(|(id, seq)| id.as_bytes().iter().copied().chain(seq.to_le_bytes()).collect::<Vec<u8>>());
+    let hash = bytes
+        .fold(0xcbf2_9ce4_8422_2325u64, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3));
+    format!("{:08x}", (hash ^ (hash >> 32)) as u32)
+}
+
+/// The events of a lane that are not on disk. Documents that are not in memory have none.
+pub(crate) fn undurable(node: &Node<AnyDoc>) -> u64 {
+    let of_each = node.docs().map(|(name, doc)| {
+        let durable = node.durable(name).map_or(0, |durable| durable.meet(doc.version()).total());
+        doc.version().total().saturating_sub(durable)
+    });
+    of_each.sum()
+}
+
+fn all() -> Vec<String> {
+    vec![String::new()]
+}
+
+/// Describes an interest in words, for messages.
+pub fn describe(interest: &Interest) -> String {
+    let prefixes = interest.prefixes.iter().map(|prefix| format!("documents starting with {prefix:?}"));
+    let all: Vec<String> = prefixes.chain(interest.names.iter().map(|name| format!("{name:?}"))).collect();
+    if all.is_empty() { "nothing".to_owned() } else { all.join(", ") }
+}
+
+/// The status of one lane's node, about documents whose names start with `prefix`. Lists this lane's share of `list` documents.
+/// The driver and the peer fill in the rest.
+pub(crate) fn of(node: &Node<AnyDoc>, prefix: &str, list: usize) -> Status {
+    let config = node.config();
+    let part = Interest { prefixes: vec![prefix.to_owned()], names: vec![] };
+    let all: Box<dyn Iterator<Item = _>> =
+        if prefix.is_empty() { Box::new(node.versions()) } else { Box::new(node.versions_within(&part)) };
+    let (documents, hash) = match prefix {
+        "" => (node.written(), node.fingerprint()),
+        _ => {
+            let part = node.index_of(&part);
+            (part.len(), part.fingerprint())
+        }
+    };
+    // Their versions may have to be read from disk, and many documents are spread evenly over lanes.
+    let share = (2 * list).div_ceil(LANES).max(list.min(EVEN));
+    let docs = all.filter(|(_, _, version)| !version.is_empty()).take(share);
+    let docs = docs.map(|(name, kind, version)| DocStatus {
+        name: name.to_string(),
+        kind: kind_name(kind).to_owned(),
+        events: version.total(),
+        durable: node.durable(name).map_or(0, |durable| durable.meet(version).total()),
+        digest: digest(version),
+    });
+    let links = node.links().map(|(link, peer, traffic)| LinkStatus {
+        id: peer.id.to_string(),
+        name: peer.name.clone(),
+        address: peer.address.clone(),
+        role: if peer.role == Role::Daemon { "daemon" } else { "client" }.to_owned(),
+        dialed: false,
+        url: None,
+        behind: node.behind(link),
+        lag_ms: 0,
+        traffic: *traffic,
+        link: link.0,
+    });
+    let (in_memory, memory_bytes) = node.memory();
+    Status {
+        id: config.id.to_string(),
+        name: config.name.clone(),
+        address: config.address.clone(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        uptime_ms: 0,
+        store: String::new(),
+        fleet: None,
+        read_only: false,
+        failure: None,
+        peers: Vec::new(),
+        reached: BTreeMap::new(),
+        unreached: Lag::default(),
+        clients: BTreeMap::new(),
+        quarantined: Vec::new(),
+        copies: Vec::new(),
+        withheld: Vec::new(),
+        early: Vec::new(),
+        cluster_size: None,
+        prefixes: config.interest.prefixes.clone(),
+        names: config.interest.names.iter().map(ToString::to_string).collect(),
+        documents,
+        in_memory,
+        memory_bytes,
+        cache_bytes: config.cache_bytes,
+        undurable: 0,
+        fingerprint: format!("{hash:016x}"),
+        hash,
+        compaction: Compaction::default(),
+        links: links.collect(),
+        docs: docs.collect(),
+        daemon_traffic: node.traffic(Role::Daemon),
+        client_traffic: node.traffic(Role::Client),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdt::sync::DocId;
+
+    use sync_daemon_store::lanes::lane;
+
+    use crate::testing::{daemon, start};
+
+    /// Of a few documents in one lane, only a part was listed.
+    #[tokio::test]
+    async fn as_many_documents_are_listed_as_asked_for() {
+        let peer = start(daemon()).await;
+        let names = (0..).map(|n| format!("notes/{n}").parse::<DocId>().unwrap());
+        for name in names.filter(|name| lane(name) == 0).take(5) {
+            peer.transact(&name, |tx| tx.put("x", 1)).await.unwrap();
+        }
+        for list in 0..6 {
+            assert_eq!(peer.status(list).await.docs.len(), list.min(5));
+        }
+    }
+
+    /// The events of a forged deletion go up to the last number there is: adding the next lane's began again at 0.
+    #[tokio::test]
+    async fn events_of_all_lanes_are_added_up_to_the_last_number() {
+        let mut status = start(daemon()).await.status(0).await;
+        status.daemon_traffic.events_in = u64::MAX;
+        status.add(status.clone(), 0);
+        assert_eq!(status.daemon_traffic.events_in, u64::MAX);
+    }
+}

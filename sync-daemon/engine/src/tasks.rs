@@ -1,0 +1,50 @@
+//! [`Tasks`]: spawns the background tasks of a peer, which end when the peer has stopped.
+
+use futures_util::future::BoxFuture;
+use sync_daemon_store::supervisor::Supervisor;
+use tokio::sync::watch;
+
+#[derive(Clone, Debug)]
+pub struct Tasks {
+    supervisor: Supervisor,
+    /// Closed when all lanes have ended and all writes are on disk.
+    running: watch::Receiver<()>,
+}
+
+impl Tasks {
+    pub(crate) fn new(supervisor: Supervisor, running: watch::Receiver<()>) -> Self {
+        Tasks { supervisor, running }
+    }
+
+    pub fn supervisor(&self) -> &Supervisor {
+        &self.supervisor
+    }
+
+    /// Spawns a task that the peer needs: if it ends early, the peer reports a failure under this name.
+    pub fn spawn_essential(&self, name: impl Into<String>, task: impl Future<Output = ()> + Send + 'static) {
+        let task: BoxFuture<'static, ()> = Box::pin(task);
+        self.spawn_boxed(Box::pin(self.supervisor.watch(name.into(), task)));
+    }
+
+    /// Spawns a task that may end by itself.
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed(Box::pin(task));
+    }
+
+    fn spawn_boxed(&self, task: BoxFuture<'static, ()>) {
+        let tasks = self.clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                biased; // deterministic, so that simulations are reproducible
+                () = tasks.stopped() => {}
+                () = task => {}
+            }
+        });
+    }
+
+    /// Waits until all lanes have ended and the store is closed.
+    pub async fn stopped(&self) {
+        let mut running = self.running.clone();
+        while running.changed().await.is_ok() {}
+    }
+}

@@ -1,0 +1,141 @@
+//! Replaces the many rows of a document by one snapshot. Any daemon may do that, and two at once are harmless.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crdt::VersionVector;
+use crdt::doc::AnyDoc;
+use crdt::sync::DocId;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::Pending;
+use sync_daemon_store::storage::policy::Policy;
+use sync_daemon_store::storage::trimming::{Rewrite, Tally, Trimming};
+use sync_daemon_store::throttle::warn_throttled;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::Member;
+use super::database::{QueryError, Rows};
+use super::member::Parts;
+
+/// How many documents may wait. The others come up again with their next commit.
+const MAX_WAITING: usize = 4096;
+/// After a compaction, the compactor rests for this many times as long as that took.
+const REST: u32 = 3;
+/// A smaller document is not compacted for its deleted content alone.
+const MIN_GARBAGE: usize = 256 << 10;
+
+#[derive(Debug)]
+pub(super) struct Compactor {
+    /// The documents, and whether a lane has found much deleted content in each.
+    waiting: Mutex<BTreeMap<DocId, bool>>,
+    added: Notify,
+    policy: Policy,
+    tally: Tally,
+}
+
+impl Compactor {
+    pub(super) fn new(policy: Policy) -> Self {
+        Compactor { waiting: Mutex::default(), added: Notify::new(), policy, tally: Tally::default() }
+    }
+
+    pub(super) fn add(&self, docs: Vec<DocId>) {
+        docs.into_iter().for_each(|doc| self.request(doc, false));
+    }
+
+    fn request(&self, doc: DocId, has_garbage: bool) {
+        let mut waiting = self.waiting();
+        if waiting.len() < MAX_WAITING {
+            *waiting.entry(doc).or_default() |= has_garbage;
+            self.added.notify_one();
+        }
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, BTreeMap<DocId, bool>> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+pub(super) async fn run(parts: Arc<Parts>) {
+    loop {
+        parts.compactor.added.notified().await;
+        // A random order keeps daemons from working on the same documents.
+        let mut docs = Vec::from_iter(parts.compactor.waiting().keys().cloned());
+        fastrand::shuffle(&mut docs);
+        for doc in docs {
+            // This comes first, so that the commits which arrive during the compaction can ask for another.
+            let has_garbage = parts.compactor.waiting().remove(&doc).unwrap_or_default();
+            let started = Instant::now();
+            let outcome = compact(&parts, &doc, has_garbage).await;
+            if let Rewrite::Failed(error) = outcome.unwrap_or_else(|error| Rewrite::Failed(error.to_string()))
+            {
+                warn_throttled!(%doc, error, "cannot compact a document; its deltas stay separate");
+            }
+            tokio::time::sleep(started.elapsed().min(std::time::Duration::from_secs(5)) * REST).await;
+        }
+    }
+}
+
+async fn compact(parts: &Parts, doc: &DocId, has_garbage: bool) -> Result<Rewrite, QueryError> {
+    // Every member that has the document in memory finds the same garbage, and the first one leaves little to read.
+    let is_worthwhile =
+        |rows: &Rows| rows.is_worth_compacting() || has_garbage && rows.bytes() >= MIN_GARBAGE;
+    let Some(rows) = parts.database.rows(doc).await?.filter(is_worthwhile) else {
+        return Ok(Rewrite::Skipped);
+    };
+    let (policy, id) = (parts.compactor.policy.clone(), doc.clone());
+    let outcome = rewrite(parts, rows, move |content| policy.collect_garbage(&id, content)).await?;
+    if matches!(outcome, Rewrite::Skipped) {
+        // The daemon that was faster may have read the rows before the last commits.
+        parts.compactor.request(doc.clone(), has_garbage);
+    }
+    Ok(outcome)
+}
+
+/// Replaces rows by a snapshot of their document, from which `erase` has dropped content. It returns how much.
+async fn rewrite(
+    parts: &Parts,
+    rows: Rows,
+    erase: impl FnOnce(&mut AnyDoc) -> u64 + Send + 'static,
+) -> Result<Rewrite, QueryError> {
+    let (doc, before) = (rows.doc().clone(), rows.bytes());
+    let made = platform::offload(move || {
+        let mut erased = 0;
+        rows.snapshot(|content| erased = erase(content)).map(|snapshot| (snapshot, erased))
+    });
+    Ok(match made.await {
+        None => Rewrite::Failed("the compaction has panicked".to_owned()),
+        Some(Err(reason)) => {
+            parts.database.findings().add(&doc);
+            Rewrite::Failed(reason)
+        }
+        Some(Ok((snapshot, erased))) if parts.database.install(&snapshot).await? => {
+            Rewrite::Done { erased, before, after: snapshot.bytes() }
+        }
+        Some(Ok(_)) => Rewrite::Skipped,
+    })
+}
+
+impl Trimming for Member {
+    fn policy(&self) -> &Policy {
+        &self.parts().compactor.policy
+    }
+
+    fn tally(&self) -> &Tally {
+        &self.parts().compactor.tally
+    }
+
+    fn request_compaction(&self, doc: DocId) {
+        self.parts().compactor.request(doc, true);
+    }
+
+    fn trim<'a>(&'a self, doc: &'a DocId, before: &'a VersionVector) -> Pending<'a, Rewrite> {
+        Box::pin(async move {
+            let rows = self.parts().database.rows(doc).await?;
+            // A tombstone has no rows.
+            let Some(rows) = rows.filter(|rows| rows.bytes() > 0) else { return Ok(Rewrite::Skipped) };
+            let before = before.clone();
+            Ok(rewrite(self.parts(), rows, move |content| content.trim(&before)).await?)
+        })
+    }
+}

@@ -1,0 +1,31 @@
+//! The fleet of [`sync-daemon`](https://docs.rs/sync-daemon): a store in PostgreSQL that several daemons share, and the
+//! Redis bus over which they tell each other of changes.
+//!
+//! Apps use `sync-daemon`. Whatever it does not re-export can change in any release.
+
+#![allow(missing_docs, missing_debug_implementations)] // most items are public only for the crates above
+
+mod bus;
+mod compactor;
+mod database;
+mod feed;
+mod health;
+#[cfg(feature = "local")]
+pub mod local;
+mod member;
+mod message;
+mod relay;
+mod services;
+mod standby;
+mod storage;
+mod url;
+mod writer;
+
+pub use bus::BusUrl;
+pub use database::{ImportError, Importer, StoreUrl};
+pub use member::{Member, Settings};
+
+/// The text is not a valid URL of a database or a bus. The message does not quote it, because it may contain a password.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct BadUrl(String);

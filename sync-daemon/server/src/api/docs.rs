@@ -1,0 +1,273 @@
+//! `GET /v1/doc/NAME`: reading a document as JSON or in its native form.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use crdt::doc::AnyDoc;
+use crdt::sync::{DocId, Document, Kind, Millis, OpenError};
+use crdt::{Replicated, VersionVector};
+use hyper::StatusCode;
+use hyper::header::{self, HeaderValue};
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_engine::net::budget::Budget;
+use sync_daemon_engine::status::describe;
+use sync_daemon_services::builtin;
+use sync_daemon_services::content::native;
+use sync_daemon_services::decision::linearizable::{is_large, read_stored};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::version_token::Token;
+use tokio::sync::oneshot;
+
+use super::Request;
+use super::etag::{ETag, Preconditions};
+use super::problem::{Problem, QUARANTINED};
+use super::response::{self, Response, problem};
+use super::write::Handled;
+
+/// The path of the routes, which the name of the document follows.
+pub(super) const ROUTE: &str = "/v1/doc/";
+/// How long a request waits for a write by default, and at most.
+const DEFAULT_WAIT: Duration = Duration::from_secs(5);
+const MAX_WAIT: Duration = Duration::from_secs(60);
+static BUDGET: Budget = response::json_budget();
+
+/// Returns the document: 404 if it does not exist here, 410 if it was deleted, and 406 if only an app can convert
+/// its type to JSON.
+///
+/// With `?covers=TOKEN`, first waits until the document includes the version in the [`Token`]. With `?durable=true`,
+/// waits until what it has read is on disk. With `?consistency=linearizable`, reads the latest durable state. Answers
+/// 503 if one of these takes over `?wait=SECONDS`.
+pub(super) async fn get(request: Request) -> Handled {
+    let (doc, documents) = (readable_doc(&request, request.tail())?, request.documents());
+    let read = Read {
+        is_native: wants_native(&request)?,
+        keep_deleted: request.services().keep_deleted.applies_to(&doc),
+        preconditions: Preconditions::parse(request.headers()),
+        doc: doc.clone(),
+    };
+    let must_be_durable =
+        match request.query("durable").map(|text| text.trim().to_ascii_lowercase()).as_deref() {
+            None | Some("false" | "0") => false,
+            Some("true" | "1") => true,
+            Some(_) => return Err(Problem::parameter("durable", "true or false").into()),
+        };
+    let wait = wait_time(request.query("wait").and_then(|wait| wait.parse().ok()));
+    let is_linearizable = is_linearizable(&request)?;
+    wait_until_covered(&request, &doc, wait).await?;
+
+    let mut response = if is_linearizable {
+        read.stored(documents, wait).await?
+    } else {
+        let (version, response) = read.local(documents).await?;
+        if must_be_durable && !documents.wait_saved(&doc, &version, wait).await.map_err(Problem::from)? {
+            return Err(not_yet(
+                "not_durable",
+                "the document's latest edits are not on disk yet; try again later",
+            ));
+        }
+        response
+    };
+    response.headers_mut().insert(header::VARY, HeaderValue::from_static("origin, accept"));
+    Ok(response)
+}
+
+fn is_linearizable(request: &Request) -> Result<bool, Problem> {
+    match request.query("consistency").map(|text| text.trim().to_ascii_lowercase()).as_deref() {
+        None | Some("local") => Ok(false),
+        Some("linearizable") => Ok(true),
+        Some(_) => Err(Problem::parameter("consistency", "local or linearizable")),
+    }
+}
+
+/// What a request wants of a document.
+#[derive(Clone)]
+struct Read {
+    doc: DocId,
+    is_native: bool,
+    /// Whether the native form of a Yjs document includes deleted content.
+    keep_deleted: bool,
+    preconditions: Preconditions,
+}
+
+impl Read {
+    /// Reads this daemon's copy, and returns the version that the response shows.
+    async fn local(self, documents: &Documents) -> Result<(VersionVector, Response), Box<Response>> {
+        if documents.store().shared().is_some() {
+            match self.clone().in_lane(documents).await {
+                Err(refusal) if refusal.status() == StatusCode::NOT_FOUND => {}
+                found => return found,
+            }
+            // Another daemon may have just created the document.
+            documents.try_refresh(&self.doc).await.map_err(Problem::from)?;
+        }
+        self.in_lane(documents).await
+    }
+
+    async fn in_lane(self, documents: &Documents) -> Result<(VersionVector, Response), Box<Response>> {
+        let (doc, (reply, response)) = (self.doc.clone(), oneshot::channel());
+        let version = documents.with_doc(&doc, move |driver, now| self.begin(driver, now, reply));
+        let version = version.await.map_err(Problem::from)??;
+        Ok((version, response.await.unwrap_or_else(|_| not_found())))
+    }
+
+    /// Reads the latest durable state.
+    async fn stored(self, documents: &Documents, wait: Duration) -> Handled {
+        let name = self.doc.clone();
+        let respond = move |doc: &mut AnyDoc| {
+            if doc.kind() == Kind::DELETED {
+                return Ok(gone());
+            }
+            self.preconditions.check_read(doc.version())?;
+            let etag = self.etag(doc.version());
+            if self.preconditions.is_cached(&etag) {
+                Ok(not_modified(&etag))
+            } else {
+                self.encode(doc, &etag)
+            }
+        };
+        match read_stored(documents, &name, wait, respond).await {
+            Ok(response) => response.ok_or_else(not_found)?,
+            Err(PeerError::Open(OpenError::Lost)) => Err(quarantined()),
+            Err(error) => Err(Box::new(response::with_retry_after(1, Problem::from(error).into()))),
+        }
+    }
+
+    fn etag(&self, version: &VersionVector) -> ETag {
+        if self.is_native { ETag::of(version).native() } else { ETag::of(version) }
+    }
+
+    /// Starts to build the response, and returns the version that it shows.
+    fn begin(
+        self,
+        driver: &mut Driver,
+        now: Millis,
+        reply: oneshot::Sender<Response>,
+    ) -> Result<VersionVector, Box<Response>> {
+        if driver.is_lost(&self.doc) {
+            return Err(quarantined());
+        }
+        let (id, kind) = (self.doc.clone(), driver.node.kind(&self.doc));
+        let version = driver.node.version(&id).filter(|it| !self.is_native || !it.is_empty());
+        let version = version.ok_or_else(not_found)?.clone();
+        if kind == Some(Kind::DELETED) {
+            let _ = reply.send(gone());
+            return Ok(version);
+        }
+        self.preconditions.check_read(&version)?;
+        let etag = self.etag(&version);
+        if self.preconditions.is_cached(&etag) {
+            let _ = reply.send(not_modified(&etag));
+            return Ok(version);
+        }
+        // Converting a Yjs document is slow, because the order of its items has to be computed first.
+        let is_slow = kind == Some(Kind::YJS) || is_large(driver, &id);
+        let encode = move |doc: &mut AnyDoc| self.encode(doc, &etag).unwrap_or_else(|refusal| *refusal);
+        driver.work_in(now, &id, is_slow, move |lent| lent.edit(encode), reply);
+        Ok(version)
+    }
+
+    fn encode(&self, doc: &mut AnyDoc, etag: &ETag) -> Handled {
+        let mut response = if self.is_native {
+            let bytes = native::encode(doc, self.keep_deleted).map_err(Problem::from)?;
+            response::charged(response::BINARY, bytes, &BUDGET)
+        } else {
+            response::json(to_json(doc)?, &BUDGET)
+        };
+        if response.status().is_success() {
+            etag.add_to(response.headers_mut());
+        }
+        Ok(response)
+    }
+}
+
+fn to_json(doc: &mut AnyDoc) -> Result<String, Box<Response>> {
+    match doc {
+        AnyDoc::Typed(doc) => match builtin::to_json(doc) {
+            Ok(json) => json.ok_or_else(|| Box::new(not_found())),
+            Err(error) => Err(Box::new(problem(StatusCode::NOT_ACCEPTABLE, "no_json_form", error))),
+        },
+        doc => Ok(doc.value().to_string()),
+    }
+}
+
+fn quarantined() -> Box<Response> {
+    Box::new(response::with_retry_after(
+        5,
+        problem(StatusCode::SERVICE_UNAVAILABLE, "quarantined", QUARANTINED),
+    ))
+}
+
+fn not_modified(etag: &ETag) -> Response {
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::NOT_MODIFIED;
+    etag.add_to(response.headers_mut());
+    response
+}
+
+/// Whether the client asks for the native form, with `?format=` or with `Accept`.
+pub(super) fn wants_native(request: &Request) -> Result<bool, Problem> {
+    match request.query("format").map(|format| format.trim().to_ascii_lowercase()).as_deref() {
+        None => Ok(request.accepts(response::BINARY)),
+        Some("native") => Ok(true),
+        Some("json") => Ok(false),
+        Some(_) => Err(Problem::parameter("format", "json or native")),
+    }
+}
+
+/// Handles `?covers=`. Fails if the document does not reach that version in time.
+async fn wait_until_covered(request: &Request, doc: &DocId, wait: Duration) -> Result<(), Box<Response>> {
+    let Some(token) = request.query("covers").filter(|token| !token.is_empty()) else { return Ok(()) };
+    let token: Token =
+        token.parse().map_err(|error| Problem::new(StatusCode::BAD_REQUEST, "invalid_parameter", error))?;
+    if request.documents().wait_for_token(doc, &token, wait).await.map_err(response::unavailable)? {
+        return Ok(());
+    }
+    Err(not_yet("not_covered", "the requested writes have not arrived yet; try again later"))
+}
+
+/// A 503 response that tells the client to retry in a second.
+pub(super) fn not_yet(code: &'static str, detail: &str) -> Box<Response> {
+    Box::new(response::with_retry_after(1, problem(StatusCode::SERVICE_UNAVAILABLE, code, detail)))
+}
+
+/// How long to wait for a client that asks for this many seconds.
+pub(super) fn wait_time(seconds: Option<f64>) -> Duration {
+    let seconds =
+        seconds.filter(|seconds| *seconds >= 0.0).map(|seconds| seconds.min(MAX_WAIT.as_secs_f64()));
+    seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).unwrap_or(DEFAULT_WAIT)
+}
+
+/// Parses the name of a document or a lease, and checks that the client may read it.
+pub(super) fn permitted_name(request: &Request, name: &str) -> Result<DocId, Box<Response>> {
+    let Ok(id) = name.parse::<DocId>() else {
+        return Err(Box::new(problem(StatusCode::BAD_REQUEST, "invalid_name", "not a document name")));
+    };
+    let access = request.access();
+    if !access.reads(&id) {
+        let allowed = describe(&access.readable());
+        let reason = format!("the access token does not allow this document; it allows {allowed}");
+        return Err(Box::new(request.forbid(StatusCode::MISDIRECTED_REQUEST, &reason)));
+    }
+    Ok(id)
+}
+
+/// Parses a document name, and checks that the client may read the document and that the daemon carries it.
+pub(crate) fn readable_doc(request: &Request, name: &str) -> Result<DocId, Box<Response>> {
+    let (id, config) = (permitted_name(request, name)?, request.documents().config());
+    if !config.carries(&id) {
+        // A client learns only about the documents that it may read.
+        let carried = describe(&config.interest.meet(&request.access().readable()));
+        let reason = format!("this daemon does not carry it, but only {carried}; ask another daemon\n");
+        return Err(Box::new(problem(StatusCode::MISDIRECTED_REQUEST, "not_carried", reason)));
+    }
+    Ok(id)
+}
+
+pub(crate) fn gone() -> Response {
+    problem(StatusCode::GONE, "deleted", "it was deleted")
+}
+
+pub(super) fn not_found() -> Response {
+    problem(StatusCode::NOT_FOUND, "not_found", "no such document")
+}

@@ -1,0 +1,110 @@
+//! Takes strong requests to the daemon that [decides](sync_daemon::Peer::decides) them. So the handlers see a request for a
+//! lease, a conditional or fenced write, or a linearizable read only at that daemon.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use crdt::sync::MAX_TRANSFER;
+use http_body_util::Full;
+use hyper::StatusCode;
+use hyper::header::{self, HeaderValue};
+use sync_daemon_services::lease::decider::Authority;
+use sync_daemon_services::lease::remote::{ROUTE as LEASE_ROUTE, Remote};
+
+use super::docs::{readable_doc, wait_time};
+use super::problem::Problem;
+use super::response::{self, Response};
+use super::write::{Handled, either, writable_doc};
+use super::{Path, Request, Route, body, lease};
+
+/// Marks a request that has been forwarded. It is not forwarded again, which rules out loops.
+const FORWARDED: &str = "sync-forwarded";
+const NOT_THE_DECIDER: &str = "this request was forwarded to a daemon that does not decide; \
+     `--decider URL` must name a member of a fleet, or a daemon that runs with `--decider self`";
+/// The headers that the decider gets. This daemon has checked the origin and the host name itself.
+const REQUEST_HEADERS: [&str; 8] = [
+    "accept",
+    "authorization",
+    "content-type",
+    "cookie",
+    "idempotency-key",
+    "if-match",
+    "if-none-match",
+    "x-forwarded-for",
+];
+/// The headers of the decider's response that are about its connection.
+const HOP_HEADERS: [&str; 3] = ["connection", "keep-alive", "transfer-encoding"];
+/// A request may take a second longer for each this many bytes of its body.
+const SLOWEST_BYTES_PER_SECOND: u64 = 100_000;
+
+/// Runs the handler of a route, unless the request is strong and this daemon does not decide.
+pub(super) async fn handle(route: &Route, request: Request) -> Response {
+    let decider = match is_strong(route, &request).then(|| request.services().leases.authority()) {
+        None | Some(Authority::Local) => return (route.handler)(request).await,
+        Some(_) if request.headers().contains_key(FORWARDED) => Err(NOT_THE_DECIDER),
+        Some(Authority::Nobody(reason)) => Err(reason),
+        Some(Authority::Remote(remote)) => Ok(remote),
+    };
+    match (authorize(route, &request), decider) {
+        (Err(refusal), _) => *refusal,
+        (Ok(()), Err(reason)) => response::problem(StatusCode::CONFLICT, "no_decider", reason),
+        (Ok(()), Ok(remote)) => either(forward(request, remote).await),
+    }
+}
+
+fn is_strong(route: &Route, request: &Request) -> bool {
+    match route.path {
+        Path::Prefix(LEASE_ROUTE) => true,
+        Path::Prefix(prefix) if prefix.starts_with("/v1/") && request.method().is_safe() => request
+            .query("consistency")
+            .is_some_and(|level| level.trim().eq_ignore_ascii_case("linearizable")),
+        Path::Prefix(prefix) if prefix.starts_with("/v1/") => {
+            [header::IF_MATCH, header::IF_NONE_MATCH].iter().any(|name| request.headers().contains_key(name))
+                || request.query("lease").is_some()
+        }
+        _ => false,
+    }
+}
+
+/// Checks the client's permissions here too, because the decider may trust everyone who can reach it.
+fn authorize(route: &Route, request: &Request) -> Result<(), Box<Response>> {
+    let name = match route.path {
+        Path::Prefix(LEASE_ROUTE) => lease::authorize(request),
+        _ if request.method().is_safe() => readable_doc(request, request.tail()),
+        _ => writable_doc(request),
+    };
+    name.map(drop)
+}
+
+/// Sends the request on with the client's credentials, and returns the decider's response.
+async fn forward(mut request: Request, decider: Remote) -> Handled {
+    let mut permit = body::WRITES.permit();
+    let body = request.body(MAX_TRANSFER, &mut permit).await?;
+    let wait = wait_time(request.query("wait").and_then(|wait| wait.trim().parse().ok()))
+        + Duration::from_secs(body.len() as u64 / SLOWEST_BYTES_PER_SECOND);
+
+    let mut onward = hyper::Request::builder().method(request.method()).uri(request.path_and_query());
+    for name in REQUEST_HEADERS {
+        for value in request.headers().get_all(name) {
+            onward = onward.header(name, value);
+        }
+    }
+    let onward = onward
+        .header("x-forwarded-for", request.address().ip().to_string())
+        .header(FORWARDED, HeaderValue::from_static("1"))
+        .body(Full::from(body))
+        .map_err(|error| Problem::general(StatusCode::BAD_REQUEST, &error.to_string()))?;
+
+    let mut response =
+        decider.without_token().send(onward, wait).await.map_err(|cause| unavailable(&cause))?;
+    for name in HOP_HEADERS {
+        response.headers_mut().remove(name);
+    }
+    Ok(response.map(Body::new))
+}
+
+fn unavailable(cause: &str) -> Box<Response> {
+    let detail = format!("this request needs the decider, and its outcome is unknown, because {cause}");
+    let response = response::problem(StatusCode::SERVICE_UNAVAILABLE, "decider_unavailable", detail);
+    Box::new(response::with_retry_after(1, response))
+}

@@ -1,0 +1,139 @@
+//! The routes for revoked users and tokens: `/v1/revocations` for operators, and `/sync/revocations` for other daemons.
+
+use crdt::sync::Interest;
+use futures_util::FutureExt;
+use hyper::{StatusCode, header};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use sync_daemon_engine::net::budget::Budget;
+use sync_daemon_services::auth::revocations::{self, Entry, Rejected, Target, TokenFacts, exchange};
+use sync_daemon_services::auth::{Denied, MAX_TOKEN};
+
+use super::Method::{Get, Post};
+use super::Path::Exact;
+use super::response::{self, Response, text};
+use super::{Auth, Request, Route, route};
+use crate::services::Services;
+
+pub(super) const ROUTES: &[Route] = &[
+    route(Get, Exact("/v1/revocations"), Auth::Admin, |r| list(r).boxed()),
+    route(Post, Exact("/v1/revocations"), Auth::Admin, |r| change(r, Action::Revoke).boxed()),
+    route(Post, Exact("/v1/revocations/undo"), Auth::Admin, |r| change(r, Action::Undo).boxed()),
+    route(Post, Exact(exchange::ROUTE), Auth::Token, |r| answer_poll(r).boxed()).taking_any(),
+];
+
+static REQUESTS: Budget = Budget::new(4 * revocations::MAX_BYTES);
+static RESPONSES: Budget = response::json_budget();
+
+#[derive(Clone, Copy, PartialEq)]
+enum Action {
+    Revoke,
+    Undo,
+}
+
+/// The body of a request to revoke or undo. Exactly one field is set.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Named {
+    user: Option<String>,
+    token: Option<String>,
+    token_id: Option<String>,
+}
+
+impl Named {
+    /// The target, and when it expires. Tokens can have any form only if the app's backend checks them.
+    fn resolve(&self, has_backend: bool) -> Result<(Target, Option<u64>), &'static str> {
+        match (self.user.as_deref(), self.token.as_deref(), self.token_id.as_deref()) {
+            (Some(""), ..) | (_, Some(""), _) | (.., Some("")) => Err("the user or token is empty\n"),
+            (Some(user), None, None) => Ok((Target::user(user), None)),
+            (None, None, Some(id)) => Ok((Target::token_id(id), None)),
+            (None, Some(token), None) => match TokenFacts::of(token) {
+                TokenFacts { is_jwt: false, .. } if !has_backend => {
+                    Err("the token is not a JSON Web Token\n")
+                }
+                TokenFacts { target, expires, .. } => Ok((target, expires)),
+            },
+            _ => Err("give exactly one of user, token and token_id\n"),
+        }
+    }
+}
+
+/// `GET /v1/revocations`.
+async fn list(request: Request) -> Response {
+    let revocations = request.services().authenticator.revocations();
+    revocations.refresh().await;
+    respond(&json!({ "revocations": revocations.in_force() }))
+}
+
+/// `POST /v1/revocations` and `POST /v1/revocations/undo`. The change is on disk when they succeed.
+async fn change(mut request: Request, action: Action) -> Response {
+    let named: Named = match request.json(2 * MAX_TOKEN, &mut REQUESTS.permit()).await {
+        Ok(named) => named,
+        Err(refusal) => return *refusal,
+    };
+    let Some(operator) = request.granted().ok().filter(|granted| !granted.has_expired()) else {
+        return response::unauthorized(Denied::Expired);
+    };
+    let authenticator = &request.services().authenticator;
+    if !authenticator.is_required() {
+        let reason =
+            "this daemon does not check tokens; use one that runs with --keys, --jwks or --auth-url\n";
+        return text(StatusCode::CONFLICT, reason);
+    }
+    let (target, expires) = match named.resolve(authenticator.has_backend()) {
+        Ok(resolved) => resolved,
+        Err(reason) => return text(StatusCode::BAD_REQUEST, reason),
+    };
+    if matches!(action, Action::Revoke) && operator.subject().is_some_and(|own| Target::user(own) == target) {
+        let reason = "this is the user of your own token, which could not undo the revocation; use an admin token with another --sub\n";
+        return text(StatusCode::CONFLICT, reason);
+    }
+    let revocations = authenticator.revocations();
+    revocations.refresh().await;
+    let (changed, done) = match action {
+        Action::Revoke => (revocations.revoke(target, expires), "added a revocation"),
+        Action::Undo => (revocations.undo(&target), "undid a revocation"),
+    };
+    let entry: Entry = match changed {
+        Ok(entry) => entry,
+        Err(rejected @ Rejected::NotRevoked) => return text(StatusCode::NOT_FOUND, &format!("{rejected}\n")),
+        Err(rejected @ Rejected::Full) => {
+            request.documents().metrics().limit_hit("revocations");
+            return text(StatusCode::CONFLICT, &format!("{rejected}\n"));
+        }
+    };
+    let by = operator.subject().map(AsRef::<str>::as_ref);
+    tracing::info!(of = ?entry.target, by, address = %request.address(), "{done}");
+    match revocations.save().await {
+        Ok(()) => respond(&json!({ "revocation": entry, "saved": revocations.is_durable() })),
+        Err(error) => text(
+            StatusCode::INTERNAL_SERVER_ERROR,
+            &format!("the change is in force, but cannot be saved and may not survive a restart: {error}\n"),
+        ),
+    }
+}
+
+/// `POST /sync/revocations`. Every daemon may read the list. The list affects all documents, so a daemon that is trusted with only
+/// some of them may not change it.
+async fn answer_poll(mut request: Request) -> Response {
+    let granted = request.granted().cloned().unwrap_or_default();
+    if !granted.access.daemon || request.headers().contains_key(header::ORIGIN) {
+        return request.forbid(StatusCode::FORBIDDEN, "this route is only for daemons");
+    }
+    let poll = match request.json(revocations::MAX_BYTES, &mut REQUESTS.permit()).await {
+        Ok(poll) => poll,
+        Err(refusal) => return *refusal,
+    };
+    let may_change = granted.is_admin() || granted.access.write.includes_all(&Interest::everything());
+    let Services { authenticator, documents, sockets, .. } = request.services();
+    let may_continue = || !granted.has_expired() && !documents.is_stopped() && !sockets.is_leaving();
+    match exchange::answer(authenticator.revocations(), poll, may_change, may_continue).await {
+        Some(reply) => respond(&reply),
+        None if granted.has_expired() => response::unauthorized(Denied::Expired),
+        None => response::stopping(),
+    }
+}
+
+fn respond(body: &impl Serialize) -> Response {
+    response::json(serde_json::to_string(body).unwrap_or_default(), &RESPONSES)
+}

@@ -1,0 +1,163 @@
+//! `PUT`, `PATCH` and `POST /v1/doc/NAME`, and the steps that all writes share.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`pipeline`] | checks a request's rights and parameters, and runs the other steps |
+//! | [`conditions`] | reads preconditions and fencing numbers |
+//! | [`task`] | repeats a job until the store has decided it |
+//! | [`edit`] | describes a change, and applies it |
+//! | [`job`] | checks preconditions and quotas in the document's lane, and makes the edit there |
+//! | [`idempotency`] | remembers the results of requests that have an `Idempotency-Key` |
+//! | [`concern`] | waits for disks |
+//! | [`answer`] | builds the response |
+//! | [`delete`] | `DELETE /v1/doc/NAME` |
+
+mod answer;
+pub(super) mod concern;
+pub(super) mod conditions;
+mod delete;
+mod edit;
+pub(crate) mod idempotency;
+mod job;
+mod pipeline;
+mod task;
+
+use crdt::sync::{Kind, MAX_TRANSFER};
+use futures_util::FutureExt;
+use hyper::StatusCode;
+use hyper::header::HeaderValue;
+use sync_daemon_services::command::MAX_REQUEST_BYTES;
+use sync_daemon_services::content::json::{JsonEdit, JsonError, JsonOptions};
+use sync_daemon_services::content::native::kind_for;
+use sync_daemon_store::storage::kind_name;
+
+use super::Auth::Token;
+use super::Method::{Delete, Patch, Post, Put};
+use super::Path::Prefix;
+use super::problem::Problem;
+use super::response::{BINARY, JSON, Response};
+use super::{Request, Route, body, docs, route};
+pub(super) use edit::Edit;
+pub(super) use pipeline::{Write, over_quota, writable_doc};
+
+pub(super) const ROUTES: &[Route] = &[
+    route(Put, Prefix(docs::ROUTE), Token, |r| put(r).map(either).boxed())
+        .taking(&["kind", "text", "counter", "disks", "wait", "lease", "fence"]),
+    route(Patch, Prefix(docs::ROUTE), Token, |r| patch(r).map(either).boxed())
+        .taking(&["text", "counter", "disks", "wait", "lease", "fence"]),
+    route(Post, Prefix(docs::ROUTE), Token, |r| post(r).map(either).boxed())
+        .taking(&["kind", "disks", "wait", "lease", "fence"]),
+    route(Delete, Prefix(docs::ROUTE), Token, |r| delete::delete(r).map(either).boxed())
+        .taking(&["disks", "wait", "lease", "fence"])
+        .advising("it deletes the whole document; to delete a version, use DELETE /v1/version/NAME?id=ID"),
+];
+
+const MERGE_PATCH: &str = "application/merge-patch+json";
+const JSON_PATCH: &str = "application/json-patch+json";
+
+/// The result of a handler that can be refused at any step.
+pub(super) type Handled = Result<Response, Box<Response>>;
+
+pub(super) fn either(handled: Handled) -> Response {
+    handled.unwrap_or_else(|refusal| *refusal)
+}
+
+/// Creates the document, or reconciles it to the JSON value in the body.
+async fn put(request: Request) -> Handled {
+    let write = Write::begin(&request)?;
+    if request.media_type() != JSON {
+        return Err(request.unsupported_media_type(JSON).into());
+    }
+    let kind = kind_to_create(&request, &write)?;
+    write_json(request, write, JsonEdit::parse_put, Some(kind)).await
+}
+
+/// Applies a merge patch or a JSON patch to an existing document.
+async fn patch(request: Request) -> Handled {
+    let write = Write::begin(&request)?;
+    let parse = match request.media_type().as_str() {
+        MERGE_PATCH => JsonEdit::parse_merge_patch,
+        JSON_PATCH => JsonEdit::parse_json_patch,
+        _ => {
+            let problem = request.unsupported_media_type(&format!("{MERGE_PATCH} or {JSON_PATCH}"));
+            return Ok(with_accept_patch(problem.into()));
+        }
+    };
+    write_json(request, write, parse, None).await
+}
+
+/// Merges a native update into the document, which it creates if necessary.
+async fn post(mut request: Request) -> Handled {
+    let write = Write::begin(&request)?;
+    if request.media_type() != BINARY {
+        return Err(request.unsupported_media_type(&format!("{BINARY} (JSON needs PUT or PATCH)")).into());
+    }
+    let (kind, mut permit) = (kind_to_create(&request, &write)?, body::WRITES.permit());
+    let update = request.body(MAX_TRANSFER, &mut permit).await?;
+    let is_keyed = write.has_key();
+    let build = move || {
+        let digest = is_keyed.then(|| idempotency::digest([&update[..]]));
+        Edit::native(update).with_digest(digest)
+    };
+    let edit = edit::offload_if(edit::is_large(permit.held()), build).await?;
+    Ok(write.run(edit.creating(Some(kind)).holding(permit)).await?.respond())
+}
+
+async fn write_json(
+    mut request: Request,
+    write: Write,
+    parse: fn(&[u8]) -> Result<JsonEdit, JsonError>,
+    creates: Option<Kind>,
+) -> Handled {
+    let (options, mut permit) = (json_options(&request)?, body::WRITES.permit());
+    let text = request.body(MAX_REQUEST_BYTES, &mut permit).await?;
+    let is_keyed = write.has_key();
+    let build = move || {
+        let digest = is_keyed.then(|| idempotency::digest([&text[..]]));
+        parse(&text).map(|json| Edit::json(json, options).with_digest(digest))
+    };
+    let edit = edit::offload_if(edit::is_large(permit.held()), build).await?.map_err(Problem::from)?;
+    Ok(write.run(edit.creating(creates).holding(permit)).await?.respond())
+}
+
+/// Reads `?text=` and `?counter=`.
+fn json_options(request: &Request) -> Result<JsonOptions, Problem> {
+    let mut options = JsonOptions::default();
+    for name in ["text", "counter"] {
+        for pattern in request.query_all(name) {
+            if !pattern.starts_with('/') {
+                return Err(Problem::parameter(
+                    name,
+                    "a JSON pointer that starts with a slash, such as /body",
+                ));
+            }
+            options = if name == "text" { options.text(&pattern) } else { options.counter(&pattern) };
+        }
+    }
+    options.check()?;
+    Ok(options)
+}
+
+/// The kind that the document gets if it does not exist: the one in `?kind=`, or that of its name.
+fn kind_to_create(request: &Request, write: &Write) -> Result<Kind, Problem> {
+    let Some(name) = request.query("kind") else { return Ok(kind_for(write.doc())) };
+    let mut kinds = [Kind::DOC, Kind::AUTOMERGE, Kind::YJS, Kind::TYPED].into_iter();
+    let kind = kinds.find(|kind| kind_name(*kind).eq_ignore_ascii_case(name.trim()));
+    kind.ok_or_else(|| Problem::parameter("kind", "doc, automerge, yjs or typed"))
+}
+
+/// Adds the header that lists the types of patches.
+pub(super) fn with_accept_patch(mut response: Response) -> Response {
+    let types = HeaderValue::try_from(format!("{MERGE_PATCH}, {JSON_PATCH}")).ok();
+    response
+        .headers_mut()
+        .extend(types.map(|types| (hyper::header::HeaderName::from_static("accept-patch"), types)));
+    response
+}
+
+impl From<JsonError> for Problem {
+    fn from(error: JsonError) -> Self {
+        let status = StatusCode::from_u16(error.status()).unwrap_or(StatusCode::BAD_REQUEST);
+        Problem::new(status, error.code(), error)
+    }
+}

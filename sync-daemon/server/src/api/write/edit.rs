@@ -1,0 +1,239 @@
+//! [`Edit`]: the change that a request makes to a document.
+
+use crdt::Replicated;
+use crdt::doc::AnyDoc;
+use crdt::sync::{DocId, Kind};
+use hyper::StatusCode;
+use sync_daemon_engine::authors::{self, Identity};
+use sync_daemon_engine::metrics::Metrics;
+use sync_daemon_engine::net::budget::Permit;
+use sync_daemon_engine::quota::Reservation;
+use sync_daemon_services::command::{Command, CommandError};
+use sync_daemon_services::content::json::{self, JsonEdit, JsonOptions};
+use sync_daemon_services::content::native::{self, NativeError, Rules};
+use sync_daemon_services::versions::PendingRestore;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
+
+use super::idempotency::{self, Digest};
+use super::pipeline::out_of_room;
+use crate::api::problem::Problem;
+
+/// A body of at least this many bytes is parsed and applied on a blocking thread.
+const LARGE_BYTES: usize = 16 << 10;
+
+/// A change that is applied as a whole or not at all. It can be applied again after the store has refused it.
+pub(in crate::api) struct Edit {
+    change: Change,
+    /// The kind of document to create. Without one, a missing document is an error.
+    creates: Option<Kind>,
+    /// What the edit counts for in quotas.
+    bytes: usize,
+    /// What tells this edit from others with the same idempotency key.
+    digest: Option<Digest>,
+    /// The memory that the body is charged with.
+    _permit: Option<Permit>,
+}
+
+enum Change {
+    Json(JsonEdit, JsonOptions),
+    Native(Vec<u8>),
+    Command(Command),
+    Restore(Box<PendingRestore>),
+}
+
+/// The client that an edit is made for.
+pub(super) struct Author {
+    pub(super) identity: Identity,
+    pub(super) metrics: Metrics,
+}
+
+impl Edit {
+    pub(in crate::api) fn restore(pending: PendingRestore) -> Self {
+        let bytes = usize::try_from(pending.bytes()).unwrap_or(usize::MAX);
+        Edit::of(Change::Restore(Box::new(pending))).sized(bytes)
+    }
+
+    pub(in crate::api) fn command(command: Command) -> Self {
+        let kind = if matches!(command, Command::Add { .. }) { Kind::TYPED } else { Kind::DOC };
+        Edit::of(Change::Command(command)).creating(Some(kind))
+    }
+
+    pub(super) fn json(edit: JsonEdit, options: JsonOptions) -> Self {
+        Edit::of(Change::Json(edit, options))
+    }
+
+    pub(super) fn native(update: Vec<u8>) -> Self {
+        Edit::of(Change::Native(update))
+    }
+
+    fn of(change: Change) -> Self {
+        Edit { change, creates: None, bytes: 0, digest: None, _permit: None }
+    }
+
+    /// Sets the size that counts for quotas.
+    fn sized(self, bytes: usize) -> Self {
+        Edit { bytes, ..self }
+    }
+
+    /// Sets what identifies the edit, besides the method, the path and the preconditions of its request.
+    pub(in crate::api) fn identified_by(self, bytes: &[u8]) -> Self {
+        self.with_digest(Some(idempotency::digest([bytes])))
+    }
+
+    pub(super) fn with_digest(self, digest: Option<Digest>) -> Self {
+        Edit { digest, ..self }
+    }
+
+    pub(super) fn creating(self, creates: Option<Kind>) -> Self {
+        Edit { creates, ..self }
+    }
+
+    /// Keeps the body's permit until the edit is over, and takes the size from it.
+    pub(super) fn holding(self, permit: Permit) -> Self {
+        let bytes = permit.held();
+        Edit { _permit: Some(permit), ..self }.sized(bytes)
+    }
+
+    pub(super) fn creates(&self) -> Option<Kind> {
+        self.creates
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn digest(&self) -> Digest {
+        self.digest.unwrap_or_default()
+    }
+
+    /// The native update, if this is one.
+    pub(super) fn update(&self) -> Option<&[u8]> {
+        if let Change::Native(update) = &self.change { Some(update) } else { None }
+    }
+
+    /// Whether applying it is likely to take more than a millisecond.
+    pub(super) fn is_slow(&self) -> bool {
+        is_large(self.bytes)
+            || self.update().is_some_and(native::may_be_slow)
+            || matches!(&self.change, Change::Json(edit, _) if edit.may_copy())
+            || matches!(self.change, Change::Restore(_))
+    }
+
+    /// Whether it is a JSON patch that has conditions.
+    pub(super) fn has_tests(&self) -> bool {
+        matches!(&self.change, Change::Json(edit, _) if edit.has_tests())
+    }
+
+    /// Ends an edit whose last application stands.
+    pub(super) fn finish(self) {
+        if let Change::Restore(pending) = self.change {
+            pending.confirm();
+        }
+    }
+
+    /// Applies the edit to the document `name`, and attributes its events. A native update has to follow `rules`.
+    /// What a JSON patch copies is added to `reservation`.
+    pub(super) fn apply(
+        &mut self,
+        name: &DocId,
+        doc: &mut AnyDoc,
+        author: &Author,
+        rules: &Rules,
+        reservation: &mut Reservation,
+    ) -> Result<(), Problem> {
+        let (subject, now) = (author.identity.subject.as_ref(), platform::wall_clock_ms());
+        let attribution = subject.map(|subject| (doc.version().clone(), subject));
+        match &mut self.change {
+            Change::Json(edit, options) => {
+                let mut room = Ok(());
+                json::write_if(doc, now, edit, options, &mut |copied| {
+                    if copied > 0 {
+                        room = reservation.add(copied);
+                    }
+                    room.is_ok()
+                })?;
+                room.map_err(|exceeded| out_of_room(&exceeded))?;
+            }
+            Change::Command(command) => command.apply_to_any(doc, name, now)?,
+            Change::Restore(pending) => pending.try_apply(doc, now)?,
+            Change::Native(update) => {
+                let applied = native::apply(doc, update, rules);
+                if let Err(NativeError::ForeignAuthor(replica)) = applied
+                    && !rules.has_doubts()
+                {
+                    authors::report_refusal(&author.metrics, name, replica, subject.map(|it| &**it));
+                }
+                // The events are not the daemon's own, and `apply` has attributed them.
+                return applied.map_err(|error| refusal(error, doc));
+            }
+        }
+        if let Some((before, subject)) = attribution {
+            authors::attribute_to_caller(doc, &before, subject.clone());
+        }
+        Ok(())
+    }
+}
+
+/// The problem for a native update that `doc` has refused. A name without a library's prefix creates a `Doc`, so an
+/// invalid update for one is often a valid update with the wrong name.
+fn refusal(error: NativeError, doc: &AnyDoc) -> Problem {
+    match (error, doc) {
+        (NativeError::Invalid { format, reason }, AnyDoc::Doc(_)) => {
+            let hint = "Yjs documents are named `yjs/ROOM`, and automerge documents `automerge:ID`";
+            NativeError::Invalid { format, reason: format!("{reason}; {hint}") }.into()
+        }
+        (error, _) => error.into(),
+    }
+}
+
+pub(super) fn is_large(bytes: usize) -> bool {
+    bytes >= LARGE_BYTES
+}
+
+/// Runs `work` on a blocking thread if it is slow, and otherwise at once.
+pub(super) async fn offload_if<R: Send + 'static>(
+    is_slow: bool,
+    work: impl FnOnce() -> R + Send + 'static,
+) -> Result<R, Problem> {
+    if is_slow { platform::offload(work).await.ok_or_else(|| PeerError::Panicked.into()) } else { Ok(work()) }
+}
+
+impl From<CommandError> for Problem {
+    fn from(error: CommandError) -> Self {
+        Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "unprocessable", error)
+    }
+}
+
+impl From<NativeError> for Problem {
+    fn from(error: NativeError) -> Self {
+        let (status, code) = match error {
+            NativeError::Invalid { .. } => (StatusCode::BAD_REQUEST, "invalid_update"),
+            NativeError::ForeignAuthor(_) => (StatusCode::FORBIDDEN, "foreign_author"),
+            NativeError::UnsupportedKind(_) => (StatusCode::CONFLICT, "wrong_kind"),
+            NativeError::MissingDependencies => (StatusCode::CONFLICT, "missing_dependencies"),
+            NativeError::Conflict(_) => (StatusCode::CONFLICT, "conflict"),
+            NativeError::ClockSkew => (StatusCode::CONFLICT, "clock_skew"),
+            NativeError::OverLimit(_) => (StatusCode::UNPROCESSABLE_ENTITY, "over_limit"),
+        };
+        Problem::new(status, code, error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_patch_is_slow_if_it_may_copy() {
+        for (op, is_slow) in [("copy", true), ("move", true), ("add", false)] {
+            let text = format!(r#"[{{"op":"{op}","from":"/a","path":"/b","value":1}}]"#);
+            let patch = JsonEdit::parse_json_patch(text.as_bytes()).unwrap();
+            assert_eq!(
+                Edit::json(patch, JsonOptions::default()).sized(text.len()).is_slow(),
+                is_slow,
+                "{op}"
+            );
+        }
+    }
+}

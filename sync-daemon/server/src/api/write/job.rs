@@ -1,0 +1,302 @@
+//! [`Job`]: takes an [`Edit`] to its document's lane.
+//!
+//! The preconditions are checked and the edit begins in one turn of the lane, so nothing comes between them. An edit
+//! of an existing document needs only that turn. A new document is first built outside the lane, so that a refused
+//! edit leaves nothing behind.
+
+use std::time::Duration;
+
+use crdt::doc::AnyDoc;
+use crdt::sync::{DocId, Document, Kind, Millis, OpenError};
+use crdt::{ReplicaId, Replicated, VersionVector};
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::documents::loading::{self, Loading};
+use sync_daemon_engine::lane::driver::{Driver, Publish};
+use sync_daemon_engine::quota::{Quotas, Reservation};
+use sync_daemon_services::content::native::{Doubts, Rules, kind_for};
+use sync_daemon_services::decision::Basis;
+use sync_daemon_services::decision::linearizable::is_large;
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::storage::Guard;
+use tokio::sync::oneshot;
+
+use super::answer::Receipt;
+use super::edit::{Author, Edit, offload_if};
+use super::idempotency::Recorder;
+use super::over_quota;
+use crate::api::docs;
+use crate::api::etag::Preconditions;
+use crate::api::problem::Problem;
+use crate::api::response::Response;
+
+/// How long a write waits for other daemons to provide its document.
+const MAX_CATCH_UP: Duration = Duration::from_secs(10);
+/// A daemon that has had no link to another for this many milliseconds does not wait for one.
+const ALONE_AFTER: Millis = 30_000;
+
+/// An edit on its way to a document.
+pub(super) struct Job {
+    doc: DocId,
+    edit: Edit,
+    preconditions: Preconditions,
+    author: Author,
+    reservation: Reservation,
+    /// Whether the request has been counted towards the rate of edits.
+    is_counted: bool,
+    /// The conditions that the store checks in the present attempt.
+    guard: Option<Guard>,
+    /// Stores the receipt, if the request has an idempotency key.
+    recorder: Option<Recorder>,
+    has_caught_up: bool,
+    doubts: Doubts,
+    /// A new document with the edit in it.
+    built: Option<AnyDoc>,
+}
+
+/// How one attempt at a job has ended.
+pub(super) enum Attempt {
+    Done(Receipt),
+    Refused(Box<Response>),
+    /// The store has refused the edit, which was taken back.
+    Revoked,
+}
+
+/// What a job has to do next.
+enum Step {
+    /// Other daemons may have more of the document.
+    CatchUp(Loading),
+    /// The document does not exist.
+    Build(Kind, Rules),
+    Edit(Kind, Rules),
+}
+
+/// Where a job is after a turn in the lane.
+enum Turn {
+    CatchUp(Box<Job>, Loading),
+    Build(Box<Job>, Kind, Rules, ReplicaId),
+    Refused(Box<Job>, Box<Response>),
+    Editing(Editing),
+}
+
+/// An edit that has begun.
+struct Editing {
+    /// Its result, which only counts if the lane accepts the edit.
+    receipt: oneshot::Receiver<(Result<Receipt, Problem>, Box<Job>)>,
+    accepted: oneshot::Receiver<Result<(), PeerError>>,
+}
+
+impl Job {
+    pub(super) fn new(
+        doc: DocId,
+        edit: Edit,
+        preconditions: Preconditions,
+        author: Author,
+        quotas: Quotas,
+        is_counted: bool,
+    ) -> Box<Self> {
+        let (recorder, built) = (None, None);
+        let reservation = Reservation::new(quotas, author.identity.subject.clone(), doc.clone());
+        Box::new(Job {
+            doc,
+            edit,
+            preconditions,
+            author,
+            reservation,
+            is_counted,
+            guard: None,
+            recorder,
+            has_caught_up: false,
+            doubts: Doubts::default(),
+            built,
+        })
+    }
+
+    /// Stores the receipt with the edit. Nobody sees the edit until both are on disk: otherwise a crash could
+    /// lose the receipt while a peer keeps the edit, and a retry would then apply it again.
+    pub(super) fn record_with(&mut self, recorder: Recorder) {
+        self.recorder = Some(recorder);
+    }
+
+    /// Tries to make the edit. Returns the job for another attempt, and the state that the document had before.
+    pub(super) async fn attempt(
+        mut self: Box<Self>,
+        documents: &Documents,
+        guard: Option<Guard>,
+    ) -> Result<(Box<Self>, Attempt, Basis), Problem> {
+        self.guard = guard;
+        let doc = self.doc.clone();
+        loop {
+            let turn = documents
+                .with_doc(&doc, move |driver, now| (Basis::of(driver, &self.doc), self.turn(driver, now)));
+            let (basis, turn) = turn.await?;
+            let (job, attempt) = match turn.map_err(PeerError::Open)? {
+                Turn::Editing(editing) => editing.finish().await?,
+                Turn::Refused(job, refusal) => (job, Some(Attempt::Refused(refusal))),
+                Turn::CatchUp(mut job, loading) => {
+                    let kind = job.edit.creates().unwrap_or_else(|| kind_for(&doc));
+                    let _ = tokio::time::timeout(MAX_CATCH_UP, loading.wait(documents, &doc, kind)).await;
+                    job.has_caught_up = true;
+                    (job, None)
+                }
+                Turn::Build(job, kind, rules, author) => {
+                    // A copy of another document may have this daemon's events, which a `Doc` accepts only
+                    // while it has another author. The lane makes the daemon its author again.
+                    let is_copy = job.edit.update().is_some() && kind != Kind::YJS;
+                    let empty = AnyDoc::create(kind, if is_copy { ReplicaId::MIN } else { author });
+                    let empty = empty.ok_or(PeerError::Open(OpenError::UnknownKind(kind)))?;
+                    offload_if(job.edit.is_slow(), move || job.build(empty, &rules)).await?
+                }
+            };
+            self = job;
+            if self.doubts.settle(documents, &doc, &self.author.identity).await {
+                self.reservation.clear();
+            } else if let Some(attempt) = attempt {
+                return Ok((self, attempt, basis));
+            }
+        }
+    }
+
+    /// Ends a job whose last attempt stands.
+    pub(super) fn finish(self: Box<Self>) {
+        self.edit.finish();
+    }
+
+    fn turn(mut self: Box<Self>, driver: &mut Driver, now: Millis) -> Result<Turn, OpenError> {
+        Ok(match self.next_step(driver, now) {
+            Ok(Step::CatchUp(loading)) => Turn::CatchUp(self, loading),
+            Ok(Step::Build(kind, rules)) => Turn::Build(self, kind, rules, driver.node.author()),
+            Ok(Step::Edit(kind, rules)) => Turn::Editing(self.begin(driver, now, kind, rules)?),
+            Err(refusal) => Turn::Refused(self, refusal),
+        })
+    }
+
+    fn next_step(&mut self, driver: &mut Driver, now: Millis) -> Result<Step, Box<Response>> {
+        let found = driver.node.kind(&self.doc);
+        if found == Some(Kind::DELETED) {
+            return Err(Box::new(docs::gone()));
+        } else if driver.is_lost(&self.doc) {
+            return Err(Problem::from(PeerError::Open(OpenError::Lost)).into());
+        }
+        match self.loading(driver, now) {
+            Some(loading) if !self.has_caught_up => return Ok(Step::CatchUp(loading)),
+            Some(Loading::Missing) if loading::is_awaited(driver, &self.doc) => return Err(catching_up()),
+            _ => {}
+        }
+        let nothing = VersionVector::new();
+        let version = driver.node.version(&self.doc).unwrap_or(&nothing);
+        let kind =
+            if version.is_empty() { self.edit.creates().map(|kind| found.unwrap_or(kind)) } else { found };
+        let kind = kind.ok_or_else(docs::not_found)?;
+        self.preconditions.check_write(version)?;
+        let rules = if self.edit.update().is_some() {
+            Rules::of(driver, &self.doc, kind, &self.author.identity, &self.doubts)
+        } else {
+            Rules::trusted()
+        };
+        if found.is_none() && self.built.is_none() {
+            return Ok(Step::Build(kind, rules));
+        }
+        let bytes = self.edit.bytes();
+        let admitted =
+            if self.is_counted { self.reservation.add(bytes) } else { self.reservation.admit(bytes) };
+        admitted.map_err(|exceeded| over_quota(&exceeded))?;
+        self.is_counted = true;
+        Ok(Step::Edit(kind, rules))
+    }
+
+    /// What to wait for before the daemon relies on its own copy of the document, or on having none.
+    fn loading(&self, driver: &Driver, now: Millis) -> Option<Loading> {
+        let expects_link = || now.saturating_sub(driver.node.last_daemon_loss().unwrap_or(0)) < ALONE_AFTER;
+        Loading::in_lane(driver, &self.doc)
+            .filter(|_| loading::is_awaited(driver, &self.doc) || expects_link())
+    }
+
+    /// Applies the edit to a new document. The attempt ends here if that fails, or if the document stays empty.
+    fn build(mut self: Box<Self>, mut doc: AnyDoc, rules: &Rules) -> (Box<Self>, Option<Attempt>) {
+        let attempt = match self.edit.apply(&self.doc, &mut doc, &self.author, rules, &mut self.reservation) {
+            Err(problem) => Some(Attempt::Refused(problem.into())),
+            Ok(()) if doc.version().is_empty() => Some(Attempt::Done(Receipt::nothing())),
+            Ok(()) => {
+                self.built = Some(doc);
+                None
+            }
+        };
+        (self, attempt)
+    }
+
+    fn begin(
+        mut self: Box<Self>,
+        driver: &mut Driver,
+        now: Millis,
+        kind: Kind,
+        rules: Rules,
+    ) -> Result<Editing, OpenError> {
+        let (id, (reply, receipt), (answer, accepted)) =
+            (self.doc.clone(), oneshot::channel(), oneshot::channel());
+        // Someone else may have created the document while this one was being built.
+        let built = self.built.take().filter(|_| driver.node.kind(&id).is_none());
+        let is_new = built.is_some();
+        // After the daemon's first edit of a document, the lane knows how long one takes.
+        let is_first = driver.node.version(&id).is_none_or(|version| version.get(driver.node.author()) == 0);
+        if self.edit.is_slow() || is_first && is_large(driver, &id) {
+            driver.expect_slow(&id);
+        }
+        let edit = move |doc: &mut AnyDoc| {
+            let before = doc.version().clone();
+            let applied = match built {
+                Some(built) => {
+                    *doc = built;
+                    Ok(())
+                }
+                None => self.edit.apply(&self.doc, doc, &self.author, &rules, &mut self.reservation),
+            };
+            let receipt = applied.map(|()| Receipt::of(doc, &before, self.edit.update()));
+            let publish = match &receipt {
+                Ok(receipt) if receipt.is_changed() => {
+                    self.reservation.keep();
+                    self.publish(receipt)
+                }
+                _ => Publish::AtOnce,
+            };
+            let _ = reply.send((receipt, self));
+            ((), publish)
+        };
+        driver.edit(now, &id, kind, edit, answer)?;
+        if is_new && driver.has_store() {
+            driver.node.evict_early(&id);
+        }
+        Ok(Editing { receipt, accepted })
+    }
+
+    fn publish(&self, receipt: &Receipt) -> Publish {
+        match (self.guard.clone(), self.recorder.as_ref().map(|recorder| recorder.swap(receipt))) {
+            (None, None) => Publish::AtOnce,
+            (guard, swap) => Publish::If(Box::new(Guard { swap, ..guard.unwrap_or_default() })),
+        }
+    }
+}
+
+impl Editing {
+    async fn finish(self) -> Result<(Box<Job>, Option<Attempt>), Problem> {
+        let accepted = self.accepted.await.map_err(|_| PeerError::Stopped)?;
+        let Ok((receipt, mut job)) = self.receipt.await else {
+            return Err(accepted.err().unwrap_or(PeerError::Stopped).into());
+        };
+        let attempt = match (accepted, receipt) {
+            // An edit that the store cannot take stays in memory, which the wait for disks reports.
+            (Ok(()) | Err(PeerError::Store(_)), Ok(receipt)) => Attempt::Done(receipt),
+            (Ok(()) | Err(PeerError::Store(_)), Err(problem)) => Attempt::Refused(problem.into()),
+            (Err(PeerError::Conflict | PeerError::Fenced), _) => Attempt::Revoked,
+            (Err(error), _) => Attempt::Refused(Problem::from(error).into()),
+        };
+        if !matches!(&attempt, Attempt::Done(receipt) if receipt.is_changed()) {
+            job.reservation.clear();
+        }
+        Ok((job, Some(attempt)))
+    }
+}
+
+fn catching_up() -> Box<Response> {
+    let detail = "other daemons may have this document, and have not sent it yet; nothing was written";
+    docs::not_yet("catching_up", detail)
+}

@@ -1,0 +1,491 @@
+//! Yjs clients: the provider y-websocket, with one document per connection, and the messages about a document that all providers
+//! share.
+
+mod awareness;
+mod guard;
+mod quota;
+mod rooms;
+mod session;
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use crdt::codec::{DecodeError, Writer};
+use crdt::doc::AnyDoc;
+use crdt::sync::{DocId, Document, IdUser, Kind, Lent, Millis};
+use crdt::yjs::{Message, YjsDoc};
+use crdt::{ApplyError, ReplicaId, Replicated, VersionVector};
+use futures_util::future::OptionFuture;
+use futures_util::stream::FuturesOrdered;
+use futures_util::{FutureExt, StreamExt};
+use sync_daemon_engine::authors::{Identity, refusal_reason, report_refusal};
+use sync_daemon_engine::conn::{End, Incoming, Pipe};
+use sync_daemon_engine::documents::Documents;
+use sync_daemon_engine::documents::loading::Loading;
+use sync_daemon_engine::lane::OFFLOAD_BYTES;
+use sync_daemon_engine::lane::driver::Driver;
+use sync_daemon_engine::wire::{Code, Refusal, Wire};
+use tokio::io::AsyncRead;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::{Mutex, Semaphore, broadcast, oneshot};
+use tokio::time::{Instant, Interval, MissedTickBehavior};
+use tokio_tungstenite::WebSocketStream;
+
+use super::fanout::{EncodedUpdate, FOR_ALL};
+use super::{AT_ONCE, hocuspocus, when_saved};
+use crate::gateway::own_ids::OwnIds;
+use crate::services::READ_ONLY;
+use awareness::Seat;
+use quota::Payer;
+use session::{Behind, Deleted, Input, NOTHING, Reply, Session};
+
+pub(crate) use rooms::Rooms;
+
+/// How often to send something: clients close a connection that was silent for 30 seconds.
+const ALIVE: Duration = Duration::from_secs(12);
+/// The time between two [ticks](Input::Tick) of a session.
+const TICK: Duration = Duration::from_secs(1);
+/// A document with this many events is encoded for a new client outside its lane.
+const ASIDE_EVENTS: u64 = 1 << 18;
+/// How many bytes of large updates may wait for clients to read them, for all together; one counts as at most a quarter of that.
+const MAX_SENDING: usize = 512 << 20;
+static SENDING: Semaphore = Semaphore::const_new(MAX_SENDING);
+/// The Hocuspocus message that says whether an update was accepted.
+const SYNC_STATUS: u8 = 8;
+/// The start of the y-websocket message that denies a permission. The provider logs its reason, and stays connected.
+const PERMISSION_DENIED: [u8; 2] = [2, 0];
+const MAY_ONLY_READ: &str = "the edits are not saved: the access token only allows reading";
+
+/// Serves a y-websocket connection until either side ends it.
+pub(crate) async fn serve<R>(
+    ws: WebSocketStream<Pipe<R>>,
+    wire: Arc<Wire>,
+    documents: Documents,
+    rooms: Arc<Rooms>,
+    doc: DocId,
+) where
+    R: AsyncRead + Send + Unpin,
+{
+    let mut incoming = Incoming::new(ws);
+    let way = Way { wire, turn: Arc::default(), name: Vec::new() };
+    let end = converse(&mut incoming, way, &documents, &rooms, &doc).await;
+    super::close(incoming, "y-websocket", end).await;
+}
+
+/// Exchanges messages between a client and a document until either side ends it.
+pub(super) async fn converse(
+    source: &mut impl Source,
+    way: Way,
+    documents: &Documents,
+    rooms: &Arc<Rooms>,
+    doc: &DocId,
+) -> End {
+    let allowance = way.wire.allowance(documents.quotas());
+    let payer = Payer { allowance, subject: source.subject(&way.wire) };
+    payer.enter(doc)?;
+    let deleted = rooms.deleted_in(doc);
+    let (mut seat, news) = rooms.enter(documents, doc, deleted);
+    let end = Client { documents, way, doc, deleted, payer }.talk(source, &mut seat, news).await;
+    rooms.leave(documents, doc, seat).await;
+    end
+}
+
+/// The source of a client's messages about a document.
+pub(super) trait Source: Send {
+    /// The next message, or `None` after some seconds without one. Cancel safe.
+    fn next(&mut self) -> impl Future<Output = Result<Option<Bytes>, End>> + Send;
+
+    /// The last message was processed, and no longer takes up room.
+    fn mark_processed(&mut self);
+
+    /// Whether the client may write to a document. By default, that depends on the token of its connection.
+    fn may_write(&self, wire: &Wire, doc: &DocId) -> bool {
+        wire.access().writes(doc)
+    }
+
+    /// Whether the client's token for this document lets it pass on the edits of others.
+    fn may_relay(&self, wire: &Wire) -> bool {
+        wire.access().daemon
+    }
+
+    /// The subject of the client's token for this document.
+    fn subject(&self, wire: &Wire) -> Option<Arc<str>> {
+        wire.subject().cloned()
+    }
+
+    fn identity(&self, wire: &Wire) -> Identity {
+        Identity { subject: self.subject(wire), may_relay: self.may_relay(wire) }
+    }
+}
+
+impl<R: AsyncRead + Send + Unpin> Source for Incoming<R> {
+    fn next(&mut self) -> impl Future<Output = Result<Option<Bytes>, End>> + Send {
+        Incoming::next(self)
+    }
+
+    fn mark_processed(&mut self) {
+        self.take_permit();
+    }
+}
+
+/// The way to a client, for messages about one document.
+#[derive(Clone)]
+pub(super) struct Way {
+    pub(super) wire: Arc<Wire>,
+    /// Several documents may share a connection; one at a time waits for it.
+    pub(super) turn: Arc<Mutex<()>>,
+    /// The prefix of each message: the document's name if the connection is about several. Such clients are also told when each
+    /// update is saved.
+    pub(super) name: Vec<u8>,
+}
+
+impl Way {
+    pub(super) async fn send(&self, message: &[u8]) {
+        self.send_each(&[message]).await;
+    }
+
+    async fn send_each(&self, messages: &[impl AsRef<[u8]>]) {
+        let _turn = self.turn.lock().await;
+        self.wire.send_each(&self.name, messages).await;
+    }
+
+    async fn drain(&self) {
+        let _turn = self.turn.lock().await;
+        self.wire.drain().await;
+    }
+
+    /// Tells the client that its edits are refused because of an id, or that they no longer are. It stays
+    /// connected, so that it can deliver them later.
+    async fn tell_refusal(&self, replica: Option<ReplicaId>) {
+        match (replica.map(refusal_reason), self.name.is_empty()) {
+            (Some(reason), true) => self.send(&permission_denied(&reason)).await,
+            (None, true) => {} // y-websocket has no message for that
+            (reason, false) => self.send(&hocuspocus::write_permission(reason.as_deref())).await,
+        }
+    }
+}
+
+struct Client<'a> {
+    documents: &'a Documents,
+    way: Way,
+    doc: &'a DocId,
+    deleted: Deleted,
+    payer: Payer,
+}
+
+/// A change to a document, as a message for all clients.
+#[derive(Debug)]
+struct News {
+    since: VersionVector,
+    until: VersionVector,
+    message: Vec<u8>,
+}
+
+impl News {
+    /// `None` for a large change, which is encoded for each client when it can take it.
+    fn of(doc: &mut AnyDoc, since: &VersionVector, deleted: Deleted) -> Option<Self> {
+        let doc = doc.as_yjs_mut().filter(|doc| doc.step(since, FOR_ALL as u64).covers(doc.version()))?;
+        let message = Message::Update(deleted.update_since(doc, since).into()).to_bytes();
+        (message.len() <= FOR_ALL).then(|| News {
+            since: since.clone(),
+            until: doc.version().clone(),
+            message,
+        })
+    }
+}
+
+/// Whether updates were accepted, to be sent once they are saved, and whether they were.
+type Saving = FuturesOrdered<Pin<Box<dyn Future<Output = (Vec<bool>, bool)> + Send>>>;
+
+impl Client<'_> {
+    async fn talk(
+        &self,
+        source: &mut impl Source,
+        seat: &mut Seat,
+        mut news: broadcast::Receiver<EncodedUpdate<News>>,
+    ) -> End {
+        let (mut session, mut inputs) = (Session::new(self.deleted, !self.way.name.is_empty()), Vec::new());
+        let loading = Loading::of(self.documents, self.doc).await?;
+        session.set_loading(loading.is_some());
+        let mut loaded = std::pin::pin!(OptionFuture::from(loading.map(|it| it.wait(
+            self.documents,
+            self.doc,
+            Kind::YJS
+        ))));
+        let (mut alive, mut ticks) = (every(ALIVE), every(TICK));
+        let (mut saving, mut ended) = (Saving::new(), None::<End>);
+        // The acknowledgements that a failed store has held up. A full disk may get room again.
+        let (mut unsaved, mut retries) = (Vec::new(), every(TICK));
+        // A Hocuspocus client learns that it may only read when it opens the document.
+        let mut must_explain = self.way.name.is_empty();
+        let (mut own_ids, mut told) = (OwnIds::default(), None);
+        loop {
+            session.set_may_write(source.may_write(&self.way.wire, self.doc));
+            session.guard().set_has_shown_id(seat.has_shown_id());
+            let identity = source.identity(&self.way.wire);
+            if ended.is_some() {
+                inputs.push(if self.way.wire.was_interrupted() { Input::End } else { Input::Goodbye });
+            }
+            let doubts = session.guard().doubts();
+            let reply;
+            (session, reply) =
+                self.exchange(session, std::mem::take(&mut inputs), Some(identity.clone())).await?;
+            source.mark_processed(); // does not wait for the client to read the answer
+            if let Some(end) = ended {
+                drop(own_ids);
+                seat.leave(self.documents, self.doc).await;
+                return if end.is_ok() { self.finish(session, identity).await.and(end) } else { end };
+            }
+            self.declare(&mut own_ids, &mut session, seat, &identity).await;
+            session = self.reply(session, reply).await?;
+            let refusal = session.guard().refusal();
+            if std::mem::replace(&mut told, refusal) != refusal {
+                self.way.tell_refusal(refusal).await;
+            }
+            if session.has_refused_edits() && std::mem::take(&mut must_explain) {
+                let is_follower = self.documents.is_read_only();
+                self.way.send(&permission_denied(if is_follower { READ_ONLY } else { MAY_ONLY_READ })).await;
+            }
+            if session.is_synced() {
+                self.way.wire.release_admission();
+            }
+            let acks = session.take_acks();
+            if !acks.is_empty() {
+                let saved = when_saved(self.documents, self.doc).await?;
+                saving.push_back(Box::pin(async move { (acks, saved.await) }));
+            }
+            if doubts.is_empty() && !session.guard().doubts().is_empty() {
+                continue; // the inquiry may have its result at once
+            }
+            while inputs.is_empty() && ended.is_none() {
+                tokio::select! {
+                    frame = source.next() => match frame {
+                        Ok(Some(frame)) => {
+                            ended = hear_all(&frame, source, seat, &mut inputs)?;
+                            let identity = source.identity(&self.way.wire);
+                            self.declare(&mut own_ids, &mut session, seat, &identity).await;
+                            self.pass_on(seat, identity).await;
+                        }
+                        Ok(None) => self.way.drain().await,
+                        Err(end) if session.is_holding() || session.has_undecided_updates() => ended = Some(end),
+                        Err(end) => return end,
+                    },
+                    message = seat.next() => self.way.send(&message).await,
+                    _ = retries.tick(), if !unsaved.is_empty() => {
+                        let (acks, saved) = (std::mem::take(&mut unsaved), when_saved(self.documents, self.doc).await?);
+                        saving.push_back(Box::pin(async move { (acks, saved.await) }));
+                    }
+                    Some((acks, is_saved)) = saving.next(), if !saving.is_empty() => {
+                        if !is_saved {
+                            unsaved.extend(acks);
+                            continue;
+                        }
+                        let acks: Vec<[u8; 2]> = acks.into_iter().map(|ack| [SYNC_STATUS, ack.into()]).collect();
+                        self.way.send_each(&acks).await;
+                    }
+                    news = news.recv() => match news {
+                        Ok(Some(news)) => match session.follow(&news.since, &news.until) {
+                            Ok(true) => self.way.send(&news.message).await,
+                            Ok(false) => {}
+                            Err(Behind) => break,
+                        },
+                        Ok(None) | Err(RecvError::Lagged(_)) => break,
+                        Err(RecvError::Closed) => return Err(Refusal::stopping()),
+                    },
+                    _ = &mut loaded, if session.is_loading() => {
+                        session.set_loading(false);
+                        break;
+                    }
+                    _ = ticks.tick(), if session.needs_ticks() || seat.has_postponed() => {
+                        self.pass_on(seat, source.identity(&self.way.wire)).await;
+                        inputs.push(Input::Tick);
+                    }
+                    _ = alive.tick() => self.way.send(&Message::Update(NOTHING.into()).to_bytes()).await,
+                }
+            }
+        }
+    }
+
+    /// Passes the client's awareness on, and tells it of the states that others consider gone.
+    async fn pass_on(&self, seat: &mut Seat, identity: Identity) {
+        let late = seat.pass_on(self.documents, self.doc, identity).await;
+        if !late.is_empty() {
+            self.way.send(&Message::Awareness(late).to_bytes()).await;
+        }
+    }
+
+    /// Tells the document's lane which ids the client uses, so that they are protected.
+    async fn declare(&self, own_ids: &mut OwnIds, session: &mut Session, seat: &Seat, identity: &Identity) {
+        let ids = [seat.introduced(), session.guard().edited_as()].into_iter().flatten();
+        let used = ids.filter_map(|replica| {
+            let mut user = IdUser::new(Some(identity.subject.clone()?));
+            user.claimed = session.claimed(replica);
+            Some((replica, user))
+        });
+        let used = used.collect();
+        own_ids.set(self.documents, self.doc, &self.way.wire, session.may_write(), used).await;
+    }
+
+    /// Waits until the withheld updates of a client that has left are applied or refused.
+    async fn finish(&self, mut session: Session, identity: Identity) -> Result<(), Refusal> {
+        let mut ticks = tokio::time::interval(TICK / 4);
+        while session.has_undecided_updates() {
+            ticks.tick().await;
+            (session, _) = self.exchange(session, Vec::new(), Some(identity.clone())).await?;
+        }
+        Ok(())
+    }
+
+    /// Sends a reply. A large update stays in memory until the client has read it, so it needs room among those of all clients;
+    /// if there is none, it is dropped, and made again when there is.
+    async fn reply(&self, mut session: Session, mut reply: Reply) -> Result<Session, Refusal> {
+        let mut room = None;
+        loop {
+            if let Some(question) = &reply.question {
+                self.way.send(question).await;
+            }
+            let Some(difference) = reply.difference else { return Ok(session) };
+            let size = difference.message.as_ref().map_or(0, Vec::len);
+            if size > FOR_ALL && room.is_none() {
+                let size = size.min(MAX_SENDING / 4) as u32;
+                room = SENDING.try_acquire_many(size).ok();
+                if room.is_none() {
+                    drop(difference);
+                    room = Some(SENDING.acquire_many(size).await.map_err(|_| Refusal::stopping())?);
+                    (session, reply) = self.exchange(session, Vec::new(), None).await?;
+                    continue;
+                }
+            }
+            if let Some(message) = &difference.message {
+                self.way.send(message).await;
+            }
+            session.sent(difference);
+            return Ok(session);
+        }
+    }
+
+    /// Lets a session handle its inputs in the lane of its document. Slow work does not block other documents.
+    /// `identity` is needed only with inputs.
+    async fn exchange(
+        &self,
+        mut session: Session,
+        inputs: Vec<Input>,
+        identity: Option<Identity>,
+    ) -> Result<(Session, Reply), Refusal> {
+        let documents = self.documents.clone();
+        let ((answer, handled), id, payer) = (oneshot::channel(), self.doc.clone(), self.payer.clone());
+        let subject = identity.as_ref().and_then(|identity| identity.subject.clone());
+        let handle = move |driver: &mut Driver, now| {
+            driver.inquire(now, &id, session.guard().doubts());
+            session.guard().set_sender(identity.and_then(|identity| identity.sender(&driver.node, &id)));
+            exchange_in(driver, now, &id, &payer, session, inputs, answer)
+        };
+        documents.with_doc(self.doc, handle).await??;
+        let (mut session, reply) = handled.await.map_err(|_| Refusal::stopping())??;
+        session.guard().set_sender(None);
+        for replica in session.guard().take_refused() {
+            report_refusal(documents.metrics(), self.doc, replica, subject.as_deref());
+        }
+        Ok((session, reply))
+    }
+}
+
+fn permission_denied(reason: &str) -> Vec<u8> {
+    let mut message = Writer::new();
+    message.raw(&PERMISSION_DENIED);
+    message.str(reason);
+    message.into_body()
+}
+
+/// A timer that first fires after one period, and does not make up for missed ones.
+fn every(period: Duration) -> Interval {
+    let mut timer = tokio::time::interval_at(Instant::now() + period, period);
+    timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    timer
+}
+
+/// Processes a message and those already received after it, since many cost little more than one. Returns how the connection
+/// ended, if it did.
+fn hear_all(
+    first: &[u8],
+    source: &mut impl Source,
+    seat: &mut Seat,
+    heard: &mut Vec<Input>,
+) -> Result<Option<End>, Refusal> {
+    let mut size = first.len();
+    hear(first, seat, heard)?;
+    while size < AT_ONCE
+        && let Some(next) = source.next().now_or_never()
+    {
+        match next {
+            Ok(Some(frame)) => {
+                size += frame.len();
+                // Valid messages before an invalid one still count.
+                if let Err(fault) = hear(&frame, seat, heard) {
+                    return Ok(Some(Err(fault)));
+                }
+            }
+            Ok(None) => break,
+            Err(end) => return Ok(Some(end)),
+        }
+    }
+    Ok(None)
+}
+
+/// Processes a message: about the document, or about the client itself.
+fn hear(frame: &[u8], seat: &mut Seat, heard: &mut Vec<Input>) -> Result<(), Refusal> {
+    for message in Message::read(frame).map_err(|error| Code::Invalid.because(error))? {
+        match message {
+            Message::Ask(version) => heard.push(Input::Has(version)),
+            Message::Answer(update) => heard.push(Input::Answer(update.into_owned())),
+            Message::Update(update) => heard.push(Input::Update(update.into_owned())),
+            Message::Awareness(all) => seat.hear(all),
+            Message::AskAwareness => seat.tell_all(),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn exchange_in(
+    driver: &mut Driver,
+    now: Millis,
+    id: &DocId,
+    payer: &Payer,
+    mut session: Session,
+    inputs: Vec<Input>,
+    answer: oneshot::Sender<Result<(Session, Reply), Refusal>>,
+) -> Result<(), Refusal> {
+    let written = session.bytes_to_write(&inputs);
+    let over_quota = payer.charge(id, if written > 0 { &inputs } else { &[] });
+    if written > 0 && over_quota.is_none() {
+        // Creates the document if needed; fails if it cannot be written.
+        driver.node.edit(now, id, Kind::YJS, |_| ())?;
+    }
+    let asks = inputs.iter().any(|input| matches!(input, Input::Has(_)));
+    let handle = move |doc: &mut YjsDoc| {
+        over_quota.map_or(Ok(()), |over_quota| over_quota.refuse_new(doc, &inputs))?;
+        match session.handle(doc, inputs) {
+            Ok(reply) => Ok((session, reply)),
+            Err(error @ (ApplyError::Refused(_) | ApplyError::Invalid(DecodeError::Limit { .. }))) => {
+                Err(Code::OverLimit.because(error))
+            }
+            Err(error) => Err(Code::Invalid.because(error)),
+        }
+    };
+    let Some(version) = driver.node.version(id) else {
+        let _ = answer.send(handle(&mut YjsDoc::new(ReplicaId::MIN)));
+        return Ok(());
+    };
+    let is_long = written >= OFFLOAD_BYTES || asks && version.total() >= ASIDE_EVENTS;
+    let work = move |lent: &mut Lent<AnyDoc>| {
+        lent.edit(|doc| match (doc.kind(), doc.as_yjs_mut()) {
+            (_, Some(doc)) => handle(doc),
+            (kind, None) => Err(Refusal::not_yjs(kind)),
+        })
+    };
+    driver.work_in(now, id, is_long, work, answer);
+    Ok(())
+}

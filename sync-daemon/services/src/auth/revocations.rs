@@ -1,0 +1,245 @@
+//! [`Revocations`]: the users and tokens that are refused, in memory and in the data directory or the database.
+//!
+//! The list is not a document, so no client can reach it, and a daemon has all of it whichever documents it carries.
+//!
+//! | module | job |
+//! |---|---|
+//! | `target` | names a user or a token |
+//! | `list` | the replicated data type |
+//! | `exchange` | keeps the lists of linked daemons equal |
+//! | `shared` | keeps the list in the database of a fleet |
+
+pub mod exchange;
+mod list;
+pub(crate) mod shared;
+mod target;
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use sync_daemon_engine::access::Withdrawable;
+use sync_daemon_store::error::StartError;
+use sync_daemon_store::platform;
+use sync_daemon_store::storage::shared::SharedStore;
+use tokio::sync::watch;
+
+use list::List;
+pub use list::{Entry, Rejected};
+use shared::SharedList;
+pub use target::{Target, TokenFacts};
+
+/// The name of the file in the data directory.
+pub(crate) const FILE: &str = sync_daemon_store::embedded::verify::REVOCATIONS;
+/// The maximum length of a list as JSON.
+pub const MAX_BYTES: usize = 16 << 20;
+/// The version of the file's format.
+const FORMAT: u32 = 1;
+/// How long a request waits for the list in a shared store before it uses the one that this daemon has.
+const REFRESH_WITHIN: Duration = Duration::from_secs(2);
+
+/// The list of one daemon. Clones share it.
+#[derive(Clone, Debug)]
+pub struct Revocations(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    list: watch::Sender<Arc<List>>,
+    changing: Mutex<()>,
+    dir: Option<PathBuf>,
+    /// The list that the file has. Locked while the file is written.
+    saved: Mutex<Arc<List>>,
+    shared: OnceLock<SharedList>,
+}
+
+/// The contents of the file.
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    format: u32,
+    entries: Vec<Entry>,
+}
+
+/// The names under which the credentials of a connection can be revoked.
+pub(super) struct Holder {
+    revocations: Revocations,
+    targets: [Option<Target>; 2],
+}
+
+impl Withdrawable for Holder {
+    fn is_withdrawn(&self) -> bool {
+        let (list, now_ms) = (self.revocations.0.list.borrow(), platform::wall_clock_ms());
+        self.targets.iter().flatten().any(|target| list.is_revoked(target, now_ms))
+    }
+}
+
+impl std::fmt::Debug for Holder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.targets.fmt(f)
+    }
+}
+
+impl Revocations {
+    /// Loads the list of a data directory. A damaged file is an error, because ignoring it would let revoked users in.
+    pub(super) fn open(dir: Option<&Path>) -> Result<Self, StartError> {
+        let load = |dir: &Path| {
+            read(dir).map_err(|error| StartError::Auth {
+                reason: format!(
+                    "cannot read {}: {error}; if you remove it, the daemon gets the revocations from its peers",
+                    dir.join(FILE).display()
+                ),
+            })
+        };
+        let list = Arc::new(dir.map(load).transpose()?.unwrap_or_default());
+        let saved = Mutex::new(Arc::clone(&list));
+        let (list, dir) = (watch::Sender::new(list), dir.map(Path::to_owned));
+        Ok(Revocations(Arc::new(Inner {
+            list,
+            changing: Mutex::default(),
+            dir,
+            saved,
+            shared: OnceLock::new(),
+        })))
+    }
+
+    /// Loads the list of a shared store, and saves changes there from now on.
+    pub(super) async fn use_store(&self, store: Arc<dyn SharedStore>) -> Result<(), StartError> {
+        let loaded = self.0.shared.get_or_init(|| SharedList::new(store)).load(self).await;
+        loaded.map_err(|error| StartError::Auth { reason: format!("cannot load the revocations: {error}") })
+    }
+
+    /// Loads what other daemons have just saved in a shared store, if that answers.
+    pub async fn refresh(&self) {
+        if let Some(shared) = self.0.shared.get().filter(|shared| shared.outage().is_none()) {
+            let _ = tokio::time::timeout(REFRESH_WITHIN, shared.load(self)).await;
+        }
+    }
+
+    pub(super) fn holder(&self, subject: Option<&str>, token: Option<&str>) -> Holder {
+        let targets = [subject.map(Target::user), token.map(|token| TokenFacts::of(token).target)];
+        Holder { revocations: self.clone(), targets }
+    }
+
+    fn list(&self) -> Arc<List> {
+        Arc::clone(&self.0.list.borrow())
+    }
+
+    /// The revocations that are in force.
+    pub fn in_force(&self) -> Vec<Entry> {
+        let now_ms = platform::wall_clock_ms();
+        self.list().entries().filter(|entry| entry.is_in_force(now_ms)).cloned().collect()
+    }
+
+    /// Revokes a user, or a token that expires at this time, in seconds since 1970. The caller then [saves](Self::save).
+    pub fn revoke(&self, target: Target, expires: Option<u64>) -> Result<Entry, Rejected> {
+        self.change(|list, now| list.revoke(target, expires, now))
+    }
+
+    /// Undoes a revocation. The caller then [saves](Self::save).
+    pub fn undo(&self, target: &Target) -> Result<Entry, Rejected> {
+        self.change(|list, now| list.undo(target, now))
+    }
+
+    /// Merges the entries of another daemon.
+    fn merge(&self, entries: Vec<Entry>) {
+        let merged = self.change(|list, now| list.merge(entries, now));
+        if merged.changed > 0 {
+            tracing::info!(changes = merged.changed, "received revocations from another daemon");
+        }
+        if merged.lost > 0 {
+            tracing::warn!(dropped = merged.lost, "there are too many revocations; dropped the oldest");
+        }
+    }
+
+    fn change<R>(&self, change: impl FnOnce(&mut List, u64) -> R) -> R {
+        // Changes are rare, and each works on a copy so that connections never wait for one.
+        let _one_at_a_time = self.0.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let old = self.list();
+        let mut new = List::clone(&old);
+        let result = change(&mut new, platform::wall_clock_ms());
+        if new.digest() != old.digest() {
+            self.0.list.send_replace(Arc::new(new));
+        }
+        result
+    }
+
+    /// Returns once the current list is on disk, or at once without a store.
+    pub async fn save(&self) -> io::Result<()> {
+        if let Some(shared) = self.0.shared.get() {
+            return shared.save(self).await.map_err(io::Error::other);
+        }
+        let is_saved = self.0.saved.try_lock().is_ok_and(|saved| Arc::ptr_eq(&saved, &self.list()));
+        let Some(dir) = self.0.dir.clone().filter(|_| !is_saved) else { return Ok(()) };
+        let this = self.clone();
+        let save = move || {
+            let mut saved = this.0.saved.lock().unwrap_or_else(PoisonError::into_inner);
+            let list = this.list();
+            if !Arc::ptr_eq(&saved, &list) {
+                platform::fs::replace(&dir.join(FILE), &encode(&list))?;
+                *saved = list;
+            }
+            Ok(())
+        };
+        tokio::task::spawn_blocking(save).await?
+    }
+
+    /// Whether the list survives a restart.
+    pub fn is_durable(&self) -> bool {
+        self.0.dir.is_some() || self.0.shared.get().is_some()
+    }
+
+    /// The list for a backup, or nothing if it is empty.
+    pub(crate) fn export(&self) -> Vec<u8> {
+        let list = self.list();
+        if list.entries().next().is_some() { encode(&list) } else { Vec::new() }
+    }
+}
+
+/// Merges an [exported](Revocations::export) list into the data directory of a daemon that is not running.
+#[cfg(feature = "tools")]
+pub(crate) fn import(dir: &Path, bytes: &[u8]) -> io::Result<()> {
+    if bytes.is_empty() {
+        return Ok(());
+    }
+    let mut list = read(dir).map_err(|error| io::Error::other(format!("{FILE}: {error}")))?;
+    list.merge(decode(bytes)?.entries().cloned().collect(), platform::wall_clock_ms());
+    platform::fs::replace(&dir.join(FILE), &encode(&list))
+}
+
+/// Checks an [exported](Revocations::export) list.
+#[cfg(feature = "tools")]
+pub(crate) fn validate(bytes: &[u8]) -> io::Result<()> {
+    decode(bytes).map(drop)
+}
+
+/// Checks the list of a data directory, if it has one.
+#[cfg(feature = "tools")]
+pub(crate) fn verify(dir: &Path) -> io::Result<()> {
+    read(dir).map(drop)
+}
+
+fn read(dir: &Path) -> io::Result<List> {
+    let path = dir.join(FILE);
+    match super::read_text(&path) {
+        Ok(text) => decode(text.trim_start_matches('\u{feff}').as_bytes()),
+        // If the directory itself is unusable, the store says so.
+        Err(_) if !path.exists() => Ok(List::default()),
+        Err(error) => Err(error),
+    }
+}
+
+fn encode(list: &List) -> Vec<u8> {
+    serde_json::to_vec(&Stored { format: FORMAT, entries: list.entries().cloned().collect() })
+        .unwrap_or_default()
+}
+
+fn decode(bytes: &[u8]) -> io::Result<List> {
+    let stored: Stored = serde_json::from_slice(bytes)?;
+    if stored.format != FORMAT {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "the file is from a newer release"));
+    }
+    let mut list = List::default();
+    list.merge(stored.entries, platform::wall_clock_ms());
+    Ok(list)
+}

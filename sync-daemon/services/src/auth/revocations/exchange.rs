@@ -1,0 +1,173 @@
+//! Exchanges revocations between daemons, with a long poll from each daemon to every peer that it dials.
+//!
+//! A [`Poll`] carries the dialing daemon's list if the other may lack some of it. The [`Reply`] comes as soon as the other's list
+//! differs from what the dialing daemon last saw. So changes travel both ways at once, and lists that stay different, as they do
+//! when a daemon of an earlier release drops an expired token, cause no traffic.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use http_body_util::{BodyExt, Limited};
+use hyper::{Request, StatusCode, header};
+use serde::{Deserialize, Serialize};
+use sync_daemon_engine::dial::Dialer;
+use sync_daemon_engine::net::address::Target;
+use sync_daemon_engine::peers::Peers;
+use sync_daemon_store::backoff::Backoff;
+use sync_daemon_store::throttle::warn_throttled;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::Instant;
+
+use super::{Entry, MAX_BYTES, Revocations};
+use crate::http_client::daemon::send_once;
+
+/// The route. Like `/sync`, it is served under any host name.
+pub const ROUTE: &str = "/sync/revocations";
+/// How long a poll waits for a change. Proxies commonly end a request after 30 or 60 seconds.
+const WAIT: Duration = Duration::from_secs(20);
+/// How long a poll may take in all.
+const POLL_WITHIN: Duration = Duration::from_secs(40);
+/// The pause between two polls, in which a burst of changes accumulates.
+const PAUSE: Duration = Duration::from_millis(100);
+/// The first and the longest pause after a poll has failed.
+const FIRST_BACKOFF: Duration = Duration::from_millis(500);
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
+/// How often the links, the file, and the token of a waiting poll are checked.
+const CHECK_EVERY: Duration = Duration::from_millis(500);
+
+#[derive(Serialize, Deserialize)]
+pub struct Poll {
+    /// The digest of the sender's list.
+    digest: String,
+    /// The digest in the last reply, if there was one.
+    seen: Option<String>,
+    entries: Option<Vec<Entry>>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct Reply {
+    digest: String,
+    /// Left out if the other daemon has them.
+    entries: Option<Vec<Entry>>,
+    /// Whether the entries of the poll were ignored, because its token may not change the list.
+    read_only: bool,
+}
+
+/// Answers a poll. Returns `None` as soon as `may_continue` no longer holds.
+pub async fn answer(
+    revocations: &Revocations,
+    poll: Poll,
+    may_change: bool,
+    may_continue: impl Fn() -> bool,
+) -> Option<Reply> {
+    let read_only = poll.entries.is_some() && !may_change;
+    if let Some(entries) = poll.entries.filter(|_| may_change && may_continue()) {
+        revocations.merge(entries);
+    }
+    let (mut changes, deadline) = (revocations.0.list.subscribe(), Instant::now() + WAIT);
+    while may_continue() {
+        let list = revocations.list();
+        let is_new = poll.seen.as_deref() != Some(list.digest());
+        if is_new || read_only || Instant::now() >= deadline {
+            let entries = (is_new && list.digest() != poll.digest).then(|| list.entries().cloned().collect());
+            return Some(Reply { digest: list.digest().to_owned(), entries, read_only });
+        }
+        let _ = tokio::time::timeout(CHECK_EVERY, changes.changed()).await;
+    }
+    None
+}
+
+/// Polls every linked peer and saves what arrives, until the peer stops.
+pub(in crate::auth) async fn run(revocations: Revocations, peers: Peers, requires_tokens: bool) {
+    let (mut tasks, mut polled) = (JoinSet::new(), BTreeMap::<String, AbortHandle>::new());
+    let mut changes = revocations.0.list.subscribe();
+    loop {
+        let mut unlinked = std::mem::take(&mut polled);
+        let partners = if uses_tokens(&peers, requires_tokens) { peers.connected() } else { Vec::new() };
+        for target in partners {
+            let url = target.url();
+            let start = || tasks.spawn(follow(revocations.clone(), peers.dialer().clone(), target));
+            let task = unlinked.remove(&url).unwrap_or_else(start);
+            polled.insert(url, task);
+        }
+        unlinked.values().for_each(AbortHandle::abort);
+        while tasks.try_join_next().is_some() {}
+        if let Err(error) = revocations.save().await {
+            warn_throttled!(%error, "cannot save the revocations; they are in force, and saving will be retried");
+        }
+        let _ = tokio::time::timeout(CHECK_EVERY, changes.changed()).await;
+    }
+}
+
+pub(in crate::auth) fn uses_tokens(peers: &Peers, requires_tokens: bool) -> bool {
+    requires_tokens || peers.dialer().authorization().is_some()
+}
+
+/// Keeps the list equal to that of one peer.
+async fn follow(revocations: Revocations, dialer: Dialer, target: Target) {
+    let (mut changes, peer) = (revocations.0.list.subscribe(), target.status().url);
+    // The digest in the last reply, and that of the list that the peer was offered since.
+    let (mut seen, mut offered) = (None::<String>, None::<String>);
+    let mut backoff = Backoff::new(FIRST_BACKOFF, MAX_BACKOFF);
+    let mut logged = None;
+    loop {
+        changes.mark_unchanged();
+        let list = revocations.list();
+        let digest = list.digest().to_owned();
+        let is_known = seen.is_none() || [&seen, &offered].contains(&&Some(digest.clone()));
+        let entries = (!is_known).then(|| list.entries().cloned().collect());
+        let poll = Poll { digest: digest.clone(), seen: seen.clone(), entries };
+        let result = tokio::select! {
+            biased;
+            result = tokio::time::timeout(POLL_WITHIN, send(&dialer, &target, &poll)) => result,
+            // Until there is a reply, changes must not start the exchange over.
+            _ = changes.changed(), if seen.is_some() => {
+                tokio::time::sleep(PAUSE).await;
+                continue;
+            }
+        };
+        match result.unwrap_or_else(|_| Err("no answer in time".to_owned())) {
+            Ok(reply) => {
+                if reply.read_only {
+                    warn_throttled!(
+                        peer,
+                        "a peer does not take revocations from this daemon, whose token may not write every document"
+                    );
+                }
+                offered = (seen.as_ref() == Some(&reply.digest)).then_some(digest);
+                reply.entries.into_iter().for_each(|entries| revocations.merge(entries));
+                (seen, logged) = (Some(reply.digest), None);
+                backoff.reset();
+                tokio::time::sleep(PAUSE).await;
+            }
+            Err(reason) => {
+                // The first failure usually means that the peer is stopping, which its link reports.
+                if backoff.pause() > 2 * FIRST_BACKOFF && logged.as_ref() != Some(&reason) {
+                    tracing::warn!(peer, reason, "cannot exchange revocations with a peer; will keep trying");
+                    logged = Some(reason);
+                }
+                (seen, offered) = (None, None);
+                tokio::time::sleep(backoff.advance()).await;
+            }
+        }
+    }
+}
+
+async fn send(dialer: &Dialer, target: &Target, poll: &Poll) -> Result<Reply, String> {
+    let body = serde_json::to_vec(poll).map_err(|error| error.to_string())?;
+    let request = Request::post(ROUTE).header(header::CONTENT_TYPE, "application/json").body(body.into());
+    let response = send_once(dialer, target, request.map_err(|error| error.to_string())?).await;
+    let response = response.map_err(|error| error.to_string())?;
+    match response.status() {
+        StatusCode::OK => {}
+        StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => {
+            return Err(format!(
+                "it does not serve POST {ROUTE}: upgrade it, or let its proxy pass that route"
+            ));
+        }
+        status => return Err(format!("it answered {status}")),
+    }
+    let body =
+        Limited::new(response.into_body(), MAX_BYTES).collect().await.map_err(|error| error.to_string())?;
+    serde_json::from_slice(&body.to_bytes()).map_err(|_| "its answer is not a list of revocations".to_owned())
+}

@@ -1,0 +1,243 @@
+//! [`List`]: revocations as a last-writer-wins map, which daemons merge in any order.
+//!
+//! Unlike the maps of `crdt`, it records no causal context. Its size therefore depends only on its entries, and each daemon can
+//! drop the entry of an expired token without agreeing on that with the others. It does so only for lack of room, because
+//! a clock that is ahead makes every token look expired.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use sync_daemon_engine::access::fingerprint;
+use thiserror::Error;
+
+use super::Target;
+use crate::auth::options::MAX_LEEWAY;
+
+/// How many revocations may be in force before a daemon refuses to add one.
+const MAX_IN_FORCE: usize = 10_000;
+/// The maximum number of entries. There is room for undone and lapsed revocations, and for those that were added during a partition.
+const MAX_ENTRIES: usize = 2 * MAX_IN_FORCE;
+/// How long the revocation of an expired token stays in force, in seconds. Another daemon may have the longest leeway
+/// and a slow clock.
+const KEEP_EXPIRED: u64 = 2 * MAX_LEEWAY.as_secs();
+/// How far the clocks of two daemons may differ without one of them being wrong, in milliseconds.
+const MAX_SKEW_MS: u64 = 60_000;
+
+/// The latest decision about a user or a token.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Entry {
+    #[serde(flatten)]
+    pub target: Target,
+    /// `false` if the revocation was undone.
+    pub(crate) revoked: bool,
+    /// When this was decided, in milliseconds since 1970. An undo is dated just after the revocation that it ends.
+    pub(crate) at_ms: u64,
+    /// When the token expires, in seconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) exp: Option<u64>,
+}
+
+impl Entry {
+    /// Of two entries for one target, the greater wins: the later one, and in a tie the one that refuses more.
+    fn rank(&self) -> (u64, bool, u64) {
+        (self.at_ms, self.revoked, self.exp.unwrap_or(u64::MAX))
+    }
+
+    fn is_obsolete(&self, now_ms: u64) -> bool {
+        self.exp.is_some_and(|exp| exp.max(self.at_ms / 1_000).saturating_add(KEEP_EXPIRED) < now_ms / 1_000)
+    }
+
+    pub(super) fn is_in_force(&self, now_ms: u64) -> bool {
+        self.revoked && !self.is_obsolete(now_ms)
+    }
+
+    /// Whether this is an undo that was not meant for the revocation `own`, and outranks it only by a date in the future.
+    fn undoes_by_wrong_clock(&self, own: &Entry, now_ms: u64) -> bool {
+        let is_future = self.at_ms > now_ms.saturating_add(MAX_SKEW_MS);
+        !self.revoked && own.is_in_force(now_ms) && is_future && self.at_ms > own.at_ms.saturating_add(1)
+    }
+
+    /// Which entries stay if there are too many: the greater. Expired tokens go first, and of those the earliest, which is
+    /// the right order whatever the clock says. Undone revocations are next: at worst, a daemon that has been away brings
+    /// one back into force.
+    fn importance(&self, now_ms: u64) -> (bool, bool, u64, u64) {
+        (!self.is_obsolete(now_ms), self.is_in_force(now_ms), self.exp.unwrap_or(u64::MAX), self.at_ms)
+    }
+}
+
+/// Why a change to the list was not made.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
+pub enum Rejected {
+    #[error("{MAX_IN_FORCE} revocations are in force already; undo some, or replace the signing key")]
+    Full,
+    #[error("this daemon knows of no such revocation")]
+    NotRevoked,
+}
+
+/// What a merge did.
+#[derive(Default)]
+pub(super) struct Merged {
+    /// How many entries were added or replaced.
+    pub(super) changed: usize,
+    /// How many revocations were dropped for lack of room.
+    pub(super) lost: usize,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct List {
+    entries: BTreeMap<Target, Entry>,
+    digest: String,
+}
+
+impl List {
+    pub(super) fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.values()
+    }
+
+    /// A hash of the entries, or the empty string if there are none.
+    pub(super) fn digest(&self) -> &str {
+        &self.digest
+    }
+
+    pub(super) fn is_revoked(&self, target: &Target, now_ms: u64) -> bool {
+        self.entries.get(target).is_some_and(|entry| entry.is_in_force(now_ms))
+    }
+
+    pub(super) fn revoke(
+        &mut self,
+        target: Target,
+        exp: Option<u64>,
+        now_ms: u64,
+    ) -> Result<Entry, Rejected> {
+        let in_force = self.entries().filter(|entry| entry.is_in_force(now_ms)).count();
+        if in_force >= MAX_IN_FORCE && !self.is_revoked(&target, now_ms) {
+            return Err(Rejected::Full);
+        }
+        Ok(self.decide(Entry { target, revoked: true, at_ms: now_ms, exp }, now_ms))
+    }
+
+    /// Ends the revocation that this list has. A later one, which has not arrived yet, stays in force.
+    pub(super) fn undo(&mut self, target: &Target, now_ms: u64) -> Result<Entry, Rejected> {
+        let entry = self.entries.get(target).filter(|entry| entry.revoked).ok_or(Rejected::NotRevoked)?;
+        Ok(self.decide(Entry { revoked: false, ..entry.clone() }, now_ms))
+    }
+
+    /// Records a decision. It overrides the previous one, even if that came from a clock that is ahead.
+    fn decide(&mut self, mut entry: Entry, now_ms: u64) -> Entry {
+        if let Some(previous) = self.entries.get(&entry.target) {
+            entry.at_ms = entry.at_ms.max(previous.at_ms.saturating_add(1));
+        }
+        self.merge(vec![entry.clone()], now_ms);
+        entry
+    }
+
+    /// Takes the entries that win over those here, and drops what exceeds the limit.
+    pub(super) fn merge(&mut self, entries: Vec<Entry>, now_ms: u64) -> Merged {
+        let mut merged = Merged::default();
+        for entry in entries.into_iter().filter(|entry| entry.target.is_valid()) {
+            let winner = match self.entries.get(&entry.target) {
+                Some(own) if own.rank() >= entry.rank() => continue,
+                Some(own) if entry.undoes_by_wrong_clock(own, now_ms) => {
+                    Entry { at_ms: entry.at_ms.saturating_add(1), ..own.clone() }
+                }
+                _ => entry,
+            };
+            self.entries.insert(winner.target.clone(), winner);
+            merged.changed += 1;
+        }
+        if self.entries.len() > MAX_ENTRIES {
+            let mut by_importance = Vec::from_iter(self.entries().cloned());
+            by_importance.sort_by_key(|entry| Reverse(entry.importance(now_ms)));
+            for entry in by_importance.iter().skip(MAX_ENTRIES) {
+                self.entries.remove(&entry.target);
+                merged.lost += usize::from(entry.is_in_force(now_ms));
+            }
+        }
+        let json = serde_json::to_string(&Vec::from_iter(self.entries())).unwrap_or_default();
+        self.digest = if self.entries.is_empty() { String::new() } else { fingerprint(&json) };
+        merged
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: u64 = 1_800_000_000_000;
+
+    fn entries(list: &List) -> Vec<Entry> {
+        list.entries().cloned().collect()
+    }
+
+    #[test]
+    fn an_undo_overrides_what_it_has_seen_whatever_the_clocks_say() {
+        let ada = Target::user("ada");
+        let (mut ahead, mut behind) = (List::default(), List::default());
+        ahead.revoke(ada.clone(), None, NOW + 60_000).unwrap();
+        assert_eq!(behind.undo(&ada, NOW), Err(Rejected::NotRevoked));
+        behind.merge(entries(&ahead), NOW);
+        behind.undo(&ada, NOW).unwrap();
+        assert_eq!(behind.merge(entries(&ahead), NOW).changed, 0);
+        ahead.merge(entries(&behind), NOW);
+        assert!(!ahead.is_revoked(&ada, NOW));
+        assert_eq!(ahead.digest(), behind.digest());
+    }
+
+    #[test]
+    fn a_tie_revokes_in_either_order() {
+        let entry = |revoked| Entry { target: Target::user("ada"), revoked, at_ms: NOW, exp: None };
+        for order in [[true, false], [false, true]] {
+            let mut list = List::default();
+            list.merge(order.map(entry).into(), NOW);
+            assert_eq!(entries(&list), [entry(true)]);
+        }
+    }
+
+    #[test]
+    fn a_revocation_lapses_after_its_token_and_is_dropped_only_for_room() {
+        let (token, mut list) = (Target::token_id("1"), List::default());
+        list.revoke(token.clone(), Some(NOW / 1_000 + 60), NOW).unwrap();
+        assert!(list.is_revoked(&token, NOW + 60_000 + MAX_LEEWAY.as_secs() * 1_000));
+        let later = NOW + 61_000 + KEEP_EXPIRED * 1_000;
+        list.merge(Vec::new(), later);
+        assert_eq!([later, NOW].map(|now| list.is_revoked(&token, now)), [false, true]);
+        let undone =
+            |n: usize| Entry { target: Target::user(&n.to_string()), revoked: false, at_ms: 0, exp: None };
+        assert_eq!(list.merge((0..MAX_ENTRIES).map(undone).collect(), later).lost, 0);
+        assert!(!list.is_revoked(&token, NOW));
+    }
+
+    #[test]
+    fn an_undo_under_a_wrong_clock_does_not_end_a_later_revocation() {
+        let (ada, next_year) = (Target::user("ada"), NOW + 365 * 86_400_000);
+        for revoked_at in [NOW - 1_000, next_year] {
+            let (mut wrong, mut right) = (List::default(), List::default());
+            wrong.revoke(ada.clone(), None, revoked_at).unwrap();
+            wrong.undo(&ada, next_year).unwrap();
+            right.revoke(ada.clone(), None, NOW).unwrap();
+            right.merge(entries(&wrong), NOW);
+            wrong.merge(entries(&right), next_year);
+            assert!(right.is_revoked(&ada, NOW) && wrong.digest() == right.digest());
+            // An undo that has seen the revocation still ends it.
+            wrong.undo(&ada, next_year).unwrap();
+            right.merge(entries(&wrong), NOW);
+            assert!(!right.is_revoked(&ada, NOW));
+        }
+    }
+
+    #[test]
+    fn a_full_list_refuses_revocations_and_drops_undone_ones_first() {
+        let entry = |n: usize| Entry {
+            target: Target::user(&n.to_string()),
+            revoked: n < MAX_IN_FORCE,
+            at_ms: n as u64,
+            exp: None,
+        };
+        let mut list = List::default();
+        assert_eq!(list.merge((0..MAX_ENTRIES + 5).map(entry).collect(), NOW).lost, 0);
+        assert_eq!(list.entries().count(), MAX_ENTRIES);
+        assert!(list.is_revoked(&entry(0).target, NOW));
+        assert_eq!(list.revoke(Target::user("ada"), None, NOW), Err(Rejected::Full));
+    }
+}

@@ -1,0 +1,68 @@
+//! [`Target`]: a user or a token, as a revocation names it.
+
+use jsonwebtoken::dangerous::insecure_decode_claims;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use sync_daemon_engine::access::fingerprint;
+
+/// The longest name in the list, in bytes. OpenID Connect limits subjects to this length.
+const MAX_NAME: usize = 255;
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Target {
+    /// Every token and session with this subject.
+    User(String),
+    /// The token with this `jti` claim or, if it has none, with this hash.
+    TokenId(String),
+}
+
+impl Target {
+    pub fn user(subject: &str) -> Target {
+        Target::User(bounded(subject))
+    }
+
+    pub fn token_id(id: &str) -> Target {
+        Target::TokenId(bounded(id))
+    }
+
+    /// Whether the constructors could have made this target.
+    pub(super) fn is_valid(&self) -> bool {
+        let (Target::User(name) | Target::TokenId(name)) = self;
+        is_plain(name)
+    }
+}
+
+fn is_plain(name: &str) -> bool {
+    name.len() <= MAX_NAME && !name.contains(char::is_control)
+}
+
+/// Replaces an unwieldy name with its hash, so that every user can be revoked and the list stays small.
+fn bounded(name: &str) -> String {
+    if is_plain(name) { name.to_owned() } else { fingerprint(name) }
+}
+
+/// What a token says about itself, whether or not it is valid. None of this is secret.
+pub struct TokenFacts {
+    pub target: Target,
+    /// In seconds since 1970.
+    pub expires: Option<u64>,
+    pub is_jwt: bool,
+}
+
+impl TokenFacts {
+    pub fn of(token: &str) -> TokenFacts {
+        let token = token.trim();
+        let claims = insecure_decode_claims::<Map<String, Value>>(token).ok();
+        let Some((claims, (signed, _))) = claims.zip(token.rsplit_once('.')) else {
+            return TokenFacts { target: Target::TokenId(fingerprint(token)), expires: None, is_jwt: false };
+        };
+        let target = match claims.get("jti").and_then(Value::as_str).filter(|id| !id.is_empty()) {
+            Some(id) => Target::token_id(id),
+            // The hash leaves out the signature, because anyone can turn one ECDSA signature into another.
+            None => Target::TokenId(fingerprint(signed)),
+        };
+        let expires = claims.get("exp").and_then(Value::as_f64).map(|seconds| seconds as u64);
+        TokenFacts { target, expires, is_jwt: true }
+    }
+}

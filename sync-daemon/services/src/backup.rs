@@ -1,0 +1,28 @@
+//! Backups: taking one from a running peer, checking one, and restoring one into a data directory or a database.
+//! `docs/backup.md` describes the commands and specifies the format.
+//!
+//! | module | job |
+//! |---|---|
+//! | `record` | what a backup contains, independent of the store |
+//! | `encode`, `decode` | records as checksummed bytes, and back |
+//! | `source` | collects the records of a running peer |
+//! | `restore` | checks a backup, and makes a new store of it |
+
+#[cfg(feature = "tools")]
+mod decode;
+mod encode;
+pub(crate) mod record;
+#[cfg(feature = "tools")]
+mod restore;
+pub mod source;
+
+#[cfg(feature = "tools")]
+pub use decode::ReadError;
+pub use record::MAGIC;
+#[cfg(feature = "tools")]
+pub use restore::{Incomplete, RestoreError, Summary, check, restore, restore_to_database, verify_store};
+#[cfg(feature = "tools")]
+pub use sync_daemon_store::embedded::verify::{Findings, Problem, Remedy, VerifyError};
+
+/// The HTTP route that sends a backup.
+pub const ROUTE: &str = "/v1/backup";

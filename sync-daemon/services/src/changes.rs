@@ -1,0 +1,90 @@
+//! [`Feed`]: reads the change feed of a running peer.
+
+use std::sync::Arc;
+
+use crdt::sync::Interest;
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_store::feed::{ChangePage, ChangeQuery, Cursor, FeedError};
+use sync_daemon_store::storage::Storage;
+
+/// The most changes that a shared store counts for a backlog.
+const MAX_COUNTED: u32 = 10_000;
+
+#[derive(Clone, Debug)]
+pub struct Feed {
+    store: StoreHandle,
+    /// The documents that the peer serves.
+    scope: Arc<Interest>,
+}
+
+impl Feed {
+    pub fn new(store: StoreHandle, scope: Interest) -> Self {
+        Feed { store, scope: Arc::new(scope) }
+    }
+
+    /// Reads one page of the change feed. It has only changes that are on this peer's disk.
+    pub async fn changes(&self, query: &ChangeQuery) -> Result<ChangePage, FeedError> {
+        self.changes_within(&Interest::everything(), query).await
+    }
+
+    /// Like [`changes`](Self::changes). The page reveals no name outside of `readable`.
+    pub async fn changes_within(
+        &self,
+        readable: &Interest,
+        query: &ChangeQuery,
+    ) -> Result<ChangePage, FeedError> {
+        let scope = readable
+            .meet(&Interest { prefixes: vec![query.prefix.clone()], names: vec![] })
+            .meet(&self.scope);
+        let store = self.store_with_feed()?;
+        let cursor = query.cursor.clone().unwrap_or_else(|| store.feed_start());
+        store.changes(cursor, scope, query.limit.clamp(1, ChangeQuery::MAX_LIMIT)).await
+    }
+
+    /// Waits until the feed has grown past `cursor`. The new changes may be to any document, so a filtered read
+    /// can still return an empty page. The future does not keep the peer running.
+    pub fn wait_for_changes(
+        &self,
+        cursor: &Cursor,
+    ) -> impl Future<Output = Result<(), FeedError>> + Send + use<> {
+        let grown = self.store_with_feed().map(|store| store.feed_grown_past(cursor));
+        async move { grown?.await }
+    }
+
+    /// The cursor at the beginning of the feed. Reading from it is the same as reading without a cursor.
+    pub fn feed_start(&self) -> Result<Cursor, FeedError> {
+        Ok(self.store_with_feed()?.feed_start())
+    }
+
+    /// The cursor at the current end of the feed, for a reader that wants only later changes. On a member of a fleet
+    /// it can be about a second old, so the reader may also get some earlier changes.
+    pub fn feed_end(&self) -> Result<Cursor, FeedError> {
+        Ok(self.store_with_feed()?.feed_end())
+    }
+
+    /// An upper bound on the number of changes after `cursor`. It counts several changes to one document
+    /// separately, and is 0 only at the end of the feed. On a member of a fleet, it is far above the real number.
+    pub fn feed_backlog(&self, cursor: &Cursor) -> Result<u64, FeedError> {
+        self.store_with_feed()?.feed_backlog(cursor)
+    }
+
+    /// Like [`feed_end`](Self::feed_end), but asks a shared store.
+    pub async fn read_feed_end(&self) -> Result<Cursor, FeedError> {
+        let known = self.feed_end()?;
+        let Some(store) = self.store.shared() else { return Ok(known) };
+        store.read_feed_end().await.map_err(|error| FeedError::Store(error.to_string()))
+    }
+
+    /// Like [`feed_backlog`](Self::feed_backlog), but a shared store counts the changed documents, up to `MAX_COUNTED`.
+    pub async fn count_changes(&self, cursor: &Cursor) -> Result<u64, FeedError> {
+        let bound = self.feed_backlog(cursor)?;
+        let Some(store) = self.store.shared() else { return Ok(bound) };
+        store.count_changes(cursor, MAX_COUNTED).await.map_err(|error| FeedError::Store(error.to_string()))
+    }
+
+    fn store_with_feed(&self) -> Result<Arc<dyn Storage>, FeedError> {
+        self.store
+            .storage()
+            .map_err(|_| if self.store.exists() { FeedError::Stopped } else { FeedError::NoStore })
+    }
+}

@@ -1,0 +1,139 @@
+//! Reading a document as JSON, and editing it with a JSON value or patch.
+//!
+//! An edit is first applied to a draft, which reads only the parts of the document that the edit names. Every
+//! check happens there, so a refused edit has written nothing. The draft then becomes ordinary edits.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `parse.rs` | JSON text, and the checks of a new value |
+//! | `patch.rs` | what PUT, a merge patch and a JSON patch do to a draft |
+//! | `draft.rs`, `commit.rs` | the draft, and how it is written |
+//! | `convert.rs` | JSON to a document's values and back |
+//! | `options.rs` | which new values become texts and counters |
+//! | `target.rs`, `automerge.rs` | the edits of a `Doc` and of an automerge document |
+
+#[cfg(feature = "gateways")]
+mod automerge;
+mod commit;
+mod convert;
+mod draft;
+mod error;
+mod options;
+mod parse;
+mod patch;
+mod target;
+
+use crdt::Replicated;
+use crdt::doc::AnyDoc;
+use json_patch::PatchOperation;
+use serde_json::Value as Json;
+
+pub use convert::to_json as from_value;
+pub use error::{JsonError, JsonErrorKind};
+pub use options::JsonOptions;
+use target::Target;
+
+/// A change to a document, given as JSON.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum JsonEdit {
+    /// The new content.
+    Put(Json),
+    /// A merge patch (RFC 7386).
+    MergePatch(Json),
+    /// A JSON patch (RFC 6902).
+    JsonPatch(json_patch::Patch),
+}
+
+impl JsonEdit {
+    /// Parses the new content of a document. The text may start with a byte order mark.
+    ///
+    /// # Errors
+    /// The text is not JSON, is nested too deeply, or has an integer that would be rounded.
+    pub fn parse_put(text: &[u8]) -> Result<Self, JsonError> {
+        parse::json(text).map(JsonEdit::Put)
+    }
+
+    /// Parses a merge patch.
+    ///
+    /// # Errors
+    /// Those of [`parse_put`](Self::parse_put).
+    pub fn parse_merge_patch(text: &[u8]) -> Result<Self, JsonError> {
+        parse::json(text).map(JsonEdit::MergePatch)
+    }
+
+    /// Parses a JSON patch.
+    ///
+    /// # Errors
+    /// Those of [`parse_put`](Self::parse_put), and JSON that is not an array of operations or has too many.
+    pub fn parse_json_patch(text: &[u8]) -> Result<Self, JsonError> {
+        parse::operations(parse::json(text)?).map(JsonEdit::JsonPatch)
+    }
+
+    /// Whether the edit is a JSON patch with `test` operations.
+    pub fn has_tests(&self) -> bool {
+        let is_test = |operation| matches!(operation, &PatchOperation::Test(_));
+        matches!(self, JsonEdit::JsonPatch(operations) if operations.iter().any(is_test))
+    }
+
+    /// Whether the edit may copy values, and so write much more than its own size.
+    pub fn may_copy(&self) -> bool {
+        let copies = |operation| matches!(operation, &PatchOperation::Copy(_) | &PatchOperation::Move(_));
+        matches!(self, JsonEdit::JsonPatch(operations) if operations.iter().any(copies))
+    }
+}
+
+/// The content of a document, as `GET /v1/doc/NAME` shows it. It is null for a deleted or typed document.
+pub fn read(doc: &AnyDoc) -> Json {
+    convert::to_json(doc.value())
+}
+
+/// Applies an edit, all of it or nothing. `now` is the time in milliseconds.
+///
+/// # Errors
+/// See [`JsonErrorKind`]. The document is unchanged.
+pub fn write(doc: &mut AnyDoc, now: u64, edit: &JsonEdit, options: &JsonOptions) -> Result<(), JsonError> {
+    write_if(doc, now, edit, options, &mut |_| true)
+}
+
+/// Like [`write()`], but writes nothing unless `admit` accepts the length of the JSON text that the edit copies.
+pub fn write_if(
+    doc: &mut AnyDoc,
+    now: u64,
+    edit: &JsonEdit,
+    options: &JsonOptions,
+    admit: &mut dyn FnMut(usize) -> bool,
+) -> Result<(), JsonError> {
+    options.check()?;
+    let is_new = doc.version().is_empty();
+    let mut apply = |target: &mut dyn Target| {
+        let (draft, copied) = patch::draft(target, edit)?;
+        if !admit(copied) {
+            return Ok(());
+        }
+        commit::commit(&draft, target, options)?;
+        if is_new && !matches!(edit, JsonEdit::JsonPatch(_)) {
+            target.create_if_empty();
+        }
+        Ok(())
+    };
+    let unsupported = |reason| Err(JsonError::new(JsonErrorKind::UnsupportedKind, reason));
+    let result = match doc {
+        AnyDoc::Doc(doc) => doc.transact(now, |tx| apply(&mut target::DocTarget::new(tx))),
+        #[cfg(feature = "gateways")]
+        AnyDoc::Automerge(doc) => {
+            super::automerge::transact(doc, now, |doc| apply(&mut automerge::AutomergeTarget::new(doc)))
+        }
+        #[cfg(feature = "gateways")]
+        AnyDoc::Yjs(_) => unsupported("a Yjs document cannot be edited as JSON; POST a Yjs update instead"),
+        AnyDoc::Deleted(_) => unsupported("the document was deleted"),
+        _ => unsupported("a typed document cannot be edited as JSON; use the commands add and rm, or an app"),
+    };
+    match (result, edit) {
+        // Clients can nest a document more deeply than JSON may, and what was read can always be put back.
+        (Err(error), JsonEdit::Put(json)) if error.kind() == JsonErrorKind::TooDeep && read(doc) == *json => {
+            Ok(())
+        }
+        (result, _) => result,
+    }
+}

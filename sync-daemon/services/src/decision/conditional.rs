@@ -1,0 +1,116 @@
+//! Transactions and reads that the store decides.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crdt::doc::{AnyDoc, Tx};
+use crdt::sync::{DocId, Document, Kind, OpenError};
+use crdt::{Doc, Replicated, VersionVector};
+use sync_daemon_engine::documents::{Documents, Written};
+use sync_daemon_engine::lane::driver::{Driver, Publish};
+use sync_daemon_store::error::PeerError;
+use sync_daemon_store::platform;
+use tokio::sync::oneshot;
+
+use super::{Basis, Decision};
+use crate::decision::linearizable::read_stored;
+
+/// How long a call waits for the database of a fleet.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// What [`Peer::transact_if`] requires. The default requires nothing.
+#[derive(Clone, Debug, Default)]
+#[must_use]
+pub struct Condition {
+    version: Option<VersionVector>,
+    fence: Option<(String, u64)>,
+}
+
+impl Condition {
+    /// Requires that the document has exactly this version.
+    pub fn version(self, version: VersionVector) -> Self {
+        Condition { version: Some(version), ..self }
+    }
+
+    /// Requires that the document has no edits yet.
+    pub fn absent(self) -> Self {
+        self.version(VersionVector::new())
+    }
+
+    /// Requires that the lease of this name is held under this fencing number.
+    pub fn fence(self, lease: impl Into<String>, fence: u64) -> Self {
+        Condition { fence: Some((lease.into(), fence)), ..self }
+    }
+}
+
+/// Like [`transact`](Self::transact), but only if a condition holds. `edit` sees all edits that the store has
+/// committed before its own, and runs again if another member of the fleet commits first. Nobody sees the edit
+/// until it is durable, which it is when this returns.
+pub async fn transact_if<R: Send + 'static>(
+    documents: &Documents,
+    doc: &DocId,
+    condition: &Condition,
+    edit: impl Fn(&mut Tx<'_>) -> R + Send + Sync + 'static,
+) -> Result<Written<R>, PeerError> {
+    let (mut decision, edit) =
+        (Decision::new(documents, doc, true, condition.fence.clone(), PATIENCE), Arc::new(edit));
+    let decide = async {
+        loop {
+            decision.begin().await?;
+            let (id, wanted, edit) = (doc.clone(), condition.version.clone(), Arc::clone(&edit));
+            let (guard, (answer, written)) =
+                (decision.guard().cloned().unwrap_or_default(), oneshot::channel());
+            let edit = move |doc: &mut AnyDoc| {
+                let run = |doc: &mut Doc| {
+                    doc.try_transact(platform::wall_clock_ms(), |tx| Ok::<_, ()>(edit(tx))).ok()
+                };
+                let value = doc.as_doc_mut().and_then(run);
+                (
+                    value.map(|value| Written { value, version: doc.version().clone() }),
+                    Publish::If(Box::new(guard)),
+                )
+            };
+            let begin = move |driver: &mut Driver, now| {
+                let basis = Basis::of(driver, &id);
+                let is_deleted = driver.node.kind(&id) == Some(Kind::DELETED);
+                let begun = match wanted {
+                    Some(wanted) if wanted != *basis.version() && !is_deleted => Err(PeerError::OtherVersion),
+                    _ => driver.edit(now, &id, Kind::DOC, edit, answer).map_err(PeerError::Open),
+                };
+                (basis, begun)
+            };
+            let (basis, begun) = documents.with_doc(doc, begin).await?;
+            if let Err(refusal) = begun {
+                decision.confirm_lasting(basis.version()).await?;
+                return Err(refusal);
+            }
+            let written = match written.await.map_err(|_| PeerError::Stopped)? {
+                Err(PeerError::Conflict | PeerError::Fenced) => continue,
+                written => written?.ok_or(PeerError::OtherKind)?,
+            };
+            if written.version != *basis.version() || decision.confirm(&basis).await? {
+                return Ok(written);
+            }
+        }
+    };
+    documents
+        .store()
+        .await_decision(PATIENCE, decide)
+        .await
+        .unwrap_or_else(|| Err(documents.store().no_answer()))
+}
+
+/// Like [`read`](Self::read), but `read` sees only durable edits, and all that were durable when this was called,
+/// whichever member of a fleet made them. Returns `None` if the document has no edits or was deleted.
+/// [`transact_if`](Self::transact_if) has an example.
+pub async fn read_linearizable<R: Send + 'static>(
+    documents: &Documents,
+    doc: &DocId,
+    read: impl FnOnce(&Doc) -> R + Send + 'static,
+) -> Result<Option<R>, PeerError> {
+    let read = |doc: &mut AnyDoc| match doc.as_doc() {
+        None if doc.kind() != Kind::DELETED => Err(OpenError::OtherKind(doc.kind()).into()),
+        doc => Ok(doc.map(read)),
+    };
+    read_stored(documents, doc, PATIENCE, read).await?.unwrap_or(Ok(None))
+}

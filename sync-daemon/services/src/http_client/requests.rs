@@ -1,0 +1,257 @@
+//! HTTP requests to a daemon, as the command line makes them.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
+use hyper::{HeaderMap, Method, Request, Response, StatusCode, header};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use sync_daemon_engine::dial::{Credentials, Dialer};
+use sync_daemon_engine::net::address::Target;
+
+use super::daemon::DaemonClient;
+
+/// The maximum length of an answer that is read at once.
+const MAX_ANSWER: usize = 256 << 20;
+/// The routes that clients of earlier releases requested at the root of a host, whatever path the address had.
+const ROOT_ROUTES: [&str; 4] = ["/v1/status", "/v1/doc/", "/healthz", "/readyz"];
+const PROBLEM_DETAILS: &[u8] = b"application/problem+json";
+
+/// Keep-alive connections to a daemon. A request opens one if none is idle.
+#[derive(Debug)]
+pub struct Connection {
+    client: DaemonClient,
+    target: Target,
+}
+
+impl Connection {
+    /// Prepares a connection to the daemon at `address`.
+    ///
+    /// # Errors
+    /// If the address or the certificate authority is invalid.
+    pub fn new(credentials: &Credentials, address: &str) -> anyhow::Result<Self> {
+        let target = Target::parse(address)?;
+        let dialer = Dialer::new(credentials, std::slice::from_ref(&target))?;
+        Ok(Connection { client: DaemonClient::new(dialer), target })
+    }
+
+    /// Sends a request, at most once. Its URI is that of a route, such as `/v1/status`. The time limit applies to the
+    /// headers, and then to each silence in the body.
+    ///
+    /// # Errors
+    /// If the daemon cannot be reached or does not answer in time. It may have received the request nevertheless.
+    pub async fn send(&self, request: Request<Bytes>, within: Duration) -> anyhow::Result<Answer> {
+        let sent = self.client.send(&self.target, request.map(Full::new));
+        Ok(Answer { response: limit(within, async { Ok(sent.await?) }).await?, within })
+    }
+}
+
+/// Why a daemon has refused a request.
+#[derive(Clone, Debug, Default, serde::Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Problem {
+    /// The stable name of the error. It is empty if the answer was not in the form of problem details.
+    pub code: String,
+    /// The explanation for people, or the whole body of an answer in another form.
+    pub detail: String,
+}
+
+/// A response whose body is read as it arrives.
+#[derive(Debug)]
+pub struct Answer {
+    response: Response<Incoming>,
+    /// The longest wait for the next chunk.
+    within: Duration,
+}
+
+impl Answer {
+    /// The status code.
+    pub fn status(&self) -> StatusCode {
+        self.response.status()
+    }
+
+    /// The headers.
+    pub fn headers(&self) -> &HeaderMap {
+        self.response.headers()
+    }
+
+    /// The next part of the body, or `None` at its end.
+    ///
+    /// # Errors
+    /// If the body is cut short, or the daemon is silent for too long.
+    pub async fn chunk(&mut self) -> anyhow::Result<Option<Bytes>> {
+        loop {
+            let body = self.response.body_mut();
+            let Some(frame) = limit(self.within, async { Ok(body.frame().await.transpose()?) }).await? else {
+                return Ok(None);
+            };
+            if let Ok(data) = frame.into_data() {
+                return Ok(Some(data));
+            }
+        }
+    }
+
+    /// The rest of the body.
+    ///
+    /// # Errors
+    /// As [`chunk`](Self::chunk), or if the body is too long.
+    pub async fn bytes(mut self) -> anyhow::Result<Vec<u8>> {
+        let mut body = Vec::new();
+        while let Some(chunk) = self.chunk().await? {
+            anyhow::ensure!(
+                body.len() + chunk.len() <= MAX_ANSWER,
+                "the answer is longer than {} MiB",
+                MAX_ANSWER >> 20
+            );
+            body.extend_from_slice(&chunk);
+        }
+        Ok(body)
+    }
+
+    /// The rest of the body as text. Of problem details, this is only the line that explains the error.
+    ///
+    /// # Errors
+    /// As [`bytes`](Self::bytes), or if the body is not UTF-8.
+    pub async fn text(self) -> anyhow::Result<String> {
+        if self.is_problem() {
+            return Ok(self.problem().await?.detail + "\n");
+        }
+        Ok(String::from_utf8(self.bytes().await?)?)
+    }
+
+    /// Reads the body of an error.
+    ///
+    /// # Errors
+    /// As [`bytes`](Self::bytes).
+    pub async fn problem(self) -> anyhow::Result<Problem> {
+        let (is_problem, body) = (self.is_problem(), self.bytes().await?);
+        let details = is_problem.then(|| serde_json::from_slice(&body).ok()).flatten();
+        let text = || String::from_utf8_lossy(&body).trim_end().to_owned();
+        Ok(details.unwrap_or_else(|| Problem { code: String::new(), detail: text() }))
+    }
+
+    fn is_problem(&self) -> bool {
+        let content_type = self.headers().get(header::CONTENT_TYPE);
+        content_type.is_some_and(|name| name.as_bytes().starts_with(PROBLEM_DETAILS))
+    }
+}
+
+/// Gets a path from a daemon at `host:port`. Returns the status and body of the answer.
+///
+/// # Errors
+/// If the daemon cannot be reached or does not answer `within` this time.
+pub async fn get(address: &str, path: &str, within: Duration) -> anyhow::Result<(StatusCode, String)> {
+    ask(&Credentials::default(), address, Method::GET, path, within).await
+}
+
+/// The same with any method, with credentials, or from a daemon at `wss://host`.
+///
+/// # Errors
+/// As [`get`].
+pub async fn ask(
+    credentials: &Credentials,
+    address: &str,
+    method: Method,
+    path: &str,
+    within: Duration,
+) -> anyhow::Result<(StatusCode, String)> {
+    limit(within, async { read(stream(credentials, address, method, path, within).await?).await }).await
+}
+
+/// Like [`ask`], for a body of any length. The time limit applies to each silence, not to the whole response.
+///
+/// # Errors
+/// As [`get`].
+pub async fn stream(
+    credentials: &Credentials,
+    address: &str,
+    method: Method,
+    path: &str,
+    within: Duration,
+) -> anyhow::Result<Answer> {
+    let Connection { client, target } = Connection::new(credentials, address)?;
+    let send = async {
+        let response = send_empty(&client, &target, method.clone(), path).await?;
+        let may_be_at_root = is_missing(&response) && ROOT_ROUTES.iter().any(|route| path.starts_with(route));
+        if may_be_at_root && is_only_an_endpoint(&client, &target).await? {
+            return send_empty(&client, &target.at_root(), method, path).await;
+        }
+        Ok(response)
+    };
+    Ok(Answer { response: limit(within, send).await?, within })
+}
+
+async fn send_empty(
+    client: &DaemonClient,
+    target: &Target,
+    method: Method,
+    path: &str,
+) -> anyhow::Result<Response<Incoming>> {
+    Ok(client.send(target, Request::builder().method(method).uri(path).body(Full::default())?).await?)
+}
+
+fn is_missing(response: &Response<Incoming>) -> bool {
+    [StatusCode::NOT_FOUND, StatusCode::METHOD_NOT_ALLOWED, StatusCode::UPGRADE_REQUIRED]
+        .contains(&response.status())
+}
+
+/// Whether a proxy passes only the WebSocket endpoint under the target's path, and no other routes.
+async fn is_only_an_endpoint(client: &DaemonClient, target: &Target) -> anyhow::Result<bool> {
+    if !target.has_prefix() || !is_missing(&send_empty(client, target, Method::GET, "/healthz").await?) {
+        return Ok(false);
+    }
+    let endpoint = send_empty(client, &target.at_root(), Method::GET, target.path()).await?;
+    Ok(endpoint.status() == StatusCode::UPGRADE_REQUIRED)
+}
+
+/// Posts a JSON body. The request is sent only once.
+///
+/// # Errors
+/// As [`get`]. The daemon may have received the request nevertheless.
+pub async fn post_json(
+    credentials: &Credentials,
+    address: &str,
+    path: &str,
+    body: Vec<u8>,
+    within: Duration,
+) -> anyhow::Result<(StatusCode, String)> {
+    send_json(credentials, address, Method::POST, path, body, within).await
+}
+
+/// Like [`post_json`], with any method.
+///
+/// # Errors
+/// As [`post_json`].
+pub async fn send_json(
+    credentials: &Credentials,
+    address: &str,
+    method: Method,
+    path: &str,
+    body: Vec<u8>,
+    within: Duration,
+) -> anyhow::Result<(StatusCode, String)> {
+    let connection = Connection::new(credentials, address)?;
+    let request =
+        Request::builder().method(method).uri(path).header(header::CONTENT_TYPE, "application/json");
+    let request = request.body(body.into())?;
+    limit(within, async { read(connection.send(request, within).await?).await }).await
+}
+
+async fn read(answer: Answer) -> anyhow::Result<(StatusCode, String)> {
+    Ok((answer.status(), answer.text().await?))
+}
+
+async fn limit<T>(within: Duration, work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    tokio::time::timeout(within, work).await.map_err(|_| anyhow::anyhow!("no answer within {within:?}"))?
+}
+
+/// Percent-encodes a name for use in a path or a query. Slashes are encoded only in a name that a proxy would
+/// normalize, such as `a//b` or `a/../b`.
+pub fn encode_percent(name: &str) -> String {
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+    const KEEPING_SLASHES: &AsciiSet = &RESERVED.remove(b'/');
+    let is_normal = !name.contains("//") && name.split('/').all(|part| part != "." && part != "..");
+    utf8_percent_encode(name, if is_normal { KEEPING_SLASHES } else { RESERVED }).to_string()
+}

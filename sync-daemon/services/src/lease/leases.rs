@@ -1,0 +1,131 @@
+//! [`Leases`]: takes each operation on a lease to whoever decides it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crdt::sync::Role;
+use sync_daemon_engine::peers::Peers;
+use sync_daemon_engine::store_handle::StoreHandle;
+use sync_daemon_engine::wire::sockets::Sockets;
+use tokio::time::Instant;
+
+use super::decider::{Authority, Choice};
+use super::operation::{Operation, Outcome};
+use super::remote::Remote;
+use super::{Lease, LeaseError, LeaseGuard, LeaseOptions, random_holder};
+use crate::http_client::daemon::DaemonClient;
+
+/// The longest wait in one request. Proxies commonly end a request after a minute.
+const MAX_WAIT: Duration = Duration::from_secs(25);
+/// The pause before a request that has failed is repeated.
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// The leases of a peer, whoever decides them.
+#[derive(Clone, Debug)]
+pub struct Leases(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    choice: Choice,
+    role: Role,
+    peers: Peers,
+    client: DaemonClient,
+    store: StoreHandle,
+    sockets: Sockets,
+}
+
+impl Leases {
+    pub fn new(choice: Choice, role: Role, peers: Peers, store: StoreHandle, sockets: Sockets) -> Self {
+        let client = DaemonClient::new(peers.dialer().clone());
+        Leases(Arc::new(Inner { choice, role, peers, client, store, sockets }))
+    }
+
+    /// Who decides leases, conditional writes and linearizable reads at the moment.
+    pub fn authority(&self) -> Authority {
+        self.0.choice.authority(self.0.role, &self.0.peers, &self.0.client)
+    }
+
+    /// Runs an operation in this peer's store. A wait for a lease ends when the peer is about to stop.
+    pub async fn decide(&self, name: &str, operation: Operation<'_>) -> Outcome {
+        operation.decide(&self.0.store, name, || self.0.sockets.is_leaving()).await
+    }
+
+    /// Acquires a lease, or extends it if the same holder has it. A lease is named and authorized like a document.
+    pub async fn acquire(&self, name: &str, options: &LeaseOptions) -> Result<Lease, LeaseError> {
+        Ok(self.client().acquire(name, options).await?.0)
+    }
+
+    /// Makes a lease last for at least `ttl` from now. A renewal never shortens it.
+    pub async fn renew(&self, name: &str, fence: u64, ttl: Duration) -> Result<Lease, LeaseError> {
+        self.client().renew(name, fence, ttl).await
+    }
+
+    /// Ends a lease, so that the next holder need not wait for it to expire.
+    pub async fn release(&self, name: &str, fence: u64) -> Result<(), LeaseError> {
+        self.client().run(name, Operation::Release { fence }).await.map(drop)
+    }
+
+    /// The lease of this name, or `None` if nobody holds it.
+    pub async fn get(&self, name: &str) -> Result<Option<Lease>, LeaseError> {
+        self.client().run(name, Operation::Get).await
+    }
+
+    /// Acquires a lease, and renews it until the returned guard is dropped. This elects a leader:
+    pub async fn hold(&self, name: &str, options: &LeaseOptions) -> Result<LeaseGuard, LeaseError> {
+        LeaseGuard::acquire(self.client(), name, options).await
+    }
+
+    fn client(&self) -> LeaseClient {
+        LeaseClient::Peer(self.clone())
+    }
+}
+
+/// Takes operations to the store that decides them.
+#[derive(Clone, Debug)]
+pub(super) enum LeaseClient {
+    /// Through a peer, which is not kept running.
+    Peer(Leases),
+    Remote(Remote),
+}
+
+impl LeaseClient {
+    pub(super) async fn run(&self, name: &str, operation: Operation<'_>) -> Outcome {
+        let leases = match self {
+            LeaseClient::Remote(remote) => return remote.run(name, operation).await,
+            LeaseClient::Peer(leases) if leases.0.store.is_stopped() => return Err(LeaseError::Stopped),
+            LeaseClient::Peer(leases) => leases,
+        };
+        match leases.authority() {
+            Authority::Local => leases.decide(name, operation).await,
+            Authority::Remote(remote) => remote.run(name, operation).await,
+            Authority::Nobody(reason) => Err(LeaseError::NoDecider(reason.to_owned())),
+        }
+    }
+
+    /// Also returns when the successful request was sent.
+    pub(super) async fn acquire(
+        &self,
+        name: &str,
+        options: &LeaseOptions,
+    ) -> Result<(Lease, Instant), LeaseError> {
+        // All attempts use one holder, so that the next one finds a grant whose response was lost.
+        let holder = options.holder.clone().unwrap_or_else(random_holder);
+        let started = Instant::now();
+        let left = || options.wait.saturating_sub(started.elapsed());
+        loop {
+            let operation =
+                Operation::Acquire { holder: &holder, ttl: options.ttl, wait: left().min(MAX_WAIT) };
+            let sent = Instant::now();
+            match self.run(name, operation).await {
+                Err(LeaseError::Held(_) | LeaseError::Unavailable(_)) if !left().is_zero() => {
+                    tokio::time::sleep(RETRY_PAUSE.min(left())).await;
+                }
+                outcome => return Ok((outcome?.ok_or(LeaseError::Lost)?, sent)),
+            }
+        }
+    }
+
+    pub(super) async fn renew(&self, name: &str, fence: u64, ttl: Duration) -> Result<Lease, LeaseError> {
+        self.run(name, Operation::Renew { fence, ttl }).await?.ok_or(LeaseError::Lost)
+    }
+}

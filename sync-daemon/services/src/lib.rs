@@ -1,0 +1,22 @@
+//! The services of [`sync-daemon`](https://docs.rs/sync-daemon). Each is given the handles of the engine that it needs.
+//!
+//! Apps use `sync-daemon`. Whatever it does not re-export can change in any release.
+
+#![allow(missing_docs, missing_debug_implementations)] // most items are public only for the crates above
+
+pub mod accounting;
+pub mod auth;
+pub mod backup;
+pub mod builtin;
+pub mod changes;
+pub mod command;
+pub mod content;
+pub mod decision;
+pub mod http_client;
+pub mod jobs;
+pub mod lease;
+pub mod metrics;
+pub mod retention;
+pub mod topology;
+pub mod versions;
+pub mod webhook;

@@ -1,0 +1,185 @@
+//! The errors of a peer.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use thiserror::Error;
+
+/// A peer could not be started. Nothing is left running, and nothing on disk was changed.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// The address cannot be listened on.
+    #[error("cannot listen on {address}")]
+    Listen {
+        /// The address.
+        address: SocketAddr,
+        /// The cause.
+        source: std::io::Error,
+    },
+    /// The address can be reached from other machines, and the configuration neither protects nor explicitly allows that.
+    #[error(
+        "{address} can be reached from other machines, and anyone there could read and write everything, or read the traffic: use \
+         --keys, --tls-cert and --tls-key, or allow it with --insecure"
+    )]
+    Exposed {
+        /// The address.
+        address: SocketAddr,
+    },
+    /// The data directory cannot be created or written to.
+    #[error("cannot use the data directory {}", path.display())]
+    DataDir {
+        /// The directory.
+        path: PathBuf,
+        /// The cause.
+        source: std::io::Error,
+    },
+    /// Another process has the store open.
+    #[error("another process is using {}: each daemon needs its own data directory", path.display())]
+    InUse {
+        /// The store's file.
+        path: PathBuf,
+    },
+    /// The store cannot be opened: it is damaged, it has a newer format, or it contains Yjs or Automerge
+    /// documents and the `gateways` feature is off. Its file was not changed.
+    #[error("cannot open the store {}: {reason}; the file was not changed", path.display())]
+    Store {
+        /// The store's file.
+        path: PathBuf,
+        /// The cause.
+        reason: String,
+    },
+    /// A certificate or its key cannot be used.
+    #[error("cannot use the certificate {}: {reason}", path.display())]
+    Certificate {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        reason: String,
+    },
+    /// The interest exceeds the limit on names and prefixes.
+    #[error(
+        "too many names and prefixes in the interest: use one prefix for many documents instead of their names"
+    )]
+    TooManyInterests,
+    /// A peer's address is not of the form `ws://host:port` or `wss://host`.
+    #[error("{address:?} is not a valid peer address: expected ws://host:port or wss://host")]
+    Address {
+        /// The invalid address.
+        address: String,
+    },
+    /// A retention period is set, but there is no store to trim.
+    #[error("a retention period needs a data directory or a database")]
+    RetentionWithoutStore,
+    /// A setting for authentication, a key set, or the list of revocations cannot be used.
+    #[error("{reason}")]
+    Auth {
+        /// What cannot be used, and why.
+        reason: String,
+    },
+    /// A webhook is set, but there is no store, and so no change feed to send from.
+    #[error("a webhook needs a data directory")]
+    WebhookWithoutStore,
+    /// Periodic versions are configured, but there is no store to keep them.
+    #[error("periodic versions need a data directory")]
+    VersionsWithoutStore,
+    /// The database or the bus of a fleet cannot be used, or the other settings do not fit them.
+    #[error("{reason}")]
+    Fleet {
+        /// What is wrong. It never contains a password.
+        reason: String,
+    },
+    /// The [decider](sync_daemon::PeerOptions::decider) is not valid, or does not fit the other settings.
+    #[error("{reason}")]
+    Decider {
+        /// What is wrong.
+        reason: String,
+    },
+}
+
+/// A call on a peer failed.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum PeerError {
+    /// The peer has been shut down.
+    #[error("the peer has been shut down; nothing was done")]
+    Stopped,
+    /// The document cannot be opened; nothing changed.
+    #[error(transparent)]
+    Open(#[from] crdt::sync::OpenError),
+    /// The delta was not applied; nothing changed.
+    #[error(transparent)]
+    Apply(#[from] crdt::ApplyError),
+    /// The edit could not be synced, so it was refused; nothing changed.
+    #[error(transparent)]
+    Edit(#[from] crdt::doc::EditError),
+    /// No daemon that this peer is linked to carries the document. Edits stay here and count as
+    /// [unsynced](sync_daemon::Progress::unsynced) until one does.
+    #[error("no linked daemon carries this document (they carry {carried}); edits to it stay on this peer")]
+    NotCarried {
+        /// What these daemons carry.
+        carried: String,
+    },
+    /// This peer may read the document but not write to it. Edits stay here and count as [unsynced](sync_daemon::Progress::unsynced)
+    /// until it may.
+    #[error(
+        "this peer may not write to this document (it may write to {writable}), because its access token does not allow it or the daemon is read-only; its edits stay on this peer"
+    )]
+    ReadOnly {
+        /// What this peer may write to.
+        writable: String,
+    },
+    /// The app's closure panicked. What it had written before is kept and replicated, except in a typed
+    /// document, which is unchanged.
+    #[error(
+        "the closure panicked; the changes that it made before the panic are kept, except in a typed document"
+    )]
+    Panicked,
+    /// The document is not of the kind that this call needs.
+    #[error("the document is of a different kind; it was not changed")]
+    OtherKind,
+    /// The interest has reached its limit of a few thousand names and prefixes. Give the documents a common
+    /// prefix, and subscribe to that.
+    #[error(
+        "too many names and prefixes in the interest: subscribe to one prefix for many documents instead of their names"
+    )]
+    TooManyInterests,
+    /// This daemon has no data directory: edits are in memory and replicated, but never durable here.
+    #[error("this daemon has no data directory, so it cannot make edits durable; edits are in memory only")]
+    NoStore,
+    /// The store has failed, and edits are no longer saved to disk. The peer keeps running in memory.
+    #[error("the store has failed: {0}")]
+    Store(String),
+    /// A typed document cannot be read or edited as this type; nothing changed.
+    #[error(transparent)]
+    Type(#[from] crdt::typed::TypeError),
+    /// The linked daemons have a document of this name with another kind or type, which
+    /// [`Event::Refused`](sync_daemon::Event::Refused) names. The local document and its edits stay here.
+    #[error("the daemon has a document of this name with another type; the local edits stay on this peer")]
+    Incompatible,
+    /// The linked daemons do not accept this app's edits, because of a quota, their authors or their timestamps.
+    /// The edits stay here, and are sent again when a daemon can take them.
+    #[error("{reason}")]
+    Refused {
+        /// What a daemon has said.
+        reason: String,
+    },
+    /// The database cannot be reached. The peer recovers by itself when it is back.
+    #[error("the database is unavailable: {0}")]
+    Unavailable(String),
+    /// A conditional edit was refused, because another daemon of the fleet changed the document first.
+    #[error("another daemon has changed the document in the meantime; nothing was written")]
+    Conflict,
+    /// An edit was refused, because its lease is not held under its fencing number.
+    #[error("the lease has expired or has another fencing number; nothing was written")]
+    Fenced,
+    /// An edit was refused, because the document does not have the version in its [`Condition`](sync_daemon::Condition).
+    #[error("the document does not have the required version; nothing was written")]
+    OtherVersion,
+    /// The call needs a peer that [decides](sync_daemon::Peer::decides); nothing was done.
+    #[error(
+        "this peer does not decide conditional writes and linearizable reads: use the HTTP API of a member of a fleet, \
+         of a single daemon, or of the decider of a mesh"
+    )]
+    NotDecider,
+}

@@ -1,0 +1,21 @@
+//! The lowest layer of [`sync-daemon`](https://docs.rs/sync-daemon): the interface of a store, the embedded store, and
+//! what all layers need from the machine.
+//!
+//! Apps use `sync-daemon` or `sync-daemon-client`. Whatever these do not re-export can change in any release.
+
+#![allow(missing_docs, missing_debug_implementations)] // most items are public only for the crates above
+
+pub mod backoff;
+pub mod embedded;
+pub mod error;
+pub mod feed;
+pub mod lanes;
+pub mod lease;
+pub mod platform;
+#[cfg(feature = "simulation")]
+pub mod simulation;
+pub mod storage;
+pub mod supervisor;
+pub mod throttle;
+pub mod uptime;
+pub mod version_token;

@@ -1,0 +1,69 @@
+//! The operations on directories that differ between Unix and Windows.
+//!
+//! The store's files need nothing special: redb does positional I/O and file locking on both, and the store
+//! closes a file before it renames or removes it.
+
+use std::fs::{DirBuilder, File};
+use std::io;
+use std::path::Path;
+
+/// Creates a directory unless it exists. On Unix, only its owner can read it. On Windows it inherits the
+/// permissions of its parent.
+pub(crate) fn create_private_directory(dir: &Path) -> io::Result<()> {
+    let mut builder = DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    builder.recursive(true).create(dir) // it may exist already, or be created concurrently
+}
+
+/// Waits for an exclusive lock on a directory, which lasts until the file is dropped. Returns `None` on file
+/// systems that have no locks.
+pub(crate) fn lock_directory(dir: &Path) -> Option<File> {
+    let file = if cfg!(windows) {
+        // Windows cannot lock a directory, so an empty file in it takes the lock.
+        File::options().write(true).create(true).truncate(false).open(dir.join("store.lock"))
+    } else {
+        File::open(dir)
+    };
+    file.ok().filter(|file| file.lock().is_ok())
+}
+
+/// Returns once the files that were created, renamed or removed in a directory are durable under their names.
+#[cfg(not(windows))]
+pub(crate) fn sync_directory(dir: &Path) -> io::Result<()> {
+    File::open(dir)?.sync_all()
+}
+
+/// Returns once the files that were created, renamed or removed in a directory are durable under their names.
+/// Does nothing on a file system that cannot flush a directory, as on some network shares.
+#[cfg(windows)]
+pub(crate) fn sync_directory(dir: &Path) -> io::Result<()> {
+    use std::os::windows::fs::OpenOptionsExt;
+
+    /// `CreateFile` opens a directory only with this flag.
+    const FILE_FLAG_BACKUP_SEMANTICS: u32 = 0x0200_0000;
+    /// `ERROR_INVALID_FUNCTION`, `ERROR_ACCESS_DENIED`, `ERROR_NOT_SUPPORTED` and `ERROR_INVALID_PARAMETER`.
+    const CANNOT_FLUSH: [i32; 4] = [1, 5, 50, 87];
+
+    // Flushing requires write access.
+    let opened = File::options().write(true).custom_flags(FILE_FLAG_BACKUP_SEMANTICS).open(dir);
+    match opened.and_then(|dir| dir.sync_all()) {
+        Err(error) if error.raw_os_error().is_some_and(|code| CANNOT_FLUSH.contains(&code)) => Ok(()),
+        result => result,
+    }
+}
+
+/// Replaces a small file atomically and durably. On Unix, only its owner can read it.
+pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let temporary = path.with_extension("new");
+    let mut options = File::options();
+    options.write(true).create(true).truncate(true);
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let mut file = options.open(&temporary)?;
+    io::Write::write_all(&mut file, bytes)?;
+    file.sync_all()?;
+    drop(file);
+    std::fs::rename(&temporary, path)?;
+    path.parent().map_or(Ok(()), sync_directory)
+}

@@ -1,0 +1,80 @@
+//! The forms in which documents go into a store and come out of it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crdt::doc::AnyDoc;
+use crdt::sync::{DocId, Interest, Kind};
+use crdt::{Delta, VersionVector};
+
+/// A delta of a document, to be stored.
+#[derive(Clone, Debug)]
+pub struct Record {
+    pub doc: DocId,
+    pub kind: Kind,
+    pub delta: Arc<Delta>,
+}
+
+impl Record {
+    pub fn version(&self) -> VersionVector {
+        self.delta.spans.iter().map(|span| (span.replica, span.to)).collect()
+    }
+}
+
+/// A document and the size of its deltas, in bytes; `None` if it is unreadable.
+pub type Read = Option<(Box<AnyDoc>, usize)>;
+
+/// A set of document names.
+#[derive(Clone, Debug)]
+pub struct Selection {
+    scope: Interest,
+    after: String,
+    /// In lower case.
+    contains: String,
+}
+
+impl Selection {
+    /// The names within `scope` that come after `after`, and contain a text in upper or lower case.
+    pub fn new(scope: Interest, after: &str, contains: &str) -> Self {
+        Selection { scope, after: after.to_owned(), contains: contains.to_lowercase() }
+    }
+
+    pub fn includes(&self, doc: &DocId) -> bool {
+        doc.as_str() > self.after.as_str() && self.scope.includes(doc) && self.has_text(doc.as_str())
+    }
+
+    pub fn after(&self) -> &str {
+        &self.after
+    }
+
+    pub fn has_text(&self, name: &str) -> bool {
+        self.contains.is_empty() || name.to_lowercase().contains(&self.contains)
+    }
+
+    /// The parts of the scope, in order and without overlaps: where each starts, and whether it is a prefix.
+    pub fn ranges(&self) -> BTreeMap<&str, bool> {
+        let prefixes = self.scope.outermost();
+        let names = self.scope.names.iter().map(DocId::as_str);
+        let names = names.filter(|name| !prefixes.iter().any(|prefix| name.starts_with(prefix)));
+        names.map(|name| (name, false)).chain(prefixes.iter().map(|prefix| (*prefix, true))).collect()
+    }
+}
+
+/// What the store has of a document.
+#[derive(Debug)]
+pub struct Stored {
+    pub doc: DocId,
+    pub kind: Kind,
+    pub version: VersionVector,
+    pub bytes: u64,
+}
+
+pub fn kind_name(kind: Kind) -> &'static str {
+    match kind {
+        Kind::AUTOMERGE => "automerge",
+        Kind::YJS => "yjs",
+        Kind::TYPED => "typed",
+        Kind::DELETED => "deleted",
+        _ => "doc",
+    }
+}

@@ -1,0 +1,70 @@
+//! Side records: durable key-value pairs that are not documents, and are not replicated.
+
+/// The namespace of a side record. Its number is the first byte of the stored key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Space {
+    /// How far the daemon's own readers of the change feed have got.
+    Cursors = 0,
+    /// The results of writes with an idempotency key.
+    Idempotency = 1,
+    /// Saved versions of documents.
+    Versions = 2,
+    /// The [leases](sync_daemon::lease) of users.
+    Leases = 3,
+    /// The leases with which daemons on one store decide who does a job.
+    Roles = 4,
+    /// The revocations and the copy of an identity provider's keys, in a shared store.
+    Auth = 5,
+    /// What the daemons on a shared store tell each other for quotas.
+    Quotas = 6,
+    /// The clock, the time marks and the notices of [retention](sync_daemon::retention), in a shared store.
+    Retention = 7,
+    /// The [uptime](crate::uptime) of the store.
+    Clock = 8,
+}
+
+impl Space {
+    /// The key under which a record of this space is stored.
+    pub fn key(self, key: &[u8]) -> Vec<u8> {
+        [&[self as u8], key].concat()
+    }
+}
+
+/// A change to a side record.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SideWrite {
+    /// Sets the value of a key.
+    Put(Space, Vec<u8>, Vec<u8>),
+    /// Removes a key, if it exists.
+    Delete(Space, Vec<u8>),
+}
+
+/// A key and its value.
+pub type SideRecord = (Vec<u8>, Vec<u8>);
+
+/// The first `limit` side records whose keys start with `prefix` and come after `after`.
+#[derive(Clone, Debug)]
+pub struct SideScan {
+    pub space: Space,
+    pub prefix: Vec<u8>,
+    pub after: Option<Vec<u8>>,
+    pub limit: usize,
+    /// If not, the values are returned empty.
+    pub with_values: bool,
+}
+
+/// A compare-and-set of a side record.
+#[derive(Clone, Debug)]
+pub struct Swap {
+    pub space: Space,
+    pub key: Vec<u8>,
+    /// `None` if the record must not exist.
+    pub old: Option<Vec<u8>>,
+    pub new: Vec<u8>,
+}
+
+impl Swap {
+    pub fn into_write(self) -> SideWrite {
+        SideWrite::Put(self.space, self.key, self.new)
+    }
+}
