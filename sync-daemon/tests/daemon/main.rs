@@ -19,6 +19,7 @@ mod eviction;
 mod feed;
 mod history;
 mod http;
+mod http_client;
 mod identity;
 mod json;
 mod keys;
