@@ -147,60 +147,54 @@
 //!
 //! `docs/formats.md` in the repository specifies all encodings.
 
-#![cfg_attr(not(feature = "doc"), no_std)]
+#![no_std]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-extern crate alloc;
-
-#[macro_use]
-mod util;
-
-mod clock;
-pub mod codec;
-mod delta;
 #[cfg(feature = "doc")]
 pub mod doc;
-pub mod dots;
-#[cfg(feature = "doc")]
-pub mod graph;
-mod interop;
-mod ops;
-#[cfg(feature = "serde")]
-pub mod plain;
-pub mod replica;
-#[cfg(feature = "sync")]
-pub mod sync;
 #[cfg(feature = "testkit")]
-pub mod testkit;
-#[cfg(feature = "doc")]
-pub mod text;
-pub mod traits;
-#[cfg(feature = "sync")]
-pub mod typed;
-mod types;
+mod fuzz_crdt;
 
-pub use clock::hlc::Hlc;
-pub use clock::id::{BadReplicaId, Dot, ReplicaId, Span};
-pub use clock::version::VersionVector;
-pub use clock::{context, dvv, lease, matrix};
+#[doc(inline)]
+pub use crdt_core::{
+    Applied, ApplyError, BadReplicaId, Delta, Dot, Hlc, ReplicaId, Replicated, Span, VersionVector, causal,
+    codec, context, counter, dots, dvv, flag, lease, log, map, matrix, one_of, oplog, register, replica, set,
+    traits, tree,
+};
 #[cfg(feature = "derive")]
 #[doc = include_str!("derive.md")]
 pub use crdt_derive::Crdt;
 #[cfg(feature = "derive")]
 pub use crdt_derive::{Decode, Encode};
-pub use delta::{Applied, ApplyError, Delta, Replicated};
+#[cfg(feature = "serde")]
+#[doc(inline)]
+pub use crdt_doc::plain;
+#[cfg(feature = "doc")]
+#[doc(inline)]
+pub use crdt_doc::{graph, text};
+#[cfg(feature = "automerge")]
+#[doc(inline)]
+pub use crdt_interop::automerge;
+#[cfg(feature = "sync")]
+#[doc(inline)]
+pub use crdt_interop::typed;
+#[cfg(feature = "yjs")]
+#[doc(inline)]
+pub use crdt_interop::yjs;
+#[cfg(feature = "sync")]
+#[doc(inline)]
+pub use crdt_sync as sync;
+#[cfg(feature = "testkit")]
+#[doc(inline)]
+pub use crdt_testkit as testkit;
+#[cfg(feature = "arbitrary")]
+#[doc(inline)]
+pub use crdt_testkit::arbitrary;
+#[cfg(feature = "proptest")]
+#[doc(inline)]
+pub use crdt_testkit::strategy;
 #[cfg(feature = "doc")]
 pub use doc::Doc;
-#[cfg(feature = "automerge")]
-pub use interop::automerge;
-#[cfg(feature = "yjs")]
-pub use interop::yjs;
-pub use ops::{causal, oplog};
-#[cfg(feature = "arbitrary")]
-pub use testkit::arbitrary;
-#[cfg(feature = "proptest")]
-pub use testkit::strategy;
-pub use types::{counter, flag, log, map, one_of, register, set, tree};
 
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]

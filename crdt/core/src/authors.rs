@@ -1,5 +1,7 @@
 //! [`Authors`]: which subject each event of a document came from, and whom each replica id belongs to.
 
+pub mod section;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -129,34 +131,40 @@ impl Authors {
         records.fill(Span { after, ..events }, &attribution);
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_empty(&self) -> bool {
         self.0.is_none()
     }
 
     /// The subjects that an id belongs to.
-    pub(super) fn owners(&self, replica: ReplicaId) -> impl Iterator<Item = &Arc<str>> {
+    #[doc(hidden)]
+    pub fn owners(&self, replica: ReplicaId) -> impl Iterator<Item = &Arc<str>> {
         let from = self.0.iter().flat_map(move |records| records.owners.range((replica, Arc::default())..));
         from.take_while(move |(of, _)| *of == replica).map(|(_, subject)| subject)
     }
 
     /// Some id that belongs to another subject than this one.
-    pub(crate) fn owned_by_other(&self, subject: Option<&str>) -> Option<ReplicaId> {
+    #[doc(hidden)]
+    pub fn owned_by_other(&self, subject: Option<&str>) -> Option<ReplicaId> {
         let mut owners = self.0.iter().flat_map(|records| &records.owners);
         owners.find(|(_, owner)| Some(&**owner) != subject).map(|(replica, _)| *replica)
     }
 
     /// Whether a daemon is known to write under this id.
-    pub(super) fn is_daemon(&self, replica: ReplicaId) -> bool {
+    #[doc(hidden)]
+    pub fn is_daemon(&self, replica: ReplicaId) -> bool {
         let first = self.within(Span { replica, after: 0, to: u64::MAX }).next();
         first.is_some_and(|(_, attribution)| attribution.basis == Basis::Caller)
     }
 
     /// Records that the owner of these events has tried to deliver them.
-    pub(super) fn record_offer(&mut self, events: Span) {
+    #[doc(hidden)]
+    pub fn record_offer(&mut self, events: Span) {
         self.0.get_or_insert_default().offered.advance(events.replica, events.to);
     }
 
-    pub(super) fn is_offered(&self, events: Span) -> bool {
+    #[doc(hidden)]
+    pub fn is_offered(&self, events: Span) -> bool {
         self.0.as_ref().is_some_and(|records| records.offered.get(events.replica) >= events.to)
     }
 }

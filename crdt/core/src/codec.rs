@@ -9,8 +9,6 @@
 //! because snapshots encode dots and timestamps more compactly than plain integers.
 
 mod compact;
-#[cfg(feature = "doc")]
-pub(crate) mod compress;
 mod primitives;
 mod reader;
 mod type_name;
@@ -24,9 +22,14 @@ use crate::clock::id::{Dot, ReplicaId};
 use crate::util::sort::LeanSort;
 
 use compact::Previous;
-pub(crate) use reader::DuplicateCheck;
+#[doc(hidden)]
+pub use reader::DuplicateCheck;
 pub use reader::Reader;
 pub use type_name::TypeName;
+
+/// Compressed data whose weight is at most this many bytes may have any ratio of compression.
+#[doc(hidden)]
+pub const FREE_WEIGHT: usize = 8 << 20;
 
 /// Why decoding failed. Nothing was changed by the attempt.
 ///
@@ -481,7 +484,6 @@ pub(crate) fn read_body<T>(
 /// let (format, content) = (file[4], &file[5..file.len() - 4]);
 /// assert_eq!(crdt::codec::seal(b"CRDT", format, content), file);
 /// ```
-#[cfg(feature = "doc")]
 pub fn seal(magic: &[u8; 4], format: u8, payload: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(payload.len() + 9);
     bytes.extend(magic);
@@ -496,13 +498,15 @@ pub(crate) fn seal_compact<T: Encode>(magic: [u8; 4], format: u8, value: &T) -> 
     with_checksum(to_compact_bytes(value, &[a, b, c, d, format]))
 }
 
-pub(crate) fn with_checksum(mut bytes: Vec<u8>) -> Vec<u8> {
+#[doc(hidden)]
+pub fn with_checksum(mut bytes: Vec<u8>) -> Vec<u8> {
     bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
     bytes
 }
 
 /// Checks the envelope that [`seal`] wrote, and returns its format and payload.
-pub(crate) fn unseal<'a>(
+#[doc(hidden)]
+pub fn unseal<'a>(
     magic: &[u8; 4],
     formats: RangeInclusive<u8>,
     bytes: &'a [u8],

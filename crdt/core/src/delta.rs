@@ -56,7 +56,8 @@ impl Delta {
     }
 
     /// The same replicas as in [`table`](Self::table).
-    pub(crate) fn replicas(&self) -> impl Iterator<Item = ReplicaId> {
+    #[doc(hidden)]
+    pub fn replicas(&self) -> impl Iterator<Item = ReplicaId> {
         self.spans.iter().map(|s| s.replica).chain(self.others.iter().copied())
     }
 
@@ -74,13 +75,14 @@ impl Delta {
     }
 
     /// For each author, the events that precede those in this delta.
-    pub(crate) fn base(&self) -> VersionVector {
+    #[doc(hidden)]
+    pub fn base(&self) -> VersionVector {
         self.spans.iter().filter(|span| span.after > 0).map(|span| (span.replica, span.after)).collect()
     }
 
     /// Its approximate size in memory, in bytes.
-    #[cfg(feature = "sync")]
-    pub(crate) fn size(&self) -> usize {
+    #[doc(hidden)]
+    pub fn size(&self) -> usize {
         self.body.len() + 24 * self.spans.len() + 16 * self.others.len()
     }
 
@@ -146,14 +148,15 @@ impl Delta {
     }
 
     /// Whether [`encoded_len`](Self::encoded_len) is over a limit. A small delta is not measured.
-    #[cfg(feature = "sync")]
-    pub(crate) fn is_larger_than(&self, limit: usize) -> bool {
+    #[doc(hidden)]
+    pub fn is_larger_than(&self, limit: usize) -> bool {
         let longest_head = 30 + 36 * self.spans.len() + 16 * self.others.len();
         self.body.len() + longest_head > limit && self.encoded_len() > limit
     }
 
     /// The encoded delta up to the body, with capacity for `room` more bytes.
-    pub(crate) fn head(&self, room: usize) -> Vec<u8> {
+    #[doc(hidden)]
+    pub fn head(&self, room: usize) -> Vec<u8> {
         let mut w = Writer::with_capacity(16 + 28 * self.spans.len() + 16 * self.others.len() + room);
         w.u64(self.spans.len() as u64);
         for span in &self.spans {
@@ -186,7 +189,8 @@ impl Delta {
     }
 
     /// Checks that no replica is named twice.
-    pub(crate) fn check_table(&self, r: &Reader<'_>) -> Result<(), DecodeError> {
+    #[doc(hidden)]
+    pub fn check_table(&self, r: &Reader<'_>) -> Result<(), DecodeError> {
         if self.others.is_empty() {
             return Ok(()); // spans are sorted by replica
         }
@@ -206,7 +210,8 @@ impl Delta {
 }
 
 /// Reads the spans at the start of an encoded delta.
-pub(crate) fn read_spans(r: &mut Reader<'_>) -> Result<Vec<Span>, DecodeError> {
+#[doc(hidden)]
+pub fn read_spans(r: &mut Reader<'_>) -> Result<Vec<Span>, DecodeError> {
     let n = r.count(18)?;
     let mut spans: Vec<Span> = Vec::with_capacity(n);
     for _ in 0..n {
@@ -218,7 +223,8 @@ pub(crate) fn read_spans(r: &mut Reader<'_>) -> Result<Vec<Span>, DecodeError> {
 }
 
 /// Makes a span from its parts, checked against the previous one.
-pub(crate) fn span(
+#[doc(hidden)]
+pub fn span(
     r: &Reader<'_>,
     last: Option<&Span>,
     replica: ReplicaId,
@@ -234,7 +240,8 @@ pub(crate) fn span(
 }
 
 /// Reads a full replica id.
-pub(crate) fn read_id(r: &mut Reader<'_>) -> Result<ReplicaId, DecodeError> {
+#[doc(hidden)]
+pub fn read_id(r: &mut Reader<'_>) -> Result<ReplicaId, DecodeError> {
     let mut id = [0; 16];
     id.copy_from_slice(r.raw(16)?);
     Ok(ReplicaId::from_bytes(id))

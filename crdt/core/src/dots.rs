@@ -26,9 +26,11 @@ use crate::util::sort::LeanSort;
 
 pub(crate) use index::ImplicitKey;
 pub use map::DotMap;
-pub(crate) use removal::Entries;
+#[doc(hidden)]
+pub use removal::Entries;
 pub use removal::RemovalLog;
-pub(crate) use sort::DotSorter;
+#[doc(hidden)]
+pub use sort::DotSorter;
 
 /// Values tagged with the dots of the events that wrote them.
 ///
@@ -131,7 +133,8 @@ pub trait DotStore: Clone + Default + PartialEq + Debug {
 }
 
 /// Whether all that a store shows is of events that `version` has seen.
-pub(crate) fn is_within(store: &impl DotStore, version: &VersionVector) -> bool {
+#[doc(hidden)]
+pub fn is_within(store: &impl DotStore, version: &VersionVector) -> bool {
     let mut within = true;
     store.for_each_dot(&mut |dot| within &= version.contains(dot));
     within
@@ -158,12 +161,14 @@ pub struct Changes {
 }
 
 impl Changes {
-    pub(crate) fn len(&self) -> (usize, usize) {
+    #[doc(hidden)]
+    pub fn len(&self) -> (usize, usize) {
         (self.added.len(), self.removed.len())
     }
 
     /// The dots that were added and removed since [`len`](Self::len) returned `before`.
-    pub(crate) fn since(&self, before: (usize, usize)) -> (&[Dot], &[Dot]) {
+    #[doc(hidden)]
+    pub fn since(&self, before: (usize, usize)) -> (&[Dot], &[Dot]) {
         (&self.added[before.0..], &self.removed[before.1..])
     }
 
@@ -253,8 +258,8 @@ impl Cx {
         replaced.map(|seen| self.stamp.following(seen)).max().unwrap_or(self.stamp)
     }
 
-    #[cfg(feature = "sync")]
-    pub(crate) fn share_rights(&mut self, shared: bool) {
+    #[doc(hidden)]
+    pub fn share_rights(&mut self, shared: bool) {
         self.shares_rights = shared;
     }
 
@@ -263,8 +268,8 @@ impl Cx {
         holder == self.author || self.shares_rights && holder.has_site(self.author)
     }
 
-    #[cfg(feature = "doc")]
-    pub(crate) fn changes(&self) -> &Changes {
+    #[doc(hidden)]
+    pub fn changes(&self) -> &Changes {
         &self.changes
     }
 
@@ -272,8 +277,8 @@ impl Cx {
         self.has_spent_rights = true;
     }
 
-    #[cfg(feature = "sync")]
-    pub(crate) fn has_spent_rights(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_spent_rights(&self) -> bool {
         self.has_spent_rights
     }
 
@@ -387,7 +392,8 @@ fn stays(dot: Dot, other_has: bool, other_seen: &CausalContext) -> bool {
 }
 
 /// The entries whose dot is in one of the spans. Costs the spans and what is returned.
-pub(crate) fn within<V>(
+#[doc(hidden)]
+pub fn within<V>(
     map: &BTreeMap<Dot, V>,
     spans: impl Iterator<Item = Span>,
 ) -> impl Iterator<Item = (&Dot, &V)> {
@@ -460,13 +466,11 @@ impl<V> DotFun<V> {
     }
 
     /// A store with one value.
-    #[cfg(feature = "doc")]
     pub(crate) fn single(dot: Dot, value: V) -> Self {
         DotFun { values: SmallVec::from_buf([(dot, value)]) }
     }
 
     /// The value, if there is exactly one.
-    #[cfg(feature = "doc")]
     pub(crate) fn only(&self) -> Option<(Dot, &V)> {
         let [(dot, value)] = self.values.as_slice() else { return None };
         Some((*dot, value))

@@ -1,6 +1,5 @@
 //! [`Replica`] holds one copy of a CRDT value, and [`Change`] is the delta that replicas exchange.
 
-#[cfg(feature = "sync")]
 mod causal;
 
 use alloc::boxed::Box;

@@ -4,5 +4,5 @@
 pub(crate) mod error_macro;
 pub(crate) mod display;
 pub(crate) mod ranked_set;
-pub(crate) mod sort;
-pub(crate) mod sorted_map;
+pub mod sort;
+pub mod sorted_map;

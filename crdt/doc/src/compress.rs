@@ -7,7 +7,7 @@
 
 use std::borrow::Cow;
 
-use crdt_core::codec::{DecodeError, Reader, Writer};
+use crdt_core::codec::{DecodeError, FREE_WEIGHT, Reader, Writer};
 use crdt_core::util::sort::LeanSort;
 use miniz_oxide::DataFormat;
 use miniz_oxide::deflate::core::{
@@ -23,11 +23,8 @@ mod huffman;
 const MAX_RATIO: usize = 1032;
 /// Data longer than this may be compressed by at most `MAX_RATIO_OF_LONG`, so that a few bytes cannot expand
 /// to gigabytes.
-const LONG: usize = 64 << 20;
+const LONG: usize = FREE_WEIGHT * MAX_RATIO_OF_LONG;
 pub(crate) const MAX_RATIO_OF_LONG: usize = 8;
-/// Data whose weight is at most this may be compressed at any ratio.
-#[cfg(feature = "sync")]
-pub(crate) const FREE_WEIGHT: usize = LONG / MAX_RATIO_OF_LONG;
 /// Shorter data is not compressed: setting up the compressor costs more than the rest of saving a small
 /// document.
 const MIN_LEN: usize = 512;

@@ -453,7 +453,6 @@ impl Subscribers {
         Subscription { _listener: listener }
     }
 
-    #[cfg(feature = "sync")]
     fn contains(&self, subscription: &Subscription) -> bool {
         self.all
             .iter()
@@ -461,7 +460,6 @@ impl Subscribers {
     }
 
     /// Adds the listeners of `earlier` in front of these.
-    #[cfg(feature = "sync")]
     fn prepend(&mut self, earlier: &Subscribers) {
         self.all.splice(..0, earlier.all.iter().filter(|listener| listener.strong_count() > 0).cloned());
     }

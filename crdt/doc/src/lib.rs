@@ -1,36 +1,6 @@
-//! Documents: JSON-like trees of CRDTs that are edited in transactions and replicated by deltas.
+//! The documents, texts and event graph of the `crdt` crate. The module `crdt::doc` introduces them.
 //!
-//! A [`Doc`] holds nested containers (maps, lists, trees, sets, counters, flags, registers and logs) and
-//! texts, together with an [`EventGraph`] that records the causal order of their edits. Every edit adds
-//! events under the id of the document's author. A version vector therefore says exactly which edits a
-//! replica has, and a delta carries the events that another replica lacks.
-//!
-//! A transaction, [`Tx`], acts as the document's root map, so it has all methods of [`MapMut`]:
-//!
-//! | container | created by | result of concurrent edits |
-//! |---|---|---|
-//! | text | [`Tx::text`] | both insertions are kept, and do not interleave |
-//! | marks on a text | [`TextMut::mark`] | both are kept; where marks of one key overlap, the later wins |
-//! | list | [`MapMut::list`] | both insertions are kept; an element moved twice appears once |
-//! | tree | [`MapMut::tree`] | a node moved twice appears once; cycles cannot form |
-//! | map | [`MapMut::map`] | both keys are kept; a nested edit survives a concurrent removal |
-//! | add-wins set | [`MapMut::set`] | adding wins over removing |
-//! | remove-wins set | [`MapMut::rw_set`] | removing wins over adding |
-//! | counter | [`MapMut::counter`] | all additions count |
-//! | enable-wins flag | [`MapMut::flag`] | enabling wins over disabling |
-//! | disable-wins flag | [`MapMut::dw_flag`] | disabling wins over enabling |
-//! | last-writer-wins register | [`MapMut::put`] | the later timestamp wins |
-//! | multi-value register | [`MapMut::offer`] | all values are kept until the next write |
-//! | max or min register | [`MapMut::max`], [`MapMut::min`] | the greatest or least number wins |
-//! | log | [`MapMut::log`] | both entries are kept, ordered by timestamp |
-//!
-//! Containers are addressed by string keys. With [`schema`] you can declare them as a struct instead, and
-//! have the compiler check their names and types.
-//!
-//! Documents have no bounded counter. The rights of a [`BoundedCounter`](crdt_core::counter::BoundedCounter)
-//! belong to a replica id, and programs that edit documents usually take a new id at each start, which would
-//! strand the rights of the previous one. A bounded counter also cannot be removed, as every container can.
-//! Keep it in a typed document, or in a [`Replica`](crdt_core::replica::Replica) with a permanent id.
+//! Depend on `crdt`, which re-exports the public interface. Everything else here may change in any release.
 
 // Where things are:
 //
@@ -49,28 +19,36 @@
 // history/    past versions and their replication, garbage collection, rebasing
 // undo/       the undo manager and inverse edits
 // schema/     typed access through derived structs
-// checked/    edits that are rolled back if peers would refuse them
+// hosting/    what `AnyDoc` needs in order to host a document in a sync node
 // path.rs, value.rs, patch.rs: paths, plain values, and applying patches to them
-// any.rs      the document type that a sync node hosts
 
-#[cfg(feature = "sync")]
-mod any;
+#[cfg(feature = "arbitrary")]
+mod arbitrary;
+#[cfg(feature = "automerge")]
+mod automerge;
 mod buffer;
-#[cfg(feature = "sync")]
-mod checked;
+mod compress;
 mod conflicts;
 mod convert;
 mod edit;
 mod encoding;
 mod events;
+pub mod graph;
 mod history;
+#[doc(hidden)]
+pub mod hosting;
 mod merge;
 mod patch;
 mod path;
+#[cfg(feature = "serde")]
+pub mod plain;
 mod read;
 mod reconcile;
 pub mod schema;
 mod state;
+#[cfg(feature = "proptest")]
+pub mod strategy;
+pub mod text;
 mod transaction;
 mod undo;
 mod utf16;
@@ -78,17 +56,14 @@ mod value;
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
+use crdt_core::authors::Authors;
 use crdt_core::codec::Reader;
 use crdt_core::dots::RemovalLog;
 use crdt_core::{Applied, ApplyError, Delta, Dot, Hlc, ReplicaId, Replicated, VersionVector};
 
 use crate::graph::{Ancestry, EventGraph};
 
-#[cfg(feature = "sync")]
-pub use any::AnyDoc;
 pub use buffer::{BufferError, Delivery, DeltaBuffer};
-#[cfg(feature = "sync")]
-pub use checked::{EditError, Rollback, TentativeEdit};
 #[cfg(feature = "serde")]
 pub use convert::{ValueError, ValueErrorKind};
 pub use edit::{
@@ -114,15 +89,12 @@ pub use undo::{UndoManager, UndoOptions};
 pub use utf16::patches_to_delta_utf16;
 pub use value::{Scalar, Value};
 
-#[cfg(feature = "sync")]
-pub(crate) use checked::lineage::Lineage;
 use encoding::history::without_history;
 use events::observers::Observers;
 use events::recorder::Recorder;
 use history::History;
+use hosting::Lineage;
 use merge::validate::Source;
-#[cfg(feature = "automerge")]
-pub(crate) use read::rich::Formatter;
 use state::container::Children;
 use state::marks::Indexes;
 use state::texts::Texts;
@@ -184,10 +156,8 @@ pub struct Doc {
     history: Option<Box<History>>,
     /// What [`try_transact`](Self::try_transact) needs for a rollback, once it has been called.
     backup: BackupSlot,
-    #[cfg(feature = "sync")]
     lineage: Lineage,
-    #[cfg(feature = "sync")]
-    authors: crdt_core::authors::Authors,
+    authors: Authors,
 }
 
 impl Doc {
@@ -206,10 +176,8 @@ impl Doc {
             observers: Observers::default(),
             history: None,
             backup: BackupSlot::default(),
-            #[cfg(feature = "sync")]
             lineage: Lineage::default(),
-            #[cfg(feature = "sync")]
-            authors: crdt_core::authors::Authors::default(),
+            authors: Authors::default(),
         }
     }
 
@@ -228,8 +196,8 @@ impl Doc {
 
     /// Whether the document has local state that reloading it would lose: observers, or a history that the store
     /// does not know of.
-    #[cfg(feature = "sync")]
-    fn is_watched(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_watched(&self) -> bool {
         self.has_unannounced_history() || !self.observers.is_empty()
     }
 

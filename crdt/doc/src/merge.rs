@@ -19,7 +19,6 @@ mod clock_skew;
 mod contradiction;
 mod diff;
 mod run_index;
-#[cfg(feature = "sync")]
 mod screen;
 mod split;
 pub(super) mod validate;

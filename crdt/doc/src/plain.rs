@@ -31,22 +31,9 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::fmt::{self, Debug};
+use std::fmt;
 
-use crdt_core::context::{CausalContext, DotRanges};
-use crdt_core::counter::{BoundedCounter, GCounter, PnCounter};
-use crdt_core::dots::DotStore;
-use crdt_core::dvv::DottedVersionVector;
-use crdt_core::flag::{DwFlag, EwFlag};
-use crdt_core::log::Log;
-use crdt_core::map::{GMap, LwwMap, OrMap};
-use crdt_core::matrix::MatrixClock;
-use crdt_core::one_of::{OneOf, Variants};
-use crdt_core::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
-use crdt_core::replica::Replica;
-use crdt_core::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
-use crdt_core::tree::{NodeId, Tree};
-use crdt_core::{Dot, Hlc, ReplicaId, Span, VersionVector};
+use crdt_core::{fields, shown};
 use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
@@ -56,59 +43,10 @@ use crate::{
     ValueErrorKind,
 };
 
-/// One line for each type: its bounds, and what it is as plain data.
-macro_rules! shown {
-    ($([$($bounds:tt)*] $type:ty: |$value:ident, $out:ident| $show:expr;)*) => {
-        $(impl<$($bounds)*> Serialize for $type {
-            fn serialize<Out: Serializer>(&self, $out: Out) -> Result<Out::Ok, Out::Error> {
-                let $value = self;
-                $show
-            }
-        })*
-    };
-}
-
-/// A map of these fields, by name.
-macro_rules! fields {
-    ($out:expr, $($name:ident: $value:expr),* $(,)?) => {{
-        let mut map = $out.serialize_map(None)?;
-        $(map.serialize_entry(stringify!($name), $value)?;)*
-        map.end()
-    }};
-}
-
 shown! {
-    [] GCounter: |n, out| out.serialize_u64(n.get());
-    [] PnCounter: |n, out| out.serialize_i64(n.get());
-    [const MIN: i64] BoundedCounter<MIN>: |n, out| out.serialize_i64(n.get());
-    [] EwFlag: |flag, out| out.serialize_bool(flag.is_enabled());
-    [] DwFlag: |flag, out| out.serialize_bool(flag.is_enabled());
-    [T: Clone + PartialEq + Debug + Serialize] LwwRegister<T>: |register, out| register.get().serialize(out);
-    [T: Clone + PartialEq + Debug + Serialize] MvRegister<T>: |register, out| out.collect_seq(register.iter());
-    [T: Ord + Clone + Debug + Serialize] MaxRegister<T>: |register, out| register.get().serialize(out);
-    [T: Ord + Clone + Debug + Serialize] MinRegister<T>: |register, out| register.get().serialize(out);
-    [E: Ord + Clone + Debug + Serialize] AwSet<E>: |set, out| out.collect_seq(set.iter());
-    [E: Ord + Clone + Debug + Serialize] RwSet<E>: |set, out| out.collect_seq(set.iter());
-    [E: Ord + Clone + Debug + Serialize] GSet<E>: |set, out| out.collect_seq(set.iter());
-    [E: Ord + Clone + Debug + Serialize] TwoPhaseSet<E>: |set, out| out.collect_seq(set.iter());
-    [E: Ord + Clone + Debug + Serialize] LwwSet<E>: |set, out| out.collect_seq(set.iter());
-    [K: Ord + Clone + Debug + Serialize, V: DotStore + Serialize] OrMap<K, V>: |map, out| out.collect_map(map.iter());
-    [K: Ord + Clone + Debug + Serialize, V: DotStore + Serialize] GMap<K, V>: |map, out| out.collect_map(map.iter());
-    [K: Ord + Clone + Debug + Serialize, T: Clone + PartialEq + Debug + Serialize] LwwMap<K, T>:
-        |map, out| out.collect_map(map.iter());
-    [T: Serialize] Log<T>: |log, out| out.collect_seq(log.iter());
-    [V: DotStore + Serialize] Tree<V>: |tree, out| {
-        out.collect_seq(tree.children(None).map(|node| Branch { tree, node }))
-    };
-    [E: Variants + Serialize] OneOf<E>: |choice, out| choice.get().serialize(out);
-    [] DotRanges: |ranges, out| out.collect_map(by_replica(ranges.iter_ranges()));
-    [] CausalContext: |seen, out| out.collect_map(by_replica(seen.iter_ranges()));
-    [T: DotStore + Serialize] Replica<T>: |replica, out| replica.value().serialize(out);
     [] Doc: |doc, out| doc.value().serialize(out);
     [] Text: |text, out| out.collect_str(text);
     [] Cursor: |cursor, out| out.serialize_str(&hex(&cursor.to_bytes()));
-    [] MatrixClock: |clock, out| out.collect_map(clock.members().map(|member| (member, clock.row(member))));
-    [T: Clone + Serialize] DottedVersionVector<T>: |value, out| out.collect_seq(value.values());
     [] Origin: |origin, out| match origin {
         Origin::Local(name) => fields!(out, kind: "local", name: name.as_str()),
         Origin::Remote => fields!(out, kind: "remote"),
@@ -173,10 +111,6 @@ shown! {
         }
         TreePatch::Remove { node } => fields!(out, kind: "remove", node: node),
     };
-    [] ReplicaId: |id, out| out.collect_str(id);
-    [] VersionVector: |version, out| out.collect_map(version.iter());
-    [] Hlc: |stamp, out| out.serialize_u64(stamp.to_bits());
-    [] Dot: |dot, out| fields!(out, replica: &dot.replica, seq: &dot.seq);
     [] Scalar: |scalar, out| match scalar {
         Scalar::Null => out.serialize_unit(),
         Scalar::Bool(b) => out.serialize_bool(*b),
@@ -190,93 +124,6 @@ shown! {
         Value::List(list) => out.collect_seq(list),
         Value::Map(map) => out.collect_map(map),
     };
-}
-
-/// For each replica its runs, each as its first and its last event.
-fn by_replica(spans: impl Iterator<Item = Span>) -> BTreeMap<ReplicaId, Vec<(u64, u64)>> {
-    let mut runs: BTreeMap<ReplicaId, Vec<(u64, u64)>> = BTreeMap::new();
-    for span in spans {
-        runs.entry(span.replica).or_default().push((span.after + 1, span.to));
-    }
-    // What was seen without a gap and what is beyond may come one after the other.
-    runs.values_mut().for_each(|runs| runs.sort_unstable());
-    runs
-}
-
-/// Reads what [`by_replica`] gave.
-fn spans<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Span>, D::Error> {
-    let by_replica = BTreeMap::<ReplicaId, Vec<(u64, u64)>>::deserialize(from)?;
-    let runs =
-        by_replica.into_iter().flat_map(|(replica, runs)| runs.into_iter().map(move |run| (replica, run)));
-    runs.map(|(replica, (first, to))| {
-        if 1 <= first && first <= to && to <= Dot::MAX_SEQ {
-            Ok(Span { replica, after: first - 1, to })
-        } else {
-            Err(de::Error::custom(
-                "invalid range of events: expected 1 <= first <= last <= the maximum sequence number",
-            ))
-        }
-    })
-    .collect()
-}
-
-impl<'de> Deserialize<'de> for DotRanges {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        spans(from).map(|spans| spans.into_iter().collect())
-    }
-}
-
-impl<'de> Deserialize<'de> for CausalContext {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let mut seen = CausalContext::new();
-        spans(from)?.into_iter().for_each(|span| seen.insert_span(span));
-        Ok(seen)
-    }
-}
-
-/// A node with what stands below it. Trees are not deep; one that is deeper than a serializer may recurse is cut.
-struct Branch<'a, V> {
-    tree: &'a Tree<V>,
-    node: NodeId,
-}
-
-/// How deep a tree is shown.
-const MAX_DEPTH: usize = 100;
-
-impl<V: DotStore + Serialize> Serialize for Branch<'_, V> {
-    fn serialize<Out: Serializer>(&self, out: Out) -> Result<Out::Ok, Out::Error> {
-        let Branch { tree, node } = *self;
-        let mut map = out.serialize_map(None)?;
-        map.serialize_entry("value", &tree.get(node))?;
-        if tree.child_count(Some(node)) > 0 && tree.ancestors(node).count() < MAX_DEPTH {
-            let below: Vec<_> = tree.children(Some(node)).map(|node| Branch { tree, node }).collect();
-            map.serialize_entry("children", &below)?;
-        }
-        map.end()
-    }
-}
-
-impl<'de> Deserialize<'de> for ReplicaId {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        std::borrow::Cow::<str>::deserialize(from)?.parse().map_err(de::Error::custom)
-    }
-}
-
-impl<'de> Deserialize<'de> for Dot {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        #[derive(serde::Deserialize)]
-        #[serde(deny_unknown_fields)]
-        struct Fields {
-            replica: ReplicaId,
-            seq: u64,
-        }
-        let Fields { replica, seq } = Fields::deserialize(from)?;
-        if (1..=Dot::MAX_SEQ).contains(&seq) {
-            Ok(Dot::new(replica, seq))
-        } else {
-            Err(de::Error::custom("sequence number out of range"))
-        }
-    }
 }
 
 impl<'de> Deserialize<'de> for Cursor {
@@ -295,23 +142,6 @@ pub(crate) fn unhex(text: &str) -> Option<Vec<u8>> {
     let digits: Option<Vec<u8>> = text.chars().map(|c| c.to_digit(16).map(|digit| digit as u8)).collect();
     let (pairs, rest) = digits.as_deref()?.as_chunks::<2>();
     rest.is_empty().then(|| pairs.iter().map(|[high, low]| high << 4 | low).collect())
-}
-
-impl<'de> Deserialize<'de> for Hlc {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        u64::deserialize(from).map(Hlc::from_bits)
-    }
-}
-
-impl<'de> Deserialize<'de> for VersionVector {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let entries = BTreeMap::<ReplicaId, u64>::deserialize(from)?;
-        if entries.values().all(|seq| (1..=Dot::MAX_SEQ).contains(seq)) {
-            Ok(entries.into_iter().collect())
-        } else {
-            Err(de::Error::custom("sequence number out of range"))
-        }
-    }
 }
 
 /// Refuses an integer that does not fit into an `i64`, and more than 512 levels of nesting.
@@ -426,6 +256,7 @@ impl<'de> Visitor<'de> for AnyValue {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crdt_core::{Dot, ReplicaId, VersionVector};
 
     #[test]
     fn ids_versions_and_values_go_both_ways() {
@@ -478,38 +309,5 @@ mod tests {
         let text = serde_json::to_string(&dot).unwrap();
         assert_eq!(serde_json::from_str::<Dot>(&text).unwrap(), dot);
         assert!(serde_json::from_str::<Dot>(&text.replace(":3", ":0")).is_err());
-    }
-
-    #[test]
-    fn sets_of_events_go_both_ways() {
-        let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-        let run = |replica, after, to| Span { replica, after, to };
-        let ranges: DotRanges = [run(a, 2, 5), run(a, 8, 9), run(b, 0, Dot::MAX_SEQ)].into_iter().collect();
-        let mut seen = CausalContext::new();
-        [run(a, 0, 3), run(a, 5, 7), run(b, 4, 5)].into_iter().for_each(|span| seen.insert_span(span));
-        let text = serde_json::to_string(&(&ranges, &seen)).unwrap();
-        assert_eq!(serde_json::from_str::<(DotRanges, CausalContext)>(&text).unwrap(), (ranges, seen));
-        for wrong in ["[[0,1]]", "[[2,1]]", "[[1,4611686018427387905]]", "[[1,2,3]]", "1"] {
-            let text = format!(r#"{{"00000000-0000-0000-0000-000000000001":{wrong}}}"#);
-            assert!(serde_json::from_str::<DotRanges>(&text).is_err(), "{wrong}");
-            assert!(serde_json::from_str::<CausalContext>(&text).is_err(), "{wrong}");
-        }
-        // Runs that overlap are one set, too.
-        let text = r#"{"00000000-0000-0000-0000-000000000001":[[3,4],[1,3]]}"#;
-        assert_eq!(serde_json::from_str::<CausalContext>(text).unwrap().version().get(a), 4);
-    }
-
-    #[test]
-    fn a_tree_is_shown_as_it_nests() {
-        use crdt_core::replica::Replica;
-        use crdt_core::tree::Position;
-        let mut tree: Replica<Tree<LwwRegister<String>>> = Replica::new(ReplicaId::from_u128(1));
-        tree.edit(0, |tree, cx| {
-            let top = tree.create(None, Position::Last, cx);
-            let below = tree.create(Some(top), Position::Last, cx);
-            tree.update(below, cx, |name, cx| name.set("x".into(), cx));
-        });
-        let json = serde_json::to_string(tree.value()).unwrap();
-        assert_eq!(json, r#"[{"value":null,"children":[{"value":"x"}]}]"#);
     }
 }

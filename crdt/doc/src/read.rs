@@ -16,7 +16,6 @@ pub(super) mod display;
 mod elements;
 mod names;
 pub(super) mod refs;
-#[cfg(feature = "sync")]
 pub(super) mod rich;
 pub(super) mod spans;
 pub(super) mod tree;

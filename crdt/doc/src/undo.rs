@@ -178,7 +178,6 @@ impl UndoLog {
     }
 
     /// The steps so far, which later transactions do not extend until the next checkpoint.
-    #[cfg(feature = "sync")]
     pub(super) fn checkpoint(&mut self) -> UndoLog {
         let options = self.options.clone();
         let steps = self.steps.checkpoint(|steps, step| {

@@ -2,7 +2,7 @@
 
 use crdt_core::authors::{Authors, section};
 use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Replicated, Span, VersionVector};
-use crdt_doc::compress::MAX_RATIO_OF_LONG;
+use crdt_doc::{Doc, Scalar, Value, hosting};
 use crdt_sync::{Deleted, Document, Kind};
 
 #[cfg(feature = "automerge")]
@@ -10,10 +10,6 @@ use crate::automerge::AutomergeDoc;
 use crate::typed::TypedDoc;
 #[cfg(feature = "yjs")]
 use crate::yjs::YjsDoc;
-
-use super::encoding::history::{has_history, split, without_history};
-use super::encoding::snapshot::unpacked;
-use super::{Doc, Scalar, Value};
 
 /// A document of any kind that this crate supports.
 ///
@@ -180,6 +176,59 @@ impl AnyDoc {
         }
     }
 
+    /// Like [`value`](Self::value), but two states that differ only in their formatting have different values.
+    ///
+    /// A text with marks or embedded objects is a list of runs. A run is its content alone if it has no marks,
+    /// and otherwise `{"insert", "attributes"}`. A Yjs XML fragment is a list with one string for each child.
+    ///
+    /// ```
+    /// # use crdt::doc::{AnyDoc, Expand};
+    /// # use crdt::{Doc, ReplicaId};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| {
+    ///     tx.text("note").insert(0, "The fox");
+    ///     tx.text("note").mark(4..7, "bold", true, Expand::After);
+    /// });
+    /// let json = r#"{"note":["The ",{"attributes":{"bold":true},"insert":"fox"}]}"#;
+    /// assert_eq!(AnyDoc::Doc(doc).rich_value().to_string(), json);
+    /// ```
+    pub fn rich_value(&self) -> Value {
+        match self {
+            AnyDoc::Doc(doc) => doc.rich_value(),
+            #[cfg(feature = "automerge")]
+            AnyDoc::Automerge(doc) => doc.rich_value(&mut hosting::Formatter::default()),
+            #[cfg(feature = "yjs")]
+            AnyDoc::Yjs(doc) => doc.rich_value(),
+            AnyDoc::Deleted(_) | AnyDoc::Typed(_) => self.value(),
+        }
+    }
+
+    /// Drops the kept history up to `before`, and erases the content that events in `before` deleted. Returns
+    /// the number of newly erased characters and Yjs items. The document still merges with every replica.
+    ///
+    /// Only a [`Doc`](Doc::erase_deleted) and a Yjs document can be trimmed. Other kinds are left as they are.
+    ///
+    /// ```
+    /// # use crdt::doc::AnyDoc;
+    /// # use crdt::{Doc, ReplicaId, Replicated};
+    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
+    /// doc.transact(0, |tx| tx.text("note").insert(0, "a long draft"));
+    /// doc.transact(0, |tx| tx.text("note").delete(2..7));
+    /// let before = doc.version().clone();
+    /// assert_eq!(AnyDoc::Doc(doc).trim(&before), 5);
+    /// ```
+    pub fn trim(&mut self, before: &VersionVector) -> u64 {
+        match self {
+            AnyDoc::Doc(doc) => {
+                doc.trim_history(before);
+                doc.erase_deleted(before)
+            }
+            #[cfg(feature = "yjs")]
+            AnyDoc::Yjs(doc) => doc.erase_deleted(before),
+            _ => 0,
+        }
+    }
+
     /// Writes as another replica from now on. No other replica may ever write as `author`.
     ///
     /// ```
@@ -335,22 +384,20 @@ impl Document for AnyDoc {
     }
 
     fn weight(&self, delta: &Delta) -> usize {
-        // The events and the history are compressed separately, each up to the limit.
-        let plain = self.as_doc().map(|_| section::strip(delta));
-        let parts = plain.as_ref().and_then(|plain| split(plain).ok());
-        let unpacked = parts.map_or(0, |(events, history)| unpacked(&events).max(history.unpacked()));
-        delta.body.len().max(unpacked / MAX_RATIO_OF_LONG)
+        let compressed = self.as_doc().map_or(0, |_| hosting::compressed_weight(&section::strip(delta)));
+        delta.body.len().max(compressed)
     }
 
     fn without_history(kind: Kind, delta: &Delta) -> Option<Delta> {
-        let plain = (kind == Kind::DOC).then(|| section::strip(delta)).filter(|plain| has_history(plain))?;
+        let plain = (kind == Kind::DOC).then(|| section::strip(delta))?;
+        let events = hosting::without_history(&plain)?;
         let attributed = section::decode(delta).unwrap_or_default();
-        Some(section::attach_listed(without_history(&plain).into_owned(), &attributed))
+        Some(section::attach_listed(events, &attributed))
     }
 
     fn authors(&self) -> Option<&Authors> {
         match self {
-            AnyDoc::Doc(doc) => Some(&doc.authors),
+            AnyDoc::Doc(doc) => Some(doc.attributions()),
             #[cfg(feature = "automerge")]
             AnyDoc::Automerge(doc) => Some(&doc.authors),
             #[cfg(feature = "yjs")]
@@ -362,7 +409,7 @@ impl Document for AnyDoc {
 
     fn authors_mut(&mut self) -> Option<&mut Authors> {
         match self {
-            AnyDoc::Doc(doc) => Some(&mut doc.authors),
+            AnyDoc::Doc(doc) => Some(doc.attributions_mut()),
             #[cfg(feature = "automerge")]
             AnyDoc::Automerge(doc) => Some(&mut doc.authors),
             #[cfg(feature = "yjs")]

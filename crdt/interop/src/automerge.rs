@@ -17,8 +17,7 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use automerge::{
-    ActorId, AutoCommit, Change, ChangeHash, LoadOptions, ObjId, ObjType, Prop, ROOT, ReadDoc, ScalarValue,
-    TextEncoding,
+    ActorId, AutoCommit, Change, ChangeHash, LoadOptions, ObjId, ObjType, Prop, ROOT, ReadDoc, TextEncoding,
 };
 use crdt_core::authors::{Authors, section};
 use crdt_core::codec::{DecodeError, Reader, Writer};
@@ -458,22 +457,6 @@ fn with_checksum(change: &Change) -> Vec<u8> {
     let mut bytes = change.raw_bytes().to_vec();
     bytes.iter_mut().skip(4).zip(change.hash().0).take(4).for_each(|(byte, right)| *byte = right);
     bytes
-}
-
-/// Counters and timestamps become integers, and an integer beyond `i64` becomes a float.
-impl From<&ScalarValue> for Scalar {
-    fn from(value: &ScalarValue) -> Scalar {
-        match value {
-            ScalarValue::Bytes(bytes) | ScalarValue::Unknown { bytes, .. } => Scalar::Bytes(bytes.clone()),
-            ScalarValue::Str(text) => Scalar::Str(text.to_string()),
-            ScalarValue::Int(n) | ScalarValue::Timestamp(n) => Scalar::Int(*n),
-            ScalarValue::Uint(n) => i64::try_from(*n).map_or(Scalar::Float(*n as f64), Scalar::Int),
-            ScalarValue::F64(n) => Scalar::Float(*n),
-            ScalarValue::Counter(n) => Scalar::Int(n.into()),
-            ScalarValue::Boolean(is) => Scalar::Bool(*is),
-            ScalarValue::Null => Scalar::Null,
-        }
-    }
 }
 
 fn empty(author: ReplicaId) -> AutoCommit {

@@ -1,20 +1,18 @@
 //! Checked edits: an edit that could not be synced is refused, and the document is rolled back.
 //!
 //! Nothing is copied beforehand. A refused edit is undone by rebuilding the document from the store and from
-//! the deltas that the store does not have yet. `checked/savepoint.rs` preserves the local state that deltas
-//! do not carry, and `checked/lineage.rs` detects an edit that replaces the whole document.
-
-pub(super) mod lineage;
-mod savepoint;
+//! the deltas that the store does not have yet. A [`Savepoint`] preserves the local state that deltas
+//! do not carry, and a [`Lineage`] detects an edit that replaces the whole document.
 
 use std::panic::resume_unwind;
 use std::sync::Arc;
 
 use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, VersionVector, messages};
-use crdt_sync::{Document, Kind, Lent, MAX_TRANSFER};
+use crdt_doc::Doc;
+use crdt_doc::hosting::{Lineage, Savepoint};
+use crdt_sync::{CheckedEdits, Document, Kind, Lent, MAX_TRANSFER};
 
-use super::{AnyDoc, Doc, Lineage};
-use savepoint::Savepoint;
+use crate::any::AnyDoc;
 
 /// Why an edit was refused. The document is unchanged.
 ///
@@ -82,70 +80,32 @@ struct Before {
     savepoint: Option<Savepoint>,
 }
 
-impl Lent<AnyDoc> {
-    /// Changes the document as [`edit`](Self::edit) does, unless the edit could not be synced. `has_store` says
-    /// whether the shell can read documents back. The subscribers of a [`Doc`] are told once the edit is accepted.
-    ///
-    /// # Errors
-    /// A [`Rollback`], which must be finished before anything else is done with the document.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::ReplicaId;
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
-    /// # node.open(&note, Kind::DOC)?;
-    /// let mut lent = node.lend(&note).unwrap();
-    /// let edited = lent.try_edit(false, |doc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1)));
-    /// assert!(edited.is_ok());
-    /// node.give_back(0, lent);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn try_edit<R>(&mut self, has_store: bool, f: impl FnOnce(&mut AnyDoc) -> R) -> Result<R, Rollback> {
-        let (result, edit) = self.try_edit_tentatively(has_store, f)?;
-        edit.confirm(self);
-        Ok(result)
-    }
+impl CheckedEdits for AnyDoc {
+    type Tentative = TentativeEdit;
+    type Rollback = Rollback;
 
-    /// Like [`try_edit`](Self::try_edit), for an edit that the store may still refuse.
-    ///
-    /// # Errors
-    /// As [`try_edit`](Self::try_edit).
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Config, DocId, Kind, Node, Role};
-    /// # use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-    /// # let note: DocId = "notes/a".parse()?;
-    /// # let new_node = |id| Node::<AnyDoc>::new(Config::new(ReplicaId::from_u128(id), "n", Role::Daemon), 1);
-    /// # let mut node = new_node(1);
-    /// node.open(&note, Kind::DOC)?;
-    /// let mut lent = node.lend(&note).unwrap();
-    /// let write = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
-    /// let (_, edit) = lent.try_edit_tentatively(false, write).unwrap();
-    /// edit.confirm(&mut lent);
-    /// assert_eq!(lent.edits().count(), 1);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
-    pub fn try_edit_tentatively<R>(
-        &mut self,
+    fn try_edit<R>(
+        lent: &mut Lent<AnyDoc>,
         has_store: bool,
         f: impl FnOnce(&mut AnyDoc) -> R,
     ) -> Result<(R, TentativeEdit), Rollback> {
-        let (author, earlier_edits) = (self.author(), self.edit_count());
-        self.prepare_rollback(has_store);
-        let before = Before::of(self.doc_mut(), author);
-        match self.edit_if(f, |doc| before.check_same(doc), check_delta) {
+        let (author, earlier_edits) = (lent.author(), lent.edit_count());
+        lent.prepare_rollback(has_store);
+        let before = Before::of(lent.doc_mut(), author);
+        match lent.edit_if(f, |doc| before.check_same(doc), check_delta) {
             Ok(Ok(result)) => Ok((result, TentativeEdit { before, earlier_edits })),
             Ok(Err(panic)) => {
-                TentativeEdit { before, earlier_edits }.confirm(self);
+                TentativeEdit { before, earlier_edits }.confirm(lent);
                 resume_unwind(panic)
             }
             Err(error) => {
-                Err(Rollback { error, needs_stored: self.needs_stored(), before: Box::new(before) })
+                Err(Rollback { error, needs_stored: lent.needs_stored(), before: Box::new(before) })
             }
         }
+    }
+
+    fn confirm(lent: &mut Lent<AnyDoc>, edit: TentativeEdit) {
+        edit.confirm(lent);
     }
 }
 
@@ -247,7 +207,7 @@ impl Before {
 
 fn lineage(doc: &mut AnyDoc) -> Option<&mut Lineage> {
     match doc {
-        AnyDoc::Doc(doc) => Some(&mut doc.lineage),
+        AnyDoc::Doc(doc) => Some(doc.lineage()),
         #[cfg(feature = "automerge")]
         AnyDoc::Automerge(doc) => Some(doc.lineage()),
         #[cfg(feature = "yjs")]

@@ -8,12 +8,10 @@
 // Where things are:
 //
 // log/      the replicated state: entries, their causal delivery and their encoding
-// state.rs  how a `Replica` or a `PoLog` maps to payloads
 // edit.rs   edits, and when they write a snapshot
 
 mod edit;
 mod log;
-mod state;
 
 use std::any::Any;
 use std::fmt;
@@ -21,13 +19,14 @@ use std::sync::{Mutex, PoisonError};
 
 use crdt_core::authors::{Authors, section};
 use crdt_core::codec::DecodeError;
+use crdt_core::typed::State;
 use crdt_core::{Applied, ApplyError, Delta, ReplicaId, Replicated, VersionVector, messages};
 use crdt_doc::hosting::Lineage;
 
+#[doc(inline)]
+pub use crdt_core::typed::DocType;
 pub use edit::{Ops, Prepared};
 use log::{Form, OpaqueLog};
-pub use state::DocType;
-use state::State;
 
 const MAX_TYPE_NAME_BYTES: usize = 16 << 10;
 

@@ -8,14 +8,13 @@
 //! they wait (`authors/doubts.rs`).
 
 mod doubts;
-mod records;
-pub(crate) mod section;
 mod sender;
 mod users;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use crdt_core::authors::section;
 use crdt_core::{ApplyError, Delta, ReplicaId, Span};
 
 use crate::link::Fault;
@@ -23,8 +22,8 @@ use crate::node::Node;
 use crate::presence::PresenceState;
 use crate::{DocId, Document, Interest, LinkId, Millis, Role};
 
+pub use crdt_core::authors::{Attribution, Authors, Basis};
 use doubts::Doubts;
-pub use records::{Attribution, Authors, Basis};
 pub use sender::Sender;
 pub use users::{IdUser, IdUsers};
 

@@ -80,6 +80,8 @@ mod doc_id;
 mod docs;
 mod document;
 pub(crate) mod frame;
+#[cfg(feature = "testkit")]
+mod fuzzing;
 mod gate;
 mod gossip;
 mod interest;
@@ -95,6 +97,8 @@ mod outbox;
 mod presence;
 mod quota;
 mod summaries;
+#[cfg(test)]
+mod test_doc;
 mod traffic;
 mod withholding;
 
@@ -108,8 +112,13 @@ pub use config::{Config, Lane, Role};
 pub use doc_id::{BadDocId, DocId};
 pub use docs::catalogue::{Catalogue, Entry, Page};
 pub use docs::offload::Offloaded;
+#[doc(hidden)]
+pub use docs::offload::checked::CheckedEdits;
 pub use docs::tombstone::Deleted;
 pub use document::{Document, Kind, OpenError};
+#[cfg(feature = "testkit")]
+#[doc(hidden)]
+pub use fuzzing::round_trip_frames;
 pub use gate::Gate;
 pub use interest::Interest;
 pub use io::{Input, LinkId, Output, PeerInfo};
@@ -157,8 +166,8 @@ const MAX_LOCAL_WRITERS: usize = MAX_VERSION_ENTRIES - 1024;
 /// because several replicas may take the last places concurrently, and it leaves room for deletions.
 const MAX_REMOTE_WRITERS: usize = MAX_VERSION_ENTRIES - 256;
 /// The maximum number of Yjs or automerge-repo clients that write in a document. Each takes a version entry.
-#[cfg(any(feature = "automerge", feature = "yjs"))]
-pub(crate) const MAX_CLIENTS: usize = MAX_VERSION_ENTRIES - 4096;
+#[doc(hidden)]
+pub const MAX_CLIENTS: usize = MAX_VERSION_ENTRIES - 4096;
 /// The largest delta that can be sent in one transfer, in bytes. Larger ones are sent in steps, so this only
 /// limits a single edit.
 pub const MAX_TRANSFER: usize = 64 << 20;

@@ -78,7 +78,7 @@ mod picture;
 #[cfg(feature = "proptest")]
 pub mod strategy;
 pub mod reading {
-    #![doc = include_str!("testkit/reading.md")]
+    #![doc = include_str!("reading.md")]
 }
 mod report;
 mod schedule;

@@ -24,103 +24,20 @@
 
 use std::fmt::Debug;
 
-use crdt_core::context::{CausalContext, DotRanges};
 use crdt_core::dots::{Cx, DotStore};
 use crdt_core::dvv::DottedVersionVector;
-use crdt_core::matrix::MatrixClock;
 use crdt_core::replica::{Change, Replica};
-use crdt_core::{Delta, Dot, Hlc, ReplicaId, Replicated, Span, VersionVector};
-use crdt_doc::{Doc, Scalar, Value};
-use proptest::arbitrary::Arbitrary;
-use proptest::collection::{btree_map, vec};
-use proptest::prelude::{BoxedStrategy, Just, Strategy, any, prop_oneof};
+use crdt_core::{Delta, ReplicaId, Replicated, VersionVector};
+use crdt_doc::Doc;
+use proptest::collection::vec;
+use proptest::prelude::{Strategy, any, prop_oneof};
 
 use crate::{Model, Schedule};
 
-/// One of four ids.
-///
-/// ```
-/// use proptest::prelude::*;
-/// proptest!(|(a in crdt::strategy::replica_ids())| prop_assert!(a != crdt::ReplicaId::MIN));
-/// ```
-pub fn replica_ids() -> impl Strategy<Value = ReplicaId> + Clone {
-    (1..=4u128).prop_map(ReplicaId::from_u128)
-}
-
-/// Versions of up to four replicas with up to 20 events each: often equal, before, after or concurrent.
-///
-/// ```
-/// use proptest::prelude::*;
-/// let versions = crdt::strategy::version_vectors;
-/// proptest!(|(a in versions(), b in versions())| {
-///     prop_assert_eq!(a.clone().merged(&b), b.clone().merged(&a));
-/// });
-/// ```
-pub fn version_vectors() -> impl Strategy<Value = VersionVector> + Clone {
-    vec((replica_ids(), 1..=20u64), 0..5).prop_map(|entries| {
-        let mut version = VersionVector::new();
-        entries.into_iter().for_each(|(replica, seq)| {
-            version.advance(replica, seq);
-        });
-        version
-    })
-}
-
-/// Up to eight runs of events of up to four replicas: sets with holes.
-///
-/// ```
-/// use proptest::prelude::*;
-/// let ranges = crdt::strategy::dot_ranges;
-/// proptest!(|(a in ranges(), b in ranges())| {
-///     prop_assert_eq!(a.meet(&b).is_empty(), !a.intersects(&b));
-/// });
-/// ```
-pub fn dot_ranges() -> impl Strategy<Value = DotRanges> + Clone {
-    let run = (replica_ids(), 0..20u64, 1..=5u64);
-    vec(run.prop_map(|(replica, after, len)| Span { replica, after, to: after + len }), 0..9)
-        .prop_map(|runs| runs.into_iter().collect())
-}
-
-/// What one may have seen that takes events in any order: a version, and what is beyond it.
-///
-/// ```
-/// use proptest::prelude::*;
-/// let contexts = crdt::strategy::causal_contexts;
-/// proptest!(|(a in contexts(), b in contexts())| {
-///     let mut both = a.clone();
-///     both.merge(&b);
-///     prop_assert!(both.covers(&a) && both.covers(&b));
-/// });
-/// ```
-pub fn causal_contexts() -> impl Strategy<Value = CausalContext> + Clone {
-    (version_vectors(), dot_ranges()).prop_map(|(version, beyond)| {
-        let mut seen = CausalContext::from(version);
-        beyond.iter_ranges().for_each(|span| seen.insert_span(span));
-        seen
-    })
-}
-
-/// Matrix clocks of up to four members, some of which have not reported.
-///
-/// ```
-/// use proptest::prelude::*;
-/// proptest!(|(clock in crdt::strategy::matrix_clocks())| {
-///     let all = clock.seen_by_all();
-///     prop_assert!(clock.members().all(|member| clock.row(member).unwrap().covers(&all)));
-/// });
-/// ```
-pub fn matrix_clocks() -> impl Strategy<Value = MatrixClock> + Clone {
-    vec((replica_ids(), proptest::option::weighted(0.8, version_vectors())), 0..6).prop_map(|rows| {
-        let mut clock = MatrixClock::default();
-        for (member, row) in rows {
-            clock.add(member);
-            if let Some(row) = row {
-                clock.saw(member, &row);
-            }
-        }
-        clock
-    })
-}
+#[doc(inline)]
+pub use crdt_core::strategy::{causal_contexts, dot_ranges, matrix_clocks, replica_ids, version_vectors};
+#[doc(inline)]
+pub use crdt_doc::strategy::{scalars, values};
 
 /// One value as `count` servers have it, who took writes and met: none, one, or several siblings.
 ///
@@ -152,41 +69,6 @@ pub fn dotted_version_vectors<T: Clone + Debug>(
             }
         }
         all
-    })
-}
-
-/// Plain values of every kind, odd numbers and odd characters among them.
-///
-/// ```
-/// use crdt::codec::{from_bytes, to_bytes};
-/// use proptest::prelude::*;
-/// proptest!(|(a in crdt::strategy::scalars())| {
-///     prop_assert_eq!(from_bytes::<crdt::doc::Scalar>(&to_bytes(&a)).unwrap(), a);
-/// });
-/// ```
-pub fn scalars() -> impl Strategy<Value = Scalar> + Clone {
-    prop_oneof![
-        Just(Scalar::Null),
-        any::<bool>().prop_map(Scalar::from),
-        any::<i64>().prop_map(Scalar::from),
-        proptest::num::f64::ANY.prop_map(Scalar::from),
-        any::<String>().prop_map(Scalar::from),
-        vec(any::<u8>(), 0..8).prop_map(Scalar::from),
-    ]
-}
-
-/// Plain data, up to four levels deep.
-///
-/// ```
-/// use proptest::prelude::*;
-/// proptest!(|(a in crdt::strategy::values())| prop_assert_eq!(a.pointer(""), Some(&a)));
-/// ```
-pub fn values() -> impl Strategy<Value = Value> + Clone {
-    scalars().prop_map(Value::Scalar).prop_recursive(4, 32, 4, |below| {
-        prop_oneof![
-            vec(below.clone(), 0..4).prop_map(Value::List),
-            btree_map(any::<String>(), below, 0..4).prop_map(Value::Map),
-        ]
     })
 }
 
@@ -326,30 +208,7 @@ pub fn docs(count: usize) -> impl Strategy<Value = Vec<Doc>> {
     })
 }
 
-/// Makes `any::<T>()` the strategy.
-macro_rules! any {
-    ($($type:ty: $strategy:expr;)*) => {
-        $(impl Arbitrary for $type {
-            type Parameters = ();
-            type Strategy = BoxedStrategy<Self>;
-
-            fn arbitrary_with((): ()) -> Self::Strategy {
-                $strategy.boxed()
-            }
-        })*
-    };
-}
-
-any! {
-    ReplicaId: replica_ids();
-    Dot: (replica_ids(), 1..=20u64).prop_map(|(replica, seq)| Dot::new(replica, seq));
-    Hlc: (0..1_000u64, 0..4u16).prop_map(|(millis, counter)| Hlc::new(millis, counter));
-    VersionVector: version_vectors();
-    DotRanges: dot_ranges();
-    CausalContext: causal_contexts();
-    MatrixClock: matrix_clocks();
-    Scalar: scalars();
-    Value: values();
+crdt_core::default_strategies! {
     Schedule: schedules();
 }
 

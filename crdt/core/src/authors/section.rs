@@ -22,9 +22,10 @@ const AUTHORS: u8 = 129;
 const BASES: [Basis; 3] = [Basis::Owner, Basis::Sender, Basis::Caller];
 
 /// Attributed events, in the order of a delta's spans.
-pub(crate) type Attributed = Vec<(Span, Attribution)>;
+pub type Attributed = Vec<(Span, Attribution)>;
 
-pub(crate) fn is_present(delta: &Delta) -> bool {
+/// Whether a delta has the section.
+pub fn is_present(delta: &Delta) -> bool {
     delta.body.first() == Some(&AUTHORS)
 }
 
@@ -43,7 +44,7 @@ fn split(body: &[u8]) -> Result<(&[u8], &[u8]), DecodeError> {
 
 /// The delta without the section. One whose section is malformed is returned as it is.
 #[inline]
-pub(crate) fn strip(delta: &Delta) -> Cow<'_, Delta> {
+pub fn strip(delta: &Delta) -> Cow<'_, Delta> {
     match is_present(delta).then(|| split(&delta.body)) {
         Some(Ok((_, rest))) => Cow::Owned(Delta {
             spans: delta.spans.clone(),
@@ -77,7 +78,7 @@ impl Authors {
 }
 
 /// Like [`strip`], but in place.
-pub(super) fn into_plain(mut delta: Delta) -> Result<Delta, DecodeError> {
+pub fn into_plain(mut delta: Delta) -> Result<Delta, DecodeError> {
     if is_present(&delta) {
         let start = delta.body.len() - split(&delta.body)?.1.len();
         delta.body.drain(..start);
@@ -86,7 +87,7 @@ pub(super) fn into_plain(mut delta: Delta) -> Result<Delta, DecodeError> {
 }
 
 /// Adds the attributions that a document has for the events of a delta.
-pub(crate) fn attach(delta: Delta, authors: &Authors) -> Delta {
+pub fn attach(delta: Delta, authors: &Authors) -> Delta {
     if authors.is_empty() {
         return delta;
     }
@@ -95,7 +96,7 @@ pub(crate) fn attach(delta: Delta, authors: &Authors) -> Delta {
 }
 
 /// Adds attributions to a delta, as far as they concern its events.
-pub(crate) fn attach_listed(delta: Delta, attributed: &[(Span, Attribution)]) -> Delta {
+pub fn attach_listed(delta: Delta, attributed: &[(Span, Attribution)]) -> Delta {
     let clip = |run: &Span| {
         let at = delta.spans.binary_search_by_key(&run.replica, |span| span.replica).ok()?;
         let span = delta.spans.get(at)?;
@@ -141,7 +142,7 @@ fn encode(mut delta: Delta, mut runs: &[(Span, &Attribution)]) -> Delta {
 }
 
 /// The attributions in a delta.
-pub(crate) fn decode(delta: &Delta) -> Result<Attributed, DecodeError> {
+pub fn decode(delta: &Delta) -> Result<Attributed, DecodeError> {
     if !is_present(delta) {
         return Ok(Vec::new());
     }

@@ -134,7 +134,8 @@ impl CausalContext {
     }
 
     /// This context with more runs; copied only if some of them are missing.
-    pub(crate) fn with(&self, spans: impl Iterator<Item = Span>) -> Cow<'_, CausalContext> {
+    #[doc(hidden)]
+    pub fn with(&self, spans: impl Iterator<Item = Span>) -> Cow<'_, CausalContext> {
         let mut all = Cow::Borrowed(self);
         for span in spans {
             if all.version.get(span.replica) < span.to && !all.beyond.contains_span(span) {

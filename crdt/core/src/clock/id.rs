@@ -108,8 +108,8 @@ impl ReplicaId {
     }
 
     /// This id with the first 64 bits of `site`.
-    #[cfg(feature = "sync")]
-    pub(crate) fn at_site(mut self, site: ReplicaId) -> ReplicaId {
+    #[doc(hidden)]
+    pub fn at_site(mut self, site: ReplicaId) -> ReplicaId {
         self.0[..8].copy_from_slice(&site.0[..8]);
         self
     }
@@ -297,14 +297,14 @@ impl Span {
     }
 
     /// Whether all events of another span are in this one.
-    #[cfg(feature = "doc")]
-    pub(crate) fn includes(&self, other: &Span) -> bool {
+    #[doc(hidden)]
+    pub fn includes(&self, other: &Span) -> bool {
         self.replica == other.replica && self.after <= other.after && other.to <= self.to
     }
 
     /// The events that it holds.
-    #[cfg(feature = "doc")]
-    pub(crate) fn dots(self) -> impl Iterator<Item = Dot> {
+    #[doc(hidden)]
+    pub fn dots(self) -> impl Iterator<Item = Dot> {
         (self.after + 1..=self.to).map(move |seq| Dot::new(self.replica, seq))
     }
 }

@@ -14,15 +14,14 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::util::sort::LeanSort;
 use crate::util::sorted_map::{GallopCursor, is_small_batch};
 use list::Entry;
-#[cfg(feature = "sync")]
-pub(crate) use list::entry_hash;
+pub use list::entry_hash;
 use shared::Shared;
 use tree::{Iter, Tree};
 
 /// A version with more entries than this is a tree.
 const MAX_LIST: usize = 128;
 /// A version with at most this many entries is short enough without its heads.
-pub(crate) const MAX_WITHOUT_HEADS: usize = 4;
+pub const MAX_WITHOUT_HEADS: usize = 4;
 
 /// A version vector: for each replica, the sequence number of the latest event seen. All earlier events of
 /// that replica have been seen too.
@@ -154,8 +153,8 @@ impl VersionVector {
     }
 
     /// A hash of all entries, by which peers recognize a version.
-    #[cfg(feature = "sync")]
-    pub(crate) fn fingerprint(&self) -> u128 {
+    #[doc(hidden)]
+    pub fn fingerprint(&self) -> u128 {
         match &self.0 {
             Entries::List(entries) => tree::Sums::of(entries).fingerprint,
             Entries::Tree(tree, _) => tree.sums().fingerprint,
@@ -224,14 +223,15 @@ impl VersionVector {
     }
 
     /// Adds the next `n` events of a replica; `n` must not be 0. Returns the number of the event before them.
-    #[cfg(feature = "doc")]
     #[inline]
-    pub(crate) fn take(&mut self, replica: ReplicaId, n: u64) -> u64 {
+    #[doc(hidden)]
+    pub fn take(&mut self, replica: ReplicaId, n: u64) -> u64 {
         self.update(replica, |old| old + n)
     }
 
     /// Adds a run of events if it leaves no gap after those seen; returns whether it did.
-    pub(crate) fn follow(&mut self, span: Span) -> bool {
+    #[doc(hidden)]
+    pub fn follow(&mut self, span: Span) -> bool {
         let follows = |seen: u64| span.after <= seen && seen.max(span.to) > 0;
         follows(self.update(span.replica, |seen| if follows(seen) { seen.max(span.to) } else { seen }))
     }

@@ -18,7 +18,6 @@ pub(super) struct Previous {
     /// For each replica in the table, its last sequence number. Starts at 1.
     seqs: Vec<u64>,
     stamp: u64,
-    #[cfg(feature = "doc")]
     key: Vec<u8>,
     /// Whether a map key is being written or read.
     in_key: bool,
@@ -27,7 +26,6 @@ pub(super) struct Previous {
 }
 
 /// The longest prefix that a key may share with the previous one. This limits how far input can expand.
-#[cfg(feature = "doc")]
 const MAX_SHARED: usize = 255;
 /// The exclusive limit on a step that fits into the header of a single value.
 const MAX_STEP: u64 = 1 << 62;
@@ -88,21 +86,23 @@ fn unzigzag(n: u64) -> i64 {
 macro_rules! forms {
     ($($type:ty),*) => {$(impl $type {
         /// Switches to the compact encoding.
-        pub(crate) fn in_compact(mut self) -> Self {
+        #[doc(hidden)]
+        pub fn in_compact(mut self) -> Self {
             self.compact = Some(Box::default());
             self
         }
 
         /// Switches to the compact encoding with short timestamps. `first` gives the starting sequence
         /// numbers of the replicas in the table; others start at 1.
-        pub(crate) fn in_short(mut self, first: impl Iterator<Item = u64>) -> Self {
+        #[doc(hidden)]
+        pub fn in_short(mut self, first: impl Iterator<Item = u64>) -> Self {
             self.compact = Some(Previous::short(first));
             self
         }
 
         /// Switches back to the plain encoding.
-        #[cfg(feature = "doc")]
-        pub(crate) fn in_plain(mut self) -> Self {
+        #[doc(hidden)]
+        pub fn in_plain(mut self) -> Self {
             self.compact = None;
             self
         }
@@ -173,7 +173,8 @@ impl Writer {
     }
 
     /// Writes a map key. Keys must be written in order.
-    pub(crate) fn key<K: Encode>(&mut self, key: &K) {
+    #[doc(hidden)]
+    pub fn key<K: Encode>(&mut self, key: &K) {
         self.compact.iter_mut().for_each(|last| last.in_key = true);
         key.encode(self);
         self.compact.iter_mut().for_each(|last| last.in_key = false);
@@ -181,8 +182,8 @@ impl Writer {
 
     /// Writes a string. Within a key, it omits the prefix shared with the previous key. Only
     /// [`Reader::string`] can read the result, so this is used only for the keys of documents.
-    #[cfg(feature = "doc")]
-    pub(crate) fn string(&mut self, s: &str) {
+    #[doc(hidden)]
+    pub fn string(&mut self, s: &str) {
         let Some(last) = self.compact.as_mut().filter(|last| last.in_key) else { return self.str(s) };
         let both = last.key.iter().zip(s.as_bytes()).take(MAX_SHARED);
         let shared = both.take_while(|(a, b)| a == b).count();
@@ -278,7 +279,8 @@ impl Reader<'_> {
     }
 
     /// Reads a map key.
-    pub(crate) fn key<K: Decode>(&mut self) -> Result<K, DecodeError> {
+    #[doc(hidden)]
+    pub fn key<K: Decode>(&mut self) -> Result<K, DecodeError> {
         self.compact.iter_mut().for_each(|last| last.in_key = true);
         let key = K::decode(self);
         self.compact.iter_mut().for_each(|last| last.in_key = false);
@@ -286,8 +288,8 @@ impl Reader<'_> {
     }
 
     /// Reads what [`Writer::string`] wrote.
-    #[cfg(feature = "doc")]
-    pub(crate) fn string<T>(&mut self, make: impl FnOnce(&str) -> T) -> Result<T, DecodeError> {
+    #[doc(hidden)]
+    pub fn string<T>(&mut self, make: impl FnOnce(&str) -> T) -> Result<T, DecodeError> {
         if !self.compact.as_ref().is_some_and(|last| last.in_key) {
             return self.str().map(make);
         }

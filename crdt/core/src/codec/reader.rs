@@ -9,7 +9,8 @@ use crate::clock::id::{Dot, ReplicaId};
 
 /// Who checks that no dot occurs twice in a value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum DuplicateCheck {
+#[doc(hidden)]
+pub enum DuplicateCheck {
     /// Each map checks its own dots.
     Each,
     /// The caller checks the whole value afterwards.
@@ -96,7 +97,8 @@ impl<'a> Reader<'a> {
     }
 
     /// Runs `read` with another mode of checking for duplicate dots.
-    pub(crate) fn with_duplicate_check<T>(
+    #[doc(hidden)]
+    pub fn with_duplicate_check<T>(
         &mut self,
         duplicate_check: DuplicateCheck,
         read: impl FnOnce(&mut Self) -> Result<T, DecodeError>,
@@ -107,7 +109,8 @@ impl<'a> Reader<'a> {
         read
     }
 
-    pub(crate) fn duplicate_check(&self) -> DuplicateCheck {
+    #[doc(hidden)]
+    pub fn duplicate_check(&self) -> DuplicateCheck {
         self.duplicate_check
     }
 

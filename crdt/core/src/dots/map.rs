@@ -1,6 +1,5 @@
 //! [`DotMap`]: a nested store for each key.
 
-#[cfg(feature = "testkit")]
 mod audit;
 
 use alloc::borrow::Borrow;
@@ -102,8 +101,8 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
     }
 
     /// The number of visible keys that are less than `key`.
-    #[cfg(feature = "doc")]
-    pub(crate) fn rank(&self, key: &K) -> usize {
+    #[doc(hidden)]
+    pub fn rank(&self, key: &K) -> usize {
         self.entries.ranks(core::iter::once(key)).sum()
     }
 
@@ -132,7 +131,8 @@ impl<K: Ord + Clone, S: DotStore> DotMap<K, S> {
     }
 
     /// The keys under which a dot of some events is live, sorted. The events are given in both ways.
-    pub(crate) fn find(&self, spans: impl Iterator<Item = Span>, contains: impl Fn(Dot) -> bool) -> Vec<&K> {
+    #[doc(hidden)]
+    pub fn find(&self, spans: impl Iterator<Item = Span>, contains: impl Fn(Dot) -> bool) -> Vec<&K> {
         let mut keys: Vec<&K> = Vec::new();
         let any = |store: &S| {
             let mut any = false;

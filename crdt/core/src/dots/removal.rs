@@ -169,16 +169,16 @@ impl RemovalLog {
 
     /// Notes that a new event `by` ended dots that showed nothing. It ends itself besides, which says that it is no removal that
     /// an edit can meet: somebody else may write over such a dot at the same time, and neither loses anything.
-    #[cfg(feature = "doc")]
-    pub(crate) fn record_expired(&mut self, by: Dot, mut expired: DotRanges) {
+    #[doc(hidden)]
+    pub fn record_expired(&mut self, by: Dot, mut expired: DotRanges) {
         expired.insert(by);
         self.insert(by, Removal::new(expired, DotRanges::new()));
     }
 
     /// Those among the dots that another log says were ended which something else ended too, here or there; `known` are such
     /// dots here. Costs what the other log has.
-    #[cfg(feature = "doc")]
-    pub(crate) fn ended_twice(&self, known: &DotRanges, other: &RemovalLog) -> DotRanges {
+    #[doc(hidden)]
+    pub fn ended_twice(&self, known: &DotRanges, other: &RemovalLog) -> DotRanges {
         let (mut twice, mut before) = (DotRanges::new(), DotRanges::new());
         for (_, removal) in other.entries.iter().filter(|(by, _)| self.entries.get(*by).is_none()) {
             let mut met = removal.removed.meet(&before);
@@ -221,7 +221,8 @@ impl RemovalLog {
     }
 
     /// All events whose entries are included in another: who is told of that counts them as seen.
-    pub(crate) fn replaced(&self) -> &DotRanges {
+    #[doc(hidden)]
+    pub fn replaced(&self) -> &DotRanges {
         self.replaced.as_deref().unwrap_or(&self.ended)
     }
 
@@ -273,8 +274,8 @@ impl RemovalLog {
 
     /// Drops the entries of these events, whatever those ended: for documents, where an event comes after what it ended, and a
     /// file has no entry of a forgotten one. Whether there were any.
-    #[cfg(feature = "doc")]
-    pub(crate) fn forget_events(&mut self, forgotten: &VersionVector) -> bool {
+    #[doc(hidden)]
+    pub fn forget_events(&mut self, forgotten: &VersionVector) -> bool {
         self.drop_if(|by, _| forgotten.contains(by))
     }
 
@@ -289,8 +290,8 @@ impl RemovalLog {
     }
 
     /// [Merges](Self::merge) what another log holds, but for the entries of forgotten events.
-    #[cfg(feature = "doc")]
-    pub(crate) fn merge_after(&mut self, other: &RemovalLog, forgotten: &VersionVector) {
+    #[doc(hidden)]
+    pub fn merge_after(&mut self, other: &RemovalLog, forgotten: &VersionVector) {
         if forgotten.is_empty() {
             return self.merge(other);
         }
@@ -331,8 +332,8 @@ impl RemovalLog {
     }
 
     /// What an event ended.
-    #[cfg(feature = "doc")]
-    pub(crate) fn of(&self, event: Dot) -> Option<&DotRanges> {
+    #[doc(hidden)]
+    pub fn of(&self, event: Dot) -> Option<&DotRanges> {
         self.entries.get(&event).map(|removal| &removal.removed)
     }
 
@@ -344,7 +345,8 @@ impl RemovalLog {
 
 /// How a log is written whose events are not said, since most differences are of one edit, which ended something.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Entries {
+#[doc(hidden)]
+pub enum Entries {
     /// There are none.
     None,
     /// One, of an event that is known, which replaces just what it ended.
@@ -355,7 +357,8 @@ pub(crate) enum Entries {
 
 impl Entries {
     /// What the number of a form means.
-    pub(crate) fn numbered(number: u8, last: Option<Dot>) -> Option<Entries> {
+    #[doc(hidden)]
+    pub fn numbered(number: u8, last: Option<Dot>) -> Option<Entries> {
         match (number, last) {
             (0, _) => Some(Entries::None),
             (1, Some(last)) => Some(Entries::Of(last)),
@@ -364,7 +367,8 @@ impl Entries {
         }
     }
 
-    pub(crate) fn number(self) -> u8 {
+    #[doc(hidden)]
+    pub fn number(self) -> u8 {
         match self {
             Entries::None => 0,
             Entries::Of(_) => 1,
@@ -375,7 +379,8 @@ impl Entries {
 
 impl RemovalLog {
     /// In which form it is the shortest, in a difference of which this is the last event.
-    pub(crate) fn shortest(&self, last: Option<Dot>) -> Entries {
+    #[doc(hidden)]
+    pub fn shortest(&self, last: Option<Dot>) -> Entries {
         match (self.entries.len(), last.and_then(|last| Some((last, self.entries.get(&last)?)))) {
             (0, _) => Entries::None,
             (1, Some((last, Removal { replaces: None, .. }))) => Entries::Of(last),
@@ -383,7 +388,8 @@ impl RemovalLog {
         }
     }
 
-    pub(crate) fn encode_as(&self, form: Entries, w: &mut Writer) {
+    #[doc(hidden)]
+    pub fn encode_as(&self, form: Entries, w: &mut Writer) {
         match form {
             Entries::None => {}
             Entries::Of(_) => self.ended.encode(w),
@@ -392,11 +398,8 @@ impl RemovalLog {
     }
 
     /// Reads what [`encode_as`](Self::encode_as) wrote in the [shortest](Self::shortest) form.
-    pub(crate) fn decode_as(
-        form: Entries,
-        last: Option<Dot>,
-        r: &mut Reader<'_>,
-    ) -> Result<Self, DecodeError> {
+    #[doc(hidden)]
+    pub fn decode_as(form: Entries, last: Option<Dot>, r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let log = match form {
             Entries::None => RemovalLog::default(),
             Entries::Of(last) => {
@@ -467,7 +470,6 @@ fn decode_removal(r: &mut Reader<'_>) -> Result<Removal, DecodeError> {
 }
 
 #[cfg(test)]
-#[cfg(feature = "doc")]
 mod tests {
     use super::*;
     use crate::clock::id::ReplicaId;

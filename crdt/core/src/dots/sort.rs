@@ -3,27 +3,28 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-#[cfg(feature = "doc")]
 use crate::clock::context::DotRanges;
-#[cfg(feature = "doc")]
 use crate::clock::id::Span;
 use crate::clock::id::{Dot, ReplicaId};
 use crate::util::sort::LeanSort;
 
 /// Collects dots in any order, each with a payload, and then sorts them.
 #[derive(Debug)]
-pub(crate) struct DotSorter<T> {
+#[doc(hidden)]
+pub struct DotSorter<T> {
     dots: Vec<(Dot, T)>,
     /// Whether the dots have arrived in order so far.
     in_order: bool,
 }
 
 impl<T: Copy> DotSorter<T> {
-    pub(crate) const fn new() -> Self {
+    #[doc(hidden)]
+    pub const fn new() -> Self {
         DotSorter { dots: Vec::new(), in_order: true }
     }
 
-    pub(crate) fn push(&mut self, dot: Dot, note: T) {
+    #[doc(hidden)]
+    pub fn push(&mut self, dot: Dot, note: T) {
         if self.dots.capacity() == 0 {
             self.dots.reserve(16); // as many as a small document has
         }
@@ -36,7 +37,8 @@ impl<T: Copy> DotSorter<T> {
     }
 
     /// Returns the entries sorted by dot, or `None` if a dot occurs twice.
-    pub(crate) fn sorted(self) -> Option<Vec<(Dot, T)>> {
+    #[doc(hidden)]
+    pub fn sorted(self) -> Option<Vec<(Dot, T)>> {
         if self.in_order {
             return Some(self.dots);
         }
@@ -86,10 +88,10 @@ fn by_number<T: Copy>(mut dots: Vec<(Dot, T)>, sorted: &mut Vec<(Dot, T)>) -> Op
     Some(())
 }
 
-#[cfg(feature = "doc")]
 impl DotSorter<()> {
     /// Returns the dots as a set, or `None` if one occurs twice.
-    pub(crate) fn into_ranges(self) -> Option<DotRanges> {
+    #[doc(hidden)]
+    pub fn into_ranges(self) -> Option<DotRanges> {
         let mut set = DotRanges::new();
         for run in self.sorted()?.chunk_by(|(a, ()), (b, ())| a.replica == b.replica && a.seq + 1 == b.seq) {
             let (first, last) = (run[0].0, run[run.len() - 1].0);
@@ -133,7 +135,6 @@ mod tests {
         );
     }
 
-    #[cfg(feature = "doc")]
     #[test]
     fn runs_of_dots_are_one_range_each() {
         let mut gathered = DotSorter::new();

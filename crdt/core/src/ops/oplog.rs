@@ -32,7 +32,6 @@
 //! order.
 
 mod grow;
-#[cfg(feature = "sync")]
 mod join;
 mod keyed;
 mod wire;

@@ -9,7 +9,8 @@ use crate::dots::{Cx, DotStore, RemovalLog};
 
 impl<T: DotStore> Replica<T> {
     /// Edits the value as `author`.
-    pub(crate) fn edit_in_order<R>(
+    #[doc(hidden)]
+    pub fn edit_in_order<R>(
         &mut self,
         author: ReplicaId,
         now_ms: u64,
@@ -22,13 +23,15 @@ impl<T: DotStore> Replica<T> {
     }
 
     /// Applies a change whose dependencies have been applied.
-    pub(crate) fn apply_in_order(&mut self, change: &Change<T>) {
+    #[doc(hidden)]
+    pub fn apply_in_order(&mut self, change: &Change<T>) {
         self.apply(change);
         self.removals = RemovalLog::default();
     }
 
     /// Joins a whole state. Unlike `merge`, this does not need the removal log of `other`.
-    pub(crate) fn join_state(&mut self, other: &Self) {
+    #[doc(hidden)]
+    pub fn join_state(&mut self, other: &Self) {
         self.join(&other.value, &other.seen, &RemovalLog::default(), other.clock);
     }
 }

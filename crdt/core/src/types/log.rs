@@ -66,32 +66,32 @@ impl<T> Log<T> {
     }
 
     /// Appends an entry where its stamp says: one that was here before, or elsewhere.
-    #[cfg(feature = "doc")]
-    pub(crate) fn append_at(&mut self, stamp: Hlc, entry: T, cx: &mut Cx) {
+    #[doc(hidden)]
+    pub fn append_at(&mut self, stamp: Hlc, entry: T, cx: &mut Cx) {
         self.put(cx.add(), stamp, entry);
     }
 
     /// The entry that an event wrote.
-    #[cfg(feature = "doc")]
-    pub(crate) fn get(&self, dot: Dot) -> Option<&T> {
+    #[doc(hidden)]
+    pub fn get(&self, dot: Dot) -> Option<&T> {
         self.entries.get(&dot).map(|(_, entry)| entry)
     }
 
     /// The stamp of the entry that an event wrote.
-    #[cfg(feature = "doc")]
-    pub(crate) fn stamp(&self, dot: Dot) -> Option<Hlc> {
+    #[doc(hidden)]
+    pub fn stamp(&self, dot: Dot) -> Option<Hlc> {
         self.entries.get(&dot).map(|(stamp, _)| *stamp)
     }
 
     /// Which of these events wrote entries. Costs their runs, and what it finds.
-    #[cfg(feature = "doc")]
-    pub(crate) fn written_by(&self, events: &DotRanges) -> impl Iterator<Item = Dot> {
+    #[doc(hidden)]
+    pub fn written_by(&self, events: &DotRanges) -> impl Iterator<Item = Dot> {
         within(&self.entries, events.iter_ranges()).map(|(dot, _)| *dot)
     }
 
     /// The number of entries that come before one with this stamp and event, which need not be in the log.
-    #[cfg(feature = "doc")]
-    pub(crate) fn rank(&self, stamp: Hlc, dot: Dot) -> usize {
+    #[doc(hidden)]
+    pub fn rank(&self, stamp: Hlc, dot: Dot) -> usize {
         self.order.rank(&(stamp, dot))
     }
 

@@ -2,12 +2,10 @@
 
 mod fractional_index;
 mod resolved;
-#[cfg(feature = "doc")]
 mod rows;
 mod tour;
 
 use alloc::boxed::Box;
-#[cfg(feature = "doc")]
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
@@ -16,14 +14,14 @@ use core::fmt::Debug;
 use smallvec::SmallVec;
 
 use crate::clock::context::{CausalContext, DotRanges};
-#[cfg(feature = "doc")]
 use crate::clock::hlc::Hlc;
 use crate::clock::id::Dot;
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, TypeName, Writer};
 use crate::dots::{Changes, Cx, DotStore};
 
-pub(crate) use fractional_index::OrderKey;
+#[doc(hidden)]
+pub use fractional_index::OrderKey;
 use resolved::{IMPLICIT_KEY, Node, Nodes, ResolvedTree};
 
 /// The permanent id of a tree node, which is the id of the event that created it.
@@ -40,11 +38,13 @@ use resolved::{IMPLICIT_KEY, Node, Nodes, ResolvedTree};
 pub type NodeId = Dot;
 
 /// A node with its key among its siblings, whose order is that of these.
-pub(crate) type Sibling = (OrderKey, NodeId);
+#[doc(hidden)]
+pub type Sibling = (OrderKey, NodeId);
 
 /// What a node stands below.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub(crate) enum Parent {
+#[doc(hidden)]
+pub enum Parent {
     #[default]
     Root,
     Trash,
@@ -146,10 +146,10 @@ pub struct Tree<V> {
     shape: ResolvedTree,
 }
 
-#[cfg(feature = "testkit")]
 impl<V: DotStore> Tree<V> {
     /// Whether the index of its nodes is as it should be.
-    pub(crate) fn is_indexed(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_indexed(&self) -> bool {
         self.nodes.is_indexed(|node, dot| *node == dot)
     }
 }
@@ -271,7 +271,8 @@ impl<V: DotStore> Tree<V> {
     }
 
     /// Ends what is in the trash, by an event that the caller takes; whether there was anything.
-    pub(crate) fn end_trash(&mut self, cx: &mut Cx) -> bool {
+    #[doc(hidden)]
+    pub fn end_trash(&mut self, cx: &mut Cx) -> bool {
         let gone = self.all_trash();
         self.reshape(&gone, |nodes| {
             gone.iter().fold(false, |any, node| any | nodes.update(*node, cx, DotStore::end))
@@ -405,14 +406,15 @@ impl<V: DotStore> Tree<V> {
         self.below(Parent::Trash)
     }
 
-    #[cfg(feature = "doc")]
     /// Whether a node was put below another or at the root, which need not be shown itself.
-    pub(crate) fn stands(&self, node: NodeId) -> bool {
+    #[doc(hidden)]
+    pub fn stands(&self, node: NodeId) -> bool {
         self.stands_below(node).is_some_and(|parent| parent != Parent::Trash)
     }
 
     /// All nodes in the trash, each before those below it, in order.
-    pub(crate) fn all_trash(&self) -> Vec<NodeId> {
+    #[doc(hidden)]
+    pub fn all_trash(&self) -> Vec<NodeId> {
         let mut open: Vec<NodeId> = self.trash().rev().collect();
         let mut gone = Vec::new();
         while let Some(node) = open.pop() {
@@ -422,81 +424,82 @@ impl<V: DotStore> Tree<V> {
         gone
     }
 
-    #[cfg(feature = "doc")]
     /// The concurrent moves of a node, by which events and when, the one that counts first.
-    pub(crate) fn moves(&self, node: NodeId) -> Option<impl Iterator<Item = (Dot, Hlc, Parent)>> {
+    #[doc(hidden)]
+    pub fn moves(&self, node: NodeId) -> Option<impl Iterator<Item = (Dot, Hlc, Parent)>> {
         let moves = self.nodes.get(&node)?.place.candidates();
         Some(moves.map(|(dot, stamp, place)| (dot, stamp, place.parent)))
     }
 
-    #[cfg(feature = "doc")]
     /// Calls `f` with the event and the stamp of each move.
-    pub(crate) fn each_stamp(&self, f: &mut dyn FnMut(Dot, Hlc)) {
+    #[doc(hidden)]
+    pub fn each_stamp(&self, f: &mut dyn FnMut(Dot, Hlc)) {
         self.nodes.iter().for_each(|(_, at)| at.place.each_stamp(f));
     }
 
-    #[cfg(feature = "doc")]
     /// The nodes of which the last move does not count, since it would close a cycle.
-    pub(crate) fn gave_way(&self) -> impl Iterator<Item = NodeId> + '_ {
+    #[doc(hidden)]
+    pub fn gave_way(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.shape.gave_way()
     }
 
-    #[cfg(feature = "doc")]
     /// Where a node stands, in the trash too; `None` when there is no such node.
-    pub(crate) fn standing(&self, node: NodeId) -> Option<(Parent, OrderKey)> {
+    #[doc(hidden)]
+    pub fn standing(&self, node: NodeId) -> Option<(Parent, OrderKey)> {
         self.shape.standing(&self.nodes, node)
     }
 
-    #[cfg(feature = "doc")]
     /// Where a node was put last: there it stands, unless it gave way.
-    pub(crate) fn put_last(&self, node: NodeId) -> Option<(Parent, OrderKey)> {
+    #[doc(hidden)]
+    pub fn put_last(&self, node: NodeId) -> Option<(Parent, OrderKey)> {
         let (_, _, place) = self.nodes.get(&node)?.place.latest()?;
         Some((place.parent, place.order.clone()))
     }
 
-    #[cfg(feature = "doc")]
     /// What stands right below a place, in order, with its keys.
-    pub(crate) fn siblings(&self, parent: Parent) -> impl Iterator<Item = Sibling> {
+    #[doc(hidden)]
+    pub fn siblings(&self, parent: Parent) -> impl Iterator<Item = Sibling> {
         self.shape.children(&self.nodes, parent).map(|(key, node)| (key.clone(), node))
     }
 
-    #[cfg(feature = "doc")]
     /// The siblings before a node, the nearest first.
-    pub(crate) fn before(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+    #[doc(hidden)]
+    pub fn before(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         let standing = self.standing(node).into_iter();
         standing.flat_map(move |(parent, key)| self.shape.back(&self.nodes, parent, (key, node)))
     }
 
-    #[cfg(feature = "doc")]
     /// The number of children of `parent` before a sibling, which need not be there.
-    pub(crate) fn rank(&self, parent: Parent, sibling: &Sibling) -> usize {
+    #[doc(hidden)]
+    pub fn rank(&self, parent: Parent, sibling: &Sibling) -> usize {
         self.shape.siblings(&self.nodes, parent).rank(sibling)
     }
 
-    #[cfg(feature = "doc")]
     /// The nodes that may stand elsewhere after a join with another tree that has seen that these events ended, besides
     /// those that give way or no longer do.
-    pub(crate) fn put_by(&self, other: &Self, ended: &DotRanges) -> BTreeSet<NodeId> {
+    #[doc(hidden)]
+    pub fn put_by(&self, other: &Self, ended: &DotRanges) -> BTreeSet<NodeId> {
         let mut put = self.nodes.keys_within(ended.iter_ranges());
         put.extend(other.nodes.iter().map(|(node, _)| *node));
         put
     }
 
-    #[cfg(feature = "doc")]
     /// The nodes that this part puts somewhere.
-    pub(crate) fn placed(&self) -> impl Iterator<Item = NodeId> + '_ {
+    #[doc(hidden)]
+    pub fn placed(&self) -> impl Iterator<Item = NodeId> + '_ {
         let placed = self.nodes.iter().filter(|(_, at)| !at.place.is_bottom());
         placed.map(|(node, _)| *node)
     }
 
-    #[cfg(feature = "doc")]
     /// Every node that must be there for this part to make sense: those it puts somewhere. Below what, is the writer's to say: it may be
     /// a node that never was.
-    pub(crate) fn named(&self) -> impl Iterator<Item = NodeId> + '_ {
+    #[doc(hidden)]
+    pub fn named(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.nodes.iter().map(|(node, _)| *node)
     }
 
-    pub(crate) fn stands_below(&self, node: NodeId) -> Option<Parent> {
+    #[doc(hidden)]
+    pub fn stands_below(&self, node: NodeId) -> Option<Parent> {
         self.shape.parent(&self.nodes, node)
     }
 
@@ -554,9 +557,9 @@ impl<V: DotStore> Tree<V> {
         equal.filter(|node| Some(*node) != moving).collect()
     }
 
-    #[cfg(feature = "doc")]
     /// The nodes that are put, by an event each, to make room for one: siblings, and those above them that had given way.
-    pub(crate) fn crowd_at(
+    #[doc(hidden)]
+    pub fn crowd_at(
         &self,
         parent: Option<NodeId>,
         position: Position,
@@ -601,13 +604,14 @@ impl<V: DotStore> Tree<V> {
 
 /// Counts a visit of a sibling, an ancestor or a part of the tour, so that tests can check costs.
 fn count_step() {
-    #[cfg(all(test, feature = "doc"))]
+    #[cfg(all(feature = "std", feature = "small-blocks"))]
     STEPS.set(STEPS.get() + 1);
 }
 
-#[cfg(all(test, feature = "doc"))]
+#[cfg(all(feature = "std", feature = "small-blocks"))]
 std::thread_local! {
-    pub(crate) static STEPS: core::cell::Cell<u64> = const { core::cell::Cell::new(0) };
+    #[doc(hidden)]
+    pub static STEPS: core::cell::Cell<u64> = const { core::cell::Cell::new(0) };
 }
 
 fn of(parent: Option<NodeId>) -> Parent {

@@ -3,6 +3,7 @@
 /// Implements `Error`, and `Display` with a message for each pattern. A message can use the names that its pattern
 /// binds, and one more value given after `with`. `from Source as Variant` also implements `From<Source>`, and returns
 /// the source from `Error::source`.
+#[macro_export]
 macro_rules! messages {
     ($error:ident $(from $source:ident as $variant:ident)? {
         $($pattern:pat => $message:literal $(with $value:expr)?,)+

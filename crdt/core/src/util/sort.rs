@@ -36,8 +36,7 @@ macro_rules! sorts {
 
 const IS_WASM: bool = cfg!(target_family = "wasm");
 
-#[cfg_attr(not(feature = "doc"), allow(dead_code))]
-pub(crate) trait LeanSort<T>: AsMut<[T]> {
+pub trait LeanSort<T>: AsMut<[T]> {
     sorts!(lean_sort = sort, lean_sort_by = sort_by, lean_sort_by_key = sort_by_key);
     sorts!(
         lean_sort_unstable = sort_unstable,
@@ -48,8 +47,7 @@ pub(crate) trait LeanSort<T>: AsMut<[T]> {
 
 impl<T> LeanSort<T> for [T] {}
 
-#[cfg(feature = "doc")]
-pub(crate) trait LeanCollect: IntoIterator + Sized {
+pub trait LeanCollect: IntoIterator + Sized {
     /// Like `collect` into a `BTreeMap` or a `BTreeSet`, which sorts first. In WebAssembly it inserts one by one instead.
     #[inline]
     fn lean_collect<M: Default + Extend<Self::Item> + FromIterator<Self::Item>>(self) -> M {
@@ -57,7 +55,6 @@ pub(crate) trait LeanCollect: IntoIterator + Sized {
     }
 }
 
-#[cfg(feature = "doc")]
 impl<I: IntoIterator> LeanCollect for I {}
 
 /// A stable sort, of which only the comparison and the swap are compiled for each type.

@@ -10,12 +10,11 @@ use core::ops::RangeInclusive;
 
 use chunks::Chunks;
 
-#[cfg(feature = "doc")]
 use crate::util::sort::LeanSort;
 
 /// Builds a small standard map or set by insertion. `collect` would instantiate a sort for each element type,
 /// which costs more compile time than it saves at run time.
-pub(crate) fn collect_small<T, M: Default + Extend<T>>(all: impl IntoIterator<Item = T>) -> M {
+pub fn collect_small<T, M: Default + Extend<T>>(all: impl IntoIterator<Item = T>) -> M {
     let mut few = M::default();
     few.extend(all);
     few
@@ -31,7 +30,7 @@ pub(crate) fn is_small_batch(batch: usize, len: usize) -> bool {
 
 /// An ordered map: one sorted vector while it is small, and then a vector of chunks.
 #[derive(Clone)]
-pub(crate) enum SortedMap<K, V> {
+pub enum SortedMap<K, V> {
     Few(Vec<(K, V)>),
     /// Boxed, to keep small maps small.
     Many(Box<Chunks<K, V>>),
@@ -44,18 +43,18 @@ impl<K, V> Default for SortedMap<K, V> {
 }
 
 impl<K, V> SortedMap<K, V> {
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         match self {
             SortedMap::Few(list) => list.len(),
             SortedMap::Many(chunks) => chunks.len(),
         }
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    pub(crate) fn iter(&self) -> Iter<'_, K, V> {
+    pub fn iter(&self) -> Iter<'_, K, V> {
         let entries = match self {
             SortedMap::Few(list) => Entries::Few(list.iter()),
             SortedMap::Many(chunks) => Entries::Many(chunks.entries()),
@@ -70,7 +69,7 @@ impl<K, V> SortedMap<K, V> {
 
 impl<K: Ord + Clone, V> SortedMap<K, V> {
     /// Builds a map from entries with sorted, unique keys, in `O(n)` time and with little spare capacity.
-    pub(crate) fn from_sorted(mut entries: Vec<(K, V)>) -> Self {
+    pub fn from_sorted(mut entries: Vec<(K, V)>) -> Self {
         if entries.len() <= FEW {
             entries.shrink_to_fit();
             SortedMap::Few(entries)
@@ -104,7 +103,6 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         }
     }
 
-    #[cfg(feature = "doc")]
     /// Returns the entry at a position.
     pub(crate) fn entry_at(&self, (list, at): (usize, usize)) -> Option<(&K, &V)> {
         match self {
@@ -134,7 +132,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         }
     }
 
-    pub(crate) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
+    pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
@@ -142,13 +140,12 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         at.ok().map(|at| self.value(list, at))
     }
 
-    #[cfg(feature = "doc")]
-    pub(crate) fn get_key_value(&self, key: &K) -> Option<(&K, &V)> {
+    pub fn get_key_value(&self, key: &K) -> Option<(&K, &V)> {
         let (list, at) = self.find(key);
         self.entry_at((list, at.ok()?))
     }
 
-    pub(crate) fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
+    pub fn get_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,
     {
@@ -156,7 +153,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         at.ok().map(|at| self.value_mut(list, at))
     }
 
-    pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
+    pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         match self.find(&key) {
             (list, Ok(at)) => Some(core::mem::replace(self.value_mut(list, at), value)),
             (list, Err(at)) => {
@@ -166,12 +163,8 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         }
     }
 
-    #[cfg(feature = "doc")]
     /// Inserts entries whose keys are sorted, unique and not yet present.
-    pub(crate) fn extend_sorted(
-        &mut self,
-        batch: impl IntoIterator<Item = (K, V), IntoIter: ExactSizeIterator>,
-    ) {
+    pub fn extend_sorted(&mut self, batch: impl IntoIterator<Item = (K, V), IntoIter: ExactSizeIterator>) {
         let batch = batch.into_iter();
         if batch.len() == 1 || is_small_batch(batch.len(), self.len()) {
             batch.for_each(|(key, value)| drop(self.insert(key, value)));
@@ -183,8 +176,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         *self = Self::from_sorted(all);
     }
 
-    #[cfg(feature = "doc")]
-    pub(crate) fn into_entries(self) -> Vec<(K, V)> {
+    pub fn into_entries(self) -> Vec<(K, V)> {
         match self {
             SortedMap::Few(list) => list,
             SortedMap::Many(chunks) => chunks.into_entries(),
@@ -201,12 +193,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
 
     /// Updates the value under a key, or a default value, with one search. The entry stays only if `keep`
     /// accepts it.
-    pub(crate) fn change<R>(
-        &mut self,
-        key: &K,
-        change: impl FnOnce(&mut V) -> R,
-        keep: impl FnOnce(&V) -> bool,
-    ) -> R
+    pub fn change<R>(&mut self, key: &K, change: impl FnOnce(&mut V) -> R, keep: impl FnOnce(&V) -> bool) -> R
     where
         V: Default,
     {
@@ -249,7 +236,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         result
     }
 
-    pub(crate) fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
+    pub fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
         match self {
             SortedMap::Few(list) => list.retain_mut(|(key, value)| keep(key, value)),
             SortedMap::Many(chunks) => chunks.retain(keep),
@@ -257,7 +244,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
     }
 
     /// Returns the entries in a non-empty range of keys. Finding them takes `O(log n)` time.
-    pub(crate) fn range(&self, keys: RangeInclusive<K>) -> impl DoubleEndedIterator<Item = (&K, &V)> {
+    pub fn range(&self, keys: RangeInclusive<K>) -> impl DoubleEndedIterator<Item = (&K, &V)> {
         match self {
             SortedMap::Few(list) => {
                 let from = list.partition_point(|(key, _)| key < keys.start());
@@ -270,7 +257,7 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
 
     /// Returns the entries starting at the last one whose key is at most `key`. This takes one search, where
     /// [`range`](Self::range) takes two.
-    pub(crate) fn onward<'a>(&'a self, key: &K) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V> {
+    pub fn onward<'a>(&'a self, key: &K) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V> {
         match self {
             SortedMap::Few(list) => {
                 let from = list.partition_point(|(at, _)| at <= key).saturating_sub(1);
@@ -280,7 +267,6 @@ impl<K: Ord + Clone, V> SortedMap<K, V> {
         }
     }
 
-    #[cfg(feature = "doc")]
     /// Returns the rank of each of the sorted `keys`, with one pass over the chunks and one search per key.
     pub(crate) fn ranks<'a>(&'a self, keys: impl Iterator<Item = &'a K>) -> impl Iterator<Item = usize> {
         let (mut passed, mut before) = (0, 0);
@@ -367,7 +353,7 @@ impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for SortedMap<K, V> {
 
 /// The entries of a [`SortedMap`], by key.
 #[derive(Debug)]
-pub(crate) struct Iter<'a, K, V> {
+pub struct Iter<'a, K, V> {
     entries: Entries<'a, K, V>,
     left: usize,
 }

@@ -132,7 +132,6 @@ impl<'a> Section<'a> {
     }
 
     /// The decompressed size of the steps.
-    #[cfg(feature = "sync")]
     pub(crate) fn unpacked(self) -> usize {
         Reader::new(self.packed, &[]).u64().map_or(0, |len| usize::try_from(len).unwrap_or(usize::MAX))
     }

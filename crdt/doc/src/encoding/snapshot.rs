@@ -68,7 +68,8 @@ impl Doc {
     }
 
     /// Encodes the document as a snapshot.
-    pub(crate) fn snapshot(&self) -> Delta {
+    #[doc(hidden)]
+    pub fn snapshot(&self) -> Delta {
         let events = self.graph.remembered();
         let all: Vec<Span> = events.iter().map(|span| Span { after: 0, ..*span }).collect();
         let shallow = !self.forgotten().is_empty();

@@ -30,7 +30,6 @@ impl<T> Backlog<T> {
 
     /// A backlog with the items that are here now, unless they are taken first. `add` appends one recent item to the
     /// earlier ones.
-    #[cfg(feature = "sync")]
     pub(crate) fn checkpoint(&mut self, mut add: impl FnMut(&mut Vec<T>, T)) -> Self {
         let mut earlier = lock(self.earlier.get_or_insert_default());
         self.recent.drain(..).for_each(|item| add(&mut earlier, item));

@@ -3,7 +3,6 @@
 //! While a transaction or merge runs, a [`Recorder`] collects what the observers need. There is no recorder if
 //! nobody observes the document, so unobserved edits do no extra work.
 
-#[cfg(feature = "sync")]
 pub(crate) mod checkpoint;
 
 use crdt_core::VersionVector;
@@ -42,7 +41,6 @@ pub(crate) struct Observers {
 
 impl Observers {
     /// Whether there are no subscribers, no patch buffer and no undo log.
-    #[cfg(feature = "sync")]
     pub(crate) fn is_empty(&self) -> bool {
         !self.wants_merges() && self.undo_log.is_none()
     }

@@ -22,7 +22,6 @@ impl SetValues {
         self.wants_splices = true;
     }
 
-    #[cfg(feature = "sync")]
     pub(super) fn wants_splices(&self) -> bool {
         self.wants_splices
     }

@@ -38,7 +38,6 @@ impl Doc {
         latest_ms: u64,
         source: Source,
     ) -> Result<Applied, ApplyError> {
-        #[cfg(feature = "sync")]
         let delta = &*crdt_core::authors::section::strip(delta);
         if self.history.is_none() && !has_history(delta) {
             return self.apply_from(delta, latest_ms, source);

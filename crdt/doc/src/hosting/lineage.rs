@@ -4,18 +4,17 @@ use std::sync::Arc;
 
 /// A mark that a document gets before a checked edit. Clones keep it; new, loaded and forked documents have none.
 #[derive(Clone, Debug, Default)]
-pub(crate) enum Lineage {
+pub enum Lineage {
     #[default]
     Unmarked,
     Marked(Arc<()>),
     /// The inner document was replaced, and no longer matches the version.
-    #[cfg(feature = "automerge")]
     Broken,
 }
 
 impl Lineage {
     /// Replaces the mark by a unique one, and returns a copy.
-    pub(crate) fn renew(&mut self) -> Lineage {
+    pub fn renew(&mut self) -> Lineage {
         *self = Lineage::Marked(Arc::new(()));
         self.clone()
     }

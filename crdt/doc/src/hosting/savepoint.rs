@@ -7,7 +7,7 @@ use crate::events::observers::checkpoint::Checkpoint;
 
 /// The observers and the garbage collection horizon of a document before an edit.
 #[derive(Debug)]
-pub(super) struct Savepoint {
+pub struct Savepoint {
     observers: Checkpoint,
     /// The steps of a history are stored with the deltas, but there may be none yet.
     keeps_history: bool,
@@ -15,7 +15,7 @@ pub(super) struct Savepoint {
 }
 
 impl Savepoint {
-    pub(super) fn before_edit(doc: &mut Doc) -> Self {
+    pub fn before_edit(doc: &mut Doc) -> Self {
         Savepoint {
             observers: doc.observers.checkpoint(),
             keeps_history: doc.keeps_history(),
@@ -24,12 +24,12 @@ impl Savepoint {
     }
 
     /// Accepts the edit, and tells the subscribers what changed.
-    pub(super) fn commit(self, doc: &mut Doc) {
+    pub fn commit(self, doc: &mut Doc) {
         doc.observers.commit(self.observers);
     }
 
     /// Moves the saved state into a document that was rebuilt as it was before the edit.
-    pub(super) fn restore(self, doc: &mut Doc) {
+    pub fn restore(self, doc: &mut Doc) {
         doc.forget(&self.horizon);
         doc.observers.restore(self.observers);
         if self.keeps_history {

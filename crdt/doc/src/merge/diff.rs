@@ -16,7 +16,8 @@ use crate::encoding::delta::{StateDelta, encode};
 
 impl Doc {
     /// Implements [`Replicated::delta_between`].
-    pub(crate) fn delta_or_snapshot(&self, since: &VersionVector, until: &VersionVector) -> Delta {
+    #[doc(hidden)]
+    pub fn delta_or_snapshot(&self, since: &VersionVector, until: &VersionVector) -> Delta {
         let until = if std::ptr::eq(until, self.version()) || self.version().covers(until) {
             Cow::Borrowed(until)
         } else {

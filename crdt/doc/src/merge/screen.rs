@@ -17,7 +17,8 @@ use super::validate::Source;
 impl Doc {
     /// Implements `Document::screen`. What is malformed passes, and is
     /// refused when it is applied.
-    pub(crate) fn screen(&self, delta: &Delta, subject: Option<&str>) -> Result<Option<Delta>, ApplyError> {
+    #[doc(hidden)]
+    pub fn screen(&self, delta: &Delta, subject: Option<&str>) -> Result<Option<Delta>, ApplyError> {
         let version = self.version();
         let repeats = |spans: &[Span]| spans.iter().any(|span| span.after < version.get(span.replica));
         let Some((events, history)) = split(delta).ok().filter(|_| !version.is_empty()) else {

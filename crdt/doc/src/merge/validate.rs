@@ -37,7 +37,8 @@ impl Doc {
     }
 
     /// Checks that the spans are not empty, are in range, and have valid authors.
-    pub(crate) fn validate_authors(spans: &[Span]) -> Result<(), ApplyError> {
+    #[doc(hidden)]
+    pub fn validate_authors(spans: &[Span]) -> Result<(), ApplyError> {
         if spans.iter().any(|span| span.after >= span.to || span.to > Dot::MAX_SEQ) {
             return Err(ApplyError::Refused(
                 "a span of events is empty or exceeds the maximum sequence number",

@@ -8,11 +8,11 @@ use crdt_core::codec::{Decode, Encode, from_bytes, to_bytes};
 use crdt_core::dots::{Cx, DotStore};
 use crdt_core::oplog::{PoLog, PureOp};
 use crdt_core::replica::Change;
+use crdt_core::typed::{Batch, State};
 use crdt_core::{ReplicaId, Replicated};
 use crdt_sync::MAX_TRANSFER;
 
 use super::log::Form;
-use super::state::{Batch, State};
 use super::{DocType, TypeError, TypedDoc, View, is_valid_type_name};
 
 /// No snapshot is written for fewer bytes of edits than this.

@@ -3,6 +3,7 @@
 //! While a document is offloaded, it is treated like one that is being loaded from disk. Deltas for it are
 //! buffered, and links on which it is dirty wait.
 
+pub(crate) mod checked;
 mod journal;
 
 use std::collections::VecDeque;
@@ -229,12 +230,14 @@ impl<D: Document> Offloaded<D> {
     }
 
     /// How many edits were made since the document was offloaded.
-    pub(crate) fn edit_count(&self) -> usize {
+    #[doc(hidden)]
+    pub fn edit_count(&self) -> usize {
         self.edits.len()
     }
 
     /// Takes back all edits but the first `keep`. The document must then be [rebuilt](Self::rebuild).
-    pub(crate) fn revoke_edits(&mut self, keep: usize) {
+    #[doc(hidden)]
+    pub fn revoke_edits(&mut self, keep: usize) {
         let mut before = self.resident.doc.version().clone();
         for span in self.edits.iter().skip(keep).flat_map(|(_, novel)| novel) {
             before.lower(span.replica, span.after);
@@ -243,18 +246,21 @@ impl<D: Document> Offloaded<D> {
         self.refused = Some(before);
     }
 
-    pub(crate) fn author(&self) -> ReplicaId {
+    #[doc(hidden)]
+    pub fn author(&self) -> ReplicaId {
         self.author
     }
 
     /// The document, for changes that write no events.
-    pub(crate) fn doc_mut(&mut self) -> &mut D {
+    #[doc(hidden)]
+    pub fn doc_mut(&mut self) -> &mut D {
         &mut self.resident.doc
     }
 
     /// Makes sure that the document can be [rebuilt](Self::rebuild). That only takes work if it was handed to
     /// a node without a store, or replaces a stored document of another kind.
-    pub(crate) fn prepare_rollback(&mut self, has_store: bool) {
+    #[doc(hidden)]
+    pub fn prepare_rollback(&mut self, has_store: bool) {
         if self.needs_stored() && (!has_store || self.resident.doc.kind() == Kind::DELETED) {
             self.resident.journal =
                 Journal::of(Arc::new(self.resident.doc.delta_since(&VersionVector::new())));
@@ -263,7 +269,8 @@ impl<D: Document> Offloaded<D> {
 
     /// Changes the document as [`edit`](Self::edit) does, if the result passes both checks. Otherwise the
     /// document must be [rebuilt](Self::rebuild). `check_delta` also gets the version before the edit.
-    pub(crate) fn edit_if<R, E: From<ApplyError>>(
+    #[doc(hidden)]
+    pub fn edit_if<R, E: From<ApplyError>>(
         &mut self,
         f: impl FnOnce(&mut D) -> R,
         check_doc: impl FnOnce(&mut D) -> Result<(), E>,
@@ -287,13 +294,15 @@ impl<D: Document> Offloaded<D> {
     }
 
     /// Whether rebuilding starts from the stored document, rather than from an empty one.
-    pub(crate) fn needs_stored(&self) -> bool {
+    #[doc(hidden)]
+    pub fn needs_stored(&self) -> bool {
         !self.resident.journal.is_complete()
     }
 
     /// Brings `doc` up to the version before the refused edit, and puts it in the place of the edited
     /// document. `None` if it does not reach that version. From a shared store, it may have further events.
-    pub(crate) fn rebuild(&mut self, mut doc: D) -> Option<&mut D> {
+    #[doc(hidden)]
+    pub fn rebuild(&mut self, mut doc: D) -> Option<&mut D> {
         let taken = self.task.iter().filter_map(|task| task.done.as_ref()?.as_ref().ok()?.1.as_ref());
         for delta in
             self.resident.journal.deltas().chain(taken).chain(self.edits.iter().map(|(delta, _)| delta))
@@ -558,9 +567,7 @@ mod tests {
                         let mut offloaded: Offloaded<Doc> = out.swap_remove(up_to(out.len() as u64) as usize);
                         offloaded.work();
                         if up_to(3) == 0 && steps > 0 {
-                            offloaded.edit(|doc| {
-                                doc.as_doc_mut().map(|doc| doc.transact(now, |tx| tx.put("aside", 1)))
-                            });
+                            offloaded.edit(|doc| doc.transact(now, |tx| tx.put("aside", 1)));
                         }
                         b.give_back(now, offloaded);
                     }

@@ -90,6 +90,7 @@ fn note_situation(conflict: &Conflict) {
         Conflict { rule: Rule::Later, .. } => "one key was written concurrently",
         Conflict { rule: Rule::EditStays, .. } => "a write survived a concurrent removal",
         Conflict { rule: Rule::RemovalWins, .. } => "a removal overrode a concurrent edit",
+        _ => return,
     });
 }
 

@@ -87,7 +87,8 @@ impl DotRanges {
     }
 
     /// The last number of the run that contains a dot; `None` if it is not in the set.
-    pub(crate) fn run_from(&self, dot: Dot) -> Option<u64> {
+    #[doc(hidden)]
+    pub fn run_from(&self, dot: Dot) -> Option<u64> {
         let runs = self.runs(dot.replica);
         let run = runs.get(runs.partition_point(|r| r.1 < dot.seq))?;
         (run.0 < dot.seq).then_some(run.1)
@@ -160,8 +161,8 @@ impl DotRanges {
     }
 
     /// The union; the content of `more` is not copied.
-    #[cfg(feature = "doc")]
-    pub(crate) fn united(self, mut more: DotRanges) -> DotRanges {
+    #[doc(hidden)]
+    pub fn united(self, mut more: DotRanges) -> DotRanges {
         more.extend(&self);
         more
     }
@@ -174,13 +175,14 @@ impl DotRanges {
     }
 
     /// Adds those dots of another set that are in `span`.
-    #[cfg(feature = "doc")]
-    pub(crate) fn extend_within(&mut self, other: &DotRanges, span: Span) {
+    #[doc(hidden)]
+    pub fn extend_within(&mut self, other: &DotRanges, span: Span) {
         self.extend(&other.parts(span).collect());
     }
 
     /// The parts of a run that are in the set, in order.
-    pub(crate) fn parts(&self, span: Span) -> impl Iterator<Item = Span> + '_ {
+    #[doc(hidden)]
+    pub fn parts(&self, span: Span) -> impl Iterator<Item = Span> + '_ {
         let runs = self.runs(span.replica);
         let from = runs.partition_point(|r| r.1 <= span.after);
         let part =
@@ -201,8 +203,8 @@ impl DotRanges {
     }
 
     /// The dots that are not in another set.
-    #[cfg(feature = "doc")]
-    pub(crate) fn without(&self, other: &DotRanges) -> DotRanges {
+    #[doc(hidden)]
+    pub fn without(&self, other: &DotRanges) -> DotRanges {
         let mut left = DotRanges::new();
         for span in self.iter_ranges() {
             let mut after = span.after;

@@ -15,21 +15,25 @@ const MIN_PERIOD: u64 = 1 << 26;
 impl Hlc {
     /// The most ticks that [`after`](Self::after) adds to a timestamp, which amount to 33 seconds. As a number of
     /// milliseconds, this is also its longest period: 25 days.
-    pub(crate) const MAX_STEP: u64 = 1 << 31;
+    #[doc(hidden)]
+    pub const MAX_STEP: u64 = 1 << 31;
 
     /// This time, for an edit that others will have to sort after. The greatest timestamp has no successor.
-    pub(crate) fn with_room(self) -> Hlc {
+    #[doc(hidden)]
+    pub fn with_room(self) -> Hlc {
         self.min(LAST_WITH_ROOM)
     }
 
     /// Whether `seen` is further ahead of this time than ordinary skew explains.
-    pub(crate) fn is_far_behind(self, seen: Hlc) -> bool {
+    #[doc(hidden)]
+    pub fn is_far_behind(self, seen: Hlc) -> bool {
         seen.is_ahead_of(self.millis(), MAX_SKEW_MS)
     }
 
     /// The timestamp for an edit at this time that need not sort after `seen`, for example because it removes
     /// that event. It is later than `seen`, unless that is far ahead.
-    pub(crate) fn following(self, seen: Hlc) -> Hlc {
+    #[doc(hidden)]
+    pub fn following(self, seen: Hlc) -> Hlc {
         if self.is_far_behind(seen) { self } else { self.max(seen.next()) }
     }
 
@@ -40,7 +44,8 @@ impl Hlc {
     /// each writer has made since. The exception is two edits between which those bits wrap around, which
     /// happens once in a period. The period grows with the lead of `seen`, so that a clock that is only a few
     /// minutes slow adds at most a second.
-    pub(crate) fn after(self, seen: Hlc) -> Hlc {
+    #[doc(hidden)]
+    pub fn after(self, seen: Hlc) -> Hlc {
         if !self.is_far_behind(seen) {
             return self.max(seen.next());
         }

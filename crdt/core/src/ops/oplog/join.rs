@@ -9,7 +9,8 @@ use crate::traits::OpCrdt;
 
 impl<O: PureOp> PoLog<O> {
     /// Writes as `author` from now on.
-    pub(crate) fn set_author(&mut self, author: ReplicaId) {
+    #[doc(hidden)]
+    pub fn set_author(&mut self, author: ReplicaId) {
         self.author = author;
     }
 
@@ -18,7 +19,8 @@ impl<O: PureOp> PoLog<O> {
     /// The causal past lists only the author's previous operation and those that the new one overrides, so
     /// its size does not depend on the number of writers. The effect is the same everywhere: an operation that
     /// this log has seen but no longer holds is also gone from a receiver's log by then.
-    pub(crate) fn apply_in_order(&mut self, now_ms: u64, op: O) -> Tagged<O> {
+    #[doc(hidden)]
+    pub fn apply_in_order(&mut self, now_ms: u64, op: O) -> Tagged<O> {
         let previous = self.version().get(self.author);
         let mut past = VersionVector::new();
         if !op.overrides_nothing() {
@@ -34,7 +36,8 @@ impl<O: PureOp> PoLog<O> {
     }
 
     /// Whether some operations have lost their ids to [`compact`](Self::compact).
-    pub(crate) fn is_compacted(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_compacted(&self) -> bool {
         !self.stable.is_empty()
     }
 
@@ -42,7 +45,8 @@ impl<O: PureOp> PoLog<O> {
     ///
     /// An operation that a log has seen but does not hold was overridden there. Whatever overrides an
     /// operation has seen it, so no operation is overridden only in the union of the two logs.
-    pub(crate) fn join(&mut self, other: PoLog<O>) {
+    #[doc(hidden)]
+    pub fn join(&mut self, other: PoLog<O>) {
         let (ours, theirs) = (self.buffer.seen(), other.buffer.seen());
         self.ops.retain(|dot, _| !theirs.contains(*dot) || other.ops.contains_key(dot));
         self.ops.extend(other.ops.into_iter().filter(|(dot, _)| !ours.contains(*dot)));

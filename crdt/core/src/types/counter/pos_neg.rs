@@ -51,8 +51,8 @@ impl PnCounter {
     }
 
     /// By how much the replicas in this part of a counter moved it beyond what another counts of them.
-    #[cfg(feature = "doc")]
-    pub(crate) fn more_than(&self, other: &PnCounter) -> i64 {
+    #[doc(hidden)]
+    pub fn more_than(&self, other: &PnCounter) -> i64 {
         let more = self.0.lasts().map(|(dot, total)| {
             let before = other.0.last(dot.replica);
             total.net() - before.map_or(0, Total::net)
@@ -61,8 +61,8 @@ impl PnCounter {
     }
 
     /// Whether no other replica has added to the counter.
-    #[cfg(feature = "doc")]
-    pub(crate) fn is_only_by(&self, replica: ReplicaId) -> bool {
+    #[doc(hidden)]
+    pub fn is_only_by(&self, replica: ReplicaId) -> bool {
         self.0.entries.keys().all(|dot| dot.replica == replica)
     }
 

@@ -37,7 +37,7 @@ use crate::dots::{Changes, Cx, DotSet, DotStore, is_within, wraps_store};
 /// assert!(!a.value().is_enabled() && !b.value().is_enabled());
 /// ```
 #[derive(Clone, Default, PartialEq, Debug)]
-pub struct DwFlag(pub(crate) (DotSet, DotSet));
+pub struct DwFlag(#[doc(hidden)] pub (DotSet, DotSet));
 
 impl DwFlag {
     /// Enables the flag, overriding every disable that this replica has seen.

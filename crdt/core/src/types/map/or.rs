@@ -48,7 +48,7 @@ use crate::dots::{Changes, Cx, DotMap, DotStore, wraps_store};
 /// assert_eq!(a.value(), b.value());
 /// ```
 #[derive(Clone, PartialEq, Debug)]
-pub struct OrMap<K: Ord + Clone + Debug, V: DotStore>(pub(crate) DotMap<K, V>);
+pub struct OrMap<K: Ord + Clone + Debug, V: DotStore>(#[doc(hidden)] pub DotMap<K, V>);
 
 impl<K: Ord + Clone + Debug, V: DotStore> Default for OrMap<K, V> {
     fn default() -> Self {
@@ -137,8 +137,8 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
     }
 
     /// The keys under which something written by one of these events is visible.
-    #[cfg(feature = "doc")]
-    pub(crate) fn keys_within(&self, events: &DotRanges) -> alloc::collections::BTreeSet<K> {
+    #[doc(hidden)]
+    pub fn keys_within(&self, events: &DotRanges) -> alloc::collections::BTreeSet<K> {
         self.0.keys_within(events.iter_ranges())
     }
 }

@@ -125,25 +125,26 @@ impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
     }
 
     /// Calls `f` with the event and the stamp of each value.
-    #[cfg(feature = "doc")]
-    pub(crate) fn each_stamp(&self, f: &mut dyn FnMut(Dot, Hlc)) {
+    #[doc(hidden)]
+    pub fn each_stamp(&self, f: &mut dyn FnMut(Dot, Hlc)) {
         self.0.iter().for_each(|(dot, (stamp, _))| f(dot, *stamp));
     }
 
     /// A register with one value.
-    #[cfg(feature = "doc")]
-    pub(crate) fn single(dot: Dot, stamp: Hlc, value: T) -> Self {
+    #[doc(hidden)]
+    pub fn single(dot: Dot, stamp: Hlc, value: T) -> Self {
         LwwRegister(DotFun::single(dot, (stamp, value)))
     }
 
     /// The value with its event and timestamp, if there is exactly one.
-    #[cfg(feature = "doc")]
-    pub(crate) fn only(&self) -> Option<(Dot, Hlc, &T)> {
+    #[doc(hidden)]
+    pub fn only(&self) -> Option<(Dot, Hlc, &T)> {
         self.0.only().map(|(dot, (stamp, value))| (dot, *stamp, value))
     }
 
     /// The value that wins, with its writer and stamp.
-    pub(crate) fn latest(&self) -> Option<(Dot, Hlc, &T)> {
+    #[doc(hidden)]
+    pub fn latest(&self) -> Option<(Dot, Hlc, &T)> {
         self.winner().map(|(dot, (stamp, value))| (dot, *stamp, value))
     }
 

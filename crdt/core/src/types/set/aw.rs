@@ -37,7 +37,7 @@ use crate::dots::{Changes, Cx, DotMap, DotSet, DotStore, wraps_store};
 #[doc(alias = "OR-Set")]
 #[doc(alias = "ORSWOT")]
 #[derive(Clone, PartialEq, Debug)]
-pub struct AwSet<E: Ord + Clone + Debug>(pub(crate) DotMap<E, DotSet>);
+pub struct AwSet<E: Ord + Clone + Debug>(#[doc(hidden)] pub DotMap<E, DotSet>);
 
 impl<E: Ord + Clone + Debug> Default for AwSet<E> {
     fn default() -> Self {
@@ -97,8 +97,8 @@ impl<E: Ord + Clone + Debug> AwSet<E> {
     }
 
     /// The member that an event added.
-    #[cfg(feature = "doc")]
-    pub(crate) fn member_of(&self, event: Dot) -> Option<&E> {
+    #[doc(hidden)]
+    pub fn member_of(&self, event: Dot) -> Option<&E> {
         let found = self.0.find(core::iter::once(event.into()), |dot| dot == event);
         found.into_iter().next()
     }

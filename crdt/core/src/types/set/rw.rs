@@ -45,7 +45,7 @@ use crate::util::ranked_set::RankedSet;
 /// ```
 #[derive(Clone)]
 pub struct RwSet<E: Ord + Clone + Debug>(
-    pub(crate) DotMap<E, DwFlag>,
+    #[doc(hidden)] pub DotMap<E, DwFlag>,
     /// The members whose flag is enabled, so that reading passes no tombstones.
     Box<RankedSet<E>>,
 );
@@ -140,8 +140,8 @@ impl<E: Ord + Clone + Debug> RwSet<E> {
     }
 
     /// The number of members that are less than `member`.
-    #[cfg(feature = "doc")]
-    pub(crate) fn rank(&self, member: &E) -> usize {
+    #[doc(hidden)]
+    pub fn rank(&self, member: &E) -> usize {
         self.1.rank(member)
     }
 

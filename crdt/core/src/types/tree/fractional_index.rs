@@ -14,7 +14,8 @@ use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 ///
 /// Source: fractional indexing as in Figma, with the integer part from D. Greenspan, "Implementing fractional indexing", 2020.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub(crate) struct OrderKey {
+#[doc(hidden)]
+pub struct OrderKey {
     whole: i64,
     /// Digits in base 256, most significant first, without trailing zeros.
     fraction: Box<[u8]>,

@@ -329,13 +329,11 @@ impl ResolvedTree {
     }
 
     /// Returns the visible node with this index in depth-first order.
-    #[cfg(feature = "doc")]
     pub(super) fn at_row(&self, row: usize) -> Option<NodeId> {
         self.ids.get(self.tour.at_row(Slot::ROOT.0, row.checked_add(1)?)? as usize).copied()
     }
 
     /// Returns the top of the tree that a node is in, unless that is the root.
-    #[cfg(feature = "doc")]
     pub(super) fn hidden_top<V: DotStore>(&self, nodes: &Nodes<V>, node: NodeId) -> Option<NodeId> {
         let top = self.tour.at_row(self.slot(nodes, node)?.0, 0)?;
         (Slot(top) != Slot::ROOT).then(|| self.ids[top as usize])
@@ -381,7 +379,6 @@ impl ResolvedTree {
         onward.inspect(|_| count_step()).map(|(order, node)| (order, *node))
     }
 
-    #[cfg(feature = "doc")]
     /// Returns the siblings before a child, nearest first. Finding it takes `O(log n)` time.
     pub(super) fn back<'a, V: DotStore>(
         &'a self,
@@ -419,7 +416,6 @@ impl ResolvedTree {
         })
     }
 
-    #[cfg(feature = "doc")]
     /// Returns the nodes whose moves were reverted to break a cycle.
     pub(super) fn gave_way(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.reverted.keys().copied()

@@ -10,29 +10,34 @@ use super::{NodeId, Tree};
 
 impl<V: DotStore> Tree<V> {
     /// The index of a visible node in [`walk`](Self::walk).
-    pub(crate) fn row_of(&self, node: NodeId) -> Option<usize> {
+    #[doc(hidden)]
+    pub fn row_of(&self, node: NodeId) -> Option<usize> {
         // The root comes first, and has no row.
         Some(self.shape.visible_position(&self.nodes, node)?.row() - 1)
     }
 
     /// The node at an index of [`walk`](Self::walk).
-    pub(crate) fn at_row(&self, row: usize) -> Option<NodeId> {
+    #[doc(hidden)]
+    pub fn at_row(&self, row: usize) -> Option<NodeId> {
         self.shape.at_row(row)
     }
 
     /// The depth of a visible node, which is 0 at the top level.
-    pub(crate) fn depth(&self, node: NodeId) -> Option<usize> {
+    #[doc(hidden)]
+    pub fn depth(&self, node: NodeId) -> Option<usize> {
         Some(self.shape.visible_position(&self.nodes, node)?.depth() - 1)
     }
 
     /// The outermost ancestor of a node that is not visible, or else that node itself. `None` if the node is
     /// visible or does not exist.
-    pub(crate) fn hidden_top(&self, node: NodeId) -> Option<NodeId> {
+    #[doc(hidden)]
+    pub fn hidden_top(&self, node: NodeId) -> Option<NodeId> {
         self.shape.hidden_top(&self.nodes, node)
     }
 
     /// Returns a function that finds the nearest of `nodes` at or above a node.
-    pub(crate) fn nearest_of<I: Iterator<Item = NodeId>>(
+    #[doc(hidden)]
+    pub fn nearest_of<I: Iterator<Item = NodeId>>(
         &self,
         nodes: I,
     ) -> impl Fn(NodeId) -> Option<NodeId> + use<'_, V, I> {

@@ -50,13 +50,11 @@ impl TourPosition {
     }
 
     /// The number of nodes before this one in depth-first order.
-    #[cfg(feature = "doc")]
     pub(super) fn row(self) -> usize {
         self.opens as usize
     }
 
     /// The number of ancestors.
-    #[cfg(feature = "doc")]
     pub(super) fn depth(self) -> usize {
         (self.opens - self.closes) as usize
     }
@@ -139,7 +137,6 @@ impl Tour {
     }
 
     /// The slot of the node in a row of the tree that contains `slot`. Row 0 is the top.
-    #[cfg(feature = "doc")]
     pub(super) fn at_row(&self, slot: u32, mut row: usize) -> Option<u32> {
         let mut bracket = self.position(Bracket::open(slot)).sequence;
         while bracket != Bracket::NONE {

@@ -2,7 +2,6 @@
 
 use alloc::vec::Vec;
 use core::borrow::Borrow;
-#[cfg(feature = "doc")]
 use core::ops::Range;
 
 /// Sorted entries, divided into non-empty chunks.
@@ -15,7 +14,7 @@ use core::ops::Range;
 /// Unlike a B-tree, it can be built from sorted input without comparing keys, has little spare capacity, and
 /// is scanned sequentially.
 #[derive(Clone)]
-pub(crate) struct Chunks<K, V> {
+pub struct Chunks<K, V> {
     chunks: Vec<Chunk<K, V>>,
     /// For each chunk but the first, a key that is greater than every key before the chunk and at most its
     /// first.
@@ -62,7 +61,6 @@ impl<K: Ord + Clone, V> Chunks<K, V> {
         Chunks { bounds: bounds(&chunks), chunks, len }
     }
 
-    #[cfg(feature = "doc")]
     pub(super) fn into_entries(self) -> Vec<(K, V)> {
         self.chunks.into_iter().flat_map(|chunk| chunk.keys.into_iter().zip(chunk.values)).collect()
     }
@@ -75,13 +73,11 @@ impl<K: Ord + Clone, V> Chunks<K, V> {
         &mut self.chunks[chunk].values[at]
     }
 
-    #[cfg(feature = "doc")]
     /// Counts the entries in a range of chunks.
     pub(super) fn len_of(&self, chunks: Range<usize>) -> usize {
         self.chunks.get(chunks).unwrap_or_default().iter().map(Chunk::len).sum()
     }
 
-    #[cfg(feature = "doc")]
     pub(super) fn entry(&self, chunk: usize, at: usize) -> Option<(&K, &V)> {
         let chunk = self.chunks.get(chunk)?;
         chunk.keys.get(at).zip(chunk.values.get(at))
@@ -277,7 +273,7 @@ fn none<'a, K, V>() -> Pairs<'a, K, V> {
 
 /// An iterator over a range of [`Chunks`]: the end of one chunk, whole chunks, and the start of another.
 #[derive(Debug)]
-pub(super) struct Entries<'a, K, V> {
+pub(crate) struct Entries<'a, K, V> {
     front: Pairs<'a, K, V>,
     middle: core::slice::Iter<'a, Chunk<K, V>>,
     back: Pairs<'a, K, V>,

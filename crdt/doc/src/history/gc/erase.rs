@@ -2,8 +2,6 @@
 
 use crdt_core::util::sort::LeanSort;
 use crdt_core::{Dot, Span, VersionVector};
-#[cfg(feature = "sync")]
-use crdt_interop::AnyDoc;
 
 use crate::Doc;
 
@@ -72,35 +70,6 @@ impl Doc {
             needed.extend(latest.iter().map(|(replica, seq)| Dot::new(replica, seq)));
             needed.lean_sort_unstable();
             needed.dedup();
-        }
-    }
-}
-
-#[cfg(feature = "sync")]
-impl AnyDoc {
-    /// Drops the kept history up to `before`, and erases the content that events in `before` deleted. Returns
-    /// the number of newly erased characters and Yjs items. The document still merges with every replica.
-    ///
-    /// Only a [`Doc`](Doc::erase_deleted) and a Yjs document can be trimmed. Other kinds are left as they are.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// let mut doc = Doc::new(ReplicaId::from_u128(1));
-    /// doc.transact(0, |tx| tx.text("note").insert(0, "a long draft"));
-    /// doc.transact(0, |tx| tx.text("note").delete(2..7));
-    /// let before = doc.version().clone();
-    /// assert_eq!(AnyDoc::Doc(doc).trim(&before), 5);
-    /// ```
-    pub fn trim(&mut self, before: &VersionVector) -> u64 {
-        match self {
-            AnyDoc::Doc(doc) => {
-                doc.trim_history(before);
-                doc.erase_deleted(before)
-            }
-            #[cfg(feature = "yjs")]
-            AnyDoc::Yjs(doc) => doc.erase_deleted(before),
-            _ => 0,
         }
     }
 }

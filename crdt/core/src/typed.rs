@@ -1,16 +1,19 @@
 //! The decoded state of a typed document: a [`Replica`] or a [`PoLog`], and how it maps to payloads.
+//!
+//! The rest of typed documents is in `crdt-interop`. Only this crate may rely on `PoLog` not being a dot store, as
+//! the two implementations of [`DocType`] do.
 
 use std::any::Any;
 
-use crdt_core::ReplicaId;
-use crdt_core::causal::Tagged;
-use crdt_core::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer, from_bytes};
-use crdt_core::dots::DotStore;
-use crdt_core::oplog::{PoLog, PureOp};
-use crdt_core::replica::{Change, Replica};
-use crdt_core::traits::OpCrdt;
+use crate::clock::id::ReplicaId;
+use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer, from_bytes};
+use crate::dots::DotStore;
+use crate::ops::causal::Tagged;
+use crate::ops::oplog::{PoLog, PureOp};
+use crate::replica::{Change, Replica};
+use crate::traits::OpCrdt;
 
-/// A type that a [`TypedDoc`](super::TypedDoc) can hold: any built-in or derived CRDT, or a [`PoLog`] of
+/// A type that a `TypedDoc` can hold: any built-in or derived CRDT, or a [`PoLog`] of
 /// operations. The values inside it must implement `Encode` and `Decode`.
 ///
 /// ```
@@ -31,7 +34,7 @@ pub trait DocType: Sized + 'static {
     fn of_state(state: &Self::State) -> &Self;
 }
 
-/// Other crates cannot name this trait, which seals [`DocType`].
+/// The `crdt` crate does not re-export this trait, which seals [`DocType`].
 #[doc(hidden)]
 pub trait State: Any + Send {
     fn empty() -> Self;
@@ -113,7 +116,8 @@ impl<O: PureOp + Encode + Decode + Send + 'static> State for PoLog<O> {
 }
 
 /// The operations of one edit.
-pub(super) struct Batch<O>(pub(super) Vec<Tagged<O>>);
+#[derive(Debug)]
+pub struct Batch<O>(pub Vec<Tagged<O>>);
 
 impl<O: Encode> Encode for Batch<O> {
     fn encode(&self, w: &mut Writer) {

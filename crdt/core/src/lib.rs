@@ -1,0 +1,41 @@
+//! The clocks, the codec and the data types of the `crdt` crate. Without features, they need only `alloc`.
+//!
+//! Depend on `crdt`, which re-exports the public interface. Everything else here may change in any release.
+
+#![cfg_attr(not(feature = "std"), no_std)]
+
+extern crate alloc;
+
+#[doc(hidden)]
+#[allow(missing_debug_implementations)] // users never see these types
+#[macro_use]
+pub mod util;
+
+#[cfg(feature = "arbitrary")]
+mod arbitrary;
+#[cfg(feature = "std")]
+pub mod authors;
+mod clock;
+pub mod codec;
+pub mod delta;
+pub mod dots;
+mod ops;
+#[cfg(feature = "serde")]
+mod plain;
+pub mod replica;
+#[cfg(feature = "proptest")]
+pub mod strategy;
+pub mod traits;
+#[cfg(feature = "std")]
+pub mod typed;
+mod types;
+
+pub use clock::hlc::Hlc;
+pub use clock::id::{BadReplicaId, Dot, ReplicaId, Span};
+pub use clock::version::VersionVector;
+#[doc(hidden)]
+pub use clock::version::{MAX_WITHOUT_HEADS, entry_hash};
+pub use clock::{context, dvv, lease, matrix};
+pub use delta::{Applied, ApplyError, Delta, Replicated};
+pub use ops::{causal, oplog};
+pub use types::{counter, flag, log, map, one_of, register, set, tree};
