@@ -3,8 +3,8 @@
 /// Defines a test that checks every law on a type, first exhaustively on small schedules and then on 2,000
 /// random ones.
 ///
-/// `fuzz_crdt!(name: Type)` defines the test `name` for a type that implements [`Model`]. Further arguments
-/// call the builder methods of [`Kit`], such as `deltas`, `ops`, `codec`, `spec`, `rollback` and
+/// `fuzz_crdt!(name: Type)` defines the test `name` for a type that implements [`Model`](crate::testkit::Model). Further arguments
+/// call the builder methods of [`Kit`](crate::testkit::Kit), such as `deltas`, `ops`, `codec`, `spec`, `rollback` and
 /// `replicas(2..=5)`.
 ///
 /// The test reads three environment variables:

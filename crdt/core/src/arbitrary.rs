@@ -1,13 +1,17 @@
 //! `Arbitrary` for the clocks and for deltas. The module `crdt::arbitrary` describes it.
 
+mod delta;
+
 use ::arbitrary::{Arbitrary, Result, Unstructured};
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::dvv::DottedVersionVector;
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::matrix::MatrixClock;
 use crate::clock::version::VersionVector;
+use crate::hlc::Hlc;
+use crate::id::{Dot, ReplicaId, Span};
+use crate::replica::{Change, Replica};
+use crate::testkit::{Edited, Pick, id};
 
 /// One line for each type: how it is made of bytes.
 macro_rules! from_bytes {
@@ -81,5 +85,24 @@ impl<'a, T: Arbitrary<'a> + Clone> Arbitrary<'a> for DottedVersionVector<T> {
         }
         let [here, _] = servers;
         Ok(here)
+    }
+}
+
+/// The whole state of one of two replicas that have edited and synced as the bytes direct.
+impl<'a, T: Edited> Arbitrary<'a> for Change<T> {
+    fn arbitrary(bytes: &mut Unstructured<'a>) -> Result<Self> {
+        let [mut here, mut there] = [1, 2].map(|me| Replica::<T>::new(id(me)));
+        for now in 0..bytes.int_in_range(0..=12)? {
+            match bytes.int_in_range(0..=4)? {
+                0 => here.apply(&there.delta_since(here.seen().version())),
+                1 => there.apply(&here.delta_since(there.seen().version())),
+                step => {
+                    let replica = if step == 2 { &mut there } else { &mut here };
+                    let command: [u8; 5] = bytes.arbitrary()?;
+                    replica.edit_with(now, |value, cx| value.edit(&mut Pick::new(&command), cx));
+                }
+            }
+        }
+        Ok(here.delta_since(&VersionVector::new()))
     }
 }

@@ -5,8 +5,8 @@ pub mod section;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::clock::id::{ReplicaId, Span};
 use crate::clock::version::VersionVector;
+use crate::id::{ReplicaId, Span};
 
 /// Why events are attributed to a subject.
 ///

@@ -18,7 +18,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
-use crate::clock::id::{Dot, ReplicaId};
+use crate::id::{Dot, ReplicaId};
 use crate::util::sort::LeanSort;
 
 use compact::Previous;

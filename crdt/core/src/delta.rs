@@ -5,10 +5,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::hlc::Hlc;
+use crate::id::{Dot, ReplicaId, Span};
 use crate::util::sort::LeanSort;
 
 /// A set of events of one document, encoded by the document's type.

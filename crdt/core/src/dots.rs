@@ -18,10 +18,10 @@ use core::fmt::Debug;
 use smallvec::SmallVec;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::hlc::Hlc;
+use crate::id::{Dot, ReplicaId, Span};
 use crate::util::sort::LeanSort;
 
 pub(crate) use index::ImplicitKey;

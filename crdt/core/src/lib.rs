@@ -18,24 +18,29 @@ pub mod authors;
 mod clock;
 pub mod codec;
 pub mod delta;
+mod display;
 pub mod dots;
+mod hlc;
+mod id;
 mod ops;
 #[cfg(feature = "serde")]
 mod plain;
 pub mod replica;
 #[cfg(feature = "proptest")]
 pub mod strategy;
+#[cfg(feature = "testkit")]
+pub mod testkit;
 pub mod traits;
 #[cfg(feature = "std")]
 pub mod typed;
 mod types;
 
-pub use clock::hlc::Hlc;
-pub use clock::id::{BadReplicaId, Dot, ReplicaId, Span};
 pub use clock::version::VersionVector;
 #[doc(hidden)]
 pub use clock::version::{MAX_WITHOUT_HEADS, entry_hash};
 pub use clock::{context, dvv, lease, matrix};
 pub use delta::{Applied, ApplyError, Delta, Replicated};
+pub use hlc::Hlc;
+pub use id::{BadReplicaId, Dot, ReplicaId, Span};
 pub use ops::{causal, oplog};
 pub use types::{counter, flag, log, map, one_of, register, set, tree};

@@ -8,11 +8,11 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use crate::clock::context::{CausalContext, DotRanges};
 use crate::clock::dvv::DottedVersionVector;
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::matrix::MatrixClock;
 use crate::clock::version::VersionVector;
 use crate::dots::DotStore;
+use crate::hlc::Hlc;
+use crate::id::{Dot, ReplicaId, Span};
 use crate::replica::Replica;
 use crate::types::counter::{BoundedCounter, GCounter, PnCounter};
 use crate::types::flag::{DwFlag, EwFlag};

@@ -7,14 +7,14 @@ use alloc::vec::Vec;
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{
     Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer, from_bytes, from_compact_bytes, read_body,
     seal_compact, stand_alone, unseal,
 };
 use crate::dots::{Changes, Cx, DotSorter, DotStore, Entries, RemovalLog};
+use crate::hlc::Hlc;
+use crate::id::{Dot, ReplicaId, Span};
 use crate::traits::{DeltaCrdt, OpCrdt, StateCrdt};
 
 /// One replica of a CRDT value. The value can be any [`DotStore`], nested to any depth.

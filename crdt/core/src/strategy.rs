@@ -4,10 +4,10 @@ use proptest::collection::vec;
 use proptest::prelude::Strategy;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::matrix::MatrixClock;
 use crate::clock::version::VersionVector;
+use crate::hlc::Hlc;
+use crate::id::{Dot, ReplicaId, Span};
 
 /// One of four ids.
 ///

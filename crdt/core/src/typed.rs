@@ -5,9 +5,9 @@
 
 use std::any::Any;
 
-use crate::clock::id::ReplicaId;
 use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer, from_bytes};
 use crate::dots::DotStore;
+use crate::id::ReplicaId;
 use crate::ops::causal::Tagged;
 use crate::ops::oplog::{PoLog, PureOp};
 use crate::replica::{Change, Replica};

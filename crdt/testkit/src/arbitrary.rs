@@ -15,8 +15,9 @@
 //! # Ok::<(), arbitrary::Error>(())
 //! ```
 //!
-//! Generated deltas are valid: they come from replicas that edit and sync as the bytes direct, so that a fuzz
-//! target gets past input validation.
+//! Generated deltas are valid, so that a fuzz target gets past input validation. A `Change` comes from replicas
+//! that edit and sync as the bytes direct. A `Delta` holds concurrent edits of a document's counters and of a
+//! text; for every kind of edit, pass the bytes to [`edit_doc`](crate::edit_doc).
 //!
 //! ```
 //! use arbitrary::{Arbitrary, Unstructured};
@@ -52,7 +53,12 @@ impl<'a> Arbitrary<'a> for Schedule {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crdt_core::context::CausalContext;
+    use crdt_core::dvv::DottedVersionVector;
+    use crdt_core::replica::{Change, Replica};
     use crdt_core::set::AwSet;
+    use crdt_core::{Delta, ReplicaId, VersionVector};
+    use crdt_doc::Doc;
     use proptest::prelude::*;
 
     proptest! {

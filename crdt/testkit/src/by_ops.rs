@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::rc::Rc;
 
-use super::model::{Model, Ops, Pick};
+use crdt_core::testkit::Pick;
+
+use super::model::{Model, Ops};
 
 /// A purely operation-based type. [`ByOps`] delivers its operations exactly once and in causal order.
 ///

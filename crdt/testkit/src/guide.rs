@@ -6,9 +6,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use crdt_core::testkit::situation::Reached;
+
 use super::schedule::{Kind, Schedule, Step};
 use super::sim::{Rng, mix};
-use super::situation::Reached;
 
 /// The number of schedules in a batch.
 pub(super) const BATCH: u64 = 64;

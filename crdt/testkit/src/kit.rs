@@ -6,6 +6,7 @@ use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crdt_core::messages;
+use crdt_core::testkit::situation::{self, Situations};
 
 use super::faces::Faces;
 use super::guide::{BATCH, Batch, Guides, Outcome};
@@ -14,7 +15,6 @@ use super::model::{Codec, Deltas, Model, Ops, Spec};
 use super::report::Report;
 use super::schedule::{Form, Kind, Schedule};
 use super::sim::Rng;
-use super::situation::{self, Situations};
 use super::story::{BadReplay, Story};
 use super::trace::Trace;
 use super::world::{Checked, Counts, World};

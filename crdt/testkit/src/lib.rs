@@ -84,7 +84,6 @@ mod report;
 mod schedule;
 mod shrink;
 pub mod sim;
-mod situation;
 mod story;
 mod subject;
 mod tester;
@@ -94,17 +93,20 @@ mod world;
 
 pub use by_ops::{ByOps, OnItsWay, OnItsWay as TaggedOp, OpModel};
 pub use cli::{Cli, cli};
+#[doc(inline)]
+pub use crdt_core::testkit::situation::{Situations, reach, reach_if};
+#[doc(inline)]
+pub use crdt_core::testkit::{Edited, Pick};
 pub use damage::damaged;
 pub use exhaustive::{Exhausted, Exhausted as ExhaustiveReport, Scope};
 pub use frames::frames;
 pub use fugue::{FugueMax, FugueOp, FugueSide};
 pub use kit::{Kit, ReplayError};
 pub use law::Law;
-pub use model::{Codec, Deltas, Event, History, Model, Ops, Pick, Spec};
-pub use own::{Edited, edit_doc};
+pub use model::{Codec, Deltas, Event, History, Model, Ops, Spec};
+pub use own::edit_doc;
 pub use report::Report;
 pub use schedule::{Form, Kind, Schedule, Step};
-pub use situation::{Situations, reach, reach_if};
 pub use story::{BadReplay, Story, Story as Counterexample};
 pub use subject::Subject;
 pub use tester::test;

@@ -2,9 +2,10 @@
 
 use std::fmt;
 
+use crdt_core::testkit::situation::Situations;
+
 use super::law::Law;
 use super::schedule::Kind;
-use super::situation::Situations;
 use super::story::Story;
 use super::world::Counts;
 

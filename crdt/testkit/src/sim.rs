@@ -28,10 +28,10 @@ mod net;
 
 use std::collections::BTreeSet;
 
+use crdt_core::testkit::situation::reach_if;
 use crdt_core::{Replicated, VersionVector, messages};
 use crdt_sync::{DocId, Interest, Traffic};
 
-use super::situation::reach_if;
 use graph::distances;
 pub use graph::{BadTopology, Topology};
 use net::{Crash, Hardware, Micros, Net, Spread};

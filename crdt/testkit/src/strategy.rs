@@ -19,8 +19,8 @@
 //! });
 //! ```
 //!
-//! `any::<T>()` works for [`ReplicaId`], [`Dot`], [`Hlc`], [`VersionVector`], [`DotRanges`], [`CausalContext`], [`MatrixClock`],
-//! [`Scalar`], [`Value`] and [`Schedule`]. Replica ids come from a small pool, so that values overlap.
+//! `any::<T>()` works for `ReplicaId`, `Dot`, `Hlc`, `VersionVector`, `DotRanges`, `CausalContext`, `MatrixClock`,
+//! `Scalar`, `Value` and [`Schedule`]. Replica ids come from a small pool, so that values overlap.
 
 use std::fmt::Debug;
 
@@ -215,6 +215,7 @@ crdt_core::default_strategies! {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crdt_core::matrix::MatrixClock;
     use crdt_core::set::AwSet;
     use proptest::strategy::ValueTree;
     use proptest::test_runner::TestRunner;

@@ -4,11 +4,13 @@
 use std::cell::OnceCell;
 use std::rc::Rc;
 
+use crdt_core::testkit::Pick;
+
 use super::damage::damaged;
 use super::exhaustive::Explored;
 use super::faces::{Faces, Packet};
 use super::law::{Broken, Law};
-use super::model::{Event, History, Known, Model, Pick};
+use super::model::{Event, History, Known, Model};
 use super::schedule::{Form, Schedule, Step};
 use super::trace::{Mark, Trace};
 

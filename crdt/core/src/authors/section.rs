@@ -12,9 +12,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Attribution, Authors, Basis};
-use crate::clock::id::Span;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::delta::Delta;
+use crate::id::Span;
 use crate::util::sort::LeanCollect;
 
 /// The first byte of a body with this section. No body of any kind starts with it.

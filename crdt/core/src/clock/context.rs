@@ -6,9 +6,9 @@ mod ranges;
 use alloc::borrow::Cow;
 use core::cmp::Ordering;
 
-use crate::clock::id::{Dot, Span};
 use crate::clock::version::{VersionVector, Walk, causal_order};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::id::{Dot, Span};
 
 pub use ranges::DotRanges;
 

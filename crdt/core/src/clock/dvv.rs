@@ -5,9 +5,9 @@ use alloc::vec::Vec;
 use core::cmp::Ordering;
 use core::fmt::Debug;
 
-use crate::clock::id::{Dot, ReplicaId};
 use crate::clock::version::{VersionVector, causal_order};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::id::{Dot, ReplicaId};
 
 /// The state of one key in a key-value store: its concurrent values (*siblings*), each tagged with a dot, and
 /// a version vector of the writes that the store has seen.

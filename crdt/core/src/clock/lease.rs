@@ -18,9 +18,9 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::clock::id::{ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::id::{ReplicaId, Span};
 
 /// A membership table that computes which version is safe to garbage-collect.
 ///

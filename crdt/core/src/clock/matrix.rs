@@ -3,9 +3,9 @@
 use alloc::collections::BTreeMap;
 use core::cmp::Ordering;
 
-use crate::clock::id::ReplicaId;
 use crate::clock::version::{VersionVector, causal_order};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::id::ReplicaId;
 
 /// A matrix clock: for each member of a group, the version that it is known to have seen.
 ///

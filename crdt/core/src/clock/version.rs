@@ -9,8 +9,8 @@ use core::cmp::Ordering;
 use core::fmt;
 use core::hash::{Hash, Hasher};
 
-use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::id::{Dot, ReplicaId, Span};
 use crate::util::sort::LeanSort;
 use crate::util::sorted_map::{GallopCursor, is_small_batch};
 use list::Entry;

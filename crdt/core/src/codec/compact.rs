@@ -7,8 +7,8 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::{Decode, DecodeError, Encode, Reader, Writer};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
+use crate::hlc::Hlc;
+use crate::id::Dot;
 
 /// The values that were last written or read, against which the next ones are coded.
 #[derive(Clone, Debug, Default)]
@@ -313,7 +313,7 @@ impl Reader<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::id::ReplicaId;
+    use crate::id::ReplicaId;
     use alloc::string::String;
     use proptest::prelude::*;
 

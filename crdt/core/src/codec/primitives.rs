@@ -4,8 +4,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
+use crate::hlc::Hlc;
+use crate::id::Dot;
 
 impl Encode for Dot {
     fn encode(&self, w: &mut Writer) {

@@ -5,7 +5,7 @@ use core::cmp::Ordering;
 
 use super::DecodeError;
 use super::compact::Previous;
-use crate::clock::id::{Dot, ReplicaId};
+use crate::id::{Dot, ReplicaId};
 
 /// Who checks that no dot occurs twice in a value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use smallvec::SmallVec;
 
 use super::DotSorter;
-use crate::clock::id::{Dot, ReplicaId, Span};
+use crate::id::{Dot, ReplicaId, Span};
 use crate::util::sort::LeanSort;
 use crate::util::sorted_map::{FEW, SortedMap};
 

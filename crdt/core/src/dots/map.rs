@@ -1,5 +1,6 @@
 //! [`DotMap`]: a nested store for each key.
 
+#[cfg(feature = "testkit")]
 mod audit;
 
 use alloc::borrow::Borrow;
@@ -10,9 +11,9 @@ use core::fmt::Debug;
 use super::index::{ImplicitKey, Index, is_implicit};
 use super::{Changes, Cx, DotSorter, DotStore};
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::{Dot, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer};
+use crate::id::{Dot, Span};
 use crate::util::sort::LeanSort;
 use crate::util::sorted_map::collect_small;
 use crate::util::sorted_map::{FEW, SortedMap};
@@ -381,9 +382,9 @@ impl<K: Decode + Ord + Clone, S: Decode + DotStore> Decode for DotMap<K, S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::hlc::Hlc;
-    use crate::clock::id::ReplicaId;
     use crate::dots::DotSet;
+    use crate::hlc::Hlc;
+    use crate::id::ReplicaId;
     use proptest::prelude::*;
 
     type Map = DotMap<u64, DotSet>;

@@ -7,9 +7,9 @@ use alloc::vec::Vec;
 use smallvec::SmallVec;
 
 use crate::clock::context::DotRanges;
-use crate::clock::id::{Dot, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::id::{Dot, Span};
 use crate::util::sorted_map::SortedMap;
 
 /// Which event ended which dots: what one who missed the event must still be told.
@@ -472,7 +472,7 @@ fn decode_removal(r: &mut Reader<'_>) -> Result<Removal, DecodeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::id::ReplicaId;
+    use crate::id::ReplicaId;
 
     /// An event that ended one which had ended so many dots that do not touch.
     fn ending(dots: u64) -> RemovalLog {

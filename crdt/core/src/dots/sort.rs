@@ -4,8 +4,8 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::clock::context::DotRanges;
-use crate::clock::id::Span;
-use crate::clock::id::{Dot, ReplicaId};
+use crate::id::Span;
+use crate::id::{Dot, ReplicaId};
 use crate::util::sort::LeanSort;
 
 /// Collects dots in any order, each with a payload, and then sorts them.

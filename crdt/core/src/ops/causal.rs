@@ -5,10 +5,10 @@ use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::hlc::Hlc;
+use crate::id::{Dot, Span};
 
 /// An operation tagged with its event id, its causal past and its timestamp. This is the message of *tagged
 /// causal broadcast*.

@@ -41,9 +41,9 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::fmt::Debug;
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId};
 use crate::clock::version::VersionVector;
+use crate::hlc::Hlc;
+use crate::id::{Dot, ReplicaId};
 use crate::ops::causal::{CausalBuffer, ReceiveError, Tagged};
 use crate::traits::OpCrdt;
 

@@ -4,8 +4,8 @@
 //! the log is kept empty, and a snapshot holds only the live values. Tombstones inside the value stay.
 
 use super::{Change, Replica};
-use crate::clock::id::ReplicaId;
 use crate::dots::{Cx, DotStore, RemovalLog};
+use crate::id::ReplicaId;
 
 impl<T: DotStore> Replica<T> {
     /// Edits the value as `author`.

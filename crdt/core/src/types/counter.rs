@@ -11,9 +11,9 @@ use core::fmt::Debug;
 use smallvec::SmallVec;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotStore};
+use crate::id::{Dot, ReplicaId, Span};
 use crate::util::sorted_map::{SortedMap, is_small_batch};
 
 pub use bounded::{BoundedCounter, NotEnoughRights};

@@ -5,10 +5,10 @@ use alloc::vec::Vec;
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
 use crate::dots::{Changes, Cx, DotStore, within};
+use crate::hlc::Hlc;
+use crate::id::Dot;
 use crate::util::ranked_set::{self, RankedSet};
 
 /// An append-only log. Entries from all replicas are ordered by timestamp, and ties are broken by event id.

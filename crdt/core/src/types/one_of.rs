@@ -4,10 +4,10 @@ use alloc::vec::Vec;
 use core::fmt::{self, Debug, Display, Formatter};
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::Dot;
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
 use crate::dots::{Changes, Cx, DotStore};
+use crate::id::Dot;
 use crate::types::register::LwwRegister;
 
 /// An enum whose variants hold CRDTs. Implement it with `#[derive(Crdt)]` on the enum.

@@ -14,11 +14,11 @@ use core::fmt::Debug;
 use smallvec::SmallVec;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, DuplicateCheck, Encode, Reader, TypeName, Writer};
 use crate::dots::{Changes, Cx, DotStore};
+use crate::hlc::Hlc;
+use crate::id::Dot;
 
 #[doc(hidden)]
 pub use fractional_index::OrderKey;
@@ -146,10 +146,10 @@ pub struct Tree<V> {
     shape: ResolvedTree,
 }
 
+#[cfg(feature = "testkit")]
 impl<V: DotStore> Tree<V> {
     /// Whether the index of its nodes is as it should be.
-    #[doc(hidden)]
-    pub fn is_indexed(&self) -> bool {
+    pub(crate) fn is_indexed(&self) -> bool {
         self.nodes.is_indexed(|node, dot| *node == dot)
     }
 }

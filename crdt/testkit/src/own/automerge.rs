@@ -4,11 +4,12 @@ use std::cell::OnceCell;
 
 use automerge::transaction::Transactable;
 use automerge::{AutomergeError, ObjId, ObjType, Prop, ROOT, ReadDoc, ScalarValue, Value};
+use crdt_core::testkit::Pick;
+use crdt_core::testkit::id;
 use crdt_core::{Delta, Replicated, VersionVector};
 use crdt_interop::automerge::AutomergeDoc;
 
-use super::id;
-use crate::model::{Codec, Deltas, Model, Pick};
+use crate::model::{Codec, Deltas, Model};
 
 impl Model for AutomergeDoc {
     type Command = [u8; 3];

@@ -2,13 +2,14 @@
 
 use std::cell::OnceCell;
 
+use crdt_core::testkit::Pick;
+use crdt_core::testkit::id;
+use crdt_core::testkit::situation::{reach, reach_if};
 use crdt_core::tree::Position;
 use crdt_core::{Delta, Replicated, VersionVector};
 use crdt_doc::{Conflict, Doc, Expand, ListMut, MapMut, Rule, Scalar, TextMut, TreeMut, Tx, Value};
 
-use super::id;
-use crate::model::{Codec, Deltas, Model, Pick};
-use crate::situation::{reach, reach_if};
+use crate::model::{Codec, Deltas, Model};
 
 impl Model for Doc {
     type Command = [u8; 4];

@@ -9,10 +9,10 @@ use crdt_core::map::{GMap, LwwMap, OrMap};
 use crdt_core::register::{LwwRegister, MaxRegister, MinRegister, MvRegister};
 use crdt_core::replica::Replica;
 use crdt_core::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
+use crdt_core::testkit::situation::reach_if;
+use crdt_core::testkit::{Edited, amount, is_clear, key, member, takes};
 
-use super::{Edited, amount, is_clear, key, member, takes};
 use crate::model::{Event, History, Spec};
-use crate::situation::reach_if;
 
 /// An edit of a value, which may be within another: the choices that are left for it, or nothing where all of it was taken
 /// away from above.

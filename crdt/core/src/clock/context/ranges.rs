@@ -7,9 +7,9 @@ use core::fmt;
 
 use smallvec::SmallVec;
 
-use crate::clock::id::{Dot, ReplicaId, Span};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::id::{Dot, ReplicaId, Span};
 use crate::util::sort::LeanSort;
 use by_replica::ByReplica;
 

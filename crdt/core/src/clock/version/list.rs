@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::clock::id::{ReplicaId, Span};
+use crate::id::{ReplicaId, Span};
 
 /// A replica and the number of its latest event, which is not 0.
 pub(super) type Entry = (ReplicaId, u64);

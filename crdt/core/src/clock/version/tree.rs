@@ -11,7 +11,7 @@ use core::slice;
 
 use super::list::{self, Entry, entry_hash};
 use super::shared::{Memo, Shared, make_mut};
-use crate::clock::id::{ReplicaId, Span};
+use crate::id::{ReplicaId, Span};
 
 /// The maximum number of entries in a leaf.
 const LEAF: usize = if cfg!(test) { 3 } else { 32 };

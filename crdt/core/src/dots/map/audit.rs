@@ -7,8 +7,7 @@ use super::{Debug, Dot, DotMap, DotStore, FEW, Index, Span};
 
 impl<K: Ord + Clone + Debug, S: DotStore> DotMap<K, S> {
     /// Whether the index equals one rebuilt from scratch, leaving out the dots for which `is_implicit` holds.
-    #[doc(hidden)]
-    pub fn is_indexed(&self, is_implicit: fn(&K, Dot) -> bool) -> bool {
+    pub(crate) fn is_indexed(&self, is_implicit: fn(&K, Dot) -> bool) -> bool {
         let Index::Many(replicas) = &self.index else {
             let mut live = 0;
             self.for_each_dot(&mut |_| live += 1);

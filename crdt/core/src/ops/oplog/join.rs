@@ -2,8 +2,8 @@
 //! never compacted, so that a saved log can stand in for its operations.
 
 use super::{PoLog, PureOp};
-use crate::clock::id::{Dot, ReplicaId};
 use crate::clock::version::VersionVector;
+use crate::id::{Dot, ReplicaId};
 use crate::ops::causal::{CausalBuffer, Tagged};
 use crate::traits::OpCrdt;
 

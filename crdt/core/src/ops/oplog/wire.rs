@@ -7,12 +7,12 @@ use super::{
     Add, Append, AwSetOp, DwFlagOp, EwFlagOp, Insert, LwwMapOp, LwwSetOp, LwwWrite, MapOp, MaxWrite,
     MinWrite, MvWrite, PoLog, PureOp, RwSetOp, TwoPhaseOp,
 };
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId};
 use crate::clock::version::VersionVector;
 use crate::codec::{
     Decode, DecodeError, Encode, Reader, TypeName, Writer, read_compact, seal_compact, unseal,
 };
+use crate::hlc::Hlc;
+use crate::id::{Dot, ReplicaId};
 use crate::ops::causal::CausalBuffer;
 
 /// For operations of one kind: what is written.

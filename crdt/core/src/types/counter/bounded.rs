@@ -3,9 +3,9 @@
 use alloc::collections::BTreeMap;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::{Dot, ReplicaId};
 use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
 use crate::dots::{Changes, Cx, DotStore};
+use crate::id::{Dot, ReplicaId};
 
 use super::{Total, Totals};
 

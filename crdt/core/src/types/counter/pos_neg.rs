@@ -1,9 +1,9 @@
 //! The positive-negative counter, which supports increments and decrements.
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::{Dot, ReplicaId};
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotStore, wraps_store};
+use crate::id::{Dot, ReplicaId};
 
 use super::{Total, Totals};
 

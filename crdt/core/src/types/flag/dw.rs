@@ -1,10 +1,10 @@
 //! The disable-wins flag.
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::Dot;
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotSet, DotStore, is_within, wraps_store};
+use crate::id::Dot;
 
 /// A disable-wins flag: disabling wins over concurrent enabling. The flag starts disabled.
 ///

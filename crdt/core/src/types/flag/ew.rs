@@ -1,9 +1,9 @@
 //! The enable-wins flag.
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotSet, DotStore, wraps_store};
+use crate::id::Dot;
 
 /// An enable-wins flag: enabling wins over concurrent disabling. The flag starts disabled.
 ///

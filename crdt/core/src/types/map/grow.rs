@@ -4,9 +4,9 @@ use alloc::borrow::Borrow;
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, wraps_store};
+use crate::id::Dot;
 
 /// A grow-only map from keys to nested CRDTs. Keys cannot be removed.
 ///

@@ -4,10 +4,10 @@ use alloc::borrow::{Borrow, ToOwned};
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::Dot;
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, is_within, wraps_store};
+use crate::id::Dot;
 use crate::types::register::LwwRegister;
 
 /// A last-writer-wins map from keys to plain values. For each key, the write or removal with the latest

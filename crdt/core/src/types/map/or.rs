@@ -5,9 +5,9 @@ use alloc::borrow::{Borrow, ToOwned};
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, wraps_store};
+use crate::id::Dot;
 
 /// An observed-remove map from keys to nested CRDTs. A key is present as long as its value holds any live
 /// entry.

@@ -4,10 +4,10 @@ use alloc::vec::Vec;
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotFun, DotStore, wraps_store};
+use crate::hlc::Hlc;
+use crate::id::Dot;
 use crate::util::sort::LeanSort;
 
 /// A last-writer-wins register. Of concurrent writes, the one with the latest timestamp wins. Ties go to the

@@ -4,9 +4,9 @@ use core::fmt::Debug;
 
 use super::extreme::extreme;
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotFun, DotStore, wraps_store};
+use crate::id::Dot;
 
 extreme! {
     /// A register that keeps the greatest value ever written, such as a high score or a last-seen time.

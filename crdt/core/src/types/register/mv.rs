@@ -3,9 +3,9 @@
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotFun, DotStore, wraps_store};
+use crate::id::Dot;
 
 /// A multi-value register, which keeps all concurrent values until the next write.
 ///

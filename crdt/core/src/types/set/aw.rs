@@ -3,9 +3,9 @@
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotSet, DotStore, wraps_store};
+use crate::id::Dot;
 
 /// An add-wins set (OR-Set): an insertion wins over a concurrent removal. Removed members leave no tombstones
 /// in the set.

@@ -3,10 +3,10 @@
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::Dot;
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, is_within, wraps_store};
+use crate::id::Dot;
 use crate::types::register::LwwRegister;
 
 /// A last-writer-wins set. For each member, the insertion or removal with the latest timestamp wins.

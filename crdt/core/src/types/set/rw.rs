@@ -5,10 +5,10 @@ use alloc::vec::Vec;
 use core::fmt::{self, Debug};
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::Dot;
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore};
+use crate::id::Dot;
 use crate::types::flag::DwFlag;
 use crate::util::ranked_set::RankedSet;
 

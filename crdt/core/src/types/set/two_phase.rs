@@ -3,9 +3,9 @@
 use core::fmt::Debug;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::id::Dot;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotSet, DotStore, wraps_store};
+use crate::id::Dot;
 
 /// A two-phase set (2P-Set): a removed member can never be inserted again.
 ///

@@ -7,11 +7,11 @@ use alloc::vec::Vec;
 use smallvec::SmallVec;
 
 use crate::clock::context::{CausalContext, DotRanges};
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId};
 use crate::clock::version::VersionVector;
 use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
 use crate::dots::{Changes, Cx, DotMap, DotStore, ImplicitKey};
+use crate::hlc::Hlc;
+use crate::id::{Dot, ReplicaId};
 use crate::types::register::LwwRegister;
 use crate::util::ranked_set::RankedSet;
 use crate::util::sort::LeanSort;

@@ -70,7 +70,7 @@ mod tests {
     use proptest::sample::Index;
 
     use super::*;
-    use crate::clock::id::ReplicaId;
+    use crate::id::ReplicaId;
     use crate::replica::Replica;
     use crate::traits::StateCrdt;
     use crate::types::tree::{Parent, Position};

@@ -5,7 +5,7 @@ use alloc::collections::BTreeMap;
 use smallvec::SmallVec;
 
 use super::Runs;
-use crate::clock::id::ReplicaId;
+use crate::id::ReplicaId;
 
 /// An insertion that would shift more entries than this turns the vector into a tree.
 const MAX_SHIFT: usize = if cfg!(test) { 2 } else { 256 };
@@ -108,8 +108,8 @@ impl Eq for ByReplica {}
 mod tests {
     use super::*;
     use crate::clock::context::DotRanges;
-    use crate::clock::id::Dot;
     use crate::codec::{from_bytes, to_bytes};
+    use crate::id::Dot;
 
     #[test]
     fn replicas_in_any_order_give_the_same_set_without_shifting_entries() {

@@ -3,9 +3,9 @@
 use alloc::vec::Vec;
 use core::fmt::{self, Debug, Display, Formatter};
 
-use crate::clock::hlc::Hlc;
-use crate::clock::id::{Dot, ReplicaId};
 use crate::dots::DotStore;
+use crate::hlc::Hlc;
+use crate::id::{Dot, ReplicaId};
 use crate::replica::Replica;
 use crate::types::counter::{BoundedCounter, GCounter, PnCounter};
 use crate::types::flag::{DwFlag, EwFlag};

@@ -16,12 +16,12 @@ struct Watch {
 }
 
 /// For each situation, the step at which a run first reached it.
-pub(super) type Reached = Vec<Option<usize>>;
+pub type Reached = Vec<Option<usize>>;
 
 /// Records that the running schedule has reached a situation, such as "two moves made a cycle".
 ///
-/// Call it from any method of a [`Model`](super::Model). The name must be among
-/// [`Model::SITUATIONS`](super::Model::SITUATIONS) or [`Kit::situations`](super::Kit::situations). Other names, and
+/// Call it from any method of a `Model`. The name must be among
+/// `Model::SITUATIONS` or `Kit::situations`. Other names, and
 /// calls outside a run, are ignored.
 ///
 /// ```
@@ -73,7 +73,7 @@ pub fn reach_if(condition: bool, situation: &str) {
 }
 
 /// Tells [`reach`] which step of the schedule is running.
-pub(super) fn begin_step(step: usize) {
+pub fn begin_step(step: usize) {
     WATCH.with_borrow_mut(|watch| watch.iter_mut().for_each(|watch| watch.step = step));
 }
 
@@ -113,7 +113,8 @@ impl Situations {
     }
 
     /// Also returns the step at which each situation was reached.
-    pub(super) fn observe_steps<R>(&mut self, run: impl FnOnce() -> R) -> (R, Reached) {
+    #[doc(hidden)]
+    pub fn observe_steps<R>(&mut self, run: impl FnOnce() -> R) -> (R, Reached) {
         let watch = Watch { names: Arc::clone(&self.names), step: 0, reached: vec![None; self.names.len()] };
         let outer = WATCH.replace(Some(watch));
         let result = run();
@@ -133,12 +134,14 @@ impl Situations {
         self.counts().filter(|(_, count)| *count == 0).map(|(name, _)| name)
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_empty(&self) -> bool {
         self.names.is_empty()
     }
 
     /// Adds the counts of other runs with the same situations.
-    pub(super) fn add(&mut self, other: &Situations) {
+    #[doc(hidden)]
+    pub fn add(&mut self, other: &Situations) {
         self.runs += other.runs;
         self.counts.iter_mut().zip(&other.counts).for_each(|(count, more)| *count += more);
     }

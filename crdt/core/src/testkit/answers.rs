@@ -2,20 +2,21 @@
 
 use std::borrow::Cow;
 
-use crdt_core::context::{CausalContext, DotRanges};
-use crdt_core::counter::{BoundedCounter, GCounter, PnCounter};
-use crdt_core::dots::{DotMap, DotSet, DotStore, RemovalLog};
-use crdt_core::log::Log;
-use crdt_core::map::{GMap, LwwMap, OrMap};
-use crdt_core::register::{LwwRegister, MvRegister};
-use crdt_core::replica::Replica;
-use crdt_core::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
-use crdt_core::{Dot, ReplicaId, Span, VersionVector};
+use crate::clock::context::{CausalContext, DotRanges};
+use crate::clock::version::VersionVector;
+use crate::dots::{DotMap, DotSet, DotStore, RemovalLog};
+use crate::id::{Dot, ReplicaId, Span};
+use crate::replica::Replica;
+use crate::types::counter::{BoundedCounter, GCounter, PnCounter};
+use crate::types::log::Log;
+use crate::types::map::{GMap, LwwMap, OrMap};
+use crate::types::register::{LwwRegister, MvRegister};
+use crate::types::set::{AwSet, GSet, LwwSet, RwSet, TwoPhaseSet};
 
 use super::Edited;
 
 /// What holds of every dot store, beside what its replica has seen and what was ended.
-pub(super) fn replica<T: Edited>(replica: &Replica<T>) -> Result<(), &'static str> {
+pub fn replica<T: Edited>(replica: &Replica<T>) -> Result<(), &'static str> {
     let (value, removals) = (replica.value(), replica.removals());
     let (mut is_bottom, mut are_live) = (true, true);
     value.for_each_dot(&mut |dot| {

@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crdt_core::dots::Cx;
-use crdt_core::tree::{NodeId, Position, Tree};
+use crate::dots::Cx;
+use crate::types::tree::{NodeId, Position, Tree};
 
-use super::{Edited, cleared, is_clear};
-use crate::model::Pick;
-use crate::situation::reach_if;
+use super::situation::reach_if;
+use super::{Edited, Pick, cleared, is_clear};
 
 impl<V: Edited> Edited for Tree<V> {
     /// The nodes in order with their depths, which each replica works out for itself, and all that they hold.
