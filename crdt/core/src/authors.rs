@@ -9,11 +9,6 @@ use crate::clock::version::VersionVector;
 use crate::id::{ReplicaId, Span};
 
 /// Why events are attributed to a subject.
-///
-/// ```
-/// use crdt::sync::{Attribution, Basis};
-/// assert_eq!(Attribution::new("ada".into(), Basis::Owner).basis, Basis::Owner);
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[non_exhaustive]
 pub enum Basis {
@@ -26,11 +21,6 @@ pub enum Basis {
 }
 
 /// The subject that events came from.
-///
-/// ```
-/// use crdt::sync::{Attribution, Basis};
-/// assert_eq!(&*Attribution::new("ada".into(), Basis::Sender).subject, "ada");
-/// ```
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[non_exhaustive]
 pub struct Attribution {

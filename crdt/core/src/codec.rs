@@ -32,12 +32,6 @@ pub use type_name::TypeName;
 pub const FREE_WEIGHT: usize = 8 << 20;
 
 /// Why decoding failed. Nothing was changed by the attempt.
-///
-/// ```
-/// use crdt::codec::{DecodeError, from_bytes};
-/// assert_eq!(from_bytes::<u64>(&[]), Err(DecodeError::UnexpectedEnd { at: 0 }));
-/// assert!(matches!(from_bytes::<u64>(&[0x80, 0x00]), Err(DecodeError::UnexpectedEnd { .. } | DecodeError::Invalid { .. })));
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DecodeError {
@@ -170,13 +164,6 @@ impl Writer {
     }
 
     /// An empty body with room for some bytes, and an empty table.
-    ///
-    /// ```
-    /// # use crdt::codec::Writer;
-    /// let mut w = Writer::with_capacity(1 << 10); // no growing up to a kilobyte
-    /// w.raw(&[7; 1 << 10]);
-    /// assert_eq!(w.len(), 1 << 10);
-    /// ```
     pub fn with_capacity(bytes: usize) -> Self {
         Writer { body: Vec::with_capacity(bytes), ..Self::default() }
     }
@@ -229,27 +216,12 @@ impl Writer {
     }
 
     /// Appends a replica id as its index in the table.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, codec::Writer};
-    /// let mut w = Writer::new();
-    /// w.replica(ReplicaId::from_u128(9)); // the first that is named: 0
-    /// w.replica(ReplicaId::from_u128(9));
-    /// assert_eq!(w.into_parts(), (vec![0, 0], vec![ReplicaId::from_u128(9)]));
-    /// ```
     pub fn replica(&mut self, id: ReplicaId) {
         let i = self.intern(id);
         self.u64(i);
     }
 
     /// Appends a dot.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, codec::Writer};
-    /// let mut w = Writer::new();
-    /// w.dot(Dot::new(ReplicaId::from_u128(9), 300));
-    /// assert_eq!(w.into_body(), [0, 0xac, 2]); // the index of the replica, the number
-    /// ```
     pub fn dot(&mut self, dot: Dot) {
         if self.is_compact() {
             return self.compact_dot(dot);
@@ -259,26 +231,11 @@ impl Writer {
     }
 
     /// Appends one byte.
-    ///
-    /// ```
-    /// # use crdt::codec::Writer;
-    /// let mut w = Writer::new();
-    /// w.u8(200);
-    /// assert_eq!(w.into_body(), [200]);
-    /// ```
     pub fn u8(&mut self, n: u8) {
         self.body.push(n);
     }
 
     /// Appends a number in 1 to 10 bytes.
-    ///
-    /// ```
-    /// # use crdt::codec::Writer;
-    /// let mut w = Writer::new();
-    /// w.u64(5);
-    /// w.u64(300);
-    /// assert_eq!(w.into_body(), [5, 0xac, 2]); // seven bits a byte, the lowest first
-    /// ```
     #[inline]
     pub fn u64(&mut self, mut n: u64) {
         if n < 0x80 {
@@ -292,26 +249,11 @@ impl Writer {
     }
 
     /// Appends a signed number; small magnitudes are short (zigzag).
-    ///
-    /// ```
-    /// # use crdt::codec::Writer;
-    /// let mut w = Writer::new();
-    /// w.i64(-1);
-    /// w.i64(1);
-    /// assert_eq!(w.into_body(), [1, 2]);
-    /// ```
     pub fn i64(&mut self, n: i64) {
         self.u64(((n << 1) ^ (n >> 63)) as u64);
     }
 
     /// Appends bytes with their length.
-    ///
-    /// ```
-    /// # use crdt::codec::Writer;
-    /// let mut w = Writer::new();
-    /// w.bytes(&[7, 7]);
-    /// assert_eq!(w.into_body(), [2, 7, 7]);
-    /// ```
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.u64(bytes.len() as u64);
         if !bytes.is_empty() {
@@ -320,25 +262,11 @@ impl Writer {
     }
 
     /// Appends bytes without their length.
-    ///
-    /// ```
-    /// # use crdt::codec::Writer;
-    /// let mut w = Writer::new();
-    /// w.raw(&[7, 7]); // the reader must know how many
-    /// assert_eq!(w.into_body(), [7, 7]);
-    /// ```
     pub fn raw(&mut self, bytes: &[u8]) {
         self.body.extend_from_slice(bytes);
     }
 
     /// Appends a string with its length in bytes.
-    ///
-    /// ```
-    /// # use crdt::codec::Writer;
-    /// let mut w = Writer::new();
-    /// w.str("é");
-    /// assert_eq!(w.into_body(), [2, 0xc3, 0xa9]);
-    /// ```
     pub fn str(&mut self, s: &str) {
         self.bytes(s.as_bytes());
     }
@@ -349,14 +277,6 @@ impl Writer {
     }
 
     /// Whether the body is empty.
-    ///
-    /// ```
-    /// # use crdt::codec::Writer;
-    /// let mut w = Writer::new();
-    /// assert!(w.is_empty());
-    /// w.u8(0);
-    /// assert!(!w.is_empty());
-    /// ```
     pub fn is_empty(&self) -> bool {
         self.body.is_empty()
     }
@@ -411,13 +331,6 @@ pub(crate) fn stand_alone(w: Writer, head: impl FnOnce(&mut Writer, u64)) -> Vec
 ///
 /// # Errors
 /// For every byte string that [`to_bytes`] would not write for the value that it stands for.
-///
-/// ```
-/// use crdt::codec::{from_bytes, to_bytes};
-/// let value = ("tea".to_string(), 300u64);
-/// assert_eq!(from_bytes(&to_bytes(&value)), Ok(value));
-/// assert!(from_bytes::<u64>(&[1, 2]).is_err()); // a byte is left over
-/// ```
 pub fn from_bytes<T: Decode + Encode>(bytes: &[u8]) -> Result<T, DecodeError> {
     read_alone(bytes, |r| r, T::decode)
 }

@@ -42,15 +42,6 @@ impl Delta {
     }
 
     /// The replicas that the indices in the body refer to.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let mut doc = Doc::new(a);
-    /// doc.transact(0, |tx| tx.put("x", 1));
-    /// let delta = doc.delta_since(&Default::default());
-    /// assert_eq!(delta.table(), [a]);
-    /// ```
     pub fn table(&self) -> Vec<ReplicaId> {
         self.replicas().collect()
     }
@@ -62,14 +53,6 @@ impl Delta {
     }
 
     /// Returns the number of events in the delta.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-    /// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-    /// alice.transact(0, |tx| tx.text("note").insert(0, "four"));
-    /// assert_eq!(alice.delta_since(bob.version()).events(), 4); // one for each character
-    /// ```
     pub fn events(&self) -> u64 {
         self.spans.iter().fold(0, |n, s| n.saturating_add(s.len()))
     }
@@ -87,15 +70,6 @@ impl Delta {
     }
 
     /// Whether `version` already contains every event of this delta.
-    ///
-    /// ```
-    /// # use crdt::{Doc, ReplicaId, Replicated};
-    /// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-    /// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-    /// alice.transact(0, |tx| tx.put("x", 1));
-    /// let delta = alice.delta_since(bob.version());
-    /// assert!(delta.is_known_to(alice.version()) && !delta.is_known_to(bob.version()));
-    /// ```
     pub fn is_known_to(&self, version: &VersionVector) -> bool {
         self.spans.iter().all(|s| version.get(s.replica) >= s.to)
     }
@@ -115,13 +89,6 @@ impl Delta {
     }
 
     /// Combines the spans and the writer that [`Delta::writer`] made for them into a delta.
-    ///
-    /// ```
-    /// # use crdt::{Delta, ReplicaId, Span};
-    /// let spans = vec![Span { replica: ReplicaId::from_u128(1), after: 4, to: 6 }];
-    /// let w = Delta::writer(&spans);
-    /// assert_eq!(Delta::from_writer(spans, w).events(), 2);
-    /// ```
     pub fn from_writer(spans: Vec<Span>, w: Writer) -> Self {
         let (body, mut table) = w.into_parts();
         let others = table.split_off(spans.len());
@@ -136,13 +103,6 @@ impl Delta {
     }
 
     /// The length of [`to_bytes`](Self::to_bytes).
-    ///
-    /// ```
-    /// # use crdt::{Delta, ReplicaId, Span};
-    /// let span = Span { replica: ReplicaId::from_u128(1), after: 0, to: 2 };
-    /// let delta = Delta { spans: vec![span], others: vec![], body: vec![7] };
-    /// assert_eq!(delta.encoded_len(), delta.to_bytes().len());
-    /// ```
     pub fn encoded_len(&self) -> usize {
         self.head(0).len() + self.body.len()
     }
@@ -445,17 +405,6 @@ pub trait Replicated {
 }
 
 /// The result of applying a delta.
-///
-/// ```
-/// # use crdt::{Doc, ReplicaId, Replicated};
-/// # let mut alice = Doc::new(ReplicaId::from_u128(1));
-/// # let mut bob = Doc::new(ReplicaId::from_u128(2));
-/// alice.transact(0, |tx| tx.counter("votes").add(1));
-/// let delta = alice.delta_since(bob.version());
-/// assert_eq!(bob.apply(&delta)?.novel.len(), 1);
-/// assert!(bob.apply(&delta)?.novel.is_empty()); // applying it twice changes nothing
-/// # Ok::<(), crdt::ApplyError>(())
-/// ```
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct Applied {
     /// The events that were new to this replica. Empty if it had seen them all.

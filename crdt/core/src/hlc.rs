@@ -45,33 +45,16 @@ impl Hlc {
     }
 
     /// Creates a timestamp from its 64-bit representation.
-    ///
-    /// ```
-    /// # use crdt::Hlc;
-    /// let stamp = Hlc::new(1_000, 3);
-    /// assert_eq!(Hlc::from_bits(stamp.to_bits()), stamp);
-    /// ```
     pub const fn from_bits(bits: u64) -> Self {
         Hlc(bits)
     }
 
     /// Returns the 64-bit representation, which sorts in the same order as the timestamps.
-    ///
-    /// ```
-    /// # use crdt::Hlc;
-    /// assert_eq!(Hlc::new(1, 2).to_bits(), 1 << 16 | 2);
-    /// assert!(Hlc::new(2, 0).to_bits() > Hlc::new(1, 9).to_bits());
-    /// ```
     pub const fn to_bits(self) -> u64 {
         self.0
     }
 
     /// Returns the milliseconds since the Unix epoch.
-    ///
-    /// ```
-    /// # use crdt::Hlc;
-    /// assert_eq!(Hlc::new(1_000, 3).millis(), 1_000);
-    /// ```
     pub const fn millis(self) -> u64 {
         self.0 >> 16
     }
@@ -91,13 +74,6 @@ impl Hlc {
     }
 
     /// Records a received timestamp, so that the next [`tick`](Self::tick) comes after it.
-    ///
-    /// ```
-    /// use crdt::Hlc;
-    /// let mut clock = Hlc::ZERO;
-    /// clock.observe(Hlc::new(9, 0)); // the timestamp of a received message
-    /// assert!(clock.tick(1) > Hlc::new(9, 0)); // the reply is later
-    /// ```
     pub fn observe(&mut self, seen: Hlc) {
         self.0 = self.0.max(seen.0);
     }

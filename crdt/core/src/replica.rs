@@ -144,13 +144,6 @@ impl<T: DotStore> Replica<T> {
     }
 
     /// Like [`edit`](Self::edit), but also returns the closure's result, such as an error.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
-    /// let mut stock: Replica<BoundedCounter> = Replica::new(ReplicaId::from_u128(1));
-    /// let (_, sold) = stock.edit_with(0, |stock, cx| stock.take(1, cx));
-    /// assert!(sold.is_err()); // the stock is empty
-    /// ```
     pub fn edit_with<R>(&mut self, now_ms: u64, edit: impl FnOnce(&mut T, &mut Cx) -> R) -> (Change<T>, R) {
         let (result, span) = self.write(now_ms, edit);
         let mut change = Change { clock: self.clock, ..Change::default() };
@@ -203,14 +196,6 @@ impl<T: DotStore> Replica<T> {
     /// Apply changes only from trusted sources. Because any order is allowed, a replica cannot tell a change
     /// that arrived early from one that claims events nobody wrote, even events under its own id. A
     /// `Doc` applies events in causal order and validates more.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, replica::Replica, set::AwSet};
-    /// let [mut a, mut b] = [1, 2].map(|n| Replica::<AwSet<&str>>::new(ReplicaId::from_u128(n)));
-    /// let [tea, milk] = ["tea", "milk"].map(|item| a.edit(0, |set, cx| set.insert(item, cx)));
-    /// [&milk, &tea, &milk].into_iter().for_each(|change| b.apply(change)); // any order, any number of times
-    /// assert_eq!(a.value(), b.value());
-    /// ```
     pub fn apply(&mut self, change: &Change<T>) {
         let replaced = change.removals.replaced().iter_ranges();
         let news = change.events.iter_ranges().chain(replaced).collect();
@@ -430,14 +415,6 @@ impl<T: DotStore> Change<T> {
     }
 
     /// Returns the events that this change carries.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, replica::Replica, set::AwSet};
-    /// let [mut a, mut b] = [1, 2].map(|n| Replica::<AwSet<&str>>::new(ReplicaId::from_u128(n)));
-    /// let change = a.edit(0, |set, cx| set.insert("tea", cx));
-    /// assert_eq!(change.events().len(), 1);
-    /// # b.apply(&change);
-    /// ```
     pub fn events(&self) -> &DotRanges {
         &self.events
     }

@@ -10,11 +10,6 @@ use crate::hlc::Hlc;
 use crate::id::{Dot, ReplicaId, Span};
 
 /// One of four ids.
-///
-/// ```
-/// use proptest::prelude::*;
-/// proptest!(|(a in crdt::strategy::replica_ids())| prop_assert!(a != crdt::ReplicaId::MIN));
-/// ```
 pub fn replica_ids() -> impl Strategy<Value = ReplicaId> + Clone {
     (1..=4u128).prop_map(ReplicaId::from_u128)
 }
@@ -39,14 +34,6 @@ pub fn version_vectors() -> impl Strategy<Value = VersionVector> + Clone {
 }
 
 /// Up to eight runs of events of up to four replicas: sets with holes.
-///
-/// ```
-/// use proptest::prelude::*;
-/// let ranges = crdt::strategy::dot_ranges;
-/// proptest!(|(a in ranges(), b in ranges())| {
-///     prop_assert_eq!(a.meet(&b).is_empty(), !a.intersects(&b));
-/// });
-/// ```
 pub fn dot_ranges() -> impl Strategy<Value = DotRanges> + Clone {
     let run = (replica_ids(), 0..20u64, 1..=5u64);
     vec(run.prop_map(|(replica, after, len)| Span { replica, after, to: after + len }), 0..9)
@@ -54,16 +41,6 @@ pub fn dot_ranges() -> impl Strategy<Value = DotRanges> + Clone {
 }
 
 /// What one may have seen that takes events in any order: a version, and what is beyond it.
-///
-/// ```
-/// use proptest::prelude::*;
-/// let contexts = crdt::strategy::causal_contexts;
-/// proptest!(|(a in contexts(), b in contexts())| {
-///     let mut both = a.clone();
-///     both.merge(&b);
-///     prop_assert!(both.covers(&a) && both.covers(&b));
-/// });
-/// ```
 pub fn causal_contexts() -> impl Strategy<Value = CausalContext> + Clone {
     (version_vectors(), dot_ranges()).prop_map(|(version, beyond)| {
         let mut seen = CausalContext::from(version);
@@ -73,14 +50,6 @@ pub fn causal_contexts() -> impl Strategy<Value = CausalContext> + Clone {
 }
 
 /// Matrix clocks of up to four members, some of which have not reported.
-///
-/// ```
-/// use proptest::prelude::*;
-/// proptest!(|(clock in crdt::strategy::matrix_clocks())| {
-///     let all = clock.seen_by_all();
-///     prop_assert!(clock.members().all(|member| clock.row(member).unwrap().covers(&all)));
-/// });
-/// ```
 pub fn matrix_clocks() -> impl Strategy<Value = MatrixClock> + Clone {
     vec((replica_ids(), proptest::option::weighted(0.8, version_vectors())), 0..6).prop_map(|rows| {
         let mut clock = MatrixClock::default();

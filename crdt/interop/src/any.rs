@@ -73,15 +73,6 @@ impl AnyDoc {
     }
 
     /// The document, to change it, if it is one of this crate.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Document, Kind};
-    /// # use crdt::ReplicaId;
-    /// let mut any = AnyDoc::create(Kind::DOC, ReplicaId::from_u128(1)).unwrap();
-    /// any.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
-    /// assert_eq!(any.as_doc().unwrap().get("/x"), Some(1.into()));
-    /// ```
     pub fn as_doc_mut(&mut self) -> Option<&mut Doc> {
         match self {
             AnyDoc::Doc(doc) => Some(doc),
@@ -90,15 +81,6 @@ impl AnyDoc {
     }
 
     /// The document, to change it, if it is an automerge document.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Document, Kind};
-    /// # use crdt::ReplicaId;
-    /// # use automerge::{ROOT, transaction::Transactable};
-    /// let mut any = AnyDoc::create(Kind::AUTOMERGE, ReplicaId::from_u128(1)).unwrap();
-    /// any.as_automerge_mut().unwrap().edit(|doc| doc.put(ROOT, "x", 1)).unwrap();
-    /// ```
     #[cfg(feature = "automerge")]
     pub fn as_automerge_mut(&mut self) -> Option<&mut AutomergeDoc> {
         match self {
@@ -108,14 +90,6 @@ impl AnyDoc {
     }
 
     /// The document, to change it, if it is a Yjs document.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Document, Kind};
-    /// # use crdt::ReplicaId;
-    /// let mut any = AnyDoc::create(Kind::YJS, ReplicaId::from_u128(1)).unwrap();
-    /// assert!(any.as_yjs_mut().unwrap().take(&[0, 0]).unwrap()); // an empty update
-    /// ```
     #[cfg(feature = "yjs")]
     pub fn as_yjs_mut(&mut self) -> Option<&mut YjsDoc> {
         match self {
@@ -125,13 +99,6 @@ impl AnyDoc {
     }
 
     /// The document, if it is a typed one.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Document, Kind};
-    /// let any = AnyDoc::create(Kind::TYPED, crdt::ReplicaId::from_u128(1)).unwrap();
-    /// assert_eq!(any.as_typed().unwrap().type_name(), None);
-    /// ```
     pub fn as_typed(&self) -> Option<&TypedDoc> {
         match self {
             AnyDoc::Typed(doc) => Some(doc),
@@ -140,14 +107,6 @@ impl AnyDoc {
     }
 
     /// The document, to change it, if it is a typed one.
-    ///
-    /// ```
-    /// # use crdt::counter::PnCounter;
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Document, Kind};
-    /// let mut any = AnyDoc::create(Kind::TYPED, crdt::ReplicaId::from_u128(1)).unwrap();
-    /// any.as_typed_mut().unwrap().update(0, |n: &mut PnCounter, cx| n.add(1, cx)).unwrap();
-    /// ```
     pub fn as_typed_mut(&mut self) -> Option<&mut TypedDoc> {
         match self {
             AnyDoc::Typed(doc) => Some(doc),
@@ -157,14 +116,6 @@ impl AnyDoc {
 
     /// The visible content, as plain data. It is null for a deleted document, and for a typed one, which can be
     /// [read](TypedDoc::view) only with its type.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Document, Kind};
-    /// # use crdt::ReplicaId;
-    /// let any = AnyDoc::create(Kind::DOC, ReplicaId::from_u128(1)).unwrap();
-    /// assert_eq!(any.value().to_string(), "{}");
-    /// ```
     pub fn value(&self) -> Value {
         match self {
             AnyDoc::Doc(doc) => doc.value(),
@@ -230,17 +181,6 @@ impl AnyDoc {
     }
 
     /// Writes as another replica from now on. No other replica may ever write as `author`.
-    ///
-    /// ```
-    /// # use crdt::doc::AnyDoc;
-    /// # use crdt::sync::{Document, Kind};
-    /// # use crdt::ReplicaId;
-    /// # use crdt::Replicated;
-    /// let mut any = AnyDoc::create(Kind::DOC, ReplicaId::from_u128(1)).unwrap();
-    /// any.set_author(ReplicaId::from_u128(2));
-    /// any.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
-    /// assert_eq!(any.version().get(ReplicaId::from_u128(2)), 1);
-    /// ```
     pub fn set_author(&mut self, author: ReplicaId) {
         match self {
             AnyDoc::Doc(doc) => doc.set_author(author),

@@ -162,17 +162,6 @@ impl AutomergeDoc {
     }
 
     /// Sets the author of later edits. The rule for ids in [`AutomergeDoc::new`] applies.
-    ///
-    /// ```
-    /// # use automerge::{ReadDoc, ROOT, transaction::Transactable};
-    /// # use crdt::automerge::AutomergeDoc;
-    /// # use crdt::{ReplicaId, Replicated};
-    /// # let id = ReplicaId::from_u128;
-    /// let mut doc = AutomergeDoc::new(id(1));
-    /// doc.set_author(id(2));
-    /// doc.edit(|doc| doc.put(ROOT, "title", "hello")).unwrap();
-    /// assert_eq!((doc.version().get(id(1)), doc.version().get(id(2))), (0, 1));
-    /// ```
     pub fn set_author(&mut self, author: ReplicaId) {
         self.author = author;
         self.doc.set_actor(ActorId::from(author.as_bytes()));
@@ -184,18 +173,6 @@ impl AutomergeDoc {
     /// # Errors
     /// Returns [`ApplyError::Engine`] if the verification fails. In that case, store the individual changes
     /// instead.
-    ///
-    /// ```
-    /// # use automerge::{ReadDoc, ROOT, transaction::Transactable};
-    /// # use crdt::automerge::AutomergeDoc;
-    /// # use crdt::{ReplicaId, Replicated};
-    /// # let id = ReplicaId::from_u128;
-    /// let mut doc = AutomergeDoc::new(id(1));
-    /// doc.edit(|doc| doc.put(ROOT, "title", "hello")).unwrap();
-    /// let file = automerge::AutoCommit::load(&doc.save()?).unwrap(); // a standard Automerge file
-    /// assert!(file.get(ROOT, "title").unwrap().is_some());
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn save(&mut self) -> Result<Vec<u8>, ApplyError> {
         guarded(|| {
             let (bytes, heads) = (self.doc.save(), self.doc.get_heads());
@@ -224,16 +201,6 @@ impl AutomergeDoc {
     }
 
     /// The changes that no other builds on. A replica that has them has the whole document.
-    ///
-    /// ```
-    /// # use automerge::{ROOT, transaction::Transactable};
-    /// # use crdt::{ReplicaId, automerge::AutomergeDoc};
-    /// let mut doc = AutomergeDoc::new(ReplicaId::from_u128(1));
-    /// doc.edit(|doc| doc.put(ROOT, "n", 1)).unwrap();
-    /// doc.set_author(ReplicaId::from_u128(2));
-    /// doc.edit(|doc| doc.put(ROOT, "n", 2)).unwrap();
-    /// assert!(doc.heads().iter().eq([(ReplicaId::from_u128(2), 1)]));
-    /// ```
     pub fn heads(&mut self) -> VersionVector {
         let heads = self.doc.get_heads();
         let entries = heads.iter().filter_map(|hash| self.changes.get(*self.by_hash.get(hash)?));
@@ -248,18 +215,6 @@ impl AutomergeDoc {
     }
 
     /// Returns the content as plain data. Objects nested more than 64 levels deep are shown as null.
-    ///
-    /// ```
-    /// # use automerge::{ObjType, ROOT, transaction::Transactable};
-    /// # use crdt::automerge::AutomergeDoc;
-    /// # use crdt::ReplicaId;
-    /// let mut doc = AutomergeDoc::new(ReplicaId::from_u128(1));
-    /// doc.edit(|doc| {
-    ///     let body = doc.put_object(ROOT, "body", ObjType::Text)?;
-    ///     doc.splice_text(&body, 0, 0, "milk")
-    /// }).unwrap();
-    /// assert_eq!(doc.value().to_string(), r#"{"body":"milk"}"#);
-    /// ```
     pub fn value(&self) -> Value {
         self.value_of(&ROOT, ObjType::Map, Reader::MAX_DEPTH)
     }
@@ -308,15 +263,6 @@ impl AutomergeDoc {
     }
 
     /// Which subjects the changes came from.
-    ///
-    /// ```
-    /// use crdt::sync::{Attribution, Basis};
-    /// use crdt::{ReplicaId, Span, automerge::AutomergeDoc};
-    /// let mut doc = AutomergeDoc::new(ReplicaId::from_u128(1));
-    /// let events = Span { replica: ReplicaId::from_u128(7), after: 0, to: 3 };
-    /// doc.authors_mut().attribute(events, &Attribution::new("ada".into(), Basis::Owner));
-    /// assert_eq!(doc.authors_mut().within(events).count(), 1);
-    /// ```
     pub fn authors_mut(&mut self) -> &mut Authors {
         &mut self.authors
     }

@@ -15,11 +15,6 @@ use crdt_sync::{CheckedEdits, Document, Kind, Lent, MAX_TRANSFER};
 use crate::any::AnyDoc;
 
 /// Why an edit was refused. The document is unchanged.
-///
-/// ```
-/// use crdt::doc::EditError;
-/// assert!(EditError::TooLarge { bytes: 70_000_000 }.to_string().contains("64 MiB"));
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum EditError {

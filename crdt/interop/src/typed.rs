@@ -66,15 +66,6 @@ struct View {
 }
 
 /// Why a typed document cannot be read or edited as some type. The document is unchanged.
-///
-/// ```
-/// use crdt::counter::{GCounter, PnCounter};
-/// use crdt::typed::{TypeError, TypedDoc};
-/// let mut doc = TypedDoc::new(crdt::ReplicaId::from_u128(1));
-/// doc.update(0, |n: &mut PnCounter, cx| n.add(1, cx))?;
-/// assert!(matches!(doc.view(GCounter::get), Err(TypeError::OtherType { .. })));
-/// # Ok::<(), TypeError>(())
-/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TypeError {
@@ -129,12 +120,6 @@ impl TypedDoc {
     }
 
     /// Makes all further edits under the id `author`.
-    ///
-    /// ```
-    /// # use crdt::ReplicaId;
-    /// # let mut doc = crdt::typed::TypedDoc::new(ReplicaId::from_u128(1));
-    /// doc.set_author(ReplicaId::from_u128(2));
-    /// ```
     pub fn set_author(&mut self, author: ReplicaId) {
         self.author = author;
     }

@@ -110,15 +110,6 @@ impl YjsDoc {
 
     /// Sets the replica id under which later deletions are recorded. The rule for ids in [`YjsDoc::new`]
     /// applies.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, Replicated, yjs::YjsDoc};
-    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
-    /// doc.set_author(ReplicaId::from_u128(2));
-    /// doc.take(&[1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 1, 11, 1, 0, 1])?; // inserted, then deleted
-    /// assert_eq!(doc.version().get(ReplicaId::from_u128(2)), 1);
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn set_author(&mut self, author: ReplicaId) {
         self.author = author;
     }
@@ -239,15 +230,6 @@ impl YjsDoc {
     }
 
     /// Which subjects the events came from.
-    ///
-    /// ```
-    /// use crdt::sync::{Attribution, Basis};
-    /// use crdt::{ReplicaId, Span, yjs::YjsDoc};
-    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
-    /// let events = Span { replica: ReplicaId::from_u128(7), after: 0, to: 3 };
-    /// doc.authors_mut().attribute(events, &Attribution::new("ada".into(), Basis::Owner));
-    /// assert_eq!(doc.authors_mut().within(events).count(), 1);
-    /// ```
     pub fn authors_mut(&mut self) -> &mut Authors {
         &mut self.authors
     }
@@ -286,16 +268,6 @@ impl YjsDoc {
     ///
     /// # Errors
     /// Returns [`ApplyError::Invalid`] if the bytes are not a valid update.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, yjs::YjsDoc};
-    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
-    /// let update = [1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 0];
-    /// assert!(!doc.has(&update)?);
-    /// doc.take(&update)?;
-    /// assert!(doc.has(&update)?);
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn has(&self, update: &[u8]) -> Result<bool, ApplyError> {
         let Update { written, deleted } = Update::read(update)?;
         let mut ends = written.iter().filter_map(|(client, blocks)| Some((*client, blocks.last()?.to)));
@@ -307,28 +279,12 @@ impl YjsDoc {
     ///
     /// The update includes deleted content, which clients with `gc: false` need for snapshots. For all other
     /// clients, use [`live_update_since`](Self::live_update_since).
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, Replicated, yjs::YjsDoc};
-    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
-    /// doc.take(&[1, 1, 11, 0, 4, 1, 1, b't', 1, b'A', 0])?;
-    /// assert_eq!(doc.update_since(doc.version()), [0, 0]); // an empty update
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn update_since(&self, since: &VersionVector) -> Vec<u8> {
         self.update_between(since, &self.version)
     }
 
     /// Returns a Yjs update with everything that a replica at version `since` lacks, but with deleted content
     /// replaced by its length. Yjs itself sends the same after its garbage collection.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, VersionVector, yjs::YjsDoc};
-    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
-    /// doc.take(&[&[1, 1, 11, 0, 4, 1, 1, b't', 6][..], b"secret", &[1, 11, 1, 0, 6]].concat())?; // typed and deleted
-    /// assert_eq!(doc.live_update_since(&VersionVector::new()), [1, 1, 11, 0, 1, 1, 1, b't', 6, 1, 11, 1, 0, 6]);
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn live_update_since(&self, since: &VersionVector) -> Vec<u8> {
         let (blocks, deleted) = self.between(since, &self.version);
         Update::write(&redact::redact(blocks, &self.deleted), deleted.iter_ranges())

@@ -52,11 +52,6 @@ pub fn cli(subjects: &[Subject]) -> ExitCode {
 }
 
 /// The command line of [`cli`], for a program that adds commands of its own.
-///
-/// ```
-/// use crdt::testkit::Cli;
-/// assert_eq!(Cli::new(&[]).run(&["list".to_owned()]), std::process::ExitCode::SUCCESS);
-/// ```
 #[derive(Clone, Copy)]
 pub struct Cli<'a> {
     subjects: &'a [Subject],

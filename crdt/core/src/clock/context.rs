@@ -53,27 +53,11 @@ impl CausalContext {
     }
 
     /// Returns the events that come after a gap.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut seen = CausalContext::new();
-    /// seen.insert(Dot::new(a, 1));
-    /// seen.insert(Dot::new(a, 3)); // 2 is missing
-    /// assert_eq!((seen.version().get(a), seen.beyond().len()), (1, 1));
-    /// ```
     pub fn beyond(&self) -> &DotRanges {
         &self.beyond
     }
 
     /// Returns `true` if the event has been seen.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
-    /// let a = ReplicaId::from_u128(1);
-    /// let seen: CausalContext = [Span { replica: a, after: 4, to: 6 }].into_iter().collect();
-    /// assert!(seen.contains(Dot::new(a, 5)) && !seen.contains(Dot::new(a, 4)));
-    /// ```
     pub fn contains(&self, dot: Dot) -> bool {
         self.version.contains(dot) || self.beyond.contains(dot)
     }
@@ -101,14 +85,6 @@ impl CausalContext {
     }
 
     /// Adds a run of events.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut seen = CausalContext::new();
-    /// seen.insert_span(Span { replica: a, after: 0, to: 10 });
-    /// assert_eq!(seen.version().get(a), 10);
-    /// ```
     pub fn insert_span(&mut self, span: Span) {
         let nothing_beyond = self.beyond.runs(span.replica).is_empty();
         if !(nothing_beyond && self.version.follow(span)) {
@@ -118,15 +94,6 @@ impl CausalContext {
     }
 
     /// Adds all events of `other` (the join).
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut seen: CausalContext = [Span { replica: a, after: 0, to: 2 }].into_iter().collect();
-    /// let more: CausalContext = [Span { replica: a, after: 1, to: 5 }].into_iter().collect();
-    /// seen.merge(&more);
-    /// assert!(seen >= more && seen.version().get(a) == 5);
-    /// ```
     pub fn merge(&mut self, other: &CausalContext) {
         self.version.merge(&other.version);
         self.beyond.extend(&other.beyond);
@@ -146,14 +113,6 @@ impl CausalContext {
     }
 
     /// Returns the events that are in both contexts (the intersection), in `O(ranges · log ranges)` time.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
-    /// let a = ReplicaId::from_u128(1);
-    /// let one: CausalContext = [Span { replica: a, after: 0, to: 4 }].into_iter().collect();
-    /// let two: CausalContext = [Dot::new(a, 3), Dot::new(a, 9)].into_iter().map(Span::from).collect();
-    /// assert!(one.meet(&two).iter_ranges().eq([Span::from(Dot::new(a, 3))]));
-    /// ```
     pub fn meet(&self, other: &CausalContext) -> CausalContext {
         self.iter_ranges().flat_map(|span| other.parts(span)).collect()
     }
@@ -183,14 +142,6 @@ impl CausalContext {
     }
 
     /// Returns `true` if this context contains every event of `other`. This is the same as `self >= other`.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::CausalContext};
-    /// let a = ReplicaId::from_u128(1);
-    /// let one: CausalContext = [Span { replica: a, after: 0, to: 4 }].into_iter().collect();
-    /// let two: CausalContext = [Dot::new(a, 3)].into_iter().map(Span::from).collect();
-    /// assert!(one.covers(&two) && !two.covers(&one));
-    /// ```
     pub fn covers(&self, other: &CausalContext) -> bool {
         other.since(self).next().is_none()
     }

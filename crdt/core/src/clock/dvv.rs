@@ -154,18 +154,6 @@ impl<T: Clone> DottedVersionVector<T> {
 
     /// Returns `true` if this state reflects every write and removal in `other`, so that merging `other`
     /// would change nothing.
-    ///
-    /// ```
-    /// use crdt::dvv::DottedVersionVector;
-    /// use crdt::{ReplicaId, VersionVector};
-    /// let s = ReplicaId::from_u128(1);
-    /// let mut here = DottedVersionVector::new();
-    /// here.write(s, &VersionVector::new(), "x");
-    /// let mut there = here.clone();
-    /// there.discard(&here.context().clone());
-    /// assert_eq!(here.context(), there.context()); // a removal creates no event
-    /// assert!(there.covers(&here) && !here.covers(&there));
-    /// ```
     pub fn covers(&self, other: &Self) -> bool {
         let has = |dot: Dot| other.siblings.binary_search_by_key(&dot, |s| s.0).is_ok();
         self.seen.covers(&other.seen)

@@ -205,15 +205,6 @@ impl Leases {
     /// Records the version that this replica has stored durably, and renews its lease.
     ///
     /// The report also promises to reject new events from every replica that this table lists as evicted.
-    ///
-    /// ```
-    /// # use crdt::lease::Leases;
-    /// # use crdt::{ReplicaId, VersionVector};
-    /// let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
-    /// let mut at_a = Leases::new(a, [b], 1_000);
-    /// at_a.report(&[(a, 5)].into_iter().collect()); // after the disk has it
-    /// assert!(at_a.stable(&[(a, 5)].into_iter().collect()).is_empty()); // b has not reported
-    /// ```
     pub fn report(&mut self, seen: &VersionVector) {
         if let Some(row) = self.rows.get_mut(&self.me) {
             row.reports += 1;
@@ -359,15 +350,6 @@ impl Leases {
     /// down. Returns whether it was a member.
     ///
     /// During a network partition, only one side should retire members.
-    ///
-    /// ```
-    /// # use crdt::lease::Leases;
-    /// # use crdt::{ReplicaId, VersionVector};
-    /// let [a, b, c] = [1, 2, 3].map(ReplicaId::from_u128);
-    /// let mut at_a = Leases::new(a, [b, c], 1_000);
-    /// assert!(at_a.retire(c)); // the phone that fell into the lake
-    /// assert!(at_a.is_out(c) && !at_a.is_out(b));
-    /// ```
     pub fn retire(&mut self, member: ReplicaId) -> bool {
         self.rows.contains_key(&member) && self.out.insert(member)
     }

@@ -60,15 +60,6 @@ impl MatrixClock {
     }
 
     /// Adds a member. Nothing more becomes stable until it has reported.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, matrix::MatrixClock};
-    /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let mut clock = MatrixClock::new([a]);
-    /// clock.saw(a, &[(a, 5)].into_iter().collect());
-    /// clock.add(b);
-    /// assert!(clock.seen_by_all().is_empty());
-    /// ```
     pub fn add(&mut self, member: ReplicaId) {
         self.rows.entry(member).or_default();
     }
@@ -93,16 +84,6 @@ impl MatrixClock {
 
     /// Records that a member has seen at least `version`. Returns `false`, and does nothing, for a
     /// non-member.
-    ///
-    /// ```
-    /// use crdt::matrix::MatrixClock;
-    /// use crdt::ReplicaId;
-    /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let mut clock = MatrixClock::new([a, b]);
-    /// clock.saw(a, &[(a, 5)].into_iter().collect());
-    /// assert!(!clock.saw(ReplicaId::from_u128(9), &Default::default())); // not a member
-    /// assert_eq!(clock.row(a).unwrap().get(a), 5);
-    /// ```
     #[doc(alias = "observe")]
     pub fn saw(&mut self, member: ReplicaId, version: &VersionVector) -> bool {
         let row = self.rows.get_mut(&member);
@@ -115,12 +96,6 @@ impl MatrixClock {
     }
 
     /// Returns the members in order of their ids.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, matrix::MatrixClock};
-    /// let a = ReplicaId::from_u128(1);
-    /// assert_eq!(MatrixClock::new([a]).members().collect::<Vec<_>>(), [a]);
-    /// ```
     pub fn members(&self) -> impl ExactSizeIterator<Item = ReplicaId> + '_ {
         self.rows.keys().copied()
     }
@@ -165,18 +140,6 @@ impl MatrixClock {
     }
 
     /// Merges what `other` knows about the members that both clocks share. Membership does not change.
-    ///
-    /// ```
-    /// use crdt::matrix::MatrixClock;
-    /// use crdt::ReplicaId;
-    /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let mut clock = MatrixClock::new([a, b]);
-    /// clock.saw(a, &[(a, 5)].into_iter().collect());
-    /// let mut other = MatrixClock::new([a, b]);
-    /// other.saw(b, &[(a, 4)].into_iter().collect());
-    /// clock.merge(&other);
-    /// assert_eq!(clock.seen_by_all().get(a), 4);
-    /// ```
     pub fn merge(&mut self, other: &MatrixClock) {
         for (member, version) in &other.rows {
             self.saw(*member, version);

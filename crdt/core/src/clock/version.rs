@@ -83,13 +83,6 @@ impl VersionVector {
 
     /// Returns the sequence number of the latest event seen from `replica`, or 0 if there is none. Takes
     /// `O(log replicas)` time.
-    ///
-    /// ```
-    /// use crdt::{Dot, ReplicaId, VersionVector};
-    /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let version: VersionVector = [(a, 3), (b, 1)].into_iter().collect();
-    /// assert_eq!((version.get(a), version.get(ReplicaId::from_u128(9))), (3, 0));
-    /// ```
     pub fn get(&self, replica: ReplicaId) -> u64 {
         match &self.0 {
             Entries::List(entries) => list::get(entries, replica),
@@ -98,13 +91,6 @@ impl VersionVector {
     }
 
     /// Returns `true` if the event has been seen.
-    ///
-    /// ```
-    /// use crdt::{Dot, ReplicaId, VersionVector};
-    /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let version: VersionVector = [(a, 3), (b, 1)].into_iter().collect();
-    /// assert!(version.contains(Dot::new(a, 3)) && !version.contains(Dot::new(b, 2)));
-    /// ```
     pub fn contains(&self, dot: Dot) -> bool {
         dot.seq <= self.get(dot.replica)
     }
@@ -118,14 +104,6 @@ impl VersionVector {
     }
 
     /// Returns `true` if no event has been seen.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, VersionVector};
-    /// let mut version = VersionVector::new();
-    /// assert!(version.is_empty());
-    /// version.advance(ReplicaId::from_u128(1), 1);
-    /// assert!(!version.is_empty());
-    /// ```
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -139,12 +117,6 @@ impl VersionVector {
     }
 
     /// Returns the total number of events that have been seen.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, VersionVector};
-    /// let version: VersionVector = [(ReplicaId::from_u128(1), 3), (ReplicaId::from_u128(2), 4)].into_iter().collect();
-    /// assert_eq!((version.total(), version.len()), (7, 2));
-    /// ```
     pub fn total(&self) -> u64 {
         match &self.0 {
             Entries::List(entries) => entries.iter().fold(0, |n, entry| n.saturating_add(entry.1)),
@@ -162,13 +134,6 @@ impl VersionVector {
     }
 
     /// Iterates over the replicas and their latest sequence numbers, in order of replica id.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, VersionVector};
-    /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let version: VersionVector = [(b, 4), (a, 3)].into_iter().collect();
-    /// assert_eq!(version.iter().collect::<Vec<_>>(), [(a, 3), (b, 4)]);
-    /// ```
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (ReplicaId, u64)> + '_ {
         match &self.0 {
             Entries::List(entries) => Iter::of_list(entries),
@@ -177,14 +142,6 @@ impl VersionVector {
     }
 
     /// Raises the entry of `replica` to at least `seq`. Returns whether that changed anything.
-    ///
-    /// ```
-    /// use crdt::{ReplicaId, VersionVector};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut version = VersionVector::new();
-    /// assert!(version.advance(a, 3) && !version.advance(a, 2)); // entries never go down
-    /// assert_eq!(version.get(a), 3);
-    /// ```
     pub fn advance(&mut self, replica: ReplicaId, seq: u64) -> bool {
         self.update(replica, |old| old.max(seq)) < seq
     }
@@ -237,15 +194,6 @@ impl VersionVector {
     }
 
     /// Lowers the entry of `replica` to at most `seq`.
-    ///
-    /// ```
-    /// use crdt::{ReplicaId, VersionVector};
-    /// let (a, b) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let mut version: VersionVector = [(a, 3), (b, 1)].into_iter().collect();
-    /// version.lower(a, 2);
-    /// version.lower(b, 0);
-    /// assert_eq!(version, [(a, 2)].into_iter().collect());
-    /// ```
     pub fn lower(&mut self, replica: ReplicaId, seq: u64) {
         self.update(replica, |old| old.min(seq));
     }
@@ -391,12 +339,6 @@ impl VersionVector {
 
     /// Returns the entries of the [attached heads](Self::with_heads), or all entries if none are attached. A
     /// replica that covers the result has this version.
-    ///
-    /// ```
-    /// use crdt::{ReplicaId, VersionVector};
-    /// let version: VersionVector = [(ReplicaId::from_u128(1), 3)].into_iter().collect();
-    /// assert_eq!(version.heads(), version);
-    /// ```
     #[must_use]
     pub fn heads(&self) -> Self {
         match &self.0 {

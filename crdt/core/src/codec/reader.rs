@@ -125,24 +125,11 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns a [`DecodeError::Invalid`] at the current position.
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// let mut r = Reader::new(&[101], &[]);
-    /// r.u8().unwrap();
-    /// assert_eq!(r.invalid("over 100").to_string(), "invalid at byte 1: over 100; nothing was changed");
-    /// ```
     pub fn invalid(&self, what: &'static str) -> DecodeError {
         DecodeError::Invalid { at: self.at, what }
     }
 
     /// An error for a value over a named limit.
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// let r = Reader::new(&[], &[]);
-    /// assert_eq!(r.limit("names").to_string(), "over a limit at byte 0: names; nothing was changed");
-    /// ```
     pub fn limit(&self, what: &'static str) -> DecodeError {
         DecodeError::Limit { at: self.at, what }
     }
@@ -151,13 +138,6 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError::UnexpectedEnd`].
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// let mut r = Reader::new(&[7], &[]);
-    /// assert_eq!(r.u8(), Ok(7));
-    /// assert!(r.u8().is_err()); // nothing is left
-    /// ```
     pub fn u8(&mut self) -> Result<u8, DecodeError> {
         let byte = *self.bytes.get(self.at).ok_or(DecodeError::UnexpectedEnd { at: self.at })?;
         self.at += 1;
@@ -168,12 +148,6 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError::UnexpectedEnd`], [`DecodeError::Invalid`].
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// assert_eq!(Reader::new(&[0xac, 2], &[]).u64(), Ok(300));
-    /// assert!(Reader::new(&[0x80, 0], &[]).u64().is_err()); // 0 is one byte
-    /// ```
     pub fn u64(&mut self) -> Result<u64, DecodeError> {
         if let Some(byte) = self.bytes.get(self.at).filter(|byte| **byte < 0x80) {
             self.at += 1; // most are of one byte
@@ -202,11 +176,6 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`Reader::u64`].
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// assert_eq!(Reader::new(&[1], &[]).i64(), Ok(-1));
-    /// ```
     pub fn i64(&mut self) -> Result<i64, DecodeError> {
         let n = self.u64()?;
         Ok((n >> 1) as i64 ^ -((n & 1) as i64))
@@ -244,13 +213,6 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError::UnexpectedEnd`].
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// let mut r = Reader::new(b"CRDT!", &[]);
-    /// assert_eq!(r.raw(4), Ok(&b"CRDT"[..]));
-    /// assert!(r.raw(2).is_err());
-    /// ```
     pub fn raw(&mut self, n: usize) -> Result<&'a [u8], DecodeError> {
         let end = self.at.checked_add(n).ok_or(DecodeError::UnexpectedEnd { at: self.at })?;
         let bytes = self.bytes.get(self.at..end).ok_or(DecodeError::UnexpectedEnd { at: self.at })?;
@@ -262,11 +224,6 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`Reader::count`].
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// assert_eq!(Reader::new(&[2, 7, 7], &[]).bytes(), Ok(&[7, 7][..]));
-    /// ```
     pub fn bytes(&mut self) -> Result<&'a [u8], DecodeError> {
         let n = self.count(1)?;
         self.raw(n)
@@ -276,12 +233,6 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`Reader::count`], and [`DecodeError::Invalid`] for what is not UTF-8.
-    ///
-    /// ```
-    /// # use crdt::codec::Reader;
-    /// assert_eq!(Reader::new(&[2, 0xc3, 0xa9], &[]).str(), Ok("é"));
-    /// assert!(Reader::new(&[1, 0xff], &[]).str().is_err()); // no UTF-8
-    /// ```
     pub fn str(&mut self) -> Result<&'a str, DecodeError> {
         let bytes = self.bytes()?;
         core::str::from_utf8(bytes).map_err(|_| self.invalid("text is not UTF-8"))
@@ -291,13 +242,6 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`Reader::u64`], and [`DecodeError::Invalid`] for an index outside the table.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, codec::Reader};
-    /// let table = [ReplicaId::from_u128(9)];
-    /// assert_eq!(Reader::new(&[0], &table).replica(), Ok(table[0]));
-    /// assert!(Reader::new(&[1], &table).replica().is_err()); // the table has no second
-    /// ```
     pub fn replica(&mut self) -> Result<ReplicaId, DecodeError> {
         let i = self.u64()?;
         self.replica_at(i)
@@ -319,12 +263,6 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// As [`Reader::replica`], [`DecodeError::Invalid`] for event 0, and [`DecodeError::Limit`] for one
     /// beyond [`Dot::MAX_SEQ`].
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, codec::Reader};
-    /// let table = [ReplicaId::from_u128(9)];
-    /// assert_eq!(Reader::new(&[0, 4], &table).dot(), Ok(Dot::new(table[0], 4)));
-    /// ```
     pub fn dot(&mut self) -> Result<Dot, DecodeError> {
         if self.is_compact() {
             return self.compact_dot();

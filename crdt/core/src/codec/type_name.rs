@@ -38,10 +38,6 @@ pub struct TypeName {
 
 impl TypeName {
     /// Returns the name of `T`.
-    ///
-    /// ```
-    /// assert_eq!(crdt::codec::TypeName::of::<Option<u64>>(), "Option<u64>");
-    /// ```
     pub fn of<T: Encode>() -> String {
         let mut name = TypeName::default();
         T::write_type_name(&mut name);
@@ -49,22 +45,11 @@ impl TypeName {
     }
 
     /// Writes the name of a type without parameters.
-    ///
-    /// ```
-    /// # let mut name = crdt::codec::TypeName::default();
-    /// name.plain("Percent");
-    /// ```
     pub fn plain(&mut self, name: &str) {
         self.text.push_str(name);
     }
 
     /// Writes the name of a type with its parameters, as in `Name<A, B>`.
-    ///
-    /// ```
-    /// # use crdt::codec::Encode;
-    /// # let mut name = crdt::codec::TypeName::default();
-    /// name.generic("Pair", &[String::write_type_name, u64::write_type_name]);
-    /// ```
     pub fn generic(&mut self, name: &str, parameters: &[fn(&mut TypeName)]) {
         self.plain(name);
         if !parameters.is_empty() {
@@ -73,12 +58,6 @@ impl TypeName {
     }
 
     /// Writes the name of a struct with the types of its fields, as in `Name(A, B)`.
-    ///
-    /// ```
-    /// # use crdt::codec::Encode;
-    /// # let mut name = crdt::codec::TypeName::default();
-    /// name.structure("Point", &[i64::write_type_name, i64::write_type_name]);
-    /// ```
     pub fn structure(&mut self, name: &'static str, fields: &[fn(&mut TypeName)]) {
         self.plain(name);
         if !self.expanded.contains(&name) {

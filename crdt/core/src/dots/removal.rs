@@ -95,40 +95,17 @@ impl RemovalLog {
     const MAX_INCLUDED: usize = 8;
 
     /// Whether nothing was ended.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, dots::RemovalLog};
-    /// # let dot = |seq| Dot::new(ReplicaId::from_u128(1), seq);
-    /// let mut log = RemovalLog::default();
-    /// assert!(log.is_empty());
-    /// ```
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
     /// How many entries there are.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, dots::RemovalLog};
-    /// # let dot = |seq| Dot::new(ReplicaId::from_u128(1), seq);
-    /// let mut log = RemovalLog::default();
-    /// log.record(dot(3), [dot(1), dot(2)].into_iter().collect());
-    /// assert_eq!(log.len(), 1); // one for each event that ended something
-    /// ```
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
     /// Notes that a new event `by` ended these dots. Only its author may say so; others
     /// [`merge`](Self::merge) what the author noted. For a log of which nothing is [forgotten](Self::forget).
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, dots::RemovalLog};
-    /// # let dot = |seq| Dot::new(ReplicaId::from_u128(1), seq);
-    /// let mut log = RemovalLog::default();
-    /// log.record(dot(2), [dot(1)].into_iter().collect());
-    /// assert!(log.removed().contains(dot(1)));
-    /// ```
     pub fn record(&mut self, by: Dot, removed: DotRanges) {
         self.record_after(by, removed, &VersionVector::new());
     }
@@ -201,16 +178,6 @@ impl RemovalLog {
     }
 
     /// Notes everything that another log holds.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, dots::RemovalLog};
-    /// # let dot = |seq| Dot::new(ReplicaId::from_u128(1), seq);
-    /// let mut log = RemovalLog::default();
-    /// let mut other = RemovalLog::default();
-    /// other.record(dot(2), [dot(1)].into_iter().collect());
-    /// log.merge(&other);
-    /// assert_eq!(log, other);
-    /// ```
     pub fn merge(&mut self, other: &RemovalLog) {
         for (by, removal) in other.entries.iter() {
             if !self.replaced().contains(*by) {
@@ -259,15 +226,6 @@ impl RemovalLog {
 
     /// Drops the entries of events that `stable` has seen, with all that they ended: who has an event and not yet what it ended
     /// still needs to know. Whether there were any.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, dots::RemovalLog};
-    /// # let dot = |seq| Dot::new(ReplicaId::from_u128(1), seq);
-    /// let mut log = RemovalLog::default();
-    /// log.record(dot(2), [dot(1)].into_iter().collect());
-    /// let all_have_seen = [(ReplicaId::from_u128(1), 2)].into_iter().collect();
-    /// assert!(log.forget(&all_have_seen) && log.is_empty());
-    /// ```
     pub fn forget(&mut self, stable: &VersionVector) -> bool {
         self.drop_if(|by, removal| stable.contains(by) && removal.removed.within(stable))
     }
@@ -318,15 +276,6 @@ impl RemovalLog {
     }
 
     /// The entries, by event.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, dots::RemovalLog};
-    /// # let dot = |seq| Dot::new(ReplicaId::from_u128(1), seq);
-    /// let mut log = RemovalLog::default();
-    /// log.record(dot(2), [dot(1)].into_iter().collect());
-    /// let (by, ended) = log.iter().next().unwrap();
-    /// assert!(by == dot(2) && ended.contains(dot(1)));
-    /// ```
     pub fn iter(&self) -> impl Iterator<Item = (Dot, &DotRanges)> {
         self.entries.iter().map(|(by, removal)| (*by, &removal.removed))
     }

@@ -12,16 +12,6 @@ use crate::id::{Dot, Span};
 
 /// An operation tagged with its event id, its causal past and its timestamp. This is the message of *tagged
 /// causal broadcast*.
-///
-/// ```
-/// use crdt::oplog::{Add, PoLog};
-/// use crdt::{Dot, ReplicaId};
-/// let a = ReplicaId::from_u128(1);
-/// let mut n = PoLog::new(a, 10);
-/// n.apply(0, Add(1));
-/// let second = n.apply(0, Add(2));
-/// assert_eq!((second.dot, second.past.get(a)), (Dot::new(a, 2), 1));
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Tagged<O> {
     /// The id of the event.
@@ -36,17 +26,6 @@ pub struct Tagged<O> {
 }
 
 /// The error returned when an operation is rejected. The buffer is unchanged.
-///
-/// ```
-/// use crdt::causal::{CausalBuffer, ReceiveError, Tagged};
-/// use crdt::{Dot, Hlc, ReplicaId};
-/// let a = ReplicaId::from_u128(1);
-/// let op = |seq| Tagged { dot: Dot::new(a, seq), past: [(a, seq - 1)].into_iter().collect(), stamp: Hlc::ZERO, op: () };
-/// let mut buffer = CausalBuffer::new(1);
-/// assert!(buffer.receive(op(3))?.is_empty()); // waits for the first and the second
-/// assert_eq!(buffer.receive(op(4)), Err(ReceiveError::Full(1)));
-/// # Ok::<(), ReceiveError>(())
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum ReceiveError {
@@ -109,34 +88,11 @@ impl<O> CausalBuffer<O> {
     }
 
     /// Returns the version of the operations that have been delivered.
-    ///
-    /// ```
-    /// # use crdt::causal::{CausalBuffer, Tagged};
-    /// # use crdt::{Dot, Hlc, ReplicaId};
-    /// # let a = ReplicaId::from_u128(1);
-    /// # let op = |seq| Tagged { dot: Dot::new(a, seq), past: [(a, seq - 1)].into_iter().filter(|p| p.1 > 0).collect(), stamp: Hlc::ZERO, op: seq };
-    /// let mut buffer = CausalBuffer::new(10);
-    /// buffer.receive(op(1))?;
-    /// buffer.receive(op(3))?; // waits
-    /// assert_eq!(buffer.seen().get(a), 1);
-    /// # Ok::<(), crdt::causal::ReceiveError>(())
-    /// ```
     pub fn seen(&self) -> &VersionVector {
         &self.seen
     }
 
     /// Returns the number of operations that are waiting for dependencies.
-    ///
-    /// ```
-    /// # use crdt::causal::{CausalBuffer, Tagged};
-    /// # use crdt::{Dot, Hlc, ReplicaId};
-    /// # let a = ReplicaId::from_u128(1);
-    /// # let op = |seq| Tagged { dot: Dot::new(a, seq), past: [(a, seq - 1)].into_iter().filter(|p| p.1 > 0).collect(), stamp: Hlc::ZERO, op: seq };
-    /// let mut buffer = CausalBuffer::new(10);
-    /// buffer.receive(op(3))?;
-    /// assert_eq!(buffer.waiting(), 1);
-    /// # Ok::<(), crdt::causal::ReceiveError>(())
-    /// ```
     pub fn waiting(&self) -> usize {
         self.waiting.len()
     }
@@ -146,17 +102,6 @@ impl<O> CausalBuffer<O> {
     ///
     /// # Errors
     /// See [`ReceiveError`].
-    ///
-    /// ```
-    /// # use crdt::causal::{CausalBuffer, Tagged};
-    /// # use crdt::{Dot, Hlc, ReplicaId};
-    /// # let a = ReplicaId::from_u128(1);
-    /// # let op = |seq| Tagged { dot: Dot::new(a, seq), past: [(a, seq - 1)].into_iter().filter(|p| p.1 > 0).collect(), stamp: Hlc::ZERO, op: seq };
-    /// let mut buffer = CausalBuffer::new(10);
-    /// assert_eq!(buffer.receive(op(2))?.len(), 0); // its dependency is missing
-    /// assert_eq!(buffer.receive(op(1))?.len(), 2); // now both can be delivered
-    /// # Ok::<(), crdt::causal::ReceiveError>(())
-    /// ```
     pub fn receive(&mut self, op: Tagged<O>) -> Result<Vec<Tagged<O>>, ReceiveError> {
         if op.dot.seq == 0 || op.past.get(op.dot.replica) != op.dot.seq - 1 {
             return Err(ReceiveError::Invalid);

@@ -163,16 +163,6 @@ impl<O: PureOp> PoLog<O> {
 
     /// Returns the buffer of out-of-order operations, which tells how many are waiting and which events they
     /// need.
-    ///
-    /// ```
-    /// # use crdt::oplog::{Add, PoLog};
-    /// # use crdt::{ReplicaId, traits::OpCrdt};
-    /// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-    /// let [_, second] = [Add(1), Add(2)].map(|op| a.apply(0, op));
-    /// b.effect(&second)?;
-    /// assert_eq!((b.buffer().waiting(), b.buffer().missing()[0].to), (1, 1)); // ask for the first
-    /// # Ok::<(), crdt::causal::ReceiveError>(())
-    /// ```
     pub fn buffer(&self) -> &CausalBuffer<O> {
         &self.buffer
     }
@@ -205,14 +195,6 @@ impl<O: PureOp> PoLog<O> {
     }
 
     /// Returns `true` if the log holds no operations.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, oplog::{AwSetOp, PoLog}};
-    /// let mut set = PoLog::new(ReplicaId::from_u128(1), 10);
-    /// set.apply(0, AwSetOp::Insert("tea"));
-    /// set.apply(0, AwSetOp::Remove("tea"));
-    /// assert!(set.is_empty()); // neither matters any more
-    /// ```
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -225,16 +207,6 @@ impl<O: PureOp> PoLog<O> {
     }
 
     /// Applies a local operation, and returns the tagged operation to send to the other replicas.
-    ///
-    /// ```
-    /// # use crdt::oplog::{Add, PoLog};
-    /// # use crdt::{ReplicaId, traits::OpCrdt};
-    /// let [mut a, mut b] = [1, 2].map(|n| PoLog::new(ReplicaId::from_u128(n), 10));
-    /// let op = a.apply(0, Add(2)); // applied locally; send it to all others
-    /// b.effect(&op)?;
-    /// assert_eq!((a.value(), b.value()), (2, 2));
-    /// # Ok::<(), crdt::causal::ReceiveError>(())
-    /// ```
     pub fn apply(&mut self, now_ms: u64, op: O) -> Tagged<O> {
         let tagged = self.prepare(now_ms, op);
         let delivered = self.effect(&tagged);

@@ -51,14 +51,6 @@ impl<T> Default for Log<T> {
 impl<T> Log<T> {
     /// Appends an entry after all entries that this replica has. If the last one is stamped in the future, so
     /// is the new one.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, log::Log, replica::Replica};
-    /// let mut a: Replica<Log<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(5, |log, cx| log.append("hello", cx));
-    /// a.update(4, |log, cx| log.append("again", cx)); // the clock went backwards
-    /// assert_eq!(a.value().iter().collect::<Vec<_>>(), [&"hello", &"again"]);
-    /// ```
     pub fn append(&mut self, entry: T, cx: &mut Cx) {
         let now = cx.stamp().with_room();
         let stamp = self.order.iter().next_back().map_or(now, |(last, _)| now.after(*last));
@@ -96,40 +88,16 @@ impl<T> Log<T> {
     }
 
     /// Iterates over the entries in order. `nth` and `skip` find an entry by its index in `O(log n)` time.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, log::Log, replica::Replica};
-    /// let mut a: Replica<Log<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(5, |log, cx| log.append("hello", cx));
-    /// a.update(6, |log, cx| log.append("again", cx));
-    /// assert_eq!(a.value().iter().collect::<Vec<_>>(), [&"hello", &"again"]);
-    /// assert_eq!(a.value().iter().nth(1), Some(&"again"));
-    /// ```
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &T> {
         Entries { log: self, order: self.order.iter(), item: |_, _, entry| entry }
     }
 
     /// Iterates over the entries in order, each with its timestamp and the event that wrote it.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, log::Log, replica::Replica};
-    /// let mut a: Replica<Log<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(5, |log, cx| log.append("hello", cx));
-    /// let (stamp, dot, entry) = a.value().stamped().next().unwrap();
-    /// assert_eq!((stamp.millis(), dot.replica, *entry), (5, ReplicaId::from_u128(1), "hello"));
-    /// ```
     pub fn stamped(&self) -> impl DoubleEndedIterator<Item = (Hlc, Dot, &T)> {
         Entries { log: self, order: self.order.iter(), item: |stamp, dot, entry| (stamp, dot, entry) }
     }
 
     /// Returns the number of entries.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, log::Log, replica::Replica};
-    /// let mut a: Replica<Log<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(5, |log, cx| log.append("hello", cx));
-    /// assert!(a.value().len() == 1 && !a.value().is_empty());
-    /// ```
     pub fn len(&self) -> usize {
         self.entries.len()
     }

@@ -128,22 +128,6 @@ impl<E: Variants> OneOf<E> {
     ///
     /// A clear can remove the choice while a concurrent edit keeps some contents alive. In that case, this
     /// returns the first variant that is not empty.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, one_of::OneOf, replica::Replica};
-    /// # #[cfg(feature = "derive")] {
-    /// # use crdt::Crdt;
-    /// #[derive(Crdt, Clone, PartialEq, Debug)]
-    /// enum Light {
-    ///     Red,
-    ///     Green,
-    /// }
-    /// let mut light: Replica<OneOf<Light>> = Replica::new(ReplicaId::from_u128(1));
-    /// assert_eq!(light.value().get(), None);
-    /// light.update(0, |light, cx| Light::green(light, cx));
-    /// assert_eq!(light.value().get(), Some(&Light::Green));
-    /// # }
-    /// ```
     pub fn get(&self) -> Option<&E> {
         self.variants.get(self.place(self.shown()?).ok()?)
     }

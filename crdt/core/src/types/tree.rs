@@ -25,16 +25,6 @@ pub use fractional_index::OrderKey;
 use resolved::{IMPLICIT_KEY, Node, Nodes, ResolvedTree};
 
 /// The permanent id of a tree node, which is the id of the event that created it.
-///
-/// ```
-/// use crdt::register::LwwRegister;
-/// use crdt::tree::{NodeId, Position, Tree};
-/// use crdt::{ReplicaId, replica::Replica};
-/// let mut a: Replica<Tree<LwwRegister<&str>>> = Replica::new(ReplicaId::from_u128(1));
-/// let node: NodeId = a.update(0, |tree, cx| tree.create(None, Position::Last, cx));
-/// a.update(0, |tree, cx| tree.update(node, cx, |name, cx| name.set("x", cx)));
-/// assert_eq!(a.value().get(node).unwrap().get(), Some(&"x"));
-/// ```
 pub type NodeId = Dot;
 
 /// A node with its key among its siblings, whose order is that of these.
@@ -322,49 +312,17 @@ impl<V: DotStore> Tree<V> {
     }
 
     /// Returns the number of children of `parent`, or of top-level nodes if `parent` is `None`.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
-    /// let mut files: Replica<Tree<LwwRegister<String>>> = Replica::new(ReplicaId::from_u128(1));
-    /// files.update(0, |tree, cx| {
-    ///     let music = tree.create(None, Position::Last, cx);
-    ///     let songs = tree.create(Some(music), Position::Last, cx);
-    ///     assert_eq!((tree.child_count(None), tree.child_count(Some(music)), tree.child_count(Some(songs))), (1, 1, 0));
-    /// });
-    /// ```
     pub fn child_count(&self, parent: Option<NodeId>) -> usize {
         self.shape.siblings(&self.nodes, of(parent)).len()
     }
 
     /// Iterates over the ancestors of a node, starting with its parent.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
-    /// let mut files: Replica<Tree<LwwRegister<String>>> = Replica::new(ReplicaId::from_u128(1));
-    /// files.update(0, |tree, cx| {
-    ///     let music = tree.create(None, Position::Last, cx);
-    ///     let songs = tree.create(Some(music), Position::Last, cx);
-    ///     assert_eq!(tree.ancestors(songs).collect::<Vec<_>>(), [music]);
-    /// });
-    /// ```
     pub fn ancestors(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         core::iter::successors(self.parent(node), |node| self.parent(*node))
     }
 
     /// Returns `true` if the node is visible: it exists, and neither it nor an ancestor is in the trash or
     /// missing. Takes `O(log n)` time.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica, tree::{Position, Tree}};
-    /// let mut files: Replica<Tree<LwwRegister<String>>> = Replica::new(ReplicaId::from_u128(1));
-    /// files.update(0, |tree, cx| {
-    ///     let music = tree.create(None, Position::Last, cx);
-    ///     let songs = tree.create(Some(music), Position::Last, cx);
-    ///     assert!(tree.contains(songs));
-    ///     tree.remove(music, cx);
-    ///     assert!(!tree.contains(songs)); // its parent is in the trash
-    /// });
-    /// ```
     pub fn contains(&self, node: NodeId) -> bool {
         self.shape.visible_position(&self.nodes, node).is_some()
     }

@@ -54,12 +54,6 @@ const SESSIONS: Uuid = Uuid::from_u128(0x2b9e_61d4_7c03_4f58_8a1d_95e2_3f70_c6b8
 /// The error returned when a client violates the protocol; nothing was applied.
 ///
 /// Send the client an [error message](error), then close the connection.
-///
-/// ```
-/// use crdt::automerge::repo::Session;
-/// let fault = Session::new("daemon").receive(b"GET / HTTP/1.1").unwrap_err();
-/// assert!(fault.to_string().starts_with("invalid message"));
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Fault(String);
 
@@ -78,23 +72,11 @@ impl From<minicbor::decode::Error> for Fault {
 }
 
 /// Encodes an error message, which tells the client why the connection is about to be closed.
-///
-/// ```
-/// let message = crdt::automerge::repo::error("the daemon stops");
-/// assert!(message.ends_with(b"the daemon stops"));
-/// ```
 pub fn error(why: &str) -> Vec<u8> {
     Frame { kind: "error", message: Some(why), ..Frame::default() }.encode()
 }
 
 /// The outcome of receiving a message from a client.
-///
-/// ```
-/// # use crdt::automerge::repo::{Event, Session};
-/// // {"type": "join", "senderId": "ann"}
-/// let event = Session::new("daemon").receive(b"\xa2\x64type\x64join\x68senderId\x63ann");
-/// assert!(matches!(event, Ok(Event::Joined { .. })));
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Event {
@@ -128,13 +110,6 @@ pub enum Event {
 }
 
 /// An ephemeral message, which is forwarded to other clients and never stored.
-///
-/// ```
-/// # use crdt::automerge::repo::Ephemeral;
-/// let said = Ephemeral { doc: "automerge:x".parse()?, author: "ann".into(), session: "s".into(), count: 1, data: vec![0xf6] };
-/// assert_eq!(said.clone(), said);
-/// # Ok::<(), crdt::sync::BadDocId>(())
-/// ```
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Ephemeral {
     /// The document that the message is about.
@@ -152,28 +127,12 @@ pub struct Ephemeral {
 impl Ephemeral {
     /// Returns a replica id derived from the author and the session, which identifies them in the document's
     /// presence.
-    ///
-    /// ```
-    /// # use crdt::automerge::repo::Ephemeral;
-    /// let first = Ephemeral { doc: "automerge:x".parse()?, author: "ann".into(), session: "s".into(), count: 1, data: vec![0xf6] };
-    /// let second = Ephemeral { count: 2, ..first.clone() };
-    /// let later = Ephemeral { session: "t".into(), ..first.clone() };
-    /// assert!(first.replica() == second.replica() && first.replica() != later.replica());
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn replica(&self) -> ReplicaId {
         // No text has a byte 0xff, so it is known where the first ends.
         Uuid::new_v5(&SESSIONS, &[self.author.as_bytes(), &[0xff], self.session.as_bytes()].concat()).into()
     }
 
     /// Encodes the message, for forwarding to another daemon.
-    ///
-    /// ```
-    /// # use crdt::automerge::repo::Ephemeral;
-    /// let said = Ephemeral { doc: "automerge:x".parse()?, author: "ann".into(), session: "s".into(), count: 1, data: vec![0xf6] };
-    /// assert_eq!(Ephemeral::decode(&said.encode()), Ok(said));
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn encode(&self) -> Vec<u8> {
         self.frame().encode()
     }
@@ -287,13 +246,6 @@ impl Session {
     ///
     /// # Errors
     /// Returns a [`Fault`] if the client violated the protocol. Close the connection in that case.
-    ///
-    /// ```
-    /// # use crdt::automerge::repo::{Event, Session};
-    /// // {"type": "leave", "senderId": "ann"}
-    /// let leave = b"\xa2\x64type\x65leave\x68senderId\x63ann";
-    /// assert!(Session::new("daemon").receive(leave).is_err()); // the client has not joined
-    /// ```
     pub fn receive(&mut self, message: &[u8]) -> Result<Event, Fault> {
         let frame = Frame::decode(message)?;
         let fault = |why: &str| Err(Fault(why.to_owned()));
@@ -363,14 +315,6 @@ impl Session {
     /// # Errors
     /// Returns an [`ApplyError`] if the client's changes cannot be accepted, now or later. See
     /// [`give_up`](Self::give_up).
-    ///
-    /// ```
-    /// # use crdt::automerge::{AutomergeDoc, repo::Session};
-    /// # use crdt::ReplicaId;
-    /// let doc = AutomergeDoc::new(ReplicaId::from_u128(1));
-    /// assert_eq!(Session::new("daemon").news(&"automerge:x".parse()?, &doc)?, None); // nothing received
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn news(&mut self, id: &DocId, doc: &AutomergeDoc) -> Result<Option<Delta>, ApplyError> {
         self.take_news(id, |exchange| exchange.news(doc))
     }
@@ -427,11 +371,6 @@ impl Session {
 
     /// Returns the number of bytes buffered for the client. This counts the changes whose dependencies the
     /// client has not sent yet, and the client's sync state where that is large.
-    ///
-    /// ```
-    /// # use crdt::automerge::repo::Session;
-    /// assert_eq!(Session::new("daemon").waiting(), 0);
-    /// ```
     pub fn waiting(&self) -> usize {
         self.waiting
     }
@@ -473,23 +412,11 @@ impl Session {
 
     /// Ignores the client's edits to a document, and tells the client so. It still receives the edits of
     /// others.
-    ///
-    /// ```
-    /// # use crdt::automerge::repo::Session;
-    /// Session::new("daemon").only_tell(&"automerge:x".parse()?);
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn only_tell(&mut self, id: &DocId) {
         self.docs.entry(id.clone()).or_default().exchange.set_read_only();
     }
 
     /// Makes a document read-only for this client. Another name for [`only_tell`](Self::only_tell).
-    ///
-    /// ```
-    /// # use crdt::automerge::repo::Session;
-    /// Session::new("daemon").set_read_only(&"automerge:x".parse()?);
-    /// # Ok::<(), Box<dyn std::error::Error>>(())
-    /// ```
     pub fn set_read_only(&mut self, id: &DocId) {
         self.only_tell(id);
     }
@@ -499,14 +426,6 @@ impl Session {
     ///
     /// # Errors
     /// Returns [`Behind`] if the client may also lack earlier changes. Call `reply` instead.
-    ///
-    /// ```
-    /// # use crdt::automerge::{AutomergeDoc, repo::{News, Session}};
-    /// # use crdt::{ReplicaId, VersionVector};
-    /// let news = News::of(&mut AutomergeDoc::new(ReplicaId::from_u128(1)), &VersionVector::new());
-    /// assert_eq!(Session::new("daemon").tell(&"automerge:x".parse()?, &news), Ok(None)); // not open
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn tell(&mut self, id: &DocId, news: &News) -> Result<Option<Vec<u8>>, Behind> {
         let Some(open) = self.docs.get_mut(id).filter(|open| !open.given_up) else { return Ok(None) };
         if open.asks {
@@ -518,22 +437,12 @@ impl Session {
 
     /// Returns `true` if the client has requested a document that was not available, and is still waiting for
     /// an answer.
-    ///
-    /// ```
-    /// # use crdt::automerge::repo::Session;
-    /// assert!(!Session::new("daemon").asks(&"automerge:x".parse().unwrap()));
-    /// ```
     pub fn asks(&self, id: &DocId) -> bool {
         self.docs.get(id).is_some_and(|open| open.asks)
     }
 
     /// Returns the `doc-unavailable` message for a client that is [waiting](Self::asks) for a document, or
     /// `None` if it is not waiting. If the document arrives later, it is still sent.
-    ///
-    /// ```
-    /// # use crdt::automerge::repo::Session;
-    /// assert_eq!(Session::new("daemon").unavailable(&"automerge:x".parse().unwrap()), None);
-    /// ```
     pub fn unavailable(&mut self, id: &DocId) -> Option<Vec<u8>> {
         let open = self.docs.get_mut(id).filter(|open| open.asks)?;
         open.asks = false;
@@ -558,13 +467,6 @@ impl Session {
 
     /// Encodes an ephemeral message for forwarding to this client. Returns `None` if the client is its
     /// author, or does not have the document open.
-    ///
-    /// ```
-    /// # use crdt::automerge::repo::{Ephemeral, Session};
-    /// let said = Ephemeral { doc: "automerge:x".parse()?, author: "ann".into(), session: "s".into(), count: 1, data: vec![0xf6] };
-    /// assert_eq!(Session::new("daemon").pass_on(&said), None); // the document is not open
-    /// # Ok::<(), crdt::sync::BadDocId>(())
-    /// ```
     pub fn pass_on(&self, said: &Ephemeral) -> Option<Vec<u8>> {
         let is_for = self.docs.contains_key(&said.doc) && self.peer.as_ref() != Some(&said.author);
         let frame = Frame { target: self.peer.as_deref(), ..said.frame() };

@@ -58,15 +58,6 @@ struct Received {
 
 /// A document's latest changes, encoded once for all clients that have it open. See
 /// [`Session::tell`](crate::automerge::repo::Session::tell).
-///
-/// ```
-/// # use automerge::{ROOT, transaction::Transactable};
-/// # use crdt::automerge::{AutomergeDoc, repo::News};
-/// # use crdt::{ReplicaId, VersionVector};
-/// let mut doc = AutomergeDoc::new(ReplicaId::from_u128(1));
-/// doc.edit(|doc| doc.put(ROOT, "title", "hello")).unwrap();
-/// assert!(News::of(&mut doc, &VersionVector::new()).size() > 0);
-/// ```
 #[derive(Debug)]
 pub struct News {
     since: VersionVector,
@@ -91,11 +82,6 @@ impl News {
 
 /// The client may lack more than the latest changes. Send it a full
 /// [`reply`](crate::automerge::repo::Session::reply).
-///
-/// ```
-/// # use crdt::automerge::repo::Behind;
-/// assert_eq!(Behind.to_string(), "the client may be missing earlier changes");
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Behind;
 

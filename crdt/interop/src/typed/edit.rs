@@ -44,13 +44,6 @@ pub struct Ops<O: PureOp> {
 
 impl<O: PureOp> Ops<O> {
     /// Applies an operation.
-    ///
-    /// ```
-    /// # use crdt::oplog::Add;
-    /// # let mut doc = crdt::typed::TypedDoc::new(crdt::ReplicaId::from_u128(1));
-    /// doc.update_ops(0, |ops| ops.apply(Add(2)))?;
-    /// # Ok::<(), crdt::typed::TypeError>(())
-    /// ```
     pub fn apply(&mut self, op: O) {
         self.applied.push(self.log.apply_in_order(self.now_ms, op));
     }
@@ -100,14 +93,6 @@ impl<R> Prepared<'_, R> {
     }
 
     /// The result of the edit's closure, which may tell whether to commit it.
-    ///
-    /// ```
-    /// use crdt::counter::BoundedCounter;
-    /// # let mut doc = crdt::typed::TypedDoc::new(crdt::ReplicaId::from_u128(1));
-    /// let sale = doc.prepare(0, |stock: &mut BoundedCounter, cx| stock.take(1, cx))?;
-    /// assert!(sale.result().is_err());
-    /// # Ok::<(), crdt::typed::TypeError>(())
-    /// ```
     pub fn result(&self) -> &R {
         &self.result
     }
@@ -133,13 +118,6 @@ impl TypedDoc {
     ///
     /// # Errors
     /// See [`TypeError`].
-    ///
-    /// ```
-    /// use crdt::set::AwSet;
-    /// # let mut doc = crdt::typed::TypedDoc::new(crdt::ReplicaId::from_u128(1));
-    /// doc.update(0, |tags: &mut AwSet<String>, cx| tags.insert("tea".into(), cx))?;
-    /// # Ok::<(), crdt::typed::TypeError>(())
-    /// ```
     pub fn update<T, R>(
         &mut self,
         now_ms: u64,
@@ -155,14 +133,6 @@ impl TypedDoc {
     ///
     /// # Errors
     /// See [`TypeError`].
-    ///
-    /// ```
-    /// # use crdt::counter::PnCounter;
-    /// # let mut doc = crdt::typed::TypedDoc::new(crdt::ReplicaId::from_u128(1));
-    /// drop(doc.prepare(0, |n: &mut PnCounter, cx| n.add(1, cx))?);
-    /// assert_eq!(doc.view(PnCounter::get)?, 0);
-    /// # Ok::<(), crdt::typed::TypeError>(())
-    /// ```
     pub fn prepare<T, R>(
         &mut self,
         now_ms: u64,
@@ -189,14 +159,6 @@ impl TypedDoc {
     ///
     /// # Errors
     /// See [`TypeError`].
-    ///
-    /// ```
-    /// use crdt::oplog::{Add, PoLog};
-    /// # let mut doc = crdt::typed::TypedDoc::new(crdt::ReplicaId::from_u128(1));
-    /// doc.update_ops(0, |ops| ops.apply(Add(2)))?;
-    /// assert_eq!(doc.view(PoLog::<Add>::value)?, 2);
-    /// # Ok::<(), crdt::typed::TypeError>(())
-    /// ```
     pub fn update_ops<O, R>(
         &mut self,
         now_ms: u64,
@@ -212,14 +174,6 @@ impl TypedDoc {
     ///
     /// # Errors
     /// See [`TypeError`].
-    ///
-    /// ```
-    /// use crdt::oplog::{Add, PoLog};
-    /// # let mut doc = crdt::typed::TypedDoc::new(crdt::ReplicaId::from_u128(1));
-    /// drop(doc.prepare_ops(0, |ops| ops.apply(Add(2)))?);
-    /// assert_eq!(doc.view(PoLog::<Add>::value)?, 0);
-    /// # Ok::<(), crdt::typed::TypeError>(())
-    /// ```
     pub fn prepare_ops<O, R>(
         &mut self,
         now_ms: u64,

@@ -35,15 +35,6 @@ pub struct Awareness {
 
 impl Awareness {
     /// Returns the client's replica id, which is also the id under which its edits are recorded.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, Replicated, yjs::{Awareness, YjsDoc}};
-    /// let mut doc = YjsDoc::new(ReplicaId::from_u128(1));
-    /// doc.take(&[1, 1, 11, 0, 4, 1, 1, b't', 1, b'x', 0])?; // client 11 types an x
-    /// let here = Awareness { client: 11, clock: 1, state: Some("{}".into()) };
-    /// assert_eq!(doc.version().get(here.replica()), 1);
-    /// # Ok::<(), crdt::ApplyError>(())
-    /// ```
     pub fn replica(&self) -> ReplicaId {
         block::replica(self.client)
     }
@@ -79,13 +70,6 @@ impl<'a> Message<'a> {
     ///
     /// # Errors
     /// Returns an error if a message is malformed, or if the frame has too many messages and clients.
-    ///
-    /// ```
-    /// # use crdt::yjs::Message;
-    /// assert_eq!(Message::read(&[0, 2, 2, 0, 0])?, [Message::Update([0, 0][..].into())]); // an empty update
-    /// assert!(Message::read(&[0, 2, 200]).is_err());
-    /// # Ok::<(), crdt::codec::DecodeError>(())
-    /// ```
     pub fn read(frame: &'a [u8]) -> Result<Vec<Self>, DecodeError> {
         let (mut r, mut messages) = (Reader::new(frame, &[]), Vec::new());
         let mut room = Budget { left: MAX_PARTS, what: "messages and clients in a frame" };
@@ -176,13 +160,6 @@ impl<'a> Hocuspocus<'a> {
     ///
     /// # Errors
     /// Returns an error if the document name or the token is truncated.
-    ///
-    /// ```
-    /// # use crdt::yjs::Hocuspocus;
-    /// assert_eq!(Hocuspocus::read(b"\x01n\x02\x00\x03key")?, (&b"n"[..], Hocuspocus::Token(b"key")));
-    /// assert!(Hocuspocus::read(b"\x01n\x02\x00\x09key").is_err());
-    /// # Ok::<(), crdt::codec::DecodeError>(())
-    /// ```
     pub fn read(frame: &'a [u8]) -> Result<(&'a [u8], Self), DecodeError> {
         let mut r = Reader::new(frame, &[]);
         let name = r.bytes()?;

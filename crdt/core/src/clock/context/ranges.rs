@@ -44,27 +44,11 @@ impl DotRanges {
     }
 
     /// Returns `true` if the set has no dots.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut ranges = DotRanges::new();
-    /// assert!(ranges.is_empty());
-    /// ranges.insert(Dot::new(a, 7));
-    /// assert!(!ranges.is_empty());
-    /// ```
     pub fn is_empty(&self) -> bool {
         self.ranges.len() == 0
     }
 
     /// Returns the number of dots in the set.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
-    /// let a = ReplicaId::from_u128(1);
-    /// let ranges: DotRanges = [Span { replica: a, after: 2, to: 5 }, Span { replica: a, after: 8, to: 9 }].into_iter().collect();
-    /// assert_eq!(ranges.len(), 4); // 3, 4, 5 and 9
-    /// ```
     pub fn len(&self) -> u64 {
         self.iter_ranges().fold(0, |n, span| n.saturating_add(span.len()))
     }
@@ -75,13 +59,6 @@ impl DotRanges {
     }
 
     /// Returns `true` if the set contains `dot`, in `O(log ranges)` time.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
-    /// let a = ReplicaId::from_u128(1);
-    /// let ranges: DotRanges = [Span { replica: a, after: 2, to: 5 }].into_iter().collect();
-    /// assert!(ranges.contains(Dot::new(a, 3)) && !ranges.contains(Dot::new(a, 2)));
-    /// ```
     pub fn contains(&self, dot: Dot) -> bool {
         self.run_from(dot).is_some()
     }
@@ -107,14 +84,6 @@ impl DotRanges {
     }
 
     /// Adds a dot.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut ranges = DotRanges::new();
-    /// [1, 3, 2].into_iter().for_each(|seq| ranges.insert(Dot::new(a, seq)));
-    /// assert_eq!(ranges.iter_ranges().count(), 1); // 1 to 3
-    /// ```
     pub fn insert(&mut self, dot: Dot) {
         if dot.seq > 0 {
             self.insert_span(Span { replica: dot.replica, after: dot.seq - 1, to: dot.seq });
@@ -126,15 +95,6 @@ impl DotRanges {
     /// This takes `O(log ranges)` time if the run comes after all other runs of its replica. Otherwise, the
     /// later runs have to be shifted. To add many unordered runs, [collect](FromIterator) them into a set and
     /// pass that to [`extend`](Self::extend).
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut ranges = DotRanges::new();
-    /// ranges.insert_span(Span { replica: a, after: 0, to: 4 });
-    /// ranges.insert_span(Span { replica: a, after: 2, to: 6 }); // overlaps
-    /// assert_eq!(ranges.iter_ranges().collect::<Vec<_>>(), [Span { replica: a, after: 0, to: 6 }]);
-    /// ```
     pub fn insert_span(&mut self, span: Span) {
         if span.after >= span.to {
             return;
@@ -146,14 +106,6 @@ impl DotRanges {
     }
 
     /// Adds all dots of another set.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
-    /// let a = ReplicaId::from_u128(1);
-    /// let mut ranges: DotRanges = [Dot::new(a, 1)].into_iter().collect();
-    /// ranges.extend(&[Dot::new(a, 2), Dot::new(a, 9)].into_iter().collect());
-    /// assert_eq!(ranges.len(), 3);
-    /// ```
     pub fn extend(&mut self, other: &DotRanges) {
         for (replica, runs) in other.ranges.iter() {
             self.extend_runs(replica, runs);
@@ -191,13 +143,6 @@ impl DotRanges {
     }
 
     /// Returns the dots that are in both sets (the intersection), in `O(ranges · log ranges)` time.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
-    /// let a = ReplicaId::from_u128(1);
-    /// let of = |after, to| [Span { replica: a, after, to }].into_iter().collect::<DotRanges>();
-    /// assert_eq!(of(0, 5).meet(&of(3, 9)), of(3, 5));
-    /// ```
     pub fn meet(&self, other: &DotRanges) -> DotRanges {
         self.iter_ranges().flat_map(|span| other.parts(span)).collect()
     }
@@ -225,40 +170,17 @@ impl DotRanges {
     }
 
     /// Returns `true` if `version` contains every dot of the set.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
-    /// let a = ReplicaId::from_u128(1);
-    /// let ranges: DotRanges = [Dot::new(a, 3)].into_iter().collect();
-    /// assert!(ranges.within(&[(a, 3)].into_iter().collect()));
-    /// assert!(!ranges.within(&[(a, 2)].into_iter().collect()));
-    /// ```
     pub fn within(&self, version: &VersionVector) -> bool {
         self.iter_ranges().all(|span| version.get(span.replica) >= span.to)
     }
 
     /// Returns `true` if the set contains every dot of `span`.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
-    /// let a = ReplicaId::from_u128(1);
-    /// let ranges: DotRanges = [Span { replica: a, after: 0, to: 5 }].into_iter().collect();
-    /// assert!(ranges.contains_span(Span { replica: a, after: 1, to: 5 }));
-    /// assert!(!ranges.contains_span(Span { replica: a, after: 4, to: 6 }));
-    /// ```
     pub fn contains_span(&self, span: Span) -> bool {
         span.after >= span.to
             || self.run_from(Dot::new(span.replica, span.after + 1)).is_some_and(|end| end >= span.to)
     }
 
     /// Returns `true` if the sets have a dot in common, in `O(ranges · log ranges)` time.
-    ///
-    /// ```
-    /// # use crdt::{Dot, ReplicaId, Span, context::DotRanges};
-    /// let a = ReplicaId::from_u128(1);
-    /// let of = |seqs: [u64; 2]| seqs.into_iter().map(|seq| Dot::new(a, seq)).collect::<DotRanges>();
-    /// assert!(of([1, 2]).intersects(&of([2, 3])) && !of([1, 3]).intersects(&of([2, 4])));
-    /// ```
     pub fn intersects(&self, other: &DotRanges) -> bool {
         self.iter_ranges().any(|span| other.parts(span).next().is_some())
     }

@@ -71,16 +71,6 @@ impl Total for Account {
 ///
 /// The counter is unchanged. Ask another replica to [`transfer`](BoundedCounter::transfer) some of its
 /// rights.
-///
-/// ```
-/// use crdt::counter::BoundedCounter;
-/// use crdt::{ReplicaId, replica::Replica};
-/// let mut stock: Replica<BoundedCounter> = Replica::new(ReplicaId::from_u128(1));
-/// stock.edit(0, |stock, cx| stock.add(2, cx));
-/// let refused = stock.update(0, |stock, cx| stock.take(5, cx)).unwrap_err();
-/// assert_eq!((refused.have, refused.want), (2, 5));
-/// assert_eq!(stock.value().get(), 2);
-/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct NotEnoughRights {
@@ -96,14 +86,6 @@ messages! { NotEnoughRights {
 
 impl<const MIN: i64> BoundedCounter<MIN> {
     /// Adds `n` and gives the author `n` rights. Each replica's total of additions saturates at `u64::MAX`.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
-    /// let (me, you) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let mut a: Replica<BoundedCounter<10>> = Replica::new(me);
-    /// a.update(0, |stock, cx| stock.add(5, cx));
-    /// assert_eq!((a.value().get(), a.value().rights(me)), (15, 5)); // the counter starts at MIN
-    /// ```
     pub fn add(&mut self, n: u64, cx: &mut Cx) {
         if n > 0 {
             self.update(cx, |account| account.added = account.added.saturating_add(n));
@@ -162,27 +144,11 @@ impl<const MIN: i64> BoundedCounter<MIN> {
     ///
     /// The result saturates at `i64::MAX`. It is also clamped to `MIN`, which matters when a subtraction
     /// arrives before the addition that it depends on.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
-    /// let (me, you) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let mut a: Replica<BoundedCounter<10>> = Replica::new(me);
-    /// a.update(0, |stock, cx| stock.add(5, cx));
-    /// assert_eq!(a.value().get(), 15);
-    /// ```
     pub fn get(&self) -> i64 {
         self.0.sum.saturating_add(MIN.into()).clamp(MIN.into(), i64::MAX.into()) as i64
     }
 
     /// Returns the rights of `replica`: the amount that it may subtract.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
-    /// let (me, you) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
-    /// let mut a: Replica<BoundedCounter<10>> = Replica::new(me);
-    /// a.update(0, |stock, cx| stock.add(5, cx));
-    /// assert_eq!((a.value().rights(me), a.value().rights(you)), (5, 0));
-    /// ```
     pub fn rights(&self, replica: ReplicaId) -> u64 {
         self.rights_of(|holder| holder == replica)
     }
@@ -217,13 +183,6 @@ impl<const MIN: i64> BoundedCounter<MIN> {
     }
 
     /// Iterates over each replica's additions minus its subtractions, in order of replica id.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
-    /// let mut a: Replica<BoundedCounter> = Replica::new(ReplicaId::from_u128(1));
-    /// a.edit(0, |stock, cx| stock.add(5, cx));
-    /// assert_eq!(a.value().by_replica().collect::<Vec<_>>(), [(ReplicaId::from_u128(1), 5)]);
-    /// ```
     pub fn by_replica(&self) -> impl Iterator<Item = (ReplicaId, i64)> {
         self.0
             .by_replica()

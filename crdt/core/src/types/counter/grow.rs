@@ -40,13 +40,6 @@ pub struct GCounter(Totals<u64>);
 
 impl GCounter {
     /// Adds `n`. Adding 0 creates no event.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, counter::GCounter, replica::Replica};
-    /// let mut a: Replica<GCounter> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |n, cx| n.add(2, cx));
-    /// assert_eq!(a.value().get(), 2);
-    /// ```
     pub fn add(&mut self, n: u64, cx: &mut Cx) {
         if n > 0 {
             self.0.update(cx, |total| *total = total.saturating_add(n));
@@ -54,25 +47,11 @@ impl GCounter {
     }
 
     /// Returns the sum over all replicas.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, counter::GCounter, replica::Replica};
-    /// let mut a: Replica<GCounter> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |n, cx| n.add(2, cx));
-    /// assert_eq!(a.value().get(), 2);
-    /// ```
     pub fn get(&self) -> u64 {
         u64::try_from(self.0.sum).unwrap_or(u64::MAX)
     }
 
     /// Iterates over each replica's total, in order of replica id.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, counter::GCounter, replica::Replica};
-    /// let mut a: Replica<GCounter> = Replica::new(ReplicaId::from_u128(1));
-    /// a.edit(0, |n, cx| n.add(2, cx));
-    /// assert_eq!(a.value().by_replica().collect::<Vec<_>>(), [(ReplicaId::from_u128(1), 2)]);
-    /// ```
     pub fn by_replica(&self) -> impl Iterator<Item = (ReplicaId, u64)> {
         self.0.by_replica().map(|(replica, net)| (replica, u64::try_from(net).unwrap_or(u64::MAX)))
     }

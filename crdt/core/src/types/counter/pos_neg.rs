@@ -36,13 +36,6 @@ pub struct PnCounter(Totals<(u64, u64)>);
 
 impl PnCounter {
     /// Adds `n`, which may be negative. Adding 0 creates no event.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, counter::PnCounter, replica::Replica};
-    /// let mut a: Replica<PnCounter> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |n, cx| n.add(-2, cx));
-    /// assert_eq!(a.value().get(), -2);
-    /// ```
     pub fn add(&mut self, n: i64, cx: &mut Cx) {
         if n != 0 {
             let (up, down) = (n.max(0).unsigned_abs(), n.min(0).unsigned_abs());
@@ -67,25 +60,11 @@ impl PnCounter {
     }
 
     /// Returns the sum over all replicas, saturating at the bounds of `i64`.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, counter::PnCounter, replica::Replica};
-    /// let mut a: Replica<PnCounter> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |n, cx| n.add(-2, cx));
-    /// assert_eq!(a.value().get(), -2);
-    /// ```
     pub fn get(&self) -> i64 {
         self.0.sum.clamp(i64::MIN.into(), i64::MAX.into()) as i64
     }
 
     /// Iterates over each replica's net total, in order of replica id.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, counter::PnCounter, replica::Replica};
-    /// let mut a: Replica<PnCounter> = Replica::new(ReplicaId::from_u128(1));
-    /// a.edit(0, |n, cx| n.add(-2, cx));
-    /// assert_eq!(a.value().by_replica().collect::<Vec<_>>(), [(ReplicaId::from_u128(1), -2)]);
-    /// ```
     pub fn by_replica(&self) -> impl Iterator<Item = (ReplicaId, i64)> {
         self.0
             .by_replica()

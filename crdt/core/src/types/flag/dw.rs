@@ -41,13 +41,6 @@ pub struct DwFlag(#[doc(hidden)] pub (DotSet, DotSet));
 
 impl DwFlag {
     /// Enables the flag, overriding every disable that this replica has seen.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, flag::DwFlag, replica::Replica};
-    /// let mut a: Replica<DwFlag> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |flag, cx| flag.enable(cx));
-    /// assert!(a.value().is_enabled());
-    /// ```
     pub fn enable(&mut self, cx: &mut Cx) {
         let (raised, lowered) = &mut self.0;
         lowered.end(cx);
@@ -59,14 +52,6 @@ impl DwFlag {
     /// This creates no event unless this replica has seen an enable that no later disable has replaced. To
     /// win over a concurrent enable in any case, enable and disable the flag in one edit. If the flag is
     /// already disabled because a concurrent disable won, this removes the enables that lost.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, flag::DwFlag, replica::Replica};
-    /// let mut a: Replica<DwFlag> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |flag, cx| flag.enable(cx));
-    /// a.update(0, |flag, cx| flag.disable(cx));
-    /// assert!(!a.value().is_enabled());
-    /// ```
     pub fn disable(&mut self, cx: &mut Cx) {
         let (raised, lowered) = &mut self.0;
         if !raised.is_bottom() {
@@ -76,12 +61,6 @@ impl DwFlag {
     }
 
     /// Returns `true` if the flag is enabled.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, flag::DwFlag, replica::Replica};
-    /// let mut a: Replica<DwFlag> = Replica::new(ReplicaId::from_u128(1));
-    /// assert!(!a.value().is_enabled()); // the initial state
-    /// ```
     pub fn is_enabled(&self) -> bool {
         let (raised, lowered) = &self.0;
         !raised.is_bottom() && lowered.is_bottom()

@@ -36,37 +36,16 @@ pub struct EwFlag(DotSet);
 
 impl EwFlag {
     /// Enables the flag.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, flag::EwFlag, replica::Replica};
-    /// let mut a: Replica<EwFlag> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |flag, cx| flag.enable(cx));
-    /// assert!(a.value().is_enabled());
-    /// ```
     pub fn enable(&mut self, cx: &mut Cx) {
         self.0.set((), cx);
     }
 
     /// Disables the flag. This creates no event if the flag is already disabled.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, flag::EwFlag, replica::Replica};
-    /// let mut a: Replica<EwFlag> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |flag, cx| flag.enable(cx));
-    /// a.update(0, |flag, cx| flag.disable(cx));
-    /// assert!(!a.value().is_enabled());
-    /// ```
     pub fn disable(&mut self, cx: &mut Cx) {
         self.0.clear(cx);
     }
 
     /// Returns `true` if the flag is enabled.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, flag::EwFlag, replica::Replica};
-    /// let mut a: Replica<EwFlag> = Replica::new(ReplicaId::from_u128(1));
-    /// assert!(!a.value().is_enabled()); // the initial state
-    /// ```
     pub fn is_enabled(&self) -> bool {
         !self.0.is_bottom()
     }

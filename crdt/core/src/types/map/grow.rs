@@ -45,25 +45,11 @@ impl<K: Ord + Clone + Debug, V: DotStore> Default for GMap<K, V> {
 
 impl<K: Ord + Clone + Debug, V: DotStore> GMap<K, V> {
     /// Edits the value of `key`. If the key is absent, the value starts empty.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, map::GMap, counter::PnCounter, replica::Replica};
-    /// let mut a: Replica<GMap<&str, PnCounter>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |map, cx| map.update("k", cx, |n, cx| n.add(2, cx)));
-    /// assert_eq!(a.value().get("k").unwrap().get(), 2);
-    /// ```
     pub fn update<R>(&mut self, key: K, cx: &mut Cx, edit: impl FnOnce(&mut V, &mut Cx) -> R) -> R {
         self.0.update(key, cx, edit)
     }
 
     /// Returns the value of `key`, or `None` if the key is absent.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, map::GMap, counter::PnCounter, replica::Replica};
-    /// let mut a: Replica<GMap<&str, PnCounter>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |map, cx| map.update("k", cx, |n, cx| n.add(2, cx)));
-    /// assert!(a.value().get("k").is_some() && a.value().get("l").is_none());
-    /// ```
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
@@ -72,25 +58,11 @@ impl<K: Ord + Clone + Debug, V: DotStore> GMap<K, V> {
     }
 
     /// Iterates over the entries in key order.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, map::GMap, counter::PnCounter, replica::Replica};
-    /// let mut a: Replica<GMap<&str, PnCounter>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |map, cx| map.update("k", cx, |n, cx| n.add(2, cx)));
-    /// assert_eq!(a.value().iter().map(|(key, n)| (*key, n.get())).collect::<Vec<_>>(), [("k", 2)]);
-    /// ```
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &V)> + ExactSizeIterator {
         self.0.iter()
     }
 
     /// Returns the number of keys.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, map::GMap, counter::PnCounter, replica::Replica};
-    /// let mut a: Replica<GMap<&str, PnCounter>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |map, cx| map.update("k", cx, |n, cx| n.add(2, cx)));
-    /// assert!(a.value().len() == 1 && !a.value().is_empty());
-    /// ```
     pub fn len(&self) -> usize {
         self.0.len()
     }

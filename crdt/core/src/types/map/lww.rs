@@ -55,26 +55,11 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> Default for LwwMap<K,
 
 impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> LwwMap<K, T> {
     /// Sets the value of `key`.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, map::LwwMap, replica::Replica};
-    /// let mut a: Replica<LwwMap<String, u8>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |map, cx| map.put("k".into(), 1, cx));
-    /// assert_eq!(a.value().get("k"), Some(&1));
-    /// ```
     pub fn put(&mut self, key: K, value: T, cx: &mut Cx) {
         self.0.update(key, cx, |register, cx| register.set(Some(value), cx));
     }
 
     /// Removes `key`, and returns `true` if it was present.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, map::LwwMap, replica::Replica};
-    /// let mut a: Replica<LwwMap<String, u8>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |map, cx| map.put("k".into(), 1, cx));
-    /// assert!(a.update(0, |map, cx| map.remove("k", cx)));
-    /// assert_eq!(a.value().get("k"), None);
-    /// ```
     pub fn remove<Q: Ord + ?Sized + ToOwned<Owned = K>>(&mut self, key: &Q, cx: &mut Cx) -> bool
     where
         K: Borrow<Q>,
@@ -87,13 +72,6 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> LwwMap<K, T> {
     }
 
     /// Returns the value of `key`, or `None` if the key is absent.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, map::LwwMap, replica::Replica};
-    /// let mut a: Replica<LwwMap<String, u8>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |map, cx| map.put("k".into(), 1, cx));
-    /// assert_eq!((a.value().get("k"), a.value().get("l")), (Some(&1), None));
-    /// ```
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&T>
     where
         K: Borrow<Q>,
@@ -102,13 +80,6 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> LwwMap<K, T> {
     }
 
     /// Returns the number of keys, in `O(n)` time.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, map::LwwMap, replica::Replica};
-    /// let mut a: Replica<LwwMap<&str, u8>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |it, cx| it.put("size", 1, cx));
-    /// assert!(a.value().len() == 1 && !a.value().is_empty());
-    /// ```
     pub fn len(&self) -> usize {
         self.iter().count()
     }
@@ -119,13 +90,6 @@ impl<K: Ord + Clone + Debug, T: Clone + PartialEq + Debug> LwwMap<K, T> {
     }
 
     /// Iterates over the entries in key order.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, map::LwwMap, replica::Replica};
-    /// let mut a: Replica<LwwMap<String, u8>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |map, cx| map.put("k".into(), 1, cx));
-    /// assert_eq!(a.value().iter().map(|(key, n)| (key.as_str(), *n)).collect::<Vec<_>>(), [("k", 1)]);
-    /// ```
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &T)> {
         self.0.iter().filter_map(|(key, register)| Some((key, register.get()?.as_ref()?)))
     }

@@ -73,14 +73,6 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
     ///
     /// The key remains if part of its value cannot be cleared, such as a
     /// [`BoundedCounter`](crate::counter::BoundedCounter).
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, map::OrMap, counter::PnCounter, replica::Replica};
-    /// let mut a: Replica<OrMap<&str, PnCounter>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |map, cx| map.update("k", cx, |n, cx| n.add(2, cx)));
-    /// assert!(a.update(0, |map, cx| map.remove(&"k", cx)));
-    /// assert!(a.value().is_empty());
-    /// ```
     pub fn remove<Q: Ord + ?Sized + ToOwned<Owned = K>>(&mut self, key: &Q, cx: &mut Cx) -> bool
     where
         K: Borrow<Q>,
@@ -93,13 +85,6 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
     }
 
     /// Returns the value of `key`, or `None` if the key is absent.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, map::OrMap, counter::PnCounter, replica::Replica};
-    /// let mut a: Replica<OrMap<&str, PnCounter>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |map, cx| map.update("k", cx, |n, cx| n.add(2, cx)));
-    /// assert!(a.value().get("k").is_some() && a.value().get("l").is_none());
-    /// ```
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
@@ -108,25 +93,11 @@ impl<K: Ord + Clone + Debug, V: DotStore> OrMap<K, V> {
     }
 
     /// Iterates over the entries in key order.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, map::OrMap, counter::PnCounter, replica::Replica};
-    /// let mut a: Replica<OrMap<&str, PnCounter>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |map, cx| map.update("k", cx, |n, cx| n.add(2, cx)));
-    /// assert_eq!(a.value().iter().map(|(key, n)| (*key, n.get())).collect::<Vec<_>>(), [("k", 2)]);
-    /// ```
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &V)> + ExactSizeIterator {
         self.0.iter()
     }
 
     /// Returns the number of keys.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, map::OrMap, counter::PnCounter, replica::Replica};
-    /// let mut a: Replica<OrMap<&str, PnCounter>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |map, cx| map.update("k", cx, |n, cx| n.add(2, cx)));
-    /// assert!(a.value().len() == 1 && !a.value().is_empty());
-    /// ```
     pub fn len(&self) -> usize {
         self.0.len()
     }

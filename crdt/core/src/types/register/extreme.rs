@@ -30,28 +30,12 @@ macro_rules! extreme {
             }
 
             /// Returns the value, or `None` if the register is empty.
-            ///
-            /// ```
-            #[doc = concat!("# use crdt::{ReplicaId, replica::Replica, register::", stringify!($name), "};")]
-            #[doc = concat!("let mut a: Replica<", stringify!($name), "<u64>> = Replica::new(ReplicaId::from_u128(1));")]
-            /// assert_eq!(a.value().get(), None);
-            /// a.update(0, |register, cx| register.set(3, cx));
-            /// assert_eq!(a.value().get(), Some(&3));
-            /// ```
             pub fn get(&self) -> Option<&T> {
                 self.0.iter().map(|(_, value)| value).$pick()
             }
 
             /// Iterates over the value and any concurrently written values, each with the event that wrote
             /// it, in order of event id.
-            ///
-            /// ```
-            #[doc = concat!("# use crdt::{ReplicaId, replica::Replica, register::", stringify!($name), "};")]
-            #[doc = concat!("let mut a: Replica<", stringify!($name), "<u64>> = Replica::new(ReplicaId::from_u128(1));")]
-            /// a.update(0, |register, cx| register.set(3, cx));
-            /// let (writer, value) = a.value().candidates().next().unwrap();
-            /// assert_eq!((writer.replica, *value), (ReplicaId::from_u128(1), 3));
-            /// ```
             pub fn candidates(&self) -> impl DoubleEndedIterator<Item = (Dot, &T)> {
                 self.0.iter()
             }

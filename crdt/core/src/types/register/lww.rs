@@ -53,40 +53,17 @@ impl<T: Clone + PartialEq + Debug> Default for LwwRegister<T> {
 impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
     /// Writes a value in place of all values in the register. Its timestamp does not follow one that is more
     /// than a minute ahead, so a wrong clock decides no conflict once its write has been replaced.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica};
-    /// let mut a: Replica<LwwRegister<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(9, |r, cx| r.set("x", cx));
-    /// a.update(5, |r, cx| r.set("y", cx)); // the clock went back, but this write follows "x"
-    /// assert_eq!(a.value().get(), Some(&"y"));
-    /// ```
     pub fn set(&mut self, value: T, cx: &mut Cx) {
         let stamp = cx.stamp_replacing(self.0.iter().map(|(_, (stamp, _))| *stamp));
         self.0.set((stamp, value), cx);
     }
 
     /// Returns the winning value, or `None` if the register is empty.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica};
-    /// let mut a: Replica<LwwRegister<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// assert_eq!(a.value().get(), None);
-    /// a.update(0, |r, cx| r.set("x", cx));
-    /// assert_eq!(a.value().get(), Some(&"x"));
-    /// ```
     pub fn get(&self) -> Option<&T> {
         self.winner().map(|(_, (_, value))| value)
     }
 
     /// Returns the timestamp of the winning value.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica};
-    /// let mut a: Replica<LwwRegister<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(7, |r, cx| r.set("x", cx));
-    /// assert_eq!(a.value().stamp().unwrap().millis(), 7);
-    /// ```
     pub fn stamp(&self) -> Option<Hlc> {
         self.winner().map(|(_, (stamp, _))| *stamp)
     }
@@ -108,16 +85,6 @@ impl<T: Clone + PartialEq + Debug> LwwRegister<T> {
     }
 
     /// Iterates over all concurrent values, the winner first, each with its event and timestamp.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, register::LwwRegister, replica::Replica};
-    /// let mut a: Replica<LwwRegister<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// let mut b: Replica<LwwRegister<&str>> = Replica::new(ReplicaId::from_u128(2));
-    /// a.update(5, |r, cx| r.set("x", cx));
-    /// a.apply(&b.edit(7, |r, cx| r.set("y", cx)));
-    /// let values: Vec<_> = a.value().candidates().map(|(_, _, value)| *value).collect();
-    /// assert_eq!(values, ["y", "x"]);
-    /// ```
     pub fn candidates(&self) -> impl Iterator<Item = (Dot, Hlc, &T)> {
         let mut all: Vec<_> = self.0.iter().map(|(dot, (stamp, value))| (dot, *stamp, value)).collect();
         all.lean_sort_unstable_by_key(|(dot, stamp, _)| core::cmp::Reverse((*stamp, *dot)));

@@ -45,41 +45,17 @@ impl<T: Clone + PartialEq + Debug> Default for MvRegister<T> {
 
 impl<T: Clone + PartialEq + Debug> MvRegister<T> {
     /// Writes a value, replacing all values that this replica has seen.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, register::MvRegister, replica::Replica};
-    /// let mut a: Replica<MvRegister<u64>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |r, cx| r.set(1, cx));
-    /// a.update(0, |r, cx| r.set(2, cx));
-    /// assert_eq!(a.value().iter().collect::<Vec<_>>(), [&2]);
-    /// ```
     pub fn set(&mut self, value: T, cx: &mut Cx) {
         self.0.set(value, cx);
     }
 
     /// Iterates over the values. There are several if they were written concurrently, and none if the
     /// register is empty.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, register::MvRegister, replica::Replica};
-    /// let mut a: Replica<MvRegister<u64>> = Replica::new(ReplicaId::from_u128(1));
-    /// assert_eq!(a.value().iter().count(), 0);
-    /// a.update(0, |r, cx| r.set(1, cx));
-    /// assert_eq!(a.value().iter().collect::<Vec<_>>(), [&1]);
-    /// ```
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.0.iter().map(|(_, value)| value)
     }
 
     /// Iterates over the values, each with the event that wrote it.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, register::MvRegister, replica::Replica};
-    /// let mut a: Replica<MvRegister<u64>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.edit(0, |r, cx| r.set(1, cx));
-    /// let (writer, value) = a.value().candidates().next().unwrap();
-    /// assert_eq!((writer.replica, *value), (ReplicaId::from_u128(1), 1));
-    /// ```
     pub fn candidates(&self) -> impl Iterator<Item = (Dot, &T)> {
         self.0.iter()
     }

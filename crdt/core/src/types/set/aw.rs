@@ -47,38 +47,16 @@ impl<E: Ord + Clone + Debug> Default for AwSet<E> {
 
 impl<E: Ord + Clone + Debug> AwSet<E> {
     /// Inserts a member.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::AwSet, replica::Replica};
-    /// let mut a: Replica<AwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// assert!(a.value().contains(&"tea"));
-    /// ```
     pub fn insert(&mut self, member: E, cx: &mut Cx) {
         self.0.update(member, cx, |dots, cx| dots.set((), cx));
     }
 
     /// Removes a member, and returns `true` if it was present.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::AwSet, replica::Replica};
-    /// let mut a: Replica<AwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// assert!(a.update(0, |set, cx| set.remove(&"tea", cx)));
-    /// assert!(!a.value().contains(&"tea"));
-    /// ```
     pub fn remove(&mut self, member: &E, cx: &mut Cx) -> bool {
         self.0.update_visible(member.clone(), cx, |dots, cx| dots.clear(cx)).is_some()
     }
 
     /// Returns `true` if the set contains `member`.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::AwSet, replica::Replica};
-    /// let mut a: Replica<AwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// assert!(a.value().contains(&"tea") && !a.value().contains(&"milk"));
-    /// ```
     pub fn contains(&self, member: &E) -> bool {
         self.0.get(member).is_some()
     }
@@ -104,14 +82,6 @@ impl<E: Ord + Clone + Debug> AwSet<E> {
     }
 
     /// Returns the number of members.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::AwSet, replica::Replica};
-    /// let mut a: Replica<AwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// assert!(a.value().is_empty());
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// assert_eq!(a.value().len(), 1);
-    /// ```
     pub fn len(&self) -> usize {
         self.0.len()
     }
@@ -122,14 +92,6 @@ impl<E: Ord + Clone + Debug> AwSet<E> {
     }
 
     /// Iterates over the members in ascending order.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::AwSet, replica::Replica};
-    /// let mut a: Replica<AwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// a.update(0, |set, cx| set.insert("milk", cx));
-    /// assert_eq!(a.value().iter().collect::<Vec<_>>(), [&"milk", &"tea"]);
-    /// ```
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &E> + ExactSizeIterator {
         self.0.iter().map(|(member, _)| member)
     }

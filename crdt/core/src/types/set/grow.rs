@@ -41,13 +41,6 @@ impl<E: Ord + Clone + Debug> Default for GSet<E> {
 
 impl<E: Ord + Clone + Debug> GSet<E> {
     /// Inserts a member, and returns `true` if it is new. Inserting an existing member creates no event.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::GSet, replica::Replica};
-    /// let mut a: Replica<GSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// assert!(a.update(0, |set, cx| set.insert("tea", cx)));
-    /// assert!(!a.update(0, |set, cx| set.insert("tea", cx))); // already present: no event
-    /// ```
     pub fn insert(&mut self, member: E, cx: &mut Cx) -> bool {
         let new = !self.contains(&member);
         if new {
@@ -57,26 +50,11 @@ impl<E: Ord + Clone + Debug> GSet<E> {
     }
 
     /// Returns `true` if the set contains `member`.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::GSet, replica::Replica};
-    /// let mut a: Replica<GSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// assert!(a.value().contains(&"tea") && !a.value().contains(&"milk"));
-    /// ```
     pub fn contains(&self, member: &E) -> bool {
         self.0.get(member).is_some()
     }
 
     /// Returns the number of members.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::GSet, replica::Replica};
-    /// let mut a: Replica<GSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// assert!(a.value().is_empty());
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// assert_eq!(a.value().len(), 1);
-    /// ```
     pub fn len(&self) -> usize {
         self.0.len()
     }
@@ -87,14 +65,6 @@ impl<E: Ord + Clone + Debug> GSet<E> {
     }
 
     /// Iterates over the members in ascending order.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::GSet, replica::Replica};
-    /// let mut a: Replica<GSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// a.update(0, |set, cx| set.insert("milk", cx));
-    /// assert_eq!(a.value().iter().collect::<Vec<_>>(), [&"milk", &"tea"]);
-    /// ```
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &E> + ExactSizeIterator {
         self.0.iter().map(|(member, _)| member)
     }

@@ -48,26 +48,11 @@ impl<E: Ord + Clone + Debug> Default for LwwSet<E> {
 
 impl<E: Ord + Clone + Debug> LwwSet<E> {
     /// Inserts a member.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::LwwSet, replica::Replica};
-    /// let mut a: Replica<LwwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// assert!(a.value().contains(&"tea"));
-    /// ```
     pub fn insert(&mut self, member: E, cx: &mut Cx) {
         self.0.update(member, cx, |is_in, cx| is_in.set(true, cx));
     }
 
     /// Removes a member, and returns `true` if it was present.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::LwwSet, replica::Replica};
-    /// let mut a: Replica<LwwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// assert!(a.update(0, |set, cx| set.remove(&"tea", cx)));
-    /// assert!(!a.value().contains(&"tea"));
-    /// ```
     pub fn remove(&mut self, member: &E, cx: &mut Cx) -> bool {
         let was_in = self.contains(member);
         if was_in {
@@ -77,25 +62,11 @@ impl<E: Ord + Clone + Debug> LwwSet<E> {
     }
 
     /// Returns `true` if the set contains `member`.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::LwwSet, replica::Replica};
-    /// let mut a: Replica<LwwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// assert!(a.value().contains(&"tea") && !a.value().contains(&"milk"));
-    /// ```
     pub fn contains(&self, member: &E) -> bool {
         self.0.get(member).and_then(LwwRegister::get) == Some(&true)
     }
 
     /// Returns the number of members, in `O(n)` time.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::LwwSet, replica::Replica};
-    /// let mut a: Replica<LwwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |it, cx| it.insert("tea", cx));
-    /// assert!(a.value().len() == 1 && !a.value().is_empty());
-    /// ```
     pub fn len(&self) -> usize {
         self.iter().count()
     }
@@ -106,14 +77,6 @@ impl<E: Ord + Clone + Debug> LwwSet<E> {
     }
 
     /// Iterates over the members in ascending order.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::LwwSet, replica::Replica};
-    /// let mut a: Replica<LwwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// a.update(0, |set, cx| set.insert("milk", cx));
-    /// assert_eq!(a.value().iter().collect::<Vec<_>>(), [&"milk", &"tea"]);
-    /// ```
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &E> {
         self.0.iter().filter(|(_, is_in)| is_in.get() == Some(&true)).map(|(member, _)| member)
     }

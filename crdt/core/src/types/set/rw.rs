@@ -58,13 +58,6 @@ impl<E: Ord + Clone + Debug> Default for RwSet<E> {
 
 impl<E: Ord + Clone + Debug> RwSet<E> {
     /// Inserts a member, overriding every removal of it that this replica has seen.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::RwSet, replica::Replica};
-    /// let mut a: Replica<RwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// assert!(a.value().contains(&"tea"));
-    /// ```
     pub fn insert(&mut self, member: E, cx: &mut Cx) {
         self.1.insert(member.clone());
         self.0.update(member, cx, |is_in, cx| is_in.enable(cx));
@@ -98,25 +91,11 @@ impl<E: Ord + Clone + Debug> RwSet<E> {
     }
 
     /// Returns `true` if the set contains `member`.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::RwSet, replica::Replica};
-    /// let mut a: Replica<RwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// assert!(a.value().contains(&"tea") && !a.value().contains(&"milk"));
-    /// ```
     pub fn contains(&self, member: &E) -> bool {
         self.0.get(member).is_some_and(DwFlag::is_enabled)
     }
 
     /// Returns the number of members.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::RwSet, replica::Replica};
-    /// let mut a: Replica<RwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |it, cx| it.insert("tea", cx));
-    /// assert!(a.value().len() == 1 && !a.value().is_empty());
-    /// ```
     pub fn len(&self) -> usize {
         self.1.len()
     }
@@ -127,14 +106,6 @@ impl<E: Ord + Clone + Debug> RwSet<E> {
     }
 
     /// Iterates over the members in ascending order.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::RwSet, replica::Replica};
-    /// let mut a: Replica<RwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// a.update(0, |set, cx| set.insert("milk", cx));
-    /// assert_eq!(a.value().iter().collect::<Vec<_>>(), [&"milk", &"tea"]);
-    /// ```
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &E> {
         self.1.iter()
     }

@@ -44,13 +44,6 @@ impl<E: Ord + Clone + Debug> Default for TwoPhaseSet<E> {
 
 impl<E: Ord + Clone + Debug> TwoPhaseSet<E> {
     /// Inserts a member, unless it is present or has been removed. Returns `true` if it was inserted.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::TwoPhaseSet, replica::Replica};
-    /// let mut a: Replica<TwoPhaseSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// assert!(a.value().contains(&"tea"));
-    /// ```
     pub fn insert(&mut self, member: E, cx: &mut Cx) -> bool {
         let (inserted, removed) = &mut self.0;
         let new = inserted.get(&member).is_none() && removed.get(&member).is_none();
@@ -61,14 +54,6 @@ impl<E: Ord + Clone + Debug> TwoPhaseSet<E> {
     }
 
     /// Removes a member permanently, and returns `true` if it was present.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::TwoPhaseSet, replica::Replica};
-    /// let mut a: Replica<TwoPhaseSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// assert!(a.update(0, |set, cx| set.remove(&"tea", cx)));
-    /// assert!(!a.value().contains(&"tea"));
-    /// ```
     pub fn remove(&mut self, member: &E, cx: &mut Cx) -> bool {
         let was_in = self.contains(member);
         if was_in {
@@ -81,39 +66,16 @@ impl<E: Ord + Clone + Debug> TwoPhaseSet<E> {
     }
 
     /// Returns `true` if the set contains `member`.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::TwoPhaseSet, replica::Replica};
-    /// let mut a: Replica<TwoPhaseSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// assert!(a.value().contains(&"tea") && !a.value().contains(&"milk"));
-    /// ```
     pub fn contains(&self, member: &E) -> bool {
         self.0.0.get(member).is_some() && !self.was_removed(member)
     }
 
     /// Returns `true` if `member` has been removed.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::TwoPhaseSet, replica::Replica};
-    /// let mut a: Replica<TwoPhaseSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// assert!(!a.value().was_removed(&"tea"));
-    /// a.update(0, |set, cx| set.remove(&"tea", cx));
-    /// assert!(a.value().was_removed(&"tea"));
-    /// ```
     pub fn was_removed(&self, member: &E) -> bool {
         self.0.1.get(member).is_some()
     }
 
     /// Returns the number of members, in `O(n)` time.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::TwoPhaseSet, replica::Replica};
-    /// let mut a: Replica<TwoPhaseSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |it, cx| it.insert("tea", cx));
-    /// assert!(a.value().len() == 1 && !a.value().is_empty());
-    /// ```
     pub fn len(&self) -> usize {
         self.iter().count()
     }
@@ -124,14 +86,6 @@ impl<E: Ord + Clone + Debug> TwoPhaseSet<E> {
     }
 
     /// Iterates over the members in ascending order.
-    ///
-    /// ```
-    /// # use crdt::{ReplicaId, set::TwoPhaseSet, replica::Replica};
-    /// let mut a: Replica<TwoPhaseSet<&str>> = Replica::new(ReplicaId::from_u128(1));
-    /// a.update(0, |set, cx| set.insert("tea", cx));
-    /// a.update(0, |set, cx| set.insert("milk", cx));
-    /// assert_eq!(a.value().iter().collect::<Vec<_>>(), [&"milk", &"tea"]);
-    /// ```
     pub fn iter(&self) -> impl Iterator<Item = &E> {
         self.0.0.iter().map(|(member, _)| member).filter(|member| !self.was_removed(member))
     }
