@@ -103,30 +103,20 @@
 //! - The library uses no clock, socket, file, thread or source of randomness: time and ids are arguments.
 //!   Only the test kit's runners read the clock, start threads and write files.
 //!
-//! # Layers
+//! # Crates
 //!
-//! Each layer builds on those above it in the table. The folders `clock`, `types`, `ops` and `interop` are
-//! private; their modules are re-exported at the crate root.
+//! This crate re-exports five others, which are in its folder in the repository. Depend on this one: the others
+//! also export their internals to each other, and those may change in any release.
 //!
-//! | In `src/` | Public items | Purpose |
+//! | Crate | Builds on | Provides |
 //! |---|---|---|
-//! | `clock/` | [`ReplicaId`], [`Dot`], [`VersionVector`], [`Hlc`], [`context`], [`dvv`], [`matrix`], [`lease`] | ids, logical time and causal stability |
-//! | `codec/` | [`codec`] | the canonical binary encoding |
-//! | `delta.rs`, `traits.rs` | [`Delta`], [`Replicated`], [`traits`] | the interfaces for replication, and their laws |
-//! | `dots/`, `replica.rs` | [`dots`], [`replica`] | dot stores, and the replica that holds one |
-//! | `types/` | [`counter`], [`register`], [`set`], [`map`], [`flag`], [`log`], [`tree`], [`one_of`] | state-based and delta-state CRDTs |
-//! | `ops/` | [`causal`], [`oplog`] | causal delivery and operation-based CRDTs |
-//! | `graph/`, `text/` | [`graph`], [`text`] | the event graph, and the sequence CRDT behind text and lists |
-//! | `doc/`, `plain.rs` | [`doc`], `plain` | documents, and their serde support |
-//! | `sync/` | `sync` | the sync protocol, for any type of document |
-//! | `typed/` | `typed` | any CRDT as a document that the protocol carries |
-//! | `interop/` | `automerge`, `yjs` | Automerge and Yjs documents, and their client protocols |
-//! | `testkit/` | `testkit`, `strategy`, `arbitrary` | the convergence kit and the network simulator |
+//! | `crdt-core` | | ids and clocks, [`codec`], [`Delta`], [`traits`], [`dots`], [`replica`], the data types, [`causal`], [`oplog`] |
+//! | `crdt-doc` | core | [`doc`], [`text`], [`graph`], `plain` |
+//! | `crdt-sync` | core | `sync`: the protocol, for any type of document |
+//! | `crdt-interop` | doc, sync | `typed`, `automerge`, `yjs`, and `AnyDoc`, which holds a document of any kind |
+//! | `crdt-testkit` | all of these | `testkit`, `strategy`, `arbitrary` |
 //!
-//! There are three exceptions. `clock/` and `codec/` use each other. `doc/` holds `AnyDoc` and the checks
-//! around it, which connect every kind of document to the protocol and so use the three layers below it. `util/`
-//! holds private helpers for all layers, including the `Display` implementations of the types.
-//!
+
 //! # Features
 //!
 //! No feature is enabled by default. The data types, [`Replica`](replica::Replica), the clocks and the codec

@@ -216,12 +216,14 @@ impl Writer {
     }
 
     /// Appends a replica id as its index in the table.
+    #[inline]
     pub fn replica(&mut self, id: ReplicaId) {
         let i = self.intern(id);
         self.u64(i);
     }
 
     /// Appends a dot.
+    #[inline]
     pub fn dot(&mut self, dot: Dot) {
         if self.is_compact() {
             return self.compact_dot(dot);
@@ -231,6 +233,7 @@ impl Writer {
     }
 
     /// Appends one byte.
+    #[inline]
     pub fn u8(&mut self, n: u8) {
         self.body.push(n);
     }
@@ -249,11 +252,13 @@ impl Writer {
     }
 
     /// Appends a signed number; small magnitudes are short (zigzag).
+    #[inline]
     pub fn i64(&mut self, n: i64) {
         self.u64(((n << 1) ^ (n >> 63)) as u64);
     }
 
     /// Appends bytes with their length.
+    #[inline]
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.u64(bytes.len() as u64);
         if !bytes.is_empty() {
@@ -262,11 +267,13 @@ impl Writer {
     }
 
     /// Appends bytes without their length.
+    #[inline]
     pub fn raw(&mut self, bytes: &[u8]) {
         self.body.extend_from_slice(bytes);
     }
 
     /// Appends a string with its length in bytes.
+    #[inline]
     pub fn str(&mut self, s: &str) {
         self.bytes(s.as_bytes());
     }

@@ -37,6 +37,7 @@ impl Delta {
     pub const MAX_REPLICAS: usize = 65_536;
 
     /// Whether the delta contains no events.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.spans.is_empty()
     }
@@ -48,6 +49,7 @@ impl Delta {
 
     /// The same replicas as in [`table`](Self::table).
     #[doc(hidden)]
+    #[inline]
     pub fn replicas(&self) -> impl Iterator<Item = ReplicaId> {
         self.spans.iter().map(|s| s.replica).chain(self.others.iter().copied())
     }
@@ -65,6 +67,7 @@ impl Delta {
 
     /// Its approximate size in memory, in bytes.
     #[doc(hidden)]
+    #[inline]
     pub fn size(&self) -> usize {
         self.body.len() + 24 * self.spans.len() + 16 * self.others.len()
     }

@@ -162,6 +162,7 @@ pub struct Changes {
 
 impl Changes {
     #[doc(hidden)]
+    #[inline]
     pub fn len(&self) -> (usize, usize) {
         (self.added.len(), self.removed.len())
     }
@@ -173,11 +174,13 @@ impl Changes {
     }
 
     /// Notes that a dot became live.
+    #[inline]
     pub fn add(&mut self, dot: Dot) {
         self.added.push(dot);
     }
 
     /// Notes that a dot ended.
+    #[inline]
     pub fn remove(&mut self, dot: Dot) {
         self.removed.push(dot);
     }
@@ -269,17 +272,20 @@ impl Cx {
     }
 
     /// The dot that the next event will have.
+    #[inline]
     pub fn next(&self) -> Dot {
         Dot::new(self.author, self.last + 1)
     }
 
     /// A fresh dot for an event that writes nothing itself: a removal.
+    #[inline]
     pub fn event(&mut self) -> Dot {
         self.last += 1;
         Dot::new(self.author, self.last)
     }
 
     /// A fresh dot for a value that the caller now makes live.
+    #[inline]
     pub fn add(&mut self) -> Dot {
         let dot = self.event();
         self.changes.add(dot);
@@ -287,6 +293,7 @@ impl Cx {
     }
 
     /// Notes that the caller ended a live dot.
+    #[inline]
     pub fn remove(&mut self, dot: Dot) {
         self.changes.remove(dot);
     }
@@ -297,6 +304,7 @@ impl Cx {
     }
 
     /// The time of the edit.
+    #[inline]
     pub fn stamp(&self) -> Hlc {
         self.stamp
     }
@@ -307,6 +315,7 @@ impl Cx {
     }
 
     /// The events that have been taken; `None` when none.
+    #[inline]
     pub fn span(&self) -> Option<Span> {
         (self.used() > 0).then_some(Span { replica: self.author, after: self.first, to: self.last })
     }

@@ -68,12 +68,14 @@ impl Hlc {
     /// assert_eq!((clock.tick(5), clock.tick(5)), (Hlc::new(5, 0), Hlc::new(5, 1)));
     /// assert!(clock.tick(1) > Hlc::new(5, 1)); // the wall clock was set back
     /// ```
+    #[inline]
     pub fn tick(&mut self, now_ms: u64) -> Hlc {
         self.0 = self.0.saturating_add(1).max(Hlc::new(now_ms, 0).0);
         *self
     }
 
     /// Records a received timestamp, so that the next [`tick`](Self::tick) comes after it.
+    #[inline]
     pub fn observe(&mut self, seen: Hlc) {
         self.0 = self.0.max(seen.0);
     }

@@ -276,12 +276,14 @@ impl Span {
 
     /// Whether all events of another span are in this one.
     #[doc(hidden)]
+    #[inline]
     pub fn includes(&self, other: &Span) -> bool {
         self.replica == other.replica && self.after <= other.after && other.to <= self.to
     }
 
     /// The events that it holds.
     #[doc(hidden)]
+    #[inline]
     pub fn dots(self) -> impl Iterator<Item = Dot> {
         (self.after + 1..=self.to).map(move |seq| Dot::new(self.replica, seq))
     }

@@ -7,26 +7,26 @@
 //!
 //! # Adding a data type
 //!
-//! `types/flag/ew.rs` is the smallest complete example. Paths are relative to `crdt/src`.
+//! `types/flag/ew.rs` is the smallest complete example. Paths are relative to `crdt/core/src`.
 //!
 //! 1. Create a file in the folder of the type's family, and export the type from the family's module. A new
-//!    family also needs a line below and a re-export in `lib.rs`.
+//!    family also needs a line below and a re-export in `lib.rs`, here and in the facade.
 //! 2. Define the type as a tuple struct around a `DotSet`, `DotFun` or `DotMap`. The `wraps_store!` macro
 //!    then implements `DotStore`, `Encode` and `Decode`. If the type keeps tombstones, pass the macro a
 //!    function that drops the stable ones, as `types/flag/dw.rs` does.
 //! 3. Write the mutators. Each takes a [`Cx`](crate::dots::Cx), which issues new dots and records removed
 //!    ones.
 //! 4. Document how concurrent edits resolve and what each operation costs, with a runnable example.
-//! 5. Implement `Display` in `util/display.rs` and `Serialize` in `plain.rs`.
-//! 6. Test convergence: implement `Edited` in `testkit/own.rs`, write the specification in
-//!    `testkit/own/meaning.rs`, and list the type in `../kit/src/own.rs`. `crdt-fuzz fuzz NAME` then checks
-//!    every law.
+//! 5. Implement `Display` in `display.rs` and `Serialize` in `plain.rs`.
+//! 6. Test convergence: implement `Edited` in `testkit.rs`, write the specification in
+//!    `crdt/testkit/src/own/meaning.rs`, and list the type in `crdt/kit/src/own.rs`. `crdt-fuzz fuzz NAME`
+//!    then checks every law.
 //! 7. List it in `sync-daemon/src/builtin/store.rs`, so that `get` can show it.
 //! 8. Specify the encoding in `docs/formats.md`, and add a case to the golden tests.
 //!
 //! These steps make the type usable in a `Replica`, in a typed document and inside the maps. To offer it in a
-//! `Doc` as well, add a container type in `doc/state/container.rs`, and follow `Counter` through the rest of
-//! `doc/`: editing, reading, patches, undo, conflicts, rebasing and schemas each handle every container. That
+//! `Doc` as well, add a container type in `crdt/doc/src/state/container.rs`, and follow `Counter` through
+//! that crate: editing, reading, patches, undo, conflicts, rebasing and schemas each handle every container. That
 //! extends the document format, and older releases cannot read documents that use the new type.
 
 pub mod counter;

@@ -25,6 +25,7 @@ const BASES: [Basis; 3] = [Basis::Owner, Basis::Sender, Basis::Caller];
 pub type Attributed = Vec<(Span, Attribution)>;
 
 /// Whether a delta has the section.
+#[inline]
 pub fn is_present(delta: &Delta) -> bool {
     delta.body.first() == Some(&AUTHORS)
 }

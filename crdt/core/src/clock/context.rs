@@ -58,6 +58,7 @@ impl CausalContext {
     }
 
     /// Returns `true` if the event has been seen.
+    #[inline]
     pub fn contains(&self, dot: Dot) -> bool {
         self.version.contains(dot) || self.beyond.contains(dot)
     }
@@ -78,6 +79,7 @@ impl CausalContext {
     /// seen.insert(Dot::new(a, 1));
     /// assert_eq!(seen.version().get(a), 2);
     /// ```
+    #[inline]
     pub fn insert(&mut self, dot: Dot) {
         if dot.seq > 0 {
             self.insert_span(Span { replica: dot.replica, after: dot.seq - 1, to: dot.seq });
@@ -167,6 +169,7 @@ pub(crate) struct InOrder<'a> {
 }
 
 impl InOrder<'_> {
+    #[inline]
     pub(crate) fn contains(&mut self, dot: Dot) -> bool {
         (1..=self.version.get(dot.replica)).contains(&dot.seq) || self.beyond.contains(dot)
     }

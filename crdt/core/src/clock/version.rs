@@ -68,6 +68,7 @@ enum Entries {
 
 impl VersionVector {
     /// Creates an empty version vector.
+    #[inline]
     pub const fn new() -> Self {
         VersionVector(Entries::List(Vec::new()))
     }
@@ -83,6 +84,7 @@ impl VersionVector {
 
     /// Returns the sequence number of the latest event seen from `replica`, or 0 if there is none. Takes
     /// `O(log replicas)` time.
+    #[inline]
     pub fn get(&self, replica: ReplicaId) -> u64 {
         match &self.0 {
             Entries::List(entries) => list::get(entries, replica),
@@ -91,6 +93,7 @@ impl VersionVector {
     }
 
     /// Returns `true` if the event has been seen.
+    #[inline]
     pub fn contains(&self, dot: Dot) -> bool {
         dot.seq <= self.get(dot.replica)
     }
@@ -104,11 +107,13 @@ impl VersionVector {
     }
 
     /// Returns `true` if no event has been seen.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
     /// Returns the number of replicas from which events have been seen.
+    #[inline]
     pub fn len(&self) -> usize {
         match &self.0 {
             Entries::List(entries) => entries.len(),
@@ -134,6 +139,7 @@ impl VersionVector {
     }
 
     /// Iterates over the replicas and their latest sequence numbers, in order of replica id.
+    #[inline]
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (ReplicaId, u64)> + '_ {
         match &self.0 {
             Entries::List(entries) => Iter::of_list(entries),
@@ -142,6 +148,7 @@ impl VersionVector {
     }
 
     /// Raises the entry of `replica` to at least `seq`. Returns whether that changed anything.
+    #[inline]
     pub fn advance(&mut self, replica: ReplicaId, seq: u64) -> bool {
         self.update(replica, |old| old.max(seq)) < seq
     }
@@ -188,6 +195,7 @@ impl VersionVector {
 
     /// Adds a run of events if it leaves no gap after those seen; returns whether it did.
     #[doc(hidden)]
+    #[inline]
     pub fn follow(&mut self, span: Span) -> bool {
         let follows = |seen: u64| span.after <= seen && seen.max(span.to) > 0;
         follows(self.update(span.replica, |seen| if follows(seen) { seen.max(span.to) } else { seen }))

@@ -74,10 +74,12 @@ impl Previous {
     }
 }
 
+#[inline]
 fn zigzag(n: i64) -> u64 {
     ((n << 1) ^ (n >> 63)) as u64
 }
 
+#[inline]
 fn unzigzag(n: u64) -> i64 {
     (n >> 1) as i64 ^ -((n & 1) as i64)
 }
@@ -107,6 +109,7 @@ macro_rules! forms {
             self
         }
 
+        #[inline]
         pub(crate) fn is_compact(&self) -> bool {
             self.compact.is_some()
         }

@@ -8,48 +8,56 @@ use crate::hlc::Hlc;
 use crate::id::Dot;
 
 impl Encode for Dot {
+    #[inline]
     fn encode(&self, w: &mut Writer) {
         w.dot(*self);
     }
 }
 
 impl Decode for Dot {
+    #[inline]
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         r.dot()
     }
 }
 
 impl Encode for Hlc {
+    #[inline]
     fn encode(&self, w: &mut Writer) {
         w.stamp(self.to_bits());
     }
 }
 
 impl Decode for Hlc {
+    #[inline]
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         r.stamp().map(Hlc::from_bits)
     }
 }
 
 impl Encode for u64 {
+    #[inline]
     fn encode(&self, w: &mut Writer) {
         w.u64(*self);
     }
 }
 
 impl Decode for u64 {
+    #[inline]
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         r.u64()
     }
 }
 
 impl Encode for u8 {
+    #[inline]
     fn encode(&self, w: &mut Writer) {
         w.u8(*self);
     }
 }
 
 impl Decode for u8 {
+    #[inline]
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         r.u8()
     }
@@ -68,24 +76,28 @@ impl Decode for u32 {
 }
 
 impl Encode for i64 {
+    #[inline]
     fn encode(&self, w: &mut Writer) {
         w.i64(*self);
     }
 }
 
 impl Decode for i64 {
+    #[inline]
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         r.i64()
     }
 }
 
 impl Encode for bool {
+    #[inline]
     fn encode(&self, w: &mut Writer) {
         w.u8(u8::from(*self));
     }
 }
 
 impl Decode for bool {
+    #[inline]
     fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         match r.u8()? {
             0 => Ok(false),

@@ -48,6 +48,7 @@ pub struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     /// Reads `bytes`, whose replica indices point into `table`.
+    #[inline]
     pub fn new(bytes: &'a [u8], table: &'a [ReplicaId]) -> Self {
         Reader {
             bytes,
@@ -115,11 +116,13 @@ impl<'a> Reader<'a> {
     }
 
     /// How many bytes remain.
+    #[inline]
     pub fn remaining(&self) -> usize {
         self.bytes.len() - self.at
     }
 
     /// How many bytes have been read.
+    #[inline]
     pub fn position(&self) -> usize {
         self.at
     }
@@ -138,6 +141,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError::UnexpectedEnd`].
+    #[inline]
     pub fn u8(&mut self) -> Result<u8, DecodeError> {
         let byte = *self.bytes.get(self.at).ok_or(DecodeError::UnexpectedEnd { at: self.at })?;
         self.at += 1;
@@ -148,6 +152,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError::UnexpectedEnd`], [`DecodeError::Invalid`].
+    #[inline]
     pub fn u64(&mut self) -> Result<u64, DecodeError> {
         if let Some(byte) = self.bytes.get(self.at).filter(|byte| **byte < 0x80) {
             self.at += 1; // most are of one byte
@@ -176,6 +181,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`Reader::u64`].
+    #[inline]
     pub fn i64(&mut self) -> Result<i64, DecodeError> {
         let n = self.u64()?;
         Ok((n >> 1) as i64 ^ -((n & 1) as i64))
@@ -194,12 +200,14 @@ impl<'a> Reader<'a> {
     /// let mut forged = Reader::new(&[0xff, 0xff, 3], &[]); // 65,535 items, and no bytes
     /// assert!(forged.count(1).is_err());
     /// ```
+    #[inline]
     pub fn count(&mut self, min_bytes: usize) -> Result<usize, DecodeError> {
         let n = self.u64()?;
         self.fitting(n, min_bytes)
     }
 
     /// A number of items, as [`count`](Self::count) checks it.
+    #[inline]
     pub(super) fn fitting(&self, n: u64, min_bytes: usize) -> Result<usize, DecodeError> {
         let min_bytes = if self.is_compact() { 1 } else { min_bytes.max(1) };
         if n.saturating_mul(min_bytes as u64) <= self.remaining() as u64 {
@@ -213,6 +221,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError::UnexpectedEnd`].
+    #[inline]
     pub fn raw(&mut self, n: usize) -> Result<&'a [u8], DecodeError> {
         let end = self.at.checked_add(n).ok_or(DecodeError::UnexpectedEnd { at: self.at })?;
         let bytes = self.bytes.get(self.at..end).ok_or(DecodeError::UnexpectedEnd { at: self.at })?;
@@ -224,6 +233,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`Reader::count`].
+    #[inline]
     pub fn bytes(&mut self) -> Result<&'a [u8], DecodeError> {
         let n = self.count(1)?;
         self.raw(n)
@@ -233,6 +243,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`Reader::count`], and [`DecodeError::Invalid`] for what is not UTF-8.
+    #[inline]
     pub fn str(&mut self) -> Result<&'a str, DecodeError> {
         let bytes = self.bytes()?;
         core::str::from_utf8(bytes).map_err(|_| self.invalid("text is not UTF-8"))
@@ -242,11 +253,13 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// As [`Reader::u64`], and [`DecodeError::Invalid`] for an index outside the table.
+    #[inline]
     pub fn replica(&mut self) -> Result<ReplicaId, DecodeError> {
         let i = self.u64()?;
         self.replica_at(i)
     }
 
+    #[inline]
     pub(super) fn replica_at(&mut self, i: u64) -> Result<ReplicaId, DecodeError> {
         let id = usize::try_from(i).ok().and_then(|i| self.table.get(i)).copied();
         let id = id.ok_or_else(|| self.invalid("replica index out of range"))?;
@@ -263,6 +276,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// As [`Reader::replica`], [`DecodeError::Invalid`] for event 0, and [`DecodeError::Limit`] for one
     /// beyond [`Dot::MAX_SEQ`].
+    #[inline]
     pub fn dot(&mut self) -> Result<Dot, DecodeError> {
         if self.is_compact() {
             return self.compact_dot();
@@ -279,6 +293,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError::Trailing`].
+    #[inline]
     pub fn end(&self) -> Result<(), DecodeError> {
         match self.remaining() {
             0 => Ok(()),

@@ -95,6 +95,7 @@ impl RemovalLog {
     const MAX_INCLUDED: usize = 8;
 
     /// Whether nothing was ended.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }

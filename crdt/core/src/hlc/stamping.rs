@@ -20,12 +20,14 @@ impl Hlc {
 
     /// This time, for an edit that others will have to sort after. The greatest timestamp has no successor.
     #[doc(hidden)]
+    #[inline]
     pub fn with_room(self) -> Hlc {
         self.min(LAST_WITH_ROOM)
     }
 
     /// Whether `seen` is further ahead of this time than ordinary skew explains.
     #[doc(hidden)]
+    #[inline]
     pub fn is_far_behind(self, seen: Hlc) -> bool {
         seen.is_ahead_of(self.millis(), MAX_SKEW_MS)
     }
@@ -33,6 +35,7 @@ impl Hlc {
     /// The timestamp for an edit at this time that need not sort after `seen`, for example because it removes
     /// that event. It is later than `seen`, unless that is far ahead.
     #[doc(hidden)]
+    #[inline]
     pub fn following(self, seen: Hlc) -> Hlc {
         if self.is_far_behind(seen) { self } else { self.max(seen.next()) }
     }
@@ -57,6 +60,7 @@ impl Hlc {
         stamp.map_or(seen.next(), Hlc)
     }
 
+    #[inline]
     fn next(self) -> Hlc {
         Hlc(self.0.saturating_add(1))
     }

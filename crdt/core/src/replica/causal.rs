@@ -30,8 +30,7 @@ impl<T: DotStore> Replica<T> {
     }
 
     /// Joins a whole state. Unlike `merge`, this does not need the removal log of `other`.
-    #[doc(hidden)]
-    pub fn join_state(&mut self, other: &Self) {
+    pub(crate) fn join_state(&mut self, other: &Self) {
         self.join(&other.value, &other.seen, &RemovalLog::default(), other.clock);
     }
 }

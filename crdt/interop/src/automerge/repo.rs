@@ -516,7 +516,7 @@ mod tests {
 
     /// What was recorded: who, whether it went to the server, and the message.
     fn recorded() -> Vec<(&'static str, bool, Vec<u8>)> {
-        let lines = include_str!("../../../tests/golden-automerge-repo.txt").lines();
+        let lines = include_str!("repo/golden.txt").lines();
         let parts =
             lines.filter(|line| !line.starts_with('#')).map(|line| line.split(' ').collect::<Vec<_>>());
         let byte = |hex: &[u8]| u8::from_str_radix(std::str::from_utf8(hex).unwrap(), 16).unwrap();

@@ -39,11 +39,13 @@ type Runs = SmallVec<[Run; 1]>;
 
 impl DotRanges {
     /// Creates an empty set.
+    #[inline]
     pub const fn new() -> Self {
         DotRanges { ranges: ByReplica::new() }
     }
 
     /// Returns `true` if the set has no dots.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.ranges.len() == 0
     }
@@ -59,12 +61,14 @@ impl DotRanges {
     }
 
     /// Returns `true` if the set contains `dot`, in `O(log ranges)` time.
+    #[inline]
     pub fn contains(&self, dot: Dot) -> bool {
         self.run_from(dot).is_some()
     }
 
     /// The last number of the run that contains a dot; `None` if it is not in the set.
     #[doc(hidden)]
+    #[inline]
     pub fn run_from(&self, dot: Dot) -> Option<u64> {
         let runs = self.runs(dot.replica);
         let run = runs.get(runs.partition_point(|r| r.1 < dot.seq))?;
@@ -79,11 +83,13 @@ impl DotRanges {
     }
 
     /// The runs of one replica.
+    #[inline]
     pub(super) fn runs(&self, replica: ReplicaId) -> &[Run] {
         self.ranges.get(replica).map_or(&[], |runs| runs)
     }
 
     /// Adds a dot.
+    #[inline]
     pub fn insert(&mut self, dot: Dot) {
         if dot.seq > 0 {
             self.insert_span(Span { replica: dot.replica, after: dot.seq - 1, to: dot.seq });
@@ -163,6 +169,7 @@ impl DotRanges {
     }
 
     /// Iterates over the runs of dots, sorted by replica and sequence number.
+    #[inline]
     pub fn iter_ranges(&self) -> impl Iterator<Item = Span> + '_ {
         self.ranges
             .iter()

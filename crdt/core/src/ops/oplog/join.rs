@@ -36,8 +36,7 @@ impl<O: PureOp> PoLog<O> {
     }
 
     /// Whether some operations have lost their ids to [`compact`](Self::compact).
-    #[doc(hidden)]
-    pub fn is_compacted(&self) -> bool {
+    pub(crate) fn is_compacted(&self) -> bool {
         !self.stable.is_empty()
     }
 
@@ -45,8 +44,7 @@ impl<O: PureOp> PoLog<O> {
     ///
     /// An operation that a log has seen but does not hold was overridden there. Whatever overrides an
     /// operation has seen it, so no operation is overridden only in the union of the two logs.
-    #[doc(hidden)]
-    pub fn join(&mut self, other: PoLog<O>) {
+    pub(crate) fn join(&mut self, other: PoLog<O>) {
         let (ours, theirs) = (self.buffer.seen(), other.buffer.seen());
         self.ops.retain(|dot, _| !theirs.contains(*dot) || other.ops.contains_key(dot));
         self.ops.extend(other.ops.into_iter().filter(|(dot, _)| !ours.contains(*dot)));

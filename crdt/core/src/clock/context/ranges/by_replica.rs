@@ -18,11 +18,13 @@ pub(super) enum ByReplica {
     Tree(BTreeMap<ReplicaId, Runs>),
 }
 
+#[inline]
 fn find(entries: &[(ReplicaId, Runs)], replica: ReplicaId) -> Result<usize, usize> {
     entries.binary_search_by_key(&replica, |entry| entry.0)
 }
 
 impl ByReplica {
+    #[inline]
     pub(super) const fn new() -> Self {
         ByReplica::Sorted(SmallVec::new_const())
     }
