@@ -635,7 +635,7 @@ async fn automerge_repo_messages() {
     World::start(None).await.check(AUTOMERGE_REPO, attempt).await;
 
     // The types are strings, which cannot be tried one by one. These are the ones that the session matches on.
-    let source = include_str!("../../../crdt/src/interop/automerge/repo.rs");
+    let source = include_str!("../../../crdt/interop/src/automerge/repo.rs");
     let arms =
         source.lines().filter_map(|line| line.trim().split_once(" =>")).filter(|arm| arm.0.starts_with('"'));
     let kinds: BTreeSet<&str> =
