@@ -116,7 +116,6 @@
 //! | `crdt-interop` | doc, sync | `typed`, `automerge`, `yjs`, and `AnyDoc`, which holds a document of any kind |
 //! | `crdt-testkit` | all of these | `testkit`, `strategy`, `arbitrary` |
 //!
-
 //! # Features
 //!
 //! No feature is enabled by default. The data types, [`Replica`](replica::Replica), the clocks and the codec

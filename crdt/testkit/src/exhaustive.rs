@@ -11,7 +11,7 @@ use super::model::Model;
 use super::schedule::{Form, Schedule, Step};
 use super::sim::Topology;
 use super::story::Story;
-use super::world::{Checked, OPS_AT_ONCE};
+use super::world::{Checked, Explored, OPS_AT_ONCE};
 
 /// The bounds of an exhaustive search.
 ///
@@ -136,24 +136,6 @@ impl<T: Model + 'static> Kit<T> {
         let failure = found.err().map(|broken| self.failure(schedule, usize::MAX, *broken));
         Exhausted { schedules, states: world.states(), edits: world.edits(), failure }
     }
-}
-
-/// The type-erased interface of a world, so that the search is compiled once for all types under test.
-pub(super) trait Explored {
-    /// Saves a checkpoint to [return](Self::back) to. Only edits, exchanges and messages may follow it.
-    fn keep(&mut self);
-    /// Restores the latest checkpoint.
-    fn back(&mut self);
-    /// Counts the edits that `from` has seen and none of `others` has.
-    fn lacks(&self, others: &[u8], from: u8) -> usize;
-    /// Returns the receiver of each message in flight.
-    fn receivers(&self) -> Vec<u8>;
-    /// Returns the number of states in which the laws were checked.
-    fn states(&self) -> u64;
-    /// Returns the number of edits that changed a view.
-    fn edits(&self) -> u64;
-    fn step(&mut self, step: &Step) -> Checked<bool>;
-    fn settle(&mut self, form: Form) -> Checked;
 }
 
 struct Search<'a> {

@@ -1,6 +1,5 @@
-//! Draws a run as text, as SVG and as an HTML page.
+//! Draws a run as text and as SVG.
 
-pub(super) mod html;
 pub(super) mod svg;
 pub(super) mod text;
 

@@ -1,5 +1,7 @@
 //! [`Story`] presents a run as text, as a diagram, as a replay and as a regression test.
 
+mod html;
+
 use std::fmt;
 
 use crdt_core::messages;
@@ -85,7 +87,7 @@ impl Story {
 
     /// Returns an HTML page with the diagram, the failed comparison and the replay line.
     pub fn html(&self, title: &str) -> String {
-        picture::html::page(self, title)
+        html::page(self, title)
     }
 }
 

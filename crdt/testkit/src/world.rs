@@ -7,7 +7,6 @@ use std::rc::Rc;
 use crdt_core::testkit::Pick;
 
 use super::damage::damaged;
-use super::exhaustive::Explored;
 use super::faces::{Faces, Packet};
 use super::law::{Broken, Law};
 use super::model::{Event, History, Known, Model};
@@ -591,6 +590,24 @@ impl<'a, T: Model + 'static> World<'a, T> {
     pub(super) fn views(&self) -> Vec<(String, Vec<usize>)> {
         self.nodes.iter().map(|node| (format!("{:?}", node.view), node.known.iter().collect())).collect()
     }
+}
+
+/// The type-erased interface of a world, so that the search is compiled once for all types under test.
+pub(super) trait Explored {
+    /// Saves a checkpoint to [return](Self::back) to. Only edits, exchanges and messages may follow it.
+    fn keep(&mut self);
+    /// Restores the latest checkpoint.
+    fn back(&mut self);
+    /// Counts the edits that `from` has seen and none of `others` has.
+    fn lacks(&self, others: &[u8], from: u8) -> usize;
+    /// Returns the receiver of each message in flight.
+    fn receivers(&self) -> Vec<u8>;
+    /// Returns the number of states in which the laws were checked.
+    fn states(&self) -> u64;
+    /// Returns the number of edits that changed a view.
+    fn edits(&self) -> u64;
+    fn step(&mut self, step: &Step) -> Checked<bool>;
+    fn settle(&mut self, form: Form) -> Checked;
 }
 
 impl<T: Model + 'static> Explored for World<'_, T> {

@@ -345,6 +345,7 @@ mod tests {
             Patch::Value { value: Some(Value::Scalar(Scalar::Bool(_))), .. } => "a flag",
             Patch::Value { value: Some(_), .. } => "a number",
             Patch::Value { value: None, .. } => "a value goes",
+            other => panic!("the test does not know this patch: {other:?}"),
         }
     }
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use super::super::law::letter;
-use super::super::trace::{Mark, Trace};
 use super::{fit, sides};
+use crate::law::letter;
+use crate::trace::{Mark, Trace};
 
 /// Between two replicas' lines.
 const ROW: f64 = 96.0;
@@ -29,7 +29,7 @@ svg{font:12px ui-monospace,SFMono-Regular,Menlo,monospace;--back:#fff;--line:#8a
 .law{font:bold 14px system-ui,sans-serif;fill:var(--bad)}";
 
 /// What is safe to stand between tags.
-pub(super) fn escape(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
@@ -71,7 +71,7 @@ struct Canvas {
     cut_from: Option<(f64, u8)>,
 }
 
-pub(in super::super) fn draw(trace: &Trace) -> String {
+pub(crate) fn draw(trace: &Trace) -> String {
     let rows = usize::from(trace.replicas);
     let mut here = vec![true; rows];
     for (mark, _) in &trace.marks {

@@ -1,8 +1,8 @@
 //! A run as text: time goes down, each replica is a line.
 
-use super::super::law::letter;
-use super::super::trace::{Mark, Trace};
 use super::{fit, sides};
+use crate::law::letter;
+use crate::trace::{Mark, Trace};
 
 /// The widest column.
 const WIDEST: usize = 34;
@@ -12,7 +12,7 @@ struct Row {
     cells: Vec<(char, String)>,
 }
 
-pub(in super::super) fn draw(trace: &Trace) -> String {
+pub(crate) fn draw(trace: &Trace) -> String {
     let n = usize::from(trace.replicas);
     let mut here: Vec<bool> = vec![true; n];
     for (mark, _) in &trace.marks {

@@ -1,7 +1,8 @@
 //! Draws a run as an HTML page, with the diagram, the failed comparison and the replay line.
 
-use super::super::story::Story;
-use super::svg::escape;
+use super::Story;
+use crate::law::letter;
+use crate::picture::svg::escape;
 
 const STYLE: &str = "
 :root{color-scheme:light dark;--back:#fff;--front:#1b1f24;--soft:#5b6570;--box:#f4f6f8;--bad:#c4242b}
@@ -14,7 +15,7 @@ td:last-child,pre{font-family:ui-monospace,monospace;font-size:.85rem}td:first-c
 pre{background:var(--box);padding:.8rem;border-radius:8px;overflow-x:auto;white-space:pre-wrap;word-break:break-all}
 .shows td:last-child{color:var(--bad)}p{color:var(--soft)}";
 
-pub(in super::super) fn page(failure: &Story, title: &str) -> String {
+pub(super) fn page(failure: &Story, title: &str) -> String {
     let title = escape(title);
     let (head, what) = match failure.law() {
         Some(law) => (format!("<b>{law}</b> does not hold"), law.broken()),
@@ -27,7 +28,7 @@ pub(in super::super) fn page(failure: &Story, title: &str) -> String {
     };
     let ends = failure.trace.ends.iter().enumerate().map(|(at, (view, known))| {
         let known: Vec<String> = known.iter().map(|edit| (edit + 1).to_string()).collect();
-        (format!("{} knows edits {}", super::super::law::letter(at as u8), known.join(", ")), view.clone())
+        (format!("{} knows edits {}", letter(at as u8), known.join(", ")), view.clone())
     });
     let compared = match failure.sides() {
         [] => String::new(),
@@ -46,7 +47,7 @@ pub(in super::super) fn page(failure: &Story, title: &str) -> String {
         failure.svg(),
         compared,
         rows(ends.collect()),
-        escape(&super::text::draw(&failure.trace)),
+        escape(&crate::picture::text::draw(&failure.trace)),
         escape(&failure.replay()),
     )
 }
