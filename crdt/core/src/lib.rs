@@ -31,7 +31,6 @@ pub mod strategy;
 #[cfg(feature = "testkit")]
 pub mod testkit;
 pub mod traits;
-#[cfg(feature = "std")]
 pub mod typed;
 mod types;
 

@@ -3,7 +3,10 @@
 //! The rest of typed documents is in `crdt-interop`. Only this crate may rely on `PoLog` not being a dot store, as
 //! the two implementations of [`DocType`] do.
 
-use std::any::Any;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::any::Any;
 
 use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer, from_bytes};
 use crate::dots::DotStore;

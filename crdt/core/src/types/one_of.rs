@@ -16,7 +16,6 @@ use crate::types::register::LwwRegister;
 /// of a join are always the same variant.
 ///
 /// ```
-/// # #[cfg(feature = "derive")] {
 /// use crdt::Crdt;
 /// use crdt::counter::PnCounter;
 /// use crdt::one_of::Variants;
@@ -27,7 +26,6 @@ use crate::types::register::LwwRegister;
 /// }
 /// assert_eq!(Answer::COUNT, 2);
 /// assert_eq!(Answer::empty(1).number(), 1);
-/// # }
 /// ```
 pub trait Variants: Clone + PartialEq + Debug {
     /// The number of variants.
@@ -80,7 +78,6 @@ pub trait Variants: Clone + PartialEq + Debug {
 /// Source: the construction combines an [`LwwRegister`] with a product of lattices.
 ///
 /// ```
-/// # #[cfg(feature = "derive")] {
 /// use crdt::counter::PnCounter;
 /// use crdt::one_of::OneOf;
 /// use crdt::register::LwwRegister;
@@ -108,7 +105,6 @@ pub trait Variants: Clone + PartialEq + Debug {
 /// a.edit(3_000, |payment, cx| drop(Payment::card(payment, cx))); // switch back to the card
 /// let Some(Payment::Card { number, tries }) = a.value().get() else { unreachable!() };
 /// assert_eq!((number.get().map(String::as_str), tries.get()), (Some("4000 1234"), 1));
-/// # }
 /// ```
 #[derive(Clone, PartialEq, Debug)]
 pub struct OneOf<E> {
@@ -137,7 +133,6 @@ impl<E: Variants> OneOf<E> {
     ///
     /// ```
     /// # use crdt::{ReplicaId, one_of::{OneOf, Variants}, replica::Replica};
-    /// # #[cfg(feature = "derive")] {
     /// # use crdt::Crdt;
     /// # #[derive(Crdt, Clone, PartialEq, Debug)]
     /// # enum Light {
@@ -149,7 +144,6 @@ impl<E: Variants> OneOf<E> {
     /// a.apply(&b.edit(7, |light, cx| Light::green(light, cx)));
     /// let choices: Vec<_> = a.value().choices().map(|(by, number)| (by.replica.short(), number)).collect();
     /// assert_eq!(choices, [("00000002".into(), 1), ("00000001".into(), 0)]);
-    /// # }
     /// ```
     pub fn choices(&self) -> impl Iterator<Item = (Dot, usize)> {
         self.chosen.candidates().map(|(dot, _, number)| (dot, *number as usize))
