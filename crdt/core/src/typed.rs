@@ -120,6 +120,7 @@ impl<O: PureOp + Encode + Decode + Send + 'static> State for PoLog<O> {
 
 /// The operations of one edit.
 #[derive(Debug)]
+#[doc(hidden)]
 pub struct Batch<O>(pub Vec<Tagged<O>>);
 
 impl<O: Encode> Encode for Batch<O> {
