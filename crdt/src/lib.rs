@@ -183,6 +183,7 @@ pub use crdt_testkit::arbitrary;
 #[doc(inline)]
 pub use crdt_testkit::strategy;
 #[cfg(feature = "doc")]
+#[doc(no_inline)]
 pub use doc::Doc;
 
 #[cfg(doctest)]
