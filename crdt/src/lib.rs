@@ -103,29 +103,18 @@
 //! - The library uses no clock, socket, file, thread or source of randomness: time and ids are arguments.
 //!   Only the test kit's runners read the clock, start threads and write files.
 //!
-//! # Layers
+//! # Crates
 //!
-//! Each layer builds on those above it in the table. The folders `clock`, `types`, `ops` and `interop` are
-//! private; their modules are re-exported at the crate root.
+//! This crate re-exports five others, which are in its folder in the repository. Depend on this one: the others
+//! also export their internals to each other, and those may change in any release.
 //!
-//! | In `src/` | Public items | Purpose |
+//! | Crate | Builds on | Provides |
 //! |---|---|---|
-//! | `clock/` | [`ReplicaId`], [`Dot`], [`VersionVector`], [`Hlc`], [`context`], [`dvv`], [`matrix`], [`lease`] | ids, logical time and causal stability |
-//! | `codec/` | [`codec`] | the canonical binary encoding |
-//! | `delta.rs`, `traits.rs` | [`Delta`], [`Replicated`], [`traits`] | the interfaces for replication, and their laws |
-//! | `dots/`, `replica.rs` | [`dots`], [`replica`] | dot stores, and the replica that holds one |
-//! | `types/` | [`counter`], [`register`], [`set`], [`map`], [`flag`], [`log`], [`tree`], [`one_of`] | state-based and delta-state CRDTs |
-//! | `ops/` | [`causal`], [`oplog`] | causal delivery and operation-based CRDTs |
-//! | `graph/`, `text/` | [`graph`], [`text`] | the event graph, and the sequence CRDT behind text and lists |
-//! | `doc/`, `plain.rs` | [`doc`], `plain` | documents, and their serde support |
-//! | `sync/` | `sync` | the sync protocol, for any type of document |
-//! | `typed/` | `typed` | any CRDT as a document that the protocol carries |
-//! | `interop/` | `automerge`, `yjs` | Automerge and Yjs documents, and their client protocols |
-//! | `testkit/` | `testkit`, `strategy`, `arbitrary` | the convergence kit and the network simulator |
-//!
-//! There are three exceptions. `clock/` and `codec/` use each other. `doc/` holds `AnyDoc` and the checks
-//! around it, which connect every kind of document to the protocol and so use the three layers below it. `util/`
-//! holds private helpers for all layers, including the `Display` implementations of the types.
+//! | `crdt-core` | | ids and clocks, [`codec`], [`Delta`], [`traits`], [`dots`], [`replica`], the data types, [`causal`], [`oplog`] |
+//! | `crdt-doc` | core | [`doc`], [`text`], [`graph`], `plain` |
+//! | `crdt-sync` | core | `sync`: the protocol, for any type of document |
+//! | `crdt-interop` | doc, sync | `typed`, `automerge`, `yjs`, and `AnyDoc`, which holds a document of any kind |
+//! | `crdt-testkit` | all of these | `testkit`, `strategy`, `arbitrary` |
 //!
 //! # Features
 //!
@@ -147,60 +136,55 @@
 //!
 //! `docs/formats.md` in the repository specifies all encodings.
 
-#![cfg_attr(not(feature = "doc"), no_std)]
+#![no_std]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-extern crate alloc;
-
-#[macro_use]
-mod util;
-
-mod clock;
-pub mod codec;
-mod delta;
 #[cfg(feature = "doc")]
 pub mod doc;
-pub mod dots;
-#[cfg(feature = "doc")]
-pub mod graph;
-mod interop;
-mod ops;
-#[cfg(feature = "serde")]
-pub mod plain;
-pub mod replica;
-#[cfg(feature = "sync")]
-pub mod sync;
 #[cfg(feature = "testkit")]
-pub mod testkit;
-#[cfg(feature = "doc")]
-pub mod text;
-pub mod traits;
-#[cfg(feature = "sync")]
-pub mod typed;
-mod types;
+mod fuzz_crdt;
 
-pub use clock::hlc::Hlc;
-pub use clock::id::{BadReplicaId, Dot, ReplicaId, Span};
-pub use clock::version::VersionVector;
-pub use clock::{context, dvv, lease, matrix};
+#[doc(inline)]
+pub use crdt_core::{
+    Applied, ApplyError, BadReplicaId, Delta, Dot, Hlc, ReplicaId, Replicated, Span, VersionVector, causal,
+    codec, context, counter, dots, dvv, flag, lease, log, map, matrix, one_of, oplog, register, replica, set,
+    traits, tree,
+};
 #[cfg(feature = "derive")]
 #[doc = include_str!("derive.md")]
 pub use crdt_derive::Crdt;
 #[cfg(feature = "derive")]
 pub use crdt_derive::{Decode, Encode};
-pub use delta::{Applied, ApplyError, Delta, Replicated};
+#[cfg(feature = "serde")]
+#[doc(inline)]
+pub use crdt_doc::plain;
 #[cfg(feature = "doc")]
-pub use doc::Doc;
+#[doc(inline)]
+pub use crdt_doc::{graph, text};
 #[cfg(feature = "automerge")]
-pub use interop::automerge;
+#[doc(inline)]
+pub use crdt_interop::automerge;
+#[cfg(feature = "sync")]
+#[doc(inline)]
+pub use crdt_interop::typed;
 #[cfg(feature = "yjs")]
-pub use interop::yjs;
-pub use ops::{causal, oplog};
+#[doc(inline)]
+pub use crdt_interop::yjs;
+#[cfg(feature = "sync")]
+#[doc(inline)]
+pub use crdt_sync as sync;
+#[cfg(feature = "testkit")]
+#[doc(inline)]
+pub use crdt_testkit as testkit;
 #[cfg(feature = "arbitrary")]
-pub use testkit::arbitrary;
+#[doc(inline)]
+pub use crdt_testkit::arbitrary;
 #[cfg(feature = "proptest")]
-pub use testkit::strategy;
-pub use types::{counter, flag, log, map, one_of, register, set, tree};
+#[doc(inline)]
+pub use crdt_testkit::strategy;
+#[cfg(feature = "doc")]
+#[doc(no_inline)]
+pub use doc::Doc;
 
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]

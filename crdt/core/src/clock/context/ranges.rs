@@ -1,0 +1,357 @@
+//! [`DotRanges`], a set of dots stored as sorted ranges for each replica.
+
+mod by_replica;
+
+use alloc::format;
+use core::fmt;
+
+use smallvec::SmallVec;
+
+use crate::clock::version::VersionVector;
+use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::id::{Dot, ReplicaId, Span};
+use crate::util::sort::LeanSort;
+use by_replica::ByReplica;
+
+/// A set of dots, stored for each replica as sorted ranges that neither touch nor overlap.
+///
+/// ```
+/// use crdt::context::DotRanges;
+/// use crdt::{Dot, ReplicaId};
+/// let a = ReplicaId::from_u128(1);
+/// let mut set = DotRanges::new();
+/// set.insert(Dot::new(a, 1));
+/// set.insert(Dot::new(a, 3));
+/// set.insert(Dot::new(a, 2));
+/// assert_eq!(set.iter_ranges().count(), 1); // 1..=3
+/// ```
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct DotRanges {
+    /// No replica has an empty list of runs.
+    ranges: ByReplica,
+}
+
+/// The events `after + 1 ..= to` of a replica, as `(after, to)`.
+type Run = (u64, u64);
+
+/// Sorted; they neither touch nor overlap.
+type Runs = SmallVec<[Run; 1]>;
+
+impl DotRanges {
+    /// Creates an empty set.
+    #[inline]
+    pub const fn new() -> Self {
+        DotRanges { ranges: ByReplica::new() }
+    }
+
+    /// Returns `true` if the set has no dots.
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.ranges.len() == 0
+    }
+
+    /// Returns the number of dots in the set.
+    pub fn len(&self) -> u64 {
+        self.iter_ranges().fold(0, |n, span| n.saturating_add(span.len()))
+    }
+
+    /// The number of runs in the set.
+    pub(crate) fn run_count(&self) -> usize {
+        self.ranges.iter().map(|(_, runs)| runs.len()).sum()
+    }
+
+    /// Returns `true` if the set contains `dot`, in `O(log ranges)` time.
+    #[inline]
+    pub fn contains(&self, dot: Dot) -> bool {
+        self.run_from(dot).is_some()
+    }
+
+    /// The last number of the run that contains a dot; `None` if it is not in the set.
+    #[doc(hidden)]
+    #[inline]
+    pub fn run_from(&self, dot: Dot) -> Option<u64> {
+        let runs = self.runs(dot.replica);
+        let run = runs.get(runs.partition_point(|r| r.1 < dot.seq))?;
+        (run.0 < dot.seq).then_some(run.1)
+    }
+
+    /// The dot of a set with exactly one.
+    pub(crate) fn only_dot(&self) -> Option<Dot> {
+        let (replica, runs) = self.ranges.iter().next().filter(|_| self.ranges.len() == 1)?;
+        let [(after, to)] = runs.as_slice() else { return None };
+        (after + 1 == *to).then_some(Dot::new(replica, *to))
+    }
+
+    /// The runs of one replica.
+    #[inline]
+    pub(super) fn runs(&self, replica: ReplicaId) -> &[Run] {
+        self.ranges.get(replica).map_or(&[], |runs| runs)
+    }
+
+    /// Adds a dot.
+    #[inline]
+    pub fn insert(&mut self, dot: Dot) {
+        if dot.seq > 0 {
+            self.insert_span(Span { replica: dot.replica, after: dot.seq - 1, to: dot.seq });
+        }
+    }
+
+    /// Adds a run of dots, and merges it with the ranges that it touches.
+    ///
+    /// This takes `O(log ranges)` time if the run comes after all other runs of its replica. Otherwise, the
+    /// later runs have to be shifted. To add many unordered runs, [collect](FromIterator) them into a set and
+    /// pass that to [`extend`](Self::extend).
+    pub fn insert_span(&mut self, span: Span) {
+        if span.after >= span.to {
+            return;
+        }
+        match self.ranges.get_mut(span.replica) {
+            Some(runs) => insert_run(runs, span.after, span.to),
+            None => self.ranges.insert(span.replica, SmallVec::from_buf([(span.after, span.to)])),
+        }
+    }
+
+    /// Adds all dots of another set.
+    pub fn extend(&mut self, other: &DotRanges) {
+        for (replica, runs) in other.ranges.iter() {
+            self.extend_runs(replica, runs);
+        }
+    }
+
+    /// The union; the content of `more` is not copied.
+    #[doc(hidden)]
+    pub fn united(self, mut more: DotRanges) -> DotRanges {
+        more.extend(&self);
+        more
+    }
+
+    fn extend_runs(&mut self, replica: ReplicaId, runs: &Runs) {
+        match self.ranges.get_mut(replica) {
+            Some(ours) => extend_runs(ours, runs),
+            None => self.ranges.insert(replica, runs.clone()),
+        }
+    }
+
+    /// Adds those dots of another set that are in `span`.
+    #[doc(hidden)]
+    pub fn extend_within(&mut self, other: &DotRanges, span: Span) {
+        self.extend(&other.parts(span).collect());
+    }
+
+    /// The parts of a run that are in the set, in order.
+    #[doc(hidden)]
+    pub fn parts(&self, span: Span) -> impl Iterator<Item = Span> + '_ {
+        let runs = self.runs(span.replica);
+        let from = runs.partition_point(|r| r.1 <= span.after);
+        let part =
+            move |&(after, to): &Run| Span { after: after.max(span.after), to: to.min(span.to), ..span };
+        runs.iter().skip(from).take_while(move |r| r.0 < span.to).map(part)
+    }
+
+    /// Returns the dots that are in both sets (the intersection), in `O(ranges · log ranges)` time.
+    pub fn meet(&self, other: &DotRanges) -> DotRanges {
+        self.iter_ranges().flat_map(|span| other.parts(span)).collect()
+    }
+
+    /// The dots that are not in another set.
+    #[doc(hidden)]
+    pub fn without(&self, other: &DotRanges) -> DotRanges {
+        let mut left = DotRanges::new();
+        for span in self.iter_ranges() {
+            let mut after = span.after;
+            for part in other.parts(span) {
+                left.insert_span(Span { after, to: part.after, ..span });
+                after = part.to;
+            }
+            left.insert_span(Span { after, ..span });
+        }
+        left
+    }
+
+    /// Iterates over the runs of dots, sorted by replica and sequence number.
+    #[inline]
+    pub fn iter_ranges(&self) -> impl Iterator<Item = Span> + '_ {
+        self.ranges
+            .iter()
+            .flat_map(|(replica, ranges)| ranges.iter().map(move |&(after, to)| Span { replica, after, to }))
+    }
+
+    /// Returns `true` if `version` contains every dot of the set.
+    pub fn within(&self, version: &VersionVector) -> bool {
+        self.iter_ranges().all(|span| version.get(span.replica) >= span.to)
+    }
+
+    /// Returns `true` if the set contains every dot of `span`.
+    pub fn contains_span(&self, span: Span) -> bool {
+        span.after >= span.to
+            || self.run_from(Dot::new(span.replica, span.after + 1)).is_some_and(|end| end >= span.to)
+    }
+
+    /// Returns `true` if the sets have a dot in common, in `O(ranges · log ranges)` time.
+    pub fn intersects(&self, other: &DotRanges) -> bool {
+        self.iter_ranges().any(|span| other.parts(span).next().is_some())
+    }
+
+    /// Moves the runs of a replica that have no gap before them into `version`.
+    pub(super) fn settle(&mut self, replica: ReplicaId, version: &mut VersionVector) {
+        if self.ranges.get_mut(replica).is_some_and(|runs| settle(replica, runs, version)) {
+            self.ranges.remove(replica);
+        }
+    }
+
+    /// [`settle`](Self::settle) for all replicas.
+    pub(super) fn settle_all(&mut self, version: &mut VersionVector) {
+        self.ranges.retain(|replica, runs| !settle(replica, runs, version));
+    }
+}
+
+/// Moves the runs without a gap before them into `version`; returns whether none is left.
+fn settle(replica: ReplicaId, runs: &mut Runs, version: &mut VersionVector) -> bool {
+    let seen = version.get(replica);
+    let done = runs.partition_point(|r| r.0 <= seen);
+    if let Some(last) = done.checked_sub(1).and_then(|i| runs.get(i)) {
+        // Runs do not touch, so only the last of those that start in `version` can extend beyond it.
+        version.advance(replica, last.1);
+        runs.drain(..done);
+    }
+    runs.is_empty()
+}
+
+/// Up to this many are inserted one by one; more are merged in one pass.
+const FEW: usize = 8;
+
+/// Inserts a run, and merges it with those that it touches.
+fn insert_run(runs: &mut Runs, mut after: u64, mut to: u64) {
+    let first = runs.partition_point(|r| r.1 < after);
+    let last = first + runs[first..].partition_point(|r| r.0 <= to);
+    if first == last {
+        runs.insert(first, (after, to));
+    } else {
+        after = after.min(runs[first].0);
+        to = to.max(runs[last - 1].1);
+        runs[first] = (after, to);
+        runs.drain(first + 1..last);
+    }
+}
+
+fn extend_runs(runs: &mut Runs, other: &Runs) {
+    if other.len() <= FEW {
+        other.iter().for_each(|&(after, to)| insert_run(runs, after, to));
+    } else {
+        runs.extend_from_slice(other);
+        runs.lean_sort(); // two sorted lists
+        runs.dedup_by(|next, kept| {
+            let touch = next.0 <= kept.1;
+            kept.1 = if touch { kept.1.max(next.1) } else { kept.1 };
+            touch
+        });
+    }
+}
+
+/// Collects spans in `O(n log n)` time. They may overlap and come in any order.
+impl FromIterator<Span> for DotRanges {
+    fn from_iter<I: IntoIterator<Item = Span>>(spans: I) -> Self {
+        let mut spans: SmallVec<[Span; 4]> = spans.into_iter().collect();
+        spans.lean_sort_unstable();
+        let mut set = DotRanges::new();
+        spans.into_iter().for_each(|span| set.insert_span(span));
+        set
+    }
+}
+
+/// Collects dots in `O(n log n)` time. They may repeat and come in any order.
+impl FromIterator<Dot> for DotRanges {
+    fn from_iter<I: IntoIterator<Item = Dot>>(dots: I) -> Self {
+        let run = |dot: Dot| Span { replica: dot.replica, after: dot.seq.saturating_sub(1), to: dot.seq };
+        dots.into_iter().map(run).collect()
+    }
+}
+
+impl fmt::Debug for DotRanges {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ranges = self.iter_ranges().map(|s| format!("{:?}:{}..={}", s.replica, s.after + 1, s.to));
+        f.debug_set().entries(ranges).finish()
+    }
+}
+
+/// For each replica in order: the number of runs, then for each the gap before it and its length minus one.
+/// The compact encoding writes a single dot directly.
+impl Encode for DotRanges {
+    fn encode(&self, w: &mut Writer) {
+        if w.is_compact() {
+            if let Some(dot) = self.only_dot() {
+                return w.only(dot);
+            }
+            w.values(self.ranges.len());
+        } else {
+            w.u64(self.ranges.len() as u64);
+        }
+        for (replica, ranges) in self.ranges.iter() {
+            w.replica(replica);
+            w.u64(ranges.len() as u64);
+            let mut end = 0;
+            for &(after, to) in ranges {
+                w.u64(after - end);
+                w.u64(to - after - 1);
+                end = to;
+            }
+        }
+    }
+}
+
+impl Decode for DotRanges {
+    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let mut set = DotRanges::new();
+        let n = if r.is_compact() {
+            match r.values()? {
+                (_, Some(dot)) => return Ok(core::iter::once(dot).collect()),
+                (n, None) => n,
+            }
+        } else {
+            r.count(4)?
+        };
+        let mut last = None;
+        for _ in 0..n {
+            let replica = r.replica()?;
+            if last.replace(replica).is_some_and(|last| last >= replica) {
+                return Err(r.invalid("dot ranges must be sorted by replica"));
+            }
+            set.ranges.insert(replica, decode_runs(r)?);
+        }
+        if r.is_compact() && set.only_dot().is_some() {
+            return Err(r.invalid("a single dot is encoded as a range"));
+        }
+        Ok(set)
+    }
+}
+
+fn decode_runs(r: &mut Reader<'_>) -> Result<Runs, DecodeError> {
+    let n = r.count(2)?;
+    let mut ranges = Runs::with_capacity(n);
+    for i in 0..n {
+        let end = ranges.last().map_or(0, |last| last.1);
+        let (gap, less_one) = (r.u64()?, r.u64()?);
+        let after = end.checked_add(gap).filter(|_| i == 0 || gap > 0);
+        let after = after.ok_or_else(|| r.invalid("dot ranges are adjacent or overflow"))?;
+        let to = after.checked_add(less_one).and_then(|n| n.checked_add(1)).filter(|to| *to <= Dot::MAX_SEQ);
+        ranges.push((after, to.ok_or_else(|| r.invalid("dot range exceeds the maximum sequence number"))?));
+    }
+    if ranges.is_empty() { Err(r.invalid("a replica has no dot ranges")) } else { Ok(ranges) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each run was put before all others, which moved them: this took hours.
+    #[test]
+    fn many_runs_are_collected_in_any_order() {
+        let run = |n: u64| Span { replica: ReplicaId::from_u128(1), after: 3 * n, to: 3 * n + 2 };
+        let set: DotRanges = (0..1_000_000).rev().map(run).collect();
+        assert!(set.iter_ranges().eq((0..1_000_000).map(run)));
+        let between = |n: u64| Span { replica: ReplicaId::from_u128(1), after: 3 * n + 2, to: 3 * n + 3 };
+        let mut all: DotRanges = (0..1_000_000).map(between).collect();
+        all.extend_within(&set, Span { after: 0, ..run(999_999) });
+        assert_eq!(all.iter_ranges().count(), 1);
+    }
+}

@@ -1,0 +1,160 @@
+//! Sorts many dots and detects duplicates, in linear time when their sequence numbers are dense.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::clock::context::DotRanges;
+use crate::id::Span;
+use crate::id::{Dot, ReplicaId};
+use crate::util::sort::LeanSort;
+
+/// Collects dots in any order, each with a payload, and then sorts them.
+#[derive(Debug)]
+#[doc(hidden)]
+pub struct DotSorter<T> {
+    dots: Vec<(Dot, T)>,
+    /// Whether the dots have arrived in order so far.
+    in_order: bool,
+}
+
+impl<T: Copy> DotSorter<T> {
+    #[doc(hidden)]
+    pub const fn new() -> Self {
+        DotSorter { dots: Vec::new(), in_order: true }
+    }
+
+    #[doc(hidden)]
+    pub fn push(&mut self, dot: Dot, note: T) {
+        if self.dots.capacity() == 0 {
+            self.dots.reserve(16); // as many as a small document has
+        }
+        self.in_order = self.in_order && self.dots.last().is_none_or(|(last, _)| *last < dot);
+        self.dots.push((dot, note));
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.dots.is_empty()
+    }
+
+    /// Returns the entries sorted by dot, or `None` if a dot occurs twice.
+    #[doc(hidden)]
+    pub fn sorted(self) -> Option<Vec<(Dot, T)>> {
+        if self.in_order {
+            return Some(self.dots);
+        }
+        let mut replicas: BTreeMap<ReplicaId, Vec<(Dot, T)>> = BTreeMap::new();
+        for run in self.dots.chunk_by(|a, b| a.0.replica == b.0.replica) {
+            replicas.entry(run[0].0.replica).or_default().extend_from_slice(run);
+        }
+        let mut sorted = Vec::new();
+        for (_, dots) in replicas {
+            by_number(dots, &mut sorted)?;
+        }
+        Some(sorted)
+    }
+}
+
+/// Marks a slot whose sequence number has no dot.
+const NONE: u32 = u32::MAX;
+
+/// Whether `dots` dots that span `distance` sequence numbers are dense enough to sort with one slot per
+/// number. This is the usual case, because most events of a document are live.
+fn are_dense(distance: u64, dots: usize) -> bool {
+    distance < 4 * dots as u64 && dots < NONE as usize
+}
+
+/// Appends the dots of one replica to `sorted`, in order. Returns `None` if a dot occurs twice.
+fn by_number<T: Copy>(mut dots: Vec<(Dot, T)>, sorted: &mut Vec<(Dot, T)>) -> Option<()> {
+    let numbers = || dots.iter().map(|(dot, _)| dot.seq);
+    let (first, last) = (numbers().min()?, numbers().max()?);
+    if are_dense(last - first, dots.len()) {
+        let mut places = alloc::vec![NONE; (last - first) as usize + 1];
+        for (i, (dot, _)) in (0..).zip(&dots) {
+            let place = &mut places[(dot.seq - first) as usize];
+            if *place != NONE {
+                return None;
+            }
+            *place = i;
+        }
+        sorted.reserve(dots.len());
+        sorted.extend(places.into_iter().filter(|i| *i != NONE).map(|i| dots[i as usize]));
+        return Some(());
+    }
+    dots.lean_sort_unstable_by_key(|entry| entry.0);
+    if dots.windows(2).any(|pair| pair[0].0 == pair[1].0) {
+        return None;
+    }
+    sorted.append(&mut dots);
+    Some(())
+}
+
+impl DotSorter<()> {
+    /// Returns the dots as a set, or `None` if one occurs twice.
+    #[doc(hidden)]
+    pub fn into_ranges(self) -> Option<DotRanges> {
+        let mut set = DotRanges::new();
+        for run in self.sorted()?.chunk_by(|(a, ()), (b, ())| a.replica == b.replica && a.seq + 1 == b.seq) {
+            let (first, last) = (run[0].0, run[run.len() - 1].0);
+            set.insert_span(Span {
+                replica: first.replica,
+                after: first.seq.saturating_sub(1),
+                to: last.seq,
+            });
+        }
+        Some(set)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    #[test]
+    fn what_comes_in_order_is_not_sorted() {
+        let dot = |replica, seq| Dot::new(ReplicaId::from_u128(replica), seq);
+        let gathered = |dots: &[Dot]| {
+            let mut gathered = DotSorter::new();
+            dots.iter().for_each(|dot| gathered.push(*dot, ()));
+            gathered
+        };
+        let one = gathered(&[dot(1, 2)]);
+        assert!(one.in_order && one.dots.capacity() == 16);
+        assert!(gathered(&[dot(1, 2), dot(1, 3), dot(2, 1)]).in_order);
+        assert!(!gathered(&[dot(1, 3), dot(1, 2), dot(1, 4)]).in_order);
+        assert!(!gathered(&[dot(1, 3), dot(1, 3)]).in_order);
+    }
+
+    #[test]
+    fn places_are_made_for_dots_that_stand_close() {
+        assert!(are_dense(11, 3) && !are_dense(12, 3) && !are_dense(13, 3));
+        assert!(
+            are_dense(0, NONE as usize - 1)
+                && !are_dense(0, NONE as usize)
+                && !are_dense(0, NONE as usize + 1)
+        );
+    }
+
+    #[test]
+    fn runs_of_dots_are_one_range_each() {
+        let mut gathered = DotSorter::new();
+        let dots = [(2, 9), (1, 4), (1, 2), (1, 3), (1, 7), (2, 10)].map(|(replica, seq)| {
+            let dot = Dot::new(ReplicaId::from_u128(replica), seq);
+            gathered.push(dot, ());
+            dot
+        });
+        assert_eq!(gathered.into_ranges(), Some(dots.into_iter().collect()));
+    }
+
+    proptest! {
+        #[test]
+        fn all_come_in_order(dots in prop::collection::vec((0u128..3, prop_oneof![1u64..60, 1..Dot::MAX_SEQ]), 0..40)) {
+            let dots = || dots.iter().map(|(replica, seq)| Dot::new(ReplicaId::from_u128(*replica), *seq));
+            let mut gathered = DotSorter::new();
+            (0u32..).zip(dots()).for_each(|(i, dot)| gathered.push(dot, i));
+            let once: BTreeMap<Dot, u32> = dots().zip(0..).collect();
+            let wanted = (once.len() == dots().count()).then(|| once.into_iter().collect::<Vec<_>>());
+            prop_assert_eq!(gathered.sorted(), wanted);
+        }
+    }
+}

@@ -1,0 +1,645 @@
+//! [`Replica`] holds one copy of a CRDT value, and [`Change`] is the delta that replicas exchange.
+
+mod causal;
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::fmt::Debug;
+
+use crate::clock::context::{CausalContext, DotRanges};
+use crate::clock::version::VersionVector;
+use crate::codec::{
+    Decode, DecodeError, DuplicateCheck, Encode, Reader, Writer, from_bytes, from_compact_bytes, read_body,
+    seal_compact, stand_alone, unseal,
+};
+use crate::dots::{Changes, Cx, DotSorter, DotStore, Entries, RemovalLog};
+use crate::hlc::Hlc;
+use crate::id::{Dot, ReplicaId, Span};
+use crate::traits::{DeltaCrdt, OpCrdt, StateCrdt};
+
+/// One replica of a CRDT value. The value can be any [`DotStore`], nested to any depth.
+///
+/// Besides the value, a replica holds its author id, a hybrid logical clock, the events it has seen, and a
+/// log of removals. There are three ways to replicate it, and they can be mixed:
+///
+/// - Operations: send the [`Change`] that each [`edit`](Self::edit) returns.
+/// - Deltas: send [`delta_since`](Self::delta_since) the receiver's version.
+/// - States: [`merge`](StateCrdt::merge) a whole replica.
+///
+/// The removal log grows until you call [`collect_garbage`](Self::collect_garbage).
+///
+/// ```
+/// use crdt::counter::PnCounter;
+/// use crdt::map::OrMap;
+/// use crdt::replica::Replica;
+/// use crdt::ReplicaId;
+///
+/// type Votes = OrMap<String, PnCounter>;
+/// let mut a: Replica<Votes> = Replica::new(ReplicaId::from_u128(1));
+/// let mut b: Replica<Votes> = Replica::new(ReplicaId::from_u128(2));
+/// let from_a = a.edit(1_000, |votes, cx| votes.update("tea".into(), cx, |n, cx| n.add(2, cx)));
+/// let from_b = b.edit(1_000, |votes, cx| votes.update("tea".into(), cx, |n, cx| n.add(-1, cx)));
+/// a.apply(&from_b);
+/// b.apply(&from_a);
+/// assert_eq!(a.value().get("tea").unwrap().get(), 1);
+/// assert_eq!(a.value(), b.value());
+/// ```
+#[derive(Clone, Debug)]
+pub struct Replica<T> {
+    author: ReplicaId,
+    /// The latest time of any edit that was seen. Edits ignore it while it is far ahead of the wall clock.
+    clock: Hlc,
+    seen: CausalContext,
+    value: T,
+    removals: RemovalLog,
+    /// The garbage collection horizon: removals up to this version may have been dropped from the log.
+    forgotten: VersionVector,
+    /// Tombstones up to this version have been removed from the value. This field is neither saved nor
+    /// compared, because removing them again is harmless.
+    expired: VersionVector,
+    /// The next edit removes the tombstones up to this version. Empty if there are none to remove.
+    expiring: VersionVector,
+}
+
+impl<T: PartialEq> PartialEq for Replica<T> {
+    fn eq(&self, other: &Self) -> bool {
+        let Replica { author, clock, seen, value, removals, forgotten, expired: _, expiring: _ } = self;
+        (*author, *clock, seen, removals) == (other.author, other.clock, &other.seen, &other.removals)
+            && (value, forgotten) == (&other.value, &other.forgotten)
+    }
+}
+
+/// A delta of a [`Replica`]: a set of events and their effects.
+///
+/// A change can carry one edit (an operation), several edits, or the whole state.
+///
+/// ```
+/// use crdt::codec::{from_bytes, to_bytes};
+/// use crdt::replica::{Change, Replica};
+/// use crdt::{ReplicaId, set::GSet};
+/// let mut a: Replica<GSet<String>> = Replica::new(ReplicaId::from_u128(1));
+/// let mut both = a.edit(0, |set, cx| set.insert("tea".into(), cx)); // one edit
+/// both.join(&a.edit(0, |set, cx| set.insert("milk".into(), cx))); // now two edits
+/// let mut b: Replica<GSet<String>> = Replica::new(ReplicaId::from_u128(2));
+/// b.apply(&from_bytes::<Change<_>>(&to_bytes(&both))?);
+/// assert_eq!(b.value(), a.value());
+/// # Ok::<(), crdt::codec::DecodeError>(())
+/// ```
+#[derive(Clone, Default, PartialEq, Debug)]
+#[doc(alias = "Delta")]
+pub struct Change<T> {
+    events: DotRanges,
+    clock: Hlc,
+    removals: RemovalLog,
+    /// If not empty, removals up to this version were garbage-collected and are missing from `removals`. An
+    /// event up to it that is in `events` but not in `fragment` has been removed.
+    forgotten: VersionVector,
+    fragment: T,
+}
+
+impl<T: DotStore> Replica<T> {
+    /// Creates an empty replica that writes as `author`. No other replica may ever write under the same id.
+    pub fn new(author: ReplicaId) -> Self {
+        Replica {
+            author,
+            clock: Hlc::ZERO,
+            seen: CausalContext::new(),
+            value: T::default(),
+            removals: RemovalLog::default(),
+            forgotten: VersionVector::new(),
+            expired: VersionVector::new(),
+            expiring: VersionVector::new(),
+        }
+    }
+
+    /// Returns the current value.
+    pub fn value(&self) -> &T {
+        &self.value
+    }
+
+    /// Returns the causal context: the events that this replica has seen.
+    pub fn seen(&self) -> &CausalContext {
+        &self.seen
+    }
+
+    /// Returns the removal log, which is kept for replicas that have not seen the removals yet.
+    pub fn removals(&self) -> &RemovalLog {
+        &self.removals
+    }
+
+    /// Edits the value and returns the change to send to other replicas.
+    ///
+    /// `now_ms` is the wall-clock time in milliseconds. Last-writer-wins types use it to order concurrent
+    /// writes.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, replica::Replica, set::AwSet};
+    /// let [mut a, mut b] = [1, 2].map(|n| Replica::<AwSet<&str>>::new(ReplicaId::from_u128(n)));
+    /// let change = a.edit(0, |set, cx| set.insert("tea", cx));
+    /// b.apply(&change);
+    /// assert_eq!(a.value(), b.value());
+    /// ```
+    pub fn edit<R>(&mut self, now_ms: u64, edit: impl FnOnce(&mut T, &mut Cx) -> R) -> Change<T> {
+        self.edit_with(now_ms, edit).0
+    }
+
+    /// Like [`edit`](Self::edit), but also returns the closure's result, such as an error.
+    pub fn edit_with<R>(&mut self, now_ms: u64, edit: impl FnOnce(&mut T, &mut Cx) -> R) -> (Change<T>, R) {
+        let (result, span) = self.write(now_ms, edit);
+        let mut change = Change { clock: self.clock, ..Change::default() };
+        if let Some(span) = span {
+            change.events.insert_span(span);
+            change.removals = self.removals.part(&change.events);
+            change.fragment = self.value.part(&change.events);
+        }
+        (change, result)
+    }
+
+    /// Edits the value without building a [`Change`], and returns the closure's result.
+    ///
+    /// This is several times faster than [`edit`](Self::edit). Use it if you replicate with
+    /// [`delta_since`](Self::delta_since), which includes these edits like any others.
+    ///
+    /// ```
+    /// use crdt::replica::Replica;
+    /// use crdt::set::AwSet;
+    /// use crdt::ReplicaId;
+    /// let mut a: Replica<AwSet<u64>> = Replica::new(ReplicaId::from_u128(1));
+    /// let mut b: Replica<AwSet<u64>> = Replica::new(ReplicaId::from_u128(2));
+    /// (0..100).for_each(|n| a.update(0, |set, cx| set.insert(n, cx)));
+    /// b.apply(&a.delta_since(b.seen().version())); // one change for all of them
+    /// assert_eq!(b.value().len(), 100);
+    /// ```
+    pub fn update<R>(&mut self, now_ms: u64, edit: impl FnOnce(&mut T, &mut Cx) -> R) -> R {
+        self.write(now_ms, edit).0
+    }
+
+    /// Runs an edit. Returns its result and the events it created.
+    fn write<R>(&mut self, now_ms: u64, edit: impl FnOnce(&mut T, &mut Cx) -> R) -> (R, Option<Span>) {
+        let last = self.seen.version().get(self.author);
+        let cx = Cx::with_clock(self.author, last, self.clock, now_ms);
+        self.clock.observe(cx.stamp());
+        let mut writing = Writing { replica: self, cx, ended: false };
+        let result = edit(&mut writing.replica.value, &mut writing.cx);
+        writing.ended = true;
+        (result, writing.cx.span())
+    }
+
+    /// Returns all events that this replica has seen.
+    fn events(&self) -> DotRanges {
+        let beyond = self.seen.beyond().iter_ranges();
+        self.seen.version().since(&VersionVector::new()).chain(beyond).collect()
+    }
+
+    /// Applies a change from another replica. Changes may be lost, duplicated or reordered.
+    ///
+    /// Apply changes only from trusted sources. Because any order is allowed, a replica cannot tell a change
+    /// that arrived early from one that claims events nobody wrote, even events under its own id. A
+    /// `Doc` applies events in causal order and validates more.
+    pub fn apply(&mut self, change: &Change<T>) {
+        let replaced = change.removals.replaced().iter_ranges();
+        let news = change.events.iter_ranges().chain(replaced).collect();
+        self.join(&change.fragment, &news, &change.removals, change.clock);
+        self.forgotten.merge(&change.forgotten);
+    }
+
+    /// Returns the delta that a replica at version `since` lacks: the new values and the removals. The cost
+    /// is proportional to what changed.
+    ///
+    /// `since` must be the version that the receiver has, not the version that was sent to it. If earlier
+    /// changes are still in flight, the receiver can miss values until they arrive.
+    ///
+    /// If `since` is below the [garbage collection](Self::collect_garbage) horizon, the removals it lacks are
+    /// no longer in the log. The delta then lists the events that the receiver has seen and that are no
+    /// longer live here. This adds a few bytes for each run of such events, and takes time proportional to
+    /// the size of the value.
+    pub fn delta_since(&self, since: &VersionVector) -> Change<T> {
+        let beyond = self.seen.beyond().iter_ranges().filter_map(|span| {
+            let after = span.after.max(since.get(span.replica));
+            (after < span.to).then_some(Span { after, ..span })
+        });
+        let mut events: DotRanges = self.seen.version().since(since).chain(beyond).collect();
+        let mut forgotten = VersionVector::new();
+        if !since.covers(&self.forgotten) {
+            events.extend(&self.ended_within(self.forgotten.meet(since)));
+            forgotten.merge(&self.forgotten);
+        }
+        let (removals, fragment) = (self.removals.part(&events), self.value.part(&events));
+        Change { events, clock: self.clock, removals, forgotten, fragment }
+    }
+
+    /// Returns the events up to `version` that were seen but are no longer live. Scans the whole value.
+    fn ended_within(&self, version: VersionVector) -> DotRanges {
+        let mut live = Vec::new();
+        self.value.for_each_dot(&mut |dot| live.extend(version.contains(dot).then_some(dot)));
+        let live: DotRanges = live.into_iter().collect();
+        self.seen.meet(&version.into()).since(&live.iter_ranges().collect()).collect()
+    }
+
+    /// Garbage-collects the removals that every replica has seen.
+    ///
+    /// `stable` must be causally stable. Get it from
+    /// [`MatrixClock::stable`](crate::matrix::MatrixClock::stable) or
+    /// [`Leases::stable`](crate::lease::Leases::stable). Two kinds of garbage are collected:
+    ///
+    /// - Entries of the removal log are dropped at once.
+    /// - Tombstones inside the value are removed by the next local edit, whatever it changes, so that their
+    ///   removal replicates. [`RwSet`](crate::set::RwSet), [`LwwSet`](crate::set::LwwSet),
+    ///   [`LwwMap`](crate::map::LwwMap) and [`DwFlag`](crate::flag::DwFlag) keep tombstones, at any depth of
+    ///   nesting. A map key that held only tombstones is removed with them. The cost is proportional to what
+    ///   has become stable, except that the first such edit after [`load`](Self::load) scans the whole value.
+    ///
+    /// A replica that was not counted in `stable` can still catch up through
+    /// [`delta_since`](Self::delta_since). However, a collected tombstone no longer overrides that replica's
+    /// concurrent writes.
+    ///
+    /// ```
+    /// use crdt::replica::Replica;
+    /// use crdt::set::AwSet;
+    /// use crdt::{ReplicaId, VersionVector};
+    /// let mut a: Replica<AwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
+    /// let mut late: Replica<AwSet<&str>> = Replica::new(ReplicaId::from_u128(2));
+    /// late.apply(&a.edit(0, |set, cx| set.insert("tea", cx)));
+    /// late.edit(0, |set, cx| set.insert("milk", cx)); // not sent yet
+    /// a.edit(0, |set, cx| set.remove(&"tea", cx));
+    /// a.collect_garbage(&a.seen().version().clone()); // without waiting for `late`
+    /// assert!(a.removals().is_empty());
+    ///
+    /// late.apply(&a.delta_since(late.seen().version()));
+    /// assert_eq!(late.value().iter().collect::<Vec<_>>(), [&"milk"]);
+    ///
+    /// use crdt::set::RwSet;
+    /// let mut a: Replica<RwSet<u32>> = Replica::new(ReplicaId::from_u128(1));
+    /// a.update(0, |set, cx| (0..1_000).for_each(|n| set.insert(n, cx)));
+    /// a.update(0, |set, cx| (0..1_000).for_each(|n| drop(set.remove(&n, cx))));
+    /// assert!(a.save().len() > 2_000); // the tombstones guard against concurrent insertions
+    /// a.collect_garbage(&a.seen().version().clone()); // there are no other replicas
+    /// a.update(0, |set, cx| set.insert(7, cx)); // this edit removes the tombstones
+    /// a.collect_garbage(&a.seen().version().clone());
+    /// assert!(a.save().len() < 100);
+    /// ```
+    #[doc(alias = "gc")]
+    pub fn collect_garbage(&mut self, stable: &VersionVector) {
+        let stable = stable.meet(self.seen.version());
+        // Every tombstone came from a removal, which is either still in the log or already collected.
+        let removed_any = !(self.removals.is_empty() && self.forgotten.is_empty());
+        if removed_any && !self.expired.covers(&stable) {
+            self.expiring.merge(&stable);
+        }
+        if self.removals.forget(&stable) {
+            self.forgotten.merge(&stable);
+        }
+    }
+
+    /// Another name for [`collect_garbage`](Self::collect_garbage).
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, replica::Replica, set::AwSet};
+    /// let mut a: Replica<AwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
+    /// a.update(0, |set, cx| set.insert("tea", cx));
+    /// a.update(0, |set, cx| set.remove(&"tea", cx));
+    /// a.forget(&a.seen().version().clone());
+    /// assert!(a.removals().is_empty());
+    /// ```
+    pub fn forget(&mut self, stable: &VersionVector) {
+        self.collect_garbage(stable);
+    }
+
+    /// Encodes a snapshot of the replica: a header, the state and a checksum. The author id is not included.
+    ///
+    /// ```
+    /// use crdt::counter::PnCounter;
+    /// use crdt::replica::Replica;
+    /// use crdt::ReplicaId;
+    /// let mut n: Replica<PnCounter> = Replica::new(ReplicaId::from_u128(1));
+    /// n.edit(0, |n, cx| n.add(5, cx));
+    /// let copy: Replica<PnCounter> = Replica::load(&n.save(), ReplicaId::from_u128(2))?;
+    /// assert_eq!(copy.value().get(), 5);
+    /// # Ok::<(), crdt::codec::DecodeError>(())
+    /// ```
+    pub fn save(&self) -> Vec<u8>
+    where
+        T: Encode,
+    {
+        seal_compact(*MAGIC, COMPACT, &State(self))
+    }
+
+    /// Loads a snapshot that [`save`](Self::save) wrote.
+    ///
+    /// The loaded replica writes as `author`. Use a new id, unless the snapshot is the only copy of the
+    /// replica and holds everything that was written under the old one.
+    ///
+    /// # Errors
+    /// Fails if the bytes are corrupt, are not a snapshot of this type, or use a newer format.
+    pub fn load(bytes: &[u8], author: ReplicaId) -> Result<Self, DecodeError>
+    where
+        T: Encode + Decode,
+    {
+        let (format, content) = unseal(MAGIC, PLAIN..=COMPACT, bytes)?;
+        let read = if format == PLAIN { from_bytes } else { from_compact_bytes };
+        let Stored(replica) = read(content)?;
+        Ok(Replica { author, ..replica })
+    }
+
+    /// Joins the effects of other events.
+    ///
+    /// A removal can arrive before the event it removes. That event is then never shown, but it does not
+    /// count as seen, because its own removals are still to arrive.
+    fn join(&mut self, fragment: &T, news: &CausalContext, removals: &RemovalLog, clock: Hlc) {
+        let ended = news.iter_ranges().flat_map(|span| self.removals.removed().parts(span));
+        let (ours, theirs) = (self.seen.with(ended), news.with(removals.removed().iter_ranges()));
+        self.value.join(&ours, fragment, &theirs, &mut Changes::default());
+        self.seen.merge(news);
+        self.removals.merge(removals);
+        self.clock.observe(clock);
+    }
+}
+
+/// A guard around an edit that records its events on drop, even after a panic. Whatever the edit wrote stays
+/// in the value, so its dots must never be issued again.
+struct Writing<'a, T: DotStore> {
+    replica: &'a mut Replica<T>,
+    cx: Cx,
+    /// Whether the edit returned without a panic.
+    ended: bool,
+}
+
+impl<T: DotStore> Drop for Writing<'_, T> {
+    fn drop(&mut self) {
+        let (replica, cx) = (&mut *self.replica, &mut self.cx);
+        if let Some(span) = cx.span() {
+            if self.ended && !replica.expiring.is_empty() {
+                let since = replica.expired.clone();
+                replica.expired.merge(&core::mem::take(&mut replica.expiring));
+                replica.value.expire(&since, &replica.expired, cx);
+            }
+            replica.seen.insert_span(span);
+            replica.removals.record_after(
+                Dot::new(replica.author, span.to),
+                cx.removed(),
+                &replica.forgotten,
+            );
+        }
+        if !self.ended {
+            // A panic may have left the value's indexes out of date, so rebuild them.
+            let (whole, nothing) = (replica.value.part(&replica.events()), CausalContext::new());
+            replica.value = T::default();
+            replica.value.join(&nothing, &whole, &nothing, &mut Changes::default());
+        }
+    }
+}
+
+impl<T: DotStore> Change<T> {
+    /// Joins another change into this one, so that it carries the edits of both.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, replica::Replica, set::AwSet};
+    /// let [mut a, mut b] = [1, 2].map(|n| Replica::<AwSet<&str>>::new(ReplicaId::from_u128(n)));
+    /// let mut both = a.edit(0, |set, cx| set.insert("tea", cx));
+    /// both.join(&a.edit(0, |set, cx| set.insert("milk", cx)));
+    /// b.apply(&both);
+    /// assert_eq!(b.value().len(), 2);
+    /// ```
+    pub fn join(&mut self, other: &Change<T>) {
+        let context = |change: &Change<T>| {
+            let mut seen: CausalContext = change.events.iter_ranges().collect();
+            change.removals.removed().iter_ranges().for_each(|span| seen.insert_span(span));
+            seen
+        };
+        let (ours, theirs) = (context(self), context(other));
+        self.fragment.join(&ours, &other.fragment, &theirs, &mut Changes::default());
+        self.events.extend(&other.events);
+        self.removals.merge(&other.removals);
+        self.forgotten.merge(&other.forgotten);
+        self.clock.observe(other.clock);
+    }
+
+    /// Returns the events that this change carries.
+    pub fn events(&self) -> &DotRanges {
+        &self.events
+    }
+
+    /// Encodes the change as self-contained bytes.
+    ///
+    /// Overwriting one map entry that another replica wrote takes about 65 bytes, of which 32 are the two
+    /// replica ids.
+    ///
+    /// ```
+    /// use crdt::replica::{Change, Replica};
+    /// use crdt::set::AwSet;
+    /// use crdt::ReplicaId;
+    /// let mut a: Replica<AwSet<u64>> = Replica::new(ReplicaId::from_u128(1));
+    /// let mut b: Replica<AwSet<u64>> = Replica::new(ReplicaId::from_u128(2));
+    /// let bytes = a.edit(0, |set, cx| set.insert(7, cx)).to_bytes();
+    /// b.apply(&Change::from_bytes(&bytes)?);
+    /// assert!(b.value().contains(&7));
+    /// # Ok::<(), crdt::codec::DecodeError>(())
+    /// ```
+    pub fn to_bytes(&self) -> Vec<u8>
+    where
+        T: Encode,
+    {
+        let entries = self.removals.shortest(self.last());
+        let mut w = Writer::new().in_short(core::iter::empty());
+        self.events.encode(&mut w);
+        self.clock.encode(&mut w);
+        self.removals.encode_as(entries, &mut w);
+        if !self.forgotten.is_empty() {
+            self.forgotten.encode(&mut w);
+        }
+        self.fragment.encode(&mut w);
+        let flags = u64::from(!self.forgotten.is_empty()) | u64::from(entries.number()) << 1;
+        stand_alone(w, |whole, replicas| whole.u64(replicas << 5 | flags << 2 | SHORT))
+    }
+
+    /// Returns the last event, if the events form a single run.
+    fn last(&self) -> Option<Dot> {
+        let mut spans = self.events.iter_ranges();
+        let span = spans.next()?;
+        spans.next().is_none().then_some(Dot::new(span.replica, span.to))
+    }
+
+    /// Decodes bytes that [`to_bytes`](Self::to_bytes) wrote.
+    ///
+    /// # Errors
+    /// Fails if the bytes are not the canonical encoding of a change, or use a newer format.
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError>
+    where
+        T: Encode + Decode,
+    {
+        let mut r = Reader::new(bytes, &[]);
+        match r.u64()? {
+            found if found == u64::from(COMPACT) => from_compact_bytes(&bytes[1..]),
+            head if head & 3 == SHORT => {
+                let flags = head >> 2 & 7;
+                read_body(r, head >> 5, |r| r.in_short(core::iter::empty()), |r| Self::decode_short(flags, r))
+            }
+            found if found > SHORT => Err(DecodeError::Version { found, known: SHORT }),
+            _ => Err(r.invalid("unknown change format")),
+        }
+    }
+
+    /// Decodes the body that [`to_bytes`](Self::to_bytes) wrote after the header.
+    fn decode_short(flags: u64, r: &mut Reader<'_>) -> Result<Self, DecodeError>
+    where
+        T: Decode,
+    {
+        let mut change =
+            Change { events: DotRanges::decode(r)?, clock: Hlc::decode(r)?, ..Change::default() };
+        let last = change.last();
+        let entries = Entries::numbered((flags >> 1) as u8, last);
+        let entries = entries.ok_or_else(|| r.invalid("unknown encoding of removals"))?;
+        change.removals = RemovalLog::decode_as(entries, last, r)?;
+        if flags & 1 == 1 {
+            change.forgotten = VersionVector::decode(r)?;
+            if change.forgotten.is_empty() {
+                return Err(r.invalid("garbage collection horizon is flagged but empty"));
+            }
+        }
+        change.fragment = r.with_duplicate_check(DuplicateCheck::Part, T::decode)?;
+        change.checked(r)
+    }
+
+    /// Checks that every value and removal belongs to one of the change's events.
+    fn checked(self, r: &Reader<'_>) -> Result<Self, DecodeError> {
+        let own = |dot| self.events.contains(dot);
+        check_effects(&self.fragment, &self.removals, own).map_err(|what| r.invalid(what))?;
+        Ok(self)
+    }
+}
+
+impl<T: DotStore> StateCrdt for Replica<T> {
+    /// The cost is proportional to the events that `other` has and `self` lacks. If `self` is below the
+    /// garbage collection horizon of `other`, the whole state is joined.
+    fn merge(&mut self, other: &Self) {
+        let seen = self.seen.version();
+        // With many authors that each wrote little, computing a delta costs more than it saves.
+        let spans = other.seen.version().since(seen).count() as u64;
+        let pays = spans * 16 < other.seen.version().total();
+        if pays && seen.covers(&other.forgotten) {
+            self.apply(&other.delta_since(seen));
+        } else {
+            self.join(&other.value, &other.seen, &other.removals, other.clock);
+        }
+        self.forgotten.merge(&other.forgotten);
+    }
+}
+
+impl<T: DotStore> DeltaCrdt for Replica<T> {
+    type Delta = Change<T>;
+
+    fn delta_since(&self, since: &VersionVector) -> Change<T> {
+        Replica::delta_since(self, since)
+    }
+
+    fn apply_delta(&mut self, delta: &Change<T>) {
+        self.apply(delta);
+    }
+}
+
+/// `prepare` clones the replica. [`Replica::edit`] does both steps at once, without a clone.
+impl<T: DotStore> OpCrdt for Replica<T> {
+    type Command = Box<dyn FnOnce(&mut T, &mut Cx)>;
+    type Op = Change<T>;
+    type Error = core::convert::Infallible;
+
+    fn prepare(&self, now_ms: u64, command: Self::Command) -> Change<T> {
+        self.clone().edit(now_ms, command)
+    }
+
+    fn effect(&mut self, op: &Change<T>) -> Result<(), Self::Error> {
+        self.apply(op);
+        Ok(())
+    }
+}
+
+impl<T: Encode> Encode for Change<T> {
+    fn encode(&self, w: &mut Writer) {
+        self.events.encode(w);
+        self.clock.encode(w);
+        self.removals.encode(w);
+        self.forgotten.encode(w);
+        self.fragment.encode(w);
+    }
+}
+
+impl<T: Decode + DotStore> Decode for Change<T> {
+    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let change = Change {
+            events: DotRanges::decode(r)?,
+            clock: Hlc::decode(r)?,
+            removals: RemovalLog::decode(r)?,
+            forgotten: VersionVector::decode(r)?,
+            fragment: r.with_duplicate_check(DuplicateCheck::Part, T::decode)?,
+        };
+        change.checked(r)
+    }
+}
+
+/// Checks that `own` accepts the dot of every value and removal, and that no two values share a dot.
+fn check_effects<T: DotStore>(
+    value: &T,
+    removals: &RemovalLog,
+    mut own: impl FnMut(Dot) -> bool,
+) -> Result<(), &'static str> {
+    let mut dots = DotSorter::new();
+    value.for_each_dot(&mut |dot| dots.push(dot, ()));
+    let dots = dots.sorted();
+    let own_values = dots.is_some_and(|dots| dots.iter().all(|(dot, ())| own(*dot)));
+    if own_values && removals.iter().all(|(by, _)| own(by)) {
+        Ok(())
+    } else {
+        Err("a value or removal belongs to an unlisted event, or two values share an event")
+    }
+}
+
+const MAGIC: &[u8; 4] = b"CRDR";
+/// The first format, which is read but no longer written.
+const PLAIN: u8 = 1;
+/// The same fields in the compact encoding.
+const COMPACT: u8 = 2;
+/// The two lowest header bits of a change that uses short timestamps.
+const SHORT: u64 = 3;
+
+/// Encodes a replica without its author.
+struct State<'a, T>(&'a Replica<T>);
+
+/// A decoded replica, whose author is not set yet.
+struct Stored<T>(Replica<T>);
+
+impl<T: Encode> Encode for State<'_, T> {
+    fn encode(&self, w: &mut Writer) {
+        self.0.seen.encode(w);
+        self.0.clock.encode(w);
+        self.0.removals.encode(w);
+        self.0.forgotten.encode(w);
+        self.0.value.encode(w);
+    }
+}
+
+impl<T: Encode> Encode for Stored<T> {
+    fn encode(&self, w: &mut Writer) {
+        State(&self.0).encode(w);
+    }
+}
+
+impl<T: Decode + DotStore> Decode for Stored<T> {
+    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let mut replica = Replica {
+            author: ReplicaId::MIN,
+            seen: CausalContext::decode(r)?,
+            clock: Hlc::decode(r)?,
+            removals: RemovalLog::decode(r)?,
+            forgotten: VersionVector::decode(r)?,
+            value: r.with_duplicate_check(DuplicateCheck::Whole, T::decode)?,
+            expired: VersionVector::new(),
+            expiring: VersionVector::new(),
+        };
+        // The replica may have been saved before an edit removed the collected tombstones.
+        replica.expiring = replica.forgotten.clone();
+        let mut seen = replica.seen.in_order();
+        let own = |dot| seen.contains(dot);
+        check_effects(&replica.value, &replica.removals, own).map_err(|what| r.invalid(what))?;
+        Ok(Stored(replica))
+    }
+}

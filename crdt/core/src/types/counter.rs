@@ -1,0 +1,195 @@
+//! Counters. [`GCounter`] only grows, [`PnCounter`] also decreases, and [`BoundedCounter`] never falls below
+//! a bound.
+
+mod bounded;
+mod grow;
+mod pos_neg;
+
+use alloc::vec::Vec;
+use core::fmt::Debug;
+
+use smallvec::SmallVec;
+
+use crate::clock::context::{CausalContext, DotRanges};
+use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::dots::{Changes, Cx, DotStore};
+use crate::id::{Dot, ReplicaId, Span};
+use crate::util::sorted_map::{SortedMap, is_small_batch};
+
+pub use bounded::{BoundedCounter, NotEnoughRights};
+pub use grow::GCounter;
+pub use pos_neg::PnCounter;
+
+/// For each replica its last event here and its running total. What all counters are made of.
+///
+/// Where changes came out of order an earlier event of a replica may be there too, until it is known to have ended: were
+/// it left out for the later one, and that one then removed, nobody could tell whether it is to be shown.
+#[derive(Clone, Default, Debug)]
+struct Totals<N> {
+    entries: SortedMap<Dot, N>,
+    /// What the last totals come to, so that reading costs nothing.
+    sum: i128,
+}
+
+/// What one replica counted.
+trait Total: Clone + Default + PartialEq + Debug {
+    /// What it adds to the sum. Within 65 bits, so no sum of totals runs over.
+    fn net(&self) -> i128;
+}
+
+impl<N: PartialEq> PartialEq for Totals<N> {
+    fn eq(&self, other: &Self) -> bool {
+        self.entries == other.entries
+    }
+}
+
+impl<N: Total> Totals<N> {
+    /// Takes entries that are sorted by dot.
+    fn new(entries: Vec<(Dot, N)>) -> Self {
+        let mut totals = Totals { entries: SortedMap::from_sorted(entries), sum: 0 };
+        totals.sum = totals.lasts().map(|(_, total)| total.net()).sum();
+        totals
+    }
+
+    /// The entries of a replica.
+    fn of(&self, replica: ReplicaId) -> impl DoubleEndedIterator<Item = (&Dot, &N)> {
+        self.entries.range(Dot::new(replica, 0)..=Dot::new(replica, u64::MAX))
+    }
+
+    /// The latest total of a replica.
+    fn last(&self, replica: ReplicaId) -> Option<&N> {
+        self.of(replica).next_back().map(|(_, total)| total)
+    }
+
+    /// The last entry of each replica.
+    fn lasts(&self) -> impl Iterator<Item = (&Dot, &N)> {
+        let next = self.entries.keys().skip(1).map(|dot| Some(dot.replica)).chain([None]);
+        let entries = self.entries.iter().zip(next);
+        entries.filter_map(|(entry, next)| (Some(entry.0.replica) != next).then_some(entry))
+    }
+
+    fn by_replica(&self) -> impl Iterator<Item = (ReplicaId, i128)> {
+        self.lasts().map(|(dot, total)| (dot.replica, total.net()))
+    }
+
+    fn update(&mut self, cx: &mut Cx, f: impl FnOnce(&mut N)) {
+        let own: SmallVec<[Dot; 1]> = self.of(cx.author()).map(|(dot, _)| *dot).collect();
+        let mut total = N::default();
+        for dot in own {
+            cx.remove(dot);
+            total = self.entries.remove(&dot).unwrap_or_default();
+        }
+        self.sum -= total.net();
+        f(&mut total);
+        self.sum += total.net();
+        self.entries.insert(cx.add(), total);
+    }
+
+    /// Inserts or removes an entry, and updates the sum.
+    fn set(&mut self, dot: Dot, total: Option<N>) {
+        self.sum -= self.last(dot.replica).map_or(0, Total::net);
+        match total {
+            Some(total) => self.entries.insert(dot, total),
+            None => self.entries.remove(&dot),
+        };
+        self.sum += self.last(dot.replica).map_or(0, Total::net);
+    }
+
+    /// Joins a large counter, in one pass over both.
+    fn join_many(
+        &mut self,
+        ours: &CausalContext,
+        other: &Self,
+        theirs: &CausalContext,
+        changes: &mut Changes,
+    ) {
+        let (mut ours, mut theirs) = (ours.in_order(), theirs.in_order());
+        let mut all = Vec::with_capacity(self.entries.len().max(other.entries.len()));
+        let mut there = other.entries.iter().peekable();
+        let here = self.entries.iter().map(Some).chain([None]); // the end, after which come the others
+        for entry in here {
+            while let Some((dot, total)) = there.next_if(|new| entry.is_none_or(|entry| new.0 < entry.0)) {
+                if !ours.contains(*dot) {
+                    changes.add(*dot);
+                    all.push((*dot, total.clone()));
+                }
+            }
+            let Some((dot, total)) = entry else { break };
+            if there.next_if(|same| same.0 == dot).is_some() || !theirs.contains(*dot) {
+                all.push((*dot, total.clone()));
+            } else {
+                changes.remove(*dot);
+            }
+        }
+        *self = Totals::new(all);
+    }
+
+    /// The entries whose dots are in one of the spans. Costs the spans and what is returned.
+    fn within(&self, spans: impl Iterator<Item = Span>) -> impl Iterator<Item = (&Dot, &N)> {
+        let dots = |span: Span| Dot::new(span.replica, span.after + 1)..=Dot::new(span.replica, span.to);
+        spans.filter(|span| span.after < span.to).flat_map(move |span| self.entries.range(dots(span)))
+    }
+}
+
+impl<N: Total> DotStore for Totals<N> {
+    fn is_bottom(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    fn for_each_dot(&self, f: &mut dyn FnMut(Dot)) {
+        self.entries.keys().for_each(|dot| f(*dot));
+    }
+
+    fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
+        if !is_small_batch(other.entries.len(), self.entries.len()) {
+            return self.join_many(ours, other, theirs, changes);
+        }
+        let seen = self.within(theirs.iter_ranges()).map(|(dot, _)| *dot);
+        let gone: SmallVec<[Dot; 4]> = seen.filter(|dot| other.entries.get(dot).is_none()).collect();
+        for (dot, total) in other.entries.iter() {
+            if self.entries.get(dot).is_none() && !ours.contains(*dot) {
+                changes.add(*dot);
+                self.set(*dot, Some(total.clone()));
+            }
+        }
+        for dot in gone {
+            changes.remove(dot);
+            self.set(dot, None);
+        }
+    }
+
+    fn part(&self, wanted: &DotRanges) -> Self {
+        Totals::new(self.within(wanted.iter_ranges()).map(|(dot, total)| (*dot, total.clone())).collect())
+    }
+
+    fn end(&mut self, cx: &mut Cx) -> bool {
+        let gone = core::mem::take(self);
+        gone.entries.keys().for_each(|dot| cx.remove(*dot));
+        !gone.is_bottom()
+    }
+}
+
+impl<N: Encode> Encode for Totals<N> {
+    fn encode(&self, w: &mut Writer) {
+        w.u64(self.entries.len() as u64);
+        for (dot, total) in self.entries.iter() {
+            w.dot(*dot);
+            total.encode(w);
+        }
+    }
+}
+
+impl<N: Total + Decode> Decode for Totals<N> {
+    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let n = r.count(3)?;
+        let mut entries: Vec<(Dot, N)> = Vec::with_capacity(n);
+        for _ in 0..n {
+            let dot = r.dot()?;
+            if entries.last().is_some_and(|last| last.0 >= dot) {
+                return Err(r.invalid("totals must be sorted"));
+            }
+            entries.push((dot, N::decode(r)?));
+        }
+        Ok(Totals::new(entries))
+    }
+}

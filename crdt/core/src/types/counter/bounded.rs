@@ -1,0 +1,266 @@
+//! The bounded counter, which stays above a lower bound by giving each replica rights to decrement.
+
+use alloc::collections::BTreeMap;
+
+use crate::clock::context::{CausalContext, DotRanges};
+use crate::codec::{Decode, DecodeError, Encode, Reader, TypeName, Writer};
+use crate::dots::{Changes, Cx, DotStore};
+use crate::id::{Dot, ReplicaId};
+
+use super::{Total, Totals};
+
+/// A counter that never falls below `MIN`, even under concurrent edits. Use it for stock, seats or money.
+///
+/// Each replica holds *rights*: the amount that it may subtract without coordination. A replica gains rights
+/// by adding to the counter, and can pass them to another replica with [`transfer`](Self::transfer).
+///
+/// | Replica A | Replica B, concurrently | Merged result |
+/// |---|---|---|
+/// | add 2 | add 3 | increased by 5 |
+/// | take 2, with 2 rights | take 3, with 3 rights | decreased by 5 |
+/// | take 2, with 1 right | anything | A gets an error, even if the total is large enough |
+/// | transfer 2 to C | take 2 | both apply, and A cannot spend the transferred rights again |
+///
+/// The counter cannot be cleared, because other replicas may be using their rights. For the same reason, a
+/// map does not remove a key that holds a bounded counter. Each operation takes time proportional to the
+/// number of replicas, and of pairs of them that have transferred rights.
+///
+/// Source: Balegas and others, "Extending eventually consistent cloud databases for enforcing numeric
+/// invariants", 2015, which builds on the escrow method of O'Neil, 1986.
+///
+/// ```
+/// use crdt::counter::BoundedCounter;
+/// use crdt::replica::Replica;
+/// use crdt::ReplicaId;
+///
+/// let (shop, web) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
+/// let mut a: Replica<BoundedCounter> = Replica::new(shop);
+/// let mut b: Replica<BoundedCounter> = Replica::new(web);
+/// b.apply(&a.edit(0, |stock, cx| stock.add(10, cx)));
+/// b.apply(&a.edit(0, |stock, cx| stock.transfer(4, web, cx)));
+///
+/// // While disconnected, each replica can sell only as much as it has rights to.
+/// let (_, sold) = a.edit_with(0, |stock, cx| stock.take(6, cx));
+/// assert!(sold.is_ok());
+/// let (change, sold) = b.edit_with(0, |stock, cx| stock.take(3, cx));
+/// assert!(sold.is_ok());
+/// let (_, sold) = b.edit_with(0, |stock, cx| stock.take(2, cx));
+/// assert_eq!(sold.unwrap_err().have, 1);
+/// a.apply(&change);
+/// assert_eq!(a.value().get(), 1);
+/// ```
+#[derive(Clone, Default, PartialEq, Debug)]
+pub struct BoundedCounter<const MIN: i64 = 0>(Totals<Account>);
+
+/// What one replica did.
+#[derive(Clone, Default, PartialEq, Debug)]
+struct Account {
+    added: u64,
+    taken: u64,
+    /// To whom it handed how many rights.
+    sent: BTreeMap<ReplicaId, u64>,
+}
+
+impl Total for Account {
+    fn net(&self) -> i128 {
+        i128::from(self.added) - i128::from(self.taken)
+    }
+}
+
+/// The error returned when a replica tries to use more rights than it holds.
+///
+/// The counter is unchanged. Ask another replica to [`transfer`](BoundedCounter::transfer) some of its
+/// rights.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct NotEnoughRights {
+    /// The number of rights that the replica holds.
+    pub have: u64,
+    /// The number of rights that the operation needed.
+    pub want: u64,
+}
+
+messages! { NotEnoughRights {
+    NotEnoughRights { have, want } => "not enough rights: this replica has {have} and needs {want}; nothing was changed",
+} }
+
+impl<const MIN: i64> BoundedCounter<MIN> {
+    /// Adds `n` and gives the author `n` rights. Each replica's total of additions saturates at `u64::MAX`.
+    pub fn add(&mut self, n: u64, cx: &mut Cx) {
+        if n > 0 {
+            self.update(cx, |account| account.added = account.added.saturating_add(n));
+        }
+    }
+
+    /// Subtracts `n`, which uses up `n` of the author's rights.
+    ///
+    /// # Errors
+    /// Returns [`NotEnoughRights`] if the author has fewer than `n` rights.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
+    /// let (me, you) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
+    /// let mut a: Replica<BoundedCounter<10>> = Replica::new(me);
+    /// a.update(0, |stock, cx| stock.add(5, cx));
+    /// a.update(0, |stock, cx| stock.take(5, cx)).unwrap();
+    /// assert!(a.update(0, |stock, cx| stock.take(1, cx)).is_err());
+    /// assert_eq!(a.value().get(), 10);
+    /// ```
+    pub fn take(&mut self, n: u64, cx: &mut Cx) -> Result<(), NotEnoughRights> {
+        self.check(n, cx)?;
+        if n > 0 {
+            cx.spend_rights();
+            self.update(cx, |account| account.taken = account.taken.saturating_add(n));
+        }
+        Ok(())
+    }
+
+    /// Transfers `n` of the author's rights to the replica `to`.
+    ///
+    /// # Errors
+    /// Returns [`NotEnoughRights`] if the author has fewer than `n` rights.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
+    /// let (me, you) = (ReplicaId::from_u128(1), ReplicaId::from_u128(2));
+    /// let mut a: Replica<BoundedCounter<10>> = Replica::new(me);
+    /// a.update(0, |stock, cx| stock.add(5, cx));
+    /// a.update(0, |stock, cx| stock.transfer(2, you, cx)).unwrap();
+    /// assert_eq!((a.value().rights(me), a.value().rights(you)), (3, 2));
+    /// ```
+    pub fn transfer(&mut self, n: u64, to: ReplicaId, cx: &mut Cx) -> Result<(), NotEnoughRights> {
+        self.check(n, cx)?;
+        if n > 0 && !cx.holds_rights_of(to) {
+            cx.spend_rights();
+            self.update(cx, |account| {
+                let sent = account.sent.entry(to).or_default();
+                *sent = sent.saturating_add(n);
+            });
+        }
+        Ok(())
+    }
+
+    /// Returns the value: `MIN` plus all additions, minus all subtractions.
+    ///
+    /// The result saturates at `i64::MAX`. It is also clamped to `MIN`, which matters when a subtraction
+    /// arrives before the addition that it depends on.
+    pub fn get(&self) -> i64 {
+        self.0.sum.saturating_add(MIN.into()).clamp(MIN.into(), i64::MAX.into()) as i64
+    }
+
+    /// Returns the rights of `replica`: the amount that it may subtract.
+    pub fn rights(&self, replica: ReplicaId) -> u64 {
+        self.rights_of(|holder| holder == replica)
+    }
+
+    /// Returns the rights of a site, which all of its replica ids share. In a document of a `Peer`, pass
+    /// `Peer::site`; the rights of a single id mean nothing there, because each start takes a new one.
+    ///
+    /// ```
+    /// # use crdt::{ReplicaId, counter::BoundedCounter, replica::Replica};
+    /// let site = 7 << 64;
+    /// let mut a: Replica<BoundedCounter> = Replica::new(ReplicaId::from_u128(site + 1));
+    /// a.update(0, |stock, cx| stock.add(5, cx));
+    /// assert_eq!(a.value().site_rights(ReplicaId::from_u128(site)), 5);
+    /// ```
+    pub fn site_rights(&self, site: ReplicaId) -> u64 {
+        self.rights_of(|holder| holder.has_site(site))
+    }
+
+    /// The combined rights of a group of replicas. One of them may have spent those of another.
+    fn rights_of(&self, is_in_group: impl Fn(ReplicaId) -> bool) -> u64 {
+        let mut rights: i128 = 0;
+        for (dot, account) in self.0.lasts() {
+            let is_own = is_in_group(dot.replica);
+            if is_own {
+                rights = rights.saturating_add(account.net());
+            }
+            for (_, n) in account.sent.iter().filter(|(to, _)| is_in_group(**to) != is_own) {
+                rights = rights.saturating_add(if is_own { -i128::from(*n) } else { i128::from(*n) });
+            }
+        }
+        u64::try_from(rights.max(0)).unwrap_or(u64::MAX)
+    }
+
+    /// Iterates over each replica's additions minus its subtractions, in order of replica id.
+    pub fn by_replica(&self) -> impl Iterator<Item = (ReplicaId, i64)> {
+        self.0
+            .by_replica()
+            .map(|(replica, net)| (replica, net.clamp(i64::MIN.into(), i64::MAX.into()) as i64))
+    }
+
+    fn check(&self, want: u64, cx: &Cx) -> Result<(), NotEnoughRights> {
+        let have = self.rights_of(|holder| cx.holds_rights_of(holder));
+        if want > have { Err(NotEnoughRights { have, want }) } else { Ok(()) }
+    }
+
+    fn update(&mut self, cx: &mut Cx, change: impl FnOnce(&mut Account)) {
+        self.0.update(cx, change);
+    }
+}
+
+impl<const MIN: i64> DotStore for BoundedCounter<MIN> {
+    fn is_bottom(&self) -> bool {
+        self.0.is_bottom()
+    }
+
+    fn for_each_dot(&self, f: &mut dyn FnMut(Dot)) {
+        self.0.for_each_dot(f);
+    }
+
+    fn join(&mut self, ours: &CausalContext, other: &Self, theirs: &CausalContext, changes: &mut Changes) {
+        self.0.join(ours, &other.0, theirs, changes);
+    }
+
+    fn part(&self, wanted: &DotRanges) -> Self {
+        BoundedCounter(self.0.part(wanted))
+    }
+
+    /// Does nothing: what was added here may have been taken elsewhere.
+    fn end(&mut self, _: &mut Cx) -> bool {
+        false
+    }
+}
+
+impl<const MIN: i64> Encode for BoundedCounter<MIN> {
+    fn encode(&self, w: &mut Writer) {
+        self.0.encode(w);
+    }
+
+    fn write_type_name(name: &mut TypeName) {
+        name.with_number("BoundedCounter", MIN);
+    }
+}
+
+impl<const MIN: i64> Decode for BoundedCounter<MIN> {
+    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Decode::decode(r).map(BoundedCounter)
+    }
+}
+
+impl Encode for Account {
+    fn encode(&self, w: &mut Writer) {
+        w.u64(self.added);
+        w.u64(self.taken);
+        w.u64(self.sent.len() as u64);
+        for (to, n) in &self.sent {
+            w.replica(*to);
+            w.u64(*n);
+        }
+    }
+}
+
+impl Decode for Account {
+    fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let (added, taken) = (r.u64()?, r.u64()?);
+        let mut sent: BTreeMap<ReplicaId, u64> = BTreeMap::new();
+        for _ in 0..r.count(2)? {
+            let (to, n) = (r.replica()?, r.u64()?);
+            if n == 0 || sent.last_key_value().is_some_and(|(last, _)| *last >= to) {
+                return Err(r.invalid("transfers must be sorted by replica and non-zero"));
+            }
+            sent.insert(to, n);
+        }
+        Ok(Account { added, taken, sent })
+    }
+}

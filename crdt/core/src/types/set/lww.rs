@@ -1,0 +1,96 @@
+//! The last-writer-wins set.
+
+use core::fmt::Debug;
+
+use crate::clock::context::{CausalContext, DotRanges};
+use crate::clock::version::VersionVector;
+use crate::codec::{Decode, DecodeError, Encode, Reader, Writer};
+use crate::dots::{Changes, Cx, DotMap, DotStore, is_within, wraps_store};
+use crate::id::Dot;
+use crate::types::register::LwwRegister;
+
+/// A last-writer-wins set. For each member, the insertion or removal with the latest timestamp wins.
+///
+/// | Replica A | Replica B, concurrently | Merged result |
+/// |---|---|---|
+/// | insert `x` at time 5 | remove `x` at time 7 | `x` is absent |
+/// | insert `x` at time 7 | remove `x` at time 5 | `x` is present |
+/// | insert `x` at time 5 | remove `x` at time 5 | the edit of the greater replica id wins |
+///
+/// A removal leaves a tombstone. It is dropped when the member is inserted again, or by the first edit of any
+/// kind after all replicas have [garbage-collected](crate::replica::Replica::collect_garbage) it. Each
+/// operation takes `O(log n)` time.
+///
+/// Source: Shapiro and others, 2011.
+///
+/// ```
+/// use crdt::replica::Replica;
+/// use crdt::set::LwwSet;
+/// use crdt::ReplicaId;
+///
+/// let mut a: Replica<LwwSet<&str>> = Replica::new(ReplicaId::from_u128(1));
+/// let mut b = Replica::new(ReplicaId::from_u128(2));
+/// b.apply(&a.edit(1_000, |set, cx| set.insert("tea", cx)));
+/// let removed = a.edit(3_000, |set, cx| set.remove(&"tea", cx));
+/// let inserted = b.edit(2_000, |set, cx| set.insert("tea", cx));
+/// a.apply(&inserted);
+/// b.apply(&removed);
+/// assert!(!a.value().contains(&"tea") && !b.value().contains(&"tea"));
+/// ```
+#[derive(Clone, PartialEq, Debug)]
+pub struct LwwSet<E: Ord + Clone + Debug>(pub(crate) DotMap<E, LwwRegister<bool>>);
+
+impl<E: Ord + Clone + Debug> Default for LwwSet<E> {
+    fn default() -> Self {
+        LwwSet(Default::default())
+    }
+}
+
+impl<E: Ord + Clone + Debug> LwwSet<E> {
+    /// Inserts a member.
+    pub fn insert(&mut self, member: E, cx: &mut Cx) {
+        self.0.update(member, cx, |is_in, cx| is_in.set(true, cx));
+    }
+
+    /// Removes a member, and returns `true` if it was present.
+    pub fn remove(&mut self, member: &E, cx: &mut Cx) -> bool {
+        let was_in = self.contains(member);
+        if was_in {
+            self.0.update(member.clone(), cx, |is_in, cx| is_in.set(false, cx));
+        }
+        was_in
+    }
+
+    /// Returns `true` if the set contains `member`.
+    pub fn contains(&self, member: &E) -> bool {
+        self.0.get(member).and_then(LwwRegister::get) == Some(&true)
+    }
+
+    /// Returns the number of members, in `O(n)` time.
+    pub fn len(&self) -> usize {
+        self.iter().count()
+    }
+
+    /// Returns `true` if the set has no members.
+    pub fn is_empty(&self) -> bool {
+        self.iter().next().is_none()
+    }
+
+    /// Iterates over the members in ascending order.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &E> {
+        self.0.iter().filter(|(_, is_in)| is_in.get() == Some(&true)).map(|(member, _)| member)
+    }
+}
+
+wraps_store!(
+    [E: Ord + Clone + Debug] LwwSet<E>,
+    [E: Ord + Clone + Debug + Encode],
+    [E: Ord + Clone + Debug + Decode],
+    |members: &mut DotMap<E, LwwRegister<bool>>, since: &VersionVector, stable: &VersionVector, cx: &mut Cx| {
+        members.expire_each(since, stable, cx, |is_in, cx| {
+            if is_in.get() == Some(&false) && is_within(is_in, stable) {
+                is_in.end(cx);
+            }
+        });
+    }
+);

@@ -1,0 +1,7 @@
+//! Helpers for the parts of `crdt`: the macro for error messages, sorts and sorted collections.
+
+#[macro_use]
+pub(crate) mod error_macro;
+pub(crate) mod ranked_set;
+pub mod sort;
+pub mod sorted_map;

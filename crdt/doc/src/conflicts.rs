@@ -1,0 +1,404 @@
+//! Finds the conflicts that [`Doc::conflicts`] and [`Change::conflicts`] report.
+//!
+//! This file covers registers, moves, and edits that survive a concurrent removal. `conflicts/marks.rs`
+//! covers rich text, `conflicts/removed_parent.rs` covers edits inside removed tree nodes and list elements,
+//! and `conflicts/deleted_key.rs` covers deleted and replaced keys.
+//!
+//! Conflicts are derived from the state, so all replicas report the same ones, whatever the order of their
+//! merges. A removal leaves only an entry in the removal log. An edit is known to have survived a removal if
+//! both removed the same earlier value. A dot that several events removed is called *contested*.
+//!
+//! [`Change::conflicts`]: super::Change::conflicts
+
+mod deleted_key;
+pub(super) mod marks;
+pub(super) mod removed_parent;
+pub(super) mod removers;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crdt_core::context::DotRanges;
+use crdt_core::dots::{DotSet, DotStore, RemovalLog};
+use crdt_core::flag::DwFlag;
+use crdt_core::register::LwwRegister;
+use crdt_core::tree::Parent;
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, Hlc, Span};
+
+use crate::text::Text;
+
+use super::events::recorder::Recorder;
+use super::events::{Candidate, Conflict, Rule};
+use super::path::{ContainerType, Path};
+use super::state::container::Container;
+use super::state::list::List;
+use super::state::tree::TreeState;
+use super::{Doc, Scalar};
+
+/// The elements or nodes that a merge moved in one list or tree, and the nodes whose moves were ignored
+/// before it because they formed a cycle.
+#[derive(Clone, Default, Debug)]
+pub(super) struct Moved {
+    pub(super) placed: BTreeSet<Dot>,
+    pub(super) gave_way: BTreeSet<Dot>,
+}
+
+impl Doc {
+    /// The conflicts that a recorded transaction or merge created, sorted by path, and those of the `contested`
+    /// dots that may lead to more reports later.
+    pub(super) fn new_conflicts(
+        &self,
+        recorder: &Recorder,
+        contested: &DotRanges,
+    ) -> (Vec<Conflict>, DotRanges) {
+        let mut conflicts = Vec::new();
+        for path in recorder.touched() {
+            if let Some(container) = self.container(path.keys()) {
+                conflicts.extend(self.leaf_conflicts(path, container, Some(&recorder.new_events)));
+            }
+        }
+        for (path, moved) in &recorder.moved {
+            if let Some(container) = self.container(path.keys()) {
+                conflicts.extend(self.move_conflicts(path, container, Some(moved)));
+            }
+        }
+        for (path, changes) in recorder.new_marks() {
+            conflicts.extend(self.new_mark_conflicts(path, changes));
+        }
+        let (of_removals, unsettled) = self.removal_conflicts(contested);
+        conflicts.extend(of_removals);
+        conflicts.extend(self.new_removed_parent_conflicts(recorder));
+        conflicts.extend(self.new_deleted_key_conflicts(recorder));
+        sort_by_path(&mut conflicts);
+        (conflicts, unsettled)
+    }
+
+    /// The conflicts in a register, disable-wins flag or remove-wins set. With `new_events`, conflicts
+    /// between adding and removing are only reported if they involve one of those events.
+    pub(super) fn leaf_conflicts(
+        &self,
+        path: &Path,
+        container: &Container,
+        new_events: Option<&DotRanges>,
+    ) -> Vec<Conflict> {
+        match container {
+            // Replicas that create the same text concurrently all write its placeholder, and agree.
+            Container::Register(register)
+                if register
+                    .candidates()
+                    .all(|(_, _, value)| matches!(value, Scalar::Str(s) if s.is_empty()))
+                    && self.is_kept_text(&path.beside(ContainerType::Text)) =>
+            {
+                Vec::new()
+            }
+            Container::Register(register) => self
+                .last_writer_conflict(path, None, candidates(register, Scalar::clone))
+                .into_iter()
+                .collect(),
+            Container::DwFlag(flag) => self
+                .remove_wins_conflict(path, &flag.0, [true, false].map(Scalar::from), new_events)
+                .into_iter()
+                .collect(),
+            Container::RwSet(set) => {
+                let values = |member: &Scalar| [member.clone(), Scalar::Null];
+                let met = |(member, is_in): (&Scalar, &DwFlag)| {
+                    self.remove_wins_conflict(path, &is_in.0, values(member), new_events)
+                };
+                let Some(events) = new_events else { return set.0.iter().filter_map(met).collect() };
+                let members = set.0.find(events.iter_ranges(), |dot| events.contains(dot));
+                members.into_iter().filter_map(|member| met((member, set.0.get(member)?))).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// The conflict of adding and removing where removing wins; `values` are the values to report for each.
+    fn remove_wins_conflict(
+        &self,
+        path: &Path,
+        (added, removed): &(DotSet, DotSet),
+        [of_added, of_removed]: [Scalar; 2],
+        new_events: Option<&DotRanges>,
+    ) -> Option<Conflict> {
+        let all = || added.iter().chain(removed.iter()).map(|(dot, ())| dot);
+        if new_events.is_some_and(|new_events| !all().any(|dot| new_events.contains(dot))) {
+            return None;
+        }
+        let of =
+            |value: &Scalar, dot: Dot| Candidate { value: value.clone(), author: dot.replica, stamp: None };
+        let losers: Vec<Candidate> = added.iter().rev().map(|(dot, ())| of(&of_added, dot)).collect();
+        let winner = of(&of_removed, removed.iter().next_back().filter(|_| !losers.is_empty())?.0);
+        let path = self.pointer(path)?;
+        Some(Conflict { path, mark: None, item: None, rule: Rule::RemovalWins, winner, losers })
+    }
+
+    /// The conflicts of moves in the list or tree at a path; with `moved`, only the new ones.
+    pub(super) fn move_conflicts(
+        &self,
+        path: &Path,
+        container: &Container,
+        moved: Option<&Moved>,
+    ) -> Vec<Conflict> {
+        match container {
+            Container::List(list) => {
+                let all = || list.moved().collect();
+                let elements = moved.map_or_else(all, |moved| moved.placed.clone());
+                elements.into_iter().filter_map(|element| self.list_conflict(path, list, element)).collect()
+            }
+            Container::Tree(tree) => {
+                let all = || tree.placed().collect();
+                let placed = moved.map_or_else(all, |moved| moved.placed.clone());
+                let met = placed.iter().filter_map(|node| self.tree_conflict(path, tree, *node));
+                let is_new = |node: &Dot| {
+                    moved.is_none_or(|moved| moved.placed.contains(node) || !moved.gave_way.contains(node))
+                };
+                let cycles =
+                    tree.gave_way().filter(is_new).filter_map(|node| self.cycle_conflict(path, tree, node));
+                met.chain(cycles).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    fn list_conflict(&self, path: &Path, list: &List, element: Dot) -> Option<Conflict> {
+        let moves = list.moves(element).filter(|moves| moves.candidates().nth(1).is_some())?;
+        let order: &Text = self.texts.get(path)?;
+        list.place(order, element).filter(|(_, here)| *here)?;
+        let index = |slot: &Dot| list.index_of(order, *slot).map_or(Scalar::Null, |i| Scalar::from(i as i64));
+        self.last_writer_conflict(path, Some(element), candidates(moves, index))
+    }
+
+    fn tree_conflict(&self, path: &Path, tree: &TreeState, node: Dot) -> Option<Conflict> {
+        let moves = tree.moves(node).filter(|moves| moves.len() > 1)?;
+        self.last_writer_conflict(
+            path,
+            Some(node),
+            moves.into_iter().map(|(dot, at, parent)| moved(dot, at, parent)),
+        )
+    }
+
+    /// The move that gave way because it would have closed a cycle.
+    fn cycle_conflict(&self, path: &Path, tree: &TreeState, node: Dot) -> Option<Conflict> {
+        let (dot, stamp, wanted) = tree.moves(node)?.into_iter().next()?;
+        let above = match wanted {
+            Parent::Node(parent) => tree.path_to_top(parent).take_while(|above| *above != node).collect(),
+            Parent::Root | Parent::Trash => Vec::new(),
+        };
+        let last = |above: Dot| tree.moves(above)?.into_iter().next().map(|(dot, stamp, _)| (stamp, dot));
+        let (at, by) = above.into_iter().filter_map(last).max()?;
+        let winner = moved(by, at, tree.parent_of(node)?);
+        let losers = vec![moved(dot, stamp, wanted)];
+        Some(Conflict {
+            path: self.pointer(path)?,
+            mark: None,
+            item: Some(node),
+            rule: Rule::Circle,
+            winner,
+            losers,
+        })
+    }
+
+    fn last_writer_conflict(
+        &self,
+        path: &Path,
+        item: Option<Dot>,
+        mut all: impl Iterator<Item = Candidate>,
+    ) -> Option<Conflict> {
+        let (winner, losers) = (all.next()?, all.collect::<Vec<_>>());
+        if losers.is_empty() {
+            return None;
+        }
+        Some(Conflict { path: self.pointer(path)?, mark: None, item, rule: Rule::Later, winner, losers })
+    }
+
+    /// The contested dots that a merge may have affected. Besides the newly contested ones, these include
+    /// dots removed by a write that was hidden before and is visible now.
+    pub(super) fn contested_in(&mut self, recorder: &Recorder) -> DotRanges {
+        let mut contested = recorder.contested.clone();
+        if let Some(known) = self.observers.contested().filter(|known| !known.is_empty()) {
+            for path in recorder.touched() {
+                let Some(container) = self.container(path.keys()) else { continue };
+                for (dot, _) in shown_by(container, recorder.members(path)) {
+                    contested
+                        .extend(&self.removals.of(dot).map(|ended| ended.meet(known)).unwrap_or_default());
+                }
+            }
+        }
+        if !contested.is_empty() || self.has_lost_elements(recorder) {
+            self.observers.index_removals(&self.removals, self.graph.version());
+        }
+        if let Some(known) = self.observers.contested().filter(|known| !known.is_empty()) {
+            // If an edit meets one more removal, all of its removals are reported.
+            for (edit, _) in self.edits_and_removals(&contested, &mut DotRanges::new()).into_keys() {
+                contested.extend(&self.removals.of(edit).map(|ended| ended.meet(known)).unwrap_or_default());
+            }
+        }
+        contested
+    }
+
+    /// Finds the edits that survived a concurrent removal. Also returns the `contested` dots that may lead to
+    /// more reports.
+    pub(super) fn removal_conflicts(&self, contested: &DotRanges) -> (Vec<Conflict>, DotRanges) {
+        let mut unsettled = DotRanges::new();
+        let mut found: BTreeMap<Dot, Vec<Dot>> = BTreeMap::new();
+        for ((edit, removal), both) in self.edits_and_removals(contested, &mut unsettled) {
+            unsettled.extend(&both);
+            found.entry(edit).or_default().push(removal);
+        }
+        let told = found.into_iter().filter_map(|(edit, removals)| {
+            let (path, value) = self.shown_of(edit)?;
+            let lost = if path.is_flag() { Scalar::from(false) } else { Scalar::Null };
+            let of = |dot: &Dot| Candidate { value: lost.clone(), author: dot.replica, stamp: None };
+            Some(Conflict {
+                path: self.pointer(&path).filter(|_| self.is_in_view(&path) && !self.is_overridden(&path))?,
+                mark: None,
+                item: None,
+                rule: Rule::EditStays,
+                winner: Candidate { value, author: edit.replica, stamp: None },
+                losers: removals.iter().rev().map(of).collect(),
+            })
+        });
+        (told.collect(), unsettled)
+    }
+
+    /// The entries of the removal log that name any of these dots. Scans the log unless its index is current.
+    fn removals_naming(&self, dots: &DotRanges) -> Vec<(Dot, &DotRanges)> {
+        match self.observers.removers().filter(|index| index.is_current(self.graph.version())) {
+            Some(index) => {
+                index.of(dots).into_iter().filter_map(|by| Some((by, self.removals.of(by)?))).collect()
+            }
+            None => self.removals.iter().filter(|(_, ended)| ended.intersects(dots)).collect(),
+        }
+    }
+
+    /// Pairs each edit whose value still exists with the concurrent pure removals that removed the same dots.
+    /// Dots that two edits removed are added to `unsettled`, because one of those edits may yet be removed.
+    fn edits_and_removals(
+        &self,
+        contested: &DotRanges,
+        unsettled: &mut DotRanges,
+    ) -> BTreeMap<(Dot, Dot), DotRanges> {
+        if contested.is_empty() {
+            return BTreeMap::new();
+        }
+        let mut all: Vec<(Span, Dot)> = Vec::new();
+        for (by, ended) in self.removals_naming(contested) {
+            all.extend(ended.meet(contested).iter_ranges().map(|span| (span, by)));
+        }
+        all.lean_sort_unstable_by_key(|(span, by)| (span.replica, span.after, *by));
+        let mut pairs: BTreeMap<(Dot, Dot), DotRanges> = BTreeMap::new();
+        let (mut kinds, mut open) = (BTreeMap::new(), Vec::<(Span, Dot)>::new());
+        let mut is_edit = |by: Dot| *kinds.entry(by).or_insert_with(|| self.leaf_of(by).is_some());
+        for (span, by) in all {
+            open.retain(|(other, _)| other.replica == span.replica && other.to > span.after);
+            for (with, other) in &open {
+                let both = Span { to: span.to.min(with.to), ..span };
+                match (is_edit(by), is_edit(*other)) {
+                    (true, false) => pairs.entry((by, *other)).or_default().insert_span(both),
+                    (false, true) => pairs.entry((*other, by)).or_default().insert_span(both),
+                    (true, true) => unsettled.insert_span(both),
+                    (false, false) => {}
+                }
+            }
+            open.push((span, by));
+        }
+        let is_removal = |by: Dot| !self.removals.removed().contains(by);
+        pairs.retain(|(edit, removal), _| is_removal(*removal) && !self.graph.saw(*edit, *removal));
+        pairs
+    }
+
+    /// The innermost container that holds the value written by an event.
+    pub(super) fn leaf_of(&self, event: Dot) -> Option<(Path, &Container)> {
+        let events: DotRanges = core::iter::once(Span::from(event)).collect();
+        let (mut path, mut children) = (Path::default(), &self.root);
+        loop {
+            let key = children.keys_within(&events).into_iter().next()?;
+            let container = children.get(&key)?;
+            path.push(key);
+            match container.children() {
+                Some(below) => children = below,
+                None => return Some((path, container)),
+            }
+        }
+    }
+
+    /// What an event wrote, as conflicts report it.
+    pub(super) fn written_by(&self, event: Dot) -> Option<Scalar> {
+        self.shown_of(event).map(|(_, value)| value)
+    }
+
+    /// What an event wrote, as far as it is shown.
+    fn shown_of(&self, event: Dot) -> Option<(Path, Scalar)> {
+        let (path, container) = self.leaf_of(event)?;
+        let value = match container {
+            Container::Flag(flag) => Scalar::from(flag.is_enabled()),
+            Container::Set(set) => set.member_of(event)?.clone(),
+            Container::Counter(counter) => Scalar::from(counter.get()),
+            Container::Values(register) => register.candidates().find(|(dot, _)| *dot == event)?.1.clone(),
+            container => {
+                let members = match container {
+                    Container::RwSet(set) => set.0.find(core::iter::once(event.into()), |dot| dot == event),
+                    _ => Vec::new(),
+                };
+                shown_by(container, members.into_iter()).into_iter().find(|(dot, _)| *dot == event)?.1
+            }
+        };
+        Some((path, value))
+    }
+}
+
+/// The visible values of a container with their events, for types in which one value can hide another.
+/// Of a set, only `members` are looked at.
+fn shown_by<'a>(container: &Container, members: impl Iterator<Item = &'a Scalar>) -> Vec<(Dot, Scalar)> {
+    let best = |all: &mut dyn Iterator<Item = (Dot, &i64)>, best: Option<&i64>| {
+        all.filter(|(_, n)| Some(*n) == best).map(|(dot, n)| (dot, Scalar::from(*n))).collect()
+    };
+    let added = |(added, removed): &(DotSet, DotSet), value: &Scalar| {
+        let dots = added.iter().filter(|_| removed.is_bottom());
+        dots.map(|(dot, ())| (dot, value.clone())).collect::<Vec<_>>()
+    };
+    match container {
+        Container::Register(register) => {
+            register.latest().map(|(dot, _, value)| (dot, value.clone())).into_iter().collect()
+        }
+        Container::Max(register) => best(&mut register.candidates(), register.get()),
+        Container::Min(register) => best(&mut register.candidates(), register.get()),
+        Container::DwFlag(flag) => added(&flag.0, &true.into()),
+        Container::RwSet(set) => {
+            members.filter_map(|member| Some(added(&set.0.get(member)?.0, member))).flatten().collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn candidates<T: Clone + PartialEq + core::fmt::Debug>(
+    register: &LwwRegister<T>,
+    value: impl Fn(&T) -> Scalar,
+) -> impl Iterator<Item = Candidate> {
+    let of = move |(dot, stamp, at): (Dot, Hlc, &T)| Candidate {
+        value: value(at),
+        author: dot.replica,
+        stamp: Some(stamp),
+    };
+    register.candidates().map(of)
+}
+
+/// A move of a node: the id of the parent as in the rows of the tree, `top`, or null for a removal.
+fn moved(dot: Dot, stamp: Hlc, parent: Parent) -> Candidate {
+    let value = match parent {
+        Parent::Root => Scalar::from("top"),
+        Parent::Trash => Scalar::Null,
+        Parent::Node(node) => Scalar::from(super::state::tree::id_of(node)),
+    };
+    Candidate { value, author: dot.replica, stamp: Some(stamp) }
+}
+
+/// All dots that more than one event has removed. Scans the removal log.
+pub(super) fn contested_dots(removals: &RemovalLog) -> DotRanges {
+    RemovalLog::default().ended_twice(&DotRanges::new(), removals)
+}
+
+/// Sorts conflicts by path, keeping the order of those with the same path.
+pub(super) fn sort_by_path(conflicts: &mut [Conflict]) {
+    conflicts.lean_sort_by(|a, b| a.path.cmp(&b.path));
+}

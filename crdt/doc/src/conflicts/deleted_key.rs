@@ -1,0 +1,115 @@
+//! Finds the edits and values that lost against the concurrent [deletion](crate::MapMut::delete) or
+//! replacement of a key.
+//!
+//! Both remove all that they have seen, so whatever is left in another generation of the key was written
+//! concurrently, and is lost.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use crdt_core::Dot;
+use crdt_core::util::sort::{LeanCollect, LeanSort};
+
+use crate::events::recorder::Recorder;
+use crate::events::{Candidate, Conflict, Rule};
+use crate::path::{ContainerType, Key, Name, Path};
+use crate::state::container::Container;
+use crate::state::generation::is_deleted;
+use crate::{Doc, Value};
+
+impl Doc {
+    /// The conflicts of all deleted keys.
+    pub(crate) fn deleted_key_conflicts(&self) -> Vec<Conflict> {
+        let mut deleted: BTreeSet<_> =
+            self.texts.paths().filter_map(|text| self.deleted_on(text)).lean_collect();
+        self.root.walk(&Path::default(), &mut |path, siblings, key, _| {
+            let is_deleted = is_deleted(Some(siblings), key);
+            if is_deleted {
+                deleted.insert((path.clone(), key.name.clone()));
+            }
+            !is_deleted
+        });
+        self.losses(deleted).into_iter().map(|(conflict, _)| conflict).collect()
+    }
+
+    /// The conflicts of this kind that a merge created.
+    pub(crate) fn new_deleted_key_conflicts(&self, recorder: &Recorder) -> Vec<Conflict> {
+        if recorder.new_events.is_empty() {
+            return Vec::new();
+        }
+        let mut deleted = BTreeSet::new();
+        deleted.extend(recorder.touched().chain(recorder.texts()).filter_map(|path| self.deleted_on(path)));
+        deleted.extend(recorder.ended_generations(self));
+        let lost = self.losses(deleted).into_iter();
+        let is_new = |event: &Dot| recorder.new_events.contains(*event);
+        lost.filter(|(_, events)| events.iter().any(is_new)).map(|(conflict, _)| conflict).collect()
+    }
+
+    /// The conflicts of these hidden generations, each with the events involved.
+    fn losses(&self, hidden: BTreeSet<(Path, Name)>) -> Vec<(Conflict, Vec<Dot>)> {
+        let (mut found, mut contested) = (Vec::new(), BTreeSet::new());
+        for (map, name) in &hidden {
+            let Some(key) = name.as_str() else { continue };
+            let current = self.current_name(map, key);
+            if self.whole_value(map, &current).is_none() || self.rival(map, name, &current).is_none() {
+                found.extend(self.lost_under(map, name));
+            } else if contested.insert((map, key)) {
+                found.extend(self.replacement_conflict(map, key));
+            }
+        }
+        found
+    }
+
+    /// The conflict between the values that were written to a key concurrently, if one was a replacement.
+    fn replacement_conflict(&self, map: &Path, key: &str) -> Option<(Conflict, Vec<Dot>)> {
+        let current = self.current_name(map, key);
+        let (event, winner) = self.whole_value(map, &current)?;
+        let names = self.generation_names(map, key);
+        let mut rivals: Vec<_> = names.iter().filter_map(|name| self.rival(map, name, &current)).collect();
+        rivals.lean_sort_by_key(|(_, rival)| Reverse((rival.stamp, rival.author)));
+        let (mut events, losers): (Vec<Dot>, Vec<Candidate>) = rivals.into_iter().unzip();
+        events.push(event);
+        let path = self.pointer(&map.child(Key::generation_of(key)))?;
+        Some((Conflict { path, mark: None, item: None, rule: Rule::Later, winner, losers }, events))
+    }
+
+    /// The whole value of a hidden generation, unless only deletions separate it from the current one.
+    fn rival(&self, map: &Path, name: &Name, current: &Name) -> Option<(Dot, Candidate)> {
+        let is_rival = name.generation().replacement() != current.generation().replacement();
+        is_rival.then(|| self.whole_value(map, name))?
+    }
+
+    /// The value of a generation and the event that wrote it, if it is a plain value or a replacement that no
+    /// later one has seen. A map or list is given as JSON.
+    fn whole_value(&self, map: &Path, name: &Name) -> Option<(Dot, Candidate)> {
+        let shown = map.child(self.first_visible(map, name)?);
+        let generation = name.generation();
+        let started = generation.replacement().map(|(stamp, _)| stamp);
+        let (event, stamp) = match self.container(shown.keys()) {
+            Some(Container::Register(register)) if !self.is_kept_text(&shown.beside(ContainerType::Text)) => {
+                register.latest().map(|(event, stamp, _)| (event, started.max(Some(stamp))))?
+            }
+            _ => {
+                let register = self.container(map.child(Key::generation_of(name.as_str()?)).keys());
+                let Container::Generation(register) = register? else { return None };
+                let (event, _) = register.candidates().find(|(_, other)| **other == generation)?;
+                generation.is_replacement().then_some((event, started))?
+            }
+        };
+        let value = match self.value_of(&shown)? {
+            Value::Scalar(scalar) => scalar,
+            container => container.to_string().into(),
+        };
+        Some((event, Candidate { value, author: event.replica, stamp }))
+    }
+
+    /// The edits that are left in the deleted generation `name` of a key of `map`, with the events involved.
+    fn lost_under(&self, map: &Path, name: &Name) -> Option<(Conflict, Vec<Dot>)> {
+        let register = map.child(Key::generation_of(name.as_str()?));
+        let Container::Generation(generations) = self.container(register.keys())? else { return None };
+        let (deletion, _) = generations.candidates().max_by_key(|(dot, generation)| (**generation, *dot))?;
+        let mut lost = self.left_in(map, name);
+        lost.retain(|(edit, _)| !self.forgotten().contains(*edit));
+        self.loss(&register, None, deletion, lost)
+    }
+}

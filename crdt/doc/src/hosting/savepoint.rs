@@ -1,0 +1,39 @@
+//! [`Savepoint`]: the local state of a [`Doc`] that a rollback cannot rebuild from stored deltas.
+
+use crdt_core::VersionVector;
+
+use crate::Doc;
+use crate::events::observers::checkpoint::Checkpoint;
+
+/// The observers and the garbage collection horizon of a document before an edit.
+#[derive(Debug)]
+pub struct Savepoint {
+    observers: Checkpoint,
+    /// The steps of a history are stored with the deltas, but there may be none yet.
+    keeps_history: bool,
+    horizon: VersionVector,
+}
+
+impl Savepoint {
+    pub fn before_edit(doc: &mut Doc) -> Self {
+        Savepoint {
+            observers: doc.observers.checkpoint(),
+            keeps_history: doc.keeps_history(),
+            horizon: doc.forgotten().clone(),
+        }
+    }
+
+    /// Accepts the edit, and tells the subscribers what changed.
+    pub fn commit(self, doc: &mut Doc) {
+        doc.observers.commit(self.observers);
+    }
+
+    /// Moves the saved state into a document that was rebuilt as it was before the edit.
+    pub fn restore(self, doc: &mut Doc) {
+        doc.forget(&self.horizon);
+        doc.observers.restore(self.observers);
+        if self.keeps_history {
+            doc.keep_history();
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Handles clock skew: [`apply_until`](crdt_core::Replicated::apply_until) rejects events whose timestamps are
+//! too far in the future, and [`part_until`](crdt_core::Replicated::part_until) extracts the rest of their delta.
+
+use std::collections::BTreeMap;
+
+use crdt_core::context::DotRanges;
+use crdt_core::{ApplyError, Delta, Dot, Hlc, ReplicaId, Replicated, Span};
+
+use crate::Doc;
+use crate::events::observers::Observers;
+use crate::state::container::{Children, Container};
+
+/// An edit that has to sort after one from the future is stamped up to [`Hlc::MAX_STEP`] after it, so a delta
+/// may run ahead of the document by that much for each of its events. This caps the number of such steps,
+/// because a delta can claim any number of events.
+const MAX_STEPS: u64 = 16;
+
+/// How often the acceptable part of a delta is shrunk in search of a consistent state before giving up.
+const MAX_ROUNDS: usize = 64;
+
+impl Doc {
+    /// Checks that no new event in `children`, the fragment of `delta`, is stamped later than allowed.
+    pub(crate) fn validate_timestamps(
+        &self,
+        delta: &Delta,
+        children: &Children,
+        latest_ms: u64,
+    ) -> Result<(), ApplyError> {
+        let future = self.future_events(delta.events(), children, latest_ms);
+        if future.is_empty() {
+            return Ok(());
+        }
+        let mut stamps: BTreeMap<ReplicaId, Hlc> = BTreeMap::new();
+        future.into_iter().for_each(|(dot, stamp)| stamps.entry(dot.replica).or_default().observe(stamp));
+        Err(ApplyError::Early(stamps))
+    }
+
+    /// The new events in `children` that are stamped later than allowed, for a delta with `events` events.
+    fn future_events(&self, events: u64, children: &Children, latest_ms: u64) -> Vec<(Dot, Hlc)> {
+        let mut future = Vec::new();
+        if latest_ms < u64::MAX {
+            each_stamp(children, &mut |dot, stamp| {
+                if stamp.millis() > latest_ms && !self.graph.version().contains(dot) {
+                    future.push((dot, stamp));
+                }
+            });
+        }
+        if !future.is_empty() {
+            let mut here = Hlc::ZERO;
+            each_stamp(&self.root, &mut |_, stamp| here.observe(stamp));
+            let follows =
+                Hlc::from_bits(here.to_bits().saturating_add(events.min(MAX_STEPS) * Hlc::MAX_STEP));
+            future.retain(|(_, stamp)| here.millis() <= latest_ms || *stamp > follows);
+        }
+        future
+    }
+
+    /// Returns the delta without its future events and the events that depend on them. Events are left out in
+    /// whole runs, so that no transaction is applied in part.
+    pub(crate) fn without_future_events(&self, delta: &Delta, latest_ms: u64) -> Option<Delta> {
+        if delta.events() < 2 {
+            return None;
+        }
+        let mut all = Doc { history: None, observers: Observers::default(), ..self.clone() };
+        all.apply(delta).ok()?;
+        let here = self.version();
+        if all.is_behind(here) {
+            return None;
+        }
+        let spans: Vec<Span> = all.version().since(here).collect();
+        let parents = all.graph.parents_in(&spans);
+        let ordered = self.graph.order(&spans, &parents).ok()?;
+        let future = self.future_events(delta.events(), &all.root, latest_ms);
+        let mut out: DotRanges = future.into_iter().map(|(dot, _)| Span::from(dot)).collect();
+        for _ in 0..MAX_ROUNDS {
+            let until = parents.without(here, &ordered, &out);
+            let spans: Vec<Span> = until.since(here).collect();
+            let state = all.state_delta(&spans, &until, here);
+            if spans.is_empty() || !state.placeholders().iter().all(|dot| until.contains(*dot)) {
+                return None;
+            }
+            if state.needed.is_empty() {
+                return Some(all.encode_delta(here, &until));
+            }
+            // What a left-out event removed must not be shown without that event.
+            let wanted: DotRanges = spans.into_iter().collect();
+            for by in state.needed {
+                out.extend(&all.removals.of(by)?.meet(&wanted));
+            }
+        }
+        None
+    }
+}
+
+/// Calls `f` with the event and timestamp of each stored write, including those that lost a conflict.
+fn each_stamp(children: &Children, f: &mut dyn FnMut(Dot, Hlc)) {
+    for (_, container) in children.scan() {
+        if let Some(children) = container.children() {
+            each_stamp(children, f);
+        }
+        match &*container {
+            Container::Register(register) => register.each_stamp(f),
+            Container::Present(register) => register.each_stamp(f),
+            Container::List(list) => list.each_stamp(f),
+            Container::Tree(tree) => tree.each_stamp(f),
+            Container::Marks(marks) => marks.iter().for_each(|(dot, mark)| f(dot, mark.stamp)),
+            Container::Log(log) => log.stamped().for_each(|(stamp, dot, _)| f(dot, stamp)),
+            Container::Generation(register) => {
+                for (dot, generation) in register.candidates() {
+                    if let Some((stamp, _)) = generation.replacement() {
+                        f(dot, stamp);
+                    }
+                }
+            }
+            // Time decides nothing for these.
+            Container::Empty
+            | Container::Map(_)
+            | Container::Set(_)
+            | Container::Counter(_)
+            | Container::Flag(_)
+            | Container::Values(_)
+            | Container::Max(_)
+            | Container::Min(_)
+            | Container::DwFlag(_)
+            | Container::RwSet(_)
+            | Container::EmptyList(_)
+            | Container::EmptyMap(_)
+            | Container::Deleted(_) => {}
+        }
+    }
+}

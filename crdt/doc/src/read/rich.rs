@@ -1,0 +1,83 @@
+//! A document as plain data that includes the formatting of its texts.
+
+use std::collections::BTreeMap;
+
+use crate::path::point;
+use crate::{Doc, Scalar, Value};
+
+/// Each run repeats the marks that apply to it, so a small document could produce quadratic output. Once about
+/// this many bytes of marks have been shown, the remaining runs are shown without theirs.
+const MAX_MARK_BYTES: usize = 64 << 20;
+/// About how much memory a mark takes besides its name and its string or bytes.
+const MARK_OVERHEAD: usize = 64;
+
+/// Makes the runs of the texts in one document.
+#[derive(Debug)]
+pub struct Formatter {
+    /// How many more bytes of marks may be shown.
+    mark_bytes: usize,
+}
+
+impl Default for Formatter {
+    fn default() -> Self {
+        Formatter { mark_bytes: MAX_MARK_BYTES }
+    }
+}
+
+impl Formatter {
+    /// One run: its content alone if it has no marks, and otherwise a map with both.
+    pub fn run<'a>(&mut self, content: Value, marks: impl Iterator<Item = (&'a str, &'a Scalar)>) -> Value {
+        let mut attributes = BTreeMap::new();
+        for (name, value) in marks {
+            let length = match value {
+                Scalar::Str(text) => text.len(),
+                Scalar::Bytes(bytes) => bytes.len(),
+                _ => 0,
+            };
+            self.mark_bytes = self.mark_bytes.saturating_sub(MARK_OVERHEAD + name.len() + length);
+            if self.mark_bytes == 0 {
+                return content;
+            }
+            attributes.insert(name.to_owned(), Value::Scalar(value.clone()));
+        }
+        if attributes.is_empty() {
+            return content;
+        }
+        Value::Map([("insert".to_owned(), content), ("attributes".to_owned(), Value::Map(attributes))].into())
+    }
+}
+
+impl Doc {
+    /// Like [`value`](Self::value), but each formatted text is a list of runs.
+    #[doc(hidden)]
+    pub fn rich_value(&self) -> Value {
+        let mut value = self.value();
+        self.add_formatting(&mut value, &mut String::new(), &mut Formatter::default());
+        value
+    }
+
+    /// Replaces each formatted text in `value`, which is at `pointer`, with its runs.
+    fn add_formatting(&self, value: &mut Value, pointer: &mut String, formatter: &mut Formatter) {
+        let length = pointer.len();
+        let mut visit = |key: &str, child: &mut Value| {
+            point(pointer, key);
+            self.add_formatting(child, pointer, formatter);
+            pointer.truncate(length);
+        };
+        match value {
+            Value::Map(entries) => entries.iter_mut().for_each(|(key, child)| visit(key, child)),
+            Value::List(elements) => {
+                elements.iter_mut().enumerate().for_each(|(index, child)| visit(&index.to_string(), child));
+            }
+            Value::Scalar(Scalar::Str(_)) => {
+                let spans = || self.spans(pointer).into_iter().flatten();
+                if spans().any(|span| !span.attributes().is_empty()) {
+                    let runs =
+                        spans().map(|span| formatter.run(span.to_string().into(), span.attributes().iter()));
+                    *value = Value::List(runs.collect());
+                }
+            }
+            Value::Scalar(_) => {}
+        }
+    }
+}

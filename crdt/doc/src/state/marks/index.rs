@@ -1,0 +1,350 @@
+//! [`Index`]: an interval tree that finds the marks covering a position in a text.
+//!
+//! Characters never change their relative order, so neither do anchors, and text edits do not affect the
+//! index. It is derived from the marks and the text, and built when first needed.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use crdt_core::util::sort::LeanSort;
+use crdt_core::{Dot, Hlc};
+
+use crate::text::{Cursor, Side, Text};
+
+use super::{Mark, MarkEntry, Marks};
+
+/// The current place of an anchor.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Rank {
+    /// How many visible characters precede it.
+    pub(crate) pos: usize,
+    spot: Spot,
+}
+
+/// The place of an anchor between two visible characters.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Spot {
+    /// Right behind the previous one.
+    First,
+    /// Beside a deleted one.
+    Amid(Dot, Side),
+    /// Right before the next one.
+    Last,
+}
+
+impl Rank {
+    /// The place of an anchor; `None` if its character is not in this text. `O(log n)`.
+    pub(crate) fn of(anchor: &Cursor, text: &Text) -> Option<Rank> {
+        #[cfg(test)]
+        LOOKED_UP.set(LOOKED_UP.get() + 1);
+        let (pos, spot) = match (anchor.anchor(), anchor.side()) {
+            (None, Side::After) => (0, Spot::First),
+            (None, Side::Before) => (text.len(), Spot::Last),
+            (Some(dot), side) => match (text.place_of(dot)?, side) {
+                ((pos, true), Side::Before) => (pos, Spot::Last),
+                ((pos, true), Side::After) => (pos + 1, Spot::First),
+                ((pos, false), side) => (pos, Spot::Amid(dot, side)),
+            },
+        };
+        Some(Rank { pos, spot })
+    }
+
+    /// Right before a visible character.
+    pub(crate) fn before(pos: usize) -> Rank {
+        Rank { pos, spot: Spot::Last }
+    }
+
+    /// Right behind the visible character before `pos`.
+    pub(crate) fn behind(pos: usize) -> Rank {
+        Rank { pos, spot: Spot::First }
+    }
+
+    pub(crate) fn cmp(&self, other: &Rank, text: &Text) -> Ordering {
+        let class = |spot: &Spot| match spot {
+            Spot::First => 0,
+            Spot::Amid(..) => 1,
+            Spot::Last => 2,
+        };
+        let coarse = (self.pos, class(&self.spot)).cmp(&(other.pos, class(&other.spot)));
+        match (self.spot, other.spot) {
+            (Spot::Amid(a, side), Spot::Amid(b, other)) if coarse.is_eq() => {
+                let by_character = text.order(a, b).unwrap_or(Ordering::Equal);
+                by_character.then((side == Side::After).cmp(&(other == Side::After)))
+            }
+            _ => coarse,
+        }
+    }
+
+    /// The character and the side of the anchor, if that character is deleted.
+    pub(crate) fn deleted(&self) -> Option<(Dot, Side)> {
+        match self.spot {
+            Spot::Amid(dot, side) => Some((dot, side)),
+            _ => None,
+        }
+    }
+}
+
+/// A mark and its current place.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Placed<'a> {
+    pub(crate) dot: Dot,
+    pub(crate) mark: &'a Arc<Mark>,
+    pub(crate) start: Rank,
+    pub(crate) end: Rank,
+}
+
+impl<'a> Placed<'a> {
+    pub(crate) fn new((dot, mark): &'a MarkEntry, text: &Text) -> Option<Placed<'a>> {
+        let (start, end) = (Rank::of(&mark.start, text)?, Rank::of(&mark.end, text)?);
+        Some(Placed { dot: *dot, mark, start, end })
+    }
+
+    /// Which of two overlapping marks wins: the greater.
+    pub(crate) fn priority(&self) -> (Hlc, Dot) {
+        (self.mark.stamp, self.dot)
+    }
+
+    /// Whether it covers, now or ever, something between two anchors.
+    pub(crate) fn meets(&self, from: &Rank, to: &Rank, text: &Text) -> bool {
+        self.start.cmp(to, text).is_lt() && self.end.cmp(from, text).is_gt()
+    }
+
+    /// Whether everything it can ever cover is between two anchors.
+    pub(crate) fn is_within(&self, from: &Rank, to: &Rank, text: &Text) -> bool {
+        self.start.cmp(from, text).is_ge() && self.end.cmp(to, text).is_le()
+    }
+}
+
+/// Marks that start next to each other, or blocks of them.
+#[derive(Clone, Debug)]
+struct Block {
+    entries: Entries,
+    /// The furthest end of its marks.
+    reach: Cursor,
+}
+
+/// Sorted by start.
+#[derive(Clone, Debug)]
+enum Entries {
+    Marks(Vec<MarkEntry>),
+    /// None of them is empty.
+    Blocks(Vec<Block>),
+}
+
+/// A block with more entries than this is split. The `small-blocks` feature lowers the limit, so that tests
+/// with few marks still build a tree of several levels.
+const MAX_BLOCK: usize = if cfg!(all(debug_assertions, feature = "small-blocks")) { 4 } else { 16 };
+
+/// The marks of a text, sorted by start, in a tree of blocks that know how far they reach. Finding the marks over a
+/// place costs `O(log m · log n)` for each of them, and the same if there are none, with `m` marks.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Index {
+    root: Block,
+    /// The latest stamp of any mark that was ever here.
+    last: Hlc,
+}
+
+impl Index {
+    pub(crate) fn new(marks: Option<&Marks>, text: &Text) -> Index {
+        let all: Vec<MarkEntry> = marks.into_iter().flat_map(Marks::all).collect();
+        let mut placed: Vec<Placed<'_>> = all.iter().filter_map(|made| Placed::new(made, text)).collect();
+        placed.lean_sort_by(|a, b| a.start.cmp(&b.start, text));
+        let last = placed.iter().map(|placed| placed.mark.stamp).max().unwrap_or_default();
+        let made = |placed: &Placed<'_>| (placed.dot, Arc::clone(placed.mark));
+        let marks = placed.chunks(MAX_BLOCK).map(|marks| Entries::Marks(marks.iter().map(made).collect()));
+        let mut blocks: Vec<Block> = marks.map(|marks| Block::of(marks, text)).collect();
+        while blocks.len() > 1 {
+            let above =
+                blocks.chunks(MAX_BLOCK).map(|blocks| Block::of(Entries::Blocks(blocks.to_vec()), text));
+            blocks = above.collect();
+        }
+        Index { root: blocks.pop().unwrap_or_default(), last }
+    }
+
+    /// All marks, by their starts.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &MarkEntry> {
+        self.root.iter()
+    }
+
+    /// The latest stamp of any mark that was ever here.
+    pub(crate) fn last(&self) -> Hlc {
+        self.last
+    }
+
+    /// Adds a mark; one whose anchors are not in this text covers nothing.
+    pub(crate) fn insert(&mut self, made: MarkEntry, text: &Text) {
+        let Some(Placed { start, end, mark, .. }) = Placed::new(&made, text) else { return };
+        self.last.observe(mark.stamp);
+        if let Some(rest) = self.root.insert(made, (start, end), text) {
+            let first = std::mem::take(&mut self.root);
+            self.root = Block::of(Entries::Blocks(vec![first, rest]), text);
+        }
+    }
+
+    /// Removes a mark.
+    pub(crate) fn remove(&mut self, (dot, mark): &MarkEntry, text: &Text) {
+        if let Some(start) = Rank::of(&mark.start, text) {
+            self.root.remove(*dot, &start, text);
+        }
+        if self.root.len() == 0 {
+            self.root = Block::default();
+        }
+    }
+
+    /// The marks that start at or before `to`, and end at or behind `from`, sorted by start.
+    pub(crate) fn touching<'a>(
+        &'a self,
+        from: Rank,
+        to: Rank,
+        text: &Text,
+    ) -> impl Iterator<Item = Placed<'a>> + use<'a> {
+        let mut found = Vec::new();
+        self.root.touching(&from, &to, text, &mut found);
+        found.into_iter()
+    }
+
+    /// The marks that cover something between two anchors, sorted by start.
+    pub(crate) fn between<'a>(
+        &'a self,
+        from: Rank,
+        to: Rank,
+        text: &'a Text,
+    ) -> impl Iterator<Item = Placed<'a>> + 'a {
+        self.touching(from, to, text).filter(move |placed| placed.meets(&from, &to, text))
+    }
+}
+
+/// An empty block.
+impl Default for Block {
+    fn default() -> Self {
+        Block { entries: Entries::Marks(Vec::new()), reach: Cursor::new(None, Side::After) }
+    }
+}
+
+impl Block {
+    fn of(entries: Entries, text: &Text) -> Block {
+        let mut block = Block { entries, ..Block::default() };
+        block.measure(text);
+        block
+    }
+
+    /// Computes how far it reaches.
+    fn measure(&mut self, text: &Text) {
+        let start = Cursor::new(None, Side::After);
+        let further = |a: Cursor, b: Cursor| if is_before(&a, &b, text) { b } else { a };
+        self.reach = match &self.entries {
+            Entries::Marks(marks) => marks.iter().map(|(_, mark)| mark.end).fold(start, further),
+            Entries::Blocks(blocks) => blocks.iter().map(|block| block.reach).fold(start, further),
+        };
+    }
+
+    fn len(&self) -> usize {
+        match &self.entries {
+            Entries::Marks(marks) => marks.len(),
+            Entries::Blocks(blocks) => blocks.len(),
+        }
+    }
+
+    fn iter(&self) -> Box<dyn Iterator<Item = &MarkEntry> + '_> {
+        match &self.entries {
+            Entries::Marks(marks) => Box::new(marks.iter()),
+            Entries::Blocks(blocks) => Box::new(blocks.iter().flat_map(Block::iter)),
+        }
+    }
+
+    /// Compares the start of its first mark with a place.
+    fn starts(&self, at: &Rank, text: &Text) -> Ordering {
+        match &self.entries {
+            Entries::Marks(marks) => marks.first().map_or(Ordering::Less, |mark| starts(mark, at, text)),
+            Entries::Blocks(blocks) => blocks.first().map_or(Ordering::Less, |block| block.starts(at, text)),
+        }
+    }
+
+    /// Adds a mark at these places; returns the part that had to be split off, which goes behind this block.
+    fn insert(&mut self, made: MarkEntry, at: (Rank, Rank), text: &Text) -> Option<Block> {
+        let (start, end) = &at;
+        if Rank::of(&self.reach, text).is_none_or(|reach| reach.cmp(end, text).is_lt()) {
+            self.reach = made.1.end;
+        }
+        match &mut self.entries {
+            Entries::Marks(marks) => {
+                let place = marks.partition_point(|mark| starts(mark, start, text).is_lt());
+                marks.insert(place, made);
+            }
+            Entries::Blocks(blocks) => {
+                let place = blocks.partition_point(|block| block.starts(start, text).is_lt()).max(1);
+                let rest = blocks.get_mut(place - 1).and_then(|block| block.insert(made, at, text));
+                if let Some(rest) = rest {
+                    blocks.insert(place, rest);
+                }
+            }
+        }
+        if self.len() <= MAX_BLOCK {
+            return None;
+        }
+        let rest = match &mut self.entries {
+            Entries::Marks(marks) => Entries::Marks(marks.split_off(MAX_BLOCK / 2)),
+            Entries::Blocks(blocks) => Entries::Blocks(blocks.split_off(MAX_BLOCK / 2)),
+        };
+        self.measure(text);
+        Some(Block::of(rest, text))
+    }
+
+    /// Removes a mark that starts at a place; returns whether it was here.
+    fn remove(&mut self, dot: Dot, start: &Rank, text: &Text) -> bool {
+        let was_here = match &mut self.entries {
+            Entries::Marks(marks) => {
+                let place = marks.iter().position(|(other, _)| *other == dot);
+                place.map(|place| marks.remove(place)).is_some()
+            }
+            Entries::Blocks(blocks) => {
+                // Several blocks may have marks that start there.
+                let first = blocks.partition_point(|block| block.starts(start, text).is_lt()).max(1) - 1;
+                let last = blocks.partition_point(|block| block.starts(start, text).is_le());
+                let place = (first..last).find(|place| blocks[*place].remove(dot, start, text));
+                if let Some(place) = place.filter(|place| blocks[*place].len() == 0) {
+                    blocks.remove(place);
+                }
+                place.is_some()
+            }
+        };
+        if was_here {
+            self.measure(text);
+        }
+        was_here
+    }
+
+    /// Finds the marks that start at or before `to`, and end at or behind `from`.
+    fn touching<'a>(&'a self, from: &Rank, to: &Rank, text: &Text, found: &mut Vec<Placed<'a>>) {
+        if Rank::of(&self.reach, text).is_none_or(|reach| reach.cmp(from, text).is_lt()) {
+            return;
+        }
+        match &self.entries {
+            Entries::Marks(marks) => {
+                let placed = marks.iter().filter_map(|made| Placed::new(made, text));
+                let starting = placed.take_while(|placed| placed.start.cmp(to, text).is_le());
+                found.extend(starting.filter(|placed| placed.end.cmp(from, text).is_ge()));
+            }
+            Entries::Blocks(blocks) => {
+                let starting = blocks.partition_point(|block| block.starts(to, text).is_le());
+                blocks.iter().take(starting).for_each(|block| block.touching(from, to, text, found));
+            }
+        }
+    }
+}
+
+/// Compares the start of a mark with a place.
+fn starts((_, mark): &MarkEntry, at: &Rank, text: &Text) -> Ordering {
+    Rank::of(&mark.start, text).map_or(Ordering::Less, |start| start.cmp(at, text))
+}
+
+fn is_before(a: &Cursor, b: &Cursor, text: &Text) -> bool {
+    let ranks = Rank::of(a, text).zip(Rank::of(b, text));
+    ranks.is_some_and(|(a, b)| a.cmp(&b, text).is_lt())
+}
+
+#[cfg(test)]
+thread_local! {
+    /// How many anchors were looked up, for tests of the cost of finding marks.
+    pub(crate) static LOOKED_UP: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
+}

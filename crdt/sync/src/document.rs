@@ -1,0 +1,190 @@
+//! What a node needs from the documents that it hosts: the [`Document`] trait, and the [`Kind`] that tells
+//! document types apart.
+
+use crdt_core::{ApplyError, Delta, ReplicaId, Replicated, messages};
+
+use crate::Authors;
+#[cfg(doc)]
+use crate::{Config, Node};
+
+/// The kind of a document, which determines how it merges; the number is used by the protocol and on disk.
+///
+/// ```
+/// use crdt::doc::AnyDoc;
+/// use crdt::sync::{Document, Kind};
+/// # use crdt::ReplicaId;
+/// assert_eq!(AnyDoc::create(Kind::DOC, ReplicaId::from_u128(1)).map(|doc| doc.kind()), Some(Kind::DOC));
+/// assert!(AnyDoc::create(Kind(99), ReplicaId::from_u128(1)).is_none());
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct Kind(pub u8);
+
+impl Kind {
+    /// A `Doc` of this crate.
+    pub const DOC: Kind = Kind(0);
+    /// An automerge document.
+    pub const AUTOMERGE: Kind = Kind(1);
+    /// A Yjs document.
+    pub const YJS: Kind = Kind(2);
+    /// The tombstone of a [deleted](Node::delete) document. It replaces a document of any other kind.
+    pub const DELETED: Kind = Kind(3);
+    /// A `TypedDoc`, which holds any other CRDT.
+    pub const TYPED: Kind = Kind(4);
+
+    /// Describes a document of this kind, for error messages.
+    pub(crate) fn describe(self) -> String {
+        match self {
+            Kind::DOC => "a Doc".to_owned(),
+            Kind::AUTOMERGE => "an automerge document".to_owned(),
+            Kind::YJS => "a Yjs document".to_owned(),
+            Kind::TYPED => "a typed document".to_owned(),
+            Kind(other) => format!("a document of kind {other}"),
+        }
+    }
+}
+
+/// A document that a `Node` can host.
+///
+/// ```
+/// use crdt::sync::{Document, Kind};
+/// use crdt::{Applied, ApplyError, Delta, Doc, ReplicaId, Replicated, VersionVector};
+///
+/// /// Documents of one kind only.
+/// struct Note(Doc);
+///
+/// impl Replicated for Note {
+///     fn version(&self) -> &VersionVector {
+///         self.0.version()
+///     }
+///     fn delta_between(&self, since: &VersionVector, until: &VersionVector) -> Delta {
+///         self.0.delta_between(since, until)
+///     }
+///     fn apply(&mut self, delta: &Delta) -> Result<Applied, ApplyError> {
+///         self.0.apply(delta)
+///     }
+/// }
+///
+/// impl Document for Note {
+///     fn create(kind: Kind, author: ReplicaId) -> Option<Self> {
+///         (kind == Kind::DOC).then(|| Note(Doc::new(author)))
+///     }
+///     fn kind(&self) -> Kind {
+///         Kind::DOC
+///     }
+/// }
+///
+/// assert!(Note::create(Kind::AUTOMERGE, ReplicaId::from_u128(1)).is_none());
+/// ```
+pub trait Document: Replicated + Sized {
+    /// An empty document of `kind` that writes as `author`; `None` if this program does not support the kind.
+    fn create(kind: Kind, author: ReplicaId) -> Option<Self>;
+
+    /// The kind of this document.
+    fn kind(&self) -> Kind;
+
+    /// Whether the document has state that its events do not record, such as subscribers. It is then never
+    /// evicted.
+    fn is_watched(&self) -> bool {
+        false
+    }
+
+    /// Whether deltas of this kind must be delivered whole, because they do not record their dependencies. In
+    /// a graph with cycles, edits may then cross more links than necessary.
+    fn needs_atomic_delivery(kind: Kind) -> bool {
+        let _ = kind;
+        false
+    }
+
+    /// How many bytes a delta counts for in memory: its size, or more if it is highly compressed. A peer's
+    /// delta is refused if its weight exceeds both its size and 8 MiB.
+    fn weight(&self, delta: &Delta) -> usize {
+        delta.body.len()
+    }
+
+    /// Roughly how many bytes of memory a small document of this kind takes. The node adds the size of the events.
+    fn base_memory(kind: Kind) -> usize {
+        let _ = kind;
+        4 << 10
+    }
+
+    /// Removes from a delta the history that `Doc::keep_history` adds, for a peer that does not support it.
+    /// Returns `None` if the delta has none. A type that wraps a `Doc` should forward this to `AnyDoc`.
+    fn without_history(kind: Kind, delta: &Delta) -> Option<Delta> {
+        let _ = (kind, delta);
+        None
+    }
+
+    /// Which subjects the events came from; `None` if the type does not record that, in which case clients may
+    /// write under any id. A type that wraps an `AnyDoc` should forward this and the next three methods.
+    fn authors(&self) -> Option<&Authors> {
+        None
+    }
+
+    /// Like [`authors`](Self::authors), to attribute events. Do that in the edit that writes them, so that the
+    /// attribution is stored and sent with them.
+    fn authors_mut(&mut self) -> Option<&mut Authors> {
+        None
+    }
+
+    /// Checks that the delta of a client with this subject cannot change events that are here already. Returns
+    /// another delta to apply in its place, if a part had to be left out.
+    ///
+    /// # Errors
+    /// [`ApplyError::Missing`] if the client should be asked for just the new events, and any other error if
+    /// they cannot be accepted from it.
+    fn screen(&self, delta: &Delta, subject: Option<&str>) -> Result<Option<Delta>, ApplyError> {
+        let _ = (delta, subject);
+        Ok(None)
+    }
+
+    /// A slower check for a delta that [`screen`](Self::screen) has not passed: applies it to a copy, and
+    /// compares the copy with this document. Returns the delta to apply in its place, if the two agree about
+    /// the events that are here already.
+    fn screen_on_copy(&self, delta: &Delta) -> Option<Delta> {
+        let _ = delta;
+        None
+    }
+}
+
+/// Why a document could not be opened. Nothing was changed.
+///
+/// ```
+/// use crdt::doc::AnyDoc;
+/// use crdt::sync::{Config, Kind, Node, OpenError, Role};
+/// # use crdt::ReplicaId;
+/// let mut node: Node<AnyDoc> = Node::new(Config::new(ReplicaId::from_u128(1), "n1", Role::Daemon), 1);
+/// assert!(matches!(node.open(&"notes/a".parse()?, Kind(99)), Err(OpenError::UnknownKind(Kind(99)))));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OpenError {
+    /// This program does not support the kind.
+    UnknownKind(Kind),
+    /// The document exists with another kind.
+    OtherKind(Kind),
+    /// The node already holds the maximum number of documents.
+    TooMany,
+    /// The document is evicted or offloaded, so it is not in memory: see [`Node::ensure`].
+    #[doc(alias = "Evicted")]
+    Parked,
+    /// The document could not be read from disk, so it is unknown which events this peer wrote in it.
+    Lost,
+    /// It is not among those that this daemon [carries](Config::carries).
+    NotCarried,
+    /// It was [deleted](Node::delete).
+    Deleted,
+    /// It has the maximum number of writers; only those can continue.
+    TooManyWriters,
+}
+
+messages! { OpenError {
+    Self::UnknownKind(kind) => "this program does not support documents of kind {}; nothing was changed" with kind.0,
+    Self::OtherKind(kind) => "the document already exists as {}; it is unchanged" with kind.describe(),
+    Self::TooMany => "the node already holds the maximum number of documents; nothing was changed",
+    Self::Parked => "the document is on disk and not in memory yet; it is unchanged",
+    Self::Lost => "the document could not be read back from disk, so it cannot be edited here; nothing was changed",
+    Self::NotCarried => "this daemon does not carry documents with that name; nothing was changed",
+    Self::Deleted => "the document was deleted, and its name cannot be used again; nothing was changed",
+    Self::TooManyWriters => "the document has the maximum number of writers; nothing was changed. Continue in a new one",
+} }

@@ -1,0 +1,183 @@
+//! The sync protocol as a state machine without I/O. A [`Node`] takes [`Input`]s and the time, and returns
+//! messages and [`Output`]s. The program around it, called the *shell*, owns the sockets, clocks and disks.
+//!
+//! # How it works
+//!
+//! **Deltas are computed when they are sent.** For each link and document, a node tracks the version that the
+//! peer is known to have. An edit only marks the document as dirty on the links whose peers want it. When a
+//! socket has room, the node computes the delta from the peer's version to its own. A slow peer therefore
+//! costs one mark per document, however many edits there are, and a peer is never sent its own data back.
+//! Relaying needs nothing more: a delta from one link makes the document dirty on the others.
+//!
+//! **Anti-entropy finds what gossip missed.** When a link comes up, and periodically afterwards, the peers
+//! compare one digest of all documents that both want. If the digests differ, they find the differing
+//! documents from their change feeds, by a [`sketch`], or by [range-based reconciliation](reconcile). They
+//! announce their versions of these documents in Have frames, and each sends what the other lacks.
+//!
+//! **Gossip follows a tree per author.** In a graph with cycles, events arrive over several links. A node
+//! keeps the link that delivers an author's events first and prunes the others, which then only announce new
+//! versions (Plumtree; reverse path forwarding, Dalal and Metcalfe 1978). If that link breaks, the next best
+//! ones are grafted at once, and a link that proves faster takes over. Announced events that do not arrive in
+//! time are requested in a Want frame.
+//!
+//! **Large deltas do not block small ones.** A large delta is split into steps that each lead to a valid
+//! version, and steps travel in fragments, one document at a time. Small deltas go first, but leave a third
+//! of a busy link to large ones. After a reconnect, an interrupted transfer resumes where it stopped.
+//!
+//! **Received deltas are checked, stored and acknowledged.** A delta whose dependencies are missing waits in
+//! a bounded buffer, and a malformed one closes the link. If [`Config::max_drift`] is set, events with
+//! timestamps further in the future are requested again later. A node acknowledges events once the shell
+//! reports them as durable. [`Node::ask`] collects acknowledgements from peers beyond the direct neighbours.
+//!
+//! **Ephemeral data is never stored.** Presence, such as cursors and names, follows the same trees; only the
+//! latest value counts, and its rate is limited per link. Every [`Broadcast`] is flooded to all daemons.
+//!
+//! **Documents need not fit in memory.** When memory is short, a node evicts (*parks*) the least recently
+//! used documents and keeps only their names, kinds and versions, which is enough for anti-entropy. It asks
+//! the shell for the content when it needs it ([`Output::Load`]). With a [`Catalogue`], even names and
+//! versions stay on disk.
+//!
+//! # For contributors
+//!
+//! Each feature keeps its state in one struct per link and, if needed, one per node. Their fields are
+//! private. The feature's `handle_*` functions, for received frames, and `stage_*` functions, for frames to
+//! send, are beside them.
+//!
+//! | in `src/sync` | contents |
+//! |---|---|
+//! | `node.rs`, `node/` | the entry points; `receive.rs` dispatches frames, `transmit.rs` orders senders |
+//! | `mux.rs`, `outbox.rs` | for clients: all lanes of a connection to a daemon; counting unsynced edits |
+//! | `frame.rs` | the encoding of frames, which `docs/formats.md` in the repository specifies |
+//! | `link.rs`, `link/` | one connection: handshake, permissions, peer versions, send queue, transfers |
+//! | `gossip/` | pushing deltas, announcing versions, requesting missing events, Plumtree |
+//! | `anti_entropy.rs`, `anti_entropy/` | digests, change feeds, sketches, range reconciliation |
+//! | `docs.rs`, `docs/` | the documents: applying deltas, eviction, offloading, tombstones, clock skew |
+//! | `acks.rs`, `ack_query.rs` | acknowledgements from neighbours, and from peers further away |
+//! | `summaries.rs`, `summaries/` | versions with many writers, sent as fingerprints and differences |
+//! | `presence.rs`, `broadcast.rs` | ephemeral data |
+//! | `authors.rs`, `authors/` | which subject wrote which events, and under which ids a client may write |
+//! | `gate.rs`, `withholding.rs` | refusing the edits of a peer, and telling it why |
+//!
+//! To add a frame:
+//!
+//! 1. In `frame.rs`, add a variant to `Frame`, give it an unused type number in `write` and `read`, and pin
+//!    its bytes in the tests there. If it refers to a document, list it in `Frame::doc`, so that permissions
+//!    are checked. Describe it in `docs/formats.md`.
+//! 2. Older peers skip unknown frames. If the sender must know whether the peer understands the frame, add a
+//!    bit to `Capabilities` in `link/handshake.rs`.
+//! 3. Write `handle_x` in the feature's file, and add an arm for it in `node/receive.rs`.
+//! 4. Record the need to send it, with a limit, in the feature's part of `Link`. Write `stage_x`, which
+//!    clears that record, and add one line to the list of senders in `node/transmit.rs`.
+
+mod access;
+mod ack_query;
+mod acks;
+mod anti_entropy;
+pub(crate) mod authors;
+mod broadcast;
+mod config;
+mod doc_id;
+mod docs;
+mod document;
+pub(crate) mod frame;
+#[cfg(feature = "testkit")]
+mod fuzzing;
+mod gate;
+mod gossip;
+mod interest;
+mod io;
+#[cfg(test)]
+mod limit_tests;
+mod link;
+#[cfg(feature = "testkit")]
+mod model_check;
+mod mux;
+mod node;
+mod outbox;
+mod presence;
+mod quota;
+mod summaries;
+#[cfg(test)]
+mod test_doc;
+mod traffic;
+mod withholding;
+
+pub use access::Access;
+pub use ack_query::QueryTarget;
+pub use anti_entropy::sketch::Fleet;
+pub use anti_entropy::{reconcile, sketch};
+pub use authors::{Attribution, Authors, Basis, Forgery, IdUser, IdUsers, Sender};
+pub use broadcast::Broadcast;
+pub use config::{Config, Lane, Role};
+pub use doc_id::{BadDocId, DocId};
+pub use docs::catalogue::{Catalogue, Entry, Page};
+pub use docs::offload::Offloaded;
+#[doc(hidden)]
+pub use docs::offload::checked::CheckedEdits;
+pub use docs::tombstone::Deleted;
+pub use document::{Document, Kind, OpenError};
+#[cfg(feature = "testkit")]
+#[doc(hidden)]
+pub use fuzzing::round_trip_frames;
+pub use gate::Gate;
+pub use interest::Interest;
+pub use io::{Input, LinkId, Output, PeerInfo};
+#[cfg(feature = "testkit")]
+pub use model_check::InjectedBug;
+pub use mux::Mux;
+pub use node::Node;
+pub use outbox::Outbox;
+pub use presence::RelayedPresence;
+pub use traffic::Traffic;
+pub use withholding::Withholding;
+
+// Second names for the same types. Programs may use either.
+pub use ack_query::QueryTarget as Whom;
+pub use config::Lane as Shard;
+pub use docs::offload::Offloaded as Lent;
+pub use docs::tombstone::Deleted as Tombstone;
+#[cfg(feature = "testkit")]
+pub use model_check::InjectedBug as Planted;
+
+/// The protocol version of this program.
+pub const PROTOCOL: u64 = 1;
+/// The largest message, in bytes; a shell should set this limit for its sockets.
+pub const MAX_MESSAGE: usize = 1 << 20;
+/// The maximum number of documents that a node creates.
+pub const MAX_DOCS: usize = 1 << 20;
+/// The maximum number of prefixes and names in the interest of one peer.
+pub const MAX_INTERESTS: usize = 1024;
+/// The maximum size of the presence of one replica in one document, in bytes.
+pub const MAX_PRESENCE_BYTES: usize = 128 << 10;
+/// Presence up to this size reaches peers of every version, and does not count toward the limit for large
+/// values.
+pub const SMALL_PRESENCE_BYTES: usize = 4096;
+/// The maximum size of the data in a [`Broadcast`], in bytes.
+pub const MAX_BROADCAST_BYTES: usize = 512 << 10;
+/// The minimum time between presence messages on one link, in ms: of rapid changes, only the last is sent.
+pub const PRESENCE_INTERVAL: Millis = 30;
+/// The maximum number of writers of a document that the protocol can name.
+pub const MAX_VERSION_ENTRIES: usize = 1 << 22;
+/// The maximum number of version entries in one frame.
+const MAX_FRAME_ENTRIES: usize = 65_536;
+/// A document with this many writers accepts no new local writer.
+const MAX_LOCAL_WRITERS: usize = MAX_VERSION_ENTRIES - 1024;
+/// A document with this many writers accepts no new remote writer. The limit is higher than the local one
+/// because several replicas may take the last places concurrently, and it leaves room for deletions.
+const MAX_REMOTE_WRITERS: usize = MAX_VERSION_ENTRIES - 256;
+/// The maximum number of Yjs or automerge-repo clients that write in a document. Each takes a version entry.
+#[doc(hidden)]
+pub const MAX_CLIENTS: usize = MAX_VERSION_ENTRIES - 4096;
+/// The largest delta that can be sent in one transfer, in bytes. Larger ones are sent in steps, so this only
+/// limits a single edit.
+pub const MAX_TRANSFER: usize = 64 << 20;
+
+/// Milliseconds since any fixed moment; only differences matter.
+///
+/// ```
+/// use crdt::sync::Millis;
+/// let start = std::time::Instant::now();
+/// let now = || start.elapsed().as_millis() as Millis; // a monotonic clock
+/// assert!(now() <= now());
+/// ```
+pub type Millis = u64;

@@ -1,0 +1,305 @@
+//! The command line of `crdt-fuzz`, which works with any list of types.
+
+mod options;
+mod output;
+
+use std::io::{IsTerminal as _, Read as _, Write as _};
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use super::exhaustive::Scope;
+use super::kit::ReplayError;
+use super::story::Story;
+use super::subject::Subject;
+use options::{HELP, Options};
+use output::{clear, found, print_summary, progress, quoted, say};
+
+/// The exit status that shells report for a program that a closed pipe has ended.
+const CLOSED_PIPE: u8 = 141;
+
+/// Why a command has no result.
+enum Stop {
+    Error(String),
+    ClosedPipe,
+}
+
+impl<T: Into<String>> From<T> for Stop {
+    fn from(error: T) -> Self {
+        Stop::Error(error.into())
+    }
+}
+
+/// Ends the work if nobody would see its result.
+fn check_reader() -> Result<(), Stop> {
+    if output::is_closed() { Err(Stop::ClosedPipe) } else { Ok(()) }
+}
+
+/// Runs the `crdt-fuzz` command line on these types. Use it to build the same program for your own types:
+///
+/// ```no_run
+/// # use crdt::replica::Replica;
+/// # use crdt::set::AwSet;
+/// # type Cart = Replica<AwSet<u8>>;
+/// use crdt::testkit::{Kit, Subject, cli};
+///
+/// fn main() -> std::process::ExitCode {
+///     cli(&[Subject::new("cart", "a shopping cart", Kit::<Cart>::new().deltas())])
+/// }
+/// ```
+pub fn cli(subjects: &[Subject]) -> ExitCode {
+    Cli::new(subjects).run(&Vec::from_iter(std::env::args().skip(1)))
+}
+
+/// The command line of [`cli`], for a program that adds commands of its own.
+#[derive(Clone, Copy)]
+pub struct Cli<'a> {
+    subjects: &'a [Subject],
+    more_help: &'a str,
+    replay_command: Option<&'a dyn Fn(&Path) -> String>,
+}
+
+impl std::fmt::Debug for Cli<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Cli").field("subjects", &self.subjects).finish_non_exhaustive()
+    }
+}
+
+impl<'a> Cli<'a> {
+    /// Creates the command line for these types.
+    pub fn new(subjects: &'a [Subject]) -> Self {
+        Cli { subjects, more_help: "", replay_command: None }
+    }
+
+    /// Adds lines to the list of commands in the help.
+    pub fn more_help(self, lines: &'a str) -> Self {
+        Cli { more_help: lines, ..self }
+    }
+
+    /// Sets how the command that replays a file is formatted, for types that are not written in Rust. A failure then
+    /// leaves no Rust test behind.
+    pub fn replay_command(self, format: &'a dyn Fn(&Path) -> String) -> Self {
+        Cli { replay_command: Some(format), ..self }
+    }
+
+    /// Runs a command. `args` does not include the name of the program.
+    pub fn run(self, args: &[String]) -> ExitCode {
+        let wants_help = args.iter().any(|arg| arg == "--help" || arg == "-h");
+        let Some((command, args)) = args.split_first().filter(|_| !wants_help) else {
+            say!("{}", HELP.replacen("\nNAME is", &format!("{}\nNAME is", self.more_help), 1).trim_end());
+            return if args.is_empty() { ExitCode::from(2) } else { ExitCode::SUCCESS };
+        };
+        let result = options::parse(args).map_err(Stop::Error).and_then(|options| match command.as_str() {
+            "list" => Ok(list(self.subjects, options.json)),
+            "fuzz" => fuzz(self, &options),
+            "exhaust" => exhaust(self, &options),
+            "replay" => replay(self.subjects, &options),
+            "draw" => draw(self, &options),
+            other => Err(format!("unknown command {other}").into()),
+        });
+        match result {
+            Ok(true) => ExitCode::SUCCESS,
+            Ok(false) => ExitCode::from(1),
+            Err(Stop::ClosedPipe) => ExitCode::from(CLOSED_PIPE),
+            Err(Stop::Error(error)) => {
+                let _ = writeln!(std::io::stderr(), "crdt-fuzz: {error}; see crdt-fuzz --help");
+                ExitCode::from(2)
+            }
+        }
+    }
+}
+
+fn find<'a>(subjects: &'a [Subject], name: &str) -> Result<&'a Subject, String> {
+    subjects.iter().find(|subject| subject.name() == name).ok_or_else(|| {
+        let near =
+            subjects.iter().map(Subject::name).find(|known| known.contains(name) || name.contains(known));
+        near.map_or_else(
+            || format!("unknown type {name}"),
+            |near| format!("unknown type {name} (did you mean {near}?)"),
+        )
+    })
+}
+
+fn chosen<'a>(subjects: &'a [Subject], names: &[String]) -> Result<Vec<&'a Subject>, String> {
+    if names.is_empty() {
+        return Ok(subjects.iter().filter(|subject| !subject.is_wrong()).collect());
+    }
+    let mut all = Vec::new();
+    for name in names {
+        match name.as_str() {
+            "all" => all.extend(subjects),
+            "gallery" => all.extend(subjects.iter().filter(|subject| subject.is_wrong())),
+            name => all.push(find(subjects, name)?),
+        }
+    }
+    Ok(all)
+}
+
+fn list(subjects: &[Subject], json: bool) -> bool {
+    let widest = subjects.iter().map(|subject| subject.name().len()).max().unwrap_or(0);
+    for subject in subjects {
+        let (name, about, wrong) = (subject.name(), subject.about(), subject.is_wrong());
+        if json {
+            say!("{{\"name\":{},\"about\":{},\"wrong\":{wrong}}}", quoted(name), quoted(about));
+        } else {
+            say!("{name:widest$}  {}{about}", if wrong { "WRONG: " } else { "" });
+        }
+    }
+    true
+}
+
+/// Reads the clock, for progress and time limits. Nothing else in this crate does.
+#[allow(clippy::disallowed_methods)] // The schedules themselves use only virtual time.
+fn now() -> Instant {
+    Instant::now()
+}
+
+fn fuzz(cli: Cli<'_>, options: &Options) -> Result<bool, Stop> {
+    let all = chosen(cli.subjects, &options.names)?;
+    let limit = options.schedules.unwrap_or(if options.time.is_some() { u64::MAX } else { 10_000 });
+    let (mut good, mut found) = (true, Vec::new());
+    let wrong = all.iter().filter(|subject| subject.is_wrong()).count();
+    for subject in all {
+        check_reader()?;
+        let start = now();
+        let mut shown = start;
+        let report = subject.run_on(options.threads, options.seed, limit, &mut |report| {
+            let time = now();
+            if time.duration_since(shown) > Duration::from_millis(500) {
+                shown = time;
+                progress(subject, report, time.duration_since(start), options);
+            }
+            options.time.is_none_or(|most| time.duration_since(start) < most)
+        });
+        let took = start.elapsed();
+        clear(options);
+        good &= report.failure.is_some() == subject.is_wrong();
+        good &= report.passed() || report.failure.is_some() || options.allow_unreached;
+        print_summary(subject, &report, took, options);
+        if let Some(failure) = &report.failure {
+            report_failure(cli, subject, failure, options)?;
+            if subject.is_wrong() {
+                found.push((failure.schedule().steps.len(), report.schedules));
+            }
+        }
+    }
+    found.sort_unstable();
+    if let Some((median, _)) = found.get(found.len() / 2).filter(|_| wrong > 1 && !options.json) {
+        let most = found.iter().map(|(_, schedules)| schedules).max().unwrap_or(&0);
+        say!(
+            "{} of {wrong} wrong types found, each within {most} schedules, shrunk to a median of {median} steps",
+            found.len()
+        );
+    }
+    Ok(good)
+}
+
+/// Prints a failure and writes its files. A known bug is printed only if its type was named, because the
+/// gallery has many.
+fn report_failure(cli: Cli<'_>, subject: &Subject, failure: &Story, options: &Options) -> Result<(), String> {
+    let is_asked_for = !subject.is_wrong() || options.names.iter().any(|name| name == subject.name());
+    if is_asked_for && !options.json {
+        say!("\n{failure}");
+    }
+    std::fs::create_dir_all(&options.out).map_err(|error| format!("{}: {error}", options.out.display()))?;
+    let files = write_files(cli, subject, failure, options);
+    if is_asked_for && !options.json {
+        say!("{files}");
+    }
+    Ok(())
+}
+
+/// Writes the files of a run. Returns a message with their paths and the command that replays it.
+fn write_files(cli: Cli<'_>, subject: &Subject, story: &Story, options: &Options) -> String {
+    if let Some(again) = cli.replay_command {
+        return super::tester::write(story, subject.name(), None, &options.out, again);
+    }
+    let program = std::env::args().next().unwrap_or_else(|| "crdt-fuzz".into());
+    let again = |file: &Path| format!("{program} replay {} {}", subject.name(), file.display());
+    super::tester::write(story, subject.name(), Some(&subject.source()), &options.out, again)
+}
+
+fn exhaust(cli: Cli<'_>, options: &Options) -> Result<bool, Stop> {
+    let mut good = true;
+    let Scope { replicas, edits, total, commands } = options.scope;
+    let total = total.min(replicas * edits);
+    for subject in chosen(cli.subjects, &options.names)? {
+        check_reader()?;
+        let (start, mut said) = (now(), 0);
+        let done = subject.exhaustive_while(options.scope, &mut |states| {
+            if states >= said + 100_000 && !options.quiet && std::io::stderr().is_terminal() {
+                said = states;
+                let _ = write!(std::io::stderr(), "\r\x1b[K{}: {states} states", subject.name());
+            }
+            options.time.is_none_or(|most| start.elapsed() < most)
+        });
+        clear(options);
+        let (seconds, n, states) = (start.elapsed().as_secs_f64(), done.schedules, done.states);
+        let cut = options.time.is_some_and(|most| done.failure.is_none() && start.elapsed() >= most);
+        let idle = if done.edits == 0 { "no-edits" } else { "ok" };
+        let outcome = done.failure.as_deref().map_or(idle, Story::outcome);
+        let name = subject.name();
+        if options.json {
+            say!(
+                "{{\"name\":{},\"outcome\":\"{outcome}\",\"schedules\":{n},\"states\":{states},\
+                 \"seconds\":{seconds:.3},\"replicas\":{replicas},\"edits\":{edits},\"total\":{total},\
+                 \"commands\":{commands},\"whole\":{}{}}}",
+                quoted(name),
+                !cut && done.failure.is_none(),
+                found(done.failure.as_deref())
+            );
+        } else {
+            let how_much = if cut { "(time limit reached) part of" } else { "all of" };
+            say!(
+                "{name:24} {outcome:14} {n:>9} schedules {states:>10} states {seconds:>8.2} s, {how_much} {}",
+                options.scope
+            );
+        }
+        good &= outcome != "no-edits" && done.failure.is_some() == subject.is_wrong();
+        if let Some(failure) = &done.failure {
+            report_failure(cli, subject, failure, options)?;
+        }
+    }
+    Ok(good)
+}
+
+fn read(file: &str) -> Result<String, String> {
+    let mut text = String::new();
+    let read = match file {
+        "-" => std::io::stdin().read_to_string(&mut text).map(|_| ()),
+        file => std::fs::read_to_string(file).map(|read| text = read),
+    };
+    read.map_err(|error| format!("{file}: {error}")).map(|()| text)
+}
+
+fn replay(subjects: &[Subject], options: &Options) -> Result<bool, Stop> {
+    let [name, file] = &options.names[..] else { return Err("replay needs a type name and a file".into()) };
+    match find(subjects, name)?.replay(&read(file)?) {
+        Ok(()) => {
+            say!("{name}: every law holds");
+            Ok(true)
+        }
+        Err(ReplayError::Text(error)) => Err(format!("{file}: {error}").into()),
+        Err(ReplayError::Failed(failure)) => {
+            say!("{failure}");
+            Ok(false)
+        }
+    }
+}
+
+fn draw(cli: Cli<'_>, options: &Options) -> Result<bool, Stop> {
+    let (name, file) = match &options.names[..] {
+        [name] => (name, None),
+        [name, file] => (name, Some(file)),
+        _ => return Err("draw needs a type name and, optionally, a file".into()),
+    };
+    let subject = find(cli.subjects, name)?;
+    let schedule = match file {
+        Some(file) => super::story::parse(&read(file)?).map_err(|error| format!("{file}: {error}"))?,
+        None => subject.example(options.seed),
+    };
+    let drawn = subject.draw(schedule);
+    say!("{drawn}");
+    say!("{}", write_files(cli, subject, &drawn, options).trim_end());
+    Ok(true)
+}

@@ -1,0 +1,112 @@
+//! The convergence kit: randomized and exhaustive testing for CRDTs, including your own.
+//!
+//! Implement [`Model`] for your type, and `fuzz_crdt!` turns it into a test. The kit runs
+//! *schedules* of edits, exchanges and faults on several replicas, and checks each [`Law`] along the way.
+//! When a law fails, the kit shrinks the schedule to a small counterexample and draws it.
+//!
+//! This shopping cart has a bug: it keeps no tombstones, so a merge brings removed items back.
+//!
+//! ```
+//! use crdt::testkit::{Kit, Model, Pick};
+//!
+//! #[derive(Clone, Default)]
+//! struct Cart(std::collections::BTreeSet<u8>);
+//!
+//! impl Model for Cart {
+//!     type Command = (bool, u8);
+//!     type View = Vec<u8>;
+//!     fn new(_me: u8) -> Self {
+//!         Cart::default()
+//!     }
+//!     fn command(&self, pick: &mut Pick<'_>) -> (bool, u8) {
+//!         (pick.flip(), pick.below(3) as u8)
+//!     }
+//!     fn edit(&mut self, _now: u64, (remove, thing): &(bool, u8)) {
+//!         if *remove { self.0.remove(thing) } else { self.0.insert(*thing) };
+//!     }
+//!     fn merge(&mut self, other: &Self) {
+//!         self.0.extend(&other.0);
+//!     }
+//!     fn view(&self) -> Vec<u8> {
+//!         self.0.iter().copied().collect()
+//!     }
+//! }
+//!
+//! // In a test: crdt::fuzz_crdt!(cart: Cart);
+//! let report = Kit::<Cart>::new().run(1, 1_000);
+//! assert!(report.to_string().contains("law broken: inflation"), "{report}");
+//! ```
+//!
+//! | To | Use |
+//! |---|---|
+//! | test a type | `fuzz_crdt!`, [`Kit`] |
+//! | test its deltas, operations and encoding | [`Deltas`], [`Ops`], [`Codec`]; `fuzz_crdt!(name: Type, deltas, ops, codec)` |
+//! | check it against a specification or an invariant | [`Spec`], [`Model::invariant`] |
+//! | make sure that the schedules reach the hard cases | [`Model::SITUATIONS`], [`reach`] |
+//! | test a purely operation-based type | [`ByOps`] |
+//! | compare a text CRDT with a reference implementation | [`FugueMax`] |
+//! | run every schedule up to a small size | [`Kit::exhaustive`] |
+//! | use a coverage-guided fuzzer or a property test | [`Kit::check`] |
+//! | run it from a command line | [`cli`](cli()) |
+//! | test a type in another language | `crdt-fuzz external`, in the `crdt-kit` crate |
+//! | see common bugs | `crdt-fuzz list`, in the `crdt-kit` crate |
+//! | read a failure report | [`reading`] |
+//! | simulate networks of sync nodes | [`sim`] |
+//!
+//! Every byte string is a valid [`Schedule`], with eight bytes per step. Seeds, fuzzers, property tests and
+//! replay files therefore share one generator, and differ only in where the bytes come from.
+//!
+//! The kit catches panics and reports them as failures. It cannot catch a crash of the process, such as a
+//! stack overflow or a fault in unsafe code. To capture the schedule behind a crash, call [`Kit::check`] from
+//! a `fuzz_target!`.
+
+#[cfg(feature = "arbitrary")]
+pub mod arbitrary;
+mod by_ops;
+mod cli;
+mod damage;
+mod exhaustive;
+mod faces;
+mod frames;
+mod fugue;
+mod guide;
+mod kit;
+mod law;
+mod model;
+mod own;
+mod picture;
+#[cfg(feature = "proptest")]
+pub mod strategy;
+pub mod reading {
+    #![doc = include_str!("reading.md")]
+}
+mod report;
+mod schedule;
+mod shrink;
+pub mod sim;
+mod story;
+mod subject;
+mod tester;
+mod threads;
+mod trace;
+mod world;
+
+pub use by_ops::{ByOps, OnItsWay, OnItsWay as TaggedOp, OpModel};
+pub use cli::{Cli, cli};
+#[doc(inline)]
+pub use crdt_core::testkit::situation::{Situations, reach, reach_if};
+#[doc(inline)]
+pub use crdt_core::testkit::{Edited, Pick};
+pub use damage::damaged;
+pub use exhaustive::{Exhausted, Exhausted as ExhaustiveReport, Scope};
+pub use frames::frames;
+pub use fugue::{FugueMax, FugueOp, FugueSide};
+pub use kit::{Kit, ReplayError};
+pub use law::Law;
+pub use model::{Codec, Deltas, Event, History, Model, Ops, Spec};
+pub use own::edit_doc;
+pub use report::Report;
+pub use schedule::{Form, Kind, Schedule, Step};
+pub use story::{BadReplay, Story, Story as Counterexample};
+pub use subject::Subject;
+pub use tester::test;

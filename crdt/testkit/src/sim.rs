@@ -1,0 +1,684 @@
+//! A deterministic simulator for networks of [`Node`](crdt_sync::Node)s. It runs in virtual time, injects
+//! faults, checks the protocol's guarantees and measures its cost.
+//!
+//! A run has five stages:
+//!
+//! 1. *Quiet*: nodes edit on a network without faults.
+//! 2. *Churn*: one link fails every second, and recovers three seconds later.
+//! 3. *Killed*: some nodes stop permanently, and the others keep editing.
+//! 4. *Faults*: during edits, links break or silently drop messages, and nodes crash and restart, some from
+//!    old backups.
+//! 5. *Calm*: nodes edit again after all faults have ended.
+//!
+//! The same [`Plan`], including its seed, always gives the same [`Report`].
+//!
+//! The simulator checks that no node holds content that nobody wrote, that durable edits are never lost, and
+//! that connected nodes converge within [`SETTLE_MS`] once faults end.
+//!
+//! ```
+//! use crdt::testkit::sim::{Plan, Topology, run};
+//! let report = run(&Plan { nodes: 12, topology: Topology::Random, ..Plan::default() }, |_| ())?;
+//! assert_eq!(report.quiet.frames_per_edit, 11.0); // the least possible: one for each other node
+//! # Ok::<(), crdt::testkit::sim::Violation>(())
+//! ```
+
+mod graph;
+mod ledger;
+mod net;
+
+use std::collections::BTreeSet;
+
+use crdt_core::testkit::situation::reach_if;
+use crdt_core::{Replicated, VersionVector, messages};
+use crdt_sync::{DocId, Interest, Traffic};
+
+use graph::distances;
+pub use graph::{BadTopology, Topology};
+use net::{Crash, Hardware, Micros, Net, Spread};
+
+/// The time that nodes have to converge after each stage, in virtual milliseconds.
+pub const SETTLE_MS: u64 = 120_000;
+
+/// The [situations](super::reach) that simulations ought to reach. One run seldom reaches all of them.
+///
+/// ```
+/// use crdt::testkit::Situations;
+/// use crdt::testkit::sim::{Plan, SITUATIONS, run};
+///
+/// let mut situations = Situations::new(SITUATIONS);
+/// situations.observe(|| run(&Plan { nodes: 4, edits: 0, ..Plan::default() }, |_| ()))?;
+/// print!("{situations}");
+/// # Ok::<(), crdt::testkit::sim::Violation>(())
+/// ```
+pub const SITUATIONS: [&str; 6] = [
+    net::BROKE_IN_FLIGHT,
+    net::CRASHED_UNSAVED,
+    net::RESTORED_BEHIND,
+    net::LOST_OWN_EDITS,
+    net::DELIVERED_LATE,
+    net::RECEIVED_TWICE,
+];
+
+/// The parameters of a simulation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Plan {
+    /// The number of nodes; at least 2.
+    pub nodes: usize,
+    /// How the nodes are linked.
+    pub topology: Topology,
+    /// The number of nodes that write.
+    pub writers: usize,
+    /// The number of edits that are measured in each stage. With 0, only the faults stage runs.
+    pub edits: usize,
+    /// The time between batches of edits, in milliseconds.
+    pub every_ms: u64,
+    /// The number of edits in each batch.
+    pub at_once: usize,
+    /// The number of documents.
+    pub docs: usize,
+    /// The percentage of nodes that replicate only a random half of the documents. Documents are selected by
+    /// name prefix, which tells at most ten of them apart.
+    pub narrow_percent: usize,
+    /// The percentage of nodes that are killed.
+    pub kill_percent: usize,
+    /// The length of the churn stage, in seconds.
+    pub churn_s: u64,
+    /// The number of faults in the faults stage.
+    pub faults: usize,
+    /// The minimum and maximum latency of a link, in milliseconds.
+    pub latency_ms: (u64, u64),
+    /// The number of processors that all nodes share, or 0 to give each node its own.
+    pub processors: usize,
+    /// The time to process one message, in microseconds.
+    pub service_us: u64,
+    /// The seed for all random choices.
+    pub seed: u64,
+}
+
+impl Default for Plan {
+    fn default() -> Self {
+        Plan {
+            nodes: 20,
+            topology: Topology::Random,
+            writers: 10,
+            edits: 20,
+            every_ms: 1_000,
+            at_once: 1,
+            docs: 1,
+            narrow_percent: 0,
+            kill_percent: 10,
+            churn_s: 10,
+            faults: 20,
+            latency_ms: (1, 30),
+            processors: 0,
+            service_us: 20,
+            seed: 1,
+        }
+    }
+}
+
+/// The measurements of one stage.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Stage {
+    /// The number of edits that were measured.
+    pub edits: usize,
+    /// The mean number of content frames per edit.
+    pub frames_per_edit: f64,
+    /// The lower bound for `frames_per_edit`: the mean number of other nodes that an edit can reach.
+    pub least_frames: f64,
+    /// The mean number of times that a node received each event. 1 means no duplicates.
+    pub copies: f64,
+    /// The mean number of control frames per edit.
+    pub control_per_edit: f64,
+    /// The mean number of bytes per edit.
+    pub bytes_per_edit: f64,
+    /// The fraction of expected deliveries that happened.
+    pub delivered: f64,
+    /// The mean number of links that an edit crossed to reach a node.
+    pub hops: f64,
+    /// The mean latency from the writer to another node, in milliseconds.
+    pub mean_ms: f64,
+    /// The 99th percentile of that latency.
+    pub p99_ms: f64,
+    /// The maximum of that latency.
+    pub max_ms: f64,
+    /// The mean ratio of that latency to the latency of the shortest path.
+    pub stretch: f64,
+}
+
+/// The measurements of a run in which every guarantee held.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Report {
+    /// The number of links in the network.
+    pub links: usize,
+    /// The stage without faults.
+    pub quiet: Stage,
+    /// The stage in which links fail.
+    pub churn: Stage,
+    /// The stage after some nodes were killed.
+    pub killed: Stage,
+    /// The stage after all faults ended.
+    pub calm: Stage,
+    /// The time from the last fault until all nodes converged, in virtual milliseconds.
+    pub settled_ms: u64,
+    /// The total number of edits.
+    pub edits: u64,
+    /// The number of edits that no surviving node has, because they were lost with the only nodes that held
+    /// them.
+    pub lost: u64,
+    /// The total number of inputs that the nodes handled.
+    pub inputs: u64,
+}
+
+/// A guarantee that the simulated network violated.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Violation {
+    /// A node rejected a message from a correct peer.
+    Fault(String),
+    /// This node has events that nobody wrote.
+    Invented(usize),
+    /// This node lost events that it had stored durably.
+    Lost(usize),
+    /// These two connected nodes did not converge in time.
+    Apart(usize, usize),
+}
+
+messages! { Violation {
+    Self::Fault(what) => "{what}",
+    Self::Invented(node) => "node {node} has events that nobody wrote",
+    Self::Lost(node) => "node {node} lost events that it had stored durably",
+    Self::Apart(a, b) => "nodes {a} and {b} did not converge within {SETTLE_MS} ms without faults",
+} }
+
+/// Runs a simulation, and calls `progress` with the name of each stage as it begins.
+///
+/// # Errors
+/// Returns the first violation of a guarantee.
+pub fn run(plan: &Plan, mut progress: impl FnMut(&str)) -> Result<Report, Violation> {
+    let mut rng = Rng::new(plan.seed);
+    let nodes = plan.nodes.max(2);
+    let edges = plan.topology.edges(nodes, plan.seed);
+    let docs: Vec<DocId> = (0..plan.docs.max(1)).filter_map(|i| format!("doc-{i}").parse().ok()).collect();
+    let interests = plan.interests(nodes, &docs);
+    let mut run = Run {
+        net: Net::new(interests, &edges, plan.hardware(), &mut rng),
+        rng,
+        docs,
+        writers: Vec::new(),
+        plan,
+    };
+    progress("connect");
+    (0..edges.len()).for_each(|w| run.net.heal(w));
+    run.pass(2_000)?;
+    run.choose_writers();
+    let (mut quiet, mut churn, mut killed, mut calm) = Default::default();
+    if plan.edits > 0 {
+        progress("warm up");
+        run.warm_up()?;
+        progress("quiet");
+        quiet = run.stage()?;
+        progress("churn");
+        churn = run.churn()?;
+        progress("killed");
+        for p in run.rng.sample(nodes, nodes * plan.kill_percent.min(100) / 100) {
+            run.net.stop(p);
+        }
+        run.choose_writers();
+        run.pass(2_000)?;
+        run.warm_up()?;
+        killed = run.stage()?;
+    }
+    progress("faults");
+    run.faults()?;
+    progress("settle");
+    let settled_ms = run.settle(10)?;
+    run.check()?;
+    if plan.edits > 0 {
+        progress("calm");
+        run.warm_up()?;
+        calm = run.stage()?;
+        run.check()?;
+    }
+    reach_if(run.net.traffic().events_again > 0, net::RECEIVED_TWICE);
+    let edits: u64 = run.net.truth.values().map(VersionVector::total).sum();
+    Ok(Report {
+        links: edges.len(),
+        quiet,
+        churn,
+        killed,
+        calm,
+        settled_ms,
+        edits,
+        lost: edits.saturating_sub(run.kept()),
+        inputs: run.net.handled,
+    })
+}
+
+impl Plan {
+    /// What each node carries.
+    fn interests(&self, nodes: usize, docs: &[DocId]) -> Vec<Interest> {
+        let mut rng = Rng::new(mix(self.seed));
+        let narrow = rng.sample(nodes, nodes * self.narrow_percent.min(100) / 100);
+        let narrow: BTreeSet<usize> = narrow.into_iter().collect();
+        let interest = |p| {
+            if !narrow.contains(&p) {
+                return Interest::everything();
+            }
+            let half = rng.sample(docs.len(), docs.len().div_ceil(2));
+            let half = half.into_iter().filter_map(|doc| docs.get(doc));
+            Interest { prefixes: half.map(ToString::to_string).collect(), names: vec![] }
+        };
+        (0..nodes).map(interest).collect()
+    }
+
+    fn hardware(&self) -> Hardware {
+        let (least, most) = self.latency_ms;
+        Hardware {
+            latency: (least * 1_000, most * 1_000),
+            processors: self.processors,
+            service: self.service_us,
+        }
+    }
+}
+
+struct Run<'a> {
+    net: Net,
+    rng: Rng,
+    docs: Vec<DocId>,
+    writers: Vec<usize>,
+    plan: &'a Plan,
+}
+
+impl Run<'_> {
+    fn pass(&mut self, ms: u64) -> Result<(), Violation> {
+        self.net.run_until(self.net.now + ms * 1_000)
+    }
+
+    fn living(&self) -> Vec<usize> {
+        (0..self.net.peers.len()).filter(|p| self.net.peers[*p].alive).collect()
+    }
+
+    fn choose_writers(&mut self) {
+        let living = self.living();
+        let chosen = self.rng.sample(living.len(), self.plan.writers.clamp(1, living.len().max(1)));
+        self.writers = chosen.into_iter().filter_map(|i| living.get(i).copied()).collect();
+    }
+
+    fn edit(&mut self, writer: usize, follow: bool) {
+        let first = self.rng.below(self.docs.len());
+        let mut docs = self.docs.iter().cycle().skip(first).take(self.docs.len());
+        if self.net.peers[writer].alive
+            && let Some(doc) = docs.find(|doc| self.net.carries(writer, doc)).cloned()
+        {
+            self.net.edit(writer, &doc, follow);
+        }
+    }
+
+    /// Each writes in turn until its tree has grown; then lets all come in.
+    fn warm_up(&mut self) -> Result<(), Violation> {
+        for _ in 0..3 {
+            for writer in self.writers.clone() {
+                self.edit(writer, false);
+                self.pass(self.plan.every_ms.clamp(50, 1_000))?;
+            }
+        }
+        self.settle(1_000).map(drop)
+    }
+
+    fn stage(&mut self) -> Result<Stage, Violation> {
+        let before = self.net.traffic();
+        for i in 0..self.plan.edits {
+            self.edit_in_turn(i);
+            if (i + 1) % self.plan.at_once.max(1) == 0 {
+                self.pass(self.plan.every_ms)?;
+            }
+        }
+        self.settle(1_000)?;
+        let after = self.net.traffic();
+        let spreads = self.net.forget_spreads();
+        Ok(self.measure(&self.net.neighbours(), &spreads, before, after))
+    }
+
+    fn edit_in_turn(&mut self, turn: usize) {
+        if let Some(writer) = self.writers.get(turn % self.writers.len().max(1)).copied() {
+            self.edit(writer, true);
+        }
+    }
+
+    /// Every second a link fails, for three seconds, while edits go on. Then all is delivered.
+    fn churn(&mut self) -> Result<Stage, Violation> {
+        let (links, before) = (self.net.neighbours(), self.net.traffic());
+        let mut down = Vec::new();
+        let (mut turn, end) = (0, self.net.now + self.plan.churn_s * 1_000_000);
+        while self.net.now < end {
+            let up: Vec<usize> = (0..self.net.wires.len()).filter(|wire| self.net.wires[*wire].up).collect();
+            let wire = up.get(self.rng.below(up.len())).copied();
+            wire.into_iter().for_each(|wire| self.net.cut(wire));
+            down.push(wire);
+            if down.len() > 3 {
+                down.remove(0).into_iter().for_each(|wire| self.net.heal(wire));
+            }
+            let second = self.net.now + 1_000_000;
+            while self.net.now < second {
+                self.edit_in_turn(turn);
+                turn += 1;
+                self.pass(self.plan.every_ms.clamp(1, 1_000))?;
+            }
+        }
+        down.into_iter().flatten().for_each(|wire| self.net.heal(wire));
+        self.settle(1_000)?;
+        let after = self.net.traffic();
+        let spreads = self.net.forget_spreads();
+        Ok(self.measure(&links, &spreads, before, after))
+    }
+
+    fn measure(
+        &self,
+        links: &[Vec<(usize, Micros)>],
+        spreads: &[Spread],
+        before: Traffic,
+        after: Traffic,
+    ) -> Stage {
+        let (mut times, mut hops, mut stretch, mut wanted) = (Vec::new(), 0.0, 0.0, 0usize);
+        for spread in spreads {
+            let carries = |p: usize| self.net.carries(p, &spread.doc);
+            let mut links = links.to_vec();
+            links.iter_mut().for_each(|ends| ends.retain(|(to, _)| carries(*to)));
+            let best = distances(&links, spread.origin);
+            for (p, (reached, best)) in spread.reached.iter().zip(best).enumerate() {
+                let Some(best) = best.filter(|_| p != spread.origin) else { continue };
+                wanted += 1;
+                let Some((at, h)) = reached else { continue };
+                times.push(at - spread.at);
+                hops += f64::from(*h);
+                stretch += (at - spread.at) as f64 / best.max(1) as f64;
+            }
+        }
+        times.sort_unstable();
+        let edits = spreads.len().max(1) as f64;
+        let came = times.len().max(1) as f64;
+        let p99 = times.get(times.len().saturating_sub(1) * 99 / 100).copied().unwrap_or_default();
+        let new = (after.events_in - before.events_in).max(1) as f64;
+        Stage {
+            edits: spreads.len(),
+            copies: 1.0 + (after.events_again - before.events_again) as f64 / new,
+            frames_per_edit: (after.deltas_out - before.deltas_out) as f64 / edits,
+            least_frames: wanted as f64 / edits,
+            control_per_edit: (after.control_out - before.control_out) as f64 / edits,
+            bytes_per_edit: (after.bytes_out - before.bytes_out) as f64 / edits,
+            delivered: if wanted == 0 { 1.0 } else { times.len() as f64 / wanted as f64 },
+            hops: hops / came,
+            mean_ms: times.iter().sum::<Micros>() as f64 / came / 1_000.0,
+            p99_ms: p99 as f64 / 1_000.0,
+            max_ms: times.last().copied().unwrap_or_default() as f64 / 1_000.0,
+            stretch: stretch / came,
+        }
+    }
+
+    /// Breaks things at random while edits go on; then all that was not killed comes back.
+    fn faults(&mut self) -> Result<(), Violation> {
+        let living = self.living();
+        let mut down = BTreeSet::new();
+        for _ in 0..self.plan.faults {
+            for _ in 0..3 {
+                let writer = self.rng.below(living.len());
+                living.get(writer).into_iter().for_each(|p| self.edit(*p, false));
+            }
+            let p = living.get(self.rng.below(living.len())).copied().unwrap_or_default();
+            self.fault(p, &mut down);
+            let ms = self.rng.below(400) as u64;
+            self.pass(ms)?;
+        }
+        for (p, how) in std::mem::take(&mut down) {
+            self.net.start(p, if how { Crash::Rollback } else { Crash::Honest });
+        }
+        for w in 0..self.net.wires.len() {
+            self.net.unsilence(w);
+            self.net.heal(w);
+        }
+        Ok(())
+    }
+
+    fn fault(&mut self, p: usize, down: &mut BTreeSet<(usize, bool)>) {
+        let wire = self.rng.below(self.net.wires.len());
+        match self.rng.below(10) {
+            0 | 1 => self.net.cut(wire),
+            2 => self.net.heal(wire),
+            3 if self.net.peers[p].alive => self.net.back_up(p),
+            4 | 5 if self.net.peers[p].alive => {
+                let rollback = self.rng.below(3) == 0;
+                self.net.stop(p);
+                down.insert((p, rollback));
+            }
+            6 => self.partition(),
+            7 => self.net.silence(wire, self.rng.below(2)),
+            8 => (0..2).for_each(|end| self.net.silence(wire, end)),
+            _ => {
+                if let Some((p, rollback)) = down.pop_first() {
+                    self.net.start(p, if rollback { Crash::Rollback } else { Crash::Honest });
+                }
+            }
+        }
+    }
+
+    /// Cuts every link between two halves.
+    fn partition(&mut self) {
+        let salt = self.rng.next();
+        let side = |p: usize| mix(salt ^ p as u64) & 1;
+        for w in 0..self.net.wires.len() {
+            let [a, b] = self.net.wires[w].ends;
+            if side(a) != side(b) {
+                self.net.cut(w);
+            }
+        }
+    }
+
+    /// Waits until all agree, and looks every so many milliseconds; gives how long it took.
+    fn settle(&mut self, every_ms: u64) -> Result<u64, Violation> {
+        let start = self.net.now;
+        while let Some((a, b)) = self.apart() {
+            if self.net.now - start > SETTLE_MS * 1_000 {
+                return Err(Violation::Apart(a, b));
+            }
+            self.pass(every_ms)?;
+        }
+        Ok((self.net.now - start) / 1_000)
+    }
+
+    fn version(&self, p: usize, doc: &DocId) -> VersionVector {
+        self.net.peers[p].node.doc(doc).map(|d| d.version().clone()).unwrap_or_default()
+    }
+
+    /// Two linked nodes that differ.
+    fn apart(&self) -> Option<(usize, usize)> {
+        let ends = self.net.wires.iter().filter(|wire| wire.up).map(|wire| wire.ends);
+        let differ = |[a, b]: &[usize; 2]| {
+            let node = |p: usize| &self.net.peers[p].node;
+            self.docs.iter().filter(|doc| self.net.carries(*a, doc) && self.net.carries(*b, doc)).any(|doc| {
+                let version = |p: usize| node(p).doc(doc).map(Replicated::version).filter(|v| !v.is_empty());
+                version(*a) != version(*b)
+            })
+        };
+        ends.into_iter().find(differ).map(|[a, b]| (a, b))
+    }
+
+    /// That nothing was invented, and that what a disk holds is held by all that it is connected to.
+    fn check(&self) -> Result<(), Violation> {
+        let nothing = VersionVector::new();
+        for p in self.living() {
+            for doc in &self.docs {
+                let version = self.version(p, doc);
+                if !self.net.truth.get(doc).unwrap_or(&nothing).covers(&version) {
+                    return Err(Violation::Invented(p));
+                }
+                if !version.covers(self.net.peers[p].disk.get(doc).unwrap_or(&nothing)) {
+                    return Err(Violation::Lost(p));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// How many events any living node has.
+    fn kept(&self) -> u64 {
+        let all = |doc| {
+            self.living()
+                .into_iter()
+                .map(|p| self.version(p, doc))
+                .fold(VersionVector::new(), |all, v| all.merged(&v))
+        };
+        self.docs.iter().map(|doc| all(doc).total()).sum()
+    }
+}
+
+/// A small generator of numbers (SplitMix64, Steele, Lea and Flood 2014): one seed, one run.
+#[derive(Clone, Debug)]
+pub(crate) struct Rng(u64);
+
+impl Rng {
+    pub(crate) fn new(seed: u64) -> Self {
+        Rng(seed)
+    }
+
+    pub(crate) fn next(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        mix(self.0)
+    }
+
+    /// A number below `n`; 0 when there is none.
+    pub(crate) fn below(&mut self, n: usize) -> usize {
+        (self.next() % (n.max(1) as u64)) as usize
+    }
+
+    /// `k` different numbers below `n`, or as many as there are.
+    pub(crate) fn sample(&mut self, n: usize, k: usize) -> Vec<usize> {
+        let mut all: Vec<usize> = (0..n).collect();
+        for i in 0..k.min(n) {
+            let j = i + self.below(n - i);
+            all.swap(i, j);
+        }
+        all.truncate(k);
+        all
+    }
+}
+
+/// Spreads the bits of a number.
+pub(crate) fn mix(z: u64) -> u64 {
+    let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    z ^ (z >> 31)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_replays_exactly() {
+        let plan = Plan { nodes: 9, edits: 5, ..Plan::default() };
+        assert_eq!(run(&plan, |_| ()), run(&plan, |_| ()));
+    }
+
+    #[test]
+    fn faults_reach_every_situation() {
+        let mut situations = crate::Situations::new(SITUATIONS);
+        for seed in 0..20 {
+            situations
+                .observe(|| run(&Plan { nodes: 5, edits: 0, seed, ..Plan::default() }, |_| ()))
+                .unwrap();
+        }
+        assert!(situations.counts().all(|(_, runs)| runs >= 2), "{situations}");
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn every_topology_keeps_every_promise_at_the_least_cost() {
+        on_each(&Topology::ALL, |topology| {
+            let plan = Plan { topology, docs: 2, edits: 10, churn_s: 3, ..Plan::default() };
+            let report = run(&plan, |_| ()).unwrap();
+            assert_eq!(report.quiet.frames_per_edit, 19.0, "{topology:?}");
+            assert_eq!(report.quiet.delivered, 1.0);
+            assert!(report.settled_ms < 5_000, "{topology:?}: {}", report.settled_ms);
+            assert!(report.quiet.stretch < 1.001, "{topology:?}: {}", report.quiet.stretch);
+        });
+    }
+
+    /// Such a run ended as if all were well: only after the stage of faults was looked at who agrees.
+    #[test]
+    fn who_never_agrees_has_broken_a_promise() {
+        let latency_ms = (SETTLE_MS + 10_000, SETTLE_MS + 10_000);
+        let plan = Plan { nodes: 2, topology: Topology::Line, latency_ms, faults: 0, ..Plan::default() };
+        assert_eq!(run(&plan, |_| ()), Err(Violation::Apart(0, 1)));
+    }
+
+    /// The record of what a disk holds was replaced by what the node had at the next sync: nothing could be found missing.
+    #[test]
+    fn what_a_disk_held_and_a_node_forgot_is_found_missing() {
+        let (plan, mut rng, doc) = (Plan::default(), Rng::new(1), "d".parse::<DocId>().unwrap());
+        let net = Net::new(vec![Interest::everything()], &[], plan.hardware(), &mut rng);
+        let mut run = Run { net, rng, docs: vec![doc], writers: vec![0], plan: &plan };
+        run.edit(0, false);
+        run.pass(100).unwrap();
+        assert_eq!(run.check(), Ok(()));
+        // A start that reads nothing, and then writes.
+        let held = std::mem::take(&mut run.net.peers[0].disk);
+        run.net.stop(0);
+        run.net.start(0, Crash::Honest);
+        run.net.peers[0].disk = held;
+        run.edit(0, false);
+        run.pass(100).unwrap();
+        assert_eq!(run.check(), Err(Violation::Lost(0)));
+    }
+
+    /// Each document numbers its events from 1: an edit of one was taken for that of another.
+    #[test]
+    fn edits_of_many_documents_are_told_apart() {
+        let plan = Plan { writers: 1, docs: 5, at_once: 5, churn_s: 0, faults: 0, ..Plan::default() };
+        let quiet = run(&plan, |_| ()).unwrap().quiet;
+        assert_eq!(quiet.delivered, 1.0, "{quiet:?}");
+    }
+
+    /// Who is no time away was left out.
+    #[test]
+    fn all_others_count_where_links_take_no_time() {
+        let plan = Plan { latency_ms: (0, 0), churn_s: 0, faults: 0, ..Plan::default() };
+        let quiet = run(&plan, |_| ()).unwrap().quiet;
+        assert_eq!((quiet.least_frames, quiet.frames_per_edit), (19.0, 19.0));
+    }
+
+    /// Everybody writes, twenty edits a second, while every second a link fails.
+    #[test]
+    #[ignore = "slow"]
+    fn churn_costs_little_and_loses_nothing() {
+        on_each(&[Topology::Ring, Topology::Mesh, Topology::Grid, Topology::Regular4], |topology| {
+            let plan = Plan { topology, nodes: 16, writers: 16, every_ms: 50, faults: 5, ..Plan::default() };
+            let report = run(&plan, |_| ()).unwrap();
+            assert_eq!(report.churn.delivered, 1.0, "{topology:?}");
+            let frames = report.churn.frames_per_edit / report.churn.least_frames;
+            assert!(frames <= 1.15 && report.churn.copies <= 1.15, "{topology:?}: {:?}", report.churn);
+        });
+    }
+
+    /// A tree that was mended over a detour stayed as it was: after faults edits took a tenth longer and more, for ever.
+    #[test]
+    #[ignore = "slow"]
+    fn after_faults_edits_take_the_fastest_paths_again() {
+        on_each(&[Topology::Grid, Topology::Random, Topology::Regular4], |topology| {
+            let latency_ms = (5, 60);
+            let plan =
+                Plan { topology, edits: 1_000, every_ms: 50, churn_s: 0, latency_ms, ..Plan::default() };
+            let calm = run(&plan, |_| ()).unwrap().calm;
+            assert!(calm.stretch <= 1.02 && calm.copies <= 1.02, "{topology:?}: {calm:?}");
+        });
+    }
+
+    /// On all at once, as each takes its time.
+    fn on_each(topologies: &[Topology], check: impl Fn(Topology) + Sync) {
+        std::thread::scope(|all| {
+            for topology in topologies {
+                all.spawn(|| check(*topology));
+            }
+        });
+    }
+}

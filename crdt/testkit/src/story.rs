@@ -1,0 +1,122 @@
+//! [`Story`] presents a run as text, as a diagram, as a replay and as a regression test.
+
+mod html;
+
+use std::fmt;
+
+use crdt_core::messages;
+
+use super::law::Law;
+use super::picture;
+use super::schedule::Schedule;
+use super::trace::Trace;
+
+/// The trace of one run, usually a shrunk counterexample to a law. `Display` draws it as text.
+#[derive(Clone, Debug)]
+pub struct Story {
+    pub(super) schedule: Schedule,
+    /// The number of steps before shrinking.
+    pub(super) from: usize,
+    pub(super) trace: Trace,
+}
+
+/// The error for text that is not a valid replay.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct BadReplay;
+
+messages! { BadReplay {
+    BadReplay => "invalid replay: expected `{VERSION}` followed by hexadecimal bytes (lines that start with # are ignored)",
+} }
+
+/// The first word of a replay.
+const VERSION: &str = "crdt-fuzz/1";
+
+impl Story {
+    /// Returns the law that failed, or `None` if every law held.
+    pub fn law(&self) -> Option<Law> {
+        self.trace.broken.as_ref().map(|broken| broken.law)
+    }
+
+    /// Returns the name of the law that failed, or `holds`.
+    pub fn outcome(&self) -> &'static str {
+        self.law().map_or("holds", Law::name)
+    }
+
+    /// Returns the label and value of each side of the failed comparison.
+    pub fn sides(&self) -> &[(String, String)] {
+        self.trace.broken.as_ref().map_or(&[], |broken| &broken.sides)
+    }
+
+    /// Returns the schedule that was run.
+    pub fn schedule(&self) -> &Schedule {
+        &self.schedule
+    }
+
+    /// Returns the number of steps that the schedule had before shrinking.
+    pub fn found_with(&self) -> usize {
+        self.from
+    }
+
+    /// Returns a line of text from which [`Kit::replay`](super::Kit::replay) reproduces the run on any
+    /// machine.
+    pub fn replay(&self) -> String {
+        let steps = self.schedule.to_bytes();
+        let steps =
+            steps.chunks(8).map(|step| step.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
+        format!("{VERSION} {}", steps.collect::<Vec<_>>().join(" "))
+    }
+
+    /// Returns the source code of a test that replays the run. `kit` is a Rust expression that builds the
+    /// kit.
+    pub fn regression_test(&self, name: &str, kit: &str) -> String {
+        let name: String = name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
+        let law = self.outcome().replace('-', "_");
+        format!(
+            "/// {}.\n#[test]\nfn {name}_{law}() {{\n    let kit = {kit};\n    kit.replay(\"{}\").unwrap_or_else(|story| panic!(\"{{story}}\"));\n}}\n",
+            self.law().map_or("every law holds", Law::broken),
+            self.replay()
+        )
+    }
+
+    /// Returns a space-time diagram as SVG, with replicas as lines, messages as arrows and faults as symbols.
+    /// It supports light and dark themes.
+    pub fn svg(&self) -> String {
+        picture::svg::draw(&self.trace)
+    }
+
+    /// Returns an HTML page with the diagram, the failed comparison and the replay line.
+    pub fn html(&self, title: &str) -> String {
+        html::page(self, title)
+    }
+}
+
+impl fmt::Display for Story {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(law) = self.law() {
+            writeln!(f, "law broken: {law}: {}", law.broken())?;
+            writeln!(f, "found with {} steps, shrunk to {}\n", self.from, self.schedule.steps.len())?;
+        }
+        f.write_str(&picture::text::draw(&self.trace))?;
+        writeln!(f, "\nreplay: {}", self.replay())
+    }
+}
+
+/// Parses the output of [`Story::replay`].
+pub(super) fn parse(text: &str) -> Result<Schedule, BadReplay> {
+    let lines =
+        text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim_start().starts_with('#'));
+    let words: Vec<&str> = lines.flat_map(str::split_whitespace).collect();
+    let (version, words) = words.split_first().ok_or(BadReplay)?;
+    if *version != VERSION {
+        return Err(BadReplay);
+    }
+    let digits = words.concat();
+    let digits = digits.as_bytes();
+    if digits.is_empty() || !digits.len().is_multiple_of(16) || !digits.iter().all(u8::is_ascii_hexdigit) {
+        return Err(BadReplay);
+    }
+    let digit = |c: u8| char::from(c).to_digit(16).unwrap_or_default() as u8;
+    let bytes: Vec<u8> = digits.chunks(2).map(|two| two.iter().fold(0, |n, c| n << 4 | digit(*c))).collect();
+    Ok(Schedule::from_bytes(&bytes))
+}
