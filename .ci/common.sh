@@ -76,6 +76,19 @@ last() {
     rm "$log"
 }
 
+# Builds the programs, examples and tests as `cargo test --workspace` does. Any other command would select other features,
+# and so compile everything again.
+build_workspace() {
+    cargo test -q --workspace --no-run
+}
+
+# published_crates [FOLDER]: prints the names of the workspace's published crates, or of those under one folder. Needs jq.
+published_crates() {
+    cargo metadata --format-version 1 --no-deps | jq -r --arg folder "${1:-}" '
+        "\(.workspace_root)/\($folder)" as $prefix
+        | .packages[] | select(.publish != [] and (.manifest_path | startswith($prefix))) | .name'
+}
+
 kit() {
     "$built/crdt-fuzz" "$@" --quiet # a failure prints its replay
 }
