@@ -27,7 +27,7 @@ use crate::{automerge, yjs};
 const OFFLINE_EDITS: usize = 10;
 /// How many clients are set up at a time before the storm.
 const SET_UP_AT_ONCE: usize = 64;
-/// The timeout of the library's clients, see `sync-daemon/src/net/dial.rs`; automerge-repo clients wait as long for a connection.
+/// The timeout with which a `Peer` dials; automerge-repo clients wait as long for a connection.
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);

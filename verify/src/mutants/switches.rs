@@ -55,6 +55,7 @@ pub(crate) fn copy(root: &Path, scratch: &Path) -> Result<(), String> {
     Ok(())
 }
 
+/// The module that is added to each crate with a mutation.
 const SWITCH: &str = r#"
 #[allow(missing_docs, dead_code, unused, missing_debug_implementations)]
 pub(crate) mod mutant {
@@ -101,8 +102,13 @@ pub(crate) fn place(
         let changed = render(&text, 0..text.len(), &sites.found);
         std::fs::write(scratch.join(file), changed).map_err(|error| format!("{file}: {error}"))?;
     }
-    let lib = std::fs::read_to_string(root.join("crdt/src/lib.rs")).map_err(|error| error.to_string())?;
-    std::fs::write(scratch.join("crdt/src/lib.rs"), lib + SWITCH).map_err(|error| error.to_string())?;
+    let crates: BTreeSet<&str> =
+        mutants.iter().filter_map(|mutant| Some(mutant.file.split_once("/src/")?.0)).collect();
+    for folder in crates {
+        let lib = format!("{folder}/src/lib.rs");
+        let text = std::fs::read_to_string(root.join(&lib)).map_err(|error| format!("{lib}: {error}"))?;
+        std::fs::write(scratch.join(&lib), text + SWITCH).map_err(|error| format!("{lib}: {error}"))?;
+    }
     Ok(placed)
 }
 

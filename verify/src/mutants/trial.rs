@@ -37,7 +37,7 @@ fn programs(scratch: &Path, args: &[&str]) -> Result<Vec<String>, String> {
 }
 
 /// The tests of the library that a mistake is put before, those first that take the least time.
-const TESTS: [&str; 5] = ["golden", "undo", "types", "documents", "sync"];
+const TESTS: [&str; 4] = ["portable", "types", "documents", "sync"];
 
 /// A program with its arguments, and how many seconds of the processor it may take.
 type Run = (Vec<String>, u64);
@@ -72,20 +72,17 @@ impl Judge {
         )
     }
 
-    /// The tests of the library.
+    /// The unit tests of the mutated crate, and the library's integration tests.
     pub(crate) fn tests(scratch: &Path) -> Result<Judge, String> {
-        let mut args = vec!["test", "-p", "crdt", "--no-run", "--lib"];
+        let mut args = vec!["test", "-p", "crdt-core", "-p", "crdt", "--no-run", "--lib"];
         args.extend(TESTS.iter().flat_map(|test| ["--test", test]));
-        let of_others = ["testkit::", "sync::", "doc::", "text::", "graph::"];
-        let skipped: Vec<String> =
-            of_others.iter().flat_map(|name| ["--skip", name]).map(str::to_owned).collect();
         let mut tests = programs(scratch, &args)?;
         let place = |program: &String| {
             let name = program.rsplit('/').next().unwrap_or_default();
             TESTS.iter().position(|test| name.rsplit_once('-').is_some_and(|(name, _)| name == *test))
         };
         tests.sort_by_key(place); // the unit tests, which are none of them, first
-        Judge::new(scratch, tests.into_iter().map(|program| [vec![program], skipped.clone()].concat()))
+        Judge::new(scratch, tests.into_iter().map(|program| vec![program]))
     }
 
     /// Without a mistake nobody notices anything; with one, ten times the time is for ever.
