@@ -368,24 +368,23 @@ def document(source: Path, only: str | None, **env: str) -> Json:
     metadata = json.loads(run("cargo", "metadata", "--format-version=1", "--no-deps", folder=source, **env))
     members = {package["name"]: package["features"] for package in metadata["packages"]}
     if only:
-        packages = [only.partition("/")[0]]
-        features = [only] if "/" in only else []
+        package, _, feature = only.partition("/")
+        packages = [package]
+        features = ["--no-default-features", f"--features={feature}"]
     else:
         packages = PACKAGES
-        features = [f"{package}/{feature}" for package in packages for feature in members[package]]
+        features = ["--all-features"]
 
-    def cargo(*arguments: str, packages: Iterable[str]) -> str:
-        selection = ["--no-default-features", f"--features={','.join(features)}", *(f"-p{name}" for name in packages)]
-        return run("cargo", *arguments, "-q", "--locked", *selection, folder=source, **env)
-
-    used = members.keys() & cargo("tree", "--edges=normal", "--prefix=none", packages=packages).split()
+    output = Path(metadata["target_directory"], "doc")
+    for file in output.glob("*.json"):
+        file.unlink()
+    env["OUR_CRATES"] = " ".join(members)
     env["RUSTDOC"] = str(HERE / "rustdoc-unstable")
     env["RUSTDOCFLAGS"] = "-Zunstable-options --output-format=json --document-hidden-items --cap-lints=allow"
-    cargo("doc", "--no-deps", "--lib", packages=used)
-    files = [Path(metadata["target_directory"], "doc", f"{name.replace('-', '_')}.json") for name in sorted(used)]
+    run("cargo", "doc", "-q", "--locked", "--lib", *features, *(f"-p{name}" for name in packages), folder=source, **env)
     return {
-        "crates": [json.loads(file.read_bytes()) for file in files],
-        "features": {package: members[package] for package in packages},
+        "crates": [json.loads(file.read_bytes()) for file in output.glob("*.json")],
+        "features": {name: members[name] for name in packages},
     }
 
 
