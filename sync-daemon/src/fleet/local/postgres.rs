@@ -34,11 +34,37 @@ pub struct Postgres {
 impl Postgres {
     /// Creates and starts a server that lets the user `sync` in without a password.
     pub fn new() -> anyhow::Result<Self> {
+        let mut postgres = Postgres::initialized()?;
+        postgres.start()?;
+        Ok(postgres)
+    }
+
+    /// Like [`Self::new`], but copies the files that the first call has left in `cache`, which is quicker than
+    /// `initdb`. Such servers have the same system identifier, as if they had been restored from one backup.
+    pub fn from_template(cache: &Path) -> anyhow::Result<Self> {
+        if cfg!(not(unix)) {
+            return Postgres::new();
+        }
+        let copy = |from: &Path, to: &Path| output(Command::new("cp").arg("-a").args([from, to]));
         let mut postgres = Postgres::empty()?;
+        let template =
+            cache.join(output(postgres.command("initdb")?.arg("--version"))?.replace(['/', ' '], "-"));
+        if !template.exists() {
+            let unfinished = tempfile::tempdir_in(cache)?;
+            copy(&Postgres::initialized()?.data_dir(), &unfinished.path().join("data"))?;
+            // This fails if another caller was quicker.
+            let _ = std::fs::rename(unfinished.path().join("data"), &template);
+        }
+        copy(&template, &postgres.data_dir())?;
+        postgres.start()?;
+        Ok(postgres)
+    }
+
+    fn initialized() -> anyhow::Result<Self> {
+        let postgres = Postgres::empty()?;
         let options = ["--username=sync", "--auth=trust", "--encoding=UTF8", "--no-locale", "--no-sync"];
         output(postgres.command("initdb")?.args(options))?;
         postgres.configure("listen_addresses = '127.0.0.1'\nunix_socket_directories = ''")?;
-        postgres.start()?;
         Ok(postgres)
     }
 
