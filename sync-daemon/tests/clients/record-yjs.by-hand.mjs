@@ -1,6 +1,6 @@
-// Records the updates that Yjs creates for random edits, and the final documents, in the file that crdt/tests/yjs.rs reads.
+// Records the updates that Yjs creates for random edits, and the final documents, in the file that crdt/tests/sync/yjs.rs reads.
 //
-//   cd sync-daemon/tests/yjs && npm install && node record.mjs > ../../../crdt/tests/golden-yjs.txt
+//   cd sync-daemon/tests/clients && npm ci && node record-yjs.by-hand.mjs > ../../../crdt/tests/golden-yjs.txt
 import * as Y from 'yjs'
 
 let seed = 7
