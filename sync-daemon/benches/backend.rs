@@ -7,18 +7,25 @@
 mod feed;
 #[path = "backend/import.rs"]
 mod import;
-#[path = "backend/support.rs"]
+#[path = "../tests/support/mod.rs"]
 mod support;
 #[path = "backend/writes.rs"]
 mod writes;
 
-use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Result, bail};
 
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The duration that this share of the sorted samples does not exceed, in milliseconds.
+fn percentile_ms(sorted: &[Duration], share: f64) -> f64 {
+    let rank = (sorted.len() as f64 * share).ceil() as usize;
+    sorted.get(rank.saturating_sub(1)).map_or(f64::NAN, |sample| sample.as_secs_f64() * 1e3)
+}
+
 #[tokio::main]
 async fn main() -> Result<()> {
-    let program = Path::new(env!("CARGO_BIN_EXE_sync-daemon"));
     // Cargo adds `--bench`.
     let mut parts: Vec<String> = std::env::args().skip(1).filter(|arg| !arg.starts_with('-')).collect();
     if parts.is_empty() {
@@ -26,9 +33,9 @@ async fn main() -> Result<()> {
     }
     for part in parts {
         match part.as_str() {
-            "writes" => writes::run(program).await?,
-            "feed" => feed::run(program).await?,
-            "import" => import::run(program).await?,
+            "writes" => writes::run().await?,
+            "feed" => feed::run().await?,
+            "import" => import::run().await?,
             _ => bail!("unknown benchmark {part:?}: expected writes, feed or import"),
         }
     }

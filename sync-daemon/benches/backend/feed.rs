@@ -5,7 +5,6 @@
 //! from its socket. Both are read from the machine's wall clock. Every write creates a document, so no change
 //! collapses into another, and every one is measured.
 
-use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
@@ -16,7 +15,8 @@ use serde_json::Value;
 use sync_daemon::feed::{Change, Cursor};
 use sync_daemon::{Credentials, http};
 
-use crate::support::{Daemon, POLL, percentile_ms};
+use crate::percentile_ms;
+use crate::support::{POLL, Process, free_address};
 
 const GOAL_MS: f64 = 20.0;
 const RUN_TIME: Duration = Duration::from_secs(5);
@@ -45,7 +45,7 @@ const SCENARIOS: [Scenario; 3] = [
     },
 ];
 
-pub(crate) async fn run(program: &Path) -> Result<()> {
+pub(crate) async fn run() -> Result<()> {
     println!(
         "From fsync to the server-sent event (goal: {GOAL_MS} ms at p99), and from a write to its answer"
     );
@@ -54,15 +54,16 @@ pub(crate) async fn run(program: &Path) -> Result<()> {
         "", "writes/s", "p50 ms", "p99 ms", "max ms", "write p99 ms"
     );
     for scenario in &SCENARIOS {
-        measure(program, scenario).await?;
+        measure(scenario).await?;
     }
     Ok(())
 }
 
-async fn measure(program: &Path, scenario: &Scenario) -> Result<()> {
+async fn measure(scenario: &Scenario) -> Result<()> {
     let flags = ["--log-format", "json", "--log-level", "warn,sync_daemon::feed=trace"];
-    let daemon = Daemon::start(program, &flags).await?;
-    let address = daemon.address();
+    let data = tempfile::tempdir()?;
+    let daemon = Process::start(data.path(), free_address(), &flags).await;
+    let address = &daemon.address.to_string();
     let reader = tokio::spawn(receive(subscribe(address, "").await?));
     for writer in 0..scenario.other_readers {
         let mut stream = subscribe(address, &format!("{writer}/")).await?;
@@ -80,7 +81,7 @@ async fn measure(program: &Path, scenario: &Scenario) -> Result<()> {
     // The log is written by a thread of its own, which may be behind.
     let end = arrivals.last().map_or(0, |(position, _)| *position);
     let commits = loop {
-        let commits = commits(&daemon.log()?)?;
+        let commits = commits(&daemon.log())?;
         if commits.last().is_some_and(|(logged, _)| *logged >= end) {
             break commits;
         }

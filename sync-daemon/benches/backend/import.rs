@@ -2,16 +2,14 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ROOT};
 use ring::digest::{SHA256, digest};
-use sync_daemon::{Status, http};
 use yrs::{Map, ReadTxn, StateVector, Text, Transact};
 
-use crate::support::{Daemon, Process};
+use crate::support::{self, Process, free_address, program};
 
 const SIZES: [u32; 2] = [10_000, 100_000];
 const BODY: &str =
@@ -20,7 +18,7 @@ const BODY: &str =
 /// Writes a source with this many documents to a path.
 type WriteSource = fn(&Path, u32) -> Result<()>;
 
-pub(crate) async fn run(program: &Path) -> Result<()> {
+pub(crate) async fn run() -> Result<()> {
     println!("import (target: 10,000 documents in 10 s, and flat memory at 100,000)");
     println!("| source | documents | dry run | import | again | command | daemon |");
     println!("|---|---|---|---|---|---|---|");
@@ -30,27 +28,26 @@ pub(crate) async fn run(program: &Path) -> Result<()> {
         for documents in SIZES {
             let scratch = tempfile::tempdir()?;
             write_source(&scratch.path().join("source"), documents)?;
-            println!("| {name} | {documents} | {} |", measure(program, scratch.path(), documents).await?);
+            println!("| {name} | {documents} | {} |", measure(scratch.path(), documents).await?);
         }
     }
     Ok(())
 }
 
 /// The figures for the source in `dir`. The memory is that of the first import.
-async fn measure(program: &Path, dir: &Path, documents: u32) -> Result<String> {
-    let daemon = Daemon::start(program, &[]).await?;
-    let import = async |flags: &[&str]| {
-        let (args, started) =
-            ([&["import", "source", "--to", daemon.address()], flags].concat(), Instant::now());
-        let peak_mib = Process::spawn(program, dir, &args)?.finish().await?;
-        anyhow::Ok((started.elapsed().as_secs_f64(), peak_mib))
+async fn measure(dir: &Path, documents: u32) -> Result<String> {
+    let data = tempfile::tempdir()?;
+    let daemon = Process::start(data.path(), free_address(), &[]).await;
+    let import = |flags: &[&str]| {
+        let (time, peak_mib) =
+            support::measure(program(&["import", "source"]).to(daemon.address).args(flags).in_dir(dir));
+        (time.as_secs_f64(), peak_mib)
     };
-    let (dry_run, _) = import(&["--dry-run"]).await?;
-    let (first, command_mib) = import(&[]).await?;
-    let daemon_mib = daemon.peak_mib()?;
-    let (again, _) = import(&[]).await?;
-    let (_, status) = http::get(daemon.address(), "/v1/status?list=0", Duration::from_secs(60)).await?;
-    let stored = serde_json::from_str::<Status>(&status)?.documents;
+    let (dry_run, _) = import(&["--dry-run"]);
+    let (first, command_mib) = import(&[]);
+    let daemon_mib = daemon.peak_mib();
+    let (again, _) = import(&[]);
+    let stored = daemon.status().await.documents;
     ensure!(stored == documents as usize, "the daemon has {stored} of {documents} documents");
     Ok(format!("{dry_run:.2} s | {first:.2} s | {again:.2} s | {command_mib:.0} MiB | {daemon_mib:.0} MiB"))
 }

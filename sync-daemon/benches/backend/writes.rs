@@ -1,7 +1,6 @@
 //! Durable HTTP writes from 100 keep-alive connections, each of which sends its next request when it has an answer.
 
 use std::io::Write;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -10,7 +9,8 @@ use hyper::{Request, header};
 use serde_json::json;
 use sync_daemon::http::Connection;
 
-use crate::support::{Daemon, percentile_ms};
+use crate::percentile_ms;
+use crate::support::{Process, free_address};
 
 const CONNECTIONS: usize = 100;
 const DURATION: Duration = Duration::from_secs(5);
@@ -33,7 +33,7 @@ struct Load {
     has_keys: bool,
 }
 
-pub(crate) async fn run(program: &Path) -> Result<()> {
+pub(crate) async fn run() -> Result<()> {
     println!("durable HTTP writes from {CONNECTIONS} connections, {} s each", DURATION.as_secs());
     println!("baseline: one thread appends 256 bytes and syncs them {:.0} times a second", fsync_rate()?);
     println!("| request | documents | idempotency keys | writes/s | p50 ms | p99 ms | peak MiB |");
@@ -46,7 +46,7 @@ pub(crate) async fn run(program: &Path) -> Result<()> {
         ("PATCH", Documents::One),
     ] {
         for has_keys in [false, true] {
-            measure(program, Load { method, documents, has_keys }).await?;
+            measure(Load { method, documents, has_keys }).await?;
         }
     }
     Ok(())
@@ -63,21 +63,22 @@ fn fsync_rate() -> Result<f64> {
     Ok(f64::from(count) / started.elapsed().as_secs_f64())
 }
 
-async fn measure(program: &Path, load: Load) -> Result<()> {
-    let daemon = Daemon::start(program, &[]).await?;
+async fn measure(load: Load) -> Result<()> {
+    let data = tempfile::tempdir()?;
+    let daemon = Process::start(data.path(), free_address(), &[]).await;
     let (label, existing) = match load.documents {
         Documents::One => ("1".to_owned(), 1),
         Documents::Many => (MANY.to_string(), MANY),
         Documents::New => ("a new one each".to_owned(), 0),
     };
-    let mut connection = Connection::new(&Default::default(), daemon.address())?;
+    let mut connection = Connection::new(&Default::default(), &daemon.address.to_string())?;
     for n in 0..existing {
         send(&mut connection, Load { method: "PUT", has_keys: false, ..load }, n).await?;
     }
     let started = Instant::now();
     let mut writers = Vec::new();
     for writer in 0..CONNECTIONS {
-        let connection = Connection::new(&Default::default(), daemon.address())?;
+        let connection = Connection::new(&Default::default(), &daemon.address.to_string())?;
         writers.push(tokio::spawn(write_until(started + DURATION, connection, load, existing + writer)));
     }
     let mut latencies = Vec::new();
@@ -87,7 +88,7 @@ async fn measure(program: &Path, load: Load) -> Result<()> {
     let rate = latencies.len() as f64 / started.elapsed().as_secs_f64();
     latencies.sort_unstable();
     let [p50, p99] = [0.5, 0.99].map(|share| percentile_ms(&latencies, share));
-    let (method, keys, peak) = (load.method, if load.has_keys { "yes" } else { "no" }, daemon.peak_mib()?);
+    let (method, keys, peak) = (load.method, if load.has_keys { "yes" } else { "no" }, daemon.peak_mib());
     println!("| {method} | {label} | {keys} | {rate:.0} | {p50:.1} | {p99:.1} | {peak:.0} |");
     Ok(())
 }

@@ -2,9 +2,8 @@
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
-use crate::common::{PATIENCE, Process, client, daemon, free_address, has, note, put, url, within};
 use crdt::doc::Value;
 use crdt::sync::Kind;
 use crdt::yjs::{Message, YjsDoc};
@@ -19,9 +18,9 @@ use tokio::net::TcpStream;
 use tokio::sync::broadcast;
 use tokio_tungstenite::tungstenite::Message as Frame;
 
-fn keys() -> Keys {
-    Keys::generate().unwrap().parse().unwrap()
-}
+use crate::support::{
+    PATIENCE, Process, client, daemon, free_address, has, new_keys, note, program, put, until, url, within,
+};
 
 fn may(read: &[&str], write: &[&str]) -> Grant {
     let [read, write] = [read, write].map(|names| names.iter().map(ToString::to_string).collect());
@@ -61,21 +60,8 @@ fn certify(dir: &Path) {
 async fn from_the_command_line_over_tls() {
     let dir = tempfile::tempdir().unwrap();
     certify(dir.path());
-    let run = |args: &[&str]| {
-        let output = Command::new(env!("CARGO_BIN_EXE_sync-daemon"))
-            .current_dir(dir.path())
-            .env("SYNC_CA", "ca.pem")
-            .args(args)
-            .output()
-            .unwrap();
-        let said = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
-        (output.status.code().unwrap(), said)
-    };
-    let token = |args: &[&str]| {
-        let (code, [token, said]) = run(&[&["access-token", "--keys", "keys"], args].concat());
-        assert_eq!(code, 0, "{said}");
-        token.trim().to_owned()
-    };
+    let run = |args: &[&str]| program(args).in_dir(&dir).env("SYNC_CA", "ca.pem").run_blocking();
+    let token = |args: &[&str]| run(&[&["access-token", "--keys", "keys"], args].concat()).result().unwrap();
     let [write, read, relay] =
         [&["--write", "*", "--for", "1h"][..], &["--read", "notes/*"], &["--daemon"]].map(token);
     #[cfg(unix)]
@@ -90,50 +76,35 @@ async fn from_the_command_line_over_tls() {
     let [keys, cert, key, ca] = ["keys", "cert.pem", "key.pem", "ca.pem"].map(|name| dir.path().join(name));
     let [keys, cert, key, ca] = [&keys, &cert, &key, &ca].map(|path| path.to_str().unwrap());
     let closed = ["--keys", keys, "--tls-cert", cert, "--tls-key", key, "--host", "localhost", "--ca", ca];
-    let _a = Process::start_with(&dir.path().join("a"), addresses[0], &closed);
+    let _a = Process::spawn(&dir.path().join("a"), addresses[0], &closed);
     let linked = [&closed[..], &["--peer", &first, "--access-token", &relay]].concat();
-    let _b = Process::start_with(&dir.path().join("b"), addresses[1], &linked);
-    let ready = async {
-        while run(&["status", "--to", &second, "--access-token", &write]).0 != 0 {
-            crate::common::pause().await;
-        }
-    };
-    within("the daemons' start", ready).await;
+    let _b = Process::spawn(&dir.path().join("b"), addresses[1], &linked);
+    until("the daemons' start", async || {
+        run(&["status", "--to", &second, "--access-token", &write]).code == Some(0)
+    })
+    .await;
 
-    let (code, [_, said]) = run(&["put", "--to", &first, "notes/a", "x=1"]);
-    assert!(code == 1 && said.contains("an access token is required"), "{said}");
-    let (code, [_, said]) = run(&["put", "--to", &first, "--access-token", &write, "notes/a", "x=1"]);
-    assert_eq!(code, 0, "{said}");
-    let (code, [_, said]) = run(&["put", "--to", &first, "--access-token", &read, "notes/a", "x=2"]);
-    assert!(code == 1 && said.contains("you may read notes/a but not write to it"), "{said}");
-    let (code, [_, said]) = run(&["delete", "--to", &first, "--access-token", &read, "notes/a"]);
-    assert!(code == 1 && said.contains("you may read it but not delete it"), "{said}");
-    let (code, [_, said]) = run(&["put", "--to", &first, "--access-token", &read, "wages", "x=2"]);
-    assert!(
-        code == 1
-            && said
-                .contains("token does not allow this document; it allows documents starting with \"notes/\""),
-        "{said}"
-    );
-    let (code, [_, said]) = run(&["status", "--to", &first, "--access-token", &read]);
-    assert!(code == 1 && said.contains("may read everything"), "{said}");
-    let there = async {
-        while run(&["get", "--to", &second, "--access-token", &read, "notes/a", "/x"]).1[0] != "1\n" {
-            crate::common::pause().await;
-        }
-    };
-    within("the edit at the other daemon", there).await;
+    run(&["put", "--to", &first, "notes/a", "x=1"]).fails(1, "an access token is required");
+    run(&["put", "--to", &first, "--access-token", &write, "notes/a", "x=1"]).success();
+    run(&["put", "--to", &first, "--access-token", &read, "notes/a", "x=2"])
+        .fails(1, "you may read notes/a but not write to it");
+    run(&["delete", "--to", &first, "--access-token", &read, "notes/a"])
+        .fails(1, "you may read it but not delete it");
+    run(&["put", "--to", &first, "--access-token", &read, "wages", "x=2"])
+        .fails(1, "token does not allow this document; it allows documents starting with \"notes/\"");
+    run(&["status", "--to", &first, "--access-token", &read]).fails(1, "may read everything");
+    until("the edit at the other daemon", async || {
+        run(&["get", "--to", &second, "--access-token", &read, "notes/a", "/x"]).out == "1\n"
+    })
+    .await;
     let cluster = ["status", "--cluster", "--to", &first, "--access-token", &write];
-    let (code, [said, _]) = run(&[&cluster[..], &["--share-token"]].concat());
-    assert!(code == 0 && said.contains("CONVERGED: 2 daemons"), "{said}");
+    run(&[&cluster[..], &["--share-token"]].concat()).says(0, "CONVERGED: 2 daemons");
     // The other daemon reports its own address, so it gets no token unless requested.
-    let (code, [said, _]) = run(&cluster);
-    assert!(code == 3 && said.contains(&format!("cannot reach {second}")), "{said}");
+    run(&cluster).says(3, &format!("cannot reach {second}"));
 
     // Removing a key revokes its tokens while the daemon runs. `watch` then waited forever for a daemon that refused it.
-    let mut watches = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    watches.args(["watch", "notes/a", "--for", "30", "--to", &first, "--access-token", &read, "--ca", ca]);
-    let mut watches = watches.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let watch = program(&["watch", "notes/a", "--for", "30", "--access-token", &read, "--ca", ca]).to(&first);
+    let mut watches = watch.command().stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let changes = BufReader::new(watches.stdout.take().unwrap()).lines();
     let (send, seen) = std::sync::mpsc::channel();
     std::thread::spawn(move || changes.for_each(|line| drop(send.send(line))));
@@ -148,42 +119,26 @@ async fn from_the_command_line_over_tls() {
     let watched = watches.wait_with_output().unwrap();
     let said = String::from_utf8(watched.stderr).unwrap();
     assert!(watched.status.code() == Some(1) && said.contains("cannot reconnect to the daemon"), "{said}");
-    let revoked = async {
-        while !run(&["get", "--to", &first, "--access-token", &read, "notes/a"]).1[1]
-            .contains("not signed by any")
-        {
-            crate::common::pause().await;
-        }
-    };
-    within("the end of the tokens", revoked).await;
+    until("the end of the tokens", async || {
+        run(&["get", "--to", &first, "--access-token", &read, "notes/a"]).err.contains("not signed by any")
+    })
+    .await;
 
     // Removing the last key also revokes its tokens.
     let again = token(&["--write", "*"]);
-    let may = || run(&["get", "--to", &first, "--access-token", &again, "notes/a"]).0 == 0;
-    let admitted = async {
-        while !may() {
-            crate::common::pause().await;
-        }
-    };
-    within("the new key", admitted).await;
+    let may = || run(&["get", "--to", &first, "--access-token", &again, "notes/a"]).code == Some(0);
+    until("the new key", async || may()).await;
     std::fs::write(dir.path().join("keys"), "\n").unwrap();
-    let revoked = async {
-        while may() {
-            crate::common::pause().await;
-        }
-    };
-    within("the end of the last token", revoked).await;
+    until("the end of the last token", async || !may()).await;
 
     // A client that does not trust the authority sends nothing to the daemon.
-    let mut stranger = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    stranger.args(["put", "--to", &first, "--access-token", &write, "notes/a", "x=3"]);
-    let said = String::from_utf8(stranger.output().unwrap().stderr).unwrap();
+    let said = program(&["put", "--access-token", &write, "notes/a", "x=3"]).to(&first).run_blocking().err;
     assert!(said.contains("certificate"), "{said}");
 }
 
 #[tokio::test]
 async fn an_app_learns_what_it_may_not_write_and_writes_it_when_it_may() {
-    let (keys, dir) = (keys(), tempfile::tempdir().unwrap());
+    let (keys, dir) = (new_keys(), tempfile::tempdir().unwrap());
     let config =
         PeerConfig { keys: Some(keys.clone()), data_dir: Some(dir.path().into()), ..daemon("n1", &[]) };
     let server = Peer::start(config).await.unwrap();
@@ -219,7 +174,7 @@ async fn an_app_learns_what_it_may_not_write_and_writes_it_when_it_may() {
 /// An app that may only read was told at once that it may not write, when all it had to do was wait for another's edit.
 #[tokio::test]
 async fn a_reader_waits_for_the_edits_of_others() {
-    let (keys, elsewhere) = (keys(), Peer::start(daemon("n1", &[])).await.unwrap());
+    let (keys, elsewhere) = (new_keys(), Peer::start(daemon("n1", &[])).await.unwrap());
     let written = put(&elsewhere, "x", 1).await;
     let delta = elsewhere.read(&note(), |doc| doc.delta_since(&VersionVector::new())).await.unwrap().unwrap();
 
@@ -241,10 +196,10 @@ async fn a_reader_waits_for_the_edits_of_others() {
 
 #[tokio::test]
 async fn without_a_token_a_client_learns_nothing() {
-    let keys = keys();
+    let keys = new_keys();
     let server = Peer::start(PeerConfig { keys: Some(keys.clone()), ..daemon("n1", &[]) }).await.unwrap();
     put(&server, "x", 1).await;
-    let others = shows(&self::keys(), &may(&[], &["*"]));
+    let others = shows(&self::new_keys(), &may(&[], &["*"]));
     for (credentials, why) in [(Credentials::default(), "is required"), (others, "not signed by any")] {
         let stranger =
             Peer::start(PeerConfig { credentials: credentials.clone(), ..client(&[url(&server)]) });
@@ -265,7 +220,7 @@ async fn without_a_token_a_client_learns_nothing() {
 /// Tokens with many long names were signed, but requests with them were too long.
 #[tokio::test]
 async fn a_token_that_is_signed_can_be_shown() {
-    let keys = keys();
+    let keys = new_keys();
     let server = Peer::start(PeerConfig { keys: Some(keys.clone()), ..daemon("n1", &[]) }).await.unwrap();
     let names = |count| Grant { read: (0..count).map(|n| format!("{n:060}")).collect(), ..Grant::default() };
     assert_eq!(keys.sign(&names(256)), Err(BadGrant::TooLong));
@@ -282,7 +237,7 @@ async fn a_token_that_is_signed_can_be_shown() {
 /// Connections without a token took all places for new connections, and everybody else was told to retry for as long as they stayed.
 #[tokio::test]
 async fn who_has_shown_no_token_keeps_nobody_from_arriving() {
-    let keys = keys();
+    let keys = new_keys();
     let config = PeerConfig { keys: Some(keys.clone()), max_arriving: 1, ..daemon("n1", &[]) };
     let server = Peer::start(config).await.unwrap();
     let connect = async |path: &str| {
@@ -301,7 +256,7 @@ async fn who_has_shown_no_token_keeps_nobody_from_arriving() {
 /// Apps of other libraries send their token in the URL.
 #[tokio::test]
 async fn apps_of_other_libraries_show_tokens_too() {
-    let keys = keys();
+    let keys = new_keys();
     let server = Peer::start(PeerConfig { keys: Some(keys.clone()), ..daemon("n1", &[]) }).await.unwrap();
     let connect = async |path: &str, grant: Option<Grant>| {
         let token =
@@ -357,7 +312,7 @@ async fn a_bad_certificate_is_an_error_at_the_start() {
     let open = PeerConfig { listen: Some("0.0.0.0:0".parse().unwrap()), ..PeerConfig::new("n1") };
     let tls = Some(files("cert.pem", "key.pem"));
     assert!(Peer::start(PeerConfig { tls: tls.clone(), ..open.clone() }).await.is_err());
-    assert!(Peer::start(PeerConfig { keys: Some(keys()), ..open.clone() }).await.is_err());
-    assert!(Peer::start(PeerConfig { tls, keys: Some(keys()), ..open }).await.is_ok());
+    assert!(Peer::start(PeerConfig { keys: Some(new_keys()), ..open.clone() }).await.is_err());
+    assert!(Peer::start(PeerConfig { tls, keys: Some(new_keys()), ..open }).await.is_ok());
     assert_eq!(format!("{:?}", AccessToken::from("secret")), "AccessToken(…)");
 }

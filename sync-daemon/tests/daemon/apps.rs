@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
-use crate::common::{PATIENCE, Process, client, free_address, within};
 use crdt::sync::Interest;
 use sync_daemon::{Peer, PeerConfig};
+
+use crate::support::{PATIENCE, Process, client, free_address, within};
 
 /// The path of an example, which `cargo test` builds with the tests.
 fn example(name: &str) -> PathBuf {
@@ -96,7 +97,7 @@ fn a_chat_survives_airplane_mode_and_tells_who_has_what() {
     );
     drop(ada); // killed, with its edits on disk
 
-    let daemon = Process::start(&data, address);
+    let daemon = Process::spawn(&data, address, &[]);
     let mut ada = App::start("chat", "ada", dir.path(), address);
     ada.reads("ada: is anybody there?");
     ada.reads("online");
@@ -118,7 +119,7 @@ fn a_chat_survives_airplane_mode_and_tells_who_has_what() {
     if !offline.contains(" wait") {
         ada.reads(" wait");
     }
-    let _daemon = Process::start(&data, address);
+    let _daemon = Process::spawn(&data, address, &[]);
     ada.reads("bob: me too");
     bob.reads("ada: written without");
 }
@@ -127,7 +128,7 @@ fn a_chat_survives_airplane_mode_and_tells_who_has_what() {
 #[tokio::test]
 async fn a_chat_that_starts_offline_knows_what_was_sent() {
     let (dir, address) = (tempfile::tempdir().unwrap(), free_address());
-    let daemon = Process::start(&dir.path().join("server"), address);
+    let daemon = Process::spawn(&dir.path().join("server"), address, &[]);
     let mut ada = App::start("chat", "ada", dir.path(), address);
     ada.types("hello");
     ada.reads("ada: hello");
@@ -174,12 +175,11 @@ async fn a_board_is_edited_offline_on_two_devices_and_meets() {
     assert!(todo(&["yours", "add", "bread"]).contains("offline"));
     assert_eq!(run(&["mine", "done", "2"]).status.code(), Some(1), "there is no such item");
     // The app claimed that a daemon had saved the edit, although it does not carry the document.
-    let mut other = Process::start_with(&dir.path().join("other"), address, &["--only", "notes/"]);
-    other.ready().await;
+    let other = Process::start(&dir.path().join("other"), address, &["--only", "notes/"]).await;
     let refused = todo(&["mine", "list"]);
     assert!(refused.contains("kept here: ") && refused.contains("notes/"), "{refused}");
     drop(other);
-    let _daemon = Process::start(&dir.path().join("server"), address);
+    let _daemon = Process::spawn(&dir.path().join("server"), address, &[]);
     assert!(todo(&["mine", "list"]).contains("saved here and on the daemon"));
     let both = todo(&["yours", "list"]);
     assert!(both.contains("milk") && both.contains("bread"), "{both}");
@@ -203,7 +203,7 @@ fn a_form_is_undone_and_tells_of_conflicts() {
     bob.reads("the form is empty");
     ada.types("name=Ada");
     bob.types("name=Augusta");
-    let _daemon = Process::start(&dir.path().join("server"), address);
+    let _daemon = Process::spawn(&dir.path().join("server"), address, &[]);
     ada.reads("conflict at /name");
     bob.reads("conflict at /name");
     ada.types("conflicts");

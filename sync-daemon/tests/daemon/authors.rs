@@ -3,24 +3,20 @@
 
 mod relaying;
 
-use std::process::Command;
 use std::time::Duration;
 
 use crdt::doc::AnyDoc;
 use crdt::sync::{Attribution, Basis, Document, Kind};
 use crdt::{Delta, Doc, ReplicaId, Replicated, VersionVector};
 use hyper::{Method, StatusCode};
-use sync_daemon::{AuthorRole, Credentials, Grant, Keys, Peer, PeerConfig, PeerOptions, Rights, http};
+use sync_daemon::{AuthorRole, Credentials, Grant, Peer, PeerConfig, PeerOptions, http};
 
-use crate::common::{PATIENCE, client, daemon, has, note, pause, put, url, within};
-
-fn keys() -> Keys {
-    "the signing key of the tests of authors".parse().unwrap()
-}
+use crate::support::{
+    PATIENCE, admin_token, client, credentials, daemon, has, keys, note, program, put, until, url, within,
+};
 
 fn token(subject: Option<&str>, daemon: bool) -> Credentials {
-    let grant = Grant { sub: subject.map(Into::into), write: vec!["*".into()], daemon, ..Grant::default() };
-    Credentials { access_token: Some(keys().sign(&grant).unwrap()), ..Credentials::default() }
+    credentials(&Grant { sub: subject.map(Into::into), write: vec!["*".into()], daemon, ..Grant::default() })
 }
 
 fn with_keys(peers: &[String]) -> PeerConfig {
@@ -66,12 +62,7 @@ async fn refusals(daemon: &Peer) -> u64 {
 }
 
 async fn refuses_after(daemon: &Peer, before: u64) {
-    within("a refusal", async {
-        while refusals(daemon).await == before {
-            pause().await;
-        }
-    })
-    .await;
+    until("a refusal", async || refusals(daemon).await != before).await;
 }
 
 async fn assert_forgery_fails(daemon: &Peer, credentials: Credentials, victim: ReplicaId) {
@@ -128,11 +119,9 @@ async fn an_id_stays_with_its_subject_in_a_backup() {
     // Long enough to be written as a snapshot.
     let written = ada.transact(&note(), |tx| tx.text("body").insert(0, &"a".repeat(300))).await.unwrap();
     has(&live, &written.version).await;
-    let admin = keys().sign_with(&Grant::default(), Rights::ADMIN).unwrap().to_string();
+    let admin = admin_token().to_string();
     for args in [["backup", "file", "--to", &url(&live)], ["restore", "file", "--data-dir", "restored"]] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-        let output = command.current_dir(&dir).env("SYNC_ACCESS_TOKEN", &admin).args(args).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
+        program(&args).in_dir(&dir).env("SYNC_ACCESS_TOKEN", &admin).run().await.success();
     }
     let restored = strict(stored("restored")).await;
     assert_eq!(restored.authors(&note()).await.unwrap(), live.authors(&note()).await.unwrap());
@@ -155,12 +144,7 @@ async fn copy_at(live: &Peer, version: &VersionVector) -> Peer {
     let copy = strict(with_keys(&[url(live)])).await;
     has(&copy, version).await;
     copy.remove_peer(&url(live)).await.unwrap();
-    within("the end of the link", async {
-        while !copy.status().await.unwrap().links.is_empty() {
-            pause().await;
-        }
-    })
-    .await;
+    until("the end of the link", async || copy.status().await.unwrap().links.is_empty()).await;
     copy
 }
 
@@ -242,10 +226,8 @@ async fn commands_are_attributed_to_their_callers() {
     let first = strict(with_keys(&[])).await;
     let second = strict(with_keys(&[url(&first)])).await;
     let run = |daemon: &Peer, subject: &str, args: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-        command.env("SYNC_ACCESS_TOKEN", token(Some(subject), false).access_token.unwrap().to_string());
-        let output = command.args(args).args(["--to", &url(daemon)]).output().unwrap();
-        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+        let token = token(Some(subject), false).access_token.unwrap().to_string();
+        program(args).to(url(daemon)).env("SYNC_ACCESS_TOKEN", token).run_blocking().text()
     };
     let hostile = "bob\u{1b}[2J";
     for subject in ["ada", hostile, "ada"] {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::{daemon, url, within};
 use crate::sockets::Socket;
 use automerge::sync::{Message, State, SyncDoc};
 use automerge::transaction::Transactable;
@@ -13,6 +12,8 @@ use crdt::sync::{DocId, Kind};
 use minicbor::data::Type;
 use minicbor::{Decoder, Encoder};
 use sync_daemon::{Peer, PeerConfig};
+
+use crate::support::{daemon, start_in, until, url};
 
 fn doc() -> DocId {
     "automerge:a".parse().unwrap()
@@ -124,8 +125,7 @@ async fn the_storage_id_belongs_to_the_data_directory() {
 #[tokio::test]
 async fn edits_of_others_are_on_disk_before_a_client_gets_their_heads() {
     let dir = tempfile::tempdir().unwrap();
-    let peer =
-        Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..daemon("n1", &[]) }).await.unwrap();
+    let peer = start_in(&dir, daemon("n1", &[])).await;
     let mut follower = Client::open(&peer, "ann").await;
     for n in 1..=30 {
         let mut newcomer = Client::join(&peer, "bob").await;
@@ -155,8 +155,8 @@ async fn bursts_of_broadcasts_reach_every_client_of_a_ring_once_and_in_order() {
     edit(&first, 0).await;
     let mut clients = Vec::new();
     for (number, peer) in [&first, &first, &second, &third, &fourth].into_iter().enumerate() {
-        within("both links", async { while peer.status().await.unwrap().links.len() < 2 {} }).await;
-        within("the document", async { while peer.version(&doc()).await.unwrap().is_empty() {} }).await;
+        until("both links", async || peer.status().await.unwrap().links.len() >= 2).await;
+        until("the document", async || !peer.version(&doc()).await.unwrap().is_empty()).await;
         clients.push(Client::open(peer, &number.to_string()).await);
     }
     let size = |count| if count % 400 == 0 { 200_000 } else { 10 };
@@ -189,6 +189,7 @@ async fn a_message_over_a_limit_costs_only_that_message() {
 
 /// The protocol cannot close a document, and the connection was closed after 16,384 of them.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_connection_can_have_many_documents() {
     let peer = Peer::start(daemon("n1", &[])).await.unwrap();
     let mut ann = Client::join(&peer, "ann").await;

@@ -1,10 +1,9 @@
 //! Clients of automerge-repo and a real daemon, over real sockets. The client side of the protocol is written by hand here, with
-//! automerge's own sync. `automerge-repo/collaborate.mjs` tests the original clients.
+//! automerge's own sync. `tests/clients` tests the original clients.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::common::{PATIENCE, daemon, url, within};
 use automerge::sync::{ChunkList, Message as Sync, State, SyncDoc};
 use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ROOT, ReadDoc};
@@ -14,10 +13,12 @@ use crdt::sync::{DocId, Kind};
 use futures_util::{SinkExt, StreamExt};
 use minicbor::data::Type;
 use minicbor::{Decoder, Encoder};
-use sync_daemon::{Grant, Keys, Peer, PeerConfig, http};
+use sync_daemon::{Grant, Peer, PeerConfig, http};
 use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
+
+use crate::support::{PATIENCE, daemon, new_keys, until, url, within};
 
 const ID: &str = "4NMNnkMhL8jXrdJ9jamS58PAVdXu";
 
@@ -203,7 +204,7 @@ async fn what_came_whole_is_taken_though_its_author_has_gone() {
     bob.ws.send(bob.message("sync", "200", &edit.encode())).await.unwrap();
     drop(bob);
     let name = "automerge:200".parse().unwrap();
-    within("the edit", async { while peer.version(&name).await.unwrap().is_empty() {} }).await;
+    until("the edit", async || !peer.version(&name).await.unwrap().is_empty()).await;
 }
 
 /// Each client receives shared changes while its own are on their way.
@@ -356,10 +357,7 @@ async fn what_is_said_in_one_document_is_not_heard_in_another() {
         let said = said.encode();
         let value = [&(said.len() as u16).to_be_bytes()[..], &said].concat();
         first.set_presence(within, Some(value)).await.unwrap();
-        crate::common::within("presence", async {
-            while second.presence(within).await.unwrap().is_empty() {}
-        })
-        .await;
+        until("presence", async || !second.presence(within).await.unwrap().is_empty()).await;
     };
     speak(&"automerge:other".parse().unwrap(), "eve").await;
     speak(&doc, "bob").await;
@@ -374,7 +372,7 @@ async fn what_is_said_in_one_document_is_not_heard_in_another() {
 
 #[tokio::test]
 async fn clients_read_and_write_what_their_tokens_allow() {
-    let keys: Keys = Keys::generate().unwrap().parse().unwrap();
+    let keys = new_keys();
     let peer = Peer::start(PeerConfig { keys: Some(keys.clone()), ..daemon("n1", &[]) }).await.unwrap();
     let connect = async |name, grant: Grant| {
         Client::connect_with(&peer, name, &format!("?access_token={}", keys.sign(&grant).unwrap())).await

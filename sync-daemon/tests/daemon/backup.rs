@@ -5,7 +5,6 @@ mod files;
 mod verify;
 
 use std::path::Path;
-use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -15,57 +14,22 @@ use crdt::sync::{DocId, Interest, Kind};
 use crdt::{Replicated, VersionVector};
 use sync_daemon::{Peer, PeerConfig, PeerOptions};
 use tempfile::TempDir;
-use tokio::process::Command;
 
-use crate::common::{Process, daemon, free_address, note, pause, put, url, within};
+use crate::support::{
+    Finished, Process, daemon, free_address, id, note, program, put, until, url, yjs_update,
+};
 
-/// The Yjs update in which client 1 inserts "hi" into the text `t`.
-const YJS_UPDATE: [u8; 12] = [1, 1, 1, 0, 4, 1, 1, b't', 2, b'h', b'i', 0];
 /// The documents that [`write_every_kind`] writes.
 const EVERY_KIND: [&str; 6] = ["automerge:a", "counter", "deleted", "notes/a", "yjs/page", "ü/100% ?"];
 
-/// How a command has ended.
-#[derive(Debug)]
-struct Outcome {
-    code: Option<i32>,
-    /// Standard output and standard error.
-    text: String,
-}
-
-impl Outcome {
-    #[track_caller]
-    fn succeeded(&self, says: &str) {
-        assert!(self.code == Some(0) && self.text.contains(says), "expected {says:?}: {self:?}");
-    }
-
-    #[track_caller]
-    fn failed(&self, says: &str) {
-        assert!(self.code == Some(1) && self.text.contains(says), "expected {says:?}: {self:?}");
-    }
-}
-
-/// The program, with `dir` as its working directory.
-fn command(dir: &Path, args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    command
-        .current_dir(dir)
-        .args(args)
-        .env_remove("SYNC_ACCESS_TOKEN")
-        .stdin(Stdio::null())
-        .kill_on_drop(true);
-    command
-}
-
-async fn run(dir: &TempDir, args: &[&str]) -> Outcome {
-    let output = within("the command", command(dir.path(), args).output()).await.unwrap();
-    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    Outcome { code: output.status.code(), text }
+async fn run(dir: &TempDir, args: &[&str]) -> Finished {
+    program(args).in_dir(dir).run().await
 }
 
 /// Takes a backup of `peer` as the file `backup`, and restores it into `restored`.
 async fn back_up_and_restore(dir: &TempDir, peer: &Peer) {
-    run(dir, &["backup", "--to", &url(peer), "backup"]).await.succeeded("saved");
-    run(dir, &["restore", "backup", "--data-dir", "restored"]).await.succeeded("restored");
+    run(dir, &["backup", "--to", &url(peer), "backup"]).await.says(0, "saved");
+    run(dir, &["restore", "backup", "--data-dir", "restored"]).await.says(0, "restored");
 }
 
 fn stored(dir: &TempDir, name: &str, peers: &[String]) -> PeerConfig {
@@ -76,25 +40,12 @@ async fn start(dir: &TempDir, name: &str, peers: &[String]) -> Peer {
     Peer::start(stored(dir, name, peers)).await.unwrap()
 }
 
-fn id(name: &str) -> DocId {
-    name.parse().unwrap()
-}
-
 /// The sorted names of the files in a directory.
 fn names(dir: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(dir).unwrap();
     let mut names: Vec<_> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
     names.sort();
     names
-}
-
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    within(what, async {
-        while !holds().await {
-            pause().await;
-        }
-    })
-    .await;
 }
 
 async fn all_durable(peer: &Peer) {
@@ -112,7 +63,7 @@ async fn write_every_kind(peer: &Peer) -> VersionVector {
         doc.as_automerge_mut().unwrap().edit(title).unwrap();
     });
     written.await.unwrap();
-    peer.edit_any(&yjs, Kind::YJS, |doc, _| doc.as_yjs_mut().unwrap().take(&YJS_UPDATE).unwrap())
+    peer.edit_any(&yjs, Kind::YJS, |doc, _| doc.as_yjs_mut().unwrap().take(&yjs_update(1, "hi")).unwrap())
         .await
         .unwrap();
     peer.update(&id("counter"), |n: &mut PnCounter, cx| n.add(7, cx)).await.unwrap();
@@ -163,8 +114,8 @@ async fn every_kind_of_document_is_restored_from_memory_the_log_and_the_tables()
         let in_memory = peer.status().await.unwrap().in_memory;
         back_up_and_restore(&dir, &peer).await;
         assert_eq!(peer.status().await.unwrap().in_memory, in_memory, "a backup goes past the cache");
-        run(&dir, &["verify", "--backup", "backup"]).await.succeeded("5 documents and 1 tombstone");
-        run(&dir, &["verify", "--data-dir", "restored"]).await.succeeded("5 documents and 1 tombstone");
+        run(&dir, &["verify", "--backup", "backup"]).await.says(0, "5 documents and 1 tombstone");
+        run(&dir, &["verify", "--data-dir", "restored"]).await.says(0, "5 documents and 1 tombstone");
 
         let restored = start(&dir, "restored", &[]).await;
         assert_every_kind(&restored).await;
@@ -194,8 +145,7 @@ async fn keep_writing(app: Peer, writer: usize, acknowledged: Arc<Mutex<Vec<(Doc
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_under_load_has_every_write_that_was_acknowledged_before_it_began() {
     let dir = tempfile::tempdir().unwrap();
-    let mut victim = Process::start_with(&dir.path().join("n1"), free_address(), &["--cache-mb", "1"]);
-    victim.ready().await;
+    let victim = Process::start(&dir.path().join("n1"), free_address(), &["--cache-mb", "1"]).await;
     let address = format!("ws://{}", victim.address);
     let app = Peer::start(PeerConfig::app("app", &address, Interest::everything())).await.unwrap();
     let (acknowledged, mut writers) = (Arc::new(Mutex::new(Vec::new())), tokio::task::JoinSet::new());
@@ -206,16 +156,16 @@ async fn a_backup_under_load_has_every_write_that_was_acknowledged_before_it_beg
 
     let mut before = acknowledged.lock().unwrap().clone();
     before.sort();
-    run(&dir, &["backup", "--to", &address, "backup"]).await.succeeded("saved");
+    run(&dir, &["backup", "--to", &address, "backup"]).await.says(0, "saved");
     assert!(writers.try_join_next().is_none(), "a writer has failed");
     assert!(acknowledged.lock().unwrap().len() > before.len(), "writes continue during a backup");
     writers.shutdown().await;
     app.shutdown().await;
     drop(victim);
-    run(&dir, &["verify", "--data-dir", "n1"]).await.succeeded("intact");
+    run(&dir, &["verify", "--data-dir", "n1"]).await.says(0, "intact");
     std::fs::remove_dir_all(dir.path().join("n1")).unwrap();
 
-    run(&dir, &["restore", "backup", "--data-dir", "n1"]).await.succeeded("restored");
+    run(&dir, &["restore", "backup", "--data-dir", "n1"]).await.says(0, "restored");
     let restored = start(&dir, "n1", &[]).await;
     for writes in before.chunk_by(|a, b| a.0 == b.0) {
         let doc = &writes[0].0;
@@ -296,7 +246,7 @@ async fn retention_periods_continue_after_a_restore() {
     }
     peer.shutdown().await;
     let peer = start("n1").await;
-    run(&dir, &["backup", "--to", &url(&peer), "backup"]).await.succeeded("saved");
+    run(&dir, &["backup", "--to", &url(&peer), "backup"]).await.says(0, "saved");
 
     // Make the one mark of `old` two periods older. Its two times take six bytes each.
     let mut records = files::records(&std::fs::read(dir.path().join("backup")).unwrap());
@@ -311,7 +261,7 @@ async fn retention_periods_continue_after_a_restore() {
     }
     std::fs::write(dir.path().join("backup"), files::assemble(&records)).unwrap();
 
-    run(&dir, &["restore", "backup", "--data-dir", "restored"]).await.succeeded("restored");
+    run(&dir, &["restore", "backup", "--data-dir", "restored"]).await.says(0, "restored");
     let restored = start("restored").await;
     until("trimming", async || restored.trimmed().erased > 0).await;
     for (name, is_kept) in [("old", false), ("recent", true)] {

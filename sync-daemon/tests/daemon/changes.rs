@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
-use crate::common::{PATIENCE, daemon, pause, url, within};
+use crate::support::{PATIENCE, daemon, new_keys, until, url, within};
 
 const STREAM: (&str, &str) = ("accept", "text/event-stream");
 
@@ -138,7 +138,7 @@ async fn a_stream_advances_past_other_documents_and_resumes_from_its_last_id() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reader_gets_only_its_documents_and_only_while_its_token_is_valid() {
-    let keys: Keys = Keys::generate().unwrap().parse().unwrap();
+    let keys = new_keys();
     let (peer, _dir) = start(Some(keys.clone())).await;
     let token = |user: &str, exp| {
         let read = vec!["team/*".into(), "notice".into()];
@@ -235,10 +235,5 @@ async fn readers_do_not_keep_an_embedded_peer_running() {
         assert!(stream.text().await.unwrap().contains("the daemon is stopping"));
     }
     let config = || PeerConfig { data_dir: Some(dir.path().into()), ..daemon("again", &[]) };
-    within("the release of the directory", async {
-        while Peer::start(config()).await.is_err() {
-            pause().await;
-        }
-    })
-    .await;
+    until("the release of the directory", async || Peer::start(config()).await.is_ok()).await;
 }

@@ -1,36 +1,23 @@
 //! The command line as users type it: its output and exit codes.
 
 use std::io::BufRead;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Instant;
 
-use crate::common::{PATIENCE, Process, client, free_address, note, within};
 use sync_daemon::{Peer, http};
 
-fn sync_daemon(args: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    command.env_remove("SYNC_TO").env_remove("SYNC_CONFIG").args(args).output().unwrap()
-}
+use crate::support::{Finished, PATIENCE, PROGRAM, Process, client, free_address, note, program, within};
 
-fn out(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stdout).into_owned()
-}
-
-fn err(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stderr).into_owned()
+fn sync_daemon(args: &[&str]) -> Finished {
+    program(args).run_blocking()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_writes_and_another_reads() {
     let dir = tempfile::tempdir().unwrap();
-    let mut daemon = Process::start(dir.path(), free_address());
-    daemon.ready().await;
+    let daemon = Process::start(dir.path(), free_address(), &[]).await;
     let to = daemon.address.to_string();
-    let ok = |args: &[&str]| {
-        let output = sync_daemon(&[args, &["--to", &to]].concat());
-        assert!(output.status.success(), "{args:?}: {}", err(&output));
-        out(&output)
-    };
+    let ok = |args: &[&str]| program(args).to(&to).run_blocking().success();
     let said = ok(&["put", "notes/a", "title=hello", "form/age=36", "form/deep/er=true", "text=\"7\""]);
     assert!(said.contains("durable"), "{said}");
     assert_eq!(ok(&["get", "notes/a", "/title"]), "hello\n");
@@ -53,7 +40,7 @@ async fn one_writes_and_another_reads() {
     ok(&["put", "notes/a", &format!("{deepest}=1")]);
     for (command, argument) in [("put", format!("k/{deepest}=1")), ("rm", format!("k/{deepest}"))] {
         let refused = sync_daemon(&[command, "notes/a", &argument, "--to", &to]);
-        assert!(err(&refused).contains("at most 64 parts"), "{}", err(&refused));
+        assert!(refused.err.contains("at most 64 parts"), "{}", refused.err);
     }
     ok(&["rm", "notes/a", "k"]);
     ok(&["edit", "notes/a", "body", "--append", "grüße 👋"]);
@@ -81,30 +68,22 @@ async fn one_writes_and_another_reads() {
     assert!(ok(&["docs"]).contains("notes/a"));
 
     let alone = sync_daemon(&["put", "notes/a", "late=1", "--disks", "2", "--to", &to, "--timeout", "1"]);
-    assert_eq!(alone.status.code(), Some(5));
-    assert!(err(&alone).contains("durable on 1 of 2 disks so far"), "{}", err(&alone));
+    alone.fails(5, "durable on 1 of 2 disks so far");
     ok(&["rm", "notes/a", "late", "--disks", "1"]);
     let most = sync_daemon(&["put", "notes/a", "late=1", "--disks", "majority", "--to", &to]);
-    assert_eq!(most.status.code(), Some(1));
-    assert!(err(&most).contains("--cluster-size"), "{}", err(&most));
+    most.fails(1, "--cluster-size");
 
     // An editor changes a word while somebody else writes: both edits stay.
     let edit_with = |editor: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-        command.args(["edit", "notes/a", "body", "--to", &to]).env_remove("VISUAL").env("EDITOR", editor);
-        let edited = command.output().unwrap();
-        assert!(edited.status.success(), "{}", err(&edited));
-        out(&edited)
+        let mut edit = program(&["edit", "notes/a", "body"]).to(&to).env("EDITOR", editor).command();
+        Finished::from(edit.env_remove("VISUAL").output().unwrap()).success()
     };
     edit_with("sed -i s/rüße/hello/");
     assert_eq!(ok(&["get", "notes/a", "/body"]), "hello! 👋\n");
     // The end of the last line, which many editors write, got into the text.
     assert_eq!(edit_with("sed -i -e '$a\\'"), "nothing has changed\n");
 
-    let fails = |args: &[&str], part: &str| {
-        let output = sync_daemon(&[args, &["--to", &to]].concat());
-        assert_eq!((output.status.code(), err(&output).contains(part)), (Some(1), true), "{}", err(&output));
-    };
+    let fails = |args: &[&str], part: &str| program(args).to(&to).run_blocking().fails(1, part);
     // A value that was put where a text or a map was got saved but was never shown, and editing a value as text hid it.
     for (name, value) in [("body", "final"), ("form", "1"), ("/body", "last")] {
         ok(&["put", "notes/a", &format!("{name}={value}")]);
@@ -120,8 +99,7 @@ async fn one_writes_and_another_reads() {
 
     assert!(ok(&["delete", "notes/a"]).starts_with("deleted notes/a, durable at"));
     drop(daemon);
-    let mut daemon = Process::start(dir.path(), to.parse().unwrap());
-    daemon.ready().await;
+    let _daemon = Process::start(dir.path(), to.parse().unwrap(), &[]).await;
     fails(&["get", "notes/a"], "it was deleted");
     fails(&["delete", "notes/a"], "it was deleted");
     fails(&["put", "notes/a", "x=1"], "the document was deleted, and its name cannot be used again");
@@ -137,7 +115,7 @@ async fn writes_wait_for_daemons_and_reads_for_writes() {
     let addresses = [(); 3].map(|()| free_address());
     let to = addresses.map(|address| address.to_string());
     let start = |n: usize, more: &[&str]| {
-        Process::start_with(dirs[n].path(), addresses[n], &[&["--cluster-size", "3"], more].concat())
+        Process::spawn(dirs[n].path(), addresses[n], &[&["--cluster-size", "3"], more].concat())
     };
     // The third daemon is not connected.
     let mut daemons = vec![start(0, &[]), start(1, &["--peer", &to[0]]), start(2, &[])];
@@ -145,30 +123,26 @@ async fn writes_wait_for_daemons_and_reads_for_writes() {
         daemon.ready().await;
     }
     let most = sync_daemon(&["put", "notes/a", "x=1", "--disks", "majority", "--to", &to[0]]);
-    assert!(most.status.success(), "{}", err(&most));
-    assert!(out(&most).contains("durable at 2 daemons"), "{}", out(&most));
+    most.says(0, "durable at 2 daemons");
     let all = sync_daemon(&["put", "notes/b", "x=1", "--disks", "all", "--to", &to[0], "--timeout", "1"]);
-    assert_eq!(all.status.code(), Some(5));
-    assert!(err(&all).contains("of 3 disks so far"), "{}", err(&all));
+    all.fails(5, "of 3 disks so far");
 
-    let said = out(&most);
+    let said = most.out;
     let token = said.lines().find_map(|line| line.strip_prefix("token ")).unwrap();
     let read = |n: usize, timeout: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-        command.args(["get", "notes/a", "/x", "--covers", token, "--to", &to[n], "--timeout", timeout]);
-        command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+        let get = program(&["get", "notes/a", "/x", "--covers", token, "--timeout", timeout]).to(&to[n]);
+        get.command().stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
     };
-    assert_eq!(out(&read(1, "30").wait_with_output().unwrap()), "1\n");
-    let early = read(2, "0.2").wait_with_output().unwrap();
-    assert_eq!(early.status.code(), Some(5), "{}", err(&early));
-    assert!(err(&early).contains("have not arrived yet"), "{}", err(&early));
+    assert_eq!(Finished::from(read(1, "30").wait_with_output().unwrap()).out, "1\n");
+    let early = Finished::from(read(2, "0.2").wait_with_output().unwrap());
+    early.fails(5, "have not arrived yet");
     // It waits until the third daemon is connected.
     let waiting = read(2, "30");
     drop(daemons.remove(1));
     daemons.push(start(1, &["--peer", &to[0], "--peer", &to[2]]));
-    assert_eq!(out(&waiting.wait_with_output().unwrap()), "1\n");
+    assert_eq!(Finished::from(waiting.wait_with_output().unwrap()).out, "1\n");
     let all = sync_daemon(&["put", "notes/a", "x=2", "--disks", "all", "--to", &to[0], "--timeout", "30"]);
-    assert!(out(&all).contains("durable at 3 daemons"), "{}", err(&all));
+    assert!(all.out.contains("durable at 3 daemons"), "{}", all.err);
 }
 
 /// Writing to a daemon with a full disk, or without one, took the whole timeout.
@@ -176,32 +150,25 @@ async fn writes_wait_for_daemons_and_reads_for_writes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_that_cannot_be_saved_fails_at_once() {
     let dir = tempfile::tempdir().unwrap();
-    let mut in_memory = Process::start_with(dir.path(), free_address(), &["--in-memory"]);
-    in_memory.ready().await;
+    let in_memory = Process::start(dir.path(), free_address(), &["--in-memory"]).await;
     let fails = |to: &Process, why: &str| {
         let (to, began) = (to.address.to_string(), Instant::now());
         let output = sync_daemon(&["put", "notes/a", "title=hello", "--timeout", "60", "--to", &to]);
-        assert_eq!(output.status.code(), Some(1), "{}", out(&output));
+        assert_eq!(output.code, Some(1), "{}", output.out);
         assert!(began.elapsed() < PATIENCE, "it took {:?}", began.elapsed());
-        let said = err(&output);
+        let said = output.err;
         assert!(said.contains("has the write in memory only") && said.contains(why), "{said}");
-        assert_eq!(out(&sync_daemon(&["get", "notes/a", "/title", "--to", &to])), "hello\n");
+        assert_eq!(sync_daemon(&["get", "notes/a", "/title", "--to", &to]).out, "hello\n");
     };
     fails(&in_memory, "--in-memory");
 
     // Limits its files to 2 MiB.
     let address = free_address();
     let mut limited = Command::new("sh");
-    limited.args([
-        "-c",
-        "trap '' XFSZ; ulimit -f 4096; exec \"$@\"",
-        "sh",
-        env!("CARGO_BIN_EXE_sync-daemon"),
-        "run",
-    ]);
+    limited.args(["-c", "trap '' XFSZ; ulimit -f 4096; exec \"$@\"", "sh", PROGRAM, "run"]);
     limited.args(["--listen", &address.to_string(), "--data-dir"]).arg(dir.path());
     let child = limited.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-    let mut full = Process { child, address };
+    let mut full = Process::adopt(child, address);
     full.ready().await;
     let app = Peer::start(client(&[format!("ws://{address}")])).await.unwrap();
     let fill = async {
@@ -220,8 +187,8 @@ async fn a_write_that_cannot_be_saved_fails_at_once() {
     within("filling the disk", fill).await;
     fails(&full, "the store has failed");
     let verdict = sync_daemon(&["status", "--cluster", "--to", &address.to_string()]);
-    assert_eq!(verdict.status.code(), Some(3));
-    assert!(out(&verdict).contains("the store has failed"), "{}", out(&verdict));
+    assert_eq!(verdict.code, Some(3));
+    assert!(verdict.out.contains("the store has failed"), "{}", verdict.out);
 }
 
 /// The commands that `run` prints did not work where it listens on all addresses or requires a token.
@@ -231,22 +198,23 @@ fn commands_that_are_shown_work() {
     let dir = tempfile::tempdir().unwrap();
     let keys = dir.path().join("keys");
     let keys = keys.to_str().unwrap();
-    let token = out(&sync_daemon(&["access-token", "--keys", keys, "--write", "*"]));
-    let program = env!("CARGO_BIN_EXE_sync-daemon");
-    let mut daemon = Command::new(program);
-    daemon.args(["run", "--listen", "0.0.0.0:0", "--host", "localhost", "--insecure", "--in-memory"]);
+    let token = sync_daemon(&["access-token", "--keys", keys, "--write", "*"]).out;
+
+    let mut daemon =
+        program(&["run", "--listen", "0.0.0.0:0", "--host", "localhost", "--insecure", "--in-memory"])
+            .command();
     let daemon = daemon.args(["--keys", keys]).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-    let mut daemon = Process { child: daemon, address: free_address() };
+    let mut daemon = Process::adopt(daemon, free_address());
     let said = std::io::BufReader::new(daemon.child.stdout.take().unwrap()).lines().map(Result::unwrap);
     let said: Vec<String> = said.take_while(|line| !line.starts_with("  access")).collect();
     let shown = |command: &str| {
         let line = said.iter().find_map(|line| line.split_once(command)).unwrap().1;
         assert!(line.contains("ws://localhost:"), "{said:?}");
-        let line = format!("{program} {command}{}", line.replace("TOKEN", token.trim()));
-        Command::new("sh").args(["-c", &line]).output().unwrap()
+        let line = format!("{PROGRAM} {command}{}", line.replace("TOKEN", token.trim()));
+        Finished::from(Command::new("sh").args(["-c", &line]).output().unwrap())
     };
-    assert!(err(&shown("put")).contains("has the write in memory only"), "{said:?}");
-    assert!(out(&shown("status")).contains("1 document, "), "{said:?}");
+    assert!(shown("put").err.contains("has the write in memory only"), "{said:?}");
+    assert!(shown("status").out.contains("1 document, "), "{said:?}");
     assert!(said.iter().any(|line| line.contains("web UI      http://localhost:")), "{said:?}");
 }
 
@@ -254,9 +222,7 @@ fn commands_that_are_shown_work() {
 fn what_cannot_be_reached_has_an_exit_code_of_its_own() {
     let to = free_address().to_string();
     for args in [&["get", "a"][..], &["status"], &["put", "a", "b=c"]] {
-        let output = sync_daemon(&[args, &["--to", &to, "--timeout", "0.5"]].concat());
-        assert_eq!(output.status.code(), Some(4), "{args:?}: {}", err(&output));
-        assert!(err(&output).contains("cannot reach the daemon"), "{}", err(&output));
+        program(args).to(&to).args(&["--timeout", "0.5"]).run_blocking().fails(4, "cannot reach the daemon");
     }
 }
 
@@ -264,37 +230,33 @@ fn what_cannot_be_reached_has_an_exit_code_of_its_own() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_clock_that_is_behind_keeps_nobody_from_writing() {
     let dir = tempfile::tempdir().unwrap();
-    let mut daemon = Process::start_with(dir.path(), free_address(), &["--max-drift-s", "100000"]);
-    daemon.ready().await;
+    let daemon = Process::start(dir.path(), free_address(), &["--max-drift-s", "100000"]).await;
     let to = daemon.address.to_string();
     let other = Peer::start(client(&[format!("ws://{to}")])).await.unwrap();
     let write = |doc: &mut crdt::Doc, now| doc.transact(now + 7_200_000, |tx| tx.put("x", 1));
     let written = other.edit(&note(), write).await.unwrap();
     within("durability", other.wait_durable(&note(), &written.version)).await.unwrap();
-    let output = sync_daemon(&["put", "notes/a", "x=2", "--to", &to]);
-    assert!(output.status.success(), "{}", err(&output));
-    assert_eq!(out(&sync_daemon(&["get", "notes/a", "/x", "--to", &to])), "2\n");
+    sync_daemon(&["put", "notes/a", "x=2", "--to", &to]).success();
+    assert_eq!(sync_daemon(&["get", "notes/a", "/x", "--to", &to]).out, "2\n");
 }
 
 /// All changes of an edit were printed, even if fewer were requested.
 #[tokio::test(flavor = "multi_thread")]
 async fn watch_prints_as_many_changes_as_requested() {
     let dir = tempfile::tempdir().unwrap();
-    let mut daemon = Process::start(dir.path(), free_address());
-    daemon.ready().await;
+    let daemon = Process::start(dir.path(), free_address(), &[]).await;
     let to = daemon.address.to_string();
-    let mut watches = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    watches.args(["watch", "notes/a", "--count", "1", "--to", &to]).stdout(Stdio::piped());
-    let mut watches = watches.spawn().unwrap();
+    let watch = program(&["watch", "notes/a", "--count", "1"]).to(&to);
+    let mut watches = watch.command().stdout(Stdio::piped()).spawn().unwrap();
     for n in 0.. {
         // This may be written before the watch has started.
         let values = [format!("x={n}"), format!("y={n}")];
-        assert!(sync_daemon(&["put", "notes/a", &values[0], &values[1], "--to", &to]).status.success());
+        sync_daemon(&["put", "notes/a", &values[0], &values[1], "--to", &to]).success();
         if watches.try_wait().unwrap().is_some() {
             break;
         }
     }
-    let seen = out(&watches.wait_with_output().unwrap());
+    let seen = Finished::from(watches.wait_with_output().unwrap()).out;
     assert_eq!(seen.lines().count(), 1, "{seen}");
 }
 
@@ -304,10 +266,9 @@ async fn watch_prints_as_many_changes_as_requested() {
 fn a_reader_may_have_had_enough() {
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    let child = command.args(["run", "--print-config"]).stdout(writer).stderr(Stdio::piped());
-    let output = child.spawn().unwrap().wait_with_output().unwrap();
-    assert_eq!((output.status.code(), err(&output)), (Some(141), String::new()));
+    let output =
+        Finished::from(program(&["run", "--print-config"]).command().stdout(writer).output().unwrap());
+    assert_eq!((output.code, output.err), (Some(141), String::new()));
 }
 
 #[test]
@@ -325,9 +286,7 @@ fn wrong_usage_is_explained() {
         (&["put", "a", "b=c", "--disks", "0"], 2, "expected a number from 1 to 1000, majority, or all"),
         (&["get", "a", "--covers", "7:3"], 2, "not a write token: expected replica:events"),
     ] {
-        let output = sync_daemon(args);
-        assert_eq!(output.status.code(), Some(code), "{args:?}: {}", err(&output));
-        assert!(err(&output).contains(part), "{args:?}: {}", err(&output));
+        sync_daemon(args).fails(code, part);
     }
 }
 
@@ -341,34 +300,28 @@ fn the_configuration_file_is_validated_like_the_flags() {
         ("peers = [\"ftp://a:1\"]", "not a valid peer address"),
     ] {
         std::fs::write(&file, line).unwrap();
-        let output = sync_daemon(&["run", "--print-config", "--config", file.to_str().unwrap()]);
-        assert_eq!(output.status.code(), Some(1), "{line}");
-        assert!(err(&output).contains(part), "{line}: {}", err(&output));
+        sync_daemon(&["run", "--print-config", "--config", file.to_str().unwrap()]).fails(1, part);
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reading_and_writing_commands_name_the_same_cause_for_a_failed_connection() {
     let dir = tempfile::tempdir().unwrap();
-    let mut daemon = Process::start(dir.path(), free_address());
-    daemon.ready().await;
+    let daemon = Process::start(dir.path(), free_address(), &[]).await;
     let (closed, plain) = (free_address().to_string(), format!("wss://{}", daemon.address));
     for (to, cause) in [(closed, "refused"), (plain, "try ws:// in place of wss://")] {
         for command in [&["get", "a"][..], &["put", "a", "b=c"]] {
-            let output = sync_daemon(&[command, &["--to", &to, "--timeout", "2"]].concat());
-            assert_eq!(output.status.code(), Some(4), "{command:?} {to}: {}", err(&output));
-            assert!(err(&output).contains(cause), "{command:?} {to}: {}", err(&output));
+            program(command).to(&to).args(&["--timeout", "2"]).run_blocking().fails(4, cause);
         }
     }
     let output = sync_daemon(&["put", "a", "b=c", "--to", &format!("ws://{}/wrong", daemon.address)]);
-    assert!(err(&output).contains("check the URL"), "{}", err(&output));
+    assert!(output.err.contains("check the URL"), "{}", output.err);
 }
 
 #[test]
 fn a_peer_that_is_down_is_logged_with_the_reason() {
     let peer = format!("ws://{}", free_address());
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    command.args(["run", "--in-memory", "--listen", "127.0.0.1:0", "--peer", &peer]);
+    let mut command = program(&["run", "--in-memory", "--listen", "127.0.0.1:0", "--peer", &peer]).command();
     let mut daemon = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let mut log = std::io::BufReader::new(daemon.stderr.take().unwrap()).lines().map(Result::unwrap);
     let warning = log.find(|line| line.contains("WARN")).unwrap();
@@ -389,7 +342,7 @@ fn a_configuration_is_checked_and_shown() {
     .unwrap();
     let shown =
         sync_daemon(&["run", "--config", path, "--data-dir", "d", "--name", "hall", "--print-config"]);
-    let text = out(&shown);
+    let text = shown.out;
     assert!(text.contains("name = \"hall\""), "a flag goes before the file: {text}");
     assert!(text.contains("max-drift-s = 5") && text.contains("cluster-size = 3"), "{text}");
     assert!(text.contains("127.0.0.1:7999") && text.contains("ws://127.0.0.1:1"), "{text}");
@@ -397,24 +350,24 @@ fn a_configuration_is_checked_and_shown() {
     // The output is a configuration file with the same effect. The keys were missing from it.
     let keys = dir.path().join("keys");
     let keys = keys.to_str().unwrap();
-    assert!(sync_daemon(&["access-token", "--keys", keys, "--write", "*"]).status.success());
+    sync_daemon(&["access-token", "--keys", keys, "--write", "*"]).success();
     let more = ["--keys", keys, "--host", "sync.example", "--ca", "ca.pem", "--fleet-secret", "hidden"];
-    let shown = out(&sync_daemon(&[&["run", "--config", path, "--print-config"], &more[..]].concat()));
+    let shown = sync_daemon(&[&["run", "--config", path, "--print-config"], &more[..]].concat()).out;
     assert!(shown.contains(keys) && shown.contains("sync.example") && shown.contains("ca.pem"), "{shown}");
     assert!(!shown.contains("hidden") && shown.contains("\n# "), "{shown}");
     let saved = dir.path().join("saved.toml");
     std::fs::write(&saved, &shown).unwrap();
-    let again = out(&sync_daemon(&["run", "--config", saved.to_str().unwrap(), "--print-config"]));
+    let again = sync_daemon(&["run", "--config", saved.to_str().unwrap(), "--print-config"]).out;
     assert_eq!(
         again.lines().collect::<Vec<_>>(),
         shown.lines().filter(|line| !line.starts_with('#')).collect::<Vec<_>>()
     );
     let nowhere = sync_daemon(&["run", "--config", path, "--data-dir", "d", "--in-memory", "--print-config"]);
-    assert!(nowhere.status.success() && !out(&nowhere).contains("data-dir"), "{}", out(&nowhere));
+    assert!(nowhere.code == Some(0) && !nowhere.out.contains("data-dir"), "{}", nowhere.out);
     std::fs::write(&file, "name = \"kitchen\"\nlisen = \"127.0.0.1:7999\"\n").unwrap();
     let refused = sync_daemon(&["run", "--config", path]);
-    assert_eq!(refused.status.code(), Some(1));
-    let text = err(&refused);
+    assert_eq!(refused.code, Some(1));
+    let text = refused.err;
     assert!(text.contains("lisen") && text.contains("line 2"), "{text}");
 }
 
@@ -422,31 +375,21 @@ fn a_configuration_is_checked_and_shown() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_was_typed_is_kept_when_it_cannot_be_written() {
     let dir = tempfile::tempdir().unwrap();
-    let mut daemon = Process::start(dir.path(), free_address());
-    daemon.ready().await;
+    let daemon = Process::start(dir.path(), free_address(), &[]).await;
     let to = daemon.address.to_string();
-    assert!(sync_daemon(&["edit", "notes/a", "body", "--append", "milk", "--to", &to]).status.success());
-    let program = env!("CARGO_BIN_EXE_sync-daemon");
+    sync_daemon(&["edit", "notes/a", "body", "--append", "milk", "--to", &to]).success();
+
     let editor = dir.path().join("editor");
     // Somebody deletes the document meanwhile.
-    let script = format!("printf ' and bread' >> \"$1\"\n{program} delete notes/a --to {to}\n");
+    let script = format!("printf ' and bread' >> \"$1\"\n{PROGRAM} delete notes/a --to {to}\n");
     std::fs::write(&editor, script).unwrap();
-    let output = Command::new(program)
-        .args(["edit", "notes/a", "body", "--to", &to])
-        .env("EDITOR", format!("sh {}", editor.display()))
-        .env_remove("VISUAL")
-        .output()
-        .unwrap();
-    assert_eq!(output.status.code(), Some(1), "{}", err(&output));
-    let said = err(&output);
-    let path = said
-        .split("your text is in ")
-        .nth(1)
-        .unwrap()
-        .split_whitespace()
-        .next()
-        .unwrap()
-        .trim_end_matches(':');
+    let edit =
+        program(&["edit", "notes/a", "body"]).to(&to).env("EDITOR", format!("sh {}", editor.display()));
+    let output = Finished::from(edit.command().env_remove("VISUAL").output().unwrap());
+    assert_eq!(output.code, Some(1), "{}", output.err);
+    let said = output.err;
+    let (_, rest) = said.split_once("your text is in ").unwrap();
+    let path = rest.split_whitespace().next().unwrap().trim_end_matches(':');
     assert_eq!(std::fs::read_to_string(path).unwrap(), "milk and bread");
     std::fs::remove_file(path).unwrap();
 }
@@ -463,8 +406,7 @@ fn documents_of_other_libraries_are_left_to_them() {
             &["add", name, "1"],
             &["edit", name, "body", "--append", "x"],
         ] {
-            let output = sync_daemon(&[command, &["--to", "127.0.0.1:1"]].concat());
-            assert!(output.status.code() == Some(1) && err(&output).contains(advice), "{}", err(&output));
+            program(command).to("127.0.0.1:1").run_blocking().fails(1, advice);
         }
     }
 }

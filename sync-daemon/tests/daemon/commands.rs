@@ -5,32 +5,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use serde_json::{Value, json};
-use sync_daemon::{Peer, PeerConfig, http};
-use tempfile::TempDir;
+use sync_daemon::Peer;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::common::{PATIENCE, daemon, note};
+use crate::support::{Finished, JSON, Server, note, program, send};
 
-async fn start() -> (Peer, SocketAddr, TempDir) {
-    let dir = tempfile::tempdir().unwrap();
-    let peer =
-        Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..daemon("d", &[]) }).await.unwrap();
-    let address = peer.local_addr().unwrap();
-    (peer, address, dir)
-}
-
-/// Runs the program, and returns its exit code and everything that it printed.
-async fn run(to: SocketAddr, line: &str) -> (i32, String) {
-    let mut program = tokio::process::Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    let output = program.args(line.split(' ')).args(["--to", &to.to_string()]).output().await.unwrap();
-    (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+async fn run(to: SocketAddr, line: &str) -> Finished {
+    program(&Vec::from_iter(line.split(' '))).to(to).run().await
 }
 
 async fn ok(to: SocketAddr, line: &str) -> String {
-    let (code, printed) = run(to, line).await;
-    assert_eq!(code, 0, "{line}: {printed}");
-    printed
+    let finished = run(to, line).await;
+    finished.says(0, "");
+    finished.text()
 }
 
 async fn writers(peer: &Peer, doc: &str) -> usize {
@@ -38,9 +26,8 @@ async fn writers(peer: &Peer, doc: &str) -> usize {
 }
 
 async fn post(to: SocketAddr, doc: &str, body: &Value) -> (u16, String) {
-    let (path, body) = (format!("/v1/command/{doc}"), body.to_string().into_bytes());
-    let answer = http::post_json(&Default::default(), &to.to_string(), &path, body, PATIENCE).await.unwrap();
-    (answer.0.as_u16(), answer.1)
+    let reply = send(to, &format!("POST /v1/command/{doc}"), &[JSON], body.to_string()).await;
+    (reply.status, reply.text().to_owned())
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -95,7 +82,7 @@ async fn proxy(upstream: SocketAddr, kind: Proxy) -> (SocketAddr, Arc<AtomicUsiz
 /// Each command downloaded the document and wrote under a new replica id.
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_add_no_writers_and_download_nothing() {
-    let (peer, address, _dir) = start().await;
+    let Server { peer, address, dir: _dir } = Server::start().await;
     let fill = |tx: &mut crdt::doc::Tx<'_>| (0..2_000).for_each(|n| tx.map("form").put(&n.to_string(), n));
     peer.transact(&note(), fill).await.unwrap();
     let (to, sent) = proxy(address, Proxy::Transparent).await;
@@ -116,7 +103,8 @@ async fn commands_add_no_writers_and_download_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_proxy_that_passes_only_websocket_gives_the_same_results() {
-    let ((_direct, address, _a), (behind, hidden, _b)) = (start().await, start().await);
+    let Server { peer: _direct, address, dir: _a } = Server::start().await;
+    let Server { peer: behind, address: hidden, dir: _b } = Server::start().await;
     let (to, _) = proxy(hidden, Proxy::WebSocketOnly).await;
     for (line, code, part) in [
         // A command without effect must not create the document or fix its kind.
@@ -133,7 +121,7 @@ async fn a_proxy_that_passes_only_websocket_gives_the_same_results() {
         ("put c x=1", 1, "c is a typed document"),
     ] {
         for to in [address, to] {
-            let (exit, printed) = run(to, line).await;
+            let (exit, printed) = run(to, line).await.code_and_text();
             assert!(exit == code && printed.contains(part), "{line} at {to}: {printed}");
         }
     }
@@ -147,7 +135,7 @@ async fn a_proxy_that_passes_only_websocket_gives_the_same_results() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_answer_or_a_repeated_request_adds_once() {
-    let (_peer, address, _dir) = start().await;
+    let Server { peer: _peer, address, dir: _dir } = Server::start().await;
     let (to, _) = proxy(address, Proxy::LosesSecondAnswer).await;
     assert!(ok(to, "add --type counter likes 5").await.contains("saved in likes"));
     let request = json!({ "id": "a", "command": { "add": { "values": ["2"] } }, "wait": 30 });
@@ -159,7 +147,7 @@ async fn a_lost_answer_or_a_repeated_request_adds_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_and_cross_site_requests_write_nothing() {
-    let (peer, address, _dir) = start().await;
+    let Server { peer, address, dir: _dir } = Server::start().await;
     let put = |path: &str, value: Value| json!({ "id": path.len().to_string(), "command": { "put": [[path, value]] } });
     for (doc, body, status, part) in [
         ("a", put("x", json!([[1]])), 400, "expected null, a boolean"),

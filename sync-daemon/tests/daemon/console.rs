@@ -5,17 +5,9 @@ mod network;
 
 use hyper::Method;
 use serde_json::Value;
-use sync_daemon::{Credentials, Grant, Keys, Peer, http};
+use sync_daemon::{Credentials, Grant, Peer, http};
 
-use crate::common::{PATIENCE, daemon};
-
-fn keys() -> Keys {
-    "the key of the console's tests, which is long enough".parse().unwrap()
-}
-
-fn credentials(grant: &Grant) -> Credentials {
-    Credentials { access_token: Some(keys().sign(grant).unwrap()), ..Credentials::default() }
-}
+use crate::support::{PATIENCE, credentials, daemon, keys};
 
 fn reader(names: &[&str]) -> Credentials {
     credentials(&Grant { read: names.iter().map(ToString::to_string).collect(), ..Grant::default() })

@@ -1,15 +1,14 @@
 //! Daemons with damaged files report the damage, never serve it, and get their documents back from a peer.
 
-use std::fs::File;
-use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::common::{PATIENCE, Process, daemon, free_address, url, within};
 use crdt::sync::DocId;
 use sync_daemon::{Peer, PeerConfig, Status, http, lane};
+
+use crate::support::{Process, daemon, damage, free_address, get, start_in, until, url, within};
 
 const DOCS: usize = 20;
 
@@ -21,53 +20,16 @@ fn amount(n: usize) -> String {
     format!("EUR-{n:02}-1000")
 }
 
-/// Replaces every occurrence of some text in a file, in place.
-fn damage(file: &Path, old: &str, new: &str) {
-    use std::io::{Seek, SeekFrom, Write};
-    let bytes = std::fs::read(file).unwrap();
-    let found: Vec<usize> = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(old.as_bytes())).collect();
-    assert!(!found.is_empty(), "{} does not contain {old}", file.display());
-    let mut file = File::options().write(true).open(file).unwrap();
-    for at in found {
-        file.seek(SeekFrom::Start(at as u64)).unwrap();
-        file.write_all(new.as_bytes()).unwrap();
-    }
-}
-
-/// Starts a daemon that appends its log to `dir/log`, and keeps its data in `dir/data`.
-fn spawn(dir: &Path, address: SocketAddr, more: &[&str]) -> Process {
-    let log = File::options().create(true).append(true).open(dir.join("log")).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    command.args(["run", "--listen", &address.to_string(), "--data-dir"]).arg(dir.join("data")).args(more);
-    let child = command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
-    Process { child, address }
-}
-
-async fn start(dir: &Path, address: SocketAddr, more: &[&str]) -> Process {
-    let mut process = spawn(dir, address, more);
-    process.ready().await;
-    process
-}
-
-async fn get(daemon: &Process, path: &str) -> String {
-    http::get(&daemon.address.to_string(), path, PATIENCE).await.unwrap().1
+/// Starts a daemon that keeps its data in `dir/data`.
+async fn start(dir: &Path, flags: &[&str]) -> Process {
+    Process::start(&dir.join("data"), free_address(), flags).await
 }
 
 async fn value(daemon: &Process, n: usize) -> String {
-    get(daemon, &format!("/v1/doc/{}", http::encode_percent(name(n).as_str()))).await
-}
-
-async fn status(daemon: &Process) -> Status {
-    serde_json::from_str(&get(daemon, "/v1/status").await).unwrap()
-}
-
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let poll = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    within(what, poll).await;
+    get(daemon.address, &format!("/v1/doc/{}", http::encode_percent(name(n).as_str())))
+        .await
+        .text()
+        .to_owned()
 }
 
 /// Writes the accounts to a daemon with this configuration, and waits until they are durable there.
@@ -84,18 +46,18 @@ async fn write_accounts(config: PeerConfig) -> Peer {
 async fn replicated(dir: &Path, healthy: &Path) -> Peer {
     let healthy =
         write_accounts(PeerConfig { data_dir: Some(healthy.into()), ..daemon("healthy", &[]) }).await;
-    let copy = start(dir, free_address(), &["--peer", &url(&healthy)]).await;
+    let copy = start(dir, &["--peer", &url(&healthy)]).await;
     let has_all = |status: Status| status.documents == DOCS && status.undurable == 0;
-    until("the copy", async || has_all(status(&copy).await)).await;
+    until("the copy", async || has_all(copy.status().await)).await;
     healthy
 }
 
 /// Checks that the daemon in `dir` reports damage and spreads none while it is alone, and is whole after meeting `healthy`.
 async fn reports_and_recovers(dir: &Path, healthy: &Peer, report: &str) {
-    let damaged = start(dir, free_address(), &[]).await;
-    let ready = get(&damaged, "/readyz").await;
+    let damaged = start(dir, &[]).await;
+    let ready = get(damaged.address, "/readyz").await.text().to_owned();
     assert!(ready.contains("quarantine") && ready.contains(report), "{ready}");
-    let log = std::fs::read_to_string(dir.join("log")).unwrap();
+    let log = damaged.log();
     assert!(log.contains("ERROR") && !log.contains("panicked"), "{log}");
     for n in 0..DOCS {
         assert_eq!(value(&damaged, n).await.contains(&amount(n)), n != 7, "account {n}");
@@ -104,28 +66,28 @@ async fn reports_and_recovers(dir: &Path, healthy: &Peer, report: &str) {
     assert!(lost.contains(if report == "accounts/07" { "quarantine" } else { "no such document" }), "{lost}");
     drop(damaged);
 
-    let mut linked = start(dir, free_address(), &["--peer", &url(healthy)]).await;
+    let mut linked = start(dir, &["--peer", &url(healthy)]).await;
     until("the repair", async || value(&linked, 7).await.contains(&amount(7))).await;
     // A loss in unknown documents is reported until the daemons next compare their documents, as they do when they connect.
     if report == "store.log" {
-        until("the commit", async || status(&linked).await.undurable == 0).await;
+        until("the commit", async || linked.status().await.undurable == 0).await;
         drop(linked);
-        linked = start(dir, free_address(), &["--peer", &url(healthy)]).await;
+        linked = start(dir, &["--peer", &url(healthy)]).await;
     }
-    until("the end of the report", async || get(&linked, "/readyz").await == "ok\n").await;
-    assert_eq!(status(&linked).await.fingerprint, healthy.status().await.unwrap().fingerprint);
+    until("the end of the report", async || get(linked.address, "/readyz").await.text() == "ok\n").await;
+    assert_eq!(linked.status().await.fingerprint, healthy.status().await.unwrap().fingerprint);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_value_in_the_tables_is_replaced_by_the_copy_of_a_peer() {
     let [dir, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let healthy = replicated(dir.path(), other.path()).await;
-    drop(start(dir.path(), free_address(), &[]).await); // moves the log into the tables
+    drop(start(dir.path(), &[]).await); // moves the log into the tables
     damage(&dir.path().join("data/store.redb"), "EUR-07-1000", "EUR-07-9000");
     reports_and_recovers(dir.path(), &healthy, "accounts/07").await;
     // The repair is on disk.
-    let alone = start(dir.path(), free_address(), &[]).await;
-    assert_eq!(get(&alone, "/readyz").await, "ok\n");
+    let alone = start(dir.path(), &[]).await;
+    assert_eq!(get(alone.address, "/readyz").await.text(), "ok\n");
     assert!(value(&alone, 7).await.contains(&amount(7)));
 }
 
@@ -196,14 +158,14 @@ async fn overwritten_pages_cause_no_panic_message() {
         }
         bytes[at..at + 4096].fill(b'Z');
         std::fs::write(run.join("data/store.redb"), &bytes).unwrap();
-        let mut daemon = spawn(&run, free_address(), &[]);
+        let mut daemon = Process::spawn(&run.join("data"), free_address(), &[]);
         let (host, mut exit) = (daemon.address.to_string(), None);
         let has_started_or_ended = async || {
             exit = daemon.child.try_wait().unwrap();
             exit.is_some() || http::get(&host, "/readyz", Duration::from_secs(1)).await.is_ok()
         };
         until("the start", has_started_or_ended).await;
-        let log = std::fs::read_to_string(run.join("log")).unwrap();
+        let log = daemon.log();
         assert!(!log.contains("panicked"), "page at {at}: {log}");
         if let Some(exit) = exit {
             assert!(exit.code().is_some() && log.contains("backup"), "page at {at}: {exit}: {log}");
@@ -228,9 +190,7 @@ async fn an_app_still_sees_its_own_panics() {
     }
     let hook = Arc::clone(&seen);
     std::panic::set_hook(Box::new(move |info| hook.lock().unwrap().push(info.to_string())));
-    let peer = Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..PeerConfig::new("app") })
-        .await
-        .unwrap();
+    let peer = start_in(&dir, PeerConfig::new("app")).await;
     assert!(peer.edit(&name(0), |_, _| -> () { panic!("a bug of the app") }).await.is_err());
     let seen = seen.lock().unwrap().concat();
     assert!(seen.contains("a bug of the app"));

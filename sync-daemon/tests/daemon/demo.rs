@@ -1,12 +1,10 @@
 //! The demo as users run it: it converges and says so, or says that it does not.
 
-use std::process::{Command, Output};
+use crate::support::{Finished, program};
 
-fn demo(args: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
+fn demo(args: &[&str]) -> Finished {
     // Settings for the user's own daemon. The demo's daemons used them too.
-    command.env("SYNC_ONLY", "notes/").env("SYNC_KEYS", "/no/such/file");
-    command.arg("demo").args(args).output().unwrap()
+    program(&["demo"]).args(args).env("SYNC_ONLY", "notes/").env("SYNC_KEYS", "/no/such/file").run_blocking()
 }
 
 /// A sequential trace: letters typed, and some deleted.
@@ -34,21 +32,8 @@ fn it_converges_through_faults() {
     let (trace, report) = (small_trace(dir.path()), dir.path().join("report.html"));
     let script = "quiet 3; replay 40; cut n1 n2; replay 20; heal; kill n3; replay 20; restart n3; expect converged 30s";
     let report = report.to_str().unwrap();
-    let out = demo(&[
-        "--nodes",
-        "3",
-        "--topology",
-        "ring",
-        "--trace",
-        &trace,
-        "--script",
-        script,
-        "--json",
-        "--report",
-        report,
-    ]);
-    let text = String::from_utf8_lossy(&out.stdout);
-    assert!(out.status.success(), "{text}\n{}", String::from_utf8_lossy(&out.stderr));
+    let flags = ["--trace", &trace, "--script", script, "--json", "--report", report];
+    let text = demo(&[&["--nodes", "3", "--topology", "ring"][..], &flags].concat()).success();
     let summary: serde_json::Value = serde_json::from_str(&text).unwrap();
     assert_eq!(summary["converged"], true);
     assert_eq!(summary["losses"], 0);
@@ -65,11 +50,8 @@ fn it_converges_through_faults() {
 
 #[test]
 fn it_says_when_it_does_not_converge() {
-    let out =
-        demo(&["--topology", "pair", "--script", "cut n1 n2; write n1 5; expect converged 300ms", "--plain"]);
-    assert_eq!(out.status.code(), Some(3), "{}", String::from_utf8_lossy(&out.stderr));
-    let text = String::from_utf8_lossy(&out.stdout);
-    assert!(text.contains("FAILED: not converged within 300ms"), "{text}");
+    demo(&["--topology", "pair", "--script", "cut n1 n2; write n1 5; expect converged 300ms", "--plain"])
+        .says(3, "FAILED: not converged within 300ms");
 }
 
 /// The demo waited for ever for what an author had seen, when the script had cut that author off.
@@ -87,19 +69,15 @@ fn authors_that_are_cut_off_continue_later() {
     let path = dir.path().join("trace.json");
     std::fs::write(&path, trace.to_string()).unwrap();
     let script = "replay 20; cut n1 n2; replay 30; heal; replay 10";
-    let out = demo(&["--topology", "pair", "--trace", path.to_str().unwrap(), "--script", script, "--plain"]);
-    let text = String::from_utf8_lossy(&out.stdout);
-    assert!(out.status.success(), "{text}\n{}", String::from_utf8_lossy(&out.stderr));
+    demo(&["--topology", "pair", "--trace", path.to_str().unwrap(), "--script", script, "--plain"]).success();
 }
 
 /// This ended the demo with another exit code and without the table.
 #[test]
 #[ignore = "slow"]
 fn an_edit_that_does_not_arrive_is_a_result() {
-    let out = demo(&["--topology", "pair", "--script", "cut n1 n2; quiet 1", "--plain"]);
-    assert_eq!(out.status.code(), Some(3), "{}", String::from_utf8_lossy(&out.stderr));
-    let text = String::from_utf8_lossy(&out.stdout);
-    assert!(text.contains("FAILED: a single edit did not arrive: n2 has 0 of 1"), "{text}");
+    demo(&["--topology", "pair", "--script", "cut n1 n2; quiet 1", "--plain"])
+        .says(3, "FAILED: a single edit did not arrive: n2 has 0 of 1");
 }
 
 #[test]
@@ -110,12 +88,6 @@ fn wrong_words_are_pointed_at() {
         (&["--trace", "/no/such/trace"], "cannot read the trace"),
         (&["--script", "cut n1 n3"], "there is no link between n1 and n3"),
     ] {
-        let out = demo(args);
-        assert_eq!(out.status.code(), Some(1));
-        assert!(
-            String::from_utf8_lossy(&out.stderr).contains(part),
-            "{}",
-            String::from_utf8_lossy(&out.stderr)
-        );
+        demo(args).fails(1, part);
     }
 }

@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::sync::mpsc::channel;
 
-use crate::common::{client, daemon, has, note, put, url, within};
 use automerge::transaction::Transactable;
 use automerge::{ActorId, AutoCommit, ROOT};
 use crdt::automerge::AutomergeDoc;
@@ -12,6 +11,8 @@ use crdt::sync::{Config, Document, Kind, MAX_TRANSFER, Node, Role};
 use crdt::yjs::YjsDoc;
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use sync_daemon::{Peer, PeerConfig, PeerError};
+
+use crate::support::{client, daemon, has, note, put, start_in, url, within};
 
 const STRANGER: ReplicaId = ReplicaId::from_u128(77);
 
@@ -125,8 +126,7 @@ async fn an_oversized_edit_is_refused_and_never_reaches_the_disk() {
     let before = state(&pair.app, Kind::DOC).await;
     within("the commit", pair.app.wait_durable(&note(), &before.1)).await.unwrap();
     pair.app.shutdown().await;
-    let reopened =
-        Peer::start(PeerConfig { data_dir: Some(dir.path().join("app")), ..client(&[]) }).await.unwrap();
+    let reopened = start_in(dir.path().join("app"), client(&[])).await;
     assert_eq!(state(&reopened, Kind::DOC).await, before);
 }
 

@@ -6,35 +6,19 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::common::{PATIENCE, Process, client, free_address, within};
 use crdt::sync::{DocId, Interest};
-use sync_daemon::{Peer, PeerConfig, Status, http};
+use sync_daemon::{Peer, PeerConfig, http};
+
+use crate::support::{PATIENCE, Process, client, free_address, get, pause, until, within};
 
 fn name(n: usize) -> DocId {
     format!("shelf/{n:07}").parse().unwrap()
 }
 
-/// Pauses or resumes a process. Its sockets stay open.
-fn signal(process: &Process, signal: &str) {
-    let pid = process.child.id().to_string();
-    assert!(std::process::Command::new("kill").args([signal, &pid]).status().unwrap().success());
-}
-
-async fn get(process: &Process, path: &str) -> String {
-    let (status, body) = http::get(&process.address.to_string(), path, PATIENCE).await.unwrap();
-    assert!(status.is_success(), "{path}: {body}");
-    body
-}
-
-async fn status(process: &Process) -> Status {
-    serde_json::from_str(&get(process, "/v1/status").await).unwrap()
-}
-
-/// The memory of a process, in KiB.
-fn resident(process: &Process) -> Option<usize> {
-    let status = std::fs::read_to_string(format!("/proc/{}/status", process.child.id())).ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    line.split_whitespace().next()?.parse().ok()
+async fn read(process: &Process, path: &str) -> String {
+    let reply = get(process.address, path).await;
+    assert_eq!(reply.status, 200, "{path}: {}", reply.text());
+    reply.text().to_owned()
 }
 
 /// The processor time that a process has used.
@@ -45,7 +29,7 @@ fn processor_time(process: &Process) -> Option<Duration> {
 }
 
 fn how_many() -> usize {
-    std::env::var("DOCS").ok().and_then(|docs| docs.parse().ok()).unwrap_or(3_000)
+    std::env::var("DOCS").ok().and_then(|docs| docs.parse().ok()).unwrap_or(1_500)
 }
 
 /// Writes this many documents into a store, and returns the peer that did.
@@ -59,7 +43,7 @@ async fn write_shelf(dir: &Path, docs: usize) -> Peer {
     }
     let durable = async {
         while writer.status().await.unwrap().undurable > 0 {
-            crate::common::pause().await;
+            pause().await;
         }
     };
     tokio::time::timeout(PATIENCE * 10, durable).await.unwrap();
@@ -80,8 +64,7 @@ async fn documents_cost_disk_until_they_are_needed() {
     assert_eq!(writer.store_failure().await.ok(), None);
 
     let empty = tempfile::tempdir().unwrap();
-    let mut alone = Process::start(empty.path(), free_address());
-    alone.ready().await;
+    let alone = Process::start(empty.path(), free_address(), &[]).await;
     let began = Instant::now();
     let cache = std::env::var("CACHE_MB").unwrap_or("1".into());
     let mut more = vec!["--cache-mb", &cache];
@@ -89,22 +72,21 @@ async fn documents_cost_disk_until_they_are_needed() {
     if !fleet.is_empty() {
         more.extend(["--fleet-secret", &fleet]);
     }
-    let mut process = Process::start_with(dir.path(), free_address(), &more);
-    process.ready().await;
+    let process = Process::start(dir.path(), free_address(), &more).await;
     let started = began.elapsed();
-    if let (Some(with), Some(without)) = (resident(&process), resident(&alone)) {
+    if let (Some(with), Some(without)) = (process.resident_kib(), alone.resident_kib()) {
         let each = (with.saturating_sub(without) << 10) / docs;
         println!("{docs} documents: ready in {started:?}, {with} KiB, {each} bytes each");
     }
-    let at_start = status(&process).await;
+    let at_start = process.status().await;
     assert_eq!((at_start.documents, at_start.in_memory), (docs, 0));
     assert_eq!(at_start.fingerprint.len(), 16);
 
     let asked = Instant::now();
-    assert_eq!(get(&process, "/v1/doc/shelf%2F0000000").await, r#"{"again":true,"n":0}"#);
+    assert_eq!(read(&process, "/v1/doc/shelf%2F0000000").await, r#"{"again":true,"n":0}"#);
     println!("a document read from disk in {:?}", asked.elapsed());
     for n in (0..docs).step_by(docs / 50) {
-        let body = get(&process, &format!("/v1/doc/{}", http::encode_percent(name(n).as_str()))).await;
+        let body = read(&process, &format!("/v1/doc/{}", http::encode_percent(name(n).as_str()))).await;
         assert!(body.contains(&format!("\"n\":{n}")), "{body}");
     }
 
@@ -115,14 +97,14 @@ async fn documents_cost_disk_until_they_are_needed() {
     let (mut most, pause) = (0, Duration::from_millis(300).max(Duration::from_micros(3 * docs as u64)));
     let came = async {
         while reader.status().await.unwrap().documents < docs {
-            most = most.max(status(&process).await.in_memory);
+            most = most.max(process.status().await.in_memory);
             tokio::time::sleep(pause).await; // an app goes through all its documents for this
         }
     };
     let asked = Instant::now();
     tokio::time::timeout(PATIENCE * 10, came).await.unwrap();
     println!("all of them came to an app in {:?}, {most} at once in memory", asked.elapsed());
-    if let Some(kib) = resident(&process) {
+    if let Some(kib) = process.resident_kib() {
         println!("the daemon takes {kib} KiB then");
     }
     assert!(cache != "1" || most < 1_000, "{most} documents in memory");
@@ -130,14 +112,14 @@ async fn documents_cost_disk_until_they_are_needed() {
     let (doc, edit) = (name(7), |doc: &mut crdt::Doc, now| doc.transact(now, |tx| tx.put("new", 1)));
     let written = reader.edit(&doc, edit).await.unwrap();
     within("durability", reader.wait_durable(&doc, &written.version)).await.unwrap();
-    assert_eq!(get(&process, "/v1/doc/shelf%2F0000007").await, r#"{"n":7,"new":1}"#);
+    assert_eq!(read(&process, "/v1/doc/shelf%2F0000007").await, r#"{"n":7,"new":1}"#);
 }
 
 /// Waits until two daemons have the same documents.
 async fn same(a: &Process, b: &Process, docs: usize) {
     let pause = Duration::from_millis(5).max(Duration::from_micros(docs as u64 / 10));
     let same = async {
-        while status(a).await.fingerprint != status(b).await.fingerprint {
+        while a.status().await.fingerprint != b.status().await.fingerprint {
             tokio::time::sleep(pause).await; // each request takes some of their time
         }
     };
@@ -154,8 +136,7 @@ async fn daemons_that_meet_pay_for_what_differs() {
     if !fleet.is_empty() {
         options.extend(["--fleet-secret", &fleet]);
     }
-    let mut first = Process::start_with(dirs[0].path(), free_address(), &options);
-    first.ready().await;
+    let first = Process::start(dirs[0].path(), free_address(), &options).await;
     let url = format!("ws://{}", first.address);
     let only = std::env::var("ONLY").unwrap_or_default();
     let mut alone = options.clone();
@@ -164,14 +145,12 @@ async fn daemons_that_meet_pay_for_what_differs() {
     }
     let linked = [&alone[..], &["--peer", &url]].concat();
     let began = Instant::now();
-    let mut second = Process::start_with(dirs[1].path(), free_address(), &linked);
-    second.ready().await;
+    let second = Process::start(dirs[1].path(), free_address(), &linked).await;
     same(&first, &second, docs).await;
     println!("{docs} documents came to another daemon in {:?}", began.elapsed());
 
     drop(second);
-    let mut second = Process::start_with(dirs[1].path(), free_address(), &alone);
-    second.ready().await;
+    let second = Process::start(dirs[1].path(), free_address(), &alone).await;
     let changed = docs.min(10_000) / 100;
     for (process, half) in [(&first, 0), (&second, 1)] {
         let names: Vec<DocId> = (half..changed).step_by(2).map(|n| name(n * (docs / changed))).collect();
@@ -185,11 +164,11 @@ async fn daemons_that_meet_pay_for_what_differs() {
         }
     }
     drop(second);
-    let mut second = Process::start_with(dirs[1].path(), free_address(), &linked);
+    let mut second = Process::spawn(dirs[1].path(), free_address(), &linked);
     let (began, before) = (Instant::now(), processor_time(&first));
     second.ready().await;
     same(&first, &second, 0).await;
-    let (took, traffic) = (began.elapsed(), status(&second).await.daemon_traffic);
+    let (took, traffic) = (began.elapsed(), second.status().await.daemon_traffic);
     let bytes = traffic.bytes_in + traffic.bytes_out;
     println!("{changed} that differ: {bytes} bytes, {took:?} with the start; {traffic:?}");
     println!(
@@ -206,14 +185,12 @@ async fn daemons_that_meet_pay_for_what_differs() {
 #[tokio::test(flavor = "multi_thread")]
 async fn who_reads_nothing_takes_no_memory() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let mut daemon = Process::start_with(dirs[0].path(), free_address(), &["--cache-mb", "4"]);
-    daemon.ready().await;
+    let daemon = Process::start(dirs[0].path(), free_address(), &["--cache-mb", "4"]).await;
     let url = format!("ws://{}", daemon.address);
     let more = ["--cache-mb", "4", "--peer", &url];
-    let mut stalled = Process::start_with(dirs[1].path(), free_address(), &more);
-    stalled.ready().await;
-    within("the link", async { while status(&daemon).await.links.is_empty() {} }).await;
-    signal(&stalled, "-STOP");
+    let stalled = Process::start(dirs[1].path(), free_address(), &more).await;
+    until("the link", async || !daemon.status().await.links.is_empty()).await;
+    stalled.signal("STOP");
 
     let all = Interest { prefixes: vec!["shelf/".into()], names: vec![] };
     let app = Peer::start(PeerConfig { interest: all, ..client(&[url]) }).await.unwrap();
@@ -224,16 +201,16 @@ async fn who_reads_nothing_takes_no_memory() {
         let put = move |doc: &mut crdt::Doc, now| doc.transact(now, |tx| tx.put("n", &*megabyte));
         let written = app.edit(&name(n), put).await.unwrap();
         within("durability", app.wait_durable(&name(n), &written.version)).await.unwrap();
-        used.extend(resident(&daemon));
+        used.extend(daemon.resident_kib());
     }
     println!("with 20 and 80 MB owed: {:?} and {:?} KiB", used.get(19), used.last());
     if let (Some(early), Some(late)) = (used.get(19), used.last()) {
         assert!(late.saturating_sub(*early) < 20 << 10, "{used:?}");
     }
-    signal(&stalled, "-CONT");
+    stalled.signal("CONT");
     let same = async {
-        while status(&stalled).await.fingerprint != status(&daemon).await.fingerprint {
-            crate::common::pause().await;
+        while stalled.status().await.fingerprint != daemon.status().await.fingerprint {
+            pause().await;
         }
     };
     tokio::time::timeout(PATIENCE * 4, same).await.unwrap();

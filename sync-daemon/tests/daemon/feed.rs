@@ -10,10 +10,10 @@ use sync_daemon::feed::ChangeKind::{self, Changed, Created, Deleted};
 use sync_daemon::feed::{ChangePage, ChangeQuery, Cursor, FeedError};
 use sync_daemon::{Peer, PeerConfig, VersionToken};
 
-use crate::common::within;
+use crate::support::{start_in, within};
 
 async fn start(dir: &Path) -> Peer {
-    Peer::start(PeerConfig { data_dir: Some(dir.into()), ..PeerConfig::new("daemon") }).await.unwrap()
+    start_in(dir, PeerConfig::new("daemon")).await
 }
 
 /// Edits a document, and waits until that is durable.

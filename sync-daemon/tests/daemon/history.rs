@@ -1,15 +1,10 @@
 //! A kept history survives restarts and eviction, and reaches every peer.
 
-use std::path::Path;
-
-use crate::common::{client, daemon, has, note, pause, put, url, within};
 use crdt::doc::HistoryError;
 use crdt::{Doc, VersionVector};
 use sync_daemon::{Peer, PeerConfig, Token};
 
-async fn start(dir: &Path, name: &str, config: PeerConfig) -> Peer {
-    Peer::start(PeerConfig { data_dir: Some(dir.join(name)), ..config }).await.unwrap()
-}
+use crate::support::{client, daemon, has, note, put, start_in, until, url};
 
 async fn value_at(peer: &Peer, version: &VersionVector) -> Result<String, HistoryError> {
     let version = version.clone();
@@ -32,9 +27,9 @@ async fn assert_past(peer: &Peer, versions: &[VersionVector]) {
 async fn history_reaches_peers_that_are_offline_or_join_late_and_survives_restarts() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
-    let hub = start(dir, "hub", daemon("hub", &[])).await;
-    let laptop = start(dir, "laptop", client(&[url(&hub)])).await;
-    let phone = start(dir, "phone", client(&[url(&hub)])).await;
+    let hub = start_in(dir.join("hub"), daemon("hub", &[])).await;
+    let laptop = start_in(dir.join("laptop"), client(&[url(&hub)])).await;
+    let phone = start_in(dir.join("phone"), client(&[url(&hub)])).await;
     let mut versions = vec![put(&laptop, "n", 1).await];
     let started = laptop.edit(&note(), |doc, _| doc.keep_history()).await.unwrap();
     assert!(!versions[0].covers(&started.version), "the version includes the start of the history");
@@ -43,20 +38,20 @@ async fn history_reaches_peers_that_are_offline_or_join_late_and_survives_restar
     // The phone never calls `keep_history`, and edits offline after a restart. The laptop is away meanwhile.
     laptop.shutdown().await;
     phone.shutdown().await;
-    let phone = start(dir, "phone", client(&[])).await;
+    let phone = start_in(dir.join("phone"), client(&[])).await;
     for n in 2..5 {
         versions.push(put(&phone, "n", n).await);
     }
     phone.shutdown().await;
-    let phone = start(dir, "phone", client(&[url(&hub)])).await;
+    let phone = start_in(dir.join("phone"), client(&[url(&hub)])).await;
     assert_past(&hub, &versions).await;
     assert_past(&phone, &versions).await;
 
     hub.shutdown().await;
-    let hub = start(dir, "hub", daemon("hub", &[])).await;
-    let second = start(dir, "second", daemon("second", &[url(&hub)])).await;
-    let laptop = start(dir, "laptop", client(&[url(&hub)])).await;
-    let late = start(dir, "late", client(&[url(&second)])).await;
+    let hub = start_in(dir.join("hub"), daemon("hub", &[])).await;
+    let second = start_in(dir.join("second"), daemon("second", &[url(&hub)])).await;
+    let laptop = start_in(dir.join("laptop"), client(&[url(&hub)])).await;
+    let late = start_in(dir.join("late"), client(&[url(&second)])).await;
     for peer in [&hub, &second, &laptop, &late] {
         assert_past(peer, &versions).await;
     }
@@ -68,17 +63,12 @@ async fn history_reaches_peers_that_are_offline_or_join_late_and_survives_restar
 async fn history_survives_eviction() {
     let dir = tempfile::tempdir().unwrap();
     let config = PeerConfig { cache_bytes: 1, ..PeerConfig::new("laptop") };
-    let peer = start(dir.path(), "laptop", config).await;
+    let peer = start_in(dir.path().join("laptop"), config).await;
     peer.edit(&note(), |doc, _| doc.keep_history()).await.unwrap();
     let mut versions = Vec::new();
     for n in 1..5 {
         versions.push(put(&peer, "n", n).await);
     }
-    within("the eviction", async {
-        while peer.status().await.unwrap().in_memory > 0 {
-            pause().await;
-        }
-    })
-    .await;
+    until("the eviction", async || peer.status().await.unwrap().in_memory == 0).await;
     assert_past(&peer, &versions).await;
 }

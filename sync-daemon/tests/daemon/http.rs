@@ -8,10 +8,12 @@ use hyper::Method;
 use sync_daemon::{Certificate, Credentials, Keys, Peer, PeerConfig, PeerOptions, http};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::process::Command;
 
-use crate::common::{PATIENCE, daemon, free_address, has, pause, put, url, within};
 use crate::sockets::Socket;
+use crate::support::{
+    Finished, PATIENCE, daemon, free_address, has, new_keys, pause, program, put, start_in, until, url,
+    within,
+};
 
 pub(crate) const UPGRADE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
                                   Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==";
@@ -40,16 +42,12 @@ async fn start(origins: &[&str]) -> (Peer, SocketAddr) {
     (peer, address)
 }
 
-/// Runs the program, and returns its exit code and everything that it printed.
-async fn run(line: &str) -> (i32, String) {
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_sync-daemon")).args(line.split(' ')).output().await.unwrap();
-    (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+async fn run(line: &str) -> Finished {
+    program(&Vec::from_iter(line.split(' '))).run().await
 }
 
 async fn expect(line: &str, code: i32, part: &str) {
-    let (exit, printed) = run(line).await;
-    assert!(exit == code && printed.contains(part), "{line}: exit code {exit}: {printed}");
+    run(line).await.says(code, part);
 }
 
 #[tokio::test]
@@ -118,7 +116,7 @@ async fn origins_match_as_people_type_them() {
         ("https://app.example:http", "port"),
         ("https://bücher.example", "Punycode"),
     ] {
-        let (code, printed) = run(&format!("run --print-config --origin {origin}")).await;
+        let (code, printed) = run(&format!("run --print-config --origin {origin}")).await.code_and_text();
         assert!(code != 0 && printed.contains(part), "{origin}: {printed}");
     }
 }
@@ -194,9 +192,9 @@ async fn refusals_are_logged_once_with_address_and_cause_and_are_counted() {
     let (dir, address) = (tempfile::tempdir().unwrap(), free_address());
     let (secret, keys) = (Keys::generate().unwrap(), dir.path().join("keys"));
     std::fs::write(&keys, &secret).unwrap();
-    let mut program = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    program.args(["run", "--in-memory", "--listen", &address.to_string(), "--keys"]).arg(&keys);
-    let mut child = program.stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+    let run =
+        program(&["run", "--in-memory", "--listen", &address.to_string(), "--keys", keys.to_str().unwrap()]);
+    let mut child = run.async_command().stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     while within("the start", TcpStream::connect(address)).await.is_err() {
         assert!(child.try_wait().unwrap().is_none());
         pause().await;
@@ -290,7 +288,7 @@ async fn commands_and_links_work_under_a_path_prefix() {
         let other = Peer::start(daemon("other", &[to])).await.unwrap();
         has(&behind, &put(&other, "x", 1).await).await;
         let cluster = format!("status --cluster --to {}", url(&other));
-        within("convergence", async { while run(&cluster).await.0 != 0 {} }).await;
+        until("convergence", async || run(&cluster).await.code == Some(0)).await;
     }
     assert_eq!(
         behind.version(&"a//b".parse().unwrap()).await.unwrap().len(),
@@ -306,8 +304,7 @@ async fn commands_and_links_work_under_a_path_prefix() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_address_may_name_only_the_websocket_endpoint() {
     let dir = tempfile::tempdir().unwrap();
-    let peer =
-        Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..daemon("d", &[]) }).await.unwrap();
+    let peer = start_in(&dir, daemon("d", &[])).await;
     let front =
         proxy(peer.local_addr().unwrap(), &[("/custom/sync", "/sync"), ("/ws", "/sync"), ("/", "/")]).await;
     for (n, path) in ["/custom/sync", "/ws"].into_iter().enumerate() {
@@ -321,8 +318,7 @@ async fn an_address_may_name_only_the_websocket_endpoint() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_proxy_that_merges_slashes_does_not_redirect_a_write() {
     let dir = tempfile::tempdir().unwrap();
-    let peer =
-        Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..daemon("d", &[]) }).await.unwrap();
+    let peer = start_in(&dir, daemon("d", &[])).await;
     let rules = &[("/v1/command/a%2F%2F", "/v1/command/a/"), ("/v1/doc/a%2F%2F", "/v1/doc/a/"), ("/", "/")];
     let front = proxy(peer.local_addr().unwrap(), rules).await;
     expect(&format!("put a//b x=1 --to {front}"), 0, "saved in a//b").await;
@@ -377,7 +373,7 @@ async fn a_self_signed_certificate_is_verified() {
 #[tokio::test(flavor = "multi_thread")]
 async fn exit_codes_and_hints_name_the_cause() {
     let dir = tempfile::tempdir().unwrap();
-    let keys = Some(Keys::generate().unwrap().parse().unwrap());
+    let keys = Some(new_keys());
     let closed = Peer::start(PeerConfig { keys, ..daemon("closed", &[]) }).await.unwrap();
     let tls = Some(self_signed(&dir.path().join("own.pem"), &[], "localhost", [2000, 2200]));
     let secure = Peer::start(PeerConfig { tls, ..daemon("secure", &[]) }).await.unwrap();
@@ -400,7 +396,7 @@ async fn exit_codes_and_hints_name_the_cause() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_may_wait_for_a_majority_and_is_told_what_the_token_allows() {
     let dir = tempfile::tempdir().unwrap();
-    let keys: Keys = Keys::generate().unwrap().parse().unwrap();
+    let keys = new_keys();
     let token = keys.sign(&sync_daemon::Grant { write: vec!["ada/*".into()], ..Default::default() }).unwrap();
     let config = PeerConfig {
         keys: Some(keys),

@@ -2,32 +2,22 @@
 //! providers and the app's backend with JavaScript clients.
 
 use std::path::Path;
-use std::process::Command;
 use std::sync::Arc;
 
 use crdt::sync::Interest;
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
-use sync_daemon::{
-    AccessToken, Credentials, Event, Grant, Keys, Peer, PeerConfig, PeerOptions, Rights, http,
-};
+use sync_daemon::{AccessToken, Credentials, Event, Grant, Peer, PeerConfig, PeerOptions, Rights, http};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_rustls::rustls::{self, ServerConfig, pki_types::PrivateKeyDer};
 
-use crate::common::{PATIENCE, Process, client, daemon, free_address, has, note, pause, put, url, within};
-
-const KEY: &str = "0123456789abcdef0123456789abcdef";
-
-fn keys() -> Keys {
-    KEY.parse().unwrap()
-}
+use crate::support::{
+    KEY, PATIENCE, Process, admin_token, client, daemon, free_address, has, keys, note, program, put, until,
+    url, within, writer,
+};
 
 fn user(name: &str) -> AccessToken {
-    keys().sign(&Grant { sub: Some(name.into()), write: vec!["*".into()], ..Grant::default() }).unwrap()
-}
-
-fn admin() -> AccessToken {
-    keys().sign_with(&Grant::default(), Rights::ADMIN).unwrap()
+    keys().sign(&writer(name)).unwrap()
 }
 
 fn showing(token: &AccessToken) -> Credentials {
@@ -65,20 +55,11 @@ async fn is_revoked(address: &str, token: &AccessToken) -> bool {
 }
 
 async fn wait_until_revoked_is(expected: bool, peer: &Peer, token: &AccessToken) {
-    within("the exchange of revocations", async {
-        while is_revoked(&url(peer), token).await != expected {
-            pause().await;
-        }
-    })
-    .await;
+    until("the exchange of revocations", async || is_revoked(&url(peer), token).await == expected).await;
 }
 
-/// Runs a command in `dir`. Returns its output if it succeeds, and its error otherwise.
 fn run(dir: &Path, args: &[&str]) -> Result<String, String> {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    let output = command.current_dir(dir).args(args).output().unwrap();
-    let [out, error] = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
-    if output.status.success() { Ok(out.trim().to_owned()) } else { Err(error) }
+    program(args).in_dir(dir).run_blocking().result()
 }
 
 #[tokio::test]
@@ -92,7 +73,7 @@ async fn a_revocation_travels_with_and_against_the_direction_of_dialing() {
     let right = Peer::start(stored(&[&hub])).await.unwrap();
     let (ada, bob) = (user("ada"), user("bob"));
 
-    assert_eq!(post(&left, &admin(), "/v1/revocations", json!({ "user": "ada" })).await, 200);
+    assert_eq!(post(&left, &admin_token(), "/v1/revocations", json!({ "user": "ada" })).await, 200);
     wait_until_revoked_is(true, &right, &ada).await;
     assert!(is_revoked(&url(&right), &user("ada")).await, "a new token of the user is refused too");
     assert!(!is_revoked(&url(&right), &bob).await);
@@ -101,9 +82,12 @@ async fn a_revocation_travels_with_and_against_the_direction_of_dialing() {
     // Both sides change the list while they are apart.
     let right = Peer::start(stored(&[])).await.unwrap();
     assert!(is_revoked(&url(&right), &ada).await, "the list was saved");
-    assert_eq!(post(&right, &admin(), "/v1/revocations", json!({ "token": bob.to_string() })).await, 200);
+    assert_eq!(
+        post(&right, &admin_token(), "/v1/revocations", json!({ "token": bob.to_string() })).await,
+        200
+    );
     right.shutdown().await;
-    assert_eq!(post(&left, &admin(), "/v1/revocations/undo", json!({ "user": "ada" })).await, 200);
+    assert_eq!(post(&left, &admin_token(), "/v1/revocations/undo", json!({ "user": "ada" })).await, 200);
     let right = Peer::start(stored(&[&hub])).await.unwrap();
     for peer in [&right, &hub, &left] {
         wait_until_revoked_is(false, peer, &ada).await;
@@ -126,7 +110,7 @@ async fn only_operators_and_fully_trusted_daemons_change_the_list() {
     assert_eq!(post(&hub, &edge_token, "/sync/revocations", poll).await, 200);
     assert!(!is_revoked(&url(&hub), &ada).await);
 
-    assert_eq!(post(&hub, &admin(), "/v1/revocations", json!({ "user": "eve" })).await, 200);
+    assert_eq!(post(&hub, &admin_token(), "/v1/revocations", json!({ "user": "eve" })).await, 200);
     wait_until_revoked_is(true, &edge, &eve).await;
 }
 
@@ -140,14 +124,14 @@ async fn a_revoked_app_is_disconnected_and_its_edits_wait_for_an_undo() {
     let before = put(&app, "a", 1).await;
     has(&hub, &before).await;
     let mut events = app.events();
-    assert_eq!(post(&hub, &admin(), "/v1/revocations", json!({ "user": name })).await, 200);
+    assert_eq!(post(&hub, &admin_token(), "/v1/revocations", json!({ "user": name })).await, 200);
     let after = put(&app, "a", 2).await;
     within("the refusal", async {
         while !matches!(events.recv().await, Ok(Event::TurnedAway { reason, .. }) if reason.contains("revoked")) {}
     })
     .await;
     assert_eq!(hub.version(&note()).await.unwrap(), before);
-    assert_eq!(post(&hub, &admin(), "/v1/revocations/undo", json!({ "user": name })).await, 200);
+    assert_eq!(post(&hub, &admin_token(), "/v1/revocations/undo", json!({ "user": name })).await, 200);
     has(&hub, &after).await;
 }
 
@@ -157,7 +141,7 @@ async fn revoking_from_the_command_line_survives_a_crash() {
     let (dir, address) = (dir.path(), free_address());
     let (data, key_file, to) = (dir.join("data"), dir.join("keys"), address.to_string());
     std::fs::write(&key_file, KEY).unwrap();
-    let start = || Process::start_with(&data, address, &["--keys", key_file.to_str().unwrap()]);
+    let start = || Process::spawn(&data, address, &["--keys", key_file.to_str().unwrap()]);
     let sign = |right| AccessToken::from(&*run(dir, &["access-token", "--keys", "keys", right]).unwrap());
     let (operator, prometheus) = (sign("--admin"), sign("--metrics"));
     let revoke = |args: &[&str]| {
@@ -197,7 +181,8 @@ async fn the_first_format_of_the_list_opens_and_a_damaged_list_stops_the_start()
     assert!(error.contains("revocations.json"), "{error}");
     std::fs::write(dir.path().join("revocations.json"), STORED).unwrap();
     let hub = Peer::start(config).await.unwrap();
-    let list: Value = serde_json::from_str(&get(&url(&hub), &admin(), "/v1/revocations").await.1).unwrap();
+    let list: Value =
+        serde_json::from_str(&get(&url(&hub), &admin_token(), "/v1/revocations").await.1).unwrap();
     assert_eq!(
         list["revocations"],
         json!([{ "user": "ada", "revoked": true, "at_ms": 1_798_000_000_000_u64 }])

@@ -1,19 +1,12 @@
 //! The key file and the audience, as an operator sets them up on the command line.
 
 use std::path::Path;
-use std::process::Command;
 use std::time::Instant;
 
-use crate::common::{PATIENCE, Process, free_address};
+use crate::support::{KEY, PATIENCE, Process, free_address, program};
 
-const KEY: &str = "0123456789abcdef0123456789abcdef";
-
-/// Runs a command in `dir`. Returns its output if it succeeds, and its error otherwise.
 fn run(dir: &Path, args: &[&str]) -> Result<String, String> {
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_sync-daemon")).current_dir(dir).args(args).output().unwrap();
-    let [out, error] = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
-    if output.status.success() { Ok(out.trim().to_owned()) } else { Err(error) }
+    program(args).in_dir(dir).run_blocking().result()
 }
 
 fn sign(dir: &Path, keys: impl AsRef<[u8]>, more: &[&str]) -> Result<String, String> {
@@ -54,8 +47,7 @@ async fn the_audience_is_checked_before_and_after_a_reload() {
     let [keys, config] = ["keys", "sync.toml"].map(|name| dir.join(name).to_str().unwrap().to_owned());
     std::fs::write(&keys, KEY).unwrap();
     std::fs::write(&config, "audience = \"sync\"").unwrap();
-    let mut daemon = Process::start_with(dir, free_address(), &["--keys", &keys, "--config", &config]);
-    daemon.ready().await;
+    let daemon = Process::start(dir, free_address(), &["--keys", &keys, "--config", &config]).await;
     let to = daemon.address.to_string();
     let ask = |key: &str, flags: &[&str]| {
         run(dir, &["status", "--to", &to, "--access-token", &sign(dir, key, flags).unwrap()])

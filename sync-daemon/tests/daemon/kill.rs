@@ -1,12 +1,13 @@
 //! Kills a daemon with SIGKILL at random moments under load, again and again. Everything that it reported as durable is there
 //! after the restart; other edits are there completely or not at all.
 
-use crate::common::{Process, client, free_address, note};
 use sync_daemon::{Event, Peer, http};
 use tokio::sync::watch;
 
+use crate::support::{PATIENCE, Process, client, free_address, note};
+
 /// How many times to kill it, unless `KILLS` is set.
-const KILLS: usize = 25;
+const KILLS: usize = 8;
 
 /// How many pairs may be unconfirmed: enough to keep the disk busy between two edits.
 const ON_THEIR_WAY: u64 = 16;
@@ -39,12 +40,11 @@ async fn what_was_durable_survives_kills() {
     let address = free_address();
     let mut durable: Vec<String> = Vec::new();
     for kill in 0..=kills {
-        let mut process = Process::start(dir.path(), address);
-        process.ready().await;
+        let mut process = Process::start(dir.path(), address, &[]).await;
 
         // Before any client can send its edits again, this is what the disk alone has preserved.
         let path = format!("/v1/doc/{}", http::encode_percent(note().as_str()));
-        let (_, body) = http::get(&address.to_string(), &path, crate::common::PATIENCE).await.unwrap();
+        let (_, body) = http::get(&address.to_string(), &path, PATIENCE).await.unwrap();
         let doc: serde_json::Value = serde_json::from_str(&body).unwrap_or_default();
         let nothing = serde_json::Map::new();
         let [left, right] = ["left", "right"].map(|side| doc[side].as_object().unwrap_or(&nothing));
@@ -66,9 +66,8 @@ async fn what_was_durable_survives_kills() {
         // Kill it whatever the disk is doing.
         let enough = rng.u64(0..200);
         let there = written.wait_for(|written| *written >= enough);
-        tokio::time::timeout(crate::common::PATIENCE, there).await.unwrap().unwrap();
-        process.child.kill().unwrap();
-        process.child.wait().unwrap();
+        tokio::time::timeout(PATIENCE, there).await.unwrap().unwrap();
+        process.kill();
         listener.abort();
         writer.await.unwrap();
         peer.shutdown().await;

@@ -1,10 +1,11 @@
 //! The limits for Yjs clients: long room names, large awareness states, and many documents on a connection.
 
-use crate::common::{PATIENCE, daemon, url, within};
 use crate::sockets::{ASK, Socket, WRITE};
 use crdt::sync::DocId;
 use crdt::yjs::{Awareness, Message};
-use sync_daemon::{Grant, Keys, Peer, PeerConfig, http};
+use sync_daemon::{Grant, Peer, PeerConfig, http};
+
+use crate::support::{PATIENCE, daemon, new_keys, until, url};
 
 /// Names over 124 bytes were refused.
 #[tokio::test]
@@ -23,7 +24,7 @@ async fn the_longest_room_name_is_stored_and_replicated() {
     let mut writer = Socket::connect(&first, &format!("/yjs/{encoded}")).await;
     writer.send(ASK).await;
     writer.send(WRITE).await;
-    within("the edit", async { while second.version(&doc).await.unwrap().is_empty() {} }).await;
+    until("the edit", async || !second.version(&doc).await.unwrap().is_empty()).await;
     second.shutdown().await;
 
     let second = Peer::start(stored(1, &[])).await.unwrap();
@@ -70,7 +71,7 @@ async fn an_avatar_crosses_links_and_a_state_over_the_limit_costs_only_that_mess
 #[tokio::test]
 #[ignore = "slow"]
 async fn a_hocuspocus_connection_at_its_limit_loses_only_further_documents() {
-    let keys: Keys = Keys::generate().unwrap().parse().unwrap();
+    let keys = new_keys();
     let peer = Peer::start(PeerConfig { keys: Some(keys.clone()), ..daemon("n1", &[]) }).await.unwrap();
     let token = keys.sign(&Grant { read: vec!["yjs/*".into()], ..Grant::default() }).unwrap().to_string();
     let mut socket = Socket::connect(&peer, "/hocuspocus").await;

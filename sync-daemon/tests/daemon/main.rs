@@ -10,7 +10,6 @@ mod backup;
 mod changes;
 mod cli;
 mod commands;
-mod common;
 mod console;
 mod damage;
 mod demo;
@@ -39,6 +38,8 @@ mod reload;
 mod reporting;
 mod retention;
 mod sockets;
+#[path = "../support/mod.rs"]
+mod support;
 mod transfer;
 mod typed;
 mod versions;
@@ -47,3 +48,6 @@ mod write_concern;
 mod writers;
 mod writes;
 mod yjs;
+
+/// The maximum time for any step of a test.
+const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);

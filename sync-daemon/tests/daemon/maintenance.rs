@@ -1,45 +1,23 @@
 //! Reclaiming space, full disks and copied data directories.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
 use crdt::sync::{DocId, Interest};
-use sync_daemon::{Peer, PeerConfig, http};
+use sync_daemon::{Peer, PeerConfig};
 
-use crate::common::{PATIENCE, Process, daemon, free_address, pause, url, within};
+use crate::support::{Process, address, daemon, free_address, get, program, start_in, until, url, within};
 
 const MIB: u64 = 1 << 20;
 
-/// Runs the program. Returns its exit code and output.
 fn run(args: &[&str]) -> (i32, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_sync-daemon")).args(args).output().unwrap();
-    let said = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
-    (output.status.code().unwrap(), said.concat())
+    program(args).run_blocking().code_and_text()
 }
 
 fn succeeds(args: &[&str]) -> String {
     let (code, said) = run(args);
     assert_eq!(code, 0, "{args:?}: {said}");
     said
-}
-
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let poll = async {
-        while !holds().await {
-            pause().await;
-        }
-    };
-    within(what, poll).await;
-}
-
-async fn get(address: SocketAddr, path: &str) -> (u16, String) {
-    let (status, body) = http::get(&address.to_string(), path, PATIENCE).await.unwrap();
-    (status.as_u16(), body)
-}
-
-async fn start(name: &str, dir: &Path, peers: &[String]) -> Peer {
-    Peer::start(PeerConfig { data_dir: Some(dir.to_owned()), ..daemon(name, peers) }).await.unwrap()
 }
 
 fn named(n: usize) -> DocId {
@@ -77,14 +55,15 @@ fn size(dir: &Path) -> u64 {
 
 /// Starts a daemon on the directory, and checks that it has exactly these of the first `written` documents.
 async fn assert_has(dir: &Path, kept: std::ops::Range<usize>, written: usize) {
-    let peer = start("again", dir, &[]).await;
+    let peer = start_in(dir, daemon("again", &[])).await;
     for n in 0..written {
         let mut expected = crdt::Doc::new(peer.id());
         expected.transact(0, |tx| tx.put("content", content(n)));
         let found = peer.read(&named(n), |doc| doc.value()).await.ok().flatten();
         assert!(found == kept.contains(&n).then(|| expected.value()), "document {n}");
     }
-    assert_eq!(get(peer.local_addr().unwrap(), "/readyz").await, (200, "ok\n".to_owned()));
+    let ready = get(address(&peer), "/readyz").await;
+    assert_eq!((ready.status, ready.text()), (200, "ok\n"));
     peer.shutdown().await;
 }
 
@@ -92,7 +71,7 @@ async fn assert_has(dir: &Path, kept: std::ops::Range<usize>, written: usize) {
 #[tokio::test(flavor = "multi_thread")]
 async fn deleting_most_documents_shrinks_the_file_unasked() {
     let dir = tempfile::tempdir().unwrap();
-    let peer = start("a", dir.path(), &[]).await;
+    let peer = start_in(dir.path(), daemon("a", &[])).await;
     fill(&peer, 32).await;
     assert!(size(dir.path()) > 6 * MIB);
     // The last documents are at the end of the file, so it cannot simply be cut off.
@@ -112,7 +91,7 @@ async fn compact_shrinks_the_store_of_a_running_or_a_stopped_daemon() {
     let (code, said) = run(&["compact", "--data-dir", path]);
     assert!(code == 1 && said.contains("store.redb") && !file.exists(), "{said}");
 
-    let peer = start("a", dir.path(), &[]).await;
+    let peer = start_in(dir.path(), daemon("a", &[])).await;
     std::fs::set_permissions(&file, PermissionsExt::from_mode(0o600)).unwrap();
     fill(&peer, 16).await;
     // Too little for the daemon to act by itself.
@@ -172,8 +151,7 @@ impl Drop for Tmpfs {
 #[ignore = "needs permission to mount a file system"]
 async fn a_daemon_recovers_when_its_full_disk_has_room_again() {
     let (disk, address) = (Tmpfs::mount(32), free_address());
-    let mut process = Process::start(&disk.data_dir(), address);
-    process.ready().await;
+    let mut process = Process::start(&disk.data_dir(), address, &[]).await;
     let app = PeerConfig::app("app", &format!("ws://{address}"), Interest::everything());
     let app = Peer::start(app).await.unwrap();
     fill(&app, 1).await;
@@ -182,9 +160,9 @@ async fn a_daemon_recovers_when_its_full_disk_has_room_again() {
     for n in 1..16 {
         last = write(&app, n).await;
     }
-    until("the failure", async || get(address, "/readyz").await.1.contains("the disk is full")).await;
-    assert!(get(address, "/metrics").await.1.contains("\nsync_daemon_store_failed 1\n"));
-    assert_eq!(get(address, "/v1/doc/files/0").await.0, 200);
+    until("the failure", async || get(address, "/readyz").await.text().contains("the disk is full")).await;
+    assert!(get(address, "/metrics").await.text().contains("\nsync_daemon_store_failed 1\n"));
+    assert_eq!(get(address, "/v1/doc/files/0").await.status, 200);
     let (code, said) = run(&["put", "note", "x=1", "--to", &address.to_string()]);
     assert!(code != 0 && said.contains("the disk is full"), "{said}");
     let (code, said) = run(&["compact", "--to", &address.to_string()]);
@@ -197,7 +175,7 @@ async fn a_daemon_recovers_when_its_full_disk_has_room_again() {
         let version = app.version(&named(n)).await.unwrap();
         within("the acknowledgement", app.wait_durable(&named(n), &version)).await.unwrap();
     }
-    assert!(get(address, "/metrics").await.1.contains("\nsync_daemon_store_failed 0\n"));
+    assert!(get(address, "/metrics").await.text().contains("\nsync_daemon_store_failed 0\n"));
     app.shutdown().await;
     drop(process);
     assert_eq!(status_after_restart(&disk.data_dir(), "note").await, 200);
@@ -206,8 +184,8 @@ async fn a_daemon_recovers_when_its_full_disk_has_room_again() {
 
 /// The status of a request for a document, from a daemon that is started for it.
 async fn status_after_restart(dir: &Path, name: &str) -> u16 {
-    let peer = start("again", dir, &[]).await;
-    let (status, _) = get(peer.local_addr().unwrap(), &format!("/v1/doc/{name}")).await;
+    let peer = start_in(dir, daemon("again", &[])).await;
+    let status = get(address(&peer), name).await.status;
     peer.shutdown().await;
     status
 }
@@ -217,8 +195,7 @@ async fn status_after_restart(dir: &Path, name: &str) -> u16 {
 #[ignore = "needs permission to mount a file system"]
 async fn a_daemon_starts_on_a_full_disk() {
     let (disk, address) = (Tmpfs::mount(16), free_address());
-    let mut killed = Process::start(&disk.data_dir(), address);
-    killed.ready().await;
+    let killed = Process::start(&disk.data_dir(), address, &[]).await;
     let app = PeerConfig::app("app", &format!("ws://{address}"), Interest::everything());
     let app = Peer::start(app).await.unwrap();
     // These are only in the log, and the next start has no room to move them into the tables.
@@ -227,9 +204,9 @@ async fn a_daemon_starts_on_a_full_disk() {
     drop(killed);
     disk.leave(0);
 
-    let peer = start("a", &disk.data_dir(), &[]).await;
+    let peer = start_in(&disk.data_dir(), daemon("a", &[])).await;
     assert!(peer.store_failure().await.unwrap().unwrap().contains("the disk is full"));
-    assert_eq!(get(peer.local_addr().unwrap(), "/v1/doc/files/2").await.0, 200);
+    assert_eq!(get(peer.local_addr().unwrap(), "/v1/doc/files/2").await.status, 200);
     let version = write(&peer, 3).await;
     assert!(peer.wait_durable(&named(3), &version).await.is_err());
     disk.make_room();
@@ -244,7 +221,7 @@ async fn a_daemon_starts_on_a_full_disk() {
 #[ignore = "needs permission to mount a file system"]
 async fn a_stopped_store_is_compacted_without_room_for_a_copy() {
     let disk = Tmpfs::mount(32);
-    let peer = start("a", &disk.data_dir(), &[]).await;
+    let peer = start_in(&disk.data_dir(), daemon("a", &[])).await;
     fill(&peer, 24).await;
     delete(&peer, 0..12).await;
     peer.shutdown().await;
@@ -258,7 +235,7 @@ async fn a_stopped_store_is_compacted_without_room_for_a_copy() {
 /// A directory with a store, and a copy of it.
 async fn original_and_copy() -> [tempfile::TempDir; 2] {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let peer = start("a", dirs[0].path(), &[]).await;
+    let peer = start_in(dirs[0].path(), daemon("a", &[])).await;
     fill(&peer, 1).await;
     peer.shutdown().await;
     for file in std::fs::read_dir(dirs[0].path()).unwrap().map(Result::unwrap) {
@@ -279,8 +256,8 @@ async fn wait_for_warning(peer: &Peer, other: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_is_named_and_counts_as_a_disk_with_a_new_identity() {
     let [original, copy] = original_and_copy().await;
-    let a = start("original", original.path(), &[]).await;
-    let b = start("copy", copy.path(), &[url(&a)]).await;
+    let a = start_in(original.path(), daemon("original", &[])).await;
+    let b = start_in(copy.path(), daemon("copy", &[url(&a)])).await;
     wait_for_warning(&a, "copy").await;
     wait_for_warning(&b, "original").await;
 
@@ -290,7 +267,7 @@ async fn a_copy_is_named_and_counts_as_a_disk_with_a_new_identity() {
     b.shutdown().await;
     succeeds(&renew);
     assert_has(copy.path(), 0..1, 1).await;
-    let b = start("copy", copy.path(), &[url(&a)]).await;
+    let b = start_in(copy.path(), daemon("copy", &[url(&a)])).await;
     assert_ne!(b.site(), a.site());
     let to = b.local_addr().unwrap().to_string();
     succeeds(&["put", "note", "x=1", "--disks", "2", "--timeout", "30", "--to", &to]);
@@ -303,8 +280,8 @@ async fn a_copy_is_named_without_a_direct_link() {
     let [original, copy] = original_and_copy().await;
     let interest = Interest { prefixes: vec!["notes/".to_owned()], names: Vec::new() };
     let hub = Peer::start(PeerConfig { interest, ..daemon("hub", &[]) }).await.unwrap();
-    let a = start("original", original.path(), &[url(&hub)]).await;
-    let b = start("copy", copy.path(), &[url(&hub)]).await;
+    let a = start_in(original.path(), daemon("original", &[url(&hub)])).await;
+    let b = start_in(copy.path(), daemon("copy", &[url(&hub)])).await;
     wait_for_warning(&a, "copy").await;
     wait_for_warning(&b, "original").await;
     assert_eq!(hub.status().await.unwrap().documents, 0, "a beacon creates no document");

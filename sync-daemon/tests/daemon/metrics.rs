@@ -1,14 +1,15 @@
 //! Metrics, and the state and lag of peers.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::process::Command;
 
 use crdt::sync::Interest;
 use hyper::{Method, StatusCode};
 use serde_json::Value;
 use sync_daemon::{Certificate, Credentials, Peer, PeerConfig, Status, http};
 
-use crate::common::{PATIENCE, Process, client, daemon, free_address, has, pause, put, url, within};
+use crate::support::{
+    PATIENCE, Process, client, daemon, free_address, has, pause, program, put, start_in, until, url, within,
+};
 
 async fn get(peer: &Peer, path: &str) -> (StatusCode, String) {
     http::get(&url(peer), path, PATIENCE).await.unwrap()
@@ -25,7 +26,7 @@ async fn scrape(peer: &Peer) -> BTreeMap<String, f64> {
     values
 }
 
-async fn until(peer: &Peer, what: &str, holds: impl Fn(&Status) -> bool) -> Status {
+async fn status_when(peer: &Peer, what: &str, holds: impl Fn(&Status) -> bool) -> Status {
     let poll = async {
         loop {
             let status = peer.status().await.unwrap();
@@ -44,36 +45,31 @@ fn is_level(status: &Status, links: usize) -> bool {
         && status.peers.iter().all(|peer| peer.behind == 0)
 }
 
-fn signal(process: &Process, name: &str) {
-    let kill = format!("kill -{name} {}", process.child.id());
-    assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
-}
-
 /// Events counted as delivered once they were in the socket's buffer, and a peer without a link had no lag at all.
 #[tokio::test]
 #[cfg_attr(not(unix), ignore = "needs signals")]
 async fn lag_grows_while_a_peer_is_stopped_or_down() {
     let (dir, address) = (tempfile::tempdir().unwrap(), free_address());
-    let start = || Process::start_with(dir.path(), address, &["--name", "b"]);
+    let start = || Process::spawn(dir.path(), address, &["--name", "b"]);
     let mut b = start();
     b.ready().await;
     let a = Peer::start(daemon("a", &[address.to_string()])).await.unwrap();
-    until(&a, "the link", |status| is_level(status, 1)).await;
+    status_when(&a, "the link", |status| is_level(status, 1)).await;
     let first = put(&a, "x", 0).await.total();
-    let up = until(&a, "the confirmation", |status| is_level(status, 1)).await;
+    let up = status_when(&a, "the confirmation", |status| is_level(status, 1)).await;
     let (peer, link) = (&up.peers[0], &up.links[0]);
     assert_eq!((peer.id.as_ref(), peer.name.as_deref()), (Some(&link.id), Some("b")));
     assert_eq!((link.dialed, link.url.as_ref()), (true, Some(&peer.url)));
     let series = |name: &str| format!("{name}{{peer=\"{}\"}}", peer.url);
 
-    signal(&b, "STOP");
+    b.signal("STOP");
     // The signal takes effect a little later, so an edit may still get through.
     let before = within("an edit that stays unconfirmed", async {
         let mut before = first;
         loop {
             let after = put(&a, "x", before as i64).await.total();
             let is_decided = |status: &Status| is_level(status, 1) || status.links[0].lag_ms > 500;
-            if !is_level(&until(&a, "the lag", is_decided).await, 1) {
+            if !is_level(&status_when(&a, "the lag", is_decided).await, 1) {
                 return before;
             }
             before = after;
@@ -90,7 +86,8 @@ async fn lag_grows_while_a_peer_is_stopped_or_down() {
     assert!(values[&series("peer_lag_seconds")] > 0.5);
 
     drop(b);
-    until(&a, "the end of the link", |status| status.links.is_empty() && !status.peers[0].connected).await;
+    status_when(&a, "the end of the link", |status| status.links.is_empty() && !status.peers[0].connected)
+        .await;
     let version = put(&a, "z", 1).await;
     let down = a.status().await.unwrap().peers.remove(0);
     assert_eq!((down.behind, down.name.as_deref()), (version.total() - before, Some("b")));
@@ -98,7 +95,7 @@ async fn lag_grows_while_a_peer_is_stopped_or_down() {
 
     let mut b = start();
     b.ready().await;
-    until(&a, "catching up", |status| is_level(status, 1)).await;
+    status_when(&a, "catching up", |status| is_level(status, 1)).await;
     let (_, document) = http::get(&address.to_string(), "/v1/doc/notes/a", PATIENCE).await.unwrap();
     assert!(document.contains("\"z\""), "{document}");
     let values = scrape(&a).await;
@@ -111,9 +108,9 @@ async fn a_peer_that_never_answers_shows_with_its_reason_but_without_its_token()
     let dead = format!("ws://{}/sync", free_address());
     let a = Peer::start(daemon("a", &[format!("{dead}?access_token=secret")])).await.unwrap();
     let first =
-        until(&a, "the first attempt", |status| status.peers[0].error.is_some()).await.peers.remove(0);
+        status_when(&a, "the first attempt", |status| status.peers[0].error.is_some()).await.peers.remove(0);
     let events = put(&a, "x", 1).await.total();
-    let later = until(&a, "more attempts", |status| status.peers[0].lag_ms > 400).await.peers.remove(0);
+    let later = status_when(&a, "more attempts", |status| status.peers[0].lag_ms > 400).await.peers.remove(0);
     assert_eq!((later.since_ms, later.behind, later.name), (first.since_ms, events, None));
 
     let (values, reason) = (scrape(&a).await, later.error.unwrap());
@@ -123,9 +120,7 @@ async fn a_peer_that_never_answers_shows_with_its_reason_but_without_its_token()
     assert_eq!(since, (first.since_ms / 1000) as f64);
     assert!(!values.keys().any(|series| series.contains("secret")));
 
-    let mut status = tokio::process::Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    let output = status.args(["status", "--to", &url(&a)]).output().await.unwrap();
-    let text = String::from_utf8(output.stdout).unwrap();
+    let text = program(&["status"]).to(url(&a)).run().await.out;
     assert!(text.contains(&format!("not connected to {dead}: {reason} (down for ")), "{text}");
     assert!(text.contains(&format!("behind by {events} events")), "{text}");
 }
@@ -142,7 +137,7 @@ async fn daemons_in_a_cycle_have_no_lag_and_time_their_deliveries() {
         has(&c, &version).await;
     }
     for peer in [&a, &b, &c] {
-        until(peer, "the confirmations", |status| is_level(status, 2)).await;
+        status_when(peer, "the confirmations", |status| is_level(status, 2)).await;
     }
     within("a timed delivery", async {
         while scrape(&a).await["delivery_duration_seconds_count"] == 0.0 {
@@ -164,9 +159,9 @@ async fn a_peer_that_is_down_misses_only_what_it_carries() {
         let written = a.transact(board, |tx| tx.put("x", 1)).await.unwrap();
         within("the edit", b.wait_covers(board, &written.version)).await.unwrap();
     }
-    until(&a, "the confirmations", |status| is_level(status, 1)).await;
+    status_when(&a, "the confirmations", |status| is_level(status, 1)).await;
     b.shutdown().await;
-    until(&a, "the end of the link", |status| status.links.is_empty()).await;
+    status_when(&a, "the end of the link", |status| status.links.is_empty()).await;
     put(&a, "x", 1).await;
     assert_eq!(a.status().await.unwrap().peers[0].behind, 0);
     a.delete(&boards[0]).await.unwrap();
@@ -180,7 +175,7 @@ async fn names_of_daemons_are_escaped_and_give_one_series_each() {
     for name in ["twin", "twin", r#"x"} 1 \"#] {
         others.push(Peer::start(daemon(name, &[url(&a)])).await.unwrap());
     }
-    until(&a, "the links", |status| status.links.len() == 3).await;
+    status_when(&a, "the links", |status| status.links.len() == 3).await;
     let values = scrape(&a).await;
     let lags: Vec<_> = values.keys().filter_map(|series| series.strip_prefix("peer_lag_events")).collect();
     assert_eq!(lags, [r#"{peer="twin"}"#, r#"{peer="x\"} 1 \\"}"#]);
@@ -195,7 +190,7 @@ async fn clients_are_listed_in_pages_and_daemons_are_not() {
         apps.push(
             Peer::start(PeerConfig { name: format!("app {n}"), ..client(&[url(&hub)]) }).await.unwrap(),
         );
-        until(&hub, "the app", |status| status.clients["native"] == n + 1).await;
+        status_when(&hub, "the app", |status| status.clients["native"] == n + 1).await;
     }
     let (mut names, mut after) = (Vec::new(), Some(0));
     while let Some(id) = after {
@@ -212,20 +207,15 @@ async fn clients_are_listed_in_pages_and_daemons_are_not() {
     }
     assert_eq!(get(&hub, &format!("/v1/clients?after={0}&limit={0}", u64::MAX)).await.0, StatusCode::OK);
     drop(apps);
-    until(&hub, "the end of the apps", |status| status.clients["native"] == 0).await;
+    status_when(&hub, "the end of the apps", |status| status.clients["native"] == 0).await;
 }
 
 #[tokio::test]
 async fn commits_and_the_size_of_the_store_are_measured() {
     let dir = tempfile::tempdir().unwrap();
-    let a = Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..daemon("a", &[]) }).await.unwrap();
+    let a = start_in(&dir, daemon("a", &[])).await;
     put(&a, "x", 1).await;
-    within("a commit", async {
-        while scrape(&a).await["commit_duration_seconds_count"] == 0.0 {
-            pause().await;
-        }
-    })
-    .await;
+    until("a commit", async || scrape(&a).await["commit_duration_seconds_count"] != 0.0).await;
     let values = scrape(&a).await;
     assert!(values["commit_duration_seconds_sum"] > 0.0 && values["store_size_bytes"] > 0.0);
     for (prefix, count) in [("notes/", 1), ("boards/", 0)] {

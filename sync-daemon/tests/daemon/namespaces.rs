@@ -1,35 +1,16 @@
 //! Daemons that carry only some documents: what they accept, how they report the others, and what happens to those.
 
 use std::net::SocketAddr;
-use std::process::Command;
 
-use crate::common::{PATIENCE, Process, client, daemon, free_address, has, note, put, within};
 use crdt::sync::{Interest, OpenError};
 use sync_daemon::{Outcome, Peer, PeerConfig, PeerError, Phase, Progress, WriteConcern, http};
 
-fn only(prefix: &str) -> Interest {
-    Interest { prefixes: vec![prefix.to_owned()], names: vec![] }
-}
+use crate::support::{
+    PATIENCE, Process, client, daemon, free_address, has, note, only, program, put, until_says, url, within,
+};
 
-/// Runs a command on a daemon. Returns its exit code and output.
 fn run(at: SocketAddr, args: &[&str]) -> (i32, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_sync-daemon"))
-        .args(args)
-        .args(["--to", &at.to_string(), "--timeout", "30"])
-        .output()
-        .unwrap();
-    let said = [output.stdout, output.stderr].map(|text| String::from_utf8(text).unwrap());
-    (output.status.code().unwrap(), said.concat())
-}
-
-/// Repeats a command until it ends with this code and output, as edits take time to arrive.
-async fn until(at: SocketAddr, args: &[&str], code: i32, part: &str) {
-    let there = async {
-        while !matches!(run(at, args), (ended, said) if ended == code && said.contains(part)) {
-            crate::common::pause().await;
-        }
-    };
-    within(&format!("{args:?} to say {part:?}"), there).await;
+    program(args).to(at).args(&["--timeout", "30"]).run_blocking().code_and_text()
 }
 
 /// A line of three daemons, where the middle one carries only notes.
@@ -39,8 +20,7 @@ async fn documents_pass_daemons_that_carry_them_and_no_others() {
     let [a, b, c] = [(); 3].map(|()| free_address());
     let peer = |address: SocketAddr| format!("--peer=ws://{address}");
     let start = async |n: usize, address, more: &[&str]| {
-        let mut process = Process::start_with(dirs[n].path(), address, more);
-        process.ready().await;
+        let process = Process::start(dirs[n].path(), address, more).await;
         process
     };
     let _a = start(0, a, &[]).await;
@@ -48,7 +28,7 @@ async fn documents_pass_daemons_that_carry_them_and_no_others() {
     let last = start(2, c, &[&peer(b)]).await;
     assert_eq!(run(a, &["put", "notes/a", "x=1"]).0, 0);
     assert_eq!(run(a, &["put", "todo", "x=1"]).0, 0);
-    until(c, &["get", "notes/a", "/x"], 0, "1").await;
+    until_says(c, &["get", "notes/a", "/x"], 0, "1").await;
 
     // Requests to the middle daemon for another document fail with a reason, and a write to it is not reported as saved.
     for args in [&["put", "todo", "x=2"][..], &["watch", "todo"], &["edit", "todo", "text", "--append", "x"]]
@@ -63,10 +43,10 @@ async fn documents_pass_daemons_that_carry_them_and_no_others() {
     assert_eq!(status.as_u16(), 421);
 
     // Both ends carry it, but the daemon between them does not.
-    until(a, &["status", "--cluster"], 3, "NOT CONVERGED: 3 daemons").await;
+    until_says(a, &["status", "--cluster"], 3, "NOT CONVERGED: 3 daemons").await;
     drop(last);
     let _last = start(2, c, &[&peer(b), &peer(a)]).await;
-    until(a, &["status", "--cluster"], 0, "CONVERGED: 3 daemons, 2 documents").await;
+    until_says(a, &["status", "--cluster"], 0, "CONVERGED: 3 daemons, 2 documents").await;
 
     // Documents that a daemon no longer carries stay on its disk.
     drop(middle);
@@ -124,7 +104,7 @@ async fn an_app_keeps_what_nobody_carries_and_knows_why() {
 async fn what_nobody_carries_is_safe_on_an_apps_own_disk() {
     let server = Peer::start(PeerConfig { interest: only("todo/"), ..daemon("n1", &[]) }).await.unwrap();
     let dir = tempfile::tempdir().unwrap();
-    let config = PeerConfig { data_dir: Some(dir.path().into()), ..client(&[crate::common::url(&server)]) };
+    let config = PeerConfig { data_dir: Some(dir.path().into()), ..client(&[url(&server)]) };
     let app = Peer::start(config).await.unwrap();
     let refused = within("an answer", app.wait_synced(&note())).await;
     assert!(matches!(refused, Err(PeerError::NotCarried { .. })), "{refused:?}");
@@ -148,8 +128,7 @@ async fn all_are_those_that_carry_it() {
     };
     let notes = start(0, only("notes/"), &[]).await;
     let todo = start(1, only("todo/"), &[]).await;
-    let all =
-        start(2, Interest::everything(), &[crate::common::url(&notes), crate::common::url(&todo)]).await;
+    let all = start(2, Interest::everything(), &[url(&notes), url(&todo)]).await;
     let written = put(&all, "x", 1).await;
     let safe = all.wait_for(&note(), &written, WriteConcern::All, PATIENCE).await.unwrap();
     let mut both = vec![notes.id(), all.id()];

@@ -1,11 +1,12 @@
 //! Peers over real sockets: they converge, recover from restarts, and survive invalid input.
 
-use crate::common::{client, daemon, free_address, has, note, put, url, within};
 use crdt::Replicated;
 use crdt::sync::{DocId, OpenError};
 use sync_daemon::{Event, Peer, PeerConfig, PeerError, StartError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+
+use crate::support::{PATIENCE, client, daemon, free_address, has, note, put, until, url, within};
 
 #[tokio::test]
 async fn an_edit_reaches_the_end_of_a_chain_of_five() {
@@ -67,7 +68,7 @@ async fn one_busy_document_does_not_hold_up_others() {
     has(&daemon, &version).await;
     within("durability", app.wait_durable(&note(), &version)).await.unwrap();
     let host = daemon.local_addr().unwrap().to_string();
-    let (ready, _) = sync_daemon::http::get(&host, "/readyz", crate::common::PATIENCE).await.unwrap();
+    let (ready, _) = sync_daemon::http::get(&host, "/readyz", PATIENCE).await.unwrap();
     assert!(ready.is_success() && !work.is_finished());
     release.send(()).unwrap();
     work.await.unwrap().unwrap().value.unwrap();
@@ -130,7 +131,7 @@ async fn talk(address: std::net::SocketAddr, bytes: &[u8]) -> Vec<u8> {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let _ = stream.write_all(bytes).await;
     let mut answer = Vec::new();
-    let _ = tokio::time::timeout(crate::common::PATIENCE, stream.read_to_end(&mut answer)).await;
+    let _ = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut answer)).await;
     answer
 }
 
@@ -290,12 +291,7 @@ async fn connections_are_counted() {
     assert!(talk(address, ask).await.starts_with(b"HTTP/1.1 503"), "the fourth is not let in");
     assert!(talk(address, b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n").await.starts_with(b"HTTP/1.1 200"));
     drop(held);
-    let freed = async {
-        while !talk(address, ask).await.starts_with(b"HTTP/1.1 200") {
-            crate::common::pause().await;
-        }
-    };
-    within("room for another", freed).await;
+    until("room for another", async || talk(address, ask).await.starts_with(b"HTTP/1.1 200")).await;
 }
 
 /// When many clients reconnect at once, they are let in a few at a time, and all get in.
@@ -312,12 +308,7 @@ async fn a_storm_of_returns_is_let_in_a_few_at_a_time() {
         again.apply(&note(), crdt::sync::Kind::DOC, deltas.unwrap()).await.unwrap();
         apps.push(again);
     }
-    let all = async {
-        while daemon.version(&note()).await.unwrap().len() < 100 {
-            crate::common::pause().await;
-        }
-    };
-    within("everything from everyone", all).await;
+    until("everything from everyone", async || daemon.version(&note()).await.unwrap().len() >= 100).await;
     let version = daemon.version(&note()).await.unwrap();
     for app in &apps {
         has(app, &version).await;

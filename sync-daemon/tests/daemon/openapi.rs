@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use sync_daemon::{Keys, Peer, PeerConfig, PeerOptions, http};
+use sync_daemon::{Peer, PeerConfig, PeerOptions, http};
 
-use crate::common::{PATIENCE, daemon};
+use crate::support::{PATIENCE, daemon, new_keys};
 
 /// Fetches the document without a token from a daemon that requires one.
 async fn document(public_url: Option<&str>) -> Value {
     let mut options = PeerOptions::default();
     options.public_url = public_url.map(str::to_owned);
-    let keys = Some(Keys::generate().unwrap().parse().unwrap());
+    let keys = Some(new_keys());
     let peer = Peer::start_with(PeerConfig { keys, ..daemon("a", &[]) }, options).await.unwrap();
     let address = peer.local_addr().unwrap().to_string();
     let (status, body) = http::get(&address, "/v1/openapi.json", PATIENCE).await.unwrap();

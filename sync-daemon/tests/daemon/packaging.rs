@@ -5,12 +5,10 @@ use std::process::Command;
 use hyper::Method;
 use sync_daemon::{Credentials, Keys, http};
 
-use crate::common::{PATIENCE, Process, free_address, pause, within};
+use crate::support::{PATIENCE, Process, free_address, pause, program, within};
 
 fn run(args: &[&str]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_sync-daemon")).args(args).output().unwrap();
-    assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
+    program(args).run_blocking().success()
 }
 
 #[cfg(unix)]
@@ -80,7 +78,7 @@ async fn the_example_configuration_starts_a_daemon_with_tls_and_keys() {
     assert!(run(&["run", "--config", &all, "--print-config"]).contains("n3.sync.example"));
 
     let config = file("config.toml", &example);
-    let mut process = Process::start_with(&dir.path().join("data"), free_address(), &["--config", &config]);
+    let mut process = Process::spawn(&dir.path().join("data"), free_address(), &["--config", &config]);
     let (address, credentials) =
         (format!("wss://{}", process.address), Credentials { authority, access_token: None });
     let answer = within("the start", async {

@@ -21,7 +21,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 
-use crate::common::{PATIENCE, daemon, url, within};
+use crate::support::{PATIENCE, daemon, id, new_keys, url, within, yjs_update};
 
 /// The documents that the clients ask for, one of each kind. All contain [`SECRET`].
 const TARGETS: [&str; 3] = ["team/plan", "yjs/team/plan", "automerge:plan"];
@@ -78,10 +78,6 @@ fn contains(bytes: &[u8], part: &str) -> bool {
     bytes.windows(part.len()).any(|window| window == part.as_bytes())
 }
 
-fn id(name: &str) -> DocId {
-    name.parse().unwrap()
-}
-
 fn encode(write: impl FnOnce(&mut Writer)) -> Vec<u8> {
     let mut writer = Writer::new();
     write(&mut writer);
@@ -94,23 +90,13 @@ fn fresh_number() -> u64 {
     NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
-fn yjs_update(text: &str) -> Vec<u8> {
-    encode(|w| {
-        w.raw(&[1, 1]);
-        w.u64(fresh_number());
-        w.raw(&[0, 4, 1, 1, b't']);
-        w.str(text);
-        w.u8(0);
-    })
-}
-
 fn everything(user: &str) -> Grant {
     Grant { sub: Some(user.into()), write: vec!["*".into()], daemon: true, ..Grant::default() }
 }
 
 impl World {
     async fn start(data_dir: Option<&std::path::Path>) -> World {
-        let keys: Keys = Keys::generate().unwrap().parse().unwrap();
+        let keys = new_keys();
         let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let config =
             PeerConfig { keys: Some(keys.clone()), data_dir: data_dir.map(Into::into), ..daemon("d", &[]) };
@@ -127,7 +113,7 @@ impl World {
             peer.transact(&doc, move |tx| tx.put("x", text.as_str())).await.unwrap();
         }
         peer.set_presence(&plan, Some(SECRET.into())).await.unwrap();
-        let write = |doc: &mut AnyDoc, _| doc.as_yjs_mut().unwrap().take(&yjs_update(SECRET));
+        let write = |doc: &mut AnyDoc, _| doc.as_yjs_mut().unwrap().take(&yjs_update(fresh_number(), SECRET));
         peer.edit_any(&room, Kind::YJS, write).await.unwrap().value.unwrap();
         let write =
             |doc: &mut AnyDoc, _| doc.as_automerge_mut().unwrap().edit(|doc| doc.put(ROOT, "x", SECRET));
@@ -154,11 +140,7 @@ impl World {
             Token::Expired => {
                 self.keys.sign_with(&Grant { exp: Some(1), ..everything("eve") }, Rights::ADMIN)
             }
-            Token::OtherKey => Keys::generate()
-                .unwrap()
-                .parse::<Keys>()
-                .unwrap()
-                .sign_with(&everything("eve"), Rights::ADMIN),
+            Token::OtherKey => new_keys().sign_with(&everything("eve"), Rights::ADMIN),
             Token::OtherTenant => user(&["probe/*"], &["other/*", "yjs/other/*"]),
             Token::Metrics => self.keys.sign_with(&Grant::default(), Rights::METRICS),
             Token::ReadOnly => user(&["probe/*", "team/*", "yjs/team/*", TARGETS[2]], &[]),
@@ -535,7 +517,7 @@ const HOCUSPOCUS: &[(&[u8], Effect)] = &[
 fn yjs_message(start: &[u8]) -> Vec<u8> {
     let rest = match start {
         [0, 0] => vec![1, 0],
-        [0 | 4, _] => encode(|w| w.bytes(&yjs_update("forged"))),
+        [0 | 4, _] => encode(|w| w.bytes(&yjs_update(fresh_number(), "forged"))),
         [1] => {
             let state = Awareness { client: fresh_number(), clock: 1, state: Some("{}".into()) };
             return Yjs::Awareness(vec![state]).to_bytes();

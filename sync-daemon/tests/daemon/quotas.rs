@@ -2,24 +2,13 @@
 //! has the JavaScript clients.
 
 use std::path::Path;
-use std::process::Command;
 
-use crdt::sync::{DocId, Interest};
-use sync_daemon::{Credentials, Event, Grant, Keys, Peer, PeerConfig, PeerOptions, Quota, QuotaScope, http};
+use sync_daemon::{Event, Peer, PeerConfig, PeerOptions, Quota, QuotaScope};
 
-use crate::common::{PATIENCE, Process, client, daemon, free_address, pause, url, within};
-
-const KEY: &str = "the signing key of the tests of quotas";
-
-fn doc(name: &str) -> DocId {
-    name.parse().unwrap()
-}
-
-fn quota(scope: QuotaScope, set: impl FnOnce(&mut Quota)) -> Quota {
-    let mut quota = Quota::new(scope);
-    set(&mut quota);
-    quota
-}
+use crate::support::{
+    KEY, Process, address, client, credentials, daemon, free_address, get, id, only, program, quota, until,
+    url, within, writer,
+};
 
 async fn start(dir: Option<&Path>, keys: bool, quota: &Quota) -> Peer {
     let mut options = PeerOptions::default();
@@ -29,16 +18,13 @@ async fn start(dir: Option<&Path>, keys: bool, quota: &Quota) -> Peer {
 }
 
 async fn app(daemon: &Peer, subject: &str, prefix: &str) -> Peer {
-    let grant = Grant { sub: Some(subject.into()), write: vec!["*".into()], ..Grant::default() };
-    let access_token = Some(KEY.parse::<Keys>().unwrap().sign(&grant).unwrap());
-    let credentials = Credentials { access_token, ..Credentials::default() };
-    let interest = Interest { prefixes: vec![prefix.into()], names: vec![] };
-    Peer::start(PeerConfig { credentials, interest, ..client(&[url(daemon)]) }).await.unwrap()
+    let credentials = credentials(&writer(subject));
+    Peer::start(PeerConfig { credentials, interest: only(prefix), ..client(&[url(daemon)]) }).await.unwrap()
 }
 
 /// Writes about this many bytes, and returns the reason if the daemon refuses them.
 async fn write(app: &Peer, daemon: &Peer, name: &str, bytes: usize) -> Result<(), String> {
-    let (mut events, doc) = (app.events(), doc(name));
+    let (mut events, doc) = (app.events(), id(name));
     let text: String = std::iter::repeat_with(fastrand::alphanumeric).take(bytes).collect();
     let written = app.transact(&doc, move |tx| tx.put("x", &*text)).await.unwrap();
     let refused = async {
@@ -61,9 +47,8 @@ async fn write(app: &Peer, daemon: &Peer, name: &str, bytes: usize) -> Result<()
 
 /// How often a daemon without keys has hit a limit.
 async fn hits(daemon: &Peer, limit: &str) -> u64 {
-    let (_, metrics) =
-        http::get(&daemon.local_addr().unwrap().to_string(), "/metrics", PATIENCE).await.unwrap();
-    let line = metrics.lines().find(|line| line.contains(&format!("\"{limit}\"")));
+    let metrics = get(address(daemon), "/metrics").await;
+    let line = metrics.text().lines().find(|line| line.contains(&format!("\"{limit}\"")));
     line.map_or(0, |line| line.rsplit(' ').next().unwrap().parse().unwrap())
 }
 
@@ -80,9 +65,9 @@ async fn a_refused_document_arrives_once_another_is_deleted() {
     assert_eq!((daemon.status().await.unwrap().documents, hits(&daemon, "quota_documents").await), (3, 1));
     write(&app, &daemon, "notes/b", 10).await.unwrap();
 
-    app.delete(&doc("notes/a")).await.unwrap();
-    let version = app.version(&doc("notes/c")).await.unwrap();
-    within("the refused edit", daemon.wait_covers(&doc("notes/c"), &version)).await.unwrap();
+    app.delete(&id("notes/a")).await.unwrap();
+    let version = app.version(&id("notes/c")).await.unwrap();
+    within("the refused edit", daemon.wait_covers(&id("notes/c"), &version)).await.unwrap();
 }
 
 #[tokio::test]
@@ -122,7 +107,7 @@ async fn replicated_documents_count_and_are_never_refused() {
         let limited = start(dir, false, &Quota::new(QuotaScope::EachSubject)).await;
         let other = Peer::start(daemon("n2", &[url(&limited)])).await.unwrap();
         write(&other, &limited, "teams/a/1", 10).await.unwrap();
-        limited.wait_durable(&doc("teams/a/1"), &other.version(&doc("teams/a/1")).await.unwrap()).await.ok();
+        limited.wait_durable(&id("teams/a/1"), &other.version(&id("teams/a/1")).await.unwrap()).await.ok();
         let one_each = quota(QuotaScope::EachFolder("teams/".into()), |it| it.documents = Some(1));
         limited.set_quotas(vec![one_each]).await.unwrap();
 
@@ -140,18 +125,13 @@ async fn a_connection_over_the_quota_gets_in_when_another_leaves() {
     let first = app(&daemon, "ada", "a/").await;
     write(&first, &daemon, "a/1", 10).await.unwrap();
     let (second, elsewhere) = (app(&daemon, "bob", "a/").await, app(&daemon, "bob", "b/").await);
-    let written = second.transact(&doc("a/2"), |tx| tx.put("x", 1)).await.unwrap();
+    let written = second.transact(&id("a/2"), |tx| tx.put("x", 1)).await.unwrap();
     write(&elsewhere, &daemon, "b/1", 10).await.unwrap();
-    within("two refusals", async {
-        while hits(&daemon, "quota_connections").await < 2 {
-            pause().await;
-        }
-    })
-    .await;
-    assert!(daemon.version(&doc("a/2")).await.unwrap().is_empty());
-    assert!(second.version(&doc("a/1")).await.unwrap().is_empty());
+    until("two refusals", async || hits(&daemon, "quota_connections").await >= 2).await;
+    assert!(daemon.version(&id("a/2")).await.unwrap().is_empty());
+    assert!(second.version(&id("a/1")).await.unwrap().is_empty());
     first.shutdown().await;
-    within("the second app's edit", daemon.wait_covers(&doc("a/2"), &written.version)).await.unwrap();
+    within("the second app's edit", daemon.wait_covers(&id("a/2"), &written.version)).await.unwrap();
 }
 
 #[tokio::test]
@@ -173,15 +153,8 @@ async fn a_fast_writer_is_slowed_down_and_loses_nothing() {
 #[tokio::test]
 async fn the_command_line_names_the_quota() {
     let dir = tempfile::tempdir().unwrap();
-    let mut daemon = Process::start_with(dir.path(), free_address(), &["--quota", "notes/* documents=1"]);
-    daemon.ready().await;
-    let put = |name: &str| {
-        let arguments = ["put", "--to", &daemon.address.to_string(), name, "x=1"];
-        Command::new(env!("CARGO_BIN_EXE_sync-daemon")).args(arguments).output().unwrap()
-    };
-    assert!(put("notes/a").status.success());
-    let refused = put("notes/b");
-    let error = String::from_utf8(refused.stderr).unwrap();
-    assert!(error.contains("quota exceeded: at most 1 documents for notes/*"), "{error}");
-    assert_eq!(refused.status.code(), Some(1));
+    let daemon = Process::start(dir.path(), free_address(), &["--quota", "notes/* documents=1"]).await;
+    let put = |name: &str| program(&["put", name, "x=1"]).to(daemon.address).run();
+    put("notes/a").await.success();
+    put("notes/b").await.fails(1, "quota exceeded: at most 1 documents for notes/*");
 }

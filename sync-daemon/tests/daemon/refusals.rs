@@ -1,6 +1,5 @@
 //! How WebSocket connections open and close: subprotocols, the closing handshake, and the codes of refusals.
 
-use crate::common::{daemon, url, within};
 use crate::sockets::{ASK, Socket, WRITE};
 use crdt::sync::{DocId, Interest};
 use sync_daemon::{Grant, Keys, Peer, PeerConfig};
@@ -9,6 +8,8 @@ use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::ClientRequestBuilder;
 use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 
+use crate::support::{daemon, new_keys, until, url};
+
 const PATHS: [&str; 4] = ["/yjs/room", "/hocuspocus", "/automerge-repo", "/sync"];
 
 async fn refusal(peer: &Peer, path: &str) -> (u16, String) {
@@ -16,7 +17,7 @@ async fn refusal(peer: &Peer, path: &str) -> (u16, String) {
 }
 
 async fn with_keys() -> (Peer, Keys) {
-    let keys: Keys = Keys::generate().unwrap().parse().unwrap();
+    let keys = new_keys();
     (Peer::start(PeerConfig { keys: Some(keys.clone()), ..daemon("n1", &[]) }).await.unwrap(), keys)
 }
 
@@ -56,7 +57,7 @@ async fn a_deleted_document_is_refused_for_good_before_and_after_connecting() {
     let mut socket = Socket::connect(&peer, "/yjs/room").await;
     socket.send(ASK).await;
     socket.send(WRITE).await;
-    within("the edit", async { while peer.version(&doc).await.unwrap().is_empty() {} }).await;
+    until("the edit", async || !peer.version(&doc).await.unwrap().is_empty()).await;
     peer.delete(&doc).await.unwrap();
     assert_eq!(socket.closed().await.0, 4410);
     assert_eq!(refusal(&peer, "/yjs/room").await, (4410, "the document was deleted".into()));
@@ -93,7 +94,7 @@ async fn invalid_and_oversized_messages_get_permanent_codes() {
 #[tokio::test]
 async fn only_an_expired_token_lets_the_client_retry() {
     let (peer, keys) = with_keys().await;
-    let others: Keys = Keys::generate().unwrap().parse().unwrap();
+    let others: Keys = new_keys();
     let path = |keys: &Keys, grant| format!("/yjs/room?access_token={}", keys.sign(&grant).unwrap());
     let paths = [
         "/yjs/room".to_owned(),

@@ -3,10 +3,11 @@
 use std::fs::File;
 use std::path::Path;
 
-use crate::common::{PATIENCE, Process, free_address};
 use flate2::read::GzDecoder;
 use serde_json::{Value, json};
 use sync_daemon::{Status, http};
+
+use crate::support::{PATIENCE, Process, free_address};
 
 pub(crate) fn unpack(sample: &str, dir: &Path) {
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(sample);
@@ -41,8 +42,7 @@ async fn a_store_of_format_8_has_every_value() {
     unpack("store-format-8", dir.path());
     // The first start upgrades the store, and the second one reads the result.
     for _ in 0..2 {
-        let mut daemon = Process::start(dir.path(), free_address());
-        daemon.ready().await;
+        let daemon = Process::start(dir.path(), free_address(), &[]).await;
         let host = daemon.address.to_string();
         let get = async |path: &str| http::get(&host, path, PATIENCE).await.unwrap();
         for (name, _, value) in &expected {

@@ -7,43 +7,26 @@ mod settings;
 #[cfg(unix)]
 mod stopping;
 
-use std::fs::File;
 use std::net::SocketAddr;
-use std::process::{Command, Stdio};
 
 use serde_json::Value;
 use sync_daemon::http;
 use tempfile::TempDir;
 
-use crate::common::{PATIENCE, Process, free_address, pause, within};
+use crate::support::{PATIENCE, Process, Program, free_address, program, until};
 
-/// The program in a directory that is also its home, without the variables of the test's own environment.
-fn program(dir: &TempDir) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("SYNC_")) {
-        command.env_remove(name);
-    }
-    command.current_dir(dir).env("HOME", dir.path()).env("USERPROFILE", dir.path()).stdin(Stdio::null());
-    command
+/// The program in a directory that is also its home.
+fn at_home(dir: &TempDir, args: &[&str]) -> Program {
+    program(args).in_dir(dir).env("HOME", dir.path()).env("USERPROFILE", dir.path())
 }
 
 /// Returns the output of a command that succeeds, or else its exit code and its error message.
-fn run(command: &mut Command) -> Result<String, (i32, String)> {
-    let output = command.output().unwrap();
-    let (out, err) = (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
-    if output.status.success() { Ok(out + &err) } else { Err((output.status.code().unwrap(), err)) }
+fn run(program: Program) -> Result<String, (i32, String)> {
+    let finished = program.run_blocking();
+    if finished.code == Some(0) { Ok(finished.text()) } else { Err((finished.code.unwrap(), finished.err)) }
 }
 
-async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    let poll = async {
-        while !condition().await {
-            pause().await;
-        }
-    };
-    within(what, poll).await;
-}
-
-/// A daemon with a configuration file and a log file in its own directory.
+/// A daemon with a configuration file in its own directory.
 struct Daemon {
     process: Option<Process>,
     address: SocketAddr,
@@ -75,10 +58,8 @@ impl Daemon {
     /// Kills the daemon if it runs, and starts it without waiting.
     fn spawn(&mut self, variables: &[(&str, &str)]) -> &mut Process {
         self.process = None;
-        let mut command = program(&self.dir);
-        command.args(["run", "--config", "sync.toml"]).envs(variables.iter().copied());
-        command.stdout(Stdio::null()).stderr(File::create(self.dir.path().join("log")).unwrap());
-        self.process.insert(Process { child: command.spawn().unwrap(), address: self.address })
+        let run = at_home(&self.dir, &["run", "--config", "sync.toml"]).envs(variables);
+        self.process.insert(Process::of(run, self.address))
     }
 
     async fn restart(&mut self) {
@@ -90,7 +71,7 @@ impl Daemon {
     }
 
     fn command(&self, args: &[&str]) -> Result<String, (i32, String)> {
-        run(program(&self.dir).args(args).env("SYNC_TO", self.url()).env("SYNC_ACCESS_TOKEN", &self.token))
+        run(at_home(&self.dir, args).env("SYNC_TO", self.url()).env("SYNC_ACCESS_TOKEN", &self.token))
     }
 
     async fn get(&self, path: &str) -> (u16, String) {
@@ -110,7 +91,7 @@ impl Daemon {
 
     #[cfg(unix)]
     fn log(&self) -> String {
-        std::fs::read_to_string(self.dir.path().join("log")).unwrap()
+        self.process.as_ref().unwrap().log()
     }
 
     #[cfg(unix)]
@@ -120,14 +101,11 @@ impl Daemon {
 
     #[cfg(unix)]
     fn signal(&self, name: &str) {
-        let id = self.process.as_ref().unwrap().child.id();
-        assert!(Command::new("sh").args(["-c", &format!("kill -{name} {id}")]).status().unwrap().success());
+        self.process.as_ref().unwrap().signal(name);
     }
 
     #[cfg(unix)]
     async fn exit_code(&mut self) -> Option<i32> {
-        let child = &mut self.process.as_mut().unwrap().child;
-        until("the daemon's exit", async || child.try_wait().unwrap().is_some()).await;
-        child.wait().unwrap().code()
+        self.process.as_mut().unwrap().exit_code().await
     }
 }

@@ -8,40 +8,26 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Instant;
 
-use crate::common::{PATIENCE, Process, client, daemon, free_address, note, url};
 use serde_json::{Value, json};
 use sync_daemon::{Peer, PeerConfig};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_sync-daemon");
+use crate::support::{
+    Finished, PROGRAM, Process, client, daemon, free_address, note, program, until_says, url,
+};
+
 /// One character of each kind that can control a terminal.
 const CONTROLS: &str = "\x1b[2J\x07\r\x7f\u{9b}\u{202e}\u{2066}";
 /// The protocol refuses the others in the name of a peer or document.
 const NAME: &str = "invoice\u{202e}fdp.exe";
 
 fn command(to: SocketAddr, args: &[&str]) -> Command {
-    let mut command = Command::new(PROGRAM);
-    command.env("SYNC_TO", to.to_string()).args(args);
-    command
+    program(args).env("SYNC_TO", to.to_string()).command()
 }
 
 /// Returns the exit code, and standard output followed by standard error.
 fn run(to: SocketAddr, args: &[&str]) -> (i32, String) {
-    let output = command(to, args).output().unwrap();
-    (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
-}
-
-/// Repeats a command until it ends with this code and prints this text.
-fn until(to: SocketAddr, args: &[&str], code: i32, text: &str) -> String {
-    let started = Instant::now();
-    loop {
-        let result = run(to, args);
-        if result.0 == code && result.1.contains(text) {
-            return result.1;
-        }
-        assert!(started.elapsed() < PATIENCE, "{args:?}: {result:?}");
-    }
+    Finished::from(command(to, args).output().unwrap()).code_and_text()
 }
 
 fn full_disk() -> File {
@@ -58,21 +44,15 @@ async fn start_logging_to(dir: &Path, log: OwnedFd, more: &[&str]) -> Process {
     let mut run = command(address, &["run", "--listen", &address.to_string()]);
     run.arg("--data-dir").arg(dir.join("data")).args(more).env("SYNC_LOG", "info");
     let child = run.stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap();
-    let mut process = Process { child, address };
+    let mut process = Process::adopt(child, address);
     process.ready().await;
     process
 }
 
 /// Sends SIGTERM, and expects a clean exit.
-fn stop(mut process: Process) {
-    let kill = format!("kill {}", process.child.id());
-    assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
-    let started = Instant::now();
-    while process.child.try_wait().unwrap().is_none() {
-        assert!(started.elapsed() < PATIENCE, "the daemon does not exit");
-        std::thread::sleep(crate::common::POLL);
-    }
-    assert_eq!(process.child.wait().unwrap().code(), Some(0));
+async fn stop(mut process: Process) {
+    process.signal("TERM");
+    assert_eq!(process.exit_code().await, Some(0));
 }
 
 fn assert_safe(text: &str) {
@@ -93,7 +73,7 @@ async fn a_daemon_works_and_exits_without_its_log() {
             let (code, said) = run(process.address, &["put", "notes/a", value]);
             assert_eq!(code, 0, "{said}");
         }
-        stop(process);
+        stop(process).await;
     }
 }
 
@@ -110,7 +90,7 @@ async fn dropped_lines_are_reported_when_the_log_works_again() {
         assert_eq!(run(process.address, &["put", "notes/a", value]).0, 0);
     }
     let mut second_reader = File::open(&fifo).unwrap();
-    stop(process);
+    stop(process).await;
     let mut log = String::new();
     second_reader.read_to_string(&mut log).unwrap();
     assert!(log.contains("log lines were dropped"), "{log}");
@@ -123,12 +103,12 @@ async fn a_cluster_is_converged_only_when_it_is_complete() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let [a, b] = [(); 2].map(|()| free_address());
     let status = ["status", "--cluster"];
-    let _first = Process::start_with(dirs[0].path(), a, &["--cluster-size", "2"]);
-    until(a, &status, 3, "NOT CONVERGED: 1 of 2 daemons");
-    let second = Process::start_with(dirs[1].path(), b, &["--peer", &a.to_string()]);
-    until(a, &status, 0, "CONVERGED: 2 daemons");
+    let _first = Process::spawn(dirs[0].path(), a, &["--cluster-size", "2"]);
+    until_says(a, &status, 3, "NOT CONVERGED: 1 of 2 daemons").await;
+    let second = Process::spawn(dirs[1].path(), b, &["--peer", &a.to_string()]);
+    until_says(a, &status, 0, "CONVERGED: 2 daemons").await;
     drop(second);
-    until(a, &status, 3, "NOT CONVERGED: 1 of 2 daemons");
+    until_says(a, &status, 3, "NOT CONVERGED: 1 of 2 daemons").await;
     let report: Value = serde_json::from_str(&run(a, &["status", "--cluster", "--json"]).1).unwrap();
     assert_eq!(report["converged"], false);
     assert_eq!(report["problems"], json!(["the cluster size is 2, but only 1 answered"]));
@@ -140,27 +120,26 @@ async fn a_configured_peer_that_is_down_is_missing() {
     let [a, b] = [(); 2].map(|()| free_address());
     // Both daemons get the same list, so each also has itself as a peer.
     let peers = ["--peer", &a.to_string(), "--peer", &format!("ws://{b}/sync?access_token=secret")];
-    let _first = Process::start_with(dirs[0].path(), a, &peers);
-    let said = until(a, &["status", "--cluster"], 3, &format!("not connected to ws://{b}/sync: "));
+    let _first = Process::spawn(dirs[0].path(), a, &peers);
+    let said = until_says(a, &["status", "--cluster"], 3, &format!("not connected to ws://{b}/sync: ")).await;
     assert!(!said.contains("secret"), "{said}");
-    until(a, &["status"], 0, &format!("not connected to ws://{b}/sync: "));
-    let _second = Process::start_with(dirs[1].path(), b, &peers);
-    until(a, &["status", "--cluster"], 0, "CONVERGED: 2 daemons");
+    until_says(a, &["status"], 0, &format!("not connected to ws://{b}/sync: ")).await;
+    let _second = Process::spawn(dirs[1].path(), b, &peers);
+    until_says(a, &["status", "--cluster"], 0, "CONVERGED: 2 daemons").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_daemon_that_cannot_be_asked_is_not_assumed_to_agree() {
     let hub = Peer::start(daemon("hub", &[])).await.unwrap();
     let _hidden = Peer::start(PeerConfig { listen: None, ..daemon("hidden", &[url(&hub)]) }).await.unwrap();
-    until(hub.local_addr().unwrap(), &["status", "--cluster"], 3, "cannot ask hidden");
+    until_says(hub.local_addr().unwrap(), &["status", "--cluster"], 3, "cannot ask hidden").await;
 }
 
 /// A full disk was reported like a closed pipe: with no message.
 #[tokio::test]
 async fn commands_report_a_failed_write_to_their_output() {
     let dir = tempfile::tempdir().unwrap();
-    let mut process = Process::start(dir.path(), free_address());
-    process.ready().await;
+    let process = Process::start(dir.path(), free_address(), &[]).await;
     let keys = dir.path().join("keys");
     assert_eq!(run(process.address, &["access-token", "--daemon", "--keys", keys.to_str().unwrap()]).0, 0);
     for args in [
@@ -249,7 +228,7 @@ async fn text_from_users_cannot_control_the_terminal() {
     let shown = String::from_utf8(script.output().unwrap().stdout).unwrap();
     assert_eq!(shown.trim_end(), r"\u{1b}[2J\u{7}\r\u{7f}\u{9b}\u{202e}\u{2066}");
 
-    stop(process);
+    stop(process).await;
     let log = std::fs::read_to_string(log).unwrap();
     assert_safe(&log);
     assert!(log.contains(r"peer=invoice\u{202e}fdp.exe"), "{log}");
@@ -263,8 +242,8 @@ async fn a_json_log_is_safe_and_keeps_its_values() {
         start_logging_to(dir.path(), File::create(&log).unwrap().into(), &["--log-format", "json"]).await;
     let config = PeerConfig { name: NAME.to_owned(), ..client(&[format!("ws://{}", process.address)]) };
     let _app = Peer::start(config).await.unwrap();
-    until(process.address, &["status"], 0, "202e");
-    stop(process);
+    until_says(process.address, &["status"], 0, "202e").await;
+    stop(process).await;
     let log = std::fs::read_to_string(log).unwrap();
     assert_safe(&log);
     let mut events = log.lines().filter(|line| line.starts_with('{')).map(serde_json::from_str::<Value>);

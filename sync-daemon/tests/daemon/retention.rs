@@ -8,7 +8,7 @@ use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use sync_daemon::{Event, Peer, PeerConfig, PeerOptions, StartError};
 use tokio::sync::broadcast::Receiver;
 
-use crate::common::{client, daemon, has, note, pause, url, within};
+use crate::support::{client, daemon, has, note, program, until, url, within};
 
 const SECRET: &str = "correct horse battery staple";
 const SHORT: Duration = Duration::from_millis(200);
@@ -113,12 +113,7 @@ async fn idle_documents_are_trimmed_by_their_longest_prefix_without_entering_the
     hub.shutdown().await;
 
     let hub = start(dir.path(), &[], &[("notes/", SHORT), ("notes/legal/", LONG)]).await;
-    within("trimming", async {
-        while hub.trimmed().documents < 40 {
-            pause().await;
-        }
-    })
-    .await;
+    until("trimming", async || hub.trimmed().documents >= 40).await;
     assert_eq!((hub.trimmed().erased, hub.status().await.unwrap().in_memory), (40 * SECRET.len() as u64, 0));
     for doc in trimmed.iter().chain(&kept) {
         assert_eq!(has_secret(&hub, doc).await, kept.contains(doc), "{doc}");
@@ -199,14 +194,10 @@ fn periods_are_read_from_flags_and_from_the_file() {
     let printed = r#"retention = ["*=36h", "a/=30d", "a/b/=forever"]"#;
     std::fs::write(&file, printed).unwrap();
     let run = |args: &[&str]| {
-        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-        let output = command
-            .args(["run", "--print-config", "--data-dir"])
-            .arg(dir.path())
+        program(&["run", "--print-config", "--data-dir", dir.path().to_str().unwrap()])
             .args(args)
-            .output()
-            .unwrap();
-        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+            .run_blocking()
+            .text()
     };
     assert!(run(&["--retention", "a/=30d,a/b/=forever", "--retention", "*=1.5d"]).contains(printed));
     assert!(run(&["--config", file.to_str().unwrap()]).contains(printed));

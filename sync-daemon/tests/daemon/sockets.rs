@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 
-use crate::common::{url, within};
+use crate::support::{url, within};
 
 /// A Yjs message that asks for the whole document.
 pub const ASK: &[u8] = &[0, 0, 1, 0];

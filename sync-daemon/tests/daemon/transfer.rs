@@ -5,17 +5,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
-use std::process::Stdio;
 
 use automerge::transaction::Transactable;
 use crdt::counter::PnCounter;
-use crdt::sync::{DocId, Kind};
+use crdt::sync::Kind;
 use serde_json::{Value, json};
-use sync_daemon::{DocQuery, Peer, PeerConfig, http};
+use sync_daemon::{DocQuery, Peer, http};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use crate::common::{PATIENCE, Process, daemon, free_address, pause, url, within};
+use crate::support::{PATIENCE, Process, daemon, free_address, id, pause, program, start_in, url};
 
 /// The Yjs update in which client 1 inserts "hi" into the text `t`.
 const YJS_UPDATE: &[u8] = &[1, 1, 1, 0, 4, 1, 1, b't', 2, b'h', b'i', 0];
@@ -43,17 +42,14 @@ impl Scratch {
     }
 
     async fn start(&self, name: &str) -> Peer {
-        Peer::start(PeerConfig { data_dir: Some(self.path(name)), ..daemon(name, &[]) }).await.unwrap()
+        start_in(self.path(name), daemon(name, &[])).await
     }
 
     /// Runs a command against the daemon at `to`, checks its exit code, and returns all that it has printed.
     async fn run(&self, to: &str, args: &[&str], code: i32) -> String {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-        command.current_dir(self.0.path()).args(args).env("SYNC_TO", to).env_remove("SYNC_ACCESS_TOKEN");
-        let output =
-            within("the command", command.stdin(Stdio::null()).kill_on_drop(true).output()).await.unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert_eq!(output.status.code(), Some(code), "{args:?}: {text}");
+        let finished = program(args).in_dir(&self.0).env("SYNC_TO", to).run().await;
+        let text = finished.text();
+        assert_eq!(finished.code, Some(code), "{args:?}: {text}");
         // A slow run also prints its progress.
         text.split_inclusive('\n').filter(|line| !line.contains(" of about ")).collect()
     }
@@ -64,10 +60,6 @@ fn assert_says(text: &str, expected: &[&str]) {
     for part in expected {
         assert!(text.contains(part), "expected {part:?} in:\n{text}");
     }
-}
-
-fn id(name: &str) -> DocId {
-    name.parse().unwrap()
 }
 
 /// The kind and value of each document that is not deleted.
@@ -460,8 +452,7 @@ async fn a_rate_limit_is_waited_for_and_a_refused_token_stops_at_once() {
     let flags = ["--keys", keys.to_str().unwrap(), "--quota", "* edits=20"];
     let to = address.to_string();
     assert_says(&scratch.run(&to, &["import", "in"], 4).await, &["cannot reach the daemon"]);
-    let mut process = Process::start_with(&scratch.path("data"), address, &flags);
-    process.ready().await;
+    let _process = Process::start(&scratch.path("data"), address, &flags).await;
     assert_says(&scratch.run(&to, &["import", "in"], 1).await, &["refused", "--access-token"]);
 
     scratch.write("in/secret/a.json", "{}");
@@ -480,7 +471,7 @@ async fn an_import_outlasts_a_restart_of_the_daemon_and_stops_if_it_stays_down()
     scratch.write_many(20);
     let address = free_address();
     let to = address.to_string();
-    let start = |flags| Process::start_with(&scratch.path("data"), address, flags);
+    let start = |flags| Process::spawn(&scratch.path("data"), address, flags);
     // The quota holds the import back until the daemon is killed.
     let kill_at_first = async |process: Process, prefix: &str| {
         let list = format!("/v1/docs?prefix={prefix}");

@@ -1,7 +1,7 @@
 //! Typed documents, through daemon processes that were not compiled with the tests' types.
 
 use std::net::SocketAddr;
-use std::process::{Command, Output, Stdio};
+use std::process::Stdio;
 
 use crdt::counter::{BoundedCounter, PnCounter};
 use crdt::dots::Cx;
@@ -12,7 +12,7 @@ use crdt::one_of::OneOf;
 use crdt::oplog::{Add, AwSetOp, PoLog};
 use crdt::register::{LwwRegister, MvRegister};
 use crdt::set::AwSet;
-use crdt::sync::{DocId, Interest, OpenError};
+use crdt::sync::{Interest, OpenError};
 use crdt::tree::{Position, Tree};
 use crdt::typed::TypeError;
 use crdt::{Crdt, VersionVector};
@@ -21,7 +21,7 @@ use sync_daemon::{Event, Peer, PeerConfig, PeerError, WriteConcern, http};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-use crate::common::{PATIENCE, Process, client, daemon, free_address, url, within};
+use crate::support::{PATIENCE, Process, client, daemon, free_address, id, program, url, within};
 
 #[derive(Crdt, Clone, Default, PartialEq, Debug)]
 struct Recipe {
@@ -50,10 +50,6 @@ const DOCS: [&str; 12] = [
     "op-counter",
     "op-set",
 ];
-
-fn doc(name: &str) -> DocId {
-    name.parse().unwrap()
-}
 
 async fn app(to: SocketAddr, data_dir: Option<std::path::PathBuf>) -> Peer {
     let config = PeerConfig { interest: Interest::everything(), data_dir, ..client(&[format!("ws://{to}")]) };
@@ -84,18 +80,18 @@ async fn cable(target: SocketAddr, linked: watch::Receiver<bool>) -> String {
 
 /// Makes one edit to each document, and waits until the app's daemon has them all on disk.
 async fn edit_all(app: &Peer, n: u64) {
-    app.update(&doc("counter"), |c: &mut PnCounter, cx| c.add(2, cx)).await.unwrap();
-    app.update(&doc("flag"), |f: &mut EwFlag, cx| f.enable(cx)).await.unwrap();
-    app.update(&doc("register"), move |r: &mut MvRegister<u64>, cx| r.set(n, cx)).await.unwrap();
-    app.update(&doc("set"), move |s: &mut AwSet<u64>, cx| s.insert(n, cx)).await.unwrap();
+    app.update(&id("counter"), |c: &mut PnCounter, cx| c.add(2, cx)).await.unwrap();
+    app.update(&id("flag"), |f: &mut EwFlag, cx| f.enable(cx)).await.unwrap();
+    app.update(&id("register"), move |r: &mut MvRegister<u64>, cx| r.set(n, cx)).await.unwrap();
+    app.update(&id("set"), move |s: &mut AwSet<u64>, cx| s.insert(n, cx)).await.unwrap();
     let vote =
         |m: &mut OrMap<String, PnCounter>, cx: &mut Cx| m.update("tea".into(), cx, |c, cx| c.add(1, cx));
-    app.update(&doc("map"), vote).await.unwrap();
-    app.update(&doc("names"), move |m: &mut LwwMap<u64, bool>, cx| m.put(n, true, cx)).await.unwrap();
-    app.update(&doc("log"), |l: &mut Log<String>, cx| l.append("entry".into(), cx)).await.unwrap();
-    app.update(&doc("tree"), |t: &mut Tree<EwFlag>, cx| t.create(None, Position::Last, cx)).await.unwrap();
-    app.update_ops(&doc("op-counter"), |ops| ops.apply(Add(-1))).await.unwrap();
-    app.update_ops(&doc("op-set"), move |ops| ops.apply(AwSetOp::Insert(n))).await.unwrap();
+    app.update(&id("map"), vote).await.unwrap();
+    app.update(&id("names"), move |m: &mut LwwMap<u64, bool>, cx| m.put(n, true, cx)).await.unwrap();
+    app.update(&id("log"), |l: &mut Log<String>, cx| l.append("entry".into(), cx)).await.unwrap();
+    app.update(&id("tree"), |t: &mut Tree<EwFlag>, cx| t.create(None, Position::Last, cx)).await.unwrap();
+    app.update_ops(&id("op-counter"), |ops| ops.apply(Add(-1))).await.unwrap();
+    app.update_ops(&id("op-set"), move |ops| ops.apply(AwSetOp::Insert(n))).await.unwrap();
     // The photos are large enough for each app to write snapshots, also during the partition.
     for shot in 0..6 {
         let edit = move |recipe: &mut Recipe, cx: &mut Cx| {
@@ -103,16 +99,16 @@ async fn edit_all(app: &Peer, n: u64) {
             recipe.cooks.insert(n, cx);
             Verdict::stars(&mut recipe.verdict, cx).add(1, cx);
         };
-        app.update(&doc("recipe"), edit).await.unwrap();
+        app.update(&id("recipe"), edit).await.unwrap();
     }
-    for name in DOCS.map(doc) {
+    for name in DOCS.map(id) {
         within("durability", app.wait_durable(&name, &app.version(&name).await.unwrap())).await.unwrap();
     }
 }
 
 /// Waits until `readers` have everything that `writers` have.
 async fn converge(writers: &[Peer], readers: &[Peer]) {
-    for name in DOCS.map(doc) {
+    for name in DOCS.map(id) {
         let mut all = VersionVector::new();
         for writer in writers {
             all.merge(&writer.version(&name).await.unwrap());
@@ -124,7 +120,7 @@ async fn converge(writers: &[Peer], readers: &[Peer]) {
 }
 
 async fn sell(app: &Peer) -> bool {
-    app.update(&doc("stock"), |stock: &mut BoundedCounter, cx| stock.take(1, cx).is_ok()).await.unwrap().value
+    app.update(&id("stock"), |stock: &mut BoundedCounter, cx| stock.take(1, cx).is_ok()).await.unwrap().value
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -137,7 +133,7 @@ async fn every_family_survives_a_partition_and_a_killed_daemon() {
         next.push(cable(addresses[(n + 1) % 3], linked.clone()).await);
     }
     let start =
-        |n: usize| Process::start_with(&dir.path().join(n.to_string()), addresses[n], &["--peer", &next[n]]);
+        |n: usize| Process::spawn(&dir.path().join(n.to_string()), addresses[n], &["--peer", &next[n]]);
     let mut daemons = [0, 1, 2].map(start);
     let mut apps = Vec::new();
     for daemon in &mut daemons {
@@ -149,8 +145,8 @@ async fn every_family_survives_a_partition_and_a_killed_daemon() {
         stock.add(10, cx);
         sites.into_iter().try_for_each(|site| stock.transfer(3, site, cx))
     };
-    let shared = apps[0].update(&doc("stock"), share).await.unwrap();
-    let everywhere = apps[0].wait_for(&doc("stock"), &shared.version, WriteConcern::N(3), PATIENCE).await;
+    let shared = apps[0].update(&id("stock"), share).await.unwrap();
+    let everywhere = apps[0].wait_for(&id("stock"), &shared.version, WriteConcern::N(3), PATIENCE).await;
     assert!(everywhere.unwrap().is_acked());
     edit_all(&apps[0], 0).await;
     converge(&apps, &apps).await;
@@ -164,23 +160,18 @@ async fn every_family_survives_a_partition_and_a_killed_daemon() {
         }
         sold.push(here);
         edit_all(app, n).await;
-        assert_eq!(
-            app.view(&doc("counter"), PnCounter::get).await.unwrap(),
-            Some(4),
-            "the links are not cut"
-        );
+        assert_eq!(app.view(&id("counter"), PnCounter::get).await.unwrap(), Some(4), "the links are not cut");
     }
     assert_eq!(sold, [4, 3, 3]);
 
     // The second app's edits are now only on the disk of a daemon that is killed.
     let gone = apps.remove(1);
     let mut lost = Vec::new();
-    for name in DOCS.map(doc) {
+    for name in DOCS.map(id) {
         lost.push((gone.version(&name).await.unwrap(), name));
     }
     gone.shutdown().await;
-    daemons[1].child.kill().unwrap();
-    daemons[1].child.wait().unwrap();
+    daemons[1].kill();
     daemons[1] = start(1);
     daemons[1].ready().await;
     link.send_replace(true);
@@ -195,16 +186,16 @@ async fn every_family_survives_a_partition_and_a_killed_daemon() {
             let stars = if let Some(Verdict::Stars(stars)) = recipe.verdict.get() { stars.get() } else { 0 };
             (recipe.photo.get().map(String::len), recipe.cooks.len(), stars)
         };
-        assert_eq!(app.view(&doc("recipe"), summary).await.unwrap(), Some((Some(20_000), 4, 24)));
-        assert_eq!(app.view(&doc("op-counter"), PoLog::<Add>::value).await.unwrap(), Some(-4));
+        assert_eq!(app.view(&id("recipe"), summary).await.unwrap(), Some((Some(20_000), 4, 24)));
+        assert_eq!(app.view(&id("op-counter"), PoLog::<Add>::value).await.unwrap(), Some(-4));
         assert_eq!(
-            app.view(&doc("register"), |r: &MvRegister<u64>| r.iter().sum()).await.unwrap(),
+            app.view(&id("register"), |r: &MvRegister<u64>| r.iter().sum()).await.unwrap(),
             Some(6_u64)
         );
         assert!(!sell(app).await);
         let size =
             |doc: &crdt::doc::AnyDoc| crdt::Replicated::delta_since(doc, &VersionVector::new()).body.len();
-        let size = app.read_any(&doc("recipe"), size).await.unwrap().unwrap();
+        let size = app.read_any(&id("recipe"), size).await.unwrap().unwrap();
         assert!(size < 24 * 20_000 / 2, "snapshots have left {size} bytes");
     }
     let node = json!({"value": false});
@@ -232,7 +223,7 @@ async fn every_family_survives_a_partition_and_a_killed_daemon() {
 /// If a sale could be sent before it is on disk, a shop that crashed would sell that ticket again.
 #[tokio::test(flavor = "multi_thread")]
 async fn spent_rights_are_durable_before_anyone_sees_them_and_the_rest_survive_a_restart() {
-    let (dir, stock) = (tempfile::tempdir().unwrap(), doc("stock"));
+    let (dir, stock) = (tempfile::tempdir().unwrap(), id("stock"));
     let shop = app(free_address(), Some(dir.path().into())).await;
     let mut events = shop.events();
     shop.update(&stock, |stock: &mut BoundedCounter, cx| stock.add(30, cx)).await.unwrap();
@@ -263,22 +254,22 @@ async fn spent_rights_are_durable_before_anyone_sees_them_and_the_rest_survive_a
 #[tokio::test(flavor = "multi_thread")]
 async fn a_document_of_another_type_or_kind_is_refused_by_name() {
     let hub = Peer::start(daemon("hub", &[])).await.unwrap();
-    hub.update(&doc("likes"), |n: &mut PnCounter, cx| n.add(1, cx)).await.unwrap();
-    hub.transact(&doc("note"), |tx| tx.put("x", 1)).await.unwrap();
-    let wrong = hub.update(&doc("likes"), |flag: &mut EwFlag, cx| flag.enable(cx)).await;
+    hub.update(&id("likes"), |n: &mut PnCounter, cx| n.add(1, cx)).await.unwrap();
+    hub.transact(&id("note"), |tx| tx.put("x", 1)).await.unwrap();
+    let wrong = hub.update(&id("likes"), |flag: &mut EwFlag, cx| flag.enable(cx)).await;
     assert!(matches!(wrong, Err(PeerError::Type(TypeError::OtherType { .. }))), "{wrong:?}");
-    let error = hub.transact(&doc("likes"), |tx| tx.put("x", 1)).await.unwrap_err();
+    let error = hub.transact(&id("likes"), |tx| tx.put("x", 1)).await.unwrap_err();
     assert!(error.to_string().contains("already exists as a typed document"), "{error}");
-    let error = hub.view(&doc("note"), PnCounter::get).await.unwrap_err();
+    let error = hub.view(&id("note"), PnCounter::get).await.unwrap_err();
     assert!(error.to_string().contains("already exists as a Doc"), "{error}");
-    assert_eq!(hub.view(&doc("absent"), PnCounter::get).await.unwrap(), None);
+    assert_eq!(hub.view(&id("absent"), PnCounter::get).await.unwrap(), None);
 
     // An app that has created the same names while it was offline is told, and keeps its own documents.
     let (link, linked) = watch::channel(false);
     let to = cable(hub.local_addr().unwrap(), linked).await;
     let app = Peer::start(PeerConfig { interest: Interest::everything(), ..client(&[to]) }).await.unwrap();
     for name in ["likes", "note"] {
-        app.update(&doc(name), |flag: &mut EwFlag, cx| flag.enable(cx)).await.unwrap();
+        app.update(&id(name), |flag: &mut EwFlag, cx| flag.enable(cx)).await.unwrap();
     }
     let (mut events, mut reasons) = (app.events(), std::collections::BTreeMap::new());
     link.send_replace(true);
@@ -289,14 +280,14 @@ async fn a_document_of_another_type_or_kind_is_refused_by_name() {
     }
     assert!(reasons["likes"].contains("EwFlag here, but PnCounter"), "{reasons:?}");
     assert!(reasons["note"].contains("a typed document here, but a Doc"), "{reasons:?}");
-    for name in ["likes", "note"].map(doc) {
+    for name in ["likes", "note"].map(id) {
         let version = app.version(&name).await.unwrap();
         let durable = within("the refusal", app.wait_durable(&name, &version)).await;
         let synced = within("the refusal", app.wait_synced(&name)).await;
         assert!(matches!((&durable, &synced), (Err(PeerError::Incompatible), Err(PeerError::Incompatible))));
     }
-    assert_eq!(app.view(&doc("note"), EwFlag::is_enabled).await.unwrap(), Some(true));
-    assert_eq!(hub.view(&doc("likes"), PnCounter::get).await.unwrap(), Some(1));
+    assert_eq!(app.view(&id("note"), EwFlag::is_enabled).await.unwrap(), Some(true));
+    assert_eq!(hub.view(&id("likes"), PnCounter::get).await.unwrap(), Some(1));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -305,12 +296,12 @@ async fn an_observer_follows_remote_edits_until_the_document_or_the_peer_ends() 
     let app =
         Peer::start(PeerConfig { interest: Interest::everything(), ..client(&[url(&hub)]) }).await.unwrap();
     let (mut likes, mut never) =
-        (app.observe(&doc("likes"), PnCounter::get), app.observe(&doc("never"), PnCounter::get));
+        (app.observe(&id("likes"), PnCounter::get), app.observe(&id("never"), PnCounter::get));
     for expected in 1..=3 {
-        hub.update(&doc("likes"), |n: &mut PnCounter, cx| n.add(1, cx)).await.unwrap();
+        hub.update(&id("likes"), |n: &mut PnCounter, cx| n.add(1, cx)).await.unwrap();
         assert_eq!(within("a value", likes.next()).await.unwrap(), expected);
     }
-    hub.delete(&doc("likes")).await.unwrap();
+    hub.delete(&id("likes")).await.unwrap();
     assert!(matches!(within("the deletion", likes.next()).await, Err(PeerError::Open(OpenError::Deleted))));
     let (ended, ()) = tokio::join!(within("the end", never.next()), app.shutdown());
     assert!(matches!(ended, Err(PeerError::Stopped)));
@@ -319,14 +310,8 @@ async fn an_observer_follows_remote_edits_until_the_document_or_the_peer_ends() 
 #[tokio::test(flavor = "multi_thread")]
 async fn counters_and_sets_work_from_the_command_line() {
     let dir = tempfile::tempdir().unwrap();
-    let mut daemon = Process::start(dir.path(), free_address());
-    daemon.ready().await;
-    let command = |line: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-        command.args(line.split(' ')).args(["--to", &daemon.address.to_string()]);
-        command
-    };
-    let text = |output: Output| String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    let daemon = Process::start(dir.path(), free_address(), &[]).await;
+    let command = |line: &str| program(&Vec::from_iter(line.split(' '))).to(daemon.address);
     for (line, code, part) in [
         ("add likes 5", 1, "pass --type counter or --type set"),
         ("add likes 5 --type number", 2, "expected counter, set"),
@@ -344,19 +329,18 @@ async fn counters_and_sets_work_from_the_command_line() {
         ("put note a=1", 0, "durable"),
         ("add note 1", 1, "write to it with `put`"),
     ] {
-        let output = command(line).output().unwrap();
-        let (status, said) = (output.status.code(), text(output));
-        assert!(status == Some(code) && said.contains(part), "{line}: {status:?}: {said}");
+        command(line).run().await.says(code, part);
     }
     let app = app(daemon.address, None).await;
-    let mut tags = app.observe(&doc("tags"), |tags: &AwSet<String>| tags.iter().cloned().collect::<Vec<_>>());
+    let mut tags = app.observe(&id("tags"), |tags: &AwSet<String>| tags.iter().cloned().collect::<Vec<_>>());
     while within("the tags", tags.next()).await.unwrap() != ["7", "grün"] {}
 
     // The document is created while it is watched, or before; either way a value is printed.
-    let mut watch = command("watch new --count 1 --json").stdout(Stdio::piped()).spawn().unwrap();
+    let mut watch = command("watch new --count 1 --json").command().stdout(Stdio::piped()).spawn().unwrap();
     while watch.try_wait().unwrap().is_none() {
-        assert!(command("add new 1 --type counter").output().unwrap().status.success());
+        command("add new 1 --type counter").run().await.success();
     }
-    let change: serde_json::Value = serde_json::from_str(&text(watch.wait_with_output().unwrap())).unwrap();
+    let change: serde_json::Value =
+        serde_json::from_slice(&watch.wait_with_output().unwrap().stdout).unwrap();
     assert!(change["path"] == "" && change["value"].as_i64() >= Some(1), "{change}");
 }

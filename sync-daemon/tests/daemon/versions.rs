@@ -16,20 +16,10 @@ use sync_daemon::versions::{MAX_BEFORE_RESTORE, Reason, VersionError, VersionInf
 use sync_daemon::{Peer, PeerConfig, PeerOptions};
 use tempfile::TempDir;
 
-use crate::common::{client, daemon, has, note, pause, put, url, within};
+use crate::support::{Server, client, daemon, has, id, note, put, until, url};
 
 fn stored(dir: &TempDir) -> PeerConfig {
     PeerConfig { data_dir: Some(dir.path().join("data")), ..daemon("daemon", &[]) }
-}
-
-async fn start() -> (TempDir, Peer) {
-    let dir = tempfile::tempdir().unwrap();
-    let peer = Peer::start(stored(&dir)).await.unwrap();
-    (dir, peer)
-}
-
-fn id(name: &str) -> DocId {
-    name.parse().unwrap()
 }
 
 fn as_json(doc: &AnyDoc) -> Value {
@@ -56,18 +46,9 @@ async fn contents(peer: &Peer, doc: &DocId) -> Vec<Value> {
     contents
 }
 
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    within(what, async {
-        while !holds().await {
-            pause().await;
-        }
-    })
-    .await;
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connected_and_an_offline_app_converge_on_a_restore() {
-    let (dir, daemon) = start().await;
+    let Server { peer: daemon, dir, .. } = Server::start().await;
     let connected = Peer::start(client(&[url(&daemon)])).await.unwrap();
     let laptop = |peers: &[String]| PeerConfig { data_dir: Some(dir.path().join("laptop")), ..client(peers) };
     let first = connected.transact(&note(), |tx| tx.text("body").insert(0, "one two three")).await.unwrap();
@@ -103,7 +84,7 @@ async fn a_connected_and_an_offline_app_converge_on_a_restore() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_newest_versions_from_before_a_restore_are_kept() {
-    let (_dir, peer) = start().await;
+    let Server { peer, dir: _dir, .. } = Server::start().await;
     put(&peer, "n", 0).await;
     peer.create_version(&note(), "zero").await.unwrap();
     assert_eq!(peer.restore_version(&note(), "zero").await.unwrap().value, None, "nothing has changed");
@@ -118,7 +99,7 @@ async fn only_the_newest_versions_from_before_a_restore_are_kept() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_of_formatting_shows_only_in_the_rich_view() {
-    let (_dir, peer) = start().await;
+    let Server { peer, dir: _dir, .. } = Server::start().await;
     let board = id("automerge:board");
     let edit_board = async |edit: fn(&mut automerge::AutoCommit)| {
         let edit = move |doc: &mut AnyDoc, _| doc.as_automerge_mut().unwrap().edit(edit);
@@ -158,7 +139,7 @@ async fn a_change_of_formatting_shows_only_in_the_rich_view() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn versions_stay_with_their_daemon_until_any_daemon_deletes_the_document() {
-    let (dir, near) = start().await;
+    let Server { peer: near, dir, .. } = Server::start().await;
     let far = PeerConfig { data_dir: Some(dir.path().join("far")), ..daemon("far", &[url(&near)]) };
     let far = Peer::start(far).await.unwrap();
     has(&far, &put(&near, "n", 1).await).await;

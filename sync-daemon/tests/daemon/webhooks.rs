@@ -1,6 +1,5 @@
 //! The settings of webhooks, and their tasks in an embedded peer. `tests/clients/webhooks.test.mjs` tests delivery.
 
-use std::process::Command;
 use std::time::Duration;
 
 use sync_daemon::webhook::Webhook;
@@ -8,7 +7,7 @@ use sync_daemon::{Peer, PeerConfig, PeerOptions, StartError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::common::{daemon, pause, put, within};
+use crate::support::{daemon, pause, program, put, within};
 
 const SECRET: &str = "whsec_YW4gZXhhbXBsZSwgbm90IGEgcmVhbCBzZWNyZXQ=";
 
@@ -83,14 +82,11 @@ fn settings_are_checked_without_showing_secrets() {
         (&["--check-config", "--webhook", "ftp://127.0.0.1/?q=hunter2"], 2, "--webhook: expected a URL"),
         (&["--check-config", "--in-memory"], 2, "cannot be used with '--in-memory'"),
     ] {
-        let output = Command::new(env!("CARGO_BIN_EXE_sync-daemon"))
-            .current_dir(&dir)
-            .args(["run", "--data-dir", "data", "--webhook", "http://ada:hunter2@127.0.0.1:1/?q=hunter2"])
-            .args(args)
-            .output()
-            .unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert!(output.status.code() == Some(code) && text.contains(expected), "{args:?}: {text}");
+        let run =
+            program(&["run", "--data-dir", "data", "--webhook", "http://ada:hunter2@127.0.0.1:1/?q=hunter2"]);
+        let finished = run.args(args).in_dir(&dir).run_blocking();
+        finished.says(code, expected);
+        let text = finished.text();
         assert!(!text.contains("hunter2") && !text.contains(&SECRET[6..20]), "{args:?}: {text}");
     }
 }

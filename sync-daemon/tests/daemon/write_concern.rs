@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use crate::common::{PATIENCE, client, daemon, free_address, has, note, put, url, within};
 use crdt::doc::AnyDoc;
 use crdt::sync::{Config, Input, Interest, Kind, LinkId, Node, Output, Role};
 use crdt::{ReplicaId, VersionVector};
@@ -12,6 +11,8 @@ use sync_daemon::{Event, Outcome, Peer, PeerConfig, PeerError, Phase, Progress, 
 use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
+
+use crate::support::{PATIENCE, client, daemon, free_address, has, note, pause, put, url, within};
 
 async fn wait(peer: &Peer, written: &VersionVector, concern: WriteConcern) -> Outcome {
     let outcome = peer.wait_for(&note(), written, concern, PATIENCE).await.unwrap();
@@ -139,7 +140,7 @@ async fn an_app_that_starts_offline_knows_what_others_have() {
 async fn stands(app: &Peer, wanted: Progress) {
     let there = async {
         while app.progress().await.unwrap() != wanted {
-            crate::common::pause().await;
+            pause().await;
         }
     };
     if tokio::time::timeout(PATIENCE, there).await.is_err() {

@@ -7,6 +7,8 @@ use crdt::sync::{DocId, Interest, Kind};
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use sync_daemon::{Outcome, Peer, PeerConfig, Token, WriteConcern};
 
+use crate::support::start_in;
+
 const WAIT: Duration = Duration::from_secs(60);
 
 async fn daemon(dir: &Path, peers: Vec<String>) -> (Peer, String) {
@@ -19,7 +21,7 @@ async fn daemon(dir: &Path, peers: Vec<String>) -> (Peer, String) {
 
 async fn app(dir: &Path, url: &str, doc: &DocId) -> Peer {
     let config = PeerConfig::app("app", url, Interest::one(doc.clone()));
-    let app = Peer::start(PeerConfig { data_dir: Some(dir.to_owned()), ..config }).await.unwrap();
+    let app = start_in(dir, config).await;
     tokio::time::timeout(WAIT, app.wait_synced(doc)).await.unwrap().unwrap();
     app
 }

@@ -9,134 +9,15 @@ mod limits;
 mod parameters;
 mod yjs_json;
 
-use std::net::SocketAddr;
-
-use bytes::Bytes;
 use crdt::sync::Kind;
 use crdt::{Doc, ReplicaId};
-use hyper::HeaderMap;
 use serde_json::{Value, json};
-use sync_daemon::{AuthorRole, Grant, Keys, Peer, PeerConfig, PeerOptions, Quota, QuotaScope, http};
-use tempfile::TempDir;
+use sync_daemon::{AuthorRole, Peer, PeerConfig, PeerOptions, Quota, QuotaScope};
 
-use crate::common::{PATIENCE, client, daemon, free_address, has, note, url};
-
-const JSON: &str = "content-type: application/json";
-const MERGE: &str = "content-type: application/merge-patch+json";
-const PATCH: &str = "content-type: application/json-patch+json";
-const BINARY: &str = "content-type: application/octet-stream";
-const KEY: &str = "the signing key of the tests of HTTP writes";
-
-#[derive(Debug)]
-struct Reply {
-    status: u16,
-    headers: HeaderMap,
-    body: Vec<u8>,
-}
-
-impl Reply {
-    fn header(&self, name: &str) -> &str {
-        self.headers.get(name).map_or("", |value| value.to_str().unwrap())
-    }
-
-    fn text(&self) -> &str {
-        std::str::from_utf8(&self.body).unwrap()
-    }
-
-    fn json(&self) -> Value {
-        serde_json::from_slice(&self.body).unwrap_or_else(|_| panic!("{}: {}", self.status, self.text()))
-    }
-
-    fn field(&self, name: &str) -> String {
-        self.json()[name].as_str().unwrap_or_else(|| panic!("no {name} in {}", self.text())).to_owned()
-    }
-
-    /// The status, and the outcome of a write or the code of a problem.
-    fn summary(&self) -> String {
-        format!("{} {}", self.status, self.field(if self.status < 400 { "outcome" } else { "code" }))
-    }
-}
-
-/// Sends a request such as `PUT notes/a`. A path that does not start with a slash is that of a document.
-async fn try_send(
-    to: SocketAddr,
-    line: &str,
-    headers: &[&str],
-    body: impl AsRef<[u8]>,
-) -> anyhow::Result<Reply> {
-    let (method, path) = line.split_once(' ').unwrap();
-    let path = if path.starts_with('/') { path.to_owned() } else { format!("/v1/doc/{path}") };
-    let mut request = hyper::Request::builder().method(method).uri(path);
-    for (name, value) in headers.iter().map(|header| header.split_once(':').unwrap()) {
-        request = request.header(name, value.trim());
-    }
-    let mut connection = http::Connection::new(&Default::default(), &to.to_string())?;
-    let answer = connection.send(request.body(Bytes::copy_from_slice(body.as_ref()))?, PATIENCE).await?;
-    Ok(Reply {
-        status: answer.status().as_u16(),
-        headers: answer.headers().clone(),
-        body: answer.bytes().await?,
-    })
-}
-
-/// A daemon in this process, with a data directory.
-struct Server {
-    peer: Peer,
-    _dir: TempDir,
-}
-
-impl Server {
-    async fn start() -> Server {
-        Server::with(daemon("d", &[]), PeerOptions::default()).await
-    }
-
-    async fn with(config: PeerConfig, options: PeerOptions) -> Server {
-        let dir = tempfile::tempdir().unwrap();
-        let config = PeerConfig { data_dir: Some(dir.path().into()), ..config };
-        Server { peer: Peer::start_with(config, options).await.unwrap(), _dir: dir }
-    }
-
-    async fn with_keys(options: PeerOptions) -> Server {
-        Server::with(PeerConfig { keys: Some(KEY.parse().unwrap()), ..daemon("d", &[]) }, options).await
-    }
-
-    async fn linked_to(other: &Server) -> Server {
-        Server::with(daemon("linked", &[url(&other.peer)]), PeerOptions::default()).await
-    }
-
-    fn address(&self) -> SocketAddr {
-        self.peer.local_addr().unwrap()
-    }
-
-    async fn send(&self, line: &str, headers: &[&str], body: impl AsRef<[u8]>) -> Reply {
-        try_send(self.address(), line, headers, body).await.unwrap()
-    }
-
-    async fn get(&self, path: &str) -> Reply {
-        self.send(&format!("GET {path}"), &[], "").await
-    }
-
-    async fn documents(&self) -> usize {
-        self.peer.status().await.unwrap().docs.len()
-    }
-}
-
-/// The `Authorization` header of a user who may write everything.
-fn bearer(subject: &str) -> String {
-    let grant = Grant { sub: Some(subject.into()), write: vec!["*".into()], ..Grant::default() };
-    format!("authorization: Bearer {}", KEY.parse::<Keys>().unwrap().sign(&grant).unwrap())
-}
-
-/// A Yjs update in which a client inserts a text.
-fn yjs_update(client: u64, text: &str) -> Vec<u8> {
-    let mut update = crdt::codec::Writer::new();
-    update.raw(&[1, 1]);
-    update.u64(client);
-    update.raw(&[0, 4, 1, 1, b't']);
-    update.str(text);
-    update.u8(0);
-    update.into_body()
-}
+use crate::support::{
+    BINARY, JSON, MERGE, PATCH, Server, bearer, client, daemon, free_address, has, note, try_send, url,
+    writer, yjs_update,
+};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_document_is_created_changed_and_deleted() {
@@ -322,7 +203,7 @@ async fn writes_are_attributed_and_count_towards_quotas() {
     let (mut options, mut quota) = (PeerOptions::default(), Quota::new(QuotaScope::EachSubject));
     quota.documents = Some(1);
     options.quotas.push(quota);
-    let (server, ada) = (Server::with_keys(options).await, bearer("ada"));
+    let (server, ada) = (Server::with_keys(options).await, bearer(&writer("ada")));
     // Refused writes use up nothing.
     assert_eq!(server.send("PATCH notes/x", &[&ada, MERGE], "{}").await.status, 404);
     assert_eq!(server.send("PUT notes/y", &[&ada, JSON], "[]").await.status, 422);
@@ -330,7 +211,10 @@ async fn writes_are_attributed_and_count_towards_quotas() {
     assert_eq!(server.send("PUT notes/b", &[&ada, JSON], "{}").await.summary(), "403 quota_exceeded");
     assert_eq!(server.documents().await, 1);
 
-    assert_eq!(server.send("PATCH notes/a", &[&bearer("bob"), MERGE], r#"{"b":1}"#).await.status, 200);
+    assert_eq!(
+        server.send("PATCH notes/a", &[&bearer(&writer("bob")), MERGE], r#"{"b":1}"#).await.status,
+        200
+    );
     let authors = server.peer.authors(&note()).await.unwrap().unwrap();
     let authors = Vec::from_iter(authors.iter().map(|it| (it.subject.as_deref().unwrap(), it.role.unwrap())));
     assert_eq!(authors, [("ada", AuthorRole::Caller), ("bob", AuthorRole::Caller)]);

@@ -1,19 +1,20 @@
 //! Yjs clients and real daemons, over real sockets. The client side of the protocol is written by hand here.
-//! `yjs/collaborate.mjs` tests the original clients.
+//! `tests/clients` tests the original clients.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::common::{PATIENCE, daemon, url, within};
 use crdt::codec::Writer;
 use crdt::yjs::{Awareness, Message, YjsDoc};
 use crdt::{ReplicaId, Replicated};
 use futures_util::{SinkExt, StreamExt};
-use sync_daemon::{AccessToken, Grant, Keys, Peer, PeerConfig, http};
+use sync_daemon::{AccessToken, Grant, Peer, PeerConfig, http};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message as Frame;
+
+use crate::support::{PATIENCE, daemon, new_keys, until, url, within};
 
 /// An app that types at the end of a text named `t`. Its letters do not refer to those of others, so they appear in the order of
 /// clients.
@@ -204,7 +205,7 @@ async fn many_who_type_at_once_have_the_same() {
         client.await.unwrap();
     }
     for peer in [&first, &second] {
-        within("all", async { while !read(peer).await.contains(&all) {} }).await;
+        until("all", async || read(peer).await.contains(&all)).await;
     }
 }
 
@@ -372,7 +373,7 @@ async fn who_speaks_nonsense_goes_and_costs_nobody_anything() {
 /// saved.
 #[tokio::test]
 async fn a_client_of_hocuspocus_has_many_documents_on_one_connection() {
-    let (keys, dir) = (Keys::generate().unwrap().parse::<Keys>().unwrap(), tempfile::tempdir().unwrap());
+    let (keys, dir) = (new_keys(), tempfile::tempdir().unwrap());
     let config =
         PeerConfig { keys: Some(keys.clone()), data_dir: Some(dir.path().into()), ..daemon("n1", &[]) };
     let peer = Peer::start(config).await.unwrap();
@@ -430,7 +431,7 @@ async fn a_client_of_hocuspocus_has_many_documents_on_one_connection() {
         while within("an answer", ws.next()).await.unwrap().unwrap() != about("a", &answer) {}
     }
     // A client that only listens is also disconnected when its token is revoked.
-    keys.replace(&Keys::generate().unwrap().parse().unwrap());
+    keys.replace(&new_keys());
     while !matches!(within("the end", ws.next()).await, Some(Ok(Frame::Close(Some(_))))) {}
 }
 
@@ -447,7 +448,7 @@ impl Client {
 /// when others had deleted something.
 #[tokio::test]
 async fn a_client_of_hocuspocus_hears_once_of_all_that_it_is_saved() {
-    let keys: Keys = Keys::generate().unwrap().parse().unwrap();
+    let keys = new_keys();
     let peer = Peer::start(PeerConfig { keys: Some(keys.clone()), ..daemon("n1", &[]) }).await.unwrap();
     let all = || vec!["yjs/*".to_owned()];
     let writes = keys.sign(&Grant { write: all(), ..Grant::default() }).unwrap();
@@ -475,7 +476,7 @@ async fn a_client_of_hocuspocus_hears_once_of_all_that_it_is_saved() {
     bob.ask().await;
     bob.until(|client| client.refused == 2).await;
     // Until he shows a token that allows it; the first token is no longer valid.
-    let others: Keys = Keys::generate().unwrap().parse().unwrap();
+    let others = new_keys();
     let writes = others.sign(&Grant { write: all(), ..Grant::default() }).unwrap();
     keys.replace(&others);
     bob.show(&writes).await;
@@ -487,7 +488,7 @@ async fn a_client_of_hocuspocus_hears_once_of_all_that_it_is_saved() {
 /// A long update was decoded only to find that the document is not here, while other documents waited.
 #[tokio::test]
 async fn what_one_may_not_write_of_a_document_that_is_not_here_is_not_looked_at() {
-    let keys: Keys = Keys::generate().unwrap().parse().unwrap();
+    let keys = new_keys();
     let peer = Peer::start(PeerConfig { keys: Some(keys.clone()), ..daemon("n1", &[]) }).await.unwrap();
     let reads = keys.sign(&Grant { read: vec!["yjs/*".into()], ..Grant::default() }).unwrap();
     let mut bob = Client::with_hocuspocus(&peer, 2, "room", Some(&reads)).await;

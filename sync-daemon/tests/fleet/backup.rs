@@ -13,24 +13,25 @@ use crate::conformance::decisions::{acquire, release};
 use crate::conformance::documents::{assert_every_kind, durable, edit_every_kind, inventory, subjects};
 use crate::conformance::feed::assert_feed;
 use crate::conformance::records::version_names;
-use crate::conformance::store::{Store, admin_token, bearer};
-use crate::support::{Fleet, JSON, address, daemon, eventually, get, id, merge, send, within};
+use crate::conformance::store::Store;
+use crate::servers::Fleet;
+use crate::support::{
+    Finished, JSON, address, admin_token, bearer, daemon, get, id, merge, program, send, until, within,
+    writer,
+};
 
 /// The servers of the tests accept any password.
 const PASSWORD: &str = "not-to-be-printed";
 
 fn command(dir: &Path, args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    command.current_dir(dir).args(args).env_remove("SYNC_STORE").kill_on_drop(true);
-    command
+    program(args).in_dir(dir).async_command()
 }
 
 /// Runs a command, and checks its exit code and a part of its output.
 async fn expect(command: &mut Command, code: i32, says: &str) {
-    let output = within("the command", command.output()).await.unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert!(output.status.code() == Some(code) && text.contains(says), "expected {says:?}: {text}");
-    assert!(!text.contains(PASSWORD), "{text}");
+    let finished = Finished::from(within("the command", command.output()).await.unwrap());
+    finished.says(code, says);
+    assert!(!finished.text().contains(PASSWORD), "{finished:?}");
 }
 
 fn back_up(dir: &Path, peer: &Peer, file: &str) -> Command {
@@ -53,7 +54,7 @@ async fn everything_moves_into_postgres_and_back() {
     let (dir, first, last) = (tempfile::tempdir().unwrap(), Store::embedded(), Store::embedded());
     let peer = first.start_with_keys().await;
     assert_eq!(
-        send(address(&peer), "PUT signed", &[JSON, &bearer("ada", &["*"])], "{\"n\":1}").await.status,
+        send(address(&peer), "PUT signed", &[JSON, &bearer(&writer("ada"))], "{\"n\":1}").await.status,
         201
     );
     let mut peer = first.restart(peer).await;
@@ -118,7 +119,9 @@ async fn revocations_move_and_join_those_of_the_database() {
     let (dir, first, last) = (tempfile::tempdir().unwrap(), Store::embedded(), Store::embedded());
     let as_admin = async |peer: &Peer, args: &[&str]| {
         let mut command = command(dir.path(), args);
-        command.args(["--to", &address(peer).to_string()]).env("SYNC_ACCESS_TOKEN", admin_token());
+        command
+            .args(["--to", &address(peer).to_string()])
+            .env("SYNC_ACCESS_TOKEN", admin_token().to_string());
         expect(&mut command, 0, "").await;
     };
     for (store, user) in [(&postgres, "bob"), (&first, "ada")] {
@@ -132,7 +135,7 @@ async fn revocations_move_and_join_those_of_the_database() {
         let peer = store.start_with_keys().await;
         for (user, status) in [("ada", 401), ("bob", 401), ("eve", 200)] {
             assert_eq!(
-                send(address(&peer), "GET /v1/docs", &[&bearer(user, &["*"])], "").await.status,
+                send(address(&peer), "GET /v1/docs", &[&bearer(&writer(user))], "").await.status,
                 status
             );
         }
@@ -175,7 +178,7 @@ async fn old_backups_restore_and_wrong_targets_are_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_restore_damage_and_a_lost_database_never_pass_for_success() {
     let Some(mut fleet) = Fleet::start() else { return };
-    let (dir, source) = (tempfile::tempdir().unwrap(), Peer::start(daemon("source")).await.unwrap());
+    let (dir, source) = (tempfile::tempdir().unwrap(), Peer::start(daemon("source", &[])).await.unwrap());
     let (dir, url) = (dir.path(), fleet.postgres.url());
     // These fill more than one batch of a restore.
     let noise: Arc<str> =
@@ -194,9 +197,9 @@ async fn a_killed_restore_damage_and_a_lost_database_never_pass_for_success() {
         .unwrap();
     killed.stdin.as_mut().unwrap().write_all(truncated).await.unwrap();
     let count = || fleet.postgres.sql("SELECT count(*) FROM sync_documents").unwrap_or_default();
-    eventually("a batch is committed", async || !["", "0"].contains(&&*count())).await;
+    until("a batch is committed", async || !["", "0"].contains(&&*count())).await;
     killed.kill().await.unwrap();
-    let refusal = Peer::start_with(daemon("early"), fleet.options()).await.unwrap_err().to_string();
+    let refusal = Peer::start_with(daemon("early", &[]), fleet.options()).await.unwrap_err().to_string();
     assert!(refusal.contains("a restore into it has not finished"), "{refusal}");
     std::fs::write(dir.join("truncated"), truncated).unwrap();
     expect(&mut command(dir, &["restore", "truncated", "--store", &url]), 1, "it is truncated").await;
@@ -215,7 +218,7 @@ async fn a_killed_restore_damage_and_a_lost_database_never_pass_for_success() {
     let has = async |condition| {
         fleet.sql(&format!("SELECT count(*) FROM pg_stat_activity WHERE {condition}")) != "0"
     };
-    eventually("the table is locked", async || has("wait_event = 'PgSleep'").await).await;
+    until("the table is locked", async || has("wait_event = 'PgSleep'").await).await;
     let mut cut = back_up(dir, &member, "-").stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     cut.stdout.as_mut().unwrap().read_exact(&mut vec![0; backup.len() * 5 / 7]).await.unwrap();
     fleet.postgres.crash().unwrap();

@@ -2,11 +2,11 @@
 
 use crdt::sync::Interest;
 use serde_json::json;
-use sync_daemon::fleet::local::{Postgres, Redis};
+use sync_daemon::fleet::local::Redis;
 use sync_daemon::{Peer, PeerOptions};
 
-use crate::settings::process::{Frozen, Logged};
-use crate::support::{Fleet, address, app, daemon, eventually, has_servers, id, merge};
+use crate::servers::{Fleet, Frozen, has_servers};
+use crate::support::{Process, address, app, daemon, id, merge, until};
 
 /// Two apps on different members.
 pub(crate) struct Pair([Peer; 2]);
@@ -35,7 +35,7 @@ impl Pair {
             }
             has_crossed
         };
-        eventually(&format!("presence in {docs:?}"), has_crossed).await;
+        until(&format!("presence in {docs:?}"), has_crossed).await;
     }
 }
 
@@ -58,13 +58,15 @@ fn node_id(node: &Redis) -> String {
 async fn a_member_outlasts_a_bus_that_is_down_at_first_and_freezes_later() {
     let Some(mut fleet) = Fleet::start() else { return };
     fleet.redis.crash().unwrap();
-    let a = Logged::run(&["--store", &fleet.postgres.url(), "--bus", &fleet.redis.url()], &[]).await.unwrap();
+    let a = Process::try_run(&["--store", &fleet.postgres.url(), "--bus", &fleet.redis.url()], &[])
+        .await
+        .unwrap();
     let (b, docs) = (fleet.member("b").await, ["notes/a".to_owned()]);
     let pair = Pair::new([a.address, address(&b)], &docs).await;
     let logs = async |outages: usize, recoveries: usize| {
         let counts =
-            || ["the bus is unavailable", "the bus is back"].map(|line| a.output().matches(line).count());
-        eventually(&format!("{outages} outages, {recoveries} recoveries"), async || {
+            || ["the bus is unavailable", "the bus is back"].map(|line| a.log().matches(line).count());
+        until(&format!("{outages} outages, {recoveries} recoveries"), async || {
             counts() == [outages, recoveries]
         })
         .await;
@@ -76,7 +78,7 @@ async fn a_member_outlasts_a_bus_that_is_down_at_first_and_freezes_later() {
 
     let frozen = Frozen::new([fleet.redis.pid().unwrap().to_string()]);
     logs(2, 1).await;
-    assert!(a.output().contains("does not answer pings"));
+    assert!(a.log().contains("does not answer pings"));
     assert_eq!(merge(a.address, "other", json!({"n": 1})).await, "201 durable");
     drop(frozen);
     pair.hears(&docs).await;
@@ -88,7 +90,7 @@ async fn a_member_outlasts_a_bus_that_is_down_at_first_and_freezes_later() {
     futures_util::future::join_all(pair.0.iter().map(Peer::shutdown)).await;
     second.hears(&docs).await;
     futures_util::future::join_all(second.0.iter().map(Peer::shutdown)).await;
-    eventually("the channel is left", async || channels(&fleet.redis, "CHANNELS").is_empty()).await;
+    until("the channel is left", async || channels(&fleet.redis, "CHANNELS").is_empty()).await;
     logs(2, 2).await;
 }
 
@@ -97,11 +99,11 @@ async fn a_cluster_carries_messages_through_a_lost_shard_resharding_and_a_failov
     if !has_servers() {
         return;
     }
-    let (postgres, mut shards) = (Postgres::new().unwrap(), Redis::cluster(3).unwrap());
+    let (postgres, mut shards) = (crate::servers::postgres(), Redis::cluster(3).unwrap());
     let member = async |bus: String| {
         let mut options = PeerOptions::default();
         (options.store, options.bus) = (postgres.url().parse().ok(), bus.parse().ok());
-        Peer::start_with(daemon("member"), options).await.unwrap()
+        Peer::start_with(daemon("member", &[]), options).await.unwrap()
     };
     let seeds = Vec::from_iter(shards.iter().map(|shard| format!("127.0.0.1:{}", shard.port()))).join(",");
     let (a, b) = (member(shards[1].url()).await, member(format!("valkey://{seeds}")).await);
@@ -117,7 +119,7 @@ async fn a_cluster_carries_messages_through_a_lost_shard_resharding_and_a_failov
     pair.hears(&[&spread[0][..], &spread[2]].concat()).await;
     assert_eq!(merge(address(&a), &spread[1][0], json!({"n": 1})).await, "201 durable");
     let has_edit = async || pair.0[1].read(&id(&spread[1][0]), |doc| doc.value().to_string()).await.unwrap();
-    eventually("an edit goes around the lost shard", async || {
+    until("an edit goes around the lost shard", async || {
         has_edit().await.is_some_and(|doc| doc.contains('1'))
     })
     .await;
@@ -131,12 +133,12 @@ async fn a_cluster_carries_messages_through_a_lost_shard_resharding_and_a_failov
         shard.demand(&format!("CLUSTER SETSLOT {slot} NODE {}", node_id(&shards[2]))).unwrap();
     }
     let subscribers = || shards[2].command(&format!("PUBSUB SHARDNUMSUB {channel}")).unwrap();
-    eventually("both members follow the slot", async || subscribers().ends_with(":2")).await;
+    until("both members follow the slot", async || subscribers().ends_with(":2")).await;
     pair.hears(&docs).await;
 
     let replica = Redis::cluster_node(&shards).unwrap();
     let replicate = format!("CLUSTER REPLICATE {}", node_id(&shards[0]));
-    eventually("the replica knows the cluster", async || {
+    until("the replica knows the cluster", async || {
         replica.command("CLUSTER INFO").unwrap().contains("cluster_state:ok")
             && replica.demand(&replicate).is_ok()
     })

@@ -8,21 +8,21 @@ use crdt::counter::BoundedCounter;
 use crdt::sync::Interest;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use sync_daemon::{Condition, Peer, PeerConfig, PeerError};
+use sync_daemon::{Condition, Peer, PeerError};
 
-use crate::support::{Fleet, JSON, Reply, address, app, daemon, eventually, get, id, send, within};
+use crate::servers::Fleet;
+use crate::support::{
+    BINARY, Finished, JSON, MERGE, PATCH, Reply, address, app, daemon, get, id, program, send, start_in,
+    until, url, within, yjs_update,
+};
 
-const MERGE: &str = "content-type: application/merge-patch+json";
-const PATCH: &str = "content-type: application/json-patch+json";
-const BINARY: &str = "content-type: application/octet-stream";
 const PROBLEMS: &str = "accept: application/json";
 const IF_NEW: &str = "if-none-match: *";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_embedded_store_decides() {
     let dir = tempfile::tempdir().unwrap();
-    let peer =
-        Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..daemon("alone") }).await.unwrap();
+    let peer = start_in(&dir, daemon("alone", &[])).await;
     check_all([&peer, &peer]).await;
 }
 
@@ -62,19 +62,16 @@ async fn acquire(to: SocketAddr, lease: &str, ttl: f64) -> String {
     format!("lease={lease}&fence={}", granted.json()["fence"])
 }
 
-/// A Yjs update in which a new client inserts an `x` into the text `t`.
-fn yjs_update() -> Vec<u8> {
-    let mut update = crdt::codec::Writer::new();
-    update.raw(&[1, 1]);
-    update.u64(fastrand::u32(..).into());
-    update.raw(&[0, 4, 1, 1, b't', 1, b'x', 0]);
-    update.into_body()
-}
-
 /// Makes the text `t` one character longer than `length`.
 async fn lengthen(to: SocketAddr, doc: &str, length: usize, condition: &str) -> Reply {
     if doc.starts_with("yjs/") {
-        return send(to, &format!("POST {doc}?wait=60"), &[BINARY, condition], yjs_update()).await;
+        return send(
+            to,
+            &format!("POST {doc}?wait=60"),
+            &[BINARY, condition],
+            yjs_update(fastrand::u32(..).into(), "x"),
+        )
+        .await;
     }
     send(
         to,
@@ -118,7 +115,7 @@ async fn every_route_checks_its_conditions([a, b]: [SocketAddr; 2]) {
     assert_eq!(send(b, "POST /v1/versions/routes/a", &[JSON], r#"{"name":"zero"}"#).await.status, 201);
     assert_eq!(send(b, "PATCH routes/a", &[MERGE], r#"{"n":1}"#).await.summary(), "200 durable");
     let (expired, held) = (acquire(a, "short", 0.05).await, acquire(b, "long", 600.0).await);
-    eventually("the lease expires", async || get(b, "/v1/lease/short").await.status == 404).await;
+    until("the lease expires", async || get(b, "/v1/lease/short").await.status == 404).await;
 
     for (n, (line, content_type, body, after)) in [
         ("PUT routes/a?", JSON, r#"{"n":1}"#, json!({"n": 1})),
@@ -259,7 +256,7 @@ async fn stall_commits(fleet: &Fleet) -> Child {
     )
     .unwrap();
     let locks = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'";
-    eventually("the rows are locked", async || fleet.sql(locks).trim() == "1").await;
+    until("the rows are locked", async || fleet.sql(locks).trim() == "1").await;
     psql
 }
 
@@ -318,8 +315,7 @@ async fn nobody_sees_an_edit_that_the_database_refuses_after_a_delay() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_commands_of_a_lock_holder_are_fenced() {
     let dir = tempfile::tempdir().unwrap();
-    let peer =
-        Peer::start(PeerConfig { data_dir: Some(dir.path().join("data")), ..daemon("alone") }).await.unwrap();
+    let peer = start_in(dir.path().join("data"), daemon("alone", &[])).await;
     let file = dir.path().join("content.json");
     std::fs::write(&file, r#"{"n":2}"#).unwrap();
     assert_eq!(acquire(address(&peer), "jobs/a", 600.0).await, "lease=jobs/a&fence=1");
@@ -329,14 +325,11 @@ async fn the_commands_of_a_lock_holder_are_fenced() {
         (3, vec!["delete", "a"]),
     ] {
         for fence in ["2", "1"] {
-            let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-            command.args(&arguments).env("SYNC_TO", address(&peer).to_string());
-            let output = command.env("SYNC_LEASE", "jobs/a").env("SYNC_FENCE", fence).output().await.unwrap();
-            let (errors, content) =
-                (String::from_utf8(output.stderr).unwrap(), get(address(&peer), "a").await);
+            let command = program(&arguments).env("SYNC_TO", url(&peer)).env("SYNC_LEASE", "jobs/a");
+            let Finished { code, out: said, err: errors } = command.env("SYNC_FENCE", fence).run().await;
+            let content = get(address(&peer), "a").await;
             assert_eq!(errors.contains("the lease has expired"), fence == "2", "{errors}");
-            assert_eq!(output.status.success(), fence == "1", "{errors}");
-            let said = String::from_utf8_lossy(&output.stdout);
+            assert_eq!(code == Some(0), fence == "1", "{errors}");
             assert_eq!(said.contains(" at the decider"), fence == "1", "{said}");
             let is_written = content.status == 410 || content.status == 200 && content.json()["n"] == n;
             assert_eq!(is_written, fence == "1");

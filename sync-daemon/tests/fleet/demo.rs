@@ -8,16 +8,17 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
-use crate::support::{has_servers, within};
+use crate::servers::has_servers;
+use crate::support::{program, within};
 
 /// A demo whose temporary files are all in `dir`.
 fn demo(dir: &TempDir, script: &str) -> Command {
     // As root, the demo runs PostgreSQL as another user.
     std::fs::set_permissions(dir, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    command.args(["demo", "--fleet", "--plain", "--script", script]).env("TMPDIR", dir.path());
-    command.current_dir(dir).kill_on_drop(true);
-    command
+    program(&["demo", "--fleet", "--plain", "--script", script])
+        .env("TMPDIR", dir.path())
+        .in_dir(dir)
+        .async_command()
 }
 
 /// Checks that the directory is empty, and that no process runs in it or did so before its files were removed.

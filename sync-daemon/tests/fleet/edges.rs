@@ -4,7 +4,6 @@ mod monitoring;
 mod read_only;
 
 use std::net::SocketAddr;
-use std::process::Output;
 use std::time::Duration;
 
 use crdt::sync::Interest;
@@ -14,7 +13,8 @@ use tempfile::TempDir;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-use crate::support::{Fleet, PATIENCE, address, daemon, eventually, get, id, merge, send, shows};
+use crate::servers::Fleet;
+use crate::support::{PATIENCE, address, daemon, get, id, merge, only, program, send, shows, until};
 
 /// A TCP balancer that sends connections to the chosen member, and drops them when the choice changes.
 struct Balancer {
@@ -51,9 +51,9 @@ impl Balancer {
 fn edge_config(dir: &TempDir, prefix: &str, peers: &[SocketAddr]) -> PeerConfig {
     PeerConfig {
         data_dir: Some(dir.path().to_owned()),
-        interest: Interest { prefixes: vec![prefix.to_owned()], names: vec![] },
+        interest: only(prefix),
         peers: peers.iter().map(|peer| format!("ws://{peer}")).collect(),
-        ..daemon("edge")
+        ..daemon("edge", &[])
     }
 }
 
@@ -66,15 +66,12 @@ async fn delete(at: &Peer, doc: &str) {
 }
 
 async fn is_deleted(at: &Peer, doc: &str) {
-    eventually(&format!("{doc} is deleted"), async || get(address(at), doc).await.status == 410).await;
+    until(&format!("{doc} is deleted"), async || get(address(at), doc).await.status == 410).await;
 }
 
 /// Runs a command of the program against a daemon, and returns its exit code and all that it has printed.
 async fn command(to: SocketAddr, words: &[&str]) -> (i32, String) {
-    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    let Output { status, stdout, stderr } =
-        command.args(words).arg(format!("--to={to}")).output().await.unwrap();
-    (status.code().unwrap(), String::from_utf8([stdout, stderr].concat()).unwrap())
+    program(words).to(to).run().await.code_and_text()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -92,7 +89,7 @@ async fn an_edge_catches_up_in_both_directions_with_whichever_member_it_gets() {
     for (round, next, other) in [(1, &a, &b), (2, &b, &a), (3, &a, &b), (4, &b, &a)] {
         let [ours, theirs] = ["edge", "fleet"].map(|side| move |round: i32| format!("shop/{side}/{round}"));
         balancer.choose(None);
-        eventually("the link is down", async || !edge.peers()[0].connected).await;
+        until("the link is down", async || !edge.peers()[0].connected).await;
         create(&edge, &ours(round), json!({"n": round})).await;
         create(other, &theirs(round), json!({"n": round})).await;
         assert_eq!(merge(address(&edge), "shop/stock", json!({"edge": round})).await, "200 durable");
@@ -103,7 +100,7 @@ async fn an_edge_catches_up_in_both_directions_with_whichever_member_it_gets() {
         }
         if round == 3 {
             let has_released = async || next.status().await.unwrap().docs.is_empty();
-            eventually("the member has released the edge's documents", has_released).await;
+            until("the member has released the edge's documents", has_released).await;
         } else if round == 4 {
             edge.shutdown().await;
             edge = Peer::start(config.clone()).await.unwrap();
@@ -153,7 +150,7 @@ async fn members_are_one_disk_but_separate_daemons() {
     let Some(fleet) = Fleet::start() else { return };
     let (a, b, dir) = (fleet.member("a").await, fleet.member("b").await, TempDir::new().unwrap());
     let edge = Peer::start(edge_config(&dir, "shop/", &[address(&a), address(&b)])).await.unwrap();
-    eventually("both links are up", async || edge.status().await.unwrap().links.len() == 2).await;
+    until("both links are up", async || edge.status().await.unwrap().links.len() == 2).await;
     let doc = id("shop/stock");
     let written = edge.transact(&doc, |tx| tx.put("n", 1)).await.unwrap();
     for concern in [WriteConcern::N(2), WriteConcern::Majority, WriteConcern::All] {
@@ -183,9 +180,9 @@ async fn members_are_one_disk_but_separate_daemons() {
         Value::from_iter(network["daemons"].as_array().unwrap().iter().map(describe))
     };
     let expected = |b_is_up| json!([["a", true, true], ["b", b_is_up, true], ["edge", true, false]]);
-    eventually("all daemons have reported", async || daemons().await == expected(true)).await;
+    until("all daemons have reported", async || daemons().await == expected(true)).await;
     b.shutdown().await;
-    eventually("the lost member is shown", async || daemons().await == expected(false)).await;
+    until("the lost member is shown", async || daemons().await == expected(false)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

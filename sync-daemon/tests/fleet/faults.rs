@@ -11,9 +11,11 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use sync_daemon::fleet::local::{Postgres, Redis};
 
-use crate::support::{Fleet, Process, eventually};
 use clients::Log;
 use model::{Answer, Op};
+
+use crate::servers::Fleet;
+use crate::support::{Process, until};
 
 const MEMBERS: usize = 3;
 const CLIENTS: usize = 4;
@@ -63,13 +65,13 @@ impl Run {
     /// Waits until a count of the log has grown by `more`.
     async fn wait_for(&self, more: usize, count: fn(&Log) -> usize) {
         let goal = count(&self.log.lock().unwrap()) + more;
-        eventually("the clients make progress", async || count(&self.log.lock().unwrap()) >= goal).await;
+        until("the clients make progress", async || count(&self.log.lock().unwrap()) >= goal).await;
     }
 
     async fn inject(&mut self, fault: Fault) {
         match fault {
             Fault::DaemonKilled => {
-                self.members.remove(0).child.kill().await.unwrap();
+                self.members.remove(0).kill();
                 self.join().await;
             }
             Fault::SubscribersKilled => {
@@ -93,7 +95,7 @@ impl Run {
                 // The commits that the primary makes without its standby are lost, so nobody may learn of them.
                 standby.crash().unwrap();
                 let waiting = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
-                eventually("a commit waits", async || !self.primary.sql(waiting).unwrap().is_empty()).await;
+                until("a commit waits", async || !self.primary.sql(waiting).unwrap().is_empty()).await;
                 self.primary.crash().unwrap();
                 standby.start().unwrap();
                 standby.promote().unwrap();
@@ -122,8 +124,7 @@ impl Run {
         self.join().await;
         let keys = self.log.lock().unwrap().keys.len();
         for (key, op) in (0..keys).flat_map(|key| [(key, Op::Read), (key, Op::ReadLease)]) {
-            eventually("a read", async || clients::call(&self.log, self.members[0].address, key, op).await)
-                .await;
+            until("a read", async || clients::call(&self.log, self.members[0].address, key, op).await).await;
         }
         std::mem::take(&mut self.log.lock().unwrap())
     }

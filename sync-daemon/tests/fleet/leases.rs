@@ -10,11 +10,13 @@ use crdt::sync::Interest;
 use futures_util::future::join_all;
 use serde_json::json;
 use sync_daemon::lease::{Decider, LeaseError, LeaseOptions};
-use sync_daemon::{Credentials, Grant, Keys, Peer, PeerConfig, PeerOptions, free_address};
+use sync_daemon::{Credentials, Grant, Peer, PeerConfig, PeerOptions};
 use tempfile::TempDir;
 
+use crate::servers::Fleet;
 use crate::support::{
-    Fleet, JSON, PATIENCE, Process, Reply, address, app, daemon, eventually, get, send, shows, within,
+    JSON, PATIENCE, Process, Reply, Server, address, app, daemon, free_address, get, new_keys, send, shows,
+    until, within,
 };
 
 const CREATE: [&str; 2] = [JSON, "if-none-match: *"];
@@ -29,29 +31,14 @@ fn fence(reply: &Reply) -> u64 {
     reply.json()["fence"].as_u64().unwrap()
 }
 
-/// A daemon with an embedded store.
-struct Daemon {
-    peer: Peer,
-    at: SocketAddr,
-    _dir: TempDir,
-}
-
-impl Daemon {
-    async fn start(config: PeerConfig, decider: Option<Decider>) -> Daemon {
-        let (dir, mut options) = (TempDir::new().unwrap(), PeerOptions::default());
-        options.decider = decider;
-        let config = PeerConfig { data_dir: Some(dir.path().into()), ..config };
-        let peer = Peer::start_with(config, options).await.unwrap();
-        Daemon { at: address(&peer), peer, _dir: dir }
-    }
-
-    async fn alone() -> Daemon {
-        Daemon::start(daemon("alone"), None).await
-    }
+async fn start(config: PeerConfig, decider: Option<Decider>) -> Server {
+    let mut options = PeerOptions::default();
+    options.decider = decider;
+    Server::with(config, options).await
 }
 
 fn linked_to(other: SocketAddr) -> PeerConfig {
-    PeerConfig { peers: vec![format!("ws://{other}")], ..daemon("linked") }
+    PeerConfig { peers: vec![format!("ws://{other}")], ..daemon("linked", &[]) }
 }
 
 fn url(decider: SocketAddr) -> Option<Decider> {
@@ -98,23 +85,28 @@ async fn check_routes(a: SocketAddr, b: SocketAddr) {
 async fn a_fleet_decides_for_its_members_and_its_edges() {
     let Some(fleet) = Fleet::start() else { return };
     let (one, two) = (fleet.member("one").await, fleet.member("two").await);
-    let edge = Daemon::start(linked_to(address(&one)), url(address(&one))).await;
-    check_routes(edge.at, address(&two)).await;
-    assert_eq!(send(edge.at, "PUT names/ada", &CREATE, r#"{"at":"edge"}"#).await.status, 201);
+    let edge = start(linked_to(address(&one)), url(address(&one))).await;
+    check_routes(edge.address, address(&two)).await;
+    assert_eq!(send(edge.address, "PUT names/ada", &CREATE, r#"{"at":"edge"}"#).await.status, 201);
     assert_eq!(send(address(&two), "PUT names/ada", &CREATE, "{}").await.status, 412);
-    shows(edge.at, "names/ada", json!({"at": "edge"})).await;
+    shows(edge.address, "names/ada", json!({"at": "edge"})).await;
     assert_eq!([one.decides(), two.decides(), edge.peer.decides()], [true, true, false]);
 
     // During an outage the edge takes ordinary writes, and no strong ones.
     one.shutdown().await;
-    for reply in [lease(edge.at, "POST jobs/b").await, send(edge.at, "PUT names/bob", &CREATE, "{}").await] {
+    for reply in
+        [lease(edge.address, "POST jobs/b").await, send(edge.address, "PUT names/bob", &CREATE, "{}").await]
+    {
         assert_eq!(reply.status, 503, "{}", reply.text());
     }
-    assert_eq!(send(edge.at, "PUT names/ada", &[JSON], r#"{"at":"home"}"#).await.summary(), "200 durable");
+    assert_eq!(
+        send(edge.address, "PUT names/ada", &[JSON], r#"{"at":"home"}"#).await.summary(),
+        "200 durable"
+    );
 
     let mut options = fleet.options();
-    options.decider = url(edge.at);
-    let error = Peer::start_with(daemon("three"), options).await.unwrap_err();
+    options.decider = url(edge.address);
+    let error = Peer::start_with(daemon("three", &[]), options).await.unwrap_err();
     assert!(error.to_string().contains("its database decides"), "{error}");
 }
 
@@ -130,7 +122,7 @@ async fn a_single_daemon_keeps_leases_and_fencing_numbers_across_a_restart_and_a
         let released = fence(&lease(daemon.address, "POST released").await);
         assert_eq!(lease(daemon.address, &format!("DELETE released?fence={released}")).await.status, 200);
         daemon.signal(signal);
-        daemon.child.wait().await.unwrap();
+        daemon.exit_code().await;
 
         daemon = Process::run(&flags).await;
         assert_eq!(lease(daemon.address, "POST held").await.summary(), "409 lease_held");
@@ -143,7 +135,7 @@ async fn a_single_daemon_keeps_leases_and_fencing_numbers_across_a_restart_and_a
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_requests_are_explained() {
-    let single = Daemon::alone().await;
+    let single = Server::start().await;
     let long_holder = format!("POST a?holder={}", "x".repeat(257));
     for (line, cause) in [
         ("POST ", "name"),
@@ -158,15 +150,15 @@ async fn invalid_requests_are_explained() {
         ("PUT a", "fence"),
         ("DELETE a?fence=first", "fence"),
     ] {
-        let reply = lease(single.at, line).await;
+        let reply = lease(single.address, line).await;
         assert!(
             reply.status == 400 && reply.json()["detail"].as_str().unwrap().contains(cause),
             "{line}: {reply:?}"
         );
     }
-    assert_eq!(lease(single.at, "GET a").await.status, 404);
+    assert_eq!(lease(single.address, "GET a").await.status, 404);
 
-    let in_memory = Peer::start(daemon("in memory")).await.unwrap();
+    let in_memory = Peer::start(daemon("in memory", &[])).await.unwrap();
     assert_eq!(lease(address(&in_memory), "POST a").await.summary(), "409 no_store");
     for status in [202, 412] {
         assert_eq!(send(address(&in_memory), "PUT a", &CREATE, r#"{"x":1}"#).await.status, status);
@@ -175,14 +167,14 @@ async fn invalid_requests_are_explained() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mesh_without_a_decider_refuses_strong_requests() {
-    let hub = Daemon::alone().await;
-    let client = app(hub.at, Interest::everything()).await;
-    assert_eq!(send(hub.at, "PUT a", &CREATE, r#"{"x":1}"#).await.status, 201);
+    let hub = Server::start().await;
+    let client = app(hub.address, Interest::everything()).await;
+    assert_eq!(send(hub.address, "PUT a", &CREATE, r#"{"x":1}"#).await.status, 201);
     assert_eq!(client.lease("a").await.unwrap(), None);
 
-    let spoke = Daemon::start(linked_to(hub.at), None).await;
-    shows(spoke.at, "a", json!({"x": 1})).await;
-    for to in [hub.at, spoke.at] {
+    let spoke = start(linked_to(hub.address), None).await;
+    shows(spoke.address, "a", json!({"x": 1})).await;
+    for to in [hub.address, spoke.address] {
         for (line, headers) in [
             ("POST /v1/lease/a", &[][..]),
             ("GET /v1/lease/a", &[]),
@@ -204,47 +196,47 @@ async fn a_mesh_without_a_decider_refuses_strong_requests() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mesh_forwards_strong_requests_to_its_decider_once() {
-    let hub = Daemon::start(daemon("hub"), Some(Decider::ThisDaemon)).await;
-    let spoke = Daemon::start(linked_to(hub.at), url(hub.at)).await;
-    check_routes(spoke.at, hub.at).await;
+    let hub = start(daemon("hub", &[]), Some(Decider::ThisDaemon)).await;
+    let spoke = start(linked_to(hub.address), url(hub.address)).await;
+    check_routes(spoke.address, hub.address).await;
 
     let create = |to| send(to, "PUT names/a%2F%2Fb", &CREATE, r#"{"x":1}"#);
-    let race = join_all([hub.at, spoke.at].repeat(4).into_iter().map(create)).await;
+    let race = join_all([hub.address, spoke.address].repeat(4).into_iter().map(create)).await;
     let count = |status| race.iter().filter(|reply| reply.status == status).count();
     assert_eq!((count(201), count(412)), (1, 7));
-    let read = get(spoke.at, "names/a%2F%2Fb?consistency=linearizable").await;
+    let read = get(spoke.address, "names/a%2F%2Fb?consistency=linearizable").await;
     assert_eq!(read.json(), json!({"x": 1}));
     let if_match = format!("if-match: {}", read.header("etag"));
     for status in [200, 412] {
         assert_eq!(
-            send(spoke.at, "PUT names/a%2F%2Fb", &[JSON, &if_match], r#"{"x":2}"#).await.status,
+            send(spoke.address, "PUT names/a%2F%2Fb", &[JSON, &if_match], r#"{"x":2}"#).await.status,
             status
         );
     }
 
-    let own = free_address().unwrap();
-    let circular = Daemon::start(PeerConfig { listen: Some(own), ..daemon("circular") }, url(own)).await;
-    assert_eq!(lease(circular.at, "POST a").await.summary(), "409 no_decider");
+    let own = free_address();
+    let circular = start(PeerConfig { listen: Some(own), ..daemon("circular", &[]) }, url(own)).await;
+    assert_eq!(lease(circular.address, "POST a").await.summary(), "409 no_decider");
     hub.peer.shutdown().await;
-    eventually("the decider is missed", async || {
-        lease(spoke.at, "POST a").await.summary() == "503 decider_unavailable"
+    until("the decider is missed", async || {
+        lease(spoke.address, "POST a").await.summary() == "503 decider_unavailable"
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_forwarded_request_has_only_the_rights_of_its_caller() {
-    let keys: Keys = Keys::generate().unwrap().parse().unwrap();
+    let keys = new_keys();
     let token = |write: &str| keys.sign(&Grant { write: vec![write.into()], ..Grant::default() }).unwrap();
-    let with_keys = || PeerConfig { keys: Some(keys.clone()), ..daemon("with keys") };
+    let with_keys = || PeerConfig { keys: Some(keys.clone()), ..daemon("with keys", &[]) };
     let credentials = Credentials { access_token: Some(token("*")), ..Credentials::default() };
     let bearer = format!("authorization: Bearer {}", token("jobs/*"));
 
     // Only the decider checks tokens, or only the daemon that forwards.
-    let (strict, open) = (Daemon::start(with_keys(), None).await, Daemon::alone().await);
-    let to_strict = Daemon::start(PeerConfig { credentials, ..daemon("open") }, url(strict.at)).await;
-    let to_open = Daemon::start(with_keys(), url(open.at)).await;
-    for to in [to_strict.at, to_open.at] {
+    let (strict, open) = (start(with_keys(), None).await, Server::start().await);
+    let to_strict = start(PeerConfig { credentials, ..daemon("open", &[]) }, url(strict.address)).await;
+    let to_open = start(with_keys(), url(open.address)).await;
+    for to in [to_strict.address, to_open.address] {
         assert_eq!(lease(to, "POST jobs/a").await.status, 401);
         assert_eq!(send(to, "POST /v1/lease/other", &[&bearer], "").await.status, 421);
         assert_eq!(send(to, "PUT other", &[JSON, "if-none-match: *", &bearer], "{}").await.status, 421);
@@ -253,15 +245,15 @@ async fn a_forwarded_request_has_only_the_rights_of_its_caller() {
     }
     // The daemon's own calls use its own token.
     assert!(to_strict.peer.lease("jobs/a").await.unwrap().is_some());
-    let anonymous = app(strict.at, Interest::everything()).await;
+    let anonymous = app(strict.address, Interest::everything()).await;
     assert!(matches!(anonymous.lease("jobs/a").await, Err(LeaseError::Refused { status: 401, .. })));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn apps_and_daemons_take_turns_as_the_leader() {
-    let hub = Daemon::start(daemon("hub"), Some(Decider::ThisDaemon)).await;
-    let spoke = Daemon::start(linked_to(hub.at), url(hub.at)).await;
-    let client = app(spoke.at, Interest::everything()).await;
+    let hub = start(daemon("hub", &[]), Some(Decider::ThisDaemon)).await;
+    let spoke = start(linked_to(hub.address), url(hub.address)).await;
+    let client = app(spoke.address, Interest::everything()).await;
     let (name, holder) = ("jobs/../a b+ü?", "ada & bob+=ü");
     for peer in [&hub.peer, &spoke.peer, &client] {
         let lease = peer.acquire_lease(name, &LeaseOptions::default().holder(holder)).await.unwrap();

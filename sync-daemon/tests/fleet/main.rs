@@ -12,7 +12,12 @@ mod faults;
 mod leases;
 mod members;
 mod mistakes;
+mod servers;
 mod services;
 mod settings;
 mod standby;
+#[path = "../support/mod.rs"]
 mod support;
+
+/// The maximum time for any step of a test, which may include a failover.
+const PATIENCE: std::time::Duration = std::time::Duration::from_secs(60);

@@ -6,11 +6,10 @@ use crdt::sync::{Interest, Kind};
 use serde_json::json;
 use sync_daemon::{Peer, PeerConfig};
 
-use crate::support::{Fleet, JSON, address, app, daemon, eventually, get, id, merge, send, shows, within};
-
-fn folder(prefix: &str) -> Interest {
-    Interest { prefixes: vec![prefix.to_owned()], names: vec![] }
-}
+use crate::servers::Fleet;
+use crate::support::{
+    JSON, address, app, daemon, get, id, merge, only, send, shows, start_in, until, within,
+};
 
 async fn put_durably(peer: &Peer, doc: &str, key: &str, value: i64) {
     let key = key.to_owned();
@@ -23,7 +22,7 @@ async fn has(peer: &Peer, doc: &str, content: serde_json::Value) {
     let is_there = async || {
         read().await.is_some_and(|text| serde_json::from_str::<serde_json::Value>(&text).unwrap() == content)
     };
-    eventually(&format!("{doc} is {content}"), is_there).await;
+    until(&format!("{doc} is {content}"), is_there).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -32,7 +31,7 @@ async fn apps_on_different_members_share_edits_presence_and_deletions() {
     let (a, b) = tokio::join!(fleet.member("a"), fleet.member("b"));
     assert_eq!(merge(address(&a), "notes/old", json!({"n": 1})).await, "201 durable");
     let (by_name, by_prefix) =
-        (app(address(&a), Interest::one(id("notes/new"))).await, app(address(&b), folder("notes/")).await);
+        (app(address(&a), Interest::one(id("notes/new"))).await, app(address(&b), only("notes/")).await);
     has(&by_prefix, "notes/old", json!({"n": 1})).await;
     put_durably(&by_name, "notes/new", "x", 1).await;
     has(&by_prefix, "notes/new", json!({"x": 1})).await;
@@ -41,16 +40,13 @@ async fn apps_on_different_members_share_edits_presence_and_deletions() {
 
     by_name.set_presence(&id("notes/new"), Some(b"here".to_vec())).await.unwrap();
     let others = async |peer: &Peer| peer.presence(&id("notes/new")).await.unwrap();
-    eventually("presence arrives", async || others(&by_prefix).await == [(by_name.id(), b"here".to_vec())])
-        .await;
+    until("presence arrives", async || others(&by_prefix).await == [(by_name.id(), b"here".to_vec())]).await;
     by_name.shutdown().await;
-    eventually("presence ends", async || others(&by_prefix).await.is_empty()).await;
+    until("presence ends", async || others(&by_prefix).await.is_empty()).await;
 
     assert_eq!(send(address(&a), "DELETE notes/old", &[], "").await.text(), "durable\n");
-    eventually("the deletion arrives", async || {
-        by_prefix.read(&id("notes/old"), |_| ()).await.unwrap().is_none()
-    })
-    .await;
+    until("the deletion arrives", async || by_prefix.read(&id("notes/old"), |_| ()).await.unwrap().is_none())
+        .await;
     assert_eq!(get(address(&fleet.member("c").await), "notes/old").await.status, 410);
 }
 
@@ -64,8 +60,8 @@ async fn a_member_holds_only_the_documents_in_use() {
     }
     has(&reader, "notes/0", json!({"n": 0})).await;
     assert_eq!(b.status().await.unwrap().docs.len(), 1);
-    eventually("idle documents are released", async || a.status().await.unwrap().docs.is_empty()).await;
-    eventually("their channels are left", async || {
+    until("idle documents are released", async || a.status().await.unwrap().docs.is_empty()).await;
+    until("their channels are left", async || {
         fleet.redis.command("PUBSUB CHANNELS *notes/1*").unwrap() == "*0"
     })
     .await;
@@ -77,8 +73,9 @@ async fn a_member_holds_only_the_documents_in_use() {
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_writers_converge_through_compaction_and_eviction() {
     let Some(fleet) = Fleet::start() else { return };
-    let small =
-        Peer::start_with(PeerConfig { cache_bytes: 1, ..daemon("small") }, fleet.options()).await.unwrap();
+    let small = Peer::start_with(PeerConfig { cache_bytes: 1, ..daemon("small", &[]) }, fleet.options())
+        .await
+        .unwrap();
     let members = [fleet.member("a").await, fleet.member("b").await, small];
     // The member without a cache loads the document for each edit.
     let write = async |(member, edits): (&Peer, i64)| {
@@ -93,7 +90,7 @@ async fn concurrent_writers_converge_through_compaction_and_eviction() {
     within("the writes", futures_util::future::join_all(members.iter().zip([290, 290, 20]).map(write))).await;
     let rows =
         || fleet.sql("SELECT count(*) FROM sync_deltas WHERE name = 'count'").parse::<usize>().unwrap();
-    eventually("the rows are compacted", async || rows() < 100).await;
+    until("the rows are compacted", async || rows() < 100).await;
     for member in members.iter().chain([&fleet.member("new").await]) {
         has(member, "count", json!({"n": 600})).await;
     }
@@ -104,7 +101,7 @@ async fn edits_arrive_without_the_bus() {
     let Some(mut fleet) = Fleet::start() else { return };
     let (a, b) = (fleet.member("a").await, fleet.member("b").await);
     let (by_name, by_prefix) =
-        (app(address(&b), Interest::one(id("named"))).await, app(address(&b), folder("notes/")).await);
+        (app(address(&b), Interest::one(id("named"))).await, app(address(&b), only("notes/")).await);
     for round in 1..=3 {
         put_durably(&a, "named", "n", round).await;
         put_durably(&a, &format!("notes/{round}"), "n", round).await;
@@ -116,7 +113,7 @@ async fn edits_arrive_without_the_bus() {
     // This member's messages never reach the others, and nothing shows them a gap.
     let (mut options, elsewhere) = (fleet.options(), sync_daemon::fleet::local::Redis::new().unwrap());
     options.bus = Some(elsewhere.url().parse().unwrap());
-    let mute = Peer::start_with(daemon("mute"), options).await.unwrap();
+    let mute = Peer::start_with(daemon("mute", &[]), options).await.unwrap();
     put_durably(&mute, "named", "n", 4).await;
     put_durably(&mute, "notes/4", "n", 4).await;
     has(&by_name, "named", json!({"n": 4})).await;
@@ -130,7 +127,7 @@ async fn writes_are_pending_while_the_database_is_away() {
     let user = app(address(&a), Interest::one(id("notes/a"))).await;
     put_durably(&user, "notes/a", "before", 1).await;
     fleet.postgres.crash().unwrap();
-    eventually("not ready", async || {
+    until("not ready", async || {
         get(address(&a), "/readyz").await.text().contains("the database is unavailable: ")
     })
     .await;
@@ -149,9 +146,9 @@ async fn writes_are_pending_while_the_database_is_away() {
     within("the pending edit is committed", durable()).await;
     shows(address(&b), "notes/a", json!({"before": 1, "during": 1, "app": 1})).await;
     for member in [&a, &b] {
-        eventually("ready", async || get(address(member), "/readyz").await.status == 200).await;
+        until("ready", async || get(address(member), "/readyz").await.status == 200).await;
     }
-    eventually("the refused write is absent", async || get(address(&b), "notes/unknown").await.status == 404)
+    until("the refused write is absent", async || get(address(&b), "notes/unknown").await.status == 404)
         .await;
 }
 
@@ -173,7 +170,7 @@ async fn the_feed_waits_for_a_slow_transaction() {
     let (a, b) = (fleet.member("a").await, fleet.member("b").await);
     put_durably(&a, "slow", "n", 1).await;
     let mut query = sync_daemon::feed::ChangeQuery::default();
-    eventually("the first change", async || {
+    until("the first change", async || {
         let page = b.changes(&query).await.unwrap();
         query.cursor = Some(page.cursor);
         !page.changes.is_empty()
@@ -187,7 +184,7 @@ async fn the_feed_waits_for_a_slow_transaction() {
         CREATE TRIGGER stall AFTER INSERT ON sync_deltas FOR EACH ROW WHEN (NEW.name = 'slow') EXECUTE FUNCTION stall()",
     );
     a.transact(&id("slow"), |tx| tx.put("n", 2)).await.unwrap();
-    eventually("it stalls", async || {
+    until("it stalls", async || {
         fleet.sql("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == "1"
     })
     .await;
@@ -201,7 +198,7 @@ async fn the_feed_waits_for_a_slow_transaction() {
     };
     assert!(read().await.is_empty());
     fleet.sql("INSERT INTO released DEFAULT VALUES");
-    eventually("both changes", async || read().await == ["slow", "fast"]).await;
+    until("both changes", async || read().await == ["slow", "fast"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -209,7 +206,7 @@ async fn of_two_kinds_with_one_name_the_first_commit_wins() {
     let Some(fleet) = Fleet::start() else { return };
     let (mut options, elsewhere) = (fleet.options(), sync_daemon::fleet::local::Redis::new().unwrap());
     options.bus = Some(elsewhere.url().parse().unwrap());
-    let (a, deaf) = (fleet.member("a").await, Peer::start_with(daemon("deaf"), options).await.unwrap());
+    let (a, deaf) = (fleet.member("a").await, Peer::start_with(daemon("deaf", &[]), options).await.unwrap());
     deaf.open(&id("x"), Kind::DOC).await.unwrap();
     assert_eq!(send(address(&a), "PUT x?kind=automerge", &[JSON], "{\"first\":1}").await.status, 201);
     // This fails if a periodic check has found the other document already.
@@ -226,7 +223,7 @@ async fn a_damaged_row_is_sent_again_by_a_client_that_has_it() {
     let user = async |member: &Peer| {
         let config =
             PeerConfig::app("app", &format!("ws://{}", address(member)), Interest::one(id("notes/a")));
-        Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..config }).await.unwrap()
+        start_in(&dir, config).await
     };
     let writer = user(&a).await;
     put_durably(&writer, "notes/a", "x", 1).await;

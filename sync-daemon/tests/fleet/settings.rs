@@ -3,7 +3,7 @@
 #[cfg(unix)]
 mod environment;
 mod pool;
-pub(crate) mod process;
+
 #[cfg(unix)]
 mod security;
 mod switchover;
@@ -17,15 +17,15 @@ use std::process::Stdio;
 use futures_util::future::join_all;
 use serde_json::json;
 use sync_daemon::fleet::local::Postgres;
-use sync_daemon::{Peer, StartError, free_address};
+use sync_daemon::{Peer, StartError};
 
-use crate::support::{Fleet, address, daemon, eventually, id, merge, shows, within};
-use process::{Frozen, Logged};
+use crate::servers::{Fleet, Frozen};
+use crate::support::{Process, address, daemon, free_address, id, merge, shows, until, within};
 
 async fn member_at(fleet: &Fleet, store: &str) -> Result<Peer, StartError> {
     let mut options = fleet.options();
     options.store = Some(store.parse().unwrap());
-    Peer::start_with(daemon("member"), options).await
+    Peer::start_with(daemon("member", &[]), options).await
 }
 
 /// Starts members at once, and lets all of them count in one document at the same time.
@@ -65,9 +65,9 @@ async fn members_create_the_tables_together_and_refuse_newer_ones() {
     let chatty = "options=-c%20client_min_messages%3Dlog%20-c%20log_statement%3Dall";
     let by_socket =
         format!("postgres://sync@/postgres?host={sockets}&port={port}&sslmode=require&schema=notes&{chatty}");
-    let process = Logged::run(&["--store", &by_socket, "--log-level=debug"], &[]).await.unwrap();
+    let process = Process::try_run(&["--store", &by_socket, "--log-level=debug"], &[]).await.unwrap();
     shows(process.address, "count", json!({"n": 40})).await;
-    assert!(!process.output().contains("SELECT"), "{}", process.output());
+    assert!(!process.log().contains("SELECT"), "{}", process.log());
     drop(process);
 
     let refusal = async |store: &str| member_at(&fleet, store).await.unwrap_err().to_string();
@@ -122,7 +122,7 @@ impl Pooler {
             std::io::stderr().write_all(message).unwrap();
             return None;
         };
-        let (address, config) = (free_address().unwrap(), fleet.postgres.data_dir().join("pgbouncer.ini"));
+        let (address, config) = (free_address(), fleet.postgres.data_dir().join("pgbouncer.ini"));
         // The reset after each transaction exposes any reliance on the state of a session.
         let settings = format!(
             "[databases]\npostgres = host=127.0.0.1 port={} user=sync\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
@@ -135,7 +135,7 @@ impl Pooler {
         let mut command =
             tokio::process::Command::from(fleet.postgres.command(program.to_str().unwrap()).unwrap());
         let process = command.arg(config).stderr(Stdio::null()).kill_on_drop(true).spawn().unwrap();
-        eventually("PgBouncer listens", async || std::net::TcpStream::connect(address).is_ok()).await;
+        until("PgBouncer listens", async || std::net::TcpStream::connect(address).is_ok()).await;
         Some(Pooler { address, _process: process })
     }
 

@@ -89,12 +89,7 @@ async fn a_guest_who_signs_in_keeps_editing_and_being_present() {
     })
     .await;
     app.set_presence(&note(), Some(b"Ada".to_vec())).await.unwrap();
-    within("the presence", async {
-        while daemon.presence(&note()).await.unwrap().is_empty() {
-            pause().await;
-        }
-    })
-    .await;
+    until("the presence", async || !daemon.presence(&note()).await.unwrap().is_empty()).await;
 }
 
 #[tokio::test]

@@ -4,28 +4,25 @@ use std::process::Stdio;
 
 use crdt::sync::Kind;
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-use sync_daemon::{Grant, Keys, Peer, PeerConfig, PeerOptions, Rights, http};
+use sync_daemon::{Keys, Peer, PeerConfig, PeerOptions, Rights, http};
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt;
 
-use super::{Outcome, command, id, names, run, stored, until};
-use crate::common::{PATIENCE, client, daemon, has, note, put, url, within};
-
-fn new_keys() -> Keys {
-    Keys::generate().unwrap().parse().unwrap()
-}
+use super::{names, run, stored};
+use crate::support::{
+    Finished, PATIENCE, client, daemon, has, id, new_keys, note, program, put, until, url, within, writer,
+};
 
 /// A token that may write every document.
 fn token(keys: &Keys, subject: &str, rights: Rights) -> String {
-    let grant = Grant { sub: Some(subject.into()), write: vec!["*".into()], ..Grant::default() };
-    keys.sign_with(&grant, rights).unwrap().to_string()
+    keys.sign_with(&writer(subject), rights).unwrap().to_string()
 }
 
 async fn start(dir: &TempDir, name: &str, keys: &Keys) -> Peer {
     Peer::start(PeerConfig { keys: Some(keys.clone()), ..stored(dir, name, &[]) }).await.unwrap()
 }
 
-async fn run_as(dir: &TempDir, peer: &Peer, token: &str, args: &[&str]) -> Outcome {
+async fn run_as(dir: &TempDir, peer: &Peer, token: &str, args: &[&str]) -> Finished {
     run(dir, &[args, &["--to", &url(peer), "--access-token", token]].concat()).await
 }
 
@@ -35,11 +32,11 @@ async fn revocations_survive_a_restore() {
     let admin = token(&keys, "operator", Rights::ADMIN);
     let [ada, bob, eve] = ["ada", "bob", "eve"].map(|user| token(&keys, user, Rights::default()));
     let peer = start(&dir, "n1", &keys).await;
-    run_as(&dir, &peer, &ada, &["backup", "backup"]).await.failed("--admin");
+    run_as(&dir, &peer, &ada, &["backup", "backup"]).await.says(1, "--admin");
     assert_eq!(names(dir.path()), ["n1"]);
-    run_as(&dir, &peer, &admin, &["revoke", "--user", "eve"]).await.succeeded("");
-    run_as(&dir, &peer, &admin, &["backup", "backup"]).await.succeeded("saved");
-    run_as(&dir, &peer, &admin, &["revoke", "--user", "bob"]).await.succeeded("");
+    run_as(&dir, &peer, &admin, &["revoke", "--user", "eve"]).await.says(0, "");
+    run_as(&dir, &peer, &admin, &["backup", "backup"]).await.says(0, "saved");
+    run_as(&dir, &peer, &admin, &["revoke", "--user", "bob"]).await.says(0, "");
     peer.shutdown().await;
 
     // A directory that has lost only its store keeps its later revocations.
@@ -47,17 +44,17 @@ async fn revocations_survive_a_restore() {
         std::fs::remove_file(dir.path().join("n1").join(file)).unwrap();
     }
     for (name, revoked) in [("n1", vec![&bob, &eve]), ("n2", vec![&eve])] {
-        run(&dir, &["restore", "backup", "--data-dir", name]).await.succeeded("restored");
+        run(&dir, &["restore", "backup", "--data-dir", name]).await.says(0, "restored");
         let restored = start(&dir, name, &keys).await;
-        run_as(&dir, &restored, &ada, &["docs"]).await.succeeded("");
+        run_as(&dir, &restored, &ada, &["docs"]).await.says(0, "");
         for token in revoked {
-            run_as(&dir, &restored, token, &["docs"]).await.failed("revoked");
+            run_as(&dir, &restored, token, &["docs"]).await.says(1, "revoked");
         }
         restored.shutdown().await;
     }
 
     std::fs::write(dir.path().join("n2/revocations.json"), "{").unwrap();
-    run(&dir, &["verify", "--data-dir", "n2"]).await.failed("damaged: revocations.json");
+    run(&dir, &["verify", "--data-dir", "n2"]).await.says(1, "damaged: revocations.json");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -74,14 +71,14 @@ async fn a_replica_id_keeps_its_owner_after_a_restore() {
     let genuine = put(&ada, "n", 1).await;
     has(&peer, &genuine).await;
     let authors = run_as(&dir, &peer, &admin, &["authors", "notes/a"]).await;
-    authors.succeeded("ada");
-    run_as(&dir, &peer, &admin, &["backup", "backup"]).await.succeeded("saved");
-    run(&dir, &["restore", "backup", "--data-dir", "n2"]).await.succeeded("restored");
+    authors.says(0, "ada");
+    run_as(&dir, &peer, &admin, &["backup", "backup"]).await.says(0, "saved");
+    run(&dir, &["restore", "backup", "--data-dir", "n2"]).await.says(0, "restored");
     let mut options = PeerOptions::default();
     options.strict_authors.push(String::new());
     let config = PeerConfig { keys: Some(keys.clone()), ..stored(&dir, "n2", &[]) };
     let restored = Peer::start_with(config, options).await.unwrap();
-    run_as(&dir, &restored, &admin, &["authors", "notes/a"]).await.succeeded(&authors.text);
+    run_as(&dir, &restored, &admin, &["authors", "notes/a"]).await.says(0, &authors.text());
 
     let eve = connect(&restored, "eve").await;
     has(&eve, &genuine).await;
@@ -113,13 +110,14 @@ async fn a_backup_ends_when_its_token_is_revoked() {
         let write = peer.edit_any(&name, Kind::YJS, move |doc, _| doc.as_yjs_mut().unwrap().take(&update));
         write.await.unwrap().value.unwrap();
     }
-    let mut backup = command(dir.path(), &["backup", "-", "--to", &url(&peer), "--access-token", &thief]);
+    let mut backup =
+        program(&["backup", "-", "--to", &url(&peer), "--access-token", &thief]).in_dir(&dir).async_command();
     let mut backup = backup.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     within("the first byte", backup.stdout.as_mut().unwrap().read_u8()).await.unwrap();
 
     // The stalled backup keeps nobody from writing.
     within("a write", peer.transact(&id("notes/a"), |tx| tx.put("n", 1))).await.unwrap();
-    run_as(&dir, &peer, &admin, &["revoke", "--user", "thief"]).await.succeeded("");
+    run_as(&dir, &peer, &admin, &["revoke", "--user", "thief"]).await.says(0, "");
     let output = within("the backup", backup.wait_with_output()).await.unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.code() == Some(1) && said.contains("was revoked"), "{said}");

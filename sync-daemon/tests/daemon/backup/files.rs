@@ -1,7 +1,5 @@
 //! Backup files: their format, damage to them, and what a failed command leaves behind.
 
-use std::io::{Seek, SeekFrom, Write};
-use std::path::Path;
 use std::process::Stdio;
 
 use ring::digest::{SHA256, digest};
@@ -10,10 +8,8 @@ use sync_daemon::backup::{self, Incomplete, ReadError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-use super::{
-    all_durable, assert_every_kind, command, id, names, run, start, until, value_at, write_every_kind,
-};
-use crate::common::{daemon, free_address, note, url, within};
+use super::{all_durable, assert_every_kind, names, run, start, value_at, write_every_kind};
+use crate::support::{daemon, damage, free_address, id, note, program, until, url, within};
 
 /// A backup of [`write_every_kind`] with retention marks and a revoked user. Every later version must restore it.
 const FORMAT_1: &[u8] = include_bytes!("../../released/backup-format-1.bin");
@@ -149,16 +145,16 @@ async fn a_refused_restore_leaves_nothing_behind() {
     }
     std::fs::create_dir_all(path("volume/lost+found")).unwrap();
     for file in ["damaged", "truncated", "empty"] {
-        run(&dir, &["verify", "--backup", file]).await.failed(&format!("it is {file}"));
+        run(&dir, &["verify", "--backup", file]).await.says(1, &format!("it is {file}"));
         for target in ["new/data", "volume"] {
-            run(&dir, &["restore", file, "--data-dir", target]).await.failed(&format!("it is {file}"));
+            run(&dir, &["restore", file, "--data-dir", target]).await.says(1, &format!("it is {file}"));
         }
         assert!(!path("new").exists() && names(&path("volume")) == ["lost+found"]);
     }
-    run(&dir, &["restore", "absent", "--data-dir", "volume"]).await.failed("cannot open absent");
-    run(&dir, &["restore", "good", "--data-dir", "volume"]).await.succeeded("5 documents");
+    run(&dir, &["restore", "absent", "--data-dir", "volume"]).await.says(1, "cannot open absent");
+    run(&dir, &["restore", "good", "--data-dir", "volume"]).await.says(0, "5 documents");
     let store = std::fs::read(path("volume/store.redb")).unwrap();
-    run(&dir, &["restore", "good", "--data-dir", "volume"]).await.failed("already holds a store");
+    run(&dir, &["restore", "good", "--data-dir", "volume"]).await.says(1, "already holds a store");
     assert!(std::fs::read(path("volume/store.redb")).unwrap() == store);
 }
 
@@ -166,7 +162,7 @@ async fn a_refused_restore_leaves_nothing_behind() {
 #[tokio::test]
 async fn an_interrupted_restore_leaves_nothing_behind() {
     let dir = tempfile::tempdir().unwrap();
-    let mut restore = command(dir.path(), &["restore", "-", "--data-dir", "data"]);
+    let mut restore = program(&["restore", "-", "--data-dir", "data"]).in_dir(&dir).async_command();
     let mut restore = restore.stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let mut input = restore.stdin.take().unwrap();
     input.write_all(&FORMAT_1[..FORMAT_1.len() / 2]).await.unwrap();
@@ -182,11 +178,16 @@ async fn a_backup_can_be_piped_into_a_restore() {
     let dir = tempfile::tempdir().unwrap();
     let peer = Peer::start(daemon("n1", &[])).await.unwrap();
     write_every_kind(&peer).await;
-    let mut backup = command(dir.path(), &["backup", "--to", &url(&peer), "-"]);
+    let mut backup = program(&["backup", "--to", &url(&peer), "-"]).in_dir(&dir).async_command();
     let mut backup = backup.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let pipe: Stdio = backup.stdout.take().unwrap().try_into().unwrap();
-    let restore =
-        command(dir.path(), &["restore", "-", "--data-dir", "n2"]).stdin(pipe).output().await.unwrap();
+    let restore = program(&["restore", "-", "--data-dir", "n2"])
+        .in_dir(&dir)
+        .async_command()
+        .stdin(pipe)
+        .output()
+        .await
+        .unwrap();
     let backup = backup.wait_with_output().await.unwrap();
     assert!(backup.status.success() && restore.status.success(), "{backup:?} {restore:?}");
     assert!(String::from_utf8_lossy(&backup.stderr).contains("backing up: 1 of about"), "{backup:?}");
@@ -210,7 +211,7 @@ async fn serve_once(body: &'static [u8]) -> String {
 async fn a_failed_backup_does_not_replace_a_good_one() {
     let dir = tempfile::tempdir().unwrap();
     let (file, peer) = (dir.path().join("backup"), Peer::start(daemon("n1", &[])).await.unwrap());
-    run(&dir, &["backup", "--to", &url(&peer), "backup"]).await.succeeded("saved 0 documents");
+    run(&dir, &["backup", "--to", &url(&peer), "backup"]).await.says(0, "saved 0 documents");
     #[cfg(unix)]
     assert_eq!(
         std::os::unix::fs::PermissionsExt::mode(&file.metadata().unwrap().permissions()) & 0o777,
@@ -219,32 +220,16 @@ async fn a_failed_backup_does_not_replace_a_good_one() {
     let good = std::fs::read(&file).unwrap();
 
     for (body, says) in [(&FORMAT_1[..FORMAT_1.len() / 2], "truncated"), (b"<html>", "not a backup")] {
-        run(&dir, &["backup", "--to", &serve_once(body).await, "backup"]).await.failed(says);
+        run(&dir, &["backup", "--to", &serve_once(body).await, "backup"]).await.says(1, says);
     }
     assert_eq!(run(&dir, &["backup", "--to", &free_address().to_string(), "backup"]).await.code, Some(4));
-    run(&dir, &["backup", "--to", &url(&peer), "."]).await.failed("it is a directory");
-    run(&dir, &["backup", "--to", &url(&peer), "absent/backup"]).await.failed("cannot write");
+    run(&dir, &["backup", "--to", &url(&peer), "."]).await.says(1, "it is a directory");
+    run(&dir, &["backup", "--to", &url(&peer), "absent/backup"]).await.says(1, "cannot write");
     assert!(names(dir.path()) == ["backup"] && std::fs::read(&file).unwrap() == good);
 
     std::fs::write(dir.path().join("keys"), "a secret").unwrap();
-    run(&dir, &["backup", "--to", &url(&peer), "keys"]).await.failed("is not a backup");
+    run(&dir, &["backup", "--to", &url(&peer), "keys"]).await.says(1, "is not a backup");
     assert_eq!(std::fs::read(dir.path().join("keys")).unwrap(), b"a secret");
-}
-
-pub(super) fn overwrite(file: &Path, at: usize, bytes: &[u8]) {
-    let mut file = std::fs::File::options().write(true).open(file).unwrap();
-    file.seek(SeekFrom::Start(at as u64)).unwrap();
-    file.write_all(bytes).unwrap();
-}
-
-/// Replaces some text in a file, in place.
-pub(super) fn damage(file: &Path, old: &str, new: &str) {
-    let bytes = std::fs::read(file).unwrap();
-    let found: Vec<usize> = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(old.as_bytes())).collect();
-    assert!(!found.is_empty(), "{} does not contain {old}", file.display());
-    for at in found {
-        overwrite(file, at, new.as_bytes());
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -254,21 +239,21 @@ async fn a_backup_without_a_quarantined_document_fails_and_is_kept_aside() {
     write_every_kind(&peer).await;
     peer.transact(&id("account"), |tx| tx.put("amount", "EUR-1000")).await.unwrap();
     all_durable(&peer).await;
-    run(&dir, &["backup", "--to", &url(&peer), "backup"]).await.succeeded("6 documents");
+    run(&dir, &["backup", "--to", &url(&peer), "backup"]).await.says(0, "6 documents");
     let good = std::fs::read(dir.path().join("backup")).unwrap();
     peer.shutdown().await;
     damage(&dir.path().join("n1/store.redb"), "EUR-1000", "EUR-9000");
 
     let peer = start(&dir, "n1", &[]).await;
     let missing = "MISSING from the backup: account: ";
-    run(&dir, &["backup", "--to", &url(&peer), "backup"]).await.failed(missing);
-    run(&dir, &["backup", "--to", &url(&peer), "-"]).await.failed(missing);
+    run(&dir, &["backup", "--to", &url(&peer), "backup"]).await.says(1, missing);
+    run(&dir, &["backup", "--to", &url(&peer), "-"]).await.says(1, missing);
     assert!(std::fs::read(dir.path().join("backup")).unwrap() == good);
-    run(&dir, &["verify", "--backup", "backup.incomplete"]).await.failed(missing);
-    run(&dir, &["restore", "backup.incomplete", "--data-dir", "n2"]).await.failed("--allow-incomplete");
+    run(&dir, &["verify", "--backup", "backup.incomplete"]).await.says(1, missing);
+    run(&dir, &["restore", "backup.incomplete", "--data-dir", "n2"]).await.says(1, "--allow-incomplete");
     run(&dir, &["restore", "backup.incomplete", "--data-dir", "n2", "--allow-incomplete"])
         .await
-        .succeeded(missing);
+        .says(0, missing);
     assert_every_kind(&start(&dir, "n2", &[]).await).await;
 }
 
@@ -289,8 +274,8 @@ async fn a_backup_finds_new_damage() {
     damage(&dir.path().join("n1/store.redb"), "EUR-1000", "EUR-9000");
 
     let outcome = run(&dir, &["backup", "--to", &url(&peer), "backup"]).await;
-    outcome.failed("MISSING from the backup: account: ");
-    assert_eq!(outcome.text.matches("MISSING").count(), 1, "{outcome:?}");
+    outcome.says(1, "MISSING from the backup: account: ");
+    assert_eq!(outcome.text().matches("MISSING").count(), 1, "{outcome:?}");
     assert_eq!(peer.status().await.unwrap().quarantined.len(), 1);
-    run(&dir, &["verify", "--backup", "backup.incomplete"]).await.failed("5 documents and 1 tombstone");
+    run(&dir, &["verify", "--backup", "backup.incomplete"]).await.says(1, "5 documents and 1 tombstone");
 }

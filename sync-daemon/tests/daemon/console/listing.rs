@@ -6,8 +6,8 @@ use crdt::sync::{DocId, Interest};
 use serde_json::Value;
 use sync_daemon::{Credentials, DocQuery, Peer, PeerConfig, PeerError, http};
 
-use super::{ask, json, keys, reader};
-use crate::common::daemon;
+use super::{ask, json, reader};
+use crate::support::{daemon, keys, program, url};
 
 type IsExpected = fn(&str) -> bool;
 
@@ -123,13 +123,7 @@ async fn the_command_prints_more_than_one_page() {
     let peer = Peer::start(daemon("n1", &[])).await.unwrap();
     let names: Vec<String> = (0..1100).map(|n| format!("notes/{n:05}")).collect();
     write(&peer, &names).await;
-    let docs = async |args: &[&str]| {
-        let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-        let output =
-            command.args(["docs", "--to", &crate::common::url(&peer)]).args(args).output().await.unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).unwrap()
-    };
+    let docs = async |args: &[&str]| program(&["docs"]).to(url(&peer)).args(args).run().await.success();
     let table = docs(&[]).await;
     assert!(table.lines().skip(1).map(|line| line.split_whitespace().next().unwrap()).eq(&names));
     let array: Vec<Value> = serde_json::from_str(&docs(&["--json"]).await).unwrap();

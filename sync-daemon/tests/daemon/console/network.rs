@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use sync_daemon::{Credentials, Grant, Peer, PeerConfig, http};
 
-use super::{credentials, json, keys, reader};
-use crate::common::{PATIENCE, daemon, free_address, url};
+use super::{json, reader};
+use crate::support::{PATIENCE, credentials, daemon, free_address, keys, url};
 
 fn member(name: &str, peers: &[String]) -> PeerConfig {
     let credentials = credentials(&Grant { write: vec!["*".into()], daemon: true, ..Grant::default() });
@@ -31,7 +31,7 @@ fn summary(network: &Value) -> String {
     format!("{}; {}", Vec::from_iter(marked).join(" "), links.join(", "))
 }
 
-async fn until(peer: &Peer, expected: &str) -> Value {
+async fn network_becomes(peer: &Peer, expected: &str) -> Value {
     let started = Instant::now();
     loop {
         let network = json(peer, &reader(&["*"]), "/v1/network").await;
@@ -52,11 +52,11 @@ async fn the_graph_crosses_one_way_links_and_survives_a_restart() {
     let c = Peer::start(member("c", &[url(&b)])).await.unwrap();
     let _d = Peer::start(PeerConfig { listen: None, ..member("d", &[url(&c)]) }).await.unwrap();
     let whole = "a b c d; b>a up, c>b up, d>c up";
-    until(&a, whole).await;
+    network_becomes(&a, whole).await;
 
     b.shutdown().await;
-    until(&a, "a b! c! d!; b>a down, c>b unknown, d>c unknown").await;
-    let network = until(&c, "a! b! c d; b>a unknown, c>b down, d>c up").await;
+    network_becomes(&a, "a b! c! d!; b>a down, c>b unknown, d>c unknown").await;
+    let network = network_becomes(&c, "a! b! c d; b>a unknown, c>b down, d>c up").await;
     assert!(
         network["links"]
             .as_array()
@@ -67,7 +67,7 @@ async fn the_graph_crosses_one_way_links_and_survives_a_restart() {
 
     // Its id is new, but it is not shown twice.
     let _b = Peer::start(b_config).await.unwrap();
-    until(&a, whole).await;
+    network_becomes(&a, whole).await;
 }
 
 #[tokio::test]
@@ -75,14 +75,14 @@ async fn a_peer_that_never_answered_is_shown_until_it_is_removed() {
     let (nobody, a) = (free_address(), Peer::start(member("a", &[])).await.unwrap());
     let b = Peer::start(member("b", &[url(&a)])).await.unwrap();
     b.add_peer(&nobody.to_string()).await.unwrap();
-    let network = until(&a, &format!("{nobody}?! a b; b>{nobody} down, b>a up")).await;
+    let network = network_becomes(&a, &format!("{nobody}?! a b; b>{nobody} down, b>a up")).await;
     assert!(network["links"].to_string().contains("refused"), "{network}");
 
     // A daemon that was removed on purpose is not reported as missing, although its last report is kept.
     for peer in [nobody.to_string(), url(&a)] {
         assert!(b.remove_peer(&peer).await.unwrap());
     }
-    until(&b, "b; ").await;
+    network_becomes(&b, "b; ").await;
 }
 
 #[tokio::test]
@@ -115,6 +115,6 @@ async fn only_daemons_exchange_reports_and_no_reported_address_is_contacted() {
 
     // Another daemon learns the address too, and neither of them contacts it.
     let _b = Peer::start(member("b", &[url(&a)])).await.unwrap();
-    until(&a, "a b; b>a up").await;
+    network_becomes(&a, "a b; b>a up").await;
     assert_eq!(trap.accept().unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
 }

@@ -1,81 +1,55 @@
 //! A daemon writes all of its documents under one id, so the file of one document can repeat the event ids of another.
 
-use std::process::Stdio;
-
-use bytes::Bytes;
 use crdt::counter::PnCounter;
 use crdt::doc::{AnyDoc, Expand, Tx};
 use crdt::sync::Kind;
 use crdt::tree::Position;
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
-use serde_json::Value;
 use sync_daemon::content::native::{self, NativeError};
-use sync_daemon::{Peer, PeerConfig, http};
-use tempfile::TempDir;
 
 use super::{apply, copy, empty};
-use crate::common::{PATIENCE, daemon, url, within};
+use crate::support::{BINARY, JSON, Server, program, url};
 
 const ADVICE: &str = "PUT its JSON instead, or use a new name";
 
-struct Server {
-    peer: Peer,
-    dir: TempDir,
-}
+/// A daemon whose documents are read and written as files.
+struct Files(Server);
 
-impl Server {
-    async fn start() -> Server {
-        let dir = tempfile::tempdir().unwrap();
-        let config = PeerConfig { data_dir: Some(dir.path().join("data")), ..daemon("d", &[]) };
-        Server { peer: Peer::start(config).await.unwrap(), dir }
-    }
-
-    async fn send(&self, method: &str, path: &str, body: &[u8]) -> (u16, Vec<u8>) {
-        let content_type = if method == "PUT" { "application/json" } else { "application/octet-stream" };
-        let request = hyper::Request::builder().method(method).uri(format!("/v1/doc/{path}"));
-        let request =
-            request.header("content-type", content_type).body(Bytes::copy_from_slice(body)).unwrap();
-        let address = self.peer.local_addr().unwrap().to_string();
-        let mut connection = http::Connection::new(&Default::default(), &address).unwrap();
-        let answer = connection.send(request, PATIENCE).await.unwrap();
-        (answer.status().as_u16(), answer.bytes().await.unwrap())
+impl Files {
+    async fn start() -> Files {
+        Files(Server::start().await)
     }
 
     async fn put(&self, name: &str, json: &str) {
-        let (status, _) = self.send("PUT", &format!("{name}?text=/t&counter=/n"), json.as_bytes()).await;
+        let status = self.0.send(&format!("PUT {name}?text=/t&counter=/n"), &[JSON], json).await.status;
         assert!(matches!(status, 200 | 201), "{name}: {status}");
     }
 
     async fn file(&self, name: &str) -> Vec<u8> {
-        self.send("GET", &format!("{name}?format=native"), b"").await.1
+        self.0.get(&format!("{name}?format=native")).await.body
     }
 
     async fn post(&self, name: &str, file: &[u8]) -> u16 {
-        self.send("POST", name, file).await.0
+        self.0.send(&format!("POST {name}"), &[BINARY], file).await.status
     }
 
     async fn assert_refuses(&self, name: &str, file: &[u8]) {
         let before = self.file(name).await;
-        let (status, body) = self.send("POST", name, file).await;
-        let problem: Value = serde_json::from_slice(&body).unwrap();
-        assert_eq!((status, problem["code"].as_str()), (409, Some("conflict")), "{name}: {problem}");
-        assert!(problem["detail"].as_str().unwrap().contains(ADVICE), "{problem}");
+        let reply = self.0.send(&format!("POST {name}"), &[BINARY], file).await;
+        assert_eq!(reply.summary(), "409 conflict", "{name}: {}", reply.text());
+        assert!(reply.field("detail").contains(ADVICE), "{}", reply.text());
         assert_eq!(self.file(name).await, before);
     }
 
     /// Runs a command, and returns its exit code and all that it has printed.
     async fn run(&self, args: &[&str]) -> (i32, String) {
-        let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-        command.current_dir(self.dir.path()).args(args).stdin(Stdio::null()).kill_on_drop(true);
-        command.env("SYNC_TO", url(&self.peer)).env_remove("SYNC_ACCESS_TOKEN");
-        let output = within("the command", command.output()).await.unwrap();
-        (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+        program(args).in_dir(&self.0.dir).env("SYNC_TO", url(&self.0.peer)).run().await.code_and_text()
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_file_of_another_document_is_refused() {
-    let server = Server::start().await;
+    let server = Files::start().await;
     let pairs = [
         (r#"{"a":1}"#, r#"{"a":2}"#),
         (r#"{"a":1}"#, r#"{"b":1,"c":[1,2]}"#),
@@ -95,7 +69,7 @@ async fn the_file_of_another_document_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_refuses_the_later_edits_of_its_original_and_takes_older_files() {
-    let server = Server::start().await;
+    let server = Files::start().await;
     for (original, copy) in [("notes/a", "notes/b"), ("automerge:a", "automerge:b")] {
         server.put(original, r#"{"a":1,"b":1,"t":"milk"}"#).await;
         let first = server.file(original).await;
@@ -114,7 +88,7 @@ async fn a_copy_refuses_the_later_edits_of_its_original_and_takes_older_files() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn import_reports_a_refused_file_as_failed() {
-    let server = Server::start().await;
+    let server = Files::start().await;
     for (name, json) in [("a", r#"{"a":1}"#), ("b", r#"{"b":1}"#)] {
         server.put(&format!("notes/{name}"), json).await;
     }

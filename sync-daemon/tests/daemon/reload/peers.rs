@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 use sync_daemon::{Event, Peer, WriteConcern};
 
-use super::{Daemon, until};
-use crate::common::{daemon, free_address, has, note, put, url, within};
+use super::Daemon;
+use crate::support::{PATIENCE, daemon, free_address, has, note, put, until, url, within};
 
 fn listed(daemon: &Daemon) -> Value {
     let list: Value = serde_json::from_str(&daemon.command(&["peers", "list", "--json"]).unwrap()).unwrap();
@@ -90,6 +90,6 @@ async fn write_concerns_count_the_current_peers() {
     let on_all = |wait| a.wait_for(&note, &version, WriteConcern::All, wait);
     let outcome = on_all(std::time::Duration::from_millis(50)).await.unwrap();
     assert!(!outcome.is_acked(), "{outcome:?}");
-    let (outcome, removed) = tokio::join!(on_all(crate::common::PATIENCE), a.remove_peer(&absent));
+    let (outcome, removed) = tokio::join!(on_all(PATIENCE), a.remove_peer(&absent));
     assert!(removed.unwrap() && outcome.as_ref().unwrap().is_acked(), "{outcome:?}");
 }

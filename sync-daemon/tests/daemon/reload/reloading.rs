@@ -7,8 +7,8 @@ use std::process::Command;
 use sync_daemon::{Grant, Keys, Rights};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
-use super::{Daemon, until};
-use crate::common::PATIENCE;
+use super::Daemon;
+use crate::support::{PATIENCE, until};
 
 const RELOADED: &str = "reloaded the configuration";
 

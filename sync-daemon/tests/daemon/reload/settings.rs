@@ -4,19 +4,14 @@ use std::collections::BTreeMap;
 
 use tempfile::TempDir;
 
-use super::{program, run};
-
-const KEY: &str = "0123456789abcdef0123456789abcdef";
+use super::{at_home, run};
+use crate::support::KEY;
 
 type Printed = Result<String, (i32, String)>;
 
 fn print(dir: &TempDir, flags: &[&str], variables: &[(&str, &str)], file: impl AsRef<[u8]>) -> Printed {
     std::fs::write(dir.path().join("sync.toml"), file).unwrap();
-    let mut command = program(dir);
-    run(command
-        .args(["run", "--print-config", "--config=sync.toml"])
-        .args(flags)
-        .envs(variables.iter().copied()))
+    run(at_home(dir, &["run", "--print-config", "--config=sync.toml"]).args(flags).envs(variables))
 }
 
 fn assert_lines(printed: &str, lines: &[&str]) {
@@ -27,7 +22,7 @@ fn assert_lines(printed: &str, lines: &[&str]) {
 
 /// Each flag in the help of `run`, with its placeholder and its variable.
 fn flags_in_help(dir: &TempDir) -> Vec<(String, Option<String>, String)> {
-    let help = run(program(dir).args(["run", "--help"])).unwrap();
+    let help = run(at_home(dir, &["run", "--help"])).unwrap();
     let entries = help.split("\nExamples:").next().unwrap().split("\n      --").skip(1);
     let parse = |entry: &str| {
         let words = Vec::from_iter(entry.split_whitespace());
@@ -169,11 +164,11 @@ fn values_are_taken_as_people_type_them() {
     }
     let in_home = format!("data-dir = {:?}", dir.path().join("data"));
     assert_lines(&print(&dir, &[], &[], "Data_Dir = '~/data'").unwrap(), &[&in_home]);
-    run(program(&dir).args(["access-token", "--keys=~/keys", "--daemon"]).env("SYNC_AUDIENCE", "")).unwrap();
+    run(at_home(&dir, &["access-token", "--keys=~/keys", "--daemon"]).env("SYNC_AUDIENCE", "")).unwrap();
     assert!(dir.path().join("keys").exists());
 
     // All interfaces are refused unless the daemon is protected.
-    let (_, error) = run(program(&dir).args(["run", "--in-memory", "--listen", ":0"])).unwrap_err();
+    let (_, error) = run(at_home(&dir, &["run", "--in-memory", "--listen", ":0"])).unwrap_err();
     assert!(error.contains("--insecure"), "{error}");
 }
 
@@ -289,5 +284,5 @@ fn a_store_excludes_the_settings_of_the_embedded_one() {
         );
         assert!(!printed.contains("data-dir"), "{printed}");
     }
-    assert!(!run(program(&dir).args(["run", "--help"]).envs(in_container)).unwrap().contains("hunter2"));
+    assert!(!run(at_home(&dir, &["run", "--help"]).envs(&in_container)).unwrap().contains("hunter2"));
 }

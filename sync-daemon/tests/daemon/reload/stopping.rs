@@ -5,8 +5,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::Message;
 
-use super::{Daemon, until};
-use crate::common::{PATIENCE, within};
+use super::Daemon;
+use crate::support::{PATIENCE, until, within};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn readiness_ends_first_and_a_second_signal_ends_the_daemon() {

@@ -1,34 +1,24 @@
 //! The `versions` command, the flags of `run`, and versions across crashes and in backups.
 
-use std::process::{Output, Stdio};
-
 use crdt::doc::{AnyDoc, Expand, Tx};
 use crdt::sync::Kind;
 use serde_json::{Value, json};
+use sync_daemon::Peer;
 use sync_daemon::backup::{self, Incomplete};
 use sync_daemon::content::native;
-use sync_daemon::{Peer, PeerConfig};
-use tokio::process::Command;
 
-use super::{as_json, contents, id, list, present, start, stored, until};
-use crate::common::{Process, daemon, free_address, note, put, url, within};
+use super::{as_json, contents, list, present, stored};
+use crate::support::{
+    Process, Program, Server, daemon, free_address, id, note, program, put, start_in, until, url,
+};
 
-async fn run(to: &str, args: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sync-daemon"));
-    command
-        .args(args)
-        .env("SYNC_TO", to)
-        .env_remove("SYNC_ACCESS_TOKEN")
-        .stdin(Stdio::null())
-        .kill_on_drop(true);
-    within("the command", command.output()).await.unwrap()
+fn command(to: &str, args: &[&str]) -> Program {
+    program(args).env("SYNC_TO", to)
 }
 
 /// The output of a command that must succeed.
 async fn output(to: &str, args: &[&str]) -> String {
-    let Output { status, stdout, stderr } = run(to, args).await;
-    assert!(status.success(), "{args:?}: {}", String::from_utf8_lossy(&stderr));
-    String::from_utf8(stdout).unwrap()
+    command(to, args).run().await.success()
 }
 
 async fn json(to: &str, args: &[&str]) -> Value {
@@ -36,14 +26,12 @@ async fn json(to: &str, args: &[&str]) -> Value {
 }
 
 async fn fails(to: &str, args: &[&str], code: i32, says: &str) {
-    let Output { status, stderr, .. } = run(to, args).await;
-    let stderr = String::from_utf8_lossy(&stderr);
-    assert!(status.code() == Some(code) && stderr.contains(says), "{args:?}: {status}: {stderr}");
+    command(to, args).run().await.fails(code, says);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn save_is_an_alias_of_create() {
-    let (_dir, peer) = start().await;
+    let Server { peer, dir: _dir, .. } = Server::start().await;
     put(&peer, "n", 1).await;
     assert!(
         output(&url(&peer), &["versions", "save", "notes/a", "draft"]).await.starts_with("saved version ")
@@ -52,7 +40,7 @@ async fn save_is_an_alias_of_create() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_command_saves_shows_restores_and_deletes_versions() {
-    let (_dir, peer) = start().await;
+    let Server { peer, dir: _dir, .. } = Server::start().await;
     let (to, name) = (&url(&peer), "draft \u{202e}1");
     put(&peer, "n", 1).await;
     assert!(output(to, &["versions", "create", "notes/a", name]).await.starts_with("saved version "));
@@ -61,7 +49,8 @@ async fn the_command_saves_shows_restores_and_deletes_versions() {
     assert!(table.contains(r"draft \u{202e}1") && table.contains(" GMT "), "{table}");
     assert_eq!(json(to, &["versions", "list", "notes/a", "--json"]).await, json!(list(&peer, &note()).await));
     assert_eq!(json(to, &["versions", "show", "notes/a", name]).await, json!({"n": 1}));
-    let binary = run(to, &["versions", "show", "notes/a", name, "--native"]).await.stdout;
+    let binary =
+        command(to, &["versions", "show", "notes/a", name, "--native"]).command().output().unwrap().stdout;
     assert_eq!(as_json(&native::decode(Kind::DOC, &binary).unwrap()), json!({"n": 1}));
     let patch = json(to, &["versions", "diff", "notes/a", name, "--json"]).await;
     assert_eq!(patch, json!([{"op": "replace", "path": "/n", "value": 2}]));
@@ -83,7 +72,7 @@ async fn the_command_saves_shows_restores_and_deletes_versions() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_readable_diff_shows_lines_words_and_formatting() {
-    let (_dir, peer) = start().await;
+    let Server { peer, dir: _dir, .. } = Server::start().await;
     let before = |tx: &mut Tx<'_>| {
         tx.text("body").insert(0, "We meet on Monday in the large room, and bring the numbers.");
         tx.text("code").insert(0, "1\n2\n3\n4\n5\n6\n");
@@ -121,8 +110,7 @@ changed /title
 async fn versions_and_unversioned_edits_survive_sigkill() {
     let (dir, address) = (tempfile::tempdir().unwrap(), free_address());
     let to = &address.to_string();
-    let mut daemon = Process::start_with(dir.path(), address, &["--versions", "notes/*=1h"]);
-    daemon.ready().await;
+    let daemon = Process::start(dir.path(), address, &["--versions", "notes/*=1h"]).await;
     output(to, &["put", "notes/a", "n=1"]).await;
     output(to, &["versions", "create", "notes/a", "one"]).await;
     output(to, &["put", "notes/a", "n=2"]).await;
@@ -130,9 +118,8 @@ async fn versions_and_unversioned_edits_survive_sigkill() {
     output(to, &["put", "notes/a", "last=true"]).await;
     drop(daemon);
 
-    let mut daemon =
-        Process::start_with(dir.path(), address, &["--versions", "notes/=20ms", "--versions-keep", "1"]);
-    daemon.ready().await;
+    let _daemon =
+        Process::start(dir.path(), address, &["--versions", "notes/=20ms", "--versions-keep", "1"]).await;
     let newest = async || json(to, &["versions", "notes/a", "--json"]).await[0].clone();
     until("a periodic version", async || newest().await["reason"] == "periodic").await;
     for (version, content) in [
@@ -153,16 +140,19 @@ async fn run_refuses_bad_settings() {
         (&["--versions-keep", "0"], "1..=1000"),
         (&["--versions", "*=1h"], "need a data directory"),
     ] {
-        let Output { status, stderr, .. } =
-            run("", &[&["run", "--in-memory", "--listen", "127.0.0.1:0"], flags].concat()).await;
-        let stderr = String::from_utf8_lossy(&stderr);
-        assert!(!status.success() && stderr.contains(says), "{flags:?}: {stderr}");
+        let error = program(&["run", "--in-memory", "--listen", "127.0.0.1:0"])
+            .args(flags)
+            .run()
+            .await
+            .result()
+            .unwrap_err();
+        assert!(error.contains(says), "{flags:?}: {error}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_brings_back_the_versions_of_documents_that_are_not_deleted() {
-    let (dir, peer) = start().await;
+    let Server { peer, dir, .. } = Server::start().await;
     let (file, restored) = (dir.path().join("backup"), dir.path().join("restored"));
     let [file, restored] = [&file, &restored].map(|path| path.to_str().unwrap());
     // Together these versions are larger than a chunk of the backup.
@@ -179,8 +169,7 @@ async fn a_backup_brings_back_the_versions_of_documents_that_are_not_deleted() {
     output("", &["restore", file, "--data-dir", restored]).await;
     output("", &["verify", "--data-dir", restored]).await;
 
-    let copy =
-        Peer::start(PeerConfig { data_dir: Some(restored.into()), ..daemon("copy", &[]) }).await.unwrap();
+    let copy = start_in(restored, daemon("copy", &[])).await;
     for doc in [note(), id("notes/b")] {
         assert_eq!(list(&copy, &doc).await, list(&peer, &doc).await);
         assert!(contents(&copy, &doc).await == contents(&peer, &doc).await);

@@ -7,8 +7,8 @@ use serde_json::json;
 use sync_daemon::versions::Reason;
 use sync_daemon::{Peer, PeerOptions, StartError};
 
-use super::{contents, id, list, start, stored, until};
-use crate::common::{daemon, note, put};
+use super::{contents, list, stored};
+use crate::support::{Server, daemon, id, note, put, until};
 
 const OFTEN: Duration = Duration::from_millis(20);
 
@@ -52,7 +52,7 @@ async fn changed_documents_get_versions_and_the_oldest_are_pruned() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn existing_documents_and_the_last_edits_before_a_restart_get_versions() {
-    let (dir, peer) = start().await;
+    let Server { peer, dir, .. } = Server::start().await;
     // More than one page of the feed.
     let names: Vec<_> = (0..300).map(|n| id(&format!("many/{n}"))).collect();
     for doc in &names {

@@ -3,7 +3,7 @@
 use futures_util::future::join_all;
 use serde_json::json;
 
-use super::{JSON, MERGE, Server};
+use crate::support::{JSON, MERGE, Server};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_of_a_known_version_is_not_modified() {

@@ -5,8 +5,7 @@ use sync_daemon::{PeerConfig, PeerOptions};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::{BINARY, JSON, MERGE, PATCH, Server, bearer, daemon};
-use crate::common::within;
+use crate::support::{BINARY, JSON, MERGE, PATCH, Server, bearer, daemon, within, writer};
 
 /// Sends bytes, and returns what arrives next.
 async fn exchange(stream: &mut TcpStream, bytes: &str) -> String {
@@ -58,7 +57,7 @@ async fn each_refusal_names_its_cause() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn released_requests_keep_their_text_errors() {
-    let (server, ada) = (Server::with_keys(PeerOptions::default()).await, bearer("ada"));
+    let (server, ada) = (Server::with_keys(PeerOptions::default()).await, bearer(&writer("ada")));
     for line in ["GET notes/a", "DELETE notes/a", "GET /v1/status"] {
         assert_eq!(server.send(line, &["accept: */*"], "").await.text(), "an access token is required\n");
         let reply = server.send(line, &["accept: Application/JSON"], "").await;
@@ -80,7 +79,7 @@ async fn ordinary_variants_of_a_request_work() {
         201
     );
 
-    let mut stream = TcpStream::connect(server.address()).await.unwrap();
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
     let head = format!(
         "PATCH /v1/doc/notes/a%20%C3%A9 HTTP/1.1\r\nhost: localhost\r\n{MERGE}\r\nexpect: 100-continue\r\n"
     );
@@ -96,7 +95,7 @@ async fn a_large_body_is_refused_before_it_is_sent() {
     let server = Server::start().await;
     for (method, content_type, mib) in [("PUT", JSON, 16), ("POST", BINARY, 64)] {
         for expect in ["", "expect: 100-continue\r\n"] {
-            let mut stream = TcpStream::connect(server.address()).await.unwrap();
+            let mut stream = TcpStream::connect(server.address).await.unwrap();
             let head =
                 format!("{method} /v1/doc/a HTTP/1.1\r\nhost: localhost\r\n{content_type}\r\n{expect}");
             let reply =
@@ -110,7 +109,7 @@ async fn a_large_body_is_refused_before_it_is_sent() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refused_body_does_not_reset_the_connection() {
     let (server, body) = (Server::start().await, " ".repeat((16 << 20) + 1));
-    let mut stream = TcpStream::connect(server.address()).await.unwrap();
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
     let head = format!(
         "PUT /v1/doc/a HTTP/1.1\r\nhost: localhost\r\n{JSON}\r\ncontent-length: {}\r\n\r\n",
         body.len()
@@ -124,12 +123,13 @@ async fn a_refused_body_does_not_reset_the_connection() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_token_that_is_revoked_while_the_body_arrives_writes_nothing() {
     let server = Server::with_keys(PeerOptions::default()).await;
-    let mut stream = TcpStream::connect(server.address()).await.unwrap();
-    let head = format!("PUT /v1/doc/a HTTP/1.1\r\nhost: localhost\r\n{JSON}\r\n{}\r\n", bearer("ada"));
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
+    let head =
+        format!("PUT /v1/doc/a HTTP/1.1\r\nhost: localhost\r\n{JSON}\r\n{}\r\n", bearer(&writer("ada")));
     let reply = exchange(&mut stream, &(head + "expect: 100-continue\r\ncontent-length: 2\r\n\r\n")).await;
     assert!(reply.starts_with("HTTP/1.1 100"), "{reply}");
 
-    let keys: sync_daemon::Keys = super::KEY.parse().unwrap();
+    let keys = crate::support::keys();
     let admin = keys.sign_with(&Default::default(), sync_daemon::Rights::ADMIN).unwrap();
     let headers = [JSON, &format!("authorization: Bearer {admin}")];
     assert!(server.send("POST /v1/revocations", &headers, r#"{"user":"ada"}"#).await.status < 300);

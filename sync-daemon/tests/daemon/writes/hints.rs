@@ -3,7 +3,7 @@
 use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ROOT};
 
-use super::{BINARY, JSON, MERGE, PATCH, Server, yjs_update};
+use crate::support::{BINARY, JSON, MERGE, PATCH, Server, yjs_update};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_update_of_another_library_for_a_doc_is_told_the_right_names() {

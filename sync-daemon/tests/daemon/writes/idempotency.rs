@@ -7,8 +7,10 @@ use serde_json::{Value, json};
 use sync_daemon::{Peer, PeerOptions};
 use tokio::sync::watch;
 
-use super::{JSON, MERGE, PATCH, Reply, Server, bearer, try_send};
-use crate::common::{Process, daemon, free_address, note, pause, url, within};
+use crate::support::{
+    JSON, MERGE, PATCH, Process, Reply, Server, bearer, daemon, free_address, note, pause, try_send, until,
+    url, within, writer,
+};
 
 /// Appends a number to the list `l`, with that number as the key.
 async fn append(to: SocketAddr, n: u64) -> anyhow::Result<Reply> {
@@ -19,7 +21,7 @@ async fn append(to: SocketAddr, n: u64) -> anyhow::Result<Reply> {
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_duplicates_run_once_and_get_the_same_answer() {
     let (stored, in_memory) = (Server::start().await, Peer::start(daemon("in memory", &[])).await.unwrap());
-    for to in [stored.address(), in_memory.local_addr().unwrap()] {
+    for to in [stored.address, in_memory.local_addr().unwrap()] {
         try_send(to, "PUT notes/a", &[JSON], r#"{"l":[]}"#).await.unwrap();
         let replies =
             Vec::from_iter(join_all((0..8).map(|_| append(to, 1))).await.into_iter().map(Result::unwrap));
@@ -32,7 +34,8 @@ async fn concurrent_duplicates_run_once_and_get_the_same_answer() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_belongs_to_one_request_of_one_subject_to_one_document() {
-    let (server, ada, bob) = (Server::with_keys(PeerOptions::default()).await, bearer("ada"), bearer("bob"));
+    let (server, ada, bob) =
+        (Server::with_keys(PeerOptions::default()).await, bearer(&writer("ada")), bearer(&writer("bob")));
     for (line, user, content_type, body, summary) in [
         ("PATCH notes/a", &ada, MERGE, r#"{"a":0}"#, "404 not_found"),
         ("PUT notes/a", &ada, JSON, r#"{"a":1}"#, "201 durable"),
@@ -71,12 +74,7 @@ async fn a_client_that_disconnects_does_not_abort_its_write() {
     assert!(tokio::time::timeout(std::time::Duration::from_millis(300), put()).await.is_err());
     let _other =
         Peer::start(sync_daemon::PeerConfig { listen: Some(other), ..daemon("other", &[]) }).await.unwrap();
-    within("the write", async {
-        while peer.version(&note()).await.unwrap().is_empty() {
-            pause().await;
-        }
-    })
-    .await;
+    until("the write", async || !peer.version(&note()).await.unwrap().is_empty()).await;
     assert_eq!(put().await.unwrap().header("idempotent-replayed"), "true");
 }
 
@@ -88,8 +86,7 @@ async fn retries_across_kills_apply_each_write_once() {
     let (dir, to, other) =
         (tempfile::tempdir().unwrap(), free_address(), Peer::start(daemon("other", &[])).await.unwrap());
     let start = async || {
-        let mut process = Process::start_with(dir.path(), to, &["--peer", &url(&other)]);
-        process.ready().await;
+        let process = Process::start(dir.path(), to, &["--peer", &url(&other)]).await;
         process
     };
     let process = start().await;

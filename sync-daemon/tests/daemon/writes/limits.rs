@@ -1,6 +1,7 @@
 //! What writes count for in quotas, and the limits of one request.
 
 use super::*;
+use crate::support::put;
 
 async fn limited(set: impl FnOnce(&mut Quota)) -> Server {
     let (mut options, mut quota) = (PeerOptions::default(), Quota::new(QuotaScope::Prefix("notes/".into())));
@@ -73,9 +74,9 @@ async fn versions_check_if_match_first() {
 async fn refused_requests_for_versions_count_towards_the_rate() {
     for (line, usual) in [(RESTORE_MISSING, 404), ("POST /v1/versions/notes/a", 409)] {
         let server = limited(|quota| quota.edits_per_second = Some(1)).await;
-        crate::common::put(&server.peer, "n", 1).await;
+        put(&server.peer, "n", 1).await;
         server.peer.create_version(&note(), "taken").await.unwrap();
-        crate::common::put(&server.peer, "n", 2).await;
+        put(&server.peer, "n", 2).await;
         let mut statuses = Vec::new();
         while statuses.len() < 100 && statuses.last().is_none_or(|last| *last == usual) {
             statuses.push(server.send(line, &[JSON], r#"{"name":"taken"}"#).await.status);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use sync_daemon::http;
 
-use super::{JSON, Server};
+use crate::support::{JSON, Server};
 
 /// `?disk=2` was ignored, and `DELETE /v1/doc/NAME?id=draft` deleted the document instead of a version.
 #[tokio::test(flavor = "multi_thread")]

@@ -3,7 +3,7 @@
 use serde_json::json;
 use yrs::{Array, Map, ReadTxn, StateVector, Text, Transact, XmlElementPrelim, XmlFragment};
 
-use super::{BINARY, JSON, Server};
+use crate::support::{BINARY, JSON, Server};
 
 async fn post(server: &Server, doc: &yrs::Doc) {
     let update = doc.transact().encode_state_as_update_v1(&StateVector::default());

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use serde_json::json;
 
 use super::store::Store;
-use crate::support::{JSON, address, eventually, get, merge, send};
+use crate::support::{JSON, address, get, merge, send, until};
 
 /// Acquires a free lease, and returns its fencing number.
 pub(crate) async fn acquire(to: SocketAddr, name: &str, holder: &str, ttl: u32) -> u64 {
@@ -36,7 +36,7 @@ pub(super) async fn a_lease_has_one_holder_and_its_number_only_grows(store: Stor
     let peer = store.restart(peer).await;
     let to = address(&peer);
     let second = acquire(to, "job", "bob", 1).await;
-    eventually("the lease expires", async || get(to, "/v1/lease/job").await.status == 404).await;
+    until("the lease expires", async || get(to, "/v1/lease/job").await.status == 404).await;
     let late = send(to, &format!("PUT /v1/lease/job?fence={second}&ttl=1"), &[], "").await;
     assert_eq!(late.summary(), "409 lease_lost");
     assert_eq!(fenced(to, second).await, "412 fenced");

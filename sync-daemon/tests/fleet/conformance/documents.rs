@@ -7,8 +7,8 @@ use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use serde_json::{Value, json};
 use sync_daemon::{DocQuery, Peer, PeerConfig};
 
-use super::store::{Store, bearer};
-use crate::support::{JSON, address, daemon, get, id, merge, send, within};
+use super::store::Store;
+use crate::support::{JSON, address, bearer, daemon, get, id, merge, send, within, writer};
 
 /// Waits until all that a daemon has of a document is durable.
 pub(crate) async fn durable(peer: &Peer, doc: &str) {
@@ -64,7 +64,7 @@ pub(super) async fn every_kind_survives_restarts_and_eviction(store: Store) {
     peer.shutdown().await;
 
     // With so small a cache, a document is evicted whenever it can be.
-    let peer = store.start_with(PeerConfig { cache_bytes: 1, ..daemon("small") }).await;
+    let peer = store.start_with(PeerConfig { cache_bytes: 1, ..daemon("small", &[]) }).await;
     assert_eq!(inventory(&peer).await, before);
     assert_eq!(peer.status().await.unwrap().in_memory, 0, "listing loads nothing");
     for round in 3..=6 {
@@ -164,7 +164,7 @@ pub(super) async fn a_failed_edit_leaves_nothing(store: Store) {
 pub(super) async fn authors_survive_a_restart(store: Store) {
     for subject in ["ada", "bob"] {
         let peer = store.start_with_keys().await;
-        let (token, body) = (bearer(subject, &["*"]), json!({"by": subject}).to_string());
+        let (token, body) = (bearer(&writer(subject)), json!({"by": subject}).to_string());
         assert!(send(address(&peer), "PUT note", &[JSON, &token], body).await.summary().ends_with("durable"));
         peer.shutdown().await;
     }

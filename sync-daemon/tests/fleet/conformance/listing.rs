@@ -9,8 +9,8 @@ use sync_daemon::http::encode_percent;
 
 use super::documents::durable;
 use super::feed::assert_feed;
-use super::store::{Store, bearer};
-use crate::support::{address, get, id, send};
+use super::store::Store;
+use crate::support::{address, bearer, get, id, send, writer};
 
 type IsExpected = fn(&str) -> bool;
 
@@ -135,12 +135,20 @@ pub(super) async fn pages_have_every_readable_name_once(store: Store) {
     for (readable, query, is_expected) in cases {
         for limit in [1, 5, 1000] {
             let listed =
-                list(address(&peer), &[&bearer("ada", readable)], &format!("{query}&limit={limit}")).await;
+                list(address(&peer), &[&ada_with(readable)], &format!("{query}&limit={limit}")).await;
             assert_eq!(listed, sorted(&names, is_expected), "{readable:?} {query} {limit}");
         }
     }
-    let token = bearer("ada", &["menu", "b/2*"]);
+    let token = ada_with(&["menu", "b/2*"]);
     assert_feed(address(&peer), &[&token], "limit=1", &["created menu", "created b/22"]).await;
     assert_feed(address(&peer), &[&token], "prefix=secret/", &[""; 0]).await;
     peer.shutdown().await;
+}
+
+/// The header with a token for these documents.
+fn ada_with(documents: &[&str]) -> String {
+    bearer(&sync_daemon::Grant {
+        write: documents.iter().map(ToString::to_string).collect(),
+        ..writer("ada")
+    })
 }

@@ -3,10 +3,11 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use sync_daemon::{Grant, Keys, Peer, PeerConfig, Rights};
+use sync_daemon::{Peer, PeerConfig};
 use tempfile::TempDir;
 
-use crate::support::{Fleet, daemon};
+use crate::servers::Fleet;
+use crate::support::{daemon, keys};
 
 pub(crate) enum Store {
     Embedded(TempDir),
@@ -45,12 +46,12 @@ impl Store {
     }
 
     pub(crate) async fn start(&self) -> Peer {
-        self.start_with(daemon("daemon")).await
+        self.start_with(daemon("daemon", &[])).await
     }
 
-    /// Starts a daemon that wants the tokens of [`bearer`].
+    /// Starts a daemon that wants tokens.
     pub(crate) async fn start_with_keys(&self) -> Peer {
-        self.start_with(PeerConfig { keys: Some(keys()), ..daemon("daemon") }).await
+        self.start_with(PeerConfig { keys: Some(keys()), ..daemon("daemon", &[]) }).await
     }
 
     pub(crate) async fn start_with(&self, config: PeerConfig) -> Peer {
@@ -74,19 +75,4 @@ impl Store {
         peer.shutdown().await;
         self.start().await
     }
-}
-
-fn keys() -> Keys {
-    "the signing key of the conformance suite".parse().unwrap()
-}
-
-/// The header with a token of a subject that may read and write these documents.
-pub(crate) fn bearer(subject: &str, documents: &[&str]) -> String {
-    let write = Vec::from_iter(documents.iter().map(|pattern| (*pattern).to_owned()));
-    let grant = Grant { sub: Some(subject.into()), write, ..Grant::default() };
-    format!("authorization: Bearer {}", keys().sign(&grant).unwrap())
-}
-
-pub(crate) fn admin_token() -> String {
-    keys().sign_with(&Grant::default(), Rights::ADMIN).unwrap().to_string()
 }

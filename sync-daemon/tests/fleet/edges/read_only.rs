@@ -2,11 +2,12 @@
 
 use crdt::sync::Interest;
 use serde_json::json;
-use sync_daemon::{Credentials, Grant, Keys, Peer, PeerConfig, PeerError, PeerOptions};
+use sync_daemon::{Credentials, Grant, Peer, PeerConfig, PeerError, PeerOptions};
 use tempfile::TempDir;
 
 use super::{command, create, edge_config};
-use crate::support::{Fleet, JSON, address, app, daemon, eventually, get, id, merge, send, shows, within};
+use crate::servers::Fleet;
+use crate::support::{JSON, address, app, daemon, get, id, merge, new_keys, send, shows, until, within};
 
 async fn follower(config: PeerConfig, mut options: PeerOptions) -> Peer {
     options.read_only = true;
@@ -72,8 +73,7 @@ async fn a_follower_replicates_and_refuses_the_writes_of_clients() {
     assert!(matches!(refused, Err(PeerError::ReadOnly { .. })), "{refused:?}");
     is_refused(&writer).await;
     writer.set_presence(&id("notes/a"), Some(b"here".to_vec())).await.unwrap();
-    eventually("presence is passed on", async || leader.presence(&id("notes/a")).await.unwrap().len() == 1)
-        .await;
+    until("presence is passed on", async || leader.presence(&id("notes/a")).await.unwrap().len() == 1).await;
     assert_eq!(follower.status().await.unwrap().documents, 2);
     for doc in ["notes/a", "notes/b"] {
         assert_eq!(get(at, doc).await.json(), json!({"n": 1}));
@@ -86,7 +86,7 @@ async fn a_follower_replicates_and_refuses_the_writes_of_clients() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_token_lets_a_client_write_to_a_follower() {
-    let keys: Keys = Keys::generate().unwrap().parse().unwrap();
+    let keys = new_keys();
     let token = keys.sign(&Grant { write: vec!["*".into()], daemon: true, ..Grant::default() }).unwrap();
     let (bearer, credentials) = (
         format!("authorization: Bearer {token}"),
@@ -97,7 +97,7 @@ async fn no_token_lets_a_client_write_to_a_follower() {
     let follower = follower(config, PeerOptions::default()).await;
     let (at, url) = (address(&follower), format!("ws://{}", address(&follower)));
     let config =
-        PeerConfig { peers: vec![url.clone()], credentials: credentials.clone(), ..daemon("leader") };
+        PeerConfig { peers: vec![url.clone()], credentials: credentials.clone(), ..daemon("leader", &[]) };
     let leader = Peer::start(config).await.unwrap();
     let written = leader.transact(&id("notes/b"), |tx| tx.put("n", 1)).await.unwrap();
     within("a daemon may write", follower.wait_durable(&id("notes/b"), &written.version)).await.unwrap();
@@ -112,7 +112,7 @@ async fn no_token_lets_a_client_write_to_a_follower() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_can_be_a_follower() {
     let Some(fleet) = Fleet::start() else { return };
-    let (writable, follower) = (fleet.member("a").await, follower(daemon("b"), fleet.options()).await);
+    let (writable, follower) = (fleet.member("a").await, follower(daemon("b", &[]), fleet.options()).await);
     let at = address(&follower);
     create(&writable, "notes/b", json!({"n": 1})).await;
     is_refused(&app(at, Interest::everything()).await).await;

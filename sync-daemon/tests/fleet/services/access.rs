@@ -4,34 +4,29 @@ use std::net::SocketAddr;
 
 use futures_util::StreamExt;
 use serde_json::{Value, json};
-use sync_daemon::{Grant, Keys, Peer, PeerConfig, Quota, QuotaScope, Rights};
+use sync_daemon::{Grant, Peer, PeerConfig, QuotaScope, Rights};
 use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async};
 
 use super::versions::create;
-use crate::support::{Fleet, JSON, Process, Reply, address, daemon, eventually, get, merge, send, within};
+use crate::servers::Fleet;
+use crate::support::{
+    JSON, Process, Reply, address, daemon, get, keys, merge, quota, send, until, within, writer,
+};
 
 type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 
-fn keys() -> Keys {
-    "a secret of at least thirty-two bytes".parse().unwrap()
-}
-
-fn grant(subject: &str) -> Grant {
-    Grant { sub: Some(subject.into()), write: vec!["*".into()], ..Grant::default() }
-}
-
 /// A daemon that checks tokens.
 fn guarded(name: &str) -> PeerConfig {
-    PeerConfig { keys: Some(keys()), ..daemon(name) }
+    PeerConfig { keys: Some(keys()), ..daemon(name, &[]) }
 }
 
 /// Sends a request for a subject. `admin` may operate the daemon.
 async fn send_as(subject: &str, to: SocketAddr, line: &str, body: Value) -> Reply {
     let rights = if subject == "admin" { Rights::ADMIN } else { Rights::default() };
     let authorization =
-        format!("authorization: Bearer {}", keys().sign_with(&grant(subject), rights).unwrap());
+        format!("authorization: Bearer {}", keys().sign_with(&writer(subject), rights).unwrap());
     send(to, line, &[JSON, &authorization], if body.is_null() { String::new() } else { body.to_string() })
         .await
 }
@@ -46,12 +41,6 @@ async fn enter(at: SocketAddr, room: &str) -> Option<Socket> {
     within("the first message", socket.next()).await?.unwrap().is_binary().then_some(socket)
 }
 
-fn quota(scope: QuotaScope, set: impl FnOnce(&mut Quota)) -> Quota {
-    let mut quota = Quota::new(scope);
-    set(&mut quota);
-    quota
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_revocation_reaches_members_edges_and_members_that_start_later() {
     let Some(fleet) = Fleet::start() else { return };
@@ -59,11 +48,11 @@ async fn a_revocation_reaches_members_edges_and_members_that_start_later() {
     let members = [start("a").await, start("b").await];
     let [a, b] = members.each_ref().map(address);
     let mut config = PeerConfig { peers: vec![format!("ws://{b}")], ..guarded("edge") };
-    config.credentials.access_token = Some(keys().sign(&Grant { daemon: true, ..grant("edge") }).unwrap());
+    config.credentials.access_token = Some(keys().sign(&Grant { daemon: true, ..writer("edge") }).unwrap());
     let edge = Peer::start(config).await.unwrap();
     let revoke =
         async |at, user: &str| send_as("admin", at, "POST /v1/revocations", json!({"user": user})).await;
-    let token = keys().sign(&grant("ada")).unwrap();
+    let token = keys().sign(&writer("ada")).unwrap();
     let mut socket = enter(b, &format!("room?access_token={token}")).await.unwrap();
 
     let (ada, bob) = tokio::join!(revoke(a, "ada"), revoke(b, "bob"));
@@ -76,13 +65,13 @@ async fn a_revocation_reaches_members_edges_and_members_that_start_later() {
         }
     };
     assert_eq!(u16::from(close.code), 4501);
-    eventually("the edge knows", async || is_refused("ada", address(&edge)).await).await;
+    until("the edge knows", async || is_refused("ada", address(&edge)).await).await;
 
     assert_eq!(revoke(address(&edge), "eve").await.status, 200);
-    eventually("a member without a link knows", async || is_refused("eve", a).await).await;
+    until("a member without a link knows", async || is_refused("eve", a).await).await;
     assert_eq!(revoke(a, "joe").await.status, 200);
     assert_eq!(send_as("admin", b, "POST /v1/revocations/undo", json!({"user": "joe"})).await.status, 200);
-    eventually("the undo arrives", async || !is_refused("joe", a).await).await;
+    until("the undo arrives", async || !is_refused("joe", a).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -118,22 +107,18 @@ async fn members_share_the_quotas_for_documents_and_bytes() {
     }
     assert_eq!(put("ada", a, "notes/ada", noise(2)).await, 201);
     let counted = "SELECT sum(documents) FROM sync_usage WHERE account IN ('ada', 'teams/x/')";
-    eventually("the database has counted", async || fleet.sql(counted) == "3").await;
+    until("the database has counted", async || fleet.sql(counted) == "3").await;
     let late = start("late").await;
     assert_eq!(put("bob", address(&late), "teams/x/3", json!({"n": 1})).await, 403);
     let refused = send_as("bob", address(&late), "PUT notes/ada", noise(3)).await;
     assert!(refused.text().contains("at most 3000 bytes for the user ada"), "{}", refused.text());
 
     assert_eq!(send_as("bob", a, "DELETE teams/full/2", Value::Null).await.status, 200);
-    eventually("the deletion frees room", async || {
-        put("bob", b, "teams/full/3", json!({"n": 1})).await == 201
-    })
-    .await;
+    until("the deletion frees room", async || put("bob", b, "teams/full/3", json!({"n": 1})).await == 201)
+        .await;
     assert_eq!(send_as("bob", a, "DELETE notes/ada", Value::Null).await.status, 200);
-    eventually("its owner has room", async || {
-        put("ada", address(&late), "notes/next", noise(4)).await == 201
-    })
-    .await;
+    until("its owner has room", async || put("ada", address(&late), "notes/next", noise(4)).await == 201)
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -144,12 +129,12 @@ async fn members_share_the_quotas_for_connections_and_edits() {
         ["--store", &store, "--bus", &bus, "--quota", "yjs/* connections=1", "--quota", "busy/* edits=1"];
     let (mut a, b) = (Process::run(&flags).await, Process::run(&flags).await);
     let _socket = enter(a.address, "room").await.unwrap();
-    eventually("the other member refuses", async || enter(b.address, "room").await.is_none()).await;
+    until("the other member refuses", async || enter(b.address, "room").await.is_none()).await;
 
     // Each member admits one edit a second, so only the edits at the other member can exhaust this one's allowance.
     let put = async |at, n: u32| send(at, "PUT busy/a", &[JSON], json!({"n": n}).to_string()).await.status;
     let mut n = 0;
-    eventually("the other member slows down", async || {
+    until("the other member slows down", async || {
         while put(a.address, n).await != 429 {
             n += 1;
         }
@@ -159,7 +144,6 @@ async fn members_share_the_quotas_for_connections_and_edits() {
     .await;
     assert_eq!(get(b.address, "busy/a").await.status, 200);
 
-    a.child.kill().await.unwrap();
-    eventually("the dead member's connection expires", async || enter(b.address, "room").await.is_some())
-        .await;
+    a.kill();
+    until("the dead member's connection expires", async || enter(b.address, "room").await.is_some()).await;
 }

@@ -7,7 +7,8 @@ use serde_json::json;
 use sync_daemon::fleet::local::Postgres;
 use sync_daemon::{Peer, http};
 
-use crate::support::{Fleet, PATIENCE, address, daemon, get, merge, within};
+use crate::servers::Fleet;
+use crate::support::{PATIENCE, address, daemon, get, merge, within};
 
 /// The changes in a page, and its cursor.
 async fn page(at: SocketAddr, query: &str) -> (Vec<String>, String) {
@@ -62,7 +63,7 @@ async fn cursors_work_at_every_member_until_a_dump_moves_to_a_younger_server() {
     assert!(load.output().unwrap().status.success());
     let mut options = fleet.options();
     (options.store, options.bus) = (Some(younger.url().parse().unwrap()), None);
-    let member = Peer::start_with(daemon("moved"), options).await.unwrap();
+    let member = Peer::start_with(daemon("moved", &[]), options).await.unwrap();
     let moved = address(&member);
     assert_eq!(get(moved, &format!("/v1/changes?cursor={cursor}")).await.summary(), "410 unknown_cursor");
     let (changes, cursor) = page(moved, "").await;

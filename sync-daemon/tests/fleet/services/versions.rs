@@ -7,7 +7,8 @@ use futures_util::future::join_all;
 use serde_json::{Value, json};
 use sync_daemon::Peer;
 
-use crate::support::{Fleet, JSON, address, daemon, eventually, get, merge, send, shows};
+use crate::servers::Fleet;
+use crate::support::{JSON, address, daemon, get, merge, send, shows, until};
 
 pub(super) async fn create(at: SocketAddr, doc: &str, name: &str) -> u16 {
     send(at, &format!("POST /v1/versions/{doc}"), &[JSON], json!({"name": name}).to_string()).await.status
@@ -22,7 +23,7 @@ async fn members_share_versions_without_losing_any() {
     let Some(fleet) = Fleet::start() else { return };
     let mut options = fleet.options();
     options.versions.intervals.insert("auto/".into(), Duration::from_millis(200));
-    let start = async |name| Peer::start_with(daemon(name), options.clone()).await.unwrap();
+    let start = async |name| Peer::start_with(daemon(name, &[]), options.clone()).await.unwrap();
     let members = [start("a").await, start("b").await];
     let [a, b] = members.each_ref().map(address);
 
@@ -50,13 +51,13 @@ async fn members_share_versions_without_losing_any() {
     assert_eq!(before.json(), json!({"n": 2}));
 
     merge(b, "auto/x", json!({"n": 1})).await;
-    eventually("a periodic version", async || list(a, "auto/x").await.len() == 1).await;
+    until("a periodic version", async || list(a, "auto/x").await.len() == 1).await;
     members[0].shutdown().await;
     merge(b, "auto/x", json!({"n": 2})).await;
-    eventually("the other member saves the next", async || list(b, "auto/x").await.len() == 2).await;
+    until("the other member saves the next", async || list(b, "auto/x").await.len() == 2).await;
 
     assert_eq!(send(b, "DELETE plan", &[], "").await.status, 200);
     assert_eq!(create(b, "plan", "late").await, 410);
     let records = "SELECT count(*) FROM sync_records WHERE key LIKE '\\x02'::bytea || '_plan%'";
-    eventually("the versions are removed", async || fleet.sql(records) == "0").await;
+    until("the versions are removed", async || fleet.sql(records) == "0").await;
 }

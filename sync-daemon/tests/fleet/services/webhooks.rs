@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::support::{Fleet, Process, address, eventually, get, merge};
+use crate::servers::Fleet;
+use crate::support::{Process, address, get, merge, until};
 
 /// The `data` of each request that an endpoint has received.
 #[derive(Clone, Default)]
@@ -42,7 +43,7 @@ impl Received {
 
     async fn wait_for(&self, doc: &str, content: Value) {
         let is_it = |data: &Value| data["doc"] == doc && data["content"] == content;
-        eventually(&format!("{doc} is delivered"), async || self.0.lock().unwrap().iter().any(is_it)).await;
+        until(&format!("{doc} is delivered"), async || self.0.lock().unwrap().iter().any(is_it)).await;
     }
 }
 
@@ -70,27 +71,25 @@ async fn one_member_sends_a_webhook_through_a_kill_and_an_outage() {
     assert_eq!(["existing", "early", "a", "b"].map(|doc| received.count(doc)), [0, 1, 1, 1]);
     let has_no_backlog =
         |line: &str| line.starts_with("sync_daemon_webhook_backlog_documents") && line.ends_with(" 0");
-    eventually("no backlog", async || {
-        get(first.address, "/metrics").await.text().lines().any(has_no_backlog)
-    })
-    .await;
+    until("no backlog", async || get(first.address, "/metrics").await.text().lines().any(has_no_backlog))
+        .await;
 
-    first.child.kill().await.unwrap();
+    first.kill();
     write("a", 2).await;
     received.wait_for("a", json!({"n": 2})).await;
 
     write("b", 2).await;
     fleet.postgres.crash().unwrap();
-    eventually("not ready", async || get(second.address, "/readyz").await.status == 503).await;
+    until("not ready", async || get(second.address, "/readyz").await.status == 503).await;
     fleet.postgres.start().unwrap();
     received.wait_for("b", json!({"n": 2})).await;
-    eventually("ready", async || get(address(&writer), "/readyz").await.status == 200).await;
+    until("ready", async || get(address(&writer), "/readyz").await.status == 200).await;
     write("a", 3).await;
     received.wait_for("a", json!({"n": 3})).await;
     assert_eq!(received.count("existing"), 0);
 
     second.signal("TERM");
-    assert!(second.child.wait().await.unwrap().success());
+    assert_eq!(second.exit_code().await, Some(0));
     let expiry = "SELECT encode(substr(value, 9, 8), 'hex') FROM sync_records WHERE key LIKE '\\x04'::bytea || 'webhook/%'";
     assert_eq!(fleet.sql(expiry), "0".repeat(16), "the lease is released");
 }

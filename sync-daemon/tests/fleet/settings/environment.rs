@@ -2,13 +2,13 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use super::process::Logged;
 use super::security::{PASSWORD, secure_postgres};
-use crate::support::has_servers;
+use crate::servers::has_servers;
+use crate::support::Process;
 
 /// The start must succeed if `cause` is empty, and otherwise fail with these words.
 async fn check(store: &str, variables: &[(&str, &str)], cause: &str) {
-    match Logged::run(&["--store", store], variables).await {
+    match Process::try_run(&["--store", store], variables).await {
         Ok(_) => assert_eq!(cause, "", "{store} and {variables:?} were accepted"),
         Err(log) => assert!(!cause.is_empty() && log.contains(cause), "{store} and {variables:?}: {log}"),
     }
@@ -36,7 +36,7 @@ async fn variables_supply_what_the_url_leaves_out_or_are_refused() {
         ("PGAPPNAME", "named"),
         ("PGCONNECT_TIMEOUT", "30"),
     ];
-    let daemon = Logged::run(&["--store", "postgres://"], &everything).await.unwrap();
+    let daemon = Process::try_run(&["--store", "postgres://"], &everything).await.unwrap();
     let sessions = "SELECT DISTINCT usename, version FROM pg_stat_activity JOIN pg_stat_ssl USING (pid)";
     assert_eq!(
         postgres.sql(&format!("{sessions} WHERE application_name = 'named'")).unwrap(),

@@ -9,9 +9,9 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
-use super::process::{Frozen, Logged};
 use super::{Pooler, member_at};
-use crate::support::{Fleet, address, eventually, get, merge, send};
+use crate::servers::{Fleet, Frozen};
+use crate::support::{Process, address, get, merge, send, until};
 
 const WAITING: &str = "FROM pg_stat_activity WHERE wait_event_type = 'Lock'";
 
@@ -21,13 +21,13 @@ fn count(fleet: &Fleet, rows: &str) -> usize {
 
 /// Locks the table of leases until the session is dropped. A member has to be running.
 async fn lock_leases(fleet: &Fleet) -> Child {
-    eventually("the member has taken its own lease", async || count(fleet, "FROM sync_records") > 0).await;
+    until("the member has taken its own lease", async || count(fleet, "FROM sync_records") > 0).await;
     let mut psql = Command::from(fleet.postgres.command("psql").unwrap());
     psql.args(["-Xq", "-d", &fleet.postgres.url()]).stdin(Stdio::piped()).kill_on_drop(true);
     let mut session = psql.spawn().unwrap();
     session.stdin.as_mut().unwrap().write_all(b"BEGIN; LOCK TABLE sync_records;\n").await.unwrap();
     let locks = "FROM pg_locks WHERE relation = 'sync_records'::regclass AND mode = 'AccessExclusiveLock' AND granted";
-    eventually("the table is locked", async || count(fleet, locks) == 1).await;
+    until("the table is locked", async || count(fleet, locks) == 1).await;
     session
 }
 
@@ -39,7 +39,7 @@ async fn blocked_clients(fleet: &Fleet, member: SocketAddr) -> Vec<TcpStream> {
         client.write_all(b"GET /v1/lease/a HTTP/1.1\r\nHost: localhost\r\n\r\n").await.unwrap();
         clients.push(client);
     }
-    eventually("the statements wait", async || count(fleet, WAITING) >= 3).await;
+    until("the statements wait", async || count(fleet, WAITING) >= 3).await;
     clients
 }
 
@@ -52,7 +52,7 @@ async fn an_abandoned_statement_is_cancelled_at_the_server() {
         let member = member_at(&fleet, &store).await.unwrap();
         let lock = lock_leases(&fleet).await;
         drop(blocked_clients(&fleet, address(&member)).await);
-        eventually("the statements have ended", async || count(&fleet, WAITING) == 0).await;
+        until("the statements have ended", async || count(&fleet, WAITING) == 0).await;
         drop(lock);
         assert_eq!(get(address(&member), "/v1/lease/a").await.status, 404);
         member.shutdown().await;
@@ -70,10 +70,10 @@ async fn an_abandoned_statement_keeps_its_place_until_it_has_ended() {
     // A stopped process does not act on a cancellation.
     let frozen = Frozen::new(fleet.sql(&format!("SELECT pid {WAITING}")).lines().map(str::to_owned));
     drop(clients);
-    eventually("no place is left for other statements", async || readiness().await == 503).await;
+    until("no place is left for other statements", async || readiness().await == 503).await;
     assert!(count(&fleet, "FROM pg_stat_activity WHERE application_name = 'sync-daemon'") <= 4);
     drop(frozen);
-    eventually("the places are free again", async || readiness().await == 200).await;
+    until("the places are free again", async || readiness().await == 200).await;
 }
 
 /// A connection that the server refused counted as an outage, although the member had others.
@@ -82,7 +82,7 @@ async fn a_member_makes_do_with_fewer_connections_than_its_pool_has() {
     let Some(fleet) = Fleet::start() else { return };
     fleet.sql("CREATE USER app CONNECTION LIMIT 2; GRANT ALL ON SCHEMA public TO app");
     let (store, bus) = (fleet.postgres.url().replace("sync@", "app@"), fleet.redis.url());
-    let member = Logged::run(&["--store", &store, "--bus", &bus], &[]).await.unwrap();
+    let member = Process::try_run(&["--store", &store, "--bus", &bus], &[]).await.unwrap();
     let to = member.address;
     let work = |worker: usize| async move {
         for round in 0..5 {
@@ -94,7 +94,7 @@ async fn a_member_makes_do_with_fewer_connections_than_its_pool_has() {
         }
     };
     join_all((0..16).map(work)).await;
-    let log = member.output();
+    let log = member.log();
     assert!(log.contains("fewer connections than pool_size") && !log.contains("is unavailable"), "{log}");
 }
 
@@ -123,7 +123,7 @@ async fn leases_work_whatever_the_default_isolation_level_is() {
     race_for_leases([address(&members[0]), address(&members[1])], "direct").await;
     // A restore looks for this, to refuse a database that is in use.
     let polls = r"FROM pg_stat_activity WHERE state = 'idle' AND query ~ 'sync_(horizon|now|swap|commit)\('";
-    eventually("the members are recognized", async || count(&fleet, polls) > 0).await;
+    until("the members are recognized", async || count(&fleet, polls) > 0).await;
     join_all(members.iter().map(|member| member.shutdown())).await;
 
     // The members keep their connections to the pooler while it gets sessions with another default.

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use serde_json::json;
 use sync_daemon::fleet::local::{Postgres, Redis};
-use sync_daemon::{Credentials, Peer, PeerConfig, PeerOptions, free_address};
+use sync_daemon::{Credentials, Peer, PeerConfig, PeerOptions};
 
-use super::process::Logged;
 use crate::bus::Pair;
-use crate::support::{address, daemon, get, has_servers, merge, send};
+use crate::servers::has_servers;
+use crate::support::{Process, address, daemon, free_address, get, merge, send};
 
 pub(super) const PASSWORD: &str = "hunter2/@:%?=é";
 const ENCODED: &str = "hunter2%2F%40%3A%25%3F%3D%C3%A9";
@@ -44,7 +44,7 @@ fn certify(dir: &Path) {
 /// A database whose user `app` needs TLS and a password, whose user `plain` must not use TLS, and whose user
 /// `certified` needs a certificate.
 pub(super) fn secure_postgres() -> Postgres {
-    let mut postgres = Postgres::new().unwrap();
+    let mut postgres = crate::servers::postgres();
     let users = format!(
         "CREATE USER app PASSWORD '{PASSWORD}'; CREATE USER plain IN ROLE app; CREATE USER certified IN ROLE app"
     );
@@ -65,7 +65,7 @@ pub(super) fn secure_postgres() -> Postgres {
 
 /// A bus and its TLS port. Its user `sync` has the permissions that the manual lists, and `mute` has no channels.
 fn secure_redis(certificates: &Path) -> (Redis, u16) {
-    let (port, dir) = (free_address().unwrap().port(), certificates.display());
+    let (port, dir) = (free_address().port(), certificates.display());
     let options = format!(
         "--tls-port {port} --tls-cert-file {dir}/server.crt --tls-key-file {dir}/server.key --tls-auth-clients no"
     );
@@ -80,7 +80,7 @@ async fn start(store: &str, bus: &str, authority: Option<&Path>) -> Result<Peer,
     let mut options = PeerOptions::default();
     (options.store, options.bus) = (Some(store.parse().unwrap()), Some(bus.parse().unwrap()));
     let credentials = Credentials { authority: authority.map(Path::to_owned), access_token: None };
-    Peer::start_with(PeerConfig { credentials, ..daemon("member") }, options)
+    Peer::start_with(PeerConfig { credentials, ..daemon("member", &[]) }, options)
         .await
         .map_err(|error| error.to_string())
 }
@@ -153,14 +153,14 @@ async fn passwords_and_certificates_are_checked_and_no_password_is_shown() {
     };
     write(&store);
     let traced =
-        Logged::run(&["--config", config.to_str().unwrap(), "--log-level=trace"], &[]).await.unwrap();
+        Process::try_run(&["--config", config.to_str().unwrap(), "--log-level=trace"], &[]).await.unwrap();
     let (member, docs) = (start(&store, &bus, Some(&ca)).await.unwrap(), ["notes/a".to_owned()]);
     Pair::new([traced.address, address(&member)], &docs).await.hears(&docs).await;
     assert_eq!(merge(traced.address, "notes/a", json!({"n": 1})).await, "201 durable");
     write(&store.replace("hunter2", "hunter3"));
     let reload = send(traced.address, "POST /v1/reload", &[], "").await;
     assert_eq!(reload.json()["needs_restart"], json!(["store changed"]));
-    let mut shown = traced.output();
+    let mut shown = traced.log();
     assert!(shown.contains(&format!("storage     postgres://app:***@127.0.0.1:{port}/postgres?")), "{shown}");
     assert!(shown.contains(&format!("bus         rediss://sync:***@127.0.0.1:{tls_port}")));
     for path in ["/v1/status", "/metrics", "/readyz"] {
@@ -170,8 +170,8 @@ async fn passwords_and_certificates_are_checked_and_no_password_is_shown() {
     }
 
     let flags = ["--store", &by_ip.replace(&format!(":{ENCODED}"), ""), "--log-level=trace"];
-    shown += &Logged::run(&flags, &[("PGPASSWORD", PASSWORD)]).await.unwrap().output();
-    shown += &Logged::run(&flags, &[("PGPASSWORD", "hunter3")]).await.unwrap_err();
+    shown += &Process::try_run(&flags, &[("PGPASSWORD", PASSWORD)]).await.unwrap().log();
+    shown += &Process::try_run(&flags, &[("PGPASSWORD", "hunter3")]).await.unwrap_err();
     shown += &format!("{member:?}");
     // `Debug` prints bytes as numbers.
     for form in ["hunter", "104, 117, 110, 116, 101, 114", "68756e746572"] {
@@ -182,7 +182,7 @@ async fn passwords_and_certificates_are_checked_and_no_password_is_shown() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_logs_in_with_certificates_and_picks_up_renewed_ones() {
     let Some(postgres) = has_servers().then(secure_postgres) else { return };
-    let (data_dir, tls_port) = (postgres.data_dir(), free_address().unwrap().port());
+    let (data_dir, tls_port) = (postgres.data_dir(), free_address().port());
     let dir = data_dir.display();
     let options = format!(
         "--tls-port {tls_port} --tls-cert-file {dir}/server.crt --tls-key-file {dir}/server.key --tls-ca-cert-file {dir}/ca.pem"

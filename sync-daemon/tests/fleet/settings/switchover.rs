@@ -8,25 +8,25 @@ use sync_daemon::{Peer, StartError};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::bus::Pair;
-use crate::support::{Fleet, address, daemon, eventually};
+use crate::servers::Fleet;
+use crate::support::{address, daemon, until};
 
 async fn member(fleet: &Fleet, bus: &str) -> Result<Peer, StartError> {
     let mut options = fleet.options();
     options.bus = Some(bus.parse().unwrap());
-    Peer::start_with(daemon("member"), options).await
+    Peer::start_with(daemon("member", &[]), options).await
 }
 
 async fn replica_of(primary: &Redis) -> Redis {
     primary.demand("CONFIG SET repl-diskless-sync-delay 0").unwrap();
     let replica = Redis::with(&["--replicaof", "127.0.0.1", &primary.port().to_string()]).unwrap();
-    eventually("the replica is in sync", async || replica.command("ROLE").unwrap().contains("connected"))
-        .await;
+    until("the replica is in sync", async || replica.command("ROLE").unwrap().contains("connected")).await;
     replica
 }
 
 /// Waits until both members listen for the document `a` on this server.
 async fn carries(server: &Redis) {
-    eventually("both members have subscribed", async || {
+    until("both members have subscribed", async || {
         let channels = server.command("PUBSUB CHANNELS *:doc:a").unwrap();
         let Some(channel) = channels.lines().find(|line| line.ends_with(":doc:a")) else { return false };
         server.command(&format!("PUBSUB NUMSUB {channel}")).unwrap().ends_with(":2")
@@ -98,7 +98,7 @@ async fn members_follow_the_sentinel_that_knows_of_the_latest_failover() {
 
     // The old primary is cut off from the sentinel, and so goes on as if it were the primary.
     old.demand("ACL SETUSER default -replicaof -slaveof").unwrap();
-    eventually("a failover starts", async || leader.demand("SENTINEL FAILOVER main").is_ok()).await;
+    until("a failover starts", async || leader.demand("SENTINEL FAILOVER main").is_ok()).await;
     carries(&new).await;
     pair.hears(&docs).await;
 
