@@ -5,10 +5,7 @@ use crdt::{Applied, ApplyError, Delta, Doc, ReplicaId, Replicated, Span, Version
 use proptest::prelude::*;
 
 use crate::patches::Editor;
-
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
+use crate::support::id;
 
 fn reader() -> Doc {
     Doc::new(id(1 << 20))

@@ -5,12 +5,10 @@ use std::sync::mpsc;
 
 use crdt::doc::{Conflict, Rule, Scalar, Tx, Value};
 use crdt::tree::{NodeId, Position};
-use crdt::{Doc, ReplicaId, Replicated};
+use crdt::{Doc, Replicated};
 use proptest::prelude::*;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
+use crate::support::id;
 
 /// What a document tells while it takes in what another has.
 fn merge(to: &mut Doc, from: &Doc) -> Vec<Conflict> {

@@ -4,9 +4,7 @@
 use crdt::doc::{Tx, UndoManager, UndoOptions};
 use crdt::{Doc, ReplicaId, Replicated};
 
-fn id(n: u128) -> ReplicaId {
-    ReplicaId::from_u128(n + 1)
-}
+use crate::support::id;
 
 /// Two with the same beginning.
 fn two(begin: impl FnOnce(&mut Tx<'_>)) -> [Doc; 2] {

@@ -5,9 +5,7 @@ use crdt::text::{Side, TextPatch};
 use crdt::{ApplyError, Delta, Doc, ReplicaId, Replicated, VersionVector};
 use proptest::prelude::*;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
+use crate::support::{id, sync};
 
 const CHARS: [&str; 6] = ["a", "bc", "é", "👋x", "\n", "defghij"];
 
@@ -268,11 +266,6 @@ proptest! {
             prop_assert!(Doc::load(&saved, id(9)).is_err());
         }
     }
-}
-
-fn sync(a: &mut Doc, b: &mut Doc) {
-    b.apply(&a.delta_since(b.version())).unwrap();
-    a.apply(&b.delta_since(a.version())).unwrap();
 }
 
 /// What two people type at one place at once must not be mixed, whichever way each of them types.

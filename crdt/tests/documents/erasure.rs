@@ -2,14 +2,12 @@
 
 use crdt::doc::{Expand, UndoManager, UndoOptions};
 use crdt::text::Side;
-use crdt::{ApplyError, Doc, ReplicaId, Replicated, VersionVector};
+use crdt::{ApplyError, Doc, Replicated, VersionVector};
 use proptest::prelude::*;
 
-const ERASED: char = '\u{1a}';
+use crate::support::id;
 
-fn id(n: u128) -> ReplicaId {
-    ReplicaId::from_u128(n)
-}
+const ERASED: char = '\u{1a}';
 
 fn text(doc: &Doc) -> String {
     doc.text("t").map(ToString::to_string).unwrap_or_default()

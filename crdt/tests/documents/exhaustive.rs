@@ -13,9 +13,7 @@ use crdt::tree::Position;
 use crdt::{ApplyError, Doc, Dot, ReplicaId, Replicated, Span, VersionVector, strategy};
 use proptest::prelude::*;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
+use crate::support::{id, pull};
 
 /// All that a document shows, marks and what lost included.
 fn shown(doc: &Doc) -> String {
@@ -24,10 +22,6 @@ fn shown(doc: &Doc) -> String {
         doc.conflicts(),
         doc.to_delta("note").map_or(String::new(), |delta| delta.to_string())
     )
-}
-
-fn take(to: &mut Doc, from: &Doc) {
-    to.apply(&from.delta_since(to.version())).unwrap();
 }
 
 type Edit = (String, Box<dyn Fn(&mut Tx<'_>)>);
@@ -191,10 +185,10 @@ fn pairs_commute(part: usize, of: usize) {
                 continue;
             }
             let (mut ab, mut ba, mut third) = (left.clone(), right.clone(), base.clone());
-            take(&mut ab, right);
-            take(&mut ba, left);
-            take(&mut third, right);
-            take(&mut third, left);
+            pull(&mut ab, right);
+            pull(&mut ba, left);
+            pull(&mut third, right);
+            pull(&mut third, left);
             let expected = shown(&ab);
             assert_eq!(shown(&ba), expected, "{first} beside {second}");
             assert_eq!(shown(&third), expected, "{first} beside {second}, at a third");
@@ -213,7 +207,7 @@ fn every_history_of_a_text(steps: usize) -> usize {
             let mut texts = BTreeSet::new();
             for order in [[0, 1, 2], [2, 1, 0], [1, 0, 2]] {
                 let mut all = Doc::new(id(9));
-                order.iter().for_each(|n| take(&mut all, &docs[*n]));
+                order.iter().for_each(|n| pull(&mut all, &docs[*n]));
                 texts.insert(all.text("t").unwrap().to_string());
             }
             assert_eq!(texts.len(), 1, "{docs:#?}");
@@ -234,7 +228,7 @@ fn every_history_of_a_text(steps: usize) -> usize {
                 go(&|doc| doc.transact(0, |tx| tx.text("t").delete(at..at + 1)));
             }
             for from in (0..3).filter(|from| *from != n && docs[*from].version() != docs[n].version()) {
-                go(&|doc| take(doc, &docs[from]));
+                go(&|doc| pull(doc, &docs[from]));
             }
         }
     }
@@ -324,7 +318,7 @@ proptest! {
                 let lacks = all[n].delta_since(all[1 - n].seen().version());
                 all[1 - n].apply(&lacks);
                 let from = docs[n].clone();
-                take(&mut docs[1 - n], &from);
+                pull(&mut docs[1 - n], &from);
             }
             for (replica, doc) in all.iter().zip(&docs) {
                 let again: Replica<OrMap<u8, AwSet<u8>>> = Replica::load(&replica.save(), id(5)).unwrap();

@@ -5,13 +5,7 @@ use crdt::sync::{Config, DocId, Input, Kind, LinkId, Node, Output, Role};
 use crdt::{ApplyError, Delta, Doc, Dot, ReplicaId, Replicated, Span, VersionVector};
 use proptest::prelude::*;
 
-fn doc(n: u128) -> Doc {
-    Doc::new(ReplicaId::from_u128(n))
-}
-
-fn pull(to: &mut Doc, from: &Doc) {
-    to.apply(&from.delta_since(to.version())).unwrap();
-}
+use crate::support::{doc, id, pull};
 
 /// A document that is long enough to travel as a snapshot.
 fn original() -> Doc {
@@ -26,7 +20,7 @@ fn original() -> Doc {
 /// The delta of an edit of `original` that claims to build on nothing. Its author sorts first, so a file would store the edit
 /// before the characters that it names.
 fn forged(original: &Doc, edit: impl FnOnce(&mut Tx<'_>)) -> Delta {
-    let mut forger = original.fork(ReplicaId::from_u128(1));
+    let mut forger = original.fork(id(1));
     forger.transact(0, edit);
     let mut delta = forger.delta_since(original.version());
     // One event with parents, the first, has one parent: a replica, and an event whose number takes two bytes.
@@ -50,7 +44,7 @@ fn an_edit_that_hides_its_dependency_is_refused() {
         |tx| tx.list("items").push(2),
     ];
     for edit in edits {
-        for mut victim in [original(), Doc::load(&original().save(), ReplicaId::from_u128(6)).unwrap()] {
+        for mut victim in [original(), Doc::load(&original().save(), id(6)).unwrap()] {
             let (delta, before) = (forged(&victim, edit), victim.save());
             let error = victim.apply(&delta).unwrap_err();
             assert!(error.to_string().contains("claims not to have seen"), "{error}");
@@ -62,7 +56,7 @@ fn an_edit_that_hides_its_dependency_is_refused() {
 #[test]
 fn an_edit_that_names_an_earlier_event_as_its_dependency_is_refused() {
     let mut victim = original();
-    let mut forger = victim.fork(ReplicaId::from_u128(1));
+    let mut forger = victim.fork(id(1));
     forger.transact(0, |tx| tx.text("note").delete(200..210));
     let honest = forger.delta_since(victim.version());
     let claiming = |seq: u8| {
@@ -80,7 +74,7 @@ fn a_forged_edit_that_an_earlier_release_stored_still_opens() {
     let (mut file, version) = (stored.save_since(&VersionVector::new()), stored.version().clone());
     stored.apply_stored(&forged(&stored, |tx| tx.text("note").insert(3, "x"))).unwrap();
     file.extend(stored.save_since(&version));
-    let loaded = Doc::load_pieces(&file, ReplicaId::from_u128(6)).unwrap();
+    let loaded = Doc::load_pieces(&file, id(6)).unwrap();
     assert!(loaded.doc.text("note").unwrap().to_string().starts_with("helxlo "));
 }
 
@@ -91,8 +85,7 @@ fn a_daemon_refuses_a_snapshot_that_contains_a_forged_edit() {
     let (note, link): (DocId, _) = ("note".parse().unwrap(), LinkId(1));
     for aside_bytes in [0, usize::MAX] {
         let [mut sender, mut daemon] = [8, 9].map(|n| {
-            let config =
-                Config { aside_bytes, ..Config::new(ReplicaId::from_u128(n), "a node", Role::Daemon) };
+            let config = Config { aside_bytes, ..Config::new(id(n), "a node", Role::Daemon) };
             Node::<AnyDoc>::new(config, 0)
         });
         sender.load(note.clone(), AnyDoc::Doc(infected.clone()));
@@ -168,7 +161,7 @@ proptest! {
         docs.iter_mut().for_each(|doc| all.iter().for_each(|other| pull(doc, other)));
         for merged in &docs {
             prop_assert_eq!(characters(merged), characters(&docs[0]));
-            let loaded = Doc::load(&merged.save(), ReplicaId::from_u128(99))?;
+            let loaded = Doc::load(&merged.save(), id(0, 99))?;
             prop_assert_eq!(characters(&loaded), characters(merged));
             doc(98).verify(&merged.delta_since(&VersionVector::new()))?;
         }
@@ -178,7 +171,7 @@ proptest! {
     fn honest_deltas_and_snapshots_are_accepted(
         steps in prop::collection::vec((0..5usize, 0..5usize, 0..9u8, any::<prop::sample::Index>()), 0..80),
     ) {
-        let mut docs: Vec<Doc> = (10..15).map(|n| original().fork(ReplicaId::from_u128(n))).collect();
+        let mut docs: Vec<Doc> = (10..15).map(|n| original().fork(id(n))).collect();
         for (n, (at, from, what, place)) in (100..).zip(steps) {
             let name = if from == 0 { "other" } else { "note" };
             let len = docs[at].text(name).map_or(0, |text| text.len());
@@ -187,7 +180,7 @@ proptest! {
                 0 | 1 => docs[at].transact(0, |tx| tx.text(name).insert(pos, "abc")),
                 2 => docs[at].transact(0, |tx| tx.text(name).delete(pos..len.min(pos + 5))),
                 3 => docs[at].transact(0, |tx| tx.list("items").push(1)),
-                4 => docs[at] = Doc::load(&docs[at].save(), ReplicaId::from_u128(n))?,
+                4 => docs[at] = Doc::load(&docs[at].save(), id(n))?,
                 5 if from == 0 => {
                     let all = docs.clone();
                     docs.iter_mut().for_each(|doc| all.iter().for_each(|other| pull(doc, other)));

@@ -4,12 +4,10 @@ use crdt::doc::{Expand, Rescued, RescuedEdit, UndoManager, UndoOptions};
 use crdt::matrix::MatrixClock;
 use crdt::text::Side;
 use crdt::tree::Position;
-use crdt::{ApplyError, Delta, Doc, ReplicaId, Replicated, VersionVector};
+use crdt::{ApplyError, Delta, Doc, Replicated, VersionVector};
 use proptest::prelude::*;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
+use crate::support::{id, sync};
 
 /// Texts, deep and flat; lists, trees, maps, sets, counters, registers, flags.
 fn edit(doc: &mut Doc, now: u64, kind: u8, a: u8, b: u8) {
@@ -542,11 +540,6 @@ fn between_forgotten_neighbours_all_come_into_one_order() {
         let never = play(&[]);
         [&[0][..], &[1], &[2], &[0, 1], &[1, 2], &[0, 1, 2]].iter().for_each(|f| assert_eq!(play(f), never));
     }
-}
-
-fn sync(a: &mut Doc, b: &mut Doc) {
-    a.apply(&b.delta_since(a.version())).unwrap();
-    b.apply(&a.delta_since(b.version())).unwrap();
 }
 
 /// What a removal left of a moved element went with the mark of that removal, and who dropped the mark still showed the element.

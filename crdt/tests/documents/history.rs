@@ -7,9 +7,7 @@ use crdt::text::Side;
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use proptest::prelude::*;
 
-fn id(n: u128) -> ReplicaId {
-    ReplicaId::from_u128(n + 1)
-}
+use crate::support::{id, sync};
 
 fn edit(doc: &mut Doc, now: u64, kind: u8, a: u8, b: u8) {
     doc.transact(now, |tx| match kind {
@@ -25,11 +23,6 @@ fn edit(doc: &mut Doc, now: u64, kind: u8, a: u8, b: u8) {
         10 => tx.rw_set("admins").remove(i64::from(b % 3)),
         _ => tx.log("events").append(i64::from(b)),
     });
-}
-
-fn sync(a: &mut Doc, b: &mut Doc) {
-    a.apply(&b.delta_since(a.version())).unwrap();
-    b.apply(&a.delta_since(b.version())).unwrap();
 }
 
 proptest! {

@@ -1,12 +1,10 @@
 //! A file that grows piece by piece: torn or damaged anywhere, it gives what was whole, and says so.
 
 use crdt::codec::DecodeError;
-use crdt::{ApplyError, Doc, ReplicaId, Replicated, VersionVector};
+use crdt::{ApplyError, Doc, Replicated, VersionVector};
 use proptest::prelude::*;
 
-fn id(n: u128) -> ReplicaId {
-    ReplicaId::from_u128(n)
-}
+use crate::support::id;
 
 /// A file, where each piece ends, and the document as it was then.
 fn written(edits: &[u8]) -> (Vec<u8>, Vec<(usize, Doc)>) {
@@ -85,7 +83,7 @@ fn what_is_something_else_is_refused() {
 /// A disk may have written the first block of a piece and nothing of the next.
 #[test]
 fn a_piece_of_which_only_the_first_bytes_came_is_torn() {
-    let mut doc = Doc::new(ReplicaId::from_u128(1));
+    let mut doc = Doc::new(id(1));
     doc.transact(0, |tx| tx.put("x", 1));
     let (mut file, saved) = (doc.save_since(&Default::default()), doc.version().clone());
     doc.transact(1, |tx| tx.put("x", 2));
@@ -94,7 +92,7 @@ fn a_piece_of_which_only_the_first_bytes_came_is_torn() {
         let whole = file.len();
         file.extend(&piece[..kept]);
         file.resize(whole + piece.len(), 0);
-        let loaded = Doc::load_pieces(&file, ReplicaId::from_u128(2)).unwrap();
+        let loaded = Doc::load_pieces(&file, id(2)).unwrap();
         assert_eq!((loaded.pieces, loaded.len), (1, whole), "{kept}");
         file.truncate(whole);
     }
@@ -109,8 +107,8 @@ fn what_a_delta_claims_is_not_allocated() {
         body.u8(4 | 16 | 32); // a whole document, packed
         body.u64(claimed);
         body.bytes(&packed);
-        let spans = vec![crdt::Span { replica: ReplicaId::from_u128(7), after: 0, to: 1 }];
+        let spans = vec![crdt::Span { replica: id(7), after: 0, to: 1 }];
         let delta = crdt::Delta { spans, others: vec![], body: body.into_body() };
-        assert!(Doc::new(ReplicaId::from_u128(1)).apply(&delta).is_err());
+        assert!(Doc::new(id(1)).apply(&delta).is_err());
     }
 }

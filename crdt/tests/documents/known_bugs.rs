@@ -47,20 +47,14 @@ use crdt::strategy;
 use crdt::testkit::Model;
 use crdt::traits::StateCrdt;
 use crdt::tree::Position;
-use crdt::{ApplyError, Delta, Doc, Dot, Hlc, ReplicaId, Replicated, Span, VersionVector};
+use crdt::{ApplyError, Delta, Doc, Dot, Hlc, Replicated, Span, VersionVector};
 use proptest::prelude::*;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
+use crate::support::{id, whole};
 
 /// All that a document shows, what lost included.
 fn shown(doc: &Doc) -> String {
     format!("{doc:#} {:?}", doc.conflicts())
-}
-
-fn whole(doc: &Doc) -> Delta {
-    doc.delta_since(&VersionVector::new())
 }
 
 /// Each step of a large difference can be taken once those before it were: a step that shows a value waits for

@@ -2,7 +2,6 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
 mod buffer;
-mod clock_skew;
 mod conflicts;
 mod containers;
 mod convergence;
@@ -21,6 +20,8 @@ mod removal;
 mod replacement;
 mod rich_text;
 mod schema;
+#[path = "../support/mod.rs"]
+mod support;
 mod text;
 mod text_model;
 mod tombstones;

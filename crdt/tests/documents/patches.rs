@@ -11,9 +11,7 @@ use crdt::tree::{NodeId, Position};
 use crdt::{Doc, ReplicaId, Replicated};
 use proptest::prelude::*;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
+use crate::support::id;
 
 /// An element that moved goes where it was and comes where it is; the others are not told, however many there are between.
 #[test]

@@ -8,7 +8,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
-use crate::values::{doc, values};
+use crate::support::{doc, id};
+use crate::values::values;
 
 /// Reconciles `/x`, and returns the number of events that this took.
 fn reconcile(doc: &mut Doc, value: &impl Serialize, shape: &Shape) -> u64 {
@@ -24,7 +25,7 @@ where
 {
     let mut a = doc(1);
     reconcile(&mut a, start, shape);
-    let mut b = a.fork(ReplicaId::from_u128(2));
+    let mut b = a.fork(id(2));
     let (mut at_a, mut at_b) = (a.hydrate("/x").unwrap(), b.hydrate("/x").unwrap());
     ours(&mut at_a);
     theirs(&mut at_b);

@@ -6,15 +6,9 @@ pub(crate) mod random;
 use crdt::doc::{Expand, MapMut, Patch, Rescued, Rule, Tx, UndoManager, UndoOptions};
 use crdt::text::Side;
 use crdt::tree::Position;
-use crdt::{Delta, Doc, ReplicaId, Replicated};
+use crdt::{Doc, Replicated};
 
-fn id(n: u128) -> ReplicaId {
-    ReplicaId::from_u128(n)
-}
-
-fn pull(into: &mut Doc, from: &Doc) {
-    into.apply(&Delta::from_bytes(&from.delta_since(into.version()).to_bytes()).unwrap()).unwrap();
-}
+use crate::support::{id, pull};
 
 /// Merges both ways, and returns the value that both then show, also after saving and loading.
 pub(crate) fn sync(a: &mut Doc, b: &mut Doc) -> String {

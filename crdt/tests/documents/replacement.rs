@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
 use crate::removal::{collect_garbage, pair, sync};
+use crate::support::id;
 
 #[derive(Serialize, Deserialize, Clone, PartialEq, Debug)]
 enum External {
@@ -141,7 +142,7 @@ fn the_latest_put_value_wins_however_often_the_other_replica_wrote() {
             assert_eq!((&a.hydrate::<Json>("/k").unwrap(), a.conflicts().len()), (later, 1));
 
             // The loser does not return, and a write from a slow clock resolves the conflict.
-            let mut removed = a.fork(ReplicaId::from_u128(3));
+            let mut removed = a.fork(id(3));
             removed.transact(0, |tx| tx.remove("k"));
             assert_eq!((removed.to_string(), removed.conflicts()), ("{}".into(), vec![]));
             collect_garbage(&mut a);

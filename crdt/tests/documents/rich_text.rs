@@ -3,11 +3,9 @@
 
 use crdt::doc::{Expand, Patch, RichTextError, TextMut, UndoManager, UndoOptions, Value};
 use crdt::text::{Extent, TextPatch};
-use crdt::{Delta, Doc, ReplicaId, Replicated, VersionVector};
+use crdt::{Delta, Doc, Replicated, VersionVector};
 
-fn id(n: u128) -> ReplicaId {
-    ReplicaId::from_u128(n)
-}
+use crate::support::id;
 
 /// The text with its marks: `The <bold:fox> jumped`.
 pub(crate) fn shown(doc: &Doc) -> String {

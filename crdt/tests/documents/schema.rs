@@ -8,8 +8,10 @@ use crdt::doc::schema::{
 };
 use crdt::doc::{MapMut, Rule, Scalar, Tx, UndoManager, UndoOptions};
 use crdt::tree::{NodeId, Position};
-use crdt::{Doc, ReplicaId, Replicated, VersionVector};
+use crdt::{Doc, Replicated, VersionVector};
 use proptest::prelude::*;
+
+use crate::support::{doc, id, sync};
 
 /// Every field, and itself within itself.
 #[derive(Schema)]
@@ -60,15 +62,6 @@ enum Colour {
     Red,
     #[crdt(name = "blue")]
     Blue,
-}
-
-fn doc(n: u128) -> Doc {
-    Doc::new(ReplicaId::from_u128(n))
-}
-
-fn sync(a: &mut Doc, b: &mut Doc) {
-    a.apply(&b.delta_since(a.version())).unwrap();
-    b.apply(&a.delta_since(b.version())).unwrap();
 }
 
 /// What stands in every field, in the order of the struct.
@@ -166,8 +159,8 @@ fn every_field_holds_what_was_written_at_any_depth() {
     };
     read(&doc);
     // Kept, forked, and in the past, it is the same.
-    read(&Doc::load(&doc.save(), ReplicaId::from_u128(2)).unwrap());
-    read(&Doc::load(&doc.save_shallow(), ReplicaId::from_u128(2)).unwrap());
+    read(&Doc::load(&doc.save(), id(2)).unwrap());
+    read(&Doc::load(&doc.save_shallow(), id(2)).unwrap());
     doc.keep_history();
     let version = doc.version().clone();
     doc.transact(1, |tx| tx.edit_as::<Board>().clear());
@@ -269,7 +262,7 @@ fn what_stands_too_deep_for_its_fields_is_read_and_not_edited() {
     let mut doc = doc(1);
     let deepest = Doc::MAX_DEPTH / 2;
     doc.transact(0, |tx| nest(tx.list("cards").push_map(), deepest - 1));
-    let mut copy = Doc::load(&doc.save(), ReplicaId::from_u128(2)).unwrap();
+    let mut copy = Doc::load(&doc.save(), id(2)).unwrap();
     assert_eq!(read(&copy.read_as::<Board>().cards()), deepest);
     let edited = copy.transact(1, |tx| edit(&mut tx.edit_as::<Board>().cards()));
     assert_eq!(edited, deepest - 1, "the fields of the last would be one level too deep");
@@ -318,7 +311,7 @@ fn edits_by_fields_are_undone_like_any() {
         let outline: Vec<_> = board.outline().walk().map(|(depth, _, s)| (depth, s.value())).collect();
         (board.cards().value(), board.people().value(), board.owner().value(), board.days().value(), outline)
     };
-    let mut filled = Doc::new(ReplicaId::from_u128(1));
+    let mut filled = Doc::new(id(1));
     filled.transact(0, fill);
     assert_eq!(filled.value(), before);
     assert_eq!(shown(&doc), shown(&filled));
@@ -431,7 +424,7 @@ fn an_older_and_a_newer_version_of_a_struct_meet() {
         form.items().push().what().set("tea");
         form.items().move_to(0, 1);
     });
-    let copy = Doc::load(&old.save(), ReplicaId::from_u128(3)).unwrap();
+    let copy = Doc::load(&old.save(), id(3)).unwrap();
     assert!(copy.read_as::<New>().items().at(1).unwrap().done().get());
     // One of the two that share a name is shown; what is shown by pointer is not always what a field reads.
     assert_eq!(copy.get("/size"), Some(7.into()));
@@ -746,7 +739,7 @@ proptest! {
                 2 => tx.list(name).push(Scalar::Null),
                 3 => tx.list(name).push_list().push_text().insert(0, "x"),
                 4 => tx.map(name).map("what").put("title", "x"),
-                5 => tx.tree(name).data(NodeId::new(ReplicaId::from_u128(1), 1)).into_iter().for_each(|mut data| data.put("title", 1)),
+                5 => tx.tree(name).data(NodeId::new(id(1), 1)).into_iter().for_each(|mut data| data.put("title", 1)),
                 6 => drop(Some(tx.tree(name).create(None, Position::First))),
                 7 => tx.remove(name),
                 _ => tx.set(name).insert("x"),

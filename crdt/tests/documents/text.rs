@@ -4,12 +4,10 @@ use std::sync::mpsc;
 
 use crdt::doc::{Patch, UndoManager, UndoOptions};
 use crdt::text::{Extent, Text, TextPatch};
-use crdt::{Doc, ReplicaId, Replicated, VersionVector};
+use crdt::{Doc, Replicated, VersionVector};
 use proptest::prelude::*;
 
-fn id(n: u128) -> ReplicaId {
-    ReplicaId::from_u128(n)
-}
+use crate::support::id;
 
 fn note(doc: &Doc) -> String {
     doc.text("t").map(ToString::to_string).unwrap_or_default()

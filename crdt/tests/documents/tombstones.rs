@@ -2,15 +2,9 @@
 
 use crdt::doc::{Expand, UndoManager, UndoOptions};
 use crdt::text::Side;
-use crdt::{Delta, Doc, Dot, ReplicaId, Replicated, VersionVector};
+use crdt::{Doc, Dot, Replicated, VersionVector};
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
-
-fn send(from: &Doc, to: &mut Doc) {
-    to.apply(&Delta::from_bytes(&from.delta_since(to.version()).to_bytes()).unwrap()).unwrap();
-}
+use crate::support::{Dice, id, pull};
 
 fn note(doc: &Doc) -> String {
     doc.text("note").map(ToString::to_string).unwrap_or_default()
@@ -21,16 +15,6 @@ fn drop_deleted(doc: &mut Doc) {
     doc.forget(&doc.version().clone());
     doc.expire();
     doc.forget(&doc.version().clone());
-}
-
-/// Numbers from a seed.
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, n: usize) -> usize {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) as usize % n
-    }
 }
 
 /// Three replicas that forget, and one that never does. All of them edit and undo.
@@ -74,7 +58,7 @@ impl World {
 
     fn send(&mut self, from: usize, to: usize) {
         let source = self.docs[from].clone();
-        send(&source, &mut self.docs[to]);
+        pull(&mut self.docs[to], &source);
     }
 
     fn meet(&mut self) {
@@ -175,8 +159,8 @@ fn what_shows_little_stays_small() {
                 }
             });
         }
-        send(&a.clone(), &mut b);
-        send(&b.clone(), &mut a);
+        pull(&mut b, &a.clone());
+        pull(&mut a, &b.clone());
         let stable = a.version().clone();
         [&mut a, &mut b].into_iter().for_each(|doc| doc.forget(&stable));
         sizes.push((a.text("note").unwrap().runs(), a.save().len()));
@@ -214,12 +198,12 @@ fn undo_finds_its_place_after_others_have_deleted_its_neighbour() {
     a.transact(0, |tx| tx.text("note").insert(0, "one two three four"));
     let mut undo = UndoManager::new(&mut a, UndoOptions::default());
     a.transact(1_000, |tx| tx.text("note").delete(8..14));
-    send(&a, &mut b);
+    pull(&mut b, &a);
     b.transact(2_000, |tx| tx.text("note").delete(4..8));
-    send(&b, &mut a);
+    pull(&mut a, &b);
     drop_deleted(&mut a);
     undo.undo(&mut a, 3_000);
-    send(&a, &mut b);
+    pull(&mut b, &a);
     assert_eq!([note(&a), note(&b)], ["one three four"; 2]);
 }
 
@@ -227,7 +211,7 @@ fn undo_finds_its_place_after_others_have_deleted_its_neighbour() {
 fn text_is_rescued_beside_dropped_characters() {
     let [mut a, mut late] = [0, 1].map(|n| Doc::new(id(n)));
     a.transact(0, |tx| tx.text("note").insert(0, "one two three four"));
-    send(&a, &mut late);
+    pull(&mut late, &a);
     late.transact(1, |tx| {
         tx.text("note").mark(9..16, "link", "x", Expand::None);
         tx.text("note").insert(13, "3");
@@ -236,9 +220,9 @@ fn text_is_rescued_beside_dropped_characters() {
     a.transact(2, |tx| tx.text("note").delete(4..14));
     drop_deleted(&mut a);
     let mut fresh = Doc::new(id(2));
-    send(&a, &mut fresh);
+    pull(&mut fresh, &a);
     let (rescued, left) = late.rescue(fresh).apply(3, |_| true);
-    send(&rescued, &mut a);
+    pull(&mut a, &rescued);
     assert!(left.is_empty());
     assert_eq!(
         a.to_delta("note").unwrap().to_string(),
@@ -251,14 +235,14 @@ fn text_is_rescued_beside_dropped_characters() {
 fn a_history_with_expired_characters_is_sent_in_steps() {
     let [mut a, mut witness, mut new] = [0, 1, 2].map(|n| Doc::new(id(n)));
     (0..40).for_each(|n| a.transact(n, |tx| tx.text("note").replace(0..2, "abc")));
-    send(&a, &mut witness);
+    pull(&mut witness, &a);
     a.forget(witness.version());
     a.expire();
-    send(&a, &mut witness);
+    pull(&mut witness, &a);
     let until = witness.step(new.version(), 10);
     assert!(until.total() < 20, "{until:?}");
     new.apply(&witness.delta_between(&VersionVector::new(), &until)).unwrap();
-    send(&witness, &mut new);
+    pull(&mut new, &witness);
     assert_eq!(new.save(), witness.save());
 }
 
@@ -269,22 +253,22 @@ fn an_undo_that_did_not_know_of_the_expiry_keeps_its_neighbours() {
     b.transact(0, |tx| tx.text("note").insert(0, "one two three four five"));
     let mut undo = UndoManager::new(&mut b, UndoOptions::default());
     b.transact(1_000, |tx| tx.text("note").delete(8..14));
-    send(&b, &mut a);
+    pull(&mut a, &b);
     a.transact(2_000, |tx| tx.text("note").delete(4..13));
-    send(&a, &mut b);
+    pull(&mut b, &a);
     a.forget(b.version());
     a.expire();
     let expired = a.version().clone();
     undo.undo(&mut b, 3_000);
-    send(&b, &mut a);
-    send(&a, &mut b);
+    pull(&mut a, &b);
+    pull(&mut b, &a);
     a.forget(&expired);
-    send(&a, &mut c);
+    pull(&mut c, &a);
     for doc in [&mut b, &mut c] {
         doc.transact(4_000, |tx| tx.text("note").insert(10, "+"));
     }
     for from in [b.clone(), c.clone()] {
-        [&mut a, &mut b, &mut c].into_iter().for_each(|to| send(&from, to));
+        [&mut a, &mut b, &mut c].into_iter().for_each(|to| pull(to, &from));
     }
     assert_eq!([note(&a), note(&b), note(&c)], ["one three ++five"; 3]);
     assert_eq!([a.save_shallow(), c.save_shallow()], [b.save_shallow(), b.save_shallow()]);
@@ -296,16 +280,16 @@ fn dropping_in_steps_gives_the_same_bytes_as_dropping_at_once() {
     for typed in ["ab", "abc"] {
         let [mut a, mut b, mut witness] = [0, 1, 2].map(|n| Doc::new(id(n)));
         a.transact(0, |tx| tx.text("note").insert(0, typed));
-        send(&a, &mut b);
+        pull(&mut b, &a);
         b.transact(1, |tx| tx.text("note").insert(typed.len(), "kept"));
         a.transact(1, |tx| tx.text("note").insert(typed.len(), "gone"));
         a.transact(2, |tx| tx.text("note").delete(1..usize::MAX));
-        send(&b, &mut witness);
-        send(&a, &mut witness);
+        pull(&mut witness, &b);
+        pull(&mut witness, &a);
         a.forget(&a.version().clone()); // too early for what `b` wrote, but only the witness needs that
         a.expire();
         let expired = a.version().clone();
-        send(&a, &mut witness);
+        pull(&mut witness, &a);
         let mut in_steps = witness.clone();
         in_steps.forget(&expired);
         let in_steps = Doc::load(&in_steps.save(), id(3)).unwrap();
@@ -321,23 +305,23 @@ fn a_mark_that_did_not_know_of_the_expiry_does_no_harm() {
         tx.text("note").insert(0, "see the link here");
         tx.text("note").mark(4..12, "link", "x", Expand::None);
     });
-    send(&a, &mut b);
+    pull(&mut b, &a);
     let mut undo = UndoManager::new(&mut b, UndoOptions::default());
     b.transact(1_000, |tx| tx.text("note").unmark(0..17, "link", Expand::None));
-    send(&b, &mut a);
+    pull(&mut a, &b);
     a.transact(2_000, |tx| tx.text("note").delete(7..15));
-    send(&a, &mut b);
+    pull(&mut b, &a);
     a.forget(b.version());
     a.expire();
     let expired = a.version().clone();
     undo.undo(&mut b, 3_000);
-    send(&b, &mut a);
-    send(&a, &mut b);
+    pull(&mut a, &b);
+    pull(&mut b, &a);
     a.transact(4_000, |tx| tx.text("note").unmark(0..9, "link", Expand::None));
     a.forget(&expired.clone().merged(b.version()));
 
     b.transact(4_000, |tx| tx.text("note").insert(7, "!"));
     a.apply(&b.delta_since(&expired)).unwrap(); // with the mark again
-    send(&a, &mut b);
+    pull(&mut b, &a);
     assert_eq!((note(&a).as_str(), a.to_delta("note")), ("see the!re", b.to_delta("note")));
 }

@@ -10,9 +10,7 @@ use crdt::tree::Position;
 use crdt::{ApplyError, Doc, Dot, ReplicaId, Replicated};
 use proptest::prelude::*;
 
-fn doc(n: u128) -> Doc {
-    Doc::new(ReplicaId::from_u128(n))
-}
+use crate::support::{doc, id};
 
 /// Makes edits in a transaction that then fails.
 fn fail(doc: &mut Doc, now: u64, edit: impl FnOnce(&mut Tx<'_>)) {
@@ -229,8 +227,8 @@ fn a_rollback_works_under_any_author() {
 
 #[test]
 fn a_rollback_works_after_unusual_edits() {
-    fn create_below(tx: &mut Tx<'_>, replica: u128, seq: u64) {
-        tx.tree("t").create(Some(Dot::new(ReplicaId::from_u128(replica), seq)), Position::Last);
+    fn create_below(tx: &mut Tx<'_>, replica: usize, seq: u64) {
+        tx.tree("t").create(Some(Dot::new(id(replica), seq)), Position::Last);
     }
     let edits: [fn(&mut Tx<'_>); 6] = [
         |tx| create_below(tx, 1, 2), // the new node itself

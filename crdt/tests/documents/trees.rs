@@ -3,17 +3,10 @@
 
 use crdt::doc::{Patch, TreePatch, Tx, UndoManager, UndoOptions};
 use crdt::tree::{NodeId, Position};
-use crdt::{ApplyError, Doc, ReplicaId, Replicated, VersionVector};
+use crdt::{ApplyError, Doc, Replicated, VersionVector};
 use proptest::prelude::*;
 
-fn doc(n: u128) -> Doc {
-    Doc::new(ReplicaId::from_u128(n))
-}
-
-fn send(from: &Doc, to: &mut Doc) {
-    let delta = crdt::Delta::from_bytes(&from.delta_since(to.version()).to_bytes()).unwrap();
-    to.apply(&delta).unwrap();
-}
+use crate::support::{doc, id, pull};
 
 /// Titles by depth: `a`, ` b` below it.
 fn outline(doc: &Doc) -> Vec<String> {
@@ -52,13 +45,13 @@ fn nodes_hold_maps_and_texts_and_are_read_by_pointer() {
     assert_eq!(a.get("/outline/2"), None);
     assert_eq!(a.get("/outline/0").unwrap().pointer("/data/title"), Some(&"work".into()));
     assert!(a.tree("/more/inner").is_some() && a.tree("/more").is_none());
-    let mut b = Doc::load(&a.save(), ReplicaId::from_u128(2)).unwrap();
+    let mut b = Doc::load(&a.save(), id(2)).unwrap();
     assert_eq!((b.value(), b.save()), (a.value(), a.save()));
     // A text keeps its place in a node that moves.
     b.transact(4, |tx| tx.tree("outline").move_to(mail, None, Position::First));
     a.transact(4, |tx| tx.tree("outline").data(mail).unwrap().text("body").insert(4, " all"));
-    send(&b, &mut a);
-    send(&a, &mut b);
+    pull(&mut a, &b);
+    pull(&mut b, &a);
     assert_eq!(a.get("/outline/0/data/body"), Some("dear all".into()));
     assert_eq!(a.save(), b.save());
 }
@@ -76,7 +69,7 @@ fn removing_and_moving_back_brings_all_back() {
     a.transact(6, |tx| tx.tree("outline").purge());
     assert!(!a.transact(7, |tx| tx.tree("outline").move_to(mail, None, Position::First)));
     let mut b = doc(2);
-    send(&a, &mut b);
+    pull(&mut b, &a);
     assert_eq!(a.save(), b.save());
 }
 
@@ -112,7 +105,7 @@ fn undo_brings_nodes_back_where_they_stood() {
     }
     assert!(outline(&a).is_empty() && !undo.undo(&mut a, 9_900));
     let mut b = doc(2);
-    send(&a, &mut b);
+    pull(&mut b, &a);
     assert_eq!(a.save(), b.save());
 }
 
@@ -135,13 +128,13 @@ fn the_past_of_a_tree_can_be_seen() {
 fn what_a_node_holds_waits_for_the_node() {
     let (mut a, mut b, mut c) = (doc(1), doc(2), doc(3));
     let node = add(&mut a, 1, "work", None);
-    send(&a, &mut b);
+    pull(&mut b, &a);
     b.transact(2, |tx| tx.tree("outline").data(node).unwrap().put("done", true));
     let own: VersionVector = [(b.author(), b.version().get(b.author()))].into_iter().collect();
     let only_b = b.delta_between(&VersionVector::new(), &own);
     assert_eq!(c.apply(&only_b), Err(ApplyError::Missing));
     assert!(c.version().is_empty());
-    send(&a, &mut c);
+    pull(&mut c, &a);
     c.apply(&only_b).unwrap();
     assert_eq!(c.value(), b.value());
 }
@@ -151,11 +144,11 @@ fn what_a_node_holds_waits_for_the_node() {
 fn a_node_made_in_a_crowd_below_one_that_gave_way_is_told_and_undone() {
     let (mut a, mut b) = (doc(1), doc(2));
     let [top, first] = ["top", "first"].map(|title| add(&mut a, 1, title, None));
-    send(&a, &mut b);
+    pull(&mut b, &a);
     a.transact(2, |tx| tx.tree("outline").move_to(first, Some(top), Position::Last));
     add(&mut b, 2, "second", Some(top));
     b.transact(3, |tx| tx.tree("outline").move_to(top, Some(first), Position::Last));
-    send(&b, &mut a);
+    pull(&mut a, &b);
     assert_eq!(
         (outline(&a), a.conflicts().len()),
         (["top", " first", " second"].map(String::from).into(), 1)
@@ -172,7 +165,7 @@ fn a_node_made_in_a_crowd_below_one_that_gave_way_is_told_and_undone() {
     };
     assert_eq!((node, a.conflicts()), (made, Vec::new()));
     assert!(undo.undo(&mut a, 5));
-    send(&a, &mut b);
+    pull(&mut b, &a);
     assert_eq!(outline(&b), ["top", " first", " second"]);
 }
 
@@ -218,9 +211,9 @@ proptest! {
 #[test]
 fn a_node_below_one_that_never_was_holds_up_nobody() {
     let (mut alice, mut bob) = (doc(1), doc(2));
-    let nowhere = crdt::Dot::new(ReplicaId::from_u128(9), 5);
+    let nowhere = crdt::Dot::new(id(9), 5);
     alice.transact(0, |tx| tx.tree("outline").create(Some(nowhere), Position::Last));
     add(&mut alice, 1, "a", None);
-    send(&alice, &mut bob);
+    pull(&mut bob, &alice);
     assert_eq!((bob.version(), outline(&bob)), (alice.version(), vec!["a".to_owned()]));
 }

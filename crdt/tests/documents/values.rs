@@ -4,14 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crdt::doc::schema::{Map, Register, Set};
 use crdt::doc::{Scalar, Shape, Value, ValueError, ValueErrorKind};
-use crdt::{Doc, ReplicaId, Replicated};
+use crdt::{Doc, Replicated};
 use proptest::prelude::*;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
-pub(crate) fn doc(n: u128) -> Doc {
-    Doc::new(ReplicaId::from_u128(n))
-}
+use crate::support::{doc, id};
 
 /// Values with few distinct keys and scalars, so that two of them have much in common.
 pub(crate) fn values() -> impl Strategy<Value = Value> {
@@ -54,7 +52,7 @@ proptest! {
         a.transact(0, |tx| tx.put_value("/x/y", &old)).unwrap();
         a.transact(1, |tx| tx.put_value("/x/y", &new)).unwrap();
         b.merge(&a).unwrap();
-        for doc in [&a, &b, &Doc::load(&a.save(), ReplicaId::from_u128(3)).unwrap()] {
+        for doc in [&a, &b, &Doc::load(&a.save(), id(3)).unwrap()] {
             prop_assert_eq!(&doc.hydrate::<Value>("/x/y").unwrap(), &new);
         }
     }

@@ -7,19 +7,17 @@ use crdt::oplog::{Append, LwwMapOp, PoLog};
 use crdt::replica::Replica;
 use crdt::traits::OpCrdt;
 use crdt::tree::Position;
-use crdt::{Doc, ReplicaId, Replicated};
+use crdt::{Doc, Replicated};
 use serde_json::json;
+
+use crate::support::id;
 
 const NOW: u64 = 1_800_000_000_000;
 const MINUTE: u64 = 60_000;
 const YEAR: u64 = 365 * 24 * 60 * MINUTE;
 const WRONG_TIMES: [u64; 4] = [NOW + 10 * MINUTE, NOW + YEAR, (1 << 48) - 1, u64::MAX];
 
-fn id(n: u128) -> ReplicaId {
-    ReplicaId::from_u128(n)
-}
-
-fn copy(doc: &Doc, author: u128) -> Doc {
+fn copy(doc: &Doc, author: usize) -> Doc {
     Doc::load(&doc.save(), id(author)).unwrap()
 }
 
@@ -127,7 +125,7 @@ const SUCCESSORS: [Kind; 4] = [
     },
 ];
 
-fn written(kind: &Kind, from: &Doc, author: u128, now: u64, n: usize) -> Doc {
+fn written(kind: &Kind, from: &Doc, author: usize, now: u64, n: usize) -> Doc {
     let mut doc = copy(from, author);
     (kind.write)(&mut doc, now, n);
     assert_eq!((kind.read)(&doc), n, "{}: an edit at {now} beats what it has seen", kind.name);

@@ -8,4 +8,6 @@ mod set_patches;
 
 mod compact;
 mod cost;
+#[path = "../support/mod.rs"]
+mod support;
 mod texts;

@@ -1,12 +1,9 @@
 //! Documents with many texts: an edit costs the same however many there are, and a short text is small.
 
-use crdt::{Doc, ReplicaId, Replicated, VersionVector};
+use crdt::{Doc, Replicated, VersionVector};
 
 use crate::cost::{assert_flat, cost, measure};
-
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128)
-}
+use crate::support::id;
 
 /// A list of `n` texts.
 fn notes(n: usize) -> Doc {

@@ -6,6 +6,8 @@ use crdt::sync::{
 };
 use crdt::{Applied, ApplyError, Delta, Doc, ReplicaId, Replicated, Span, VersionVector};
 
+use crate::support::whole;
+
 const ADA: ReplicaId = ReplicaId::from_u128(2);
 const EVE: ReplicaId = ReplicaId::from_u128(3);
 
@@ -96,10 +98,6 @@ impl Daemon {
     fn refused(&mut self) -> Option<ReplicaId> {
         std::iter::from_fn(|| self.node.poll_forgery()).last().map(|forgery| forgery.replica)
     }
-}
-
-fn whole(doc: &Doc) -> Delta {
-    doc.delta_since(&VersionVector::new())
 }
 
 fn put(doc: &mut Doc, author: ReplicaId, key: &str, value: &str) {

@@ -3,12 +3,10 @@
 use automerge::transaction::Transactable;
 use automerge::{ActorId, AutoCommit, ObjType, ROOT, ReadDoc};
 use crdt::automerge::AutomergeDoc;
-use crdt::{ApplyError, Delta, ReplicaId, Replicated, VersionVector};
+use crdt::{ApplyError, Delta, Replicated, VersionVector};
 use proptest::prelude::*;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
+use crate::support::id;
 
 fn edit(doc: &mut AutoCommit, kind: u8, a: u8) {
     let key = ["k", "l"][usize::from(a % 2)];

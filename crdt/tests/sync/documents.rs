@@ -1,223 +1,112 @@
 //! The protocol with real documents on graphs: it converges after any loss, pays N - 1 in quiet, waits for
 //! nobody long, and takes no harm from bytes.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use crate::graphs::{mesh, ring, star, tree};
+use crate::network::{Host, Network, daemon};
 use crdt::doc::AnyDoc;
 use crdt::sync::{Config, DocId, Document, Input, Kind, LinkId, Millis, Node, Output, Role};
 use crdt::{Delta, ReplicaId, Replicated, VersionVector};
 use proptest::prelude::*;
 
 type Peer = Node<AnyDoc>;
+type Net = Network<Disks>;
 
-/// A message on its way.
-struct Flight {
-    at: Millis,
-    to: usize,
-    link: LinkId,
-    bytes: Vec<u8>,
-}
-
-struct Member {
-    node: Peer,
-    /// What its disk holds.
+#[derive(Default)]
+struct Disk {
     stored: Vec<(DocId, Kind, Delta)>,
     /// How much of it survives a crash.
     synced: usize,
-    lives: u128,
+    crashes: u128,
 }
 
-/// Nodes on virtual time, joined by links that deliver in order.
-struct Net {
-    now: Millis,
-    members: Vec<Member>,
-    /// For each edge its ends, its latency and, when it is up, its link number.
-    edges: Vec<(usize, usize, Millis, Option<LinkId>)>,
-    flights: VecDeque<Flight>,
-    next_link: u64,
-    acked: BTreeMap<(usize, LinkId), VersionVector>,
-    closed: Vec<String>,
+struct Disks {
+    disks: Vec<Disk>,
+    /// All that any node was told is durable at a peer.
+    acked: VersionVector,
 }
 
-fn note() -> DocId {
-    "note".parse().unwrap()
+impl Host for Disks {
+    fn take(&mut self, n: usize, _: &mut Peer, _: Millis, outputs: Vec<Output>) {
+        for output in outputs {
+            match output {
+                Output::Store { doc, kind, delta } => {
+                    self.disks[n].stored.push((doc, kind, Delta::clone(&delta)))
+                }
+                Output::Acked { version, .. } => _ = self.acked.merge(&version),
+                _ => {}
+            }
+        }
+    }
 }
 
-fn node(n: usize, lives: u128, role: Role) -> Peer {
-    let id = ReplicaId::from_u128(n as u128 + 1 + (lives << 64));
-    Node::new(Config::new(id, &format!("n{n}"), role), n as u64)
+/// Daemon `n`, which takes a new id after each crash.
+fn node(n: usize, crashes: u128) -> Peer {
+    Node::new(Config { id: ReplicaId::from_u128(n as u128 + 1 + (crashes << 64)), ..daemon(n) }, n as u64)
 }
 
 impl Net {
-    fn new(n: usize, edges: &[(usize, usize)]) -> Net {
-        let member = |i| Member { node: node(i, 0, Role::Daemon), stored: Vec::new(), synced: 0, lives: 0 };
-        let mut net = Net {
-            now: 0,
-            members: (0..n).map(member).collect(),
-            edges: edges
-                .iter()
-                .enumerate()
-                .map(|(i, (a, b))| (*a, *b, 5 + (i as u64 * 7) % 11, None))
-                .collect(),
-            flights: VecDeque::new(),
-            next_link: 1,
-            acked: BTreeMap::new(),
-            closed: Vec::new(),
-        };
-        (0..edges.len()).for_each(|edge| net.heal(edge));
+    fn of(n: usize, edges: &[(usize, usize)]) -> Net {
+        let disks = Disks { disks: (0..n).map(|_| Disk::default()).collect(), acked: VersionVector::new() };
+        let mut net = Net::new((0..n).map(daemon), disks);
+        for (i, (a, b)) in (0..).zip(edges) {
+            net.connect([*a, *b], 5 + i * 7 % 11);
+        }
         net
-    }
-
-    fn heal(&mut self, edge: usize) {
-        let (a, b, _, up) = self.edges[edge];
-        if up.is_none() {
-            let link = LinkId(self.next_link);
-            self.next_link += 1;
-            self.edges[edge].3 = Some(link);
-            self.members[a].node.handle(self.now, Input::LinkUp { link, dialed: true });
-            self.members[b].node.handle(self.now, Input::LinkUp { link, dialed: false });
-            self.settle(a);
-            self.settle(b);
-        }
-    }
-
-    /// Cuts an edge: what is in flight on it is lost.
-    fn cut(&mut self, edge: usize) {
-        let (a, b, _, up) = self.edges[edge];
-        if let Some(link) = up {
-            self.edges[edge].3 = None;
-            self.flights.retain(|flight| flight.link != link);
-            for end in [a, b] {
-                self.members[end].node.handle(self.now, Input::LinkDown { link });
-                self.settle(end);
-            }
-        }
     }
 
     /// A node dies and comes back with what its disk had synced.
     fn crash(&mut self, n: usize) {
-        let edges: Vec<usize> =
-            (0..self.edges.len()).filter(|e| self.edges[*e].0 == n || self.edges[*e].1 == n).collect();
-        let up: Vec<usize> = edges.into_iter().filter(|e| self.edges[*e].3.is_some()).collect();
-        let member = &mut self.members[n];
-        member.stored.truncate(member.synced);
-        member.lives += 1;
-        member.node = node(n, member.lives, Role::Daemon);
+        let disk = &mut self.host.disks[n];
+        disk.stored.truncate(disk.synced);
+        disk.crashes += 1;
+        let mut node = node(n, disk.crashes);
         let mut docs: BTreeMap<DocId, AnyDoc> = BTreeMap::new();
-        for (id, kind, delta) in &member.stored {
-            let doc = docs
-                .entry(id.clone())
-                .or_insert_with(|| AnyDoc::create(*kind, member.node.config().id).unwrap());
+        for (id, kind, delta) in &disk.stored {
+            let doc =
+                docs.entry(id.clone()).or_insert_with(|| AnyDoc::create(*kind, node.config().id).unwrap());
             doc.apply(delta).unwrap();
         }
-        docs.into_iter().for_each(|(id, doc)| member.node.load(id, doc));
-        up.iter().for_each(|edge| self.cut(*edge));
-        up.iter().for_each(|edge| self.heal(*edge));
+        docs.into_iter().for_each(|(id, doc)| node.load(id, doc));
+        self.restart(n, node);
     }
 
     /// The disk of a node catches up.
     fn sync_disk(&mut self, n: usize) {
-        let member = &mut self.members[n];
+        let disk = &mut self.host.disks[n];
         let mut versions: BTreeMap<DocId, VersionVector> = BTreeMap::new();
-        for (id, _, delta) in &member.stored[member.synced..] {
+        for (id, _, delta) in &disk.stored[disk.synced..] {
             let version = versions.entry(id.clone()).or_default();
-            delta.spans.iter().for_each(|span| {
-                version.advance(span.replica, span.to);
-            });
+            delta.spans.iter().for_each(|span| _ = version.advance(span.replica, span.to));
         }
-        member.synced = member.stored.len();
-        for (doc, version) in versions {
-            member.node.handle(self.now, Input::Durable { doc, version });
-        }
-        self.settle(n);
+        disk.synced = disk.stored.len();
+        versions.into_iter().for_each(|(doc, version)| self.give(n, Input::Durable { doc, version }));
     }
 
-    fn settle(&mut self, n: usize) {
-        let mut ready = Vec::new();
-        while let Some(output) = self.members[n].node.poll_output() {
-            match output {
-                Output::Store { doc, kind, delta } => {
-                    self.members[n].stored.push((doc, kind, Delta::clone(&delta)));
-                }
-                Output::Ready { link } => ready.push(link),
-                Output::Close { reason, .. } => self.closed.push(reason),
-                Output::Acked { link, version, .. } => {
-                    self.acked.entry((n, link)).or_default().merge(&version);
-                }
-                _ => {}
-            }
-        }
-        for link in ready {
-            while let Some(bytes) = self.members[n].node.poll_transmit(self.now, link) {
-                let edge = self.edges.iter().find(|edge| edge.3 == Some(link));
-                let Some((a, b, latency, _)) = edge.copied() else { continue };
-                let to = if a == n { b } else { a };
-                let at = self.now + latency;
-                self.flights.push_back(Flight { at, to, link, bytes });
-            }
-        }
-    }
-
-    /// Lets time pass.
-    fn run(&mut self, millis: Millis) {
-        let end = self.now + millis;
-        loop {
-            let flight = self.flights.iter().map(|flight| flight.at).min();
-            let timer = self.members.iter().filter_map(|m| m.node.next_deadline()).min();
-            let next = flight.into_iter().chain(timer).min().unwrap_or(end).max(self.now);
-            if next > end {
-                break;
-            }
-            self.now = next;
-            if let Some(i) = self.flights.iter().position(|flight| flight.at <= next) {
-                let flight = self.flights.remove(i).unwrap();
-                let input = Input::Frame { link: flight.link, bytes: flight.bytes };
-                self.members[flight.to].node.handle(self.now, input);
-                self.settle(flight.to);
-            } else if timer.is_some_and(|at| at <= next) {
-                for n in 0..self.members.len() {
-                    self.members[n].node.handle(self.now, Input::Wake);
-                    self.settle(n);
-                }
-            } else {
-                break;
-            }
-        }
-        self.now = end;
-    }
-
-    fn edit(&mut self, n: usize, text: &str) {
+    fn write(&mut self, n: usize, text: &str) {
         let now = self.now;
-        let edit = |doc: &mut AnyDoc| {
-            let doc = doc.as_doc_mut().unwrap();
-            doc.transact(now, |tx| {
+        self.edit(n, &note(), Kind::DOC, |doc| {
+            doc.as_doc_mut().unwrap().transact(now, |tx| {
                 let len = tx.text("body").len();
                 tx.text("body").insert((now as usize * 7) % (len + 1), text);
                 tx.map("map").put(text, now as i64);
             });
-        };
-        self.members[n].node.edit(now, &note(), Kind::DOC, edit).unwrap();
-        self.settle(n);
-    }
-
-    fn version(&self, n: usize) -> VersionVector {
-        self.members[n].node.doc(&note()).map(|doc| doc.version().clone()).unwrap_or_default()
+        });
     }
 
     fn value(&self, n: usize) -> String {
-        let doc = self.members[n].node.doc(&note()).and_then(AnyDoc::as_doc);
-        doc.map(|doc| doc.value().to_string()).unwrap_or_default()
+        self.nodes[n].doc(&note()).map(|doc| doc.value().to_string()).unwrap_or_default()
     }
 
     fn converged(&self) -> bool {
-        (1..self.members.len()).all(|n| self.value(n) == self.value(0) && self.version(n) == self.version(0))
+        let state = |n| (self.value(n), self.version(n, &note()));
+        (1..self.nodes.len()).all(|n| state(n) == state(0))
     }
+}
 
-    /// Content frames sent so far, by all.
-    fn content(&self) -> u64 {
-        self.members.iter().map(|member| member.node.traffic(Role::Daemon).deltas_out).sum()
-    }
+fn note() -> DocId {
+    "note".parse().unwrap()
 }
 
 /// A connected graph from numbers: a tree and some more edges.
@@ -243,28 +132,27 @@ fn in_quiet_an_edit_travels_n_minus_one_links() {
         ("tree", 15, tree(15)),
         ("random", 12, random),
     ] {
-        let mut net = Net::new(n, &edges);
+        let mut net = Net::of(n, &edges);
         net.run(1_000);
         for i in 0..3 * n {
-            net.edit(i % n, "warm");
+            net.write(i % n, "warm");
             net.run(2_000);
         }
-        let before = net.content();
+        let before = net.deltas_sent();
         for i in 0..4 * n {
-            net.edit(i % n, "x");
+            net.write(i % n, "x");
             net.run(2_000);
         }
         assert!(net.converged(), "{name}");
-        let per_edit = (net.content() - before) as f64 / (4 * n) as f64;
+        let per_edit = (net.deltas_sent() - before) as f64 / (4 * n) as f64;
         println!("{name} of {n}: {per_edit} content frames for each edit, {} is the least", n - 1);
-        assert_eq!(net.content() - before, (4 * n * (n - 1)) as u64, "{name}");
-        assert!(net.closed.is_empty(), "{:?}", net.closed);
+        assert_eq!(net.deltas_sent() - before, (4 * n * (n - 1)) as u64, "{name}");
     }
 }
 
 #[test]
 fn one_small_edit_costs_few_bytes_on_a_warm_link() {
-    let mut net = Net::new(2, &[(0, 1)]);
+    let mut net = Net::of(2, &[(0, 1)]);
     net.run(1_000);
     let type_one = |net: &mut Net| {
         let edit = |doc: &mut AnyDoc| {
@@ -273,9 +161,8 @@ fn one_small_edit_costs_few_bytes_on_a_warm_link() {
                 tx.text("b").insert(end, "x");
             });
         };
-        net.members[0].node.edit(net.now, &note(), Kind::DOC, edit).unwrap();
-        net.settle(0);
-        let bytes = net.flights.iter().map(|flight| flight.bytes.len()).sum::<usize>();
+        net.edit(0, &note(), Kind::DOC, edit);
+        let bytes = net.bytes_in_flight();
         net.run(5_000);
         bytes
     };
@@ -290,7 +177,7 @@ fn one_small_edit_costs_few_bytes_on_a_warm_link() {
 /// Of an entry of a large map that another wrote; the ids of both are known on the link.
 #[test]
 fn one_changed_entry_of_a_large_map_costs_few_bytes_on_a_warm_link() {
-    let mut net = Net::new(2, &[(0, 1)]);
+    let mut net = Net::of(2, &[(0, 1)]);
     let key = |n: u64| format!("key-{:08x}", n.wrapping_mul(0x9e37_79b9) as u32);
     let edit = |net: &mut Net, by: usize, at: u64, keys: std::ops::Range<u64>| {
         let edit = |doc: &mut AnyDoc| {
@@ -298,9 +185,8 @@ fn one_changed_entry_of_a_large_map_costs_few_bytes_on_a_warm_link() {
                 keys.for_each(|n| tx.map("m").put(&key(n), 5_000 + at as i64));
             });
         };
-        net.members[by].node.edit(net.now, &note(), Kind::DOC, edit).unwrap();
-        net.settle(by);
-        let bytes = net.flights.iter().map(|flight| flight.bytes.len()).sum::<usize>();
+        net.edit(by, &note(), Kind::DOC, edit);
+        let bytes = net.bytes_in_flight();
         net.run(5_000);
         bytes
     };
@@ -315,10 +201,10 @@ fn one_changed_entry_of_a_large_map_costs_few_bytes_on_a_warm_link() {
 /// the range's end, was neither pushed nor announced: a ring with one writer stalled for ever.
 #[test]
 fn nothing_is_lost_between_prune_and_graft() {
-    let mut net = Net::new(5, &ring(5));
+    let mut net = Net::of(5, &ring(5));
     net.run(500);
     for i in 0..60 {
-        net.edit(0, "x");
+        net.write(0, "x");
         net.run(20);
         if i % 10 == 5 {
             net.cut(i / 10 % 5);
@@ -363,10 +249,10 @@ proptest! {
         events in prop::collection::vec(event(), 1..60),
     ) {
         let edges = graph(n, &choices);
-        let mut net = Net::new(n, &edges);
+        let mut net = Net::of(n, &edges);
         for (i, event) in events.iter().enumerate() {
             match event {
-                Event::Edit(who) => net.edit(who % n, &format!("{i}")),
+                Event::Edit(who) => net.write(who % n, &format!("{i}")),
                 Event::Cut(edge) => net.cut(edge % edges.len()),
                 Event::Heal(edge) => net.heal(edge % edges.len()),
                 Event::Crash(who) => net.crash(who % n),
@@ -376,14 +262,11 @@ proptest! {
         }
         (0..edges.len()).for_each(|edge| net.heal(edge));
         net.run(60_000);
-        prop_assert!(net.closed.is_empty(), "{:?}", net.closed);
-        prop_assert!(net.converged(), "{:#?}", (0..n).map(|i| net.version(i)).collect::<Vec<_>>());
-        for version in net.acked.values() {
-            prop_assert!(net.version(0).covers(version), "what was acknowledged as durable is there");
-        }
-        let before = net.content();
+        prop_assert!(net.converged(), "{:#?}", (0..n).map(|i| net.version(i, &note())).collect::<Vec<_>>());
+        prop_assert!(net.version(0, &note()).covers(&net.host.acked), "what was acknowledged as durable is there");
+        let before = net.deltas_sent();
         net.run(120_000);
-        prop_assert_eq!(net.content(), before, "nothing is sent when nothing is owed");
+        prop_assert_eq!(net.deltas_sent(), before, "nothing is sent when nothing is owed");
     }
 
     /// A hostile peer: true messages, damaged, cut, repeated, reordered. The node lives, and its documents
@@ -392,7 +275,7 @@ proptest! {
     fn damaged_messages_do_no_harm(
         damage in prop::collection::vec((any::<prop::sample::Index>(), any::<prop::sample::Index>(), any::<u8>()), 1..12),
     ) {
-        let (mut a, mut b) = (node(0, 0, Role::Daemon), node(1, 0, Role::Daemon));
+        let (mut a, mut b) = (node(0, 0), node(1, 0));
         let edit = |text: &'static str| move |doc: &mut AnyDoc| {
             doc.as_doc_mut().unwrap().transact(0, |tx| {
                 tx.text("body").insert(0, text);
@@ -403,7 +286,7 @@ proptest! {
         b.edit(0, &note(), Kind::DOC, edit("from b")).unwrap();
         let link = LinkId(1);
         a.handle(0, Input::LinkUp { link, dialed: true });
-        let mut honest = node(1, 0, Role::Daemon);
+        let mut honest = node(1, 0);
         honest.handle(0, Input::LinkUp { link, dialed: true });
         b.handle(0, Input::LinkUp { link, dialed: false });
         let mut messages = Vec::new();
@@ -416,7 +299,7 @@ proptest! {
                 a.handle(0, Input::Frame { link, bytes });
             }
         }
-        let mut victim = node(7, 0, Role::Daemon);
+        let mut victim = node(7, 0);
         victim.edit(0, &note(), Kind::DOC, edit("kept")).unwrap();
         let mut number = 10;
         victim.handle(0, Input::LinkUp { link: LinkId(number), dialed: false });
@@ -444,7 +327,7 @@ proptest! {
 /// For how long the farthest node lacks something, at most: from the edit until it is everywhere. All
 /// write all the time.
 fn worst_lag(net: &mut Net, faults: &[(Millis, usize, bool)]) -> Millis {
-    let n = net.members.len();
+    let n = net.nodes.len();
     let mut written: Vec<(Millis, VersionVector)> = Vec::new();
     let mut worst = 0;
     let mut all = VersionVector::new();
@@ -455,11 +338,11 @@ fn worst_lag(net: &mut Net, faults: &[(Millis, usize, bool)]) -> Millis {
             }
         }
         let who = step as usize % n;
-        net.edit(who, "x");
-        all.merge(&net.version(who));
+        net.write(who, "x");
+        all.merge(&net.version(who, &note()));
         written.push((net.now, all.clone()));
         net.run(10);
-        let common = (1..n).fold(net.version(0), |common, i| common.meet(&net.version(i)));
+        let common = (1..n).fold(net.version(0, &note()), |common, i| common.meet(&net.version(i, &note())));
         let done = written.iter().take_while(|(_, version)| common.covers(version)).count();
         written.drain(..done);
         if let Some((at, _)) = written.first() {
@@ -473,7 +356,7 @@ fn worst_lag(net: &mut Net, faults: &[(Millis, usize, bool)]) -> Millis {
 /// one author's events kept coming, another's, whose path had been cut further up, were never asked for.
 #[test]
 fn a_cut_that_divides_nobody_delays_nobody_for_long() {
-    let mut net = Net::new(5, &ring(5));
+    let mut net = Net::of(5, &ring(5));
     net.run(2_000);
     let calm = worst_lag(&mut net, &[]);
     let cut = worst_lag(&mut net, &[(1_000, 0, false), (2_000, 0, true)]);
@@ -486,7 +369,7 @@ fn a_cut_that_divides_nobody_delays_nobody_for_long() {
 /// the others their link.
 #[test]
 fn a_copied_replica_costs_the_others_nothing() {
-    let mut net = Net::new(2, &[(0, 1)]);
+    let mut net = Net::of(2, &[(0, 1)]);
     let bad: DocId = "bad".parse().unwrap();
     let copied = ReplicaId::from_u128(77);
     for (n, value) in [(0, "one"), (1, "other")] {
@@ -496,39 +379,36 @@ fn a_copied_replica_costs_the_others_nothing() {
             doc.edit(|doc| doc.put(automerge::ROOT, key.to_string(), value)).unwrap();
         }
         let delta = doc.delta_since(&VersionVector::new());
-        net.members[n].node.apply(0, &bad, Kind::AUTOMERGE, &delta).unwrap();
+        net.nodes[n].apply(0, &bad, Kind::AUTOMERGE, &delta).unwrap();
         net.settle(n);
     }
     net.run(5_000);
-    net.edit(0, "x");
-    net.edit(1, "y");
+    net.write(0, "x");
+    net.write(1, "y");
     net.run(5_000);
-    assert!(net.closed.is_empty(), "{:?}", net.closed);
     assert!(net.converged());
-    let before = net.content();
+    let before = net.deltas_sent();
     net.run(120_000);
-    assert!(net.content() - before < 100, "it is tried less and less often");
+    assert!(net.deltas_sent() - before < 100, "it is tried less and less often");
 }
 
 /// Somebody shows where he is in a document before anything is written in it, so that nobody knows yet of which kind it is.
 #[test]
 fn who_is_present_before_a_document_is_does_not_say_what_it_is() {
-    let mut net = Net::new(2, &[(0, 1)]);
+    let mut net = Net::of(2, &[(0, 1)]);
     net.run(1_000);
     let room: DocId = "room".parse().unwrap();
-    net.members[0].node.set_presence(net.now, &room, Some(b"here".to_vec()));
+    net.nodes[0].set_presence(net.now, &room, Some(b"here".to_vec()));
     net.settle(0);
     net.run(1_000);
-    assert_eq!(net.members[1].node.presence(&room).len(), 1);
+    assert_eq!(net.nodes[1].presence(&room).len(), 1);
     let write = |doc: &mut AnyDoc| {
         use automerge::transaction::Transactable;
         doc.as_automerge_mut().unwrap().edit(|doc| doc.put(automerge::ROOT, "x", 1)).unwrap();
     };
-    net.members[0].node.edit(net.now, &room, Kind::AUTOMERGE, write).unwrap();
-    net.settle(0);
+    net.edit(0, &room, Kind::AUTOMERGE, write);
     net.run(1_000);
-    assert!(net.closed.is_empty(), "{:?}", net.closed);
-    let there = net.members[1].node.doc(&room).map(|doc| doc.value().to_string());
+    let there = net.nodes[1].doc(&room).map(|doc| doc.value().to_string());
     assert_eq!(there.as_deref(), Some(r#"{"x":1}"#));
 }
 
@@ -536,41 +416,39 @@ fn who_is_present_before_a_document_is_does_not_say_what_it_is() {
 /// The other has, is refused, and keeps it; other documents go on; a rescue brings it back.
 #[test]
 fn who_was_away_too_long_catches_up_or_is_rescued() {
-    let mut net = Net::new(3, &[(0, 1), (0, 2)]);
-    net.edit(0, "start");
+    let mut net = Net::of(3, &[(0, 1), (0, 2)]);
+    net.write(0, "start");
     net.run(5_000);
     assert!(net.converged());
     net.cut(0);
     net.cut(1);
-    net.edit(2, "typed offline");
-    net.edit(0, "meanwhile");
+    net.write(2, "typed offline");
+    net.write(0, "meanwhile");
     let other: DocId = "other".parse().unwrap();
     let write = |doc: &mut AnyDoc| doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("x", 1));
-    net.members[0].node.edit(net.now, &other, Kind::DOC, write).unwrap();
-    let doc = net.members[0].node.doc_mut(&note()).and_then(AnyDoc::as_doc_mut).unwrap();
+    net.edit(0, &other, Kind::DOC, write);
+    let doc = net.nodes[0].doc_mut(&note()).and_then(AnyDoc::as_doc_mut).unwrap();
     doc.forget(&doc.version().clone());
     let mine = net.value(2);
 
     net.heal(0);
     net.heal(1);
     net.run(60_000);
-    assert!(net.closed.is_empty(), "{:?}", net.closed);
-    assert_eq!((net.value(1), net.version(1)), (net.value(0), net.version(0)));
+    assert_eq!((net.value(1), net.version(1, &note())), (net.value(0), net.version(0, &note())));
     assert_eq!(net.value(2), mine);
-    assert!(net.members[2].node.doc(&other).is_some_and(|doc| !doc.version().is_empty()));
-    let before = net.content();
+    assert!(net.nodes[2].doc(&other).is_some_and(|doc| !doc.version().is_empty()));
+    let before = net.deltas_sent();
     net.run(120_000);
-    assert!(net.content() - before < 20, "what is refused is not sent again and again");
+    assert!(net.deltas_sent() - before < 20, "what is refused is not sent again and again");
 
-    let late = net.members[2].node.doc(&note()).and_then(AnyDoc::as_doc).unwrap();
+    let late = net.nodes[2].doc(&note()).and_then(AnyDoc::as_doc).unwrap();
     let mut fresh = crdt::Doc::new(ReplicaId::from_u128(99));
-    fresh.apply(net.members[2].node.ahead(&note()).unwrap()).unwrap();
+    fresh.apply(net.nodes[2].ahead(&note()).unwrap()).unwrap();
     let (rescued, left) = late.rescue(fresh).apply(net.now, |_| true);
     assert!(left.is_empty());
-    net.members[2].node.replace(net.now, &note(), AnyDoc::Doc(rescued));
+    net.nodes[2].replace(net.now, &note(), AnyDoc::Doc(rescued));
     net.settle(2);
-    net.cut(1);
-    net.heal(1);
+    net.reconnect(1);
     net.run(60_000);
     assert!(net.converged());
     for text in ["start", "typed offline", "meanwhile"] {
@@ -603,7 +481,7 @@ fn a_large_difference_goes_in_steps_and_resumes() {
         b.apply(&to_b).unwrap();
     }
     let all = authors[0].delta_since(&VersionVector::new());
-    let mut nodes = [node(0, 0, Role::Daemon), node(1, 0, Role::Daemon)];
+    let mut nodes = [node(0, 0), node(1, 0)];
     nodes[0].apply(0, &note(), Kind::DOC, &all).unwrap();
     nodes[1].apply(0, &note(), Kind::DOC, &begun).unwrap();
     let (mut steps, mut bytes, mut now) = (vec![], 0, 0);
@@ -638,7 +516,7 @@ fn a_large_difference_goes_in_steps_and_resumes() {
 /// incomplete, so was the next, and both were sent again for ever.
 #[test]
 fn a_large_difference_is_not_divided_within_an_element() {
-    let mut nodes = [node(0, 0, Role::Daemon), node(1, 0, Role::Daemon)];
+    let mut nodes = [node(0, 0), node(1, 0)];
     let edit = |node: &mut Peer, edit: &mut dyn FnMut(&mut crdt::doc::Tx<'_>)| {
         let doc = node.edit(0, &note(), Kind::DOC, |doc| {
             doc.as_doc_mut().unwrap().transact(0, |tx| edit(tx));
@@ -688,7 +566,7 @@ fn what_follows_a_large_event_goes_together() {
         .collect();
     author.transact(1, |tx| tx.put("photo", photo.as_str()));
     (0..2_000).for_each(|_| author.transact(2, |tx| tx.text("t").insert(0, "x")));
-    let mut nodes = [node(0, 0, Role::Daemon), node(1, 0, Role::Daemon)];
+    let mut nodes = [node(0, 0), node(1, 0)];
     nodes[0].apply(0, &note(), Kind::DOC, &author.delta_since(&VersionVector::new())).unwrap();
     nodes[1].apply(0, &note(), Kind::DOC, &begun).unwrap();
     let link = LinkId(1);

@@ -3,11 +3,15 @@
 
 mod authors;
 mod automerge;
+mod clock_skew;
 mod documents;
 mod graphs;
 mod history;
 mod net;
+mod network;
 mod protocol;
+#[path = "../support/mod.rs"]
+mod support;
 mod toy;
 mod transactions;
 mod typed;

@@ -1,12 +1,13 @@
 //! Readers only ever see whole transactions, together with everything that their writers had seen.
 
-use std::collections::VecDeque;
-
 use automerge::transaction::Transactable;
 use automerge::{ROOT, ReadDoc};
 use crdt::doc::{AnyDoc, Scalar, Value};
-use crdt::sync::{Config, DocId, Document, Input, Kind, LinkId, MAX_TRANSFER, Millis, Node, Output, Role};
+use crdt::sync::{DocId, Document, Kind, MAX_TRANSFER, Millis, Node, Output, Role};
 use crdt::{Doc, ReplicaId, Replicated};
+
+use crate::network::{Host, Network, daemon};
+use crate::support::Dice;
 
 const WRITERS: usize = 4;
 const TICK: Millis = 10;
@@ -15,99 +16,65 @@ fn note() -> DocId {
     "note".parse().unwrap()
 }
 
-/// Daemons on virtual time. Each has a reader, which takes every change of its daemon and is checked after each.
-struct Net {
-    now: Millis,
-    nodes: Vec<Node<AnyDoc>>,
-    readers: Vec<AnyDoc>,
+type Net = Network<Readers>;
+
+/// A reader for each daemon, which takes every change of its daemon and is checked after each.
+struct Readers {
+    docs: Vec<AnyDoc>,
     check: fn(&AnyDoc),
-    links: Vec<Link>,
-    /// Whether the nodes announce only the features of the first release.
-    as_released: bool,
 }
 
-struct Link {
-    id: LinkId,
-    ends: [usize; 2],
-    latency: Millis,
-    /// The messages from each end, with their times of arrival.
-    flights: [VecDeque<(Millis, Vec<u8>)>; 2],
+impl Host for Readers {
+    fn take(&mut self, n: usize, _: &mut Node<AnyDoc>, _: Millis, outputs: Vec<Output>) {
+        for output in outputs {
+            match output {
+                Output::Store { delta, .. } => {
+                    self.docs[n].apply(&delta).unwrap();
+                    (self.check)(&self.docs[n]);
+                }
+                Output::Refused { reason, .. } => panic!("{reason}"),
+                _ => {}
+            }
+        }
+    }
 }
 
 impl Net {
-    fn new(kind: Kind, nodes: usize, check: fn(&AnyDoc)) -> Net {
-        let node =
-            |n| Node::new(Config::new(ReplicaId::from_u128(n as u128 + 1), "a node", Role::Daemon), n as u64);
-        let readers = (0..nodes).map(|_| AnyDoc::create(kind, ReplicaId::MIN).unwrap()).collect();
-        Net {
-            now: 0,
-            nodes: (0..nodes).map(node).collect(),
-            readers,
-            check,
-            links: vec![],
-            as_released: false,
-        }
+    fn with_readers(kind: Kind, nodes: usize, check: fn(&AnyDoc)) -> Net {
+        let docs = (0..nodes).map(|_| AnyDoc::create(kind, ReplicaId::MIN).unwrap()).collect();
+        let mut net = Net::new((0..nodes).map(daemon), Readers { docs, check });
+        net.is_manual = true;
+        net
     }
 
-    fn connect(&mut self, ends: [usize; 2], latency: Millis) {
-        let id = LinkId(self.links.iter().map(|link| link.id.0).max().unwrap_or(0) + self.now + 1);
-        let flights = ends.map(|end| {
-            self.nodes[end].handle(self.now, Input::LinkUp { link: id, dialed: end == ends[0] });
-            let mut hello = self.nodes[end].poll_transmit(self.now, id).unwrap();
-            if self.as_released {
-                // The feature bits are the last number of the frame, whose second byte is its length.
-                let start = hello[..hello.len() - 1].iter().rposition(|byte| *byte < 0x80).unwrap() + 1;
-                hello[start] &= 0x1f;
-                hello.truncate(start + 1);
-                hello[1] = hello.len() as u8 - 2;
-            }
-            VecDeque::from([(self.now + latency, hello)])
+    /// The nodes announce only the features of the first release.
+    fn released(mut self) -> Net {
+        self.edit_hello = Some(|hello| {
+            // The feature bits are the last number of the frame, whose second byte is its length.
+            let start = hello[..hello.len() - 1].iter().rposition(|byte| *byte < 0x80).unwrap() + 1;
+            hello[start] &= 0x1f;
+            hello.truncate(start + 1);
+            hello[1] = hello.len() as u8 - 2;
         });
-        self.links.push(Link { id, ends, latency, flights });
+        self
     }
 
-    /// Breaks a link, which loses what is in flight, and connects its ends again.
-    fn reconnect(&mut self, index: usize) {
-        let Link { id, ends, latency, .. } = self.links.remove(index);
-        ends.into_iter().for_each(|end| self.nodes[end].handle(self.now, Input::LinkDown { link: id }));
-        self.connect(ends, latency);
+    fn change(&mut self, node: usize, edit: impl FnOnce(&mut AnyDoc)) {
+        self.edit(node, &note(), self.host.docs[node].kind(), edit);
     }
 
-    fn edit(&mut self, node: usize, edit: impl FnOnce(&mut AnyDoc)) {
-        self.nodes[node].edit(self.now, &note(), self.readers[node].kind(), edit).unwrap();
-    }
-
+    /// A wire carries at most 16 messages each way in a tick, so that it can break in the middle of a transfer.
     fn tick(&mut self) {
-        self.now += TICK;
-        for Link { id, ends, latency, flights } in &mut self.links {
-            for (side, flights) in flights.iter_mut().enumerate() {
-                let sent = std::iter::from_fn(|| self.nodes[ends[side]].poll_transmit(self.now, *id));
-                flights.extend(sent.take(16).map(|bytes| (self.now + *latency, bytes)));
-                while flights.front().is_some_and(|(at, _)| *at <= self.now) {
-                    let (_, bytes) = flights.pop_front().unwrap();
-                    self.nodes[ends[1 - side]].handle(self.now, Input::Frame { link: *id, bytes });
-                }
-            }
+        for (wire, side) in self.directions() {
+            (0..16).all(|_| self.send(wire, side));
+            while self.deliver(wire, side) {}
         }
-        for (node, reader) in self.nodes.iter_mut().zip(&mut self.readers) {
-            node.handle(self.now, Input::Wake);
-            while let Some(output) = node.poll_output() {
-                match output {
-                    Output::Store { delta, .. } => {
-                        reader.apply(&delta).unwrap();
-                        (self.check)(reader);
-                    }
-                    Output::Close { reason, .. } | Output::Refused { reason, .. } => panic!("{reason}"),
-                    _ => {}
-                }
-            }
-        }
+        self.wait(TICK);
     }
 
     fn converge(&mut self) {
         let deadline = self.now + 600_000;
-        self.tick();
-        while !self.readers.iter().all(|reader| reader.version() == self.readers[0].version()) {
+        while !self.host.docs.iter().all(|reader| reader.version() == self.host.docs[0].version()) {
             assert!(self.now < deadline, "the nodes do not converge");
             self.tick();
         }
@@ -166,39 +133,36 @@ fn is_whole(doc: &AnyDoc) {
 /// Regression test: a difference of more than a megabyte was cut into steps at arbitrary events.
 #[test]
 fn a_large_transaction_arrives_at_once_live_and_in_a_first_sync() {
-    let mut net = Net::new(Kind::DOC, 4, is_whole);
+    let mut net = Net::with_readers(Kind::DOC, 4, is_whole);
     net.connect([0, 1], 10);
     net.connect([1, 2], 10);
     for (len, bytes) in [(10, 0), (100, 3 << 20), (10, 17 << 20), (530_000, 0)] {
-        net.edit(0, rewrite(0, len, bytes));
+        net.change(0, rewrite(0, len, bytes));
         (0..50).for_each(|_| net.tick());
     }
     net.connect([2, 3], 10);
     net.converge();
-    assert_eq!(transactions(net.readers[3].as_doc().unwrap()), 4);
+    assert_eq!(transactions(net.host.docs[3].as_doc().unwrap()), 4);
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_ring_with_pruned_authors_and_broken_links_shows_whole_transactions() {
     for seed in 0..3_u64 {
-        let mut state = seed;
-        let mut below = |bound: usize| {
-            state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            (state >> 33) as usize % bound
-        };
-        let mut net = Net::new(Kind::DOC, WRITERS + 1, is_whole);
+        let mut dice = Dice(seed);
+        let mut below = |bound| dice.below(bound);
+        let mut net = Net::with_readers(Kind::DOC, WRITERS + 1, is_whole);
         (0..=WRITERS).for_each(|n| net.connect([n, (n + 1) % (WRITERS + 1)], 10 + below(60) as Millis));
         for _ in 0..80 {
             let writer = below(WRITERS);
-            net.edit(writer, rewrite(writer, 1 + below(20), if below(15) == 0 { 1_200_000 } else { 0 }));
+            net.change(writer, rewrite(writer, 1 + below(20), if below(15) == 0 { 1_200_000 } else { 0 }));
             if below(20) == 0 {
                 net.reconnect(below(WRITERS));
             }
             (0..below(12)).for_each(|_| net.tick());
         }
         net.converge();
-        assert_eq!(transactions(net.readers[WRITERS].as_doc().unwrap()), 80);
+        assert_eq!(transactions(net.host.docs[WRITERS].as_doc().unwrap()), 80);
     }
 }
 
@@ -246,9 +210,9 @@ fn has_whole_attachments(doc: &AnyDoc) {
 /// Overwriting one key in each transaction makes the history indivisible, because the earlier values are gone.
 #[test]
 fn a_document_over_the_limit_for_edits_arrives_whole_and_resumes() {
-    let mut net = Net::new(Kind::DOC, 2, |doc| assert_eq!(doc.version().total() % 4, 0));
+    let mut net = Net::with_readers(Kind::DOC, 2, |doc| assert_eq!(doc.version().total() % 4, 0));
     for n in 0..ATTACHMENTS {
-        net.edit(0, |doc| {
+        net.change(0, |doc| {
             attach(n)(doc);
             doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("latest", n as i64));
         });
@@ -263,9 +227,9 @@ fn a_document_over_the_limit_for_edits_arrives_whole_and_resumes() {
 
 #[test]
 fn a_long_history_of_several_sessions_travels_in_whole_steps_even_to_a_released_peer() {
-    let mut net = Net { as_released: true, ..Net::new(Kind::DOC, 2, has_whole_attachments) };
+    let mut net = Net::with_readers(Kind::DOC, 2, has_whole_attachments).released();
     for n in 0..ATTACHMENTS {
-        net.edit(0, |doc| {
+        net.change(0, |doc| {
             doc.set_author(ReplicaId::from_u128(100 + n as u128 / 5));
             attach(n)(doc);
         });
@@ -276,8 +240,8 @@ fn a_long_history_of_several_sessions_travels_in_whole_steps_even_to_a_released_
 
 #[test]
 fn a_released_peer_gets_a_single_session_over_its_limit_in_parts() {
-    let mut net = Net { as_released: true, ..Net::new(Kind::DOC, 2, |_| ()) };
-    (0..ATTACHMENTS).for_each(|n| net.edit(0, attach(n)));
+    let mut net = Net::with_readers(Kind::DOC, 2, |_| ()).released();
+    (0..ATTACHMENTS).for_each(|n| net.change(0, attach(n)));
     net.connect([0, 1], 10);
     net.converge();
     assert!(net.nodes[1].traffic(Role::Daemon).deltas_in > 1);
@@ -286,8 +250,8 @@ fn a_released_peer_gets_a_single_session_over_its_limit_in_parts() {
 /// Regression test: the difference of an automerge document could not be divided, so it was never sent.
 #[test]
 fn an_automerge_document_over_the_limit_travels_in_whole_changes() {
-    let mut net = Net { as_released: true, ..Net::new(Kind::AUTOMERGE, 2, has_whole_attachments) };
-    (0..ATTACHMENTS).for_each(|n| net.edit(0, attach(n)));
+    let mut net = Net::with_readers(Kind::AUTOMERGE, 2, has_whole_attachments).released();
+    (0..ATTACHMENTS).for_each(|n| net.change(0, attach(n)));
     net.connect([0, 1], 10);
     net.converge();
 }

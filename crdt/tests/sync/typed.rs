@@ -14,20 +14,10 @@ use crdt::set::{AwSet, RwSet};
 use crdt::traits::OpCrdt;
 use crdt::tree::{Position, Tree};
 use crdt::typed::{DocType, TypeError, TypedDoc};
-use crdt::{ApplyError, Crdt, Decode, Delta, Dot, Encode, ReplicaId, Replicated, VersionVector};
+use crdt::{ApplyError, Crdt, Decode, Delta, Dot, Encode, ReplicaId, Replicated};
 use proptest::prelude::*;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
-
-fn pull(to: &mut TypedDoc, from: &TypedDoc) {
-    to.apply(&from.delta_since(to.version())).unwrap();
-}
-
-fn whole(doc: &TypedDoc) -> Delta {
-    doc.delta_since(&VersionVector::new())
-}
+use crate::support::{id, pull, whole};
 
 fn reloaded(doc: &TypedDoc, author: ReplicaId) -> TypedDoc {
     let mut copy = TypedDoc::new(author);

@@ -12,6 +12,8 @@ use crdt::yjs::{Message, YjsDoc};
 use crdt::{ApplyError, Delta, ReplicaId, Replicated, VersionVector};
 use proptest::prelude::*;
 
+use crate::support::pull;
+
 /// A recorded session: its updates, the whole as Yjs saves it, and what it shows.
 struct Session {
     updates: Vec<Vec<u8>>,
@@ -60,11 +62,6 @@ fn shown(doc: &YjsDoc) -> serde_json::Value {
     shown
 }
 
-fn send(from: &YjsDoc, to: &mut YjsDoc) {
-    let delta = from.delta_since(to.version());
-    to.apply(&Delta::from_bytes(&delta.to_bytes()).unwrap()).unwrap();
-}
-
 #[test]
 fn what_clients_wrote_is_shown_as_they_show_it() {
     for (n, Session { updates, state, shows }) in sessions().iter().enumerate() {
@@ -107,11 +104,11 @@ fn replicas_agree_in_whatever_order_updates_come() {
             }
             if up_to(3) == 0 {
                 let [a, b] = &mut docs;
-                if to == 0 { send(a, b) } else { send(b, a) }
+                if to == 0 { pull(b, a) } else { pull(a, b) }
             }
         }
         let [mut a, mut b] = docs;
-        send(&a, &mut b);
+        pull(&mut b, &a);
         while a.version() != b.version() {
             let next = b.step(a.version(), step);
             let delta = b.delta_between(a.version(), &next);
@@ -335,7 +332,7 @@ fn what_yjs_cannot_read_counts_as_deleted_in_a_delta() {
         assert_eq!((doc.version().total(), doc.value().to_string()), (3, shows.to_owned()));
         let (mut client, mut other) = (new(3), new(4));
         assert!(client.take(&doc.update_since(&VersionVector::new())).unwrap(), "{wrong:?}");
-        send(&doc, &mut other);
+        pull(&mut other, &doc);
         assert_eq!(other.delta_since(&VersionVector::new()), doc.delta_since(&VersionVector::new()));
     }
 }
@@ -405,7 +402,7 @@ fn many_stretches_are_deleted_in_any_order() {
     assert!(!doc.has(&update).unwrap());
     assert!(doc.take(&update).unwrap() && doc.has(&update).unwrap());
     let mut other = new(2);
-    send(&doc, &mut other);
+    pull(&mut other, &doc);
     assert_eq!(other.version(), doc.version());
 }
 

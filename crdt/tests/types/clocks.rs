@@ -13,15 +13,9 @@ use crdt::oplog::{Add, AwSetOp, LwwWrite, PoLog};
 use crdt::{Dot, Hlc, ReplicaId, Span, VersionVector};
 use proptest::prelude::*;
 
+use crate::support::{dot, id};
+
 type Events = BTreeSet<Dot>;
-
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
-
-fn dot(n: usize, seq: u64) -> Dot {
-    Dot::new(id(n), seq)
-}
 
 fn events(spans: impl IntoIterator<Item = Span>) -> Events {
     let all = spans.into_iter().flat_map(|s| (s.after + 1..=s.to).map(move |seq| Dot::new(s.replica, seq)));

@@ -20,9 +20,7 @@ use crdt::tree::{Position, Tree};
 use crdt::{Crdt, Doc, Dot, ReplicaId, Replicated, VersionVector};
 use proptest::prelude::*;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
+use crate::support::id;
 
 /// Three replicas, and what they have told each other of what they had seen.
 struct World<R> {

@@ -17,6 +17,8 @@ use crdt::tree::Tree;
 use crdt::{ReplicaId, VersionVector};
 use proptest::prelude::*;
 
+use crate::support::id;
+
 /// What a schedule does: a replica edits, or takes another's whole state, difference, or one operation.
 #[derive(Clone, Debug)]
 struct Step {
@@ -29,10 +31,6 @@ struct Step {
 fn steps(replicas: usize) -> impl Strategy<Value = Vec<Step>> {
     let step = (0..replicas, 0..replicas, 0..6u8, any::<[u8; 5]>());
     prop::collection::vec(step.prop_map(|(to, from, what, arg)| Step { to, from, what, arg }), 0..40)
-}
-
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
 }
 
 fn bytes<T: Encode>(value: &T) -> (Vec<u8>, Vec<ReplicaId>) {

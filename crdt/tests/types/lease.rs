@@ -13,11 +13,9 @@ use crdt::{Delta, Doc, ReplicaId, Replicated, VersionVector};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 
-const TERM: u64 = 1_000;
+use crate::support::id;
 
-fn id(n: u128) -> ReplicaId {
-    ReplicaId::from_u128(n + 1)
-}
+const TERM: u64 = 1_000;
 
 /// One replica: a document and its table.
 struct Member {
@@ -63,7 +61,7 @@ struct World {
     members: Vec<Member>,
     /// A character for each edit, which nobody deletes.
     written: u32,
-    ids: u128,
+    ids: usize,
     /// Ids that nobody writes under any more.
     left: Vec<ReplicaId>,
     tally: Tally,
@@ -72,7 +70,7 @@ struct World {
 const FIRST: u32 = 0x4E00;
 
 impl World {
-    fn new(n: u128) -> World {
+    fn new(n: usize) -> World {
         let ids: Vec<ReplicaId> = (0..n).map(id).collect();
         let member = |id: &ReplicaId| Member {
             doc: Doc::new(*id),
@@ -217,7 +215,7 @@ proptest! {
 
     /// Whoever is put out and comes back, all are one document in the end, with all that was ever written.
     #[test]
-    fn nothing_is_lost(n in 2..6u128, steps in prop::collection::vec(any::<[u8; 4]>(), 1..200)) {
+    fn nothing_is_lost(n in 2..6_usize, steps in prop::collection::vec(any::<[u8; 4]>(), 1..200)) {
         let mut world = World::new(n);
         steps.into_iter().for_each(|step| world.step(step));
         if !world.heal() {
@@ -239,7 +237,7 @@ proptest! {
 #[test]
 fn schedules_meet_every_case() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();
-    let schedules = (3..6u128, prop::collection::vec(any::<[u8; 4]>(), 250));
+    let schedules = (3..6_usize, prop::collection::vec(any::<[u8; 4]>(), 250));
     let mut all = Tally::default();
     for _ in 0..60 {
         let (n, steps) = schedules.new_tree(&mut runner).unwrap().current();
@@ -256,11 +254,11 @@ fn schedules_meet_every_case() {
     assert!(all.out > 20 && all.forgotten > 1_000 && all.refused > 20 && all.rescued > 20, "{all:?}");
 }
 
-fn version(entries: &[(u128, u64)]) -> VersionVector {
+fn version(entries: &[(usize, u64)]) -> VersionVector {
     entries.iter().map(|(replica, seq)| (id(*replica), *seq)).collect()
 }
 
-fn tables(n: u128) -> Vec<Leases> {
+fn tables(n: usize) -> Vec<Leases> {
     (0..n).map(|me| Leases::new(id(me), (0..n).map(id), TERM)).collect()
 }
 

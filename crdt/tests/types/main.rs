@@ -10,4 +10,6 @@ mod lease;
 mod ops;
 mod queries;
 mod removals;
+#[path = "../support/mod.rs"]
+mod support;
 mod tree;

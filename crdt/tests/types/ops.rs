@@ -12,12 +12,10 @@ use crdt::oplog::{
 };
 use crdt::testkit::{Model, Ops};
 use crdt::traits::OpCrdt;
-use crdt::{Delta, Doc, Dot, Hlc, ReplicaId, Replicated, VersionVector};
+use crdt::{Delta, Doc, Dot, Hlc, Replicated, VersionVector};
 use proptest::prelude::*;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
+use crate::support::id;
 
 /// How many operations two logs are left with that did all this at once and then heard of each other, each operation twice.
 fn left<O: PureOp>(ops: &[O]) -> [usize; 2] {

@@ -16,13 +16,7 @@ use crdt::traits::StateCrdt;
 use crdt::{Dot, Hlc, ReplicaId, Span, VersionVector};
 use proptest::prelude::*;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
-
-fn dot(n: usize, seq: u64) -> Dot {
-    Dot::new(id(n), seq)
-}
+use crate::support::{dot, id};
 
 fn same<T: Encode + Decode + PartialEq + std::fmt::Debug>(value: &T) {
     assert_eq!(&from_bytes::<T>(&to_bytes(value)).unwrap(), value);

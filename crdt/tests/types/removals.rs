@@ -13,9 +13,7 @@ use crdt::tree::{Position, Tree};
 use crdt::{ApplyError, Doc, ReplicaId, Replicated};
 use proptest::prelude::*;
 
-fn doc(n: u128) -> Doc {
-    Doc::new(ReplicaId::from_u128(n))
-}
+use crate::support::{doc, id};
 
 /// A slot and a counter that are written over, and a text between: so the events that were ended are no one run.
 fn edit(doc: &mut Doc, now: u64, what: u8) {
@@ -74,7 +72,7 @@ fn who_is_late_is_sent_what_changed() {
 /// Two places written in turn: what was ended is no one run.
 #[test]
 fn one_edit_of_a_value_costs_the_same_however_many_came_before() {
-    let mut a: Replica<OrMap<u8, PnCounter>> = Replica::new(ReplicaId::from_u128(1));
+    let mut a: Replica<OrMap<u8, PnCounter>> = Replica::new(id(1));
     let mut size =
         |n: u32| a.edit(0, |map, cx| map.update((n % 2) as u8, cx, |n, cx| n.add(1, cx))).to_bytes().len();
     let early = (0..100).map(&mut size).max().unwrap();
@@ -175,7 +173,7 @@ proptest! {
         let mut late = doc(9);
         late.apply(&docs[0].delta_since(late.version())).unwrap();
         prop_assert_eq!(late.save(), docs[0].save());
-        prop_assert_eq!(Doc::load(&docs[0].save(), ReplicaId::from_u128(8)).unwrap().save(), docs[0].save());
+        prop_assert_eq!(Doc::load(&docs[0].save(), id(8)).unwrap().save(), docs[0].save());
     }
 }
 
@@ -231,7 +229,7 @@ proptest! {
             let change = all[from].delta_since(all[to].seen().version());
             all[to].apply(&change);
         }
-        let mut late: Replica<Pages> = Replica::new(ReplicaId::from_u128(9));
+        let mut late: Replica<Pages> = Replica::new(id(9));
         late.apply(&all[0].delta_since(late.seen().version()));
         for other in [&all[1], &all[2], &late] {
             prop_assert_eq!((all[0].value(), all[0].seen()), (other.value(), other.seen()));
@@ -271,7 +269,7 @@ fn who_was_not_counted_is_sent_everything_whatever_he_hears_first() {
 /// What it had written had no event, and the next edit took the same.
 #[test]
 fn an_edit_that_panics_leaves_a_replica_that_can_be_read() {
-    let mut a: Replica<OrMap<u8, AwSet<u8>>> = Replica::new(ReplicaId::from_u128(1));
+    let mut a: Replica<OrMap<u8, AwSet<u8>>> = Replica::new(id(1));
     a.update(0, |map, cx| map.update(7, cx, |set, cx| set.insert(0, cx)));
     let panics = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
         a.update(0, |map, cx| {
@@ -283,7 +281,7 @@ fn an_edit_that_panics_leaves_a_replica_that_can_be_read() {
     }));
     assert!(panics.is_err());
     a.update(0, |map, cx| map.update(8, cx, |set, cx| set.insert(2, cx)));
-    let again: Replica<OrMap<u8, AwSet<u8>>> = Replica::load(&a.save(), ReplicaId::from_u128(2)).unwrap();
+    let again: Replica<OrMap<u8, AwSet<u8>>> = Replica::load(&a.save(), id(2)).unwrap();
     assert_eq!((again.value(), again.seen().version().total()), (a.value(), 3));
     assert!(again.value().get(&7).unwrap().contains(&1));
 }

@@ -2,18 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use crdt::VersionVector;
 use crdt::codec::{from_bytes, to_bytes};
 use crdt::register::LwwRegister;
 use crdt::replica::Replica;
 use crdt::tree::{NodeId, Position, Tree};
-use crdt::{ReplicaId, VersionVector};
 use proptest::prelude::*;
 
-type T = Tree<LwwRegister<u8>>;
+use crate::support::id;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
+type T = Tree<LwwRegister<u8>>;
 
 fn nodes(tree: &T) -> Vec<NodeId> {
     tree.walk().map(|(_, node)| node).collect()

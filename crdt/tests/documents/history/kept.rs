@@ -8,9 +8,9 @@ use crdt::testkit::edit_doc;
 use crdt::{ApplyError, Delta, Doc, Replicated, VersionVector};
 use proptest::prelude::*;
 
-use super::id;
+use crate::support::id;
 
-fn with_history(n: u128) -> Doc {
+fn with_history(n: usize) -> Doc {
     let mut doc = Doc::new(id(n));
     doc.keep_history();
     doc

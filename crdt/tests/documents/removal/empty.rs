@@ -5,7 +5,8 @@ use crdt::doc::{MapMut, Patch, Scalar, UndoManager, UndoOptions};
 use crdt::tree::Position;
 use crdt::{Doc, Replicated};
 
-use super::{collect_garbage, id, pair, sync};
+use super::{collect_garbage, pair, sync};
+use crate::support::id;
 
 const EMPTY: &str = r#"{"list":[],"map":{},"null":null,"text":""}"#;
 

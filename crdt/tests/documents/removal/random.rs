@@ -8,7 +8,7 @@ use crdt::tree::Position;
 use crdt::{Doc, Replicated, VersionVector};
 use proptest::prelude::*;
 
-use super::{id, pull};
+use crate::support::{id, pull};
 
 /// The choices for one step.
 #[derive(Clone)]
@@ -34,7 +34,7 @@ pub(crate) struct Replica {
 }
 
 impl Replica {
-    fn new(n: u128) -> Replica {
+    fn new(n: usize) -> Replica {
         let mut doc = Doc::new(id(n));
         let (sender, patches) = channel();
         let _subscription = doc.subscribe(move |change| sender.send(change.patches.clone()).unwrap());

@@ -1,5 +1,4 @@
 //! The programs of this crate, as a user runs them.
-#![allow(clippy::unwrap_used)] // a test may
 
 use std::path::Path;
 use std::process::Command;

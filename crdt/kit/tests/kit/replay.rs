@@ -1,5 +1,4 @@
 //! Everything that fuzzing has found worth keeping goes through its target again.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -31,7 +30,7 @@ fn corpora_are_replayed() {
 
 /// Regenerates the fuzzers' seeds. Run it after a change to the encoding of deltas or messages.
 #[test]
-#[ignore = "rewrites fuzz/corpus: cargo test -p crdt-kit --test replay by_hand -- --ignored"]
+#[ignore = "rewrites fuzz/corpus: cargo test -p crdt-kit --test kit by_hand -- --ignored"]
 fn write_seeds_by_hand() {
     let author = ReplicaId::from_u128(7);
     let mut doc = Doc::new(author);

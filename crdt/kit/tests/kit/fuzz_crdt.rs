@@ -1,5 +1,4 @@
 //! `fuzz_crdt!` as a user has it: a test that passes, and one that fails with all that it then leaves behind.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -64,7 +63,7 @@ crdt::fuzz_crdt!(flag: Flag, deltas, replicas(2..=3));
 /// Runs the test above in a process of its own.
 fn run(dir: &Path, env: &[(&str, &str)]) -> Output {
     let mut test = Command::new(std::env::current_exe().unwrap());
-    test.args(["--exact", "flag"]).env("CARGO_TARGET_DIR", dir).envs(env.iter().copied());
+    test.args(["--exact", "fuzz_crdt::flag"]).env("CARGO_TARGET_DIR", dir).envs(env.iter().copied());
     test.output().unwrap()
 }
 
@@ -90,7 +89,7 @@ fn a_failure_leaves_a_picture_a_replay_and_a_test() {
     // The command that it names plays the same again: it fails as long as the mistake is there.
     let again = text.split("CRDT_FUZZ_REPLAY=").nth(1).expect("it says how to play it again");
     let (replay, command) = again.lines().next().unwrap().split_once(' ').unwrap();
-    assert_eq!(command, "cargo test -- --exact flag");
+    assert_eq!(command, "cargo test -- --exact fuzz_crdt::flag");
     let failed = run(&dir, &[wrong, ("CRDT_FUZZ_REPLAY", replay)]);
     assert!(
         !failed.status.success() && said(&failed).contains("law broken: commutative"),

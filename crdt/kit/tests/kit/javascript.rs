@@ -1,6 +1,5 @@
 //! The npm package writes the same bytes as Rust. `js/tests/schema.test.mjs` makes these edits in JavaScript, and compares
 //! its bytes with the same file.
-#![allow(clippy::unwrap_used)] // a test may
 
 use crdt::counter::{BoundedCounter, GCounter, PnCounter};
 use crdt::doc::schema::{
@@ -53,7 +52,7 @@ fn id(number: u8) -> ReplicaId {
 }
 
 fn assert_listed(name: &str, bytes: &[u8]) {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../js/tests/doc/rust-bytes.txt");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../js/tests/doc/rust-bytes.txt");
     let file = std::fs::read_to_string(path).unwrap();
     let listed = file.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).unwrap();
     assert_eq!(bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), listed, "{name}");

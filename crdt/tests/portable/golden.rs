@@ -1,6 +1,5 @@
 //! Frozen bytes: what was once written is read for ever, and is still written so. To add a file for a new format
 //! run with `GOLDEN=write`; files that are here never change.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
 use std::path::{Path, PathBuf};
 

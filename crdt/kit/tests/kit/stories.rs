@@ -1,5 +1,4 @@
 //! What the kit says of types that panic, that are not deterministic, that bear little: small ones, each with one peculiarity.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -126,7 +125,7 @@ fn a_failure_always_has_a_law_and_a_reason() {
 fn a_panic_says_where_and_at_which_edit() {
     let failure = Kit::<Counts<NO_THIRD>>::new().run(1, 1_000).failure.expect("somebody edits three times");
     let story = failure.to_string();
-    assert!(story.contains("no third (at ") && story.contains("tests/stories.rs:"), "{story}");
+    assert!(story.contains("no third (at ") && story.contains("tests/kit/stories.rs:"), "{story}");
     assert!(story.contains("● 3: "), "{story}");
 }
 

@@ -1,13 +1,10 @@
 //! Undoing takes back what was done here and nothing else, whatever others do meanwhile.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
 use crdt::doc::{Expand, Origin, Tx, UndoManager, UndoOptions};
-use crdt::{Doc, ReplicaId, Replicated};
+use crdt::{Doc, Replicated};
 use proptest::prelude::*;
 
-fn id(n: u128) -> ReplicaId {
-    ReplicaId::from_u128(n + 1)
-}
+use crate::support::{id, sync};
 
 fn edit(tx: &mut Tx<'_>, kind: u8, a: u8, b: u8) {
     let key = ["k", "l"][usize::from(a % 2)];
@@ -166,11 +163,6 @@ proptest! {
             }
         }
     }
-}
-
-fn sync(a: &mut Doc, b: &mut Doc) {
-    a.apply(&b.delta_since(a.version())).unwrap();
-    b.apply(&a.delta_since(b.version())).unwrap();
 }
 
 #[test]

@@ -1,6 +1,5 @@
 //! `crdt-fuzz external` with real processes. `.ci/adapters` runs the examples of the adapters with pytest and Node.
 #![cfg(unix)]
-#![allow(clippy::unwrap_used)] // a test may
 
 use std::process::{Command, Stdio};
 use std::time::Duration;

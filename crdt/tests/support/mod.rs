@@ -1,0 +1,43 @@
+//! What the test programs of this crate share. Each of them includes this module.
+#![allow(dead_code, reason = "no program uses all of it")]
+
+use crdt::{Delta, Doc, Dot, ReplicaId, Replicated, VersionVector};
+
+/// The id of replica `n`, counted from zero. Ids sort like their numbers.
+pub(crate) fn id(n: usize) -> ReplicaId {
+    ReplicaId::from_u128(n as u128 + 1)
+}
+
+pub(crate) fn dot(n: usize, seq: u64) -> Dot {
+    Dot::new(id(n), seq)
+}
+
+/// An empty document of replica `n`.
+pub(crate) fn doc(n: usize) -> Doc {
+    Doc::new(id(n))
+}
+
+/// All events of a document.
+pub(crate) fn whole(doc: &impl Replicated) -> Delta {
+    doc.delta_since(&VersionVector::new())
+}
+
+/// Applies what `to` lacks, after encoding and decoding it.
+pub(crate) fn pull<D: Replicated>(to: &mut D, from: &D) {
+    to.apply(&Delta::from_bytes(&from.delta_since(to.version()).to_bytes()).unwrap()).unwrap();
+}
+
+pub(crate) fn sync(a: &mut Doc, b: &mut Doc) {
+    pull(a, b);
+    pull(b, a);
+}
+
+/// Pseudorandom numbers from a seed.
+pub(crate) struct Dice(pub(crate) u64);
+
+impl Dice {
+    pub(crate) fn below(&mut self, n: usize) -> usize {
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (self.0 >> 33) as usize % n
+    }
+}
