@@ -8,7 +8,7 @@ use crdt::tree::{NodeId, Position};
 use crdt::{Doc, Replicated};
 use proptest::prelude::*;
 
-use crate::support::id;
+use crate::support::{id, sync};
 
 /// What a document tells while it takes in what another has.
 fn merge(to: &mut Doc, from: &Doc) -> Vec<Conflict> {
@@ -157,8 +157,7 @@ fn an_edit_stays_beside_a_removal() {
             "/votes: 2 of 00000001 beats null of 00000002 (an edit stays)",
         ]
     );
-    a.apply(&b.delta_since(a.version())).unwrap();
-    b.apply(&a.delta_since(b.version())).unwrap();
+    sync(&mut a, &mut b);
     b.transact(4_000, |tx| {
         tx.flag("done").disable();
         tx.remove("form");
@@ -209,8 +208,7 @@ fn what_is_written_in_a_node_that_another_removes() {
     assert!(conflict.to_string().contains("removed: null of 00000002 beats"), "{conflict}");
 
     // Brought back by either it is settled; removed again by one who has seen all, too.
-    a.apply(&b.delta_since(a.version())).unwrap();
-    b.apply(&a.delta_since(b.version())).unwrap();
+    sync(&mut a, &mut b);
     let [mut back, mut gone] = [a.clone(), b.clone()];
     back.transact(4_000, |tx| tx.tree("t").move_to(card, None, Position::Last));
     let [title] = &back.conflicts()[..] else { panic!("{:?}", back.conflicts()) };

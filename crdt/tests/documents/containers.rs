@@ -4,7 +4,7 @@
 use crdt::doc::{Tx, UndoManager, UndoOptions};
 use crdt::{Doc, ReplicaId, Replicated};
 
-use crate::support::id;
+use crate::support::{id, sync};
 
 /// Two with the same beginning.
 fn two(begin: impl FnOnce(&mut Tx<'_>)) -> [Doc; 2] {
@@ -16,8 +16,7 @@ fn two(begin: impl FnOnce(&mut Tx<'_>)) -> [Doc; 2] {
 
 /// What both show when each has heard the other, as JSON; the same after a file.
 fn met(a: &mut Doc, b: &mut Doc) -> String {
-    a.apply(&b.delta_since(a.version())).unwrap();
-    b.apply(&a.delta_since(b.version())).unwrap();
+    sync(a, b);
     assert_eq!(a.save(), b.save());
     for doc in [&*a, &*b] {
         let copy = Doc::load(&doc.save(), id(9)).unwrap();

@@ -5,7 +5,7 @@ use crdt::text::{Side, TextPatch};
 use crdt::{ApplyError, Delta, Doc, ReplicaId, Replicated, VersionVector};
 use proptest::prelude::*;
 
-use crate::support::{id, sync};
+use crate::support::{id, sync, text_at};
 
 const CHARS: [&str; 6] = ["a", "bc", "é", "👋x", "\n", "defghij"];
 
@@ -139,10 +139,6 @@ fn todo(doc: &Doc) -> Vec<Value> {
     }
 }
 
-fn note(doc: &Doc) -> String {
-    doc.text("note").map(ToString::to_string).unwrap_or_default()
-}
-
 /// Edits and exchanges; some differences leave a replica's events out, and may then be refused for now.
 fn run(replicas: usize, steps: &[Step]) -> Vec<Doc> {
     let mut docs: Vec<Doc> = (0..replicas).map(|n| Doc::new(id(n))).collect();
@@ -187,11 +183,11 @@ fn run(replicas: usize, steps: &[Step]) -> Vec<Doc> {
 /// Applies a delta as bytes, checking the patches against the text.
 fn take(doc: &mut Doc, delta: &Delta) -> Result<(), ApplyError> {
     let delta = Delta::from_bytes(&delta.to_bytes())?;
-    let (mut shown, mut shown_list): (Vec<char>, _) = (note(doc).chars().collect(), todo(doc));
+    let (mut shown, mut shown_list): (Vec<char>, _) = (text_at(doc, "note").chars().collect(), todo(doc));
     let before = doc.save();
     let result = doc.apply(&delta);
     replay(&mut shown, &mut shown_list, &doc.take_patches(), doc);
-    assert_eq!(shown.into_iter().collect::<String>(), note(doc), "patches show what happened");
+    assert_eq!(shown.into_iter().collect::<String>(), text_at(doc, "note"), "patches show what happened");
     assert_eq!(shown_list, todo(doc), "patches show what happened");
     match result {
         Ok(applied) => {
@@ -284,9 +280,9 @@ fn concurrent_runs_do_not_interleave() {
         type_in(&mut a, forward_a, "aaaaa");
         type_in(&mut b, forward_b, "bbbbb");
         sync(&mut a, &mut b);
-        let text = note(&a);
+        let text = text_at(&a, "note");
         assert!(text == "[aaaaabbbbb]" || text == "[bbbbbaaaaa]", "{text}");
-        assert_eq!(note(&b), text);
+        assert_eq!(text_at(&b, "note"), text);
     }
 }
 
@@ -344,9 +340,9 @@ fn a_deletion_waits_for_the_character_it_deletes() {
     b.transact(0, |tx| tx.text("note").delete(0..1));
     b.apply(&a.delta_since(b.version())).unwrap();
     b.transact(0, |tx| tx.text("note").delete(0..1));
-    assert_eq!(note(&b), "");
+    assert_eq!(text_at(&b, "note"), "");
     late.apply(&b.delta_since(late.version())).unwrap();
-    assert_eq!(note(&late), "");
+    assert_eq!(text_at(&late, "note"), "");
 }
 
 #[test]

@@ -5,13 +5,9 @@ use crdt::text::Side;
 use crdt::{ApplyError, Doc, Replicated, VersionVector};
 use proptest::prelude::*;
 
-use crate::support::id;
+use crate::support::{id, text_at};
 
 const ERASED: char = '\u{1a}';
-
-fn text(doc: &Doc) -> String {
-    doc.text("t").map(ToString::to_string).unwrap_or_default()
-}
 
 fn erase_all(doc: &mut Doc) -> u64 {
     doc.erase_deleted(&doc.version().clone())
@@ -34,7 +30,7 @@ fn only_deletions_in_the_version_are_erased() {
         newcomer.merge(&doc).unwrap();
         for copy in [Doc::load(&doc.save(), id(4)).unwrap(), newcomer, doc] {
             assert_eq!(copy.text("t").unwrap().at(&typed).unwrap().replace(ERASED, "#"), "##### new kept");
-            assert_eq!(text(&copy), "  kept");
+            assert_eq!(text_at(&copy, "t"), "  kept");
         }
     }
 }
@@ -71,7 +67,7 @@ fn a_long_erased_text_takes_little_space() {
     let mut copy = Doc::new(id(2));
     copy.verify(&whole).unwrap();
     copy.apply(&whole).unwrap();
-    assert_eq!(text(&copy), long[..3]);
+    assert_eq!(text_at(&copy, "t"), long[..3]);
 }
 
 #[test]
@@ -83,7 +79,7 @@ fn undo_restores_erased_text_and_cursors_follow_it() {
     doc.transact(1_000, |tx| tx.text("t").delete(2..8));
     assert_eq!(erase_all(&mut doc), 6);
     assert!(undo.undo(&mut doc, 2_000));
-    assert_eq!((text(&doc).as_str(), doc.position(&cursor).unwrap().1), ("0123456789", 4));
+    assert_eq!((text_at(&doc, "t").as_str(), doc.position(&cursor).unwrap().1), ("0123456789", 4));
 }
 
 proptest! {
@@ -120,7 +116,7 @@ proptest! {
                     }
                 }
             }
-            prop_assert_eq!(text(&erasing[at]), text(&plain[at]));
+            prop_assert_eq!(text_at(&erasing[at], "t"), text_at(&plain[at], "t"));
             prop_assert_eq!(erasing[at].to_delta("t"), plain[at].to_delta("t"));
         }
     }

@@ -50,7 +50,7 @@ use crdt::tree::Position;
 use crdt::{ApplyError, Delta, Doc, Dot, Hlc, Replicated, Span, VersionVector};
 use proptest::prelude::*;
 
-use crate::support::{id, whole};
+use crate::support::{id, sync, whole};
 
 /// All that a document shows, what lost included.
 fn shown(doc: &Doc) -> String {
@@ -494,8 +494,7 @@ fn a_copy_under_the_old_name_breaks_nobody() {
     let mut right = Doc::load(&file, id(1)).unwrap();
     right.transact(1, |tx| tx.text("note").insert(1, "b"));
     for _ in 0..2 {
-        a.apply(&right.delta_since(a.version())).unwrap();
-        right.apply(&a.delta_since(right.version())).unwrap();
+        sync(&mut a, &mut right);
     }
     assert_eq!(a.save(), right.save());
     let note = a.text("note").unwrap().to_string();
@@ -581,8 +580,7 @@ fn a_stamp_from_the_future_pins_nothing() {
             assert_eq!(doc.get("/l").unwrap().to_string(), "[0,1,2]");
             assert_eq!(doc.tree("t").unwrap().parent(x), None);
         }
-        a.apply(&b.delta_since(a.version())).unwrap();
-        b.apply(&a.delta_since(b.version())).unwrap();
+        sync(&mut a, &mut b);
         assert_eq!(a.save(), b.save());
         assert_eq!(a.get("/title"), Some("free".into()));
 

@@ -8,7 +8,7 @@ use crdt::text::Side;
 use crdt::tree::Position;
 use crdt::{Doc, Replicated};
 
-use crate::support::{id, pull};
+use crate::support::{id, pair, pull};
 
 /// Merges both ways, and returns the value that both then show, also after saving and loading.
 pub(crate) fn sync(a: &mut Doc, b: &mut Doc) -> String {
@@ -18,14 +18,6 @@ pub(crate) fn sync(a: &mut Doc, b: &mut Doc) -> String {
     assert_eq!(a.conflicts(), b.conflicts());
     assert_eq!(Doc::load(&a.save(), id(99)).unwrap().value(), a.value());
     a.to_string()
-}
-
-/// Two replicas that share one transaction.
-pub(crate) fn pair(edit: impl FnOnce(&mut Tx<'_>)) -> (Doc, Doc) {
-    let mut a = Doc::new(id(1));
-    a.transact(0, edit);
-    let b = a.fork(id(2));
-    (a, b)
 }
 
 fn write_card(card: &mut MapMut<'_>, title: &str) {

@@ -10,8 +10,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
-use crate::removal::{collect_garbage, pair, sync};
-use crate::support::id;
+use crate::removal::{collect_garbage, sync};
+use crate::support::{id, pair};
 
 #[derive(Serialize, Deserialize, Clone, PartialEq, Debug)]
 enum External {

@@ -7,11 +7,7 @@ use crdt::text::{Extent, Text, TextPatch};
 use crdt::{Doc, Replicated, VersionVector};
 use proptest::prelude::*;
 
-use crate::support::id;
-
-fn note(doc: &Doc) -> String {
-    doc.text("t").map(ToString::to_string).unwrap_or_default()
-}
+use crate::support::{id, text_at};
 
 /// One edit: where, how much goes, what comes.
 type Edit = (u16, u8, String);
@@ -150,7 +146,7 @@ proptest! {
                     screens[n].play(&patch);
                 }
             }
-            docs.iter().zip(&screens).for_each(|(doc, screen)| screen.shows(&note(doc)));
+            docs.iter().zip(&screens).for_each(|(doc, screen)| screen.shows(&text_at(doc, "t")));
         }
     }
 }
@@ -238,8 +234,8 @@ fn at_once(base: &str, writers: &[&dyn Fn(&mut Doc)]) -> String {
     for doc in &mut merged {
         docs.iter().for_each(|other| drop(doc.apply(&other.delta_since(doc.version())).unwrap()));
     }
-    assert!(merged.iter().all(|doc| note(doc) == note(&merged[0])));
-    note(&merged[0])
+    assert!(merged.iter().all(|doc| text_at(doc, "t") == text_at(&merged[0], "t")));
+    text_at(&merged[0], "t")
 }
 
 fn forwards(pos: usize, word: &'static str) -> impl Fn(&mut Doc) {
@@ -314,7 +310,7 @@ fn interleaving_with_different_right_neighbours() {
         }
         let [end, to_b, to_a] = &docs[..] else { panic!("three wrote") };
         for order in [[end, to_b, to_a], [to_a, to_b, end], [to_b, end, to_a]] {
-            assert_eq!(note(&all(&order, 99)), "(endtoBtoAab", "by authors {authors:?}");
+            assert_eq!(text_at(&all(&order, 99), "t"), "(endtoBtoAab", "by authors {authors:?}");
         }
     }
 }
@@ -333,7 +329,7 @@ fn a_letter_beside_two_between_which_another_was_put() {
     let from_bob = bob.delta_since(alice.version());
     bob.apply(&alice.delta_since(bob.version())).unwrap();
     alice.apply(&from_bob).unwrap();
-    assert_eq!((note(&alice), note(&bob)), ("abcx".into(), "abcx".into()));
+    assert_eq!((text_at(&alice, "t"), text_at(&bob, "t")), ("abcx".into(), "abcx".into()));
 }
 
 /// Whoever types backwards, and hears of another's letter between two of his own, writes the second between other neighbours
@@ -353,10 +349,10 @@ fn a_letter_typed_backwards_after_another_came_between() {
     let r = type_in(&mut alice, 1, "r");
     let x = type_in(&mut bob, 1, "x");
     alice.apply(&x).unwrap();
-    assert_eq!(note(&alice), "Lxr");
+    assert_eq!(text_at(&alice, "t"), "Lxr");
     let c = type_in(&mut alice, 2, "c");
     [x, r, c].iter().for_each(|delta| drop(carol.apply(delta).unwrap()));
-    assert_eq!((note(&alice), note(&carol)), ("Lxcr".into(), "Lxcr".into()));
+    assert_eq!((text_at(&alice, "t"), text_at(&carol, "t")), ("Lxcr".into(), "Lxcr".into()));
     assert!(alice.save() == carol.save(), "the same neighbours");
 }
 
@@ -369,7 +365,7 @@ fn what_was_pasted_is_sent_as_it_is() {
     let pasted = alice.delta_since(bob.version());
     assert!(pasted.to_bytes().len() > long.len(), "not packed");
     bob.apply(&pasted).unwrap();
-    assert_eq!(note(&bob), long);
+    assert_eq!(text_at(&bob, "t"), long);
 
     for pos in (0..1_000).step_by(10) {
         alice.transact(0, |tx| tx.text("t").insert(pos, "typed"));
@@ -379,7 +375,7 @@ fn what_was_pasted_is_sent_as_it_is() {
     let mut carol = Doc::new(id(3));
     carol.apply(&whole).unwrap();
     bob.apply(&alice.delta_since(bob.version())).unwrap();
-    assert_eq!((note(&carol), note(&bob)), (note(&alice), note(&alice)));
+    assert_eq!((text_at(&carol, "t"), text_at(&bob, "t")), (text_at(&alice, "t"), text_at(&alice, "t")));
 }
 
 /// The text that was edited last is found without a search: edits must go where they are meant to all the same.

@@ -5,6 +5,8 @@ use crdt::text::{Cursor, Side};
 use crdt::{Doc, Dot, ReplicaId, Replicated, VersionVector};
 use proptest::prelude::*;
 
+use crate::support::text_at;
+
 /// The text that these operations make; they come in an order in which each builds on those before it.
 fn model<'a>(ops: impl Iterator<Item = &'a (Dot, FugueOp)>) -> FugueMax {
     let mut model = FugueMax::new();
@@ -68,10 +70,6 @@ fn seen<'a>(
     log.iter().filter(|(dot, _)| version.contains(*dot))
 }
 
-fn text(doc: &Doc) -> String {
-    doc.text("t").map(ToString::to_string).unwrap_or_default()
-}
-
 /// The examples of the paper: what each of several writers types at one place, forwards or from the end to the
 /// front, stays in one piece.
 #[test]
@@ -91,7 +89,7 @@ fn runs_do_not_interleave_whichever_way_they_are_typed() {
             }
             whole.apply(&doc.delta_since(whole.version())).unwrap();
         }
-        let shown = text(&whole);
+        let shown = text_at(&whole, "t");
         assert_eq!(shown.len(), 2 + words.concat().len());
         assert!(words.iter().all(|word| shown.contains(word)), "{shown}");
     }
@@ -110,7 +108,7 @@ fn a_deletion_joined_to_one_that_its_target_had_seen_is_not_lost() {
     }
     let mut late = Doc::new(ReplicaId::from_u128(3));
     late.apply(&a.delta_since(late.version())).unwrap();
-    assert_eq!((text(&a), text(&late)), (String::new(), String::new()));
+    assert_eq!((text_at(&a, "t"), text_at(&late, "t")), (String::new(), String::new()));
 }
 
 /// A text as it was saved: before anybody asks for its history, and after.
@@ -149,7 +147,7 @@ proptest! {
                 let side = if arg.is_multiple_of(2) { Side::Before } else { Side::After };
                 cursors.push(text.cursor(usize::from(pos) * (text.len() + 1) / 256, side));
             }
-            let (before, version) = (text(&docs[site]), docs[site].version().clone());
+            let (before, version) = (text_at(&docs[site], "t"), docs[site].version().clone());
             if what < 6 {
                 let doc = &mut docs[site];
                 let len = doc.text("t").map_or(0, |text| text.len());
@@ -180,7 +178,7 @@ proptest! {
             }
             versions.push((version, before));
             let model = model(seen(&log, docs[site].version()));
-            prop_assert_eq!(text(&docs[site]), model.text());
+            prop_assert_eq!(text_at(&docs[site], "t"), model.text());
             for cursor in docs[site].text("t").map_or(&[][..], |_| &cursors) {
                 let shown = docs[site].text("t").and_then(|text| text.position(cursor));
                 if cursor.anchor().is_some_and(|anchor| may_be_restored(&log, docs[site].version(), anchor)) {
@@ -206,7 +204,7 @@ proptest! {
             let delta = doc.delta_since(whole.version());
             whole.apply(&delta).unwrap();
         }
-        prop_assert_eq!(text(&whole), model(log.iter()).text());
+        prop_assert_eq!(text_at(&whole, "t"), model(log.iter()).text());
         for (version, then) in versions {
             prop_assert_eq!(whole.text("t").and_then(|text| text.at(&version)).unwrap_or_default(), then);
         }

@@ -4,11 +4,7 @@ use crdt::doc::{Expand, UndoManager, UndoOptions};
 use crdt::text::Side;
 use crdt::{Doc, Dot, Replicated, VersionVector};
 
-use crate::support::{Dice, id, pull};
-
-fn note(doc: &Doc) -> String {
-    doc.text("note").map(ToString::to_string).unwrap_or_default()
-}
+use crate::support::{Dice, id, pull, text_at};
 
 /// Both rounds, for a document without other writers.
 fn drop_deleted(doc: &mut Doc) {
@@ -185,10 +181,10 @@ fn undo_finds_its_place_after_the_characters_are_dropped() {
         doc.transact(now * 1_000, |tx| tx.text("note").delete(range));
     }
     drop_deleted(&mut doc);
-    assert_eq!((note(&doc).as_str(), doc.position(&cursor)), ("onefour", None));
+    assert_eq!((text_at(&doc, "note").as_str(), doc.position(&cursor)), ("onefour", None));
     for shown in ["one four", "one three four", "one two three four"] {
         assert!(undo.undo(&mut doc, 9_000));
-        assert_eq!(note(&doc), shown);
+        assert_eq!(text_at(&doc, "note"), shown);
     }
 }
 
@@ -204,7 +200,7 @@ fn undo_finds_its_place_after_others_have_deleted_its_neighbour() {
     drop_deleted(&mut a);
     undo.undo(&mut a, 3_000);
     pull(&mut b, &a);
-    assert_eq!([note(&a), note(&b)], ["one three four"; 2]);
+    assert_eq!([text_at(&a, "note"), text_at(&b, "note")], ["one three four"; 2]);
 }
 
 #[test]
@@ -270,7 +266,7 @@ fn an_undo_that_did_not_know_of_the_expiry_keeps_its_neighbours() {
     for from in [b.clone(), c.clone()] {
         [&mut a, &mut b, &mut c].into_iter().for_each(|to| pull(to, &from));
     }
-    assert_eq!([note(&a), note(&b), note(&c)], ["one three ++five"; 3]);
+    assert_eq!([text_at(&a, "note"), text_at(&b, "note"), text_at(&c, "note")], ["one three ++five"; 3]);
     assert_eq!([a.save_shallow(), c.save_shallow()], [b.save_shallow(), b.save_shallow()]);
 }
 
@@ -293,7 +289,10 @@ fn dropping_in_steps_gives_the_same_bytes_as_dropping_at_once() {
         let mut in_steps = witness.clone();
         in_steps.forget(&expired);
         let in_steps = Doc::load(&in_steps.save(), id(3)).unwrap();
-        assert_eq!((note(&in_steps).as_str(), in_steps.save_shallow()), ("akept", witness.save_shallow()));
+        assert_eq!(
+            (text_at(&in_steps, "note").as_str(), in_steps.save_shallow()),
+            ("akept", witness.save_shallow())
+        );
     }
 }
 
@@ -323,5 +322,5 @@ fn a_mark_that_did_not_know_of_the_expiry_does_no_harm() {
     b.transact(4_000, |tx| tx.text("note").insert(7, "!"));
     a.apply(&b.delta_since(&expired)).unwrap(); // with the mark again
     pull(&mut b, &a);
-    assert_eq!((note(&a).as_str(), a.to_delta("note")), ("see the!re", b.to_delta("note")));
+    assert_eq!((text_at(&a, "note").as_str(), a.to_delta("note")), ("see the!re", b.to_delta("note")));
 }

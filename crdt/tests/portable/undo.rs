@@ -257,8 +257,7 @@ fn a_text_in_a_list_comes_back_with_its_marks() {
 fn a_list_in_a_list_comes_back_in_its_order() {
     let (mut a, mut b) = (Doc::new(id(1)), Doc::new(id(2)));
     let sync = |a: &mut Doc, b: &mut Doc| {
-        a.apply(&b.delta_since(a.version())).unwrap();
-        b.apply(&a.delta_since(b.version())).unwrap();
+        sync(a, b);
     };
     a.transact(0, |tx| {
         let mut list = tx.list("o");

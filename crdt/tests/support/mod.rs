@@ -1,6 +1,7 @@
 //! What the test programs of this crate share. Each of them includes this module.
 #![allow(dead_code, reason = "no program uses all of it")]
 
+use crdt::doc::Tx;
 use crdt::{Delta, Doc, Dot, ReplicaId, Replicated, VersionVector};
 
 /// The id of replica `n`, counted from zero. Ids sort like their numbers.
@@ -15,6 +16,19 @@ pub(crate) fn dot(n: usize, seq: u64) -> Dot {
 /// An empty document of replica `n`.
 pub(crate) fn doc(n: usize) -> Doc {
     Doc::new(id(n))
+}
+
+/// Replicas 1 and 2, which share one transaction.
+pub(crate) fn pair(edit: impl FnOnce(&mut Tx<'_>)) -> (Doc, Doc) {
+    let mut a = doc(1);
+    a.transact(0, edit);
+    let b = a.fork(id(2));
+    (a, b)
+}
+
+/// The content of a text, which is empty if the text is missing.
+pub(crate) fn text_at(doc: &Doc, pointer: &str) -> String {
+    doc.text(pointer).map(ToString::to_string).unwrap_or_default()
 }
 
 /// All events of a document.

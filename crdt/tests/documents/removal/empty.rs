@@ -5,8 +5,8 @@ use crdt::doc::{MapMut, Patch, Scalar, UndoManager, UndoOptions};
 use crdt::tree::Position;
 use crdt::{Doc, Replicated};
 
-use super::{collect_garbage, pair, sync};
-use crate::support::id;
+use super::{collect_garbage, sync};
+use crate::support::{id, pair};
 
 const EMPTY: &str = r#"{"list":[],"map":{},"null":null,"text":""}"#;
 
