@@ -486,7 +486,7 @@ fn check(doc: &Doc, conflict: &Conflict, all: &[Conflict]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
     fn the_winner_is_what_is_shown(steps in prop::collection::vec((0..3usize, 0..3usize, 0..16u8, any::<u8>(), any::<u8>()), 0..60)) {

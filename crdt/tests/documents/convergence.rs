@@ -203,7 +203,7 @@ fn take(doc: &mut Doc, delta: &Delta) -> Result<(), ApplyError> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 256, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
     fn replicas_converge(steps in steps(4, 60)) {

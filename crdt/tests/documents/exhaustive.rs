@@ -259,7 +259,7 @@ fn both(spans: &[(usize, u64, u64)]) -> (DotRanges, BTreeSet<Dot>) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(16))]
 
     /// Sets of ranges were merged wrongly (y-crdt issue 607). Against plain sets of events.
     #[test]

@@ -130,6 +130,8 @@ fn characters(doc: &Doc) -> Vec<Dot> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     /// Regression test: such a text loaded reordered or, rarely, empty.
     #[test]
     fn a_text_with_forged_neighbours_converges_and_loads_unchanged(

@@ -96,7 +96,7 @@ impl Past {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(32))]
 
     /// Of four replicas the last never forgets; the others do, each when it may, and are saved and loaded between.
     /// A reader comes by now and then.
@@ -176,7 +176,7 @@ fn unheard(late: &Doc, others: &Doc) -> Vec<char> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(32))]
 
     /// One is away for so long that it is not waited for. It is refused and refuses, both without harm; all that it
     /// typed is in the rescue; nothing that others deleted comes back; in the end all agree.

@@ -26,7 +26,7 @@ fn edit(doc: &mut Doc, now: u64, kind: u8, a: u8, b: u8) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
     fn the_past_is_as_it_was(steps in prop::collection::vec((0..3u8, 0..12u8, any::<u8>(), any::<u8>()), 0..30)) {

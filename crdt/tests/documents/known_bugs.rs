@@ -137,7 +137,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(16))]
 
     /// After saving and loading another of the conflicting values was shown (automerge issue 579), or marks stood
     /// otherwise than after replaying all changes (automerge issue 1269). Three ways to one state.

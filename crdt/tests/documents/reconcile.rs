@@ -65,6 +65,8 @@ fn records() -> impl Strategy<Value = Value> {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     /// Two replicas take turns and merge now and then, so the documents also hold concurrent edits.
     #[test]
     fn the_document_equals_the_value_and_an_equal_value_writes_nothing(

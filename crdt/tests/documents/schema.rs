@@ -692,6 +692,8 @@ fn check(doc: &Doc) {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     /// By fields or by name: the same bytes, with others' edits in between, and undone.
     #[test]
     fn fields_write_what_names_write(

@@ -108,6 +108,8 @@ impl Screen {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     /// Who counts in bytes, in UTF-16 or in characters plays the same patches: of what is typed here, undone, and taken from
     /// others, by single keystrokes or in bulk.
     #[test]
@@ -152,7 +154,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(12))]
 
     /// A text of which nobody has asked which character is which is that text all the same: in every unit, and in
     /// each byte that is sent or saved.

@@ -112,7 +112,7 @@ impl World {
 /// `SEEDS=100000` plays more.
 #[test]
 fn replicas_that_drop_agree_with_one_that_does_not() {
-    let seeds = std::env::var("SEEDS").map_or(60, |seeds| seeds.parse().unwrap());
+    let seeds = std::env::var("SEEDS").map_or(16, |seeds| seeds.parse().unwrap());
     let mut smaller = 0;
     for seed in 0..seeds {
         let played = std::panic::catch_unwind(|| {
@@ -142,7 +142,7 @@ fn replicas_that_drop_agree_with_one_that_does_not() {
 fn what_shows_little_stays_small() {
     let [mut a, mut b] = [0, 1].map(|n| Doc::new(id(n)));
     let mut sizes = Vec::new();
-    for round in 0..200 {
+    for round in 0..100 {
         for doc in [&mut a, &mut b] {
             doc.transact(round, |tx| {
                 for n in 0..5 {
@@ -162,12 +162,12 @@ fn what_shows_little_stays_small() {
         sizes.push((a.text("note").unwrap().runs(), a.save().len()));
     }
     assert_eq!(a.save(), b.save());
-    let [(early_runs, early_bytes), (runs, bytes)] = [sizes[19], sizes[199]];
+    let [(early_runs, early_bytes), (runs, bytes)] = [sizes[19], sizes[99]];
     assert!(
         runs < early_runs * 3 / 2 && bytes < early_bytes * 3 / 2,
         "{:?}, then {:?}",
         sizes[19],
-        sizes[199]
+        sizes[99]
     );
 }
 

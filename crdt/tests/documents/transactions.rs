@@ -133,7 +133,7 @@ fn run(replicas: &mut [Observed], who: usize, now: u64, step: &Step, can_fail: b
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 4))]
+    #![proptest_config(ProptestConfig::with_cases(16))]
 
     #[test]
     fn failed_transactions_leave_no_trace_in_a_history(

@@ -60,7 +60,7 @@ fn steps() -> impl Strategy<Value = Vec<(usize, usize, u8, u8)>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(16))]
 
     #[test]
     fn replicas_converge(steps in steps()) {

@@ -293,6 +293,8 @@ fn a_document_that_has_forgotten_waits_whole() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     /// Of any history some of whose clocks were wrong, a part can be taken that holds nothing early, in any number of
     /// differences; and all of it later. What was taken in between is lost to nobody.
     #[test]

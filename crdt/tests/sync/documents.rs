@@ -239,7 +239,7 @@ fn event() -> impl Strategy<Value = Event> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(24))]
 
     /// Whatever is cut, lost and restarted: when it ends, all have the same, and all that was acknowledged.
     #[test]

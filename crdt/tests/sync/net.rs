@@ -46,11 +46,12 @@ impl Disk {
 
     fn entries(&self, which: impl Fn(&DocId) -> bool) -> Vec<Entry> {
         let docs: Vec<DocId> = self.rows().keys().filter(|doc| which(doc)).cloned().collect();
-        let entry = |doc: DocId| {
-            let toy = self.read(&doc, ReplicaId::MIN);
-            (doc, toy.kind(), toy.version().clone())
-        };
-        docs.into_iter().map(entry).filter(|(_, _, version)| !version.is_empty()).collect()
+        docs.into_iter().filter_map(|doc| self.entry(doc)).collect()
+    }
+
+    fn entry(&self, doc: DocId) -> Option<Entry> {
+        let toy = self.read(&doc, ReplicaId::MIN);
+        (!toy.version().is_empty()).then(|| (doc, toy.kind(), toy.version().clone()))
     }
 
     fn give(&self, entries: Vec<Entry>) -> Vec<Entry> {
@@ -74,7 +75,7 @@ impl Disk {
 
 impl Catalogue for Disk {
     fn find(&self, doc: &DocId) -> io::Result<Option<Entry>> {
-        Ok(self.give(self.entries(|other| other == doc)).pop())
+        Ok(self.give(Vec::from_iter(self.entry(doc.clone()))).pop())
     }
 
     fn between(&self, prefix: &str, places: RangeInclusive<u64>) -> io::Result<Vec<Entry>> {
@@ -501,8 +502,9 @@ impl Net {
                     (toy.kind(), toy.events)
                 }
             };
-            for p in 0..self.peers.len() {
-                assert_eq!(events(p), events(0), "{doc}");
+            let first = events(0);
+            for p in 1..self.peers.len() {
+                assert_eq!(events(p), first, "{doc}");
             }
         }
     }

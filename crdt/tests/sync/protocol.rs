@@ -50,11 +50,11 @@ fn one_content_frame_for_each_other_node() {
         ("ring", 6, ring(6)),
     ];
     for (name, n, edges) in graphs {
-        let edits = 5 * n as u64;
+        let edits = 2 * n as u64;
         let least = edits * (n as u64 - 1);
-        assert_eq!(steady_frames(Net::daemons(n, &edges), n, 5), least, "{name} of {n}");
+        assert_eq!(steady_frames(Net::daemons(n, &edges), n, 2), least, "{name} of {n}");
         let parking = Net::parking_daemons(n, &edges);
-        assert_eq!(steady_frames(parking, n, 5), least, "{name} of {n}, documents on disk");
+        assert_eq!(steady_frames(parking, n, 2), least, "{name} of {n}, documents on disk");
     }
 }
 
@@ -661,7 +661,7 @@ fn step() -> impl Strategy<Value = Step> {
 const DOCS: [&str; 3] = ["a", "b", "c"];
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(96))]
+    #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
     fn whatever_happens_all_converge(

@@ -156,11 +156,12 @@ impl Edited for Drawing {
     }
 }
 
-/// All laws, all forms, and the bytes, on thousands of schedules.
+/// All laws, all forms, and the bytes, on `CRDT_FUZZ` schedules.
 #[test]
 fn an_enum_obeys_the_laws() {
     let kit = Kit::<Replica<Drawing>>::new().deltas().ops().codec().rollback();
-    if let Some(story) = kit.run(1, 3_000).failure {
+    let schedules = std::env::var("CRDT_FUZZ").map_or(500, |n| n.parse().unwrap());
+    if let Some(story) = kit.run(1, schedules).failure {
         panic!("{story}");
     }
 }

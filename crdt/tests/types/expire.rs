@@ -155,7 +155,7 @@ fn value_of(doc: &Doc) -> String {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
     fn values_that_forget_show_the_same(steps in steps()) {

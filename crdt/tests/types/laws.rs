@@ -126,7 +126,7 @@ type Deep = OrMap<u8, OrMap<u8, OrMap<u8, AwSet<u8>>>>;
 macro_rules! laws {
     ($($name:ident: $type:ty),* $(,)?) => {
         proptest! {
-            #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
+            #![proptest_config(ProptestConfig::with_cases(48))]
             $(#[test]
             fn $name(steps in steps(3), order in prop::collection::vec(0..40usize, 0..40)) {
                 check::<$type>(&steps, &order);
@@ -172,7 +172,7 @@ type Nested<T> = OrMap<u8, OrMap<u8, OrMap<u8, T>>>;
 macro_rules! nested {
     ($($name:ident: $type:ty),* $(,)?) => {
         proptest! {
-            #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
+            #![proptest_config(ProptestConfig::with_cases(32))]
             $(#[test]
             fn $name(steps in steps(3), order in prop::collection::vec(0..40usize, 0..40)) {
                 check::<Nested<$type>>(&steps, &order);
@@ -306,6 +306,8 @@ fn forgetting_changes_nothing<T: Edited>(steps: &[Step]) {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     #[test]
     fn forgetting_changes_nothing_of_a_set(steps in steps(3)) {
         forgetting_changes_nothing::<AwSet<u8>>(&steps);

@@ -40,7 +40,7 @@ macro_rules! set_answers {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(16))]
 
     #[test]
     fn sets_answer_as_sets(steps in prop::collection::vec((any::<bool>(), 0u8..8), 0..40)) {

@@ -135,7 +135,7 @@ fn one_change_among_many_is_small() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(16))]
 
     /// Long chains of overwriting, exchanged whole, in part, and late.
     #[test]

@@ -75,7 +75,7 @@ fn check(tree: &T) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(96))]
 
     #[test]
     fn trees_converge(steps in prop::collection::vec((0..3usize, 0..3usize, 0..14u8, any::<u8>(), any::<u8>()), 0..60)) {

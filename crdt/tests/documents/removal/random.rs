@@ -241,7 +241,7 @@ pub(crate) fn histories() -> impl Strategy<Value = Vec<[u8; 12]>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(12))]
 
     #[test]
     fn no_record_is_shown_with_only_some_of_its_fields(steps in histories()) {

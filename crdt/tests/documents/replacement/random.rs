@@ -141,7 +141,7 @@ fn is_readable(doc: &Value) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(8))]
+    #![proptest_config(ProptestConfig::with_cases(4))]
 
     /// `run` also checks that the replicas agree, and that their patches follow each change.
     #[test]

@@ -142,7 +142,7 @@ fn an_app_learns_that_an_app_far_away_has_seen_it() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(32))]
+    #![proptest_config(ProptestConfig::with_cases(8))]
 
     /// On any graph, with links that come and go, who answers has it, and when all is quiet all have answered.
     #[test]

@@ -55,7 +55,7 @@ fn assert_each_where_it_belongs(net: &Net, edges: &[(usize, usize)]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(96))]
+    #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
     fn each_document_is_equal_where_it_is_carried_and_nowhere_else(

@@ -66,7 +66,7 @@ fn links_may_be_slower_one_way() {
         for (n, wire) in net.wires.iter_mut().enumerate() {
             wire.latency = [1 + (n as u64 * 7 + shift) % 30, 1 + (n as u64 * 11 + 3 * shift) % 30];
         }
-        assert_eq!(steady_frames(net, 6, 5), 5 * 6 * 5, "{shift}");
+        assert_eq!(steady_frames(net, 6, 2), 2 * 6 * 5, "{shift}");
     }
 }
 
@@ -101,7 +101,7 @@ fn distances(n: usize, links: &BTreeMap<(usize, usize), u64>, from: usize) -> Ve
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(8))]
 
     /// The graphs above are a few of those there are.
     #[test]

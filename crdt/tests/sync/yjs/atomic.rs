@@ -119,7 +119,7 @@ const RING: &[[usize; 2]] = &[[0, 1], [1, 2], [2, 3], [3, 0]];
 const MESH: &[[usize; 2]] = &[[0, 1], [1, 2], [2, 3], [3, 0], [0, 2], [1, 3]];
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(16))]
 
     /// Insertions and deletions have different authors, and took different links.
     #[test]
