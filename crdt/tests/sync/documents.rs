@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::graphs::{mesh, ring, star, tree};
 use crate::network::{Host, Network, daemon};
 use crdt::doc::AnyDoc;
-use crdt::sync::{Config, DocId, Document, Input, Kind, LinkId, Millis, Node, Output, Role};
+use crdt::sync::{Config, DocId, Document, Input, Kind, LinkId, Millis, Node, Output};
 use crdt::{Delta, ReplicaId, Replicated, VersionVector};
 use proptest::prelude::*;
 
@@ -516,39 +516,23 @@ fn a_large_difference_goes_in_steps_and_resumes() {
 /// incomplete, so was the next, and both were sent again for ever.
 #[test]
 fn a_large_difference_is_not_divided_within_an_element() {
-    let mut nodes = [node(0, 0), node(1, 0)];
-    let edit = |node: &mut Peer, edit: &mut dyn FnMut(&mut crdt::doc::Tx<'_>)| {
-        let doc = node.edit(0, &note(), Kind::DOC, |doc| {
-            doc.as_doc_mut().unwrap().transact(0, |tx| edit(tx));
+    let mut net = Net::of(2, &[(0, 1)]);
+    net.edit(0, &note(), Kind::DOC, |doc| {
+        doc.as_doc_mut().unwrap().transact(0, |tx| tx.put("title", "list"))
+    });
+    for elements in [0, 6_001] {
+        net.cut(0);
+        net.edit(0, &note(), Kind::DOC, |doc| {
+            doc.as_doc_mut().unwrap().transact(0, |tx| {
+                // One event, so that the halves of all that is new end within an element.
+                tx.put("title", elements);
+                (0..elements).for_each(|n| tx.list("l").push(format!("{n} {}", "x".repeat(300))));
+            });
         });
-        doc.unwrap();
-    };
-    edit(&mut nodes[0], &mut |tx| tx.put("title", "list"));
-    let (mut now, mut messages) = (0, 0);
-    for (link, elements) in [(LinkId(1), 0), (LinkId(2), 6_001)] {
-        // One event, so that the halves of all that is new end within an element.
-        edit(&mut nodes[0], &mut |tx| {
-            tx.put("title", elements);
-            (0..elements).for_each(|n| tx.list("l").push(format!("{n} {}", "x".repeat(300))));
-        });
-        nodes.iter_mut().for_each(|node| node.handle(now, Input::LinkUp { link, dialed: true }));
-        for round in 0..100 {
-            for from in 0..2 {
-                while let Some(message) = nodes[from].poll_transmit(now, link) {
-                    messages += 1;
-                    nodes[1 - from].handle(now, Input::Frame { link, bytes: message });
-                }
-            }
-            now += round;
-        }
-        nodes.iter_mut().for_each(|node| node.handle(now, Input::LinkDown { link }));
+        net.heal(0);
+        net.run(5_000);
     }
-    let total = |node: &Peer| node.doc(&note()).map(|doc| doc.version().total());
-    assert_eq!(
-        (total(&nodes[1]), total(&nodes[0])),
-        (Some(12_005), Some(12_005)),
-        "after {messages} messages"
-    );
+    assert_eq!([0, 1].map(|n| net.version(n, &note()).total()), [12_005; 2]);
 }
 
 /// After one event that makes a step alone, each that follows was one too.
@@ -566,18 +550,11 @@ fn what_follows_a_large_event_goes_together() {
         .collect();
     author.transact(1, |tx| tx.put("photo", photo.as_str()));
     (0..2_000).for_each(|_| author.transact(2, |tx| tx.text("t").insert(0, "x")));
-    let mut nodes = [node(0, 0), node(1, 0)];
-    nodes[0].apply(0, &note(), Kind::DOC, &author.delta_since(&VersionVector::new())).unwrap();
-    nodes[1].apply(0, &note(), Kind::DOC, &begun).unwrap();
-    let link = LinkId(1);
-    nodes.iter_mut().for_each(|node| node.handle(0, Input::LinkUp { link, dialed: true }));
-    for now in 0..200 {
-        for from in 0..2 {
-            while let Some(bytes) = nodes[from].poll_transmit(now, link) {
-                nodes[1 - from].handle(now, Input::Frame { link, bytes });
-            }
-        }
-    }
-    assert_eq!(nodes[1].version(&note()), nodes[0].version(&note()));
-    assert!(nodes[0].traffic(Role::Daemon).deltas_out < 100, "{:?}", nodes[0].traffic(Role::Daemon));
+    let mut net = Net::of(2, &[]);
+    net.nodes[0].apply(0, &note(), Kind::DOC, &author.delta_since(&VersionVector::new())).unwrap();
+    net.nodes[1].apply(0, &note(), Kind::DOC, &begun).unwrap();
+    net.connect([0, 1], 0);
+    net.run(200);
+    assert_eq!(net.version(1, &note()), net.version(0, &note()));
+    assert!(net.deltas_sent() < 100, "{}", net.deltas_sent());
 }

@@ -12,7 +12,8 @@ use hyper::{Method, StatusCode};
 use sync_daemon::{AuthorRole, Credentials, Grant, Peer, PeerConfig, PeerOptions, http};
 
 use crate::support::{
-    PATIENCE, admin_token, client, credentials, daemon, has, keys, note, program, put, until, url, within,
+    BINARY, PATIENCE, address, admin_token, bearer, client, credentials, daemon, has, keys, note, program,
+    put, send, until, url, within, writer,
 };
 
 fn token(subject: Option<&str>, daemon: bool) -> Credentials {
@@ -260,11 +261,8 @@ async fn commands_are_attributed_to_their_callers() {
 
 /// Posts an update for the note, and returns the code of the problem, if there is one.
 async fn post(daemon: &Peer, subject: &str, update: Vec<u8>) -> Option<String> {
-    let request = hyper::Request::post(format!("/v1/doc/{}", note()));
-    let request = request.header("content-type", "application/octet-stream").body(update.into()).unwrap();
-    let mut connection = http::Connection::new(&token(Some(subject), false), &url(daemon)).unwrap();
-    let answer = connection.send(request, PATIENCE).await.unwrap();
-    if answer.status().is_success() { None } else { Some(answer.problem().await.unwrap().code) }
+    let reply = send(address(daemon), "POST notes/a", &[BINARY, &bearer(&writer(subject))], update).await;
+    (reply.status >= 300).then(|| reply.field("code"))
 }
 
 /// A document in which `author` has put one value at a time.

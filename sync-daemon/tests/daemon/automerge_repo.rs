@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::sockets::Socket;
+use crate::sockets::{Socket, repo_message};
 use automerge::sync::{Message, State, SyncDoc};
 use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ROOT};
 use crdt::automerge::repo::Ephemeral;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Kind};
+use minicbor::Decoder;
 use minicbor::data::Type;
-use minicbor::{Decoder, Encoder};
 use sync_daemon::{Peer, PeerConfig};
 
 use crate::support::{daemon, start_in, until, url};
@@ -57,12 +57,7 @@ impl Client {
     }
 
     async fn send(&mut self, kind: &str, id: &str, data: &[u8]) {
-        let mut message = Encoder::new(Vec::new());
-        message.map(4).unwrap().str("data").unwrap().bytes(data).unwrap();
-        for text in ["type", kind, "senderId", &self.name, "documentId", id] {
-            message.str(text).unwrap();
-        }
-        self.socket.send(message.writer()).await;
+        self.socket.send(&repo_message(kind, &self.name, id, data)).await;
     }
 
     async fn request(&mut self, id: &str) {

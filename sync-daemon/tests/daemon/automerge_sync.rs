@@ -11,13 +11,14 @@ use crdt::automerge::repo::Ephemeral;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Kind};
 use futures_util::{SinkExt, StreamExt};
+use minicbor::Decoder;
 use minicbor::data::Type;
-use minicbor::{Decoder, Encoder};
 use sync_daemon::{Grant, Peer, PeerConfig, http};
 use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 
+use crate::sockets::{Socket, repo_message};
 use crate::support::{PATIENCE, daemon, new_keys, until, url, within};
 
 const ID: &str = "4NMNnkMhL8jXrdJ9jamS58PAVdXu";
@@ -38,9 +39,7 @@ impl Client {
     }
 
     async fn connect_with(peer: &Peer, name: &'static str, query: &str) -> Client {
-        let stream = TcpStream::connect(peer.local_addr().unwrap()).await.unwrap();
-        let path = format!("{}/automerge-repo{query}", url(peer));
-        let (ws, _) = tokio_tungstenite::client_async(path, stream).await.unwrap();
+        let Socket(ws) = Socket::connect(peer, &format!("/automerge-repo{query}")).await;
         let mut client = Client { name, ws, doc: AutoCommit::new(), state: State::new() };
         client.say("join", &[]).await;
         assert_eq!(client.hear().await.unwrap().0["type"], "peer");
@@ -52,20 +51,7 @@ impl Client {
     }
 
     fn message(&self, kind: &str, id: &str, data: &[u8]) -> Message {
-        let mut message = Vec::new();
-        let mut e = Encoder::new(&mut message);
-        e.map(4)
-            .unwrap()
-            .str("type")
-            .unwrap()
-            .str(kind)
-            .unwrap()
-            .str("senderId")
-            .unwrap()
-            .str(self.name)
-            .unwrap();
-        e.str("documentId").unwrap().str(id).unwrap().str("data").unwrap().bytes(data).unwrap();
-        Message::binary(message)
+        Message::binary(repo_message(kind, self.name, id, data))
     }
 
     /// The next message; `None` if the daemon has closed the connection.

@@ -11,14 +11,13 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
-use crate::support::{PATIENCE, daemon, new_keys, until, url, within};
+use crate::support::{PATIENCE, daemon, new_keys, start_in, until, url, within};
 
 const STREAM: (&str, &str) = ("accept", "text/event-stream");
 
 async fn start(keys: Option<Keys>) -> (Peer, TempDir) {
     let dir = tempfile::tempdir().unwrap();
-    let config = PeerConfig { data_dir: Some(dir.path().into()), keys, ..daemon("feed", &[]) };
-    (Peer::start(config).await.unwrap(), dir)
+    (start_in(&dir, PeerConfig { keys, ..daemon("feed", &[]) }).await, dir)
 }
 
 /// Edits a document, and returns its version once that is durable.

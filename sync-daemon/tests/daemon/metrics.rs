@@ -8,7 +8,7 @@ use serde_json::Value;
 use sync_daemon::{Certificate, Credentials, Peer, PeerConfig, Status, http};
 
 use crate::support::{
-    PATIENCE, Process, client, daemon, free_address, has, pause, program, put, start_in, until, url, within,
+    PATIENCE, Process, client, daemon, free_address, has, program, put, start_in, until, url, within,
 };
 
 async fn get(peer: &Peer, path: &str) -> (StatusCode, String) {
@@ -27,16 +27,9 @@ async fn scrape(peer: &Peer) -> BTreeMap<String, f64> {
 }
 
 async fn status_when(peer: &Peer, what: &str, holds: impl Fn(&Status) -> bool) -> Status {
-    let poll = async {
-        loop {
-            let status = peer.status().await.unwrap();
-            if holds(&status) {
-                return status;
-            }
-            pause().await;
-        }
-    };
-    within(what, poll).await
+    let mut status = None;
+    until(what, async || holds(status.insert(peer.status().await.unwrap()))).await;
+    status.unwrap()
 }
 
 fn is_level(status: &Status, links: usize) -> bool {

@@ -21,6 +21,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 
+use crate::sockets::repo_message;
 use crate::support::{PATIENCE, daemon, id, new_keys, url, within, yjs_update};
 
 /// The documents that the clients ask for, one of each kind. All contain [`SECRET`].
@@ -168,12 +169,8 @@ impl World {
             let answer = connection.send(request.body(body.into()).unwrap(), PATIENCE).await.unwrap();
             return (answer.status().as_u16(), answer.bytes().await.unwrap());
         }
-        let mut answer = http::stream(&credentials, &address, method, path, PATIENCE).await.unwrap();
-        let mut received = Vec::new();
-        while let Some(chunk) = answer.chunk().await.unwrap() {
-            received.extend_from_slice(&chunk);
-        }
-        (answer.status().as_u16(), received)
+        let answer = http::stream(&credentials, &address, method, path, PATIENCE).await.unwrap();
+        (answer.status().as_u16(), answer.bytes().await.unwrap())
     }
 
     async fn snapshot(&self) -> Snapshot {
@@ -595,12 +592,7 @@ fn automerge_message(kind: &str, sender: &str) -> Vec<u8> {
         doc.sync().receive_sync_message(&mut state, data).unwrap();
         data = doc.sync().generate_sync_message(&mut state).unwrap();
     }
-    let mut message = minicbor::Encoder::new(Vec::new());
-    message.map(4).unwrap().str("data").unwrap().bytes(&data.encode()).unwrap();
-    for text in ["type", kind, "senderId", sender, "documentId", "plan"] {
-        message.str(text).unwrap();
-    }
-    message.into_writer()
+    repo_message(kind, sender, "plan", &data.encode())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -15,6 +15,16 @@ pub const ASK: &[u8] = &[0, 0, 1, 0];
 /// A Yjs update that writes `x` into the text `t`.
 pub const WRITE: &[u8] = &[0, 2, 11, 1, 1, 7, 0, 4, 1, 1, b't', 1, b'x', 0];
 
+/// A message of automerge-repo about the document `id`.
+pub fn repo_message(kind: &str, sender: &str, id: &str, data: &[u8]) -> Vec<u8> {
+    let mut message = minicbor::Encoder::new(Vec::new());
+    message.map(4).unwrap().str("data").unwrap().bytes(data).unwrap();
+    for text in ["type", kind, "senderId", sender, "documentId", id] {
+        message.str(text).unwrap();
+    }
+    message.into_writer()
+}
+
 pub struct Socket(pub WebSocketStream<TcpStream>);
 
 impl Socket {
