@@ -447,7 +447,10 @@ fn who_was_away_too_long_catches_up_or_is_rescued() {
     let (rescued, left) = late.rescue(fresh).apply(net.now, |_| true);
     assert!(left.is_empty());
     net.nodes[2].replace(net.now, &note(), AnyDoc::Doc(rescued));
-    net.settle(2);
+    assert!(
+        std::iter::from_fn(|| net.nodes[2].poll_output())
+            .any(|output| matches!(output, Output::Close { .. }))
+    );
     net.reconnect(1);
     net.run(60_000);
     assert!(net.converged());
