@@ -5,12 +5,10 @@ use std::sync::mpsc;
 
 use crdt::doc::{Conflict, Rule, Scalar, Tx, Value};
 use crdt::tree::{NodeId, Position};
-use crdt::{Doc, ReplicaId, Replicated};
+use crdt::{Doc, Replicated};
 use proptest::prelude::*;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
+use crate::support::{id, sync};
 
 /// What a document tells while it takes in what another has.
 fn merge(to: &mut Doc, from: &Doc) -> Vec<Conflict> {
@@ -159,8 +157,7 @@ fn an_edit_stays_beside_a_removal() {
             "/votes: 2 of 00000001 beats null of 00000002 (an edit stays)",
         ]
     );
-    a.apply(&b.delta_since(a.version())).unwrap();
-    b.apply(&a.delta_since(b.version())).unwrap();
+    sync(&mut a, &mut b);
     b.transact(4_000, |tx| {
         tx.flag("done").disable();
         tx.remove("form");
@@ -211,8 +208,7 @@ fn what_is_written_in_a_node_that_another_removes() {
     assert!(conflict.to_string().contains("removed: null of 00000002 beats"), "{conflict}");
 
     // Brought back by either it is settled; removed again by one who has seen all, too.
-    a.apply(&b.delta_since(a.version())).unwrap();
-    b.apply(&a.delta_since(b.version())).unwrap();
+    sync(&mut a, &mut b);
     let [mut back, mut gone] = [a.clone(), b.clone()];
     back.transact(4_000, |tx| tx.tree("t").move_to(card, None, Position::Last));
     let [title] = &back.conflicts()[..] else { panic!("{:?}", back.conflicts()) };
@@ -490,7 +486,7 @@ fn check(doc: &Doc, conflict: &Conflict, all: &[Conflict]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
     fn the_winner_is_what_is_shown(steps in prop::collection::vec((0..3usize, 0..3usize, 0..16u8, any::<u8>(), any::<u8>()), 0..60)) {

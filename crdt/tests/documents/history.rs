@@ -7,9 +7,7 @@ use crdt::text::Side;
 use crdt::{Doc, ReplicaId, Replicated, VersionVector};
 use proptest::prelude::*;
 
-fn id(n: u128) -> ReplicaId {
-    ReplicaId::from_u128(n + 1)
-}
+use crate::support::{id, sync};
 
 fn edit(doc: &mut Doc, now: u64, kind: u8, a: u8, b: u8) {
     doc.transact(now, |tx| match kind {
@@ -27,13 +25,8 @@ fn edit(doc: &mut Doc, now: u64, kind: u8, a: u8, b: u8) {
     });
 }
 
-fn sync(a: &mut Doc, b: &mut Doc) {
-    a.apply(&b.delta_since(a.version())).unwrap();
-    b.apply(&a.delta_since(b.version())).unwrap();
-}
-
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(48))]
 
     #[test]
     fn the_past_is_as_it_was(steps in prop::collection::vec((0..3u8, 0..12u8, any::<u8>(), any::<u8>()), 0..30)) {

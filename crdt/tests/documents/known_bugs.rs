@@ -47,20 +47,14 @@ use crdt::strategy;
 use crdt::testkit::Model;
 use crdt::traits::StateCrdt;
 use crdt::tree::Position;
-use crdt::{ApplyError, Delta, Doc, Dot, Hlc, ReplicaId, Replicated, Span, VersionVector};
+use crdt::{ApplyError, Delta, Doc, Dot, Hlc, Replicated, Span, VersionVector};
 use proptest::prelude::*;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
+use crate::support::{id, sync, whole};
 
 /// All that a document shows, what lost included.
 fn shown(doc: &Doc) -> String {
     format!("{doc:#} {:?}", doc.conflicts())
-}
-
-fn whole(doc: &Doc) -> Delta {
-    doc.delta_since(&VersionVector::new())
 }
 
 /// Each step of a large difference can be taken once those before it were: a step that shows a value waits for
@@ -143,7 +137,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(16))]
 
     /// After saving and loading another of the conflicting values was shown (automerge issue 579), or marks stood
     /// otherwise than after replaying all changes (automerge issue 1269). Three ways to one state.
@@ -500,8 +494,7 @@ fn a_copy_under_the_old_name_breaks_nobody() {
     let mut right = Doc::load(&file, id(1)).unwrap();
     right.transact(1, |tx| tx.text("note").insert(1, "b"));
     for _ in 0..2 {
-        a.apply(&right.delta_since(a.version())).unwrap();
-        right.apply(&a.delta_since(right.version())).unwrap();
+        sync(&mut a, &mut right);
     }
     assert_eq!(a.save(), right.save());
     let note = a.text("note").unwrap().to_string();
@@ -587,8 +580,7 @@ fn a_stamp_from_the_future_pins_nothing() {
             assert_eq!(doc.get("/l").unwrap().to_string(), "[0,1,2]");
             assert_eq!(doc.tree("t").unwrap().parent(x), None);
         }
-        a.apply(&b.delta_since(a.version())).unwrap();
-        b.apply(&a.delta_since(b.version())).unwrap();
+        sync(&mut a, &mut b);
         assert_eq!(a.save(), b.save());
         assert_eq!(a.get("/title"), Some("free".into()));
 

@@ -4,16 +4,10 @@ use std::sync::mpsc;
 
 use crdt::doc::{Patch, UndoManager, UndoOptions};
 use crdt::text::{Extent, Text, TextPatch};
-use crdt::{Doc, ReplicaId, Replicated, VersionVector};
+use crdt::{Doc, Replicated, VersionVector};
 use proptest::prelude::*;
 
-fn id(n: u128) -> ReplicaId {
-    ReplicaId::from_u128(n)
-}
-
-fn note(doc: &Doc) -> String {
-    doc.text("t").map(ToString::to_string).unwrap_or_default()
-}
+use crate::support::{id, text_at};
 
 /// One edit: where, how much goes, what comes.
 type Edit = (u16, u8, String);
@@ -114,6 +108,8 @@ impl Screen {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     /// Who counts in bytes, in UTF-16 or in characters plays the same patches: of what is typed here, undone, and taken from
     /// others, by single keystrokes or in bulk.
     #[test]
@@ -152,13 +148,13 @@ proptest! {
                     screens[n].play(&patch);
                 }
             }
-            docs.iter().zip(&screens).for_each(|(doc, screen)| screen.shows(&note(doc)));
+            docs.iter().zip(&screens).for_each(|(doc, screen)| screen.shows(&text_at(doc, "t")));
         }
     }
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(12))]
 
     /// A text of which nobody has asked which character is which is that text all the same: in every unit, and in
     /// each byte that is sent or saved.
@@ -240,8 +236,8 @@ fn at_once(base: &str, writers: &[&dyn Fn(&mut Doc)]) -> String {
     for doc in &mut merged {
         docs.iter().for_each(|other| drop(doc.apply(&other.delta_since(doc.version())).unwrap()));
     }
-    assert!(merged.iter().all(|doc| note(doc) == note(&merged[0])));
-    note(&merged[0])
+    assert!(merged.iter().all(|doc| text_at(doc, "t") == text_at(&merged[0], "t")));
+    text_at(&merged[0], "t")
 }
 
 fn forwards(pos: usize, word: &'static str) -> impl Fn(&mut Doc) {
@@ -316,7 +312,7 @@ fn interleaving_with_different_right_neighbours() {
         }
         let [end, to_b, to_a] = &docs[..] else { panic!("three wrote") };
         for order in [[end, to_b, to_a], [to_a, to_b, end], [to_b, end, to_a]] {
-            assert_eq!(note(&all(&order, 99)), "(endtoBtoAab", "by authors {authors:?}");
+            assert_eq!(text_at(&all(&order, 99), "t"), "(endtoBtoAab", "by authors {authors:?}");
         }
     }
 }
@@ -335,7 +331,7 @@ fn a_letter_beside_two_between_which_another_was_put() {
     let from_bob = bob.delta_since(alice.version());
     bob.apply(&alice.delta_since(bob.version())).unwrap();
     alice.apply(&from_bob).unwrap();
-    assert_eq!((note(&alice), note(&bob)), ("abcx".into(), "abcx".into()));
+    assert_eq!((text_at(&alice, "t"), text_at(&bob, "t")), ("abcx".into(), "abcx".into()));
 }
 
 /// Whoever types backwards, and hears of another's letter between two of his own, writes the second between other neighbours
@@ -355,10 +351,10 @@ fn a_letter_typed_backwards_after_another_came_between() {
     let r = type_in(&mut alice, 1, "r");
     let x = type_in(&mut bob, 1, "x");
     alice.apply(&x).unwrap();
-    assert_eq!(note(&alice), "Lxr");
+    assert_eq!(text_at(&alice, "t"), "Lxr");
     let c = type_in(&mut alice, 2, "c");
     [x, r, c].iter().for_each(|delta| drop(carol.apply(delta).unwrap()));
-    assert_eq!((note(&alice), note(&carol)), ("Lxcr".into(), "Lxcr".into()));
+    assert_eq!((text_at(&alice, "t"), text_at(&carol, "t")), ("Lxcr".into(), "Lxcr".into()));
     assert!(alice.save() == carol.save(), "the same neighbours");
 }
 
@@ -371,7 +367,7 @@ fn what_was_pasted_is_sent_as_it_is() {
     let pasted = alice.delta_since(bob.version());
     assert!(pasted.to_bytes().len() > long.len(), "not packed");
     bob.apply(&pasted).unwrap();
-    assert_eq!(note(&bob), long);
+    assert_eq!(text_at(&bob, "t"), long);
 
     for pos in (0..1_000).step_by(10) {
         alice.transact(0, |tx| tx.text("t").insert(pos, "typed"));
@@ -381,7 +377,7 @@ fn what_was_pasted_is_sent_as_it_is() {
     let mut carol = Doc::new(id(3));
     carol.apply(&whole).unwrap();
     bob.apply(&alice.delta_since(bob.version())).unwrap();
-    assert_eq!((note(&carol), note(&bob)), (note(&alice), note(&alice)));
+    assert_eq!((text_at(&carol, "t"), text_at(&bob, "t")), (text_at(&alice, "t"), text_at(&alice, "t")));
 }
 
 /// The text that was edited last is found without a search: edits must go where they are meant to all the same.

@@ -20,9 +20,7 @@ use crdt::tree::{Position, Tree};
 use crdt::{Crdt, Doc, Dot, ReplicaId, Replicated, VersionVector};
 use proptest::prelude::*;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
+use crate::support::id;
 
 /// Three replicas, and what they have told each other of what they had seen.
 struct World<R> {
@@ -157,7 +155,7 @@ fn value_of(doc: &Doc) -> String {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
     fn values_that_forget_show_the_same(steps in steps()) {

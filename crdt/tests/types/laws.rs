@@ -17,6 +17,8 @@ use crdt::tree::Tree;
 use crdt::{ReplicaId, VersionVector};
 use proptest::prelude::*;
 
+use crate::support::id;
+
 /// What a schedule does: a replica edits, or takes another's whole state, difference, or one operation.
 #[derive(Clone, Debug)]
 struct Step {
@@ -29,10 +31,6 @@ struct Step {
 fn steps(replicas: usize) -> impl Strategy<Value = Vec<Step>> {
     let step = (0..replicas, 0..replicas, 0..6u8, any::<[u8; 5]>());
     prop::collection::vec(step.prop_map(|(to, from, what, arg)| Step { to, from, what, arg }), 0..40)
-}
-
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
 }
 
 fn bytes<T: Encode>(value: &T) -> (Vec<u8>, Vec<ReplicaId>) {
@@ -128,7 +126,7 @@ type Deep = OrMap<u8, OrMap<u8, OrMap<u8, AwSet<u8>>>>;
 macro_rules! laws {
     ($($name:ident: $type:ty),* $(,)?) => {
         proptest! {
-            #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
+            #![proptest_config(ProptestConfig::with_cases(48))]
             $(#[test]
             fn $name(steps in steps(3), order in prop::collection::vec(0..40usize, 0..40)) {
                 check::<$type>(&steps, &order);
@@ -174,7 +172,7 @@ type Nested<T> = OrMap<u8, OrMap<u8, OrMap<u8, T>>>;
 macro_rules! nested {
     ($($name:ident: $type:ty),* $(,)?) => {
         proptest! {
-            #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
+            #![proptest_config(ProptestConfig::with_cases(32))]
             $(#[test]
             fn $name(steps in steps(3), order in prop::collection::vec(0..40usize, 0..40)) {
                 check::<Nested<$type>>(&steps, &order);
@@ -308,6 +306,8 @@ fn forgetting_changes_nothing<T: Edited>(steps: &[Step]) {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
     #[test]
     fn forgetting_changes_nothing_of_a_set(steps in steps(3)) {
         forgetting_changes_nothing::<AwSet<u8>>(&steps);

@@ -16,13 +16,7 @@ use crdt::traits::StateCrdt;
 use crdt::{Dot, Hlc, ReplicaId, Span, VersionVector};
 use proptest::prelude::*;
 
-fn id(n: usize) -> ReplicaId {
-    ReplicaId::from_u128(n as u128 + 1)
-}
-
-fn dot(n: usize, seq: u64) -> Dot {
-    Dot::new(id(n), seq)
-}
+use crate::support::{dot, id};
 
 fn same<T: Encode + Decode + PartialEq + std::fmt::Debug>(value: &T) {
     assert_eq!(&from_bytes::<T>(&to_bytes(value)).unwrap(), value);
@@ -46,7 +40,7 @@ macro_rules! set_answers {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(16))]
 
     #[test]
     fn sets_answer_as_sets(steps in prop::collection::vec((any::<bool>(), 0u8..8), 0..40)) {

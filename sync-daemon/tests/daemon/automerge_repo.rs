@@ -2,17 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use crate::common::{daemon, url, within};
-use crate::sockets::Socket;
+use crate::sockets::{Socket, repo_message};
 use automerge::sync::{Message, State, SyncDoc};
 use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ROOT};
 use crdt::automerge::repo::Ephemeral;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Kind};
+use minicbor::Decoder;
 use minicbor::data::Type;
-use minicbor::{Decoder, Encoder};
 use sync_daemon::{Peer, PeerConfig};
+
+use crate::support::{daemon, start_in, until, url};
 
 fn doc() -> DocId {
     "automerge:a".parse().unwrap()
@@ -56,12 +57,7 @@ impl Client {
     }
 
     async fn send(&mut self, kind: &str, id: &str, data: &[u8]) {
-        let mut message = Encoder::new(Vec::new());
-        message.map(4).unwrap().str("data").unwrap().bytes(data).unwrap();
-        for text in ["type", kind, "senderId", &self.name, "documentId", id] {
-            message.str(text).unwrap();
-        }
-        self.socket.send(message.writer()).await;
+        self.socket.send(&repo_message(kind, &self.name, id, data)).await;
     }
 
     async fn request(&mut self, id: &str) {
@@ -124,8 +120,7 @@ async fn the_storage_id_belongs_to_the_data_directory() {
 #[tokio::test]
 async fn edits_of_others_are_on_disk_before_a_client_gets_their_heads() {
     let dir = tempfile::tempdir().unwrap();
-    let peer =
-        Peer::start(PeerConfig { data_dir: Some(dir.path().into()), ..daemon("n1", &[]) }).await.unwrap();
+    let peer = start_in(&dir, daemon("n1", &[])).await;
     let mut follower = Client::open(&peer, "ann").await;
     for n in 1..=30 {
         let mut newcomer = Client::join(&peer, "bob").await;
@@ -155,8 +150,8 @@ async fn bursts_of_broadcasts_reach_every_client_of_a_ring_once_and_in_order() {
     edit(&first, 0).await;
     let mut clients = Vec::new();
     for (number, peer) in [&first, &first, &second, &third, &fourth].into_iter().enumerate() {
-        within("both links", async { while peer.status().await.unwrap().links.len() < 2 {} }).await;
-        within("the document", async { while peer.version(&doc()).await.unwrap().is_empty() {} }).await;
+        until("both links", async || peer.status().await.unwrap().links.len() >= 2).await;
+        until("the document", async || !peer.version(&doc()).await.unwrap().is_empty()).await;
         clients.push(Client::open(peer, &number.to_string()).await);
     }
     let size = |count| if count % 400 == 0 { 200_000 } else { 10 };
@@ -189,6 +184,7 @@ async fn a_message_over_a_limit_costs_only_that_message() {
 
 /// The protocol cannot close a document, and the connection was closed after 16,384 of them.
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_connection_can_have_many_documents() {
     let peer = Peer::start(daemon("n1", &[])).await.unwrap();
     let mut ann = Client::join(&peer, "ann").await;

@@ -1,10 +1,9 @@
 //! Clients of automerge-repo and a real daemon, over real sockets. The client side of the protocol is written by hand here, with
-//! automerge's own sync. `automerge-repo/collaborate.mjs` tests the original clients.
+//! automerge's own sync. `tests/clients` tests the original clients.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::common::{PATIENCE, daemon, url, within};
 use automerge::sync::{ChunkList, Message as Sync, State, SyncDoc};
 use automerge::transaction::Transactable;
 use automerge::{AutoCommit, ROOT, ReadDoc};
@@ -12,12 +11,15 @@ use crdt::automerge::repo::Ephemeral;
 use crdt::doc::AnyDoc;
 use crdt::sync::{DocId, Kind};
 use futures_util::{SinkExt, StreamExt};
+use minicbor::Decoder;
 use minicbor::data::Type;
-use minicbor::{Decoder, Encoder};
-use sync_daemon::{Grant, Keys, Peer, PeerConfig, http};
+use sync_daemon::{Grant, Peer, PeerConfig, http};
 use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
+
+use crate::sockets::{Socket, repo_message};
+use crate::support::{PATIENCE, daemon, new_keys, until, url, within};
 
 const ID: &str = "4NMNnkMhL8jXrdJ9jamS58PAVdXu";
 
@@ -37,9 +39,7 @@ impl Client {
     }
 
     async fn connect_with(peer: &Peer, name: &'static str, query: &str) -> Client {
-        let stream = TcpStream::connect(peer.local_addr().unwrap()).await.unwrap();
-        let path = format!("{}/automerge-repo{query}", url(peer));
-        let (ws, _) = tokio_tungstenite::client_async(path, stream).await.unwrap();
+        let Socket(ws) = Socket::connect(peer, &format!("/automerge-repo{query}")).await;
         let mut client = Client { name, ws, doc: AutoCommit::new(), state: State::new() };
         client.say("join", &[]).await;
         assert_eq!(client.hear().await.unwrap().0["type"], "peer");
@@ -51,20 +51,7 @@ impl Client {
     }
 
     fn message(&self, kind: &str, id: &str, data: &[u8]) -> Message {
-        let mut message = Vec::new();
-        let mut e = Encoder::new(&mut message);
-        e.map(4)
-            .unwrap()
-            .str("type")
-            .unwrap()
-            .str(kind)
-            .unwrap()
-            .str("senderId")
-            .unwrap()
-            .str(self.name)
-            .unwrap();
-        e.str("documentId").unwrap().str(id).unwrap().str("data").unwrap().bytes(data).unwrap();
-        Message::binary(message)
+        Message::binary(repo_message(kind, self.name, id, data))
     }
 
     /// The next message; `None` if the daemon has closed the connection.
@@ -203,7 +190,7 @@ async fn what_came_whole_is_taken_though_its_author_has_gone() {
     bob.ws.send(bob.message("sync", "200", &edit.encode())).await.unwrap();
     drop(bob);
     let name = "automerge:200".parse().unwrap();
-    within("the edit", async { while peer.version(&name).await.unwrap().is_empty() {} }).await;
+    until("the edit", async || !peer.version(&name).await.unwrap().is_empty()).await;
 }
 
 /// Each client receives shared changes while its own are on their way.
@@ -356,10 +343,7 @@ async fn what_is_said_in_one_document_is_not_heard_in_another() {
         let said = said.encode();
         let value = [&(said.len() as u16).to_be_bytes()[..], &said].concat();
         first.set_presence(within, Some(value)).await.unwrap();
-        crate::common::within("presence", async {
-            while second.presence(within).await.unwrap().is_empty() {}
-        })
-        .await;
+        until("presence", async || !second.presence(within).await.unwrap().is_empty()).await;
     };
     speak(&"automerge:other".parse().unwrap(), "eve").await;
     speak(&doc, "bob").await;
@@ -374,7 +358,7 @@ async fn what_is_said_in_one_document_is_not_heard_in_another() {
 
 #[tokio::test]
 async fn clients_read_and_write_what_their_tokens_allow() {
-    let keys: Keys = Keys::generate().unwrap().parse().unwrap();
+    let keys = new_keys();
     let peer = Peer::start(PeerConfig { keys: Some(keys.clone()), ..daemon("n1", &[]) }).await.unwrap();
     let connect = async |name, grant: Grant| {
         Client::connect_with(&peer, name, &format!("?access_token={}", keys.sign(&grant).unwrap())).await

@@ -21,7 +21,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 
-use crate::common::{PATIENCE, daemon, url, within};
+use crate::sockets::repo_message;
+use crate::support::{PATIENCE, daemon, id, new_keys, url, within, yjs_update};
 
 /// The documents that the clients ask for, one of each kind. All contain [`SECRET`].
 const TARGETS: [&str; 3] = ["team/plan", "yjs/team/plan", "automerge:plan"];
@@ -78,10 +79,6 @@ fn contains(bytes: &[u8], part: &str) -> bool {
     bytes.windows(part.len()).any(|window| window == part.as_bytes())
 }
 
-fn id(name: &str) -> DocId {
-    name.parse().unwrap()
-}
-
 fn encode(write: impl FnOnce(&mut Writer)) -> Vec<u8> {
     let mut writer = Writer::new();
     write(&mut writer);
@@ -94,23 +91,13 @@ fn fresh_number() -> u64 {
     NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
-fn yjs_update(text: &str) -> Vec<u8> {
-    encode(|w| {
-        w.raw(&[1, 1]);
-        w.u64(fresh_number());
-        w.raw(&[0, 4, 1, 1, b't']);
-        w.str(text);
-        w.u8(0);
-    })
-}
-
 fn everything(user: &str) -> Grant {
     Grant { sub: Some(user.into()), write: vec!["*".into()], daemon: true, ..Grant::default() }
 }
 
 impl World {
     async fn start(data_dir: Option<&std::path::Path>) -> World {
-        let keys: Keys = Keys::generate().unwrap().parse().unwrap();
+        let keys = new_keys();
         let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let config =
             PeerConfig { keys: Some(keys.clone()), data_dir: data_dir.map(Into::into), ..daemon("d", &[]) };
@@ -127,7 +114,7 @@ impl World {
             peer.transact(&doc, move |tx| tx.put("x", text.as_str())).await.unwrap();
         }
         peer.set_presence(&plan, Some(SECRET.into())).await.unwrap();
-        let write = |doc: &mut AnyDoc, _| doc.as_yjs_mut().unwrap().take(&yjs_update(SECRET));
+        let write = |doc: &mut AnyDoc, _| doc.as_yjs_mut().unwrap().take(&yjs_update(fresh_number(), SECRET));
         peer.edit_any(&room, Kind::YJS, write).await.unwrap().value.unwrap();
         let write =
             |doc: &mut AnyDoc, _| doc.as_automerge_mut().unwrap().edit(|doc| doc.put(ROOT, "x", SECRET));
@@ -154,11 +141,7 @@ impl World {
             Token::Expired => {
                 self.keys.sign_with(&Grant { exp: Some(1), ..everything("eve") }, Rights::ADMIN)
             }
-            Token::OtherKey => Keys::generate()
-                .unwrap()
-                .parse::<Keys>()
-                .unwrap()
-                .sign_with(&everything("eve"), Rights::ADMIN),
+            Token::OtherKey => new_keys().sign_with(&everything("eve"), Rights::ADMIN),
             Token::OtherTenant => user(&["probe/*"], &["other/*", "yjs/other/*"]),
             Token::Metrics => self.keys.sign_with(&Grant::default(), Rights::METRICS),
             Token::ReadOnly => user(&["probe/*", "team/*", "yjs/team/*", TARGETS[2]], &[]),
@@ -186,12 +169,8 @@ impl World {
             let answer = connection.send(request.body(body.into()).unwrap(), PATIENCE).await.unwrap();
             return (answer.status().as_u16(), answer.bytes().await.unwrap());
         }
-        let mut answer = http::stream(&credentials, &address, method, path, PATIENCE).await.unwrap();
-        let mut received = Vec::new();
-        while let Some(chunk) = answer.chunk().await.unwrap() {
-            received.extend_from_slice(&chunk);
-        }
-        (answer.status().as_u16(), received)
+        let answer = http::stream(&credentials, &address, method, path, PATIENCE).await.unwrap();
+        (answer.status().as_u16(), answer.bytes().await.unwrap())
     }
 
     async fn snapshot(&self) -> Snapshot {
@@ -535,7 +514,7 @@ const HOCUSPOCUS: &[(&[u8], Effect)] = &[
 fn yjs_message(start: &[u8]) -> Vec<u8> {
     let rest = match start {
         [0, 0] => vec![1, 0],
-        [0 | 4, _] => encode(|w| w.bytes(&yjs_update("forged"))),
+        [0 | 4, _] => encode(|w| w.bytes(&yjs_update(fresh_number(), "forged"))),
         [1] => {
             let state = Awareness { client: fresh_number(), clock: 1, state: Some("{}".into()) };
             return Yjs::Awareness(vec![state]).to_bytes();
@@ -613,12 +592,7 @@ fn automerge_message(kind: &str, sender: &str) -> Vec<u8> {
         doc.sync().receive_sync_message(&mut state, data).unwrap();
         data = doc.sync().generate_sync_message(&mut state).unwrap();
     }
-    let mut message = minicbor::Encoder::new(Vec::new());
-    message.map(4).unwrap().str("data").unwrap().bytes(&data.encode()).unwrap();
-    for text in ["type", kind, "senderId", sender, "documentId", "plan"] {
-        message.str(text).unwrap();
-    }
-    message.into_writer()
+    repo_message(kind, sender, "plan", &data.encode())
 }
 
 #[tokio::test(flavor = "multi_thread")]

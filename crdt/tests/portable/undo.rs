@@ -1,13 +1,10 @@
 //! Undoing takes back what was done here and nothing else, whatever others do meanwhile.
-#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)] // a test may
 
 use crdt::doc::{Expand, Origin, Tx, UndoManager, UndoOptions};
-use crdt::{Doc, ReplicaId, Replicated};
+use crdt::{Doc, Replicated};
 use proptest::prelude::*;
 
-fn id(n: u128) -> ReplicaId {
-    ReplicaId::from_u128(n + 1)
-}
+use crate::support::{id, sync};
 
 fn edit(tx: &mut Tx<'_>, kind: u8, a: u8, b: u8) {
     let key = ["k", "l"][usize::from(a % 2)];
@@ -168,11 +165,6 @@ proptest! {
     }
 }
 
-fn sync(a: &mut Doc, b: &mut Doc) {
-    a.apply(&b.delta_since(a.version())).unwrap();
-    b.apply(&a.delta_since(b.version())).unwrap();
-}
-
 #[test]
 fn edits_that_follow_soon_are_one_step() {
     let mut doc = Doc::new(id(0));
@@ -265,8 +257,7 @@ fn a_text_in_a_list_comes_back_with_its_marks() {
 fn a_list_in_a_list_comes_back_in_its_order() {
     let (mut a, mut b) = (Doc::new(id(1)), Doc::new(id(2)));
     let sync = |a: &mut Doc, b: &mut Doc| {
-        a.apply(&b.delta_since(a.version())).unwrap();
-        b.apply(&a.delta_since(b.version())).unwrap();
+        sync(a, b);
     };
     a.transact(0, |tx| {
         let mut list = tx.list("o");
